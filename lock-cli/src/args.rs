@@ -89,6 +89,9 @@ pub(crate) enum Task {
     TokenOffset(TokenOffsetArgs),
     Completions(CompletionsArgs),
     Man(ManArgs),
+    // Hidden so that the summary fits on one screen.
+    #[command(hide = true)]
+    Help(HelpArgs),
 }
 
 /// Where the lock service is.
@@ -251,6 +254,14 @@ pub(crate) struct CompletionsArgs {
 /// lockctl man run | man -l - shows a page. To install them, write each to a file: lockctl man run >/usr/local/share/man/man1/lockctl-run.1
 #[derive(Args, Debug)]
 pub(crate) struct ManArgs {
+    /// The command, run for example
+    pub(crate) command: Option<String>,
+}
+
+/// Print the help of a command
+// Replaces clap's subcommand, which prints the whole manual page where --help prints a summary.
+#[derive(Args, Debug)]
+pub(crate) struct HelpArgs {
     /// The command, run for example
     pub(crate) command: Option<String>,
 }

@@ -12,7 +12,7 @@ use crate::commands::conformance;
 use crate::commands::doctor::doctor;
 use crate::commands::inspect::inspect;
 use crate::commands::list::list;
-use crate::commands::manual::{completions, man};
+use crate::commands::manual::{completions, help, man};
 use crate::commands::release::release;
 use crate::commands::token_offset::token_offset;
 use crate::exit::{Failure, Status, say};
@@ -82,6 +82,7 @@ fn perform(
         Task::TokenOffset(args) => runtime.block_on(token_offset(&args, schemes)),
         Task::Completions(args) => completions(&args),
         Task::Man(args) => man(&args),
+        Task::Help(args) => help(&args),
     };
     status.map(ExitCode::from)
 }

@@ -1,3 +1,6 @@
+use std::borrow::Cow;
+use std::rc::Rc;
+use std::sync::Arc;
 use std::time::Duration;
 
 use lock_core::{Error, ErrorKind, FencingToken, LockClient, LockClientBuilder, LockUrl, Result};
@@ -155,11 +158,19 @@ impl From<&str> for LockConfig {
     }
 }
 
-impl From<&String> for LockConfig {
-    fn from(url: &String) -> Self {
-        Self::from(url.as_str())
-    }
+/// Accepts the standard types that coerce to `&str`, since `impl Into<LockConfig>` applies no coercion. A blanket
+/// implementation could conflict with an application's own `From<&T>`.
+macro_rules! from_url {
+    ($($text:ty),+) => {$(
+        impl From<$text> for LockConfig {
+            fn from(url: $text) -> Self {
+                <Self as From<&str>>::from(url)
+            }
+        }
+    )+};
 }
+
+from_url!(&String, &Cow<'_, str>, &Box<str>, &Arc<str>, &Rc<str>, &&str, &&String, &mut str, &mut String);
 
 impl From<&Self> for LockConfig {
     fn from(config: &Self) -> Self {

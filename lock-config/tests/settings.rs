@@ -116,7 +116,7 @@ fn what_is_wrong_is_named_with_its_value_and_a_way_out_in_each_format() {
         ("ttl", json!(30), ["ttl is 30", "\"30s\""], true),
         ("ttl", json!("30"), ["ttl is \"30\"", "\"30s\""], true),
         ("ttl", json!(["30s"]), ["ttl is a list", "\"30s\""], false),
-        ("ttl", json!("5ms"), ["ttl of 5ms", "takes 100ms to"], true),
+        ("ttl", json!("5ms"), ["ttl of 5ms", "takes 10ms to"], true),
         ("ttl", json!("2 days"), ["ttl of 172800s", "to 86400s"], true),
         ("wait", json!(true), ["wait is true", "\"30s\""], true),
         ("wait", json!("soon"), ["wait is \"soon\"", "\"30s\""], true),

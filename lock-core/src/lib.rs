@@ -3,7 +3,7 @@
 //! # What a lock can't do
 //!
 //! A lock that ends by itself can't be absolutely safe. A holder may be paused for longer than its ttl, a service may lose its memory, a clock may
-//! jump: each of these lets two in. Looking at [`LockGuard::is_held`](Lease::is_held) narrows the gap and can't close it,
+//! jump: each of these lets two in. Looking at [`LockGuard::is_held`] narrows the gap and can't close it,
 //! since time passes between the look and the write. What closes the gap is the [`FencingToken`]: the protected resource remembers the highest one
 //! that it has seen, and refuses lower ones, in one step with the write.
 //!
@@ -13,7 +13,7 @@
 //! [promises](contract). Everything about holding a lock is here, once for all services:
 //!
 //! - a lease is valid until a deadline that counts from before the request was sent, on a clock that goes on while the
-//!   machine sleeps ([`Clock`]); past it [`LockGuard::is_held`](Lease::is_held) says no and [`LockGuard::lost`] resolves, even while a call hangs;
+//!   machine sleeps ([`Clock`]); past it [`LockGuard::is_held`] says no and [`LockGuard::lost`] resolves, even while a call hangs;
 //! - it is extended at a third of its ttl, the first time earlier, and tried again sooner after a failure;
 //! - what is dropped, cancelled or timed out is given back, even if the answer comes late;
 //! - a thousand waiting tasks of one client cost the service no more than one task, and are served in their order;
@@ -70,9 +70,12 @@ mod token;
 mod url;
 
 pub use async_trait::async_trait;
+#[expect(deprecated)]
+pub use backend::Ceiling;
 pub use backend::{
     About, Attempt, Backend, Capabilities, Claim, Contention, ExpiryClock, Extension, Fencing, Finding, Grant, Holder,
-    Level, MemoryBackend, Notice, Order, Page, Place, Release, Restart, Scope, TtlChange, TtlPer, Watching, contract,
+    Level, MemoryBackend, Mode, Notice, Order, Page, Place, Release, Restart, Scope, TtlChange, TtlPer, Watching,
+    contract,
 };
 pub use client::{Lease, LeaseState, Lock, LockClient, LockClientBuilder, LockGuard, LossReason, Lost};
 pub use clock::{BootTime, Clock};

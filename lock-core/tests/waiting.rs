@@ -243,7 +243,7 @@ async fn bad_input_is_refused_before_the_network() {
     for ttl in [Duration::ZERO, Duration::from_nanos(1), Duration::MAX, Duration::from_secs(24 * 60 * 60 + 1)] {
         let error = lock.clone().ttl(ttl).try_acquire().await.unwrap_err();
         assert_eq!(error.kind(), ErrorKind::InvalidConfig);
-        assert!(error.to_string().contains("100ms to 86400s"), "{error}");
+        assert!(error.to_string().contains("10ms to 86400s"), "{error}");
     }
     for bad in [
         lock.clone().label("x".repeat(257)),

@@ -6,7 +6,7 @@ use clap::{Command, CommandFactory};
 use clap_mangen::Man;
 use clap_mangen::roff::{Roff, roman};
 
-use crate::args::{CompletionsArgs, Lockctl, ManArgs};
+use crate::args::{CompletionsArgs, HelpArgs, Lockctl, ManArgs};
 use crate::exit::{Failure, Status};
 use crate::output::print;
 
@@ -19,17 +19,26 @@ pub(crate) fn completions(args: &CompletionsArgs) -> Result<Status, Failure> {
 
 /// Prints a page of the manual.
 pub(crate) fn man(args: &ManArgs) -> Result<Status, Failure> {
-    let mut lockctl = Lockctl::command();
-    lockctl.build();
-    let page = match &args.command {
-        None => lockctl,
-        Some(name) => lockctl.find_subcommand(name).cloned().ok_or_else(|| {
-            let message = format!("there is no command {name:?}; lockctl --help has all of them");
-            Failure::new(Status::USAGE, message)
-        })?,
-    };
+    let page = definition(args.command.as_deref())?;
     let text = written(&page).map_err(|error| Failure::system("can't write the manual", &error))?;
     print_bytes(&text)
+}
+
+/// Prints the same text as `--help`.
+pub(crate) fn help(args: &HelpArgs) -> Result<Status, Failure> {
+    print(&definition(args.command.as_deref())?.render_help().to_string())?;
+    Ok(Status::DONE)
+}
+
+/// Returns the definition of a subcommand, or of lockctl itself.
+fn definition(subcommand: Option<&str>) -> Result<Command, Failure> {
+    let mut lockctl = Lockctl::command();
+    lockctl.build();
+    let Some(name) = subcommand else { return Ok(lockctl) };
+    lockctl.find_subcommand(name).cloned().ok_or_else(|| {
+        let message = format!("there is no command {name:?}; lockctl --help has all of them");
+        Failure::new(Status::USAGE, message)
+    })
 }
 
 /// Text that is set in lines stays as it is. Otherwise a page would run them together.

@@ -39,3 +39,13 @@ async fn every_command_has_its_page_in_the_manual() {
     }
     assert_eq!(done(lockctl().args(["man", "nonsense"])).await.status, Some(64));
 }
+
+#[tokio::test]
+async fn the_help_subcommand_prints_the_same_as_the_flag() {
+    for command in [None, Some("run"), Some("inspect")] {
+        let help = done(lockctl().arg("help").args(command)).await;
+        assert!(help.status == Some(0) && help.stdout.contains("Usage: lockctl"), "{help:?}");
+        assert_eq!(help.stdout, done(lockctl().args(command).arg("--help")).await.stdout);
+    }
+    assert_eq!(done(lockctl().args(["help", "nonsense"])).await.status, Some(64));
+}

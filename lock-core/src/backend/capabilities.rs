@@ -20,6 +20,10 @@ pub struct Capabilities {
     pub expiry_slack_percent: u32,
     /// Whether the ttl belongs to each claim or to its session.
     pub ttl_per: TtlPer,
+    /// The former name of [`ttl_per`](Self::ttl_per). A backend may declare [`TtlPer::Session`] in either field, and
+    /// the client reports it in `ttl_per`.
+    #[deprecated(note = "use `ttl_per`; this field is only an input and does not follow `ttl_per`")]
+    pub ceiling: TtlPer,
     /// The shortest ttl that may be asked for.
     pub ttl_min: Duration,
     /// The longest ttl that may be asked for.
@@ -53,6 +57,8 @@ impl Capabilities {
             expiry_slack: Duration::ZERO,
             expiry_slack_percent: 0,
             ttl_per: TtlPer::Claim,
+            #[expect(deprecated)]
+            ceiling: TtlPer::Claim,
             ttl_min: Duration::from_millis(100),
             ttl_max: Duration::from_secs(24 * 60 * 60),
             ttl_change: TtlChange::Any,
@@ -71,7 +77,20 @@ impl Capabilities {
         let share = ttl.saturating_mul(self.expiry_slack_percent) / 100;
         ttl.saturating_add(share).saturating_add(self.expiry_slack)
     }
+
+    /// Applies what a backend declared through deprecated fields.
+    #[expect(deprecated)]
+    pub(crate) fn normalized(mut self) -> Self {
+        if self.ceiling == TtlPer::Session {
+            self.ttl_per = TtlPer::Session;
+        }
+        self
+    }
 }
+
+/// The former name of [`TtlPer`].
+#[deprecated(note = "use `TtlPer`")]
+pub type Ceiling = TtlPer;
 
 /// For tables and reports: each enum in one word, durations in whole milliseconds.
 #[cfg(feature = "serde")]
@@ -80,13 +99,14 @@ impl serde::Serialize for Capabilities {
         use serde::ser::SerializeStruct;
 
         let millis = |duration: Duration| u64::try_from(duration.as_millis()).unwrap_or(u64::MAX);
-        let mut fields = serializer.serialize_struct("Capabilities", 16)?;
+        let ttl_per = self.clone().normalized().ttl_per;
+        let mut fields = serializer.serialize_struct("Capabilities", 17)?;
         fields.serialize_field("scope", self.scope.as_str())?;
         fields.serialize_field("assumption", self.assumption)?;
         fields.serialize_field("expiry_clock", self.expiry_clock.as_str())?;
         fields.serialize_field("expiry_slack_ms", &millis(self.expiry_slack))?;
         fields.serialize_field("expiry_slack_percent", &self.expiry_slack_percent)?;
-        fields.serialize_field("ttl_per", self.ttl_per.as_str())?;
+        fields.serialize_field("ttl_per", ttl_per.as_str())?;
         fields.serialize_field("ttl_min_ms", &millis(self.ttl_min))?;
         fields.serialize_field("ttl_max_ms", &millis(self.ttl_max))?;
         fields.serialize_field("ttl_change", self.ttl_change.as_str())?;
@@ -97,6 +117,7 @@ impl serde::Serialize for Capabilities {
         fields.serialize_field("restart", self.restart.as_str())?;
         fields.serialize_field("can_list", &self.can_list)?;
         fields.serialize_field("can_force_release", &self.can_force_release)?;
+        fields.serialize_field("ceiling", ttl_per.as_str())?;
         fields.end()
     }
 }

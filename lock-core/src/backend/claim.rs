@@ -17,6 +17,8 @@ pub struct Claim {
     pub name: LockName,
     /// Whose claim it is. Each claim has an owner of its own; a later acquisition is another claim.
     pub owner: OwnerId,
+    /// The kind of access that the claim requests.
+    pub mode: Mode,
     /// How long a grant is to live without further calls.
     pub ttl: Duration,
     /// Whether the claim is allowed to stand in the service's queue. If not, nothing is left of it when it is refused.
@@ -41,7 +43,18 @@ impl Claim {
     }
 
     pub(crate) fn of(owner: OwnerId, about: About, name: LockName, ttl: Duration) -> Self {
-        Self { name, owner, ttl, may_queue: false, about, unsure: false, token: None, above: None, place: None }
+        Self {
+            name,
+            owner,
+            mode: Mode::Exclusive,
+            ttl,
+            may_queue: false,
+            about,
+            unsure: false,
+            token: None,
+            above: None,
+            place: None,
+        }
     }
 
     /// A claim for a lock with a random name, with which [`preflight`](Backend::preflight) finds out what the service
@@ -82,6 +95,15 @@ impl Claim {
         // Another program may have deleted all keys, for example.
         Err(Error::new(ErrorKind::Unavailable, "a lock that was taken on trial was gone at once"))
     }
+}
+
+/// The kind of access that a [`Claim`] requests.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
+#[non_exhaustive]
+pub enum Mode {
+    /// One holder at a time.
+    #[default]
+    Exclusive,
 }
 
 /// Who asks for a lock: shown to people who inspect it, and used for nothing else.

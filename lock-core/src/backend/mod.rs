@@ -20,8 +20,10 @@ use async_trait::async_trait;
 
 use crate::{Error, FencingToken, LockName, Result};
 
+#[expect(deprecated)]
+pub use self::capabilities::Ceiling;
 pub use self::capabilities::{Capabilities, ExpiryClock, Fencing, Notice, Order, Restart, Scope, TtlChange, TtlPer};
-pub use self::claim::{About, Claim, Place};
+pub use self::claim::{About, Claim, Mode, Place};
 pub use self::finding::{Finding, Level};
 pub use self::holder::Holder;
 pub use self::memory::MemoryBackend;

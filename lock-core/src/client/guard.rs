@@ -8,7 +8,7 @@ use tokio::sync::oneshot;
 use super::lease::End;
 use super::options::check_ttl;
 use crate::keeper::{Command, Shared, check_may_block};
-use crate::{Error, ErrorKind, Lease, Lost, Release, Result, TtlChange};
+use crate::{Error, ErrorKind, FencingToken, Lease, LeaseState, LockName, Lost, OwnerId, Release, Result, TtlChange};
 
 /// A held lock. Dropping it gives the lock back, in the background.
 ///
@@ -31,6 +31,43 @@ pub struct LockGuard {
 impl LockGuard {
     pub(crate) fn new(lease: Arc<Lease>, shared: Arc<Shared>) -> Self {
         Self { lease, shared }
+    }
+
+    // `Deref` does not apply to paths such as `LockGuard::token`, so these accessors are forwarded explicitly.
+
+    /// Returns the lock's name. See [`Lease::name`].
+    pub fn name(&self) -> &LockName {
+        self.lease.name()
+    }
+
+    /// Returns the ID of this acquisition. See [`Lease::owner`].
+    pub fn owner(&self) -> OwnerId {
+        self.lease.owner()
+    }
+
+    /// Returns the fencing token. See [`Lease::token`].
+    pub fn token(&self) -> FencingToken {
+        self.lease.token()
+    }
+
+    /// Returns the TTL that the service granted last. See [`Lease::ttl`].
+    pub fn ttl(&self) -> Duration {
+        self.lease.ttl()
+    }
+
+    /// Returns the time until the lease expires. See [`Lease::remaining`].
+    pub fn remaining(&self) -> Duration {
+        self.lease.remaining()
+    }
+
+    /// Returns whether the lock is held, by the local clock. See [`Lease::is_held`].
+    pub fn is_held(&self) -> bool {
+        self.lease.is_held()
+    }
+
+    /// Returns the state of the lease, by the local clock. See [`Lease::state`].
+    pub fn state(&self) -> LeaseState {
+        self.lease.state()
     }
 
     /// The lease, to be handed to whoever works under the lock. It does not keep the lock.

@@ -268,7 +268,7 @@ impl LockClientBuilder {
 
     /// What the backend promises.
     pub fn capabilities(&self) -> Capabilities {
-        self.backend.capabilities()
+        self.backend.capabilities().normalized()
     }
 
     /// Checks whether the backend allows the ttl and the label. Otherwise the first lock will find out.

@@ -56,7 +56,7 @@ impl Keeper {
             Err(error) => {
                 held.is_silent = true;
                 let now = self.shared.clock.now();
-                let again = now + (lease.ttl() / 20).clamp(PAUSE_MIN, PAUSE_MAX);
+                let again = now + (lease.ttl() / 20).clamp(self.min_interval(), PAUSE_MAX);
                 if held.extend_at != NEVER {
                     held.extend_at = if held.extend_at > now { held.extend_at.min(again) } else { again };
                 }
@@ -86,7 +86,7 @@ impl Keeper {
                 Answered { sent_at, extends, answer }
             }
         });
-        let limit = sent_at + shared.op_timeout.min(lease.ttl() / 4).max(PAUSE_MIN);
+        let limit = sent_at + shared.op_timeout.min(lease.ttl() / 4).max(self.min_interval());
         while let Some(end) = self.end(held, shared.clock.now()) {
             tokio::select! {
                 biased;
@@ -169,7 +169,12 @@ impl Keeper {
             return NEVER;
         }
         let after = (ttl / 3).mul_f32(part.start + (part.end - part.start) * fastrand::f32());
-        (sent_at + after).max(self.shared.clock.now() + PAUSE_MIN)
+        (sent_at + after).max(self.shared.clock.now() + self.min_interval())
+    }
+
+    /// Returns [`PAUSE_MIN`], or less if the requested TTL is too short to be extended at that interval.
+    fn min_interval(&self) -> Duration {
+        PAUSE_MIN.min(self.claim.ttl / 4)
     }
 }
 

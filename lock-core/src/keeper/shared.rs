@@ -53,7 +53,7 @@ pub(crate) struct Holding(Arc<Shared>);
 impl Shared {
     pub(crate) fn new(backend: Arc<dyn Backend>, clock: Clock, op_timeout: Duration, options: LockOptions) -> Self {
         Self {
-            capabilities: backend.capabilities(),
+            capabilities: backend.capabilities().normalized(),
             backend,
             clock,
             op_timeout,

@@ -120,7 +120,8 @@ async fn a_release_leaves_the_clients_other_locks_alone(t: &Trial) {
 
 /// Only claims that share a session may end together.
 async fn a_claim_that_ran_out_leaves_the_clients_other_locks_alone(t: &Trial) {
-    if t.capabilities().ttl_per == TtlPer::Session {
+    // Read through a client builder, which also applies the deprecated `ceiling` field.
+    if t.builder(t.open()).capabilities().ttl_per == TtlPer::Session {
         return;
     }
     let mut kept = t.contender();
