@@ -71,8 +71,7 @@ fn holder(directory: &LockDirectory<'_>, name: Option<&LockName>) -> Result<Opti
         LockState::Unknown(_) => match &seen.record {
             Ok(record) => record.holder(None),
             Err(damage) => name.map(|name| {
-                let mut holder =
-                    Holder::new(name.clone(), format!("unknown: record {} is damaged, {damage}", seen.generation));
+                let mut holder = Holder::new(name.clone(), format!("unknown: record {} {damage}", seen.generation));
                 holder.token = seen.generation.token().ok();
                 holder
             }),

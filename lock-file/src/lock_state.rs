@@ -28,7 +28,7 @@ impl<F> Seen<F> {
     pub(crate) fn state(&self, here: &ClockId) -> LockState<'_> {
         let record = match &self.record {
             Ok(record) => record,
-            Err(damage) => return LockState::Unknown(format!("record {} is damaged: {damage}", self.generation)),
+            Err(damage) => return LockState::Unknown(format!("record {} {damage}", self.generation)),
         };
         let Some(grant) = record.grant.as_ref().filter(|grant| grant.held) else { return LockState::Free(record) };
         let clock_id = &record.clock_id;

@@ -156,6 +156,10 @@ mod tests {
             assert_eq!(locks.acquire(&claim()).unwrap_err().kind(), ErrorKind::Denied);
         }
         synced(&earlier);
+        // A record in a newer format is not torn, and may be held.
+        fs::write(directory.path().join("a/0000000000000002"), "lock-file 2\n").unwrap();
+        assert_eq!(locks.acquire(&claim()).unwrap_err().kind(), ErrorKind::Denied);
+        fs::write(directory.path().join("a/0000000000000002"), "").unwrap();
         assert_eq!(locks.inspect(&first.name).unwrap(), None);
         // All tokens that could have been given out before the crash are skipped.
         assert_eq!(token(locks.acquire(&claim()).unwrap()), 1003);

@@ -127,7 +127,7 @@ pub(crate) async fn acquire<D: Directory>(directory: &D, ask: &Ask<'_>) -> Resul
                 }
                 return Ok(Attempt::Granted(Grant::new(token, left)));
             }
-            LockState::Unknown(why) => return Err(unknown(&why)),
+            LockState::Unknown(why) => return Err(unknown(&why, seen.record.as_ref().err())),
             LockState::Free(record) => record,
         };
         let (successor, must_reach_disk) = predecessor.successor(clock_id);
@@ -254,8 +254,11 @@ fn already_released() -> Error {
     Error::new(ErrorKind::Unexpected, "this claim has been released: a new try needs a new owner")
 }
 
-fn unknown(why: &str) -> Error {
-    let remedy = "if nobody works under this lock any more, free it with lockctl release --force";
+fn unknown(why: &str, damage: Option<&Damage>) -> Error {
+    let remedy = match damage {
+        Some(Damage::NewerFormat) => "upgrade this client to use the lock",
+        _ => "if nobody works under this lock any more, free it with lockctl release --force",
+    };
     Error::new(ErrorKind::Denied, format!("{why}; {remedy}"))
 }
 

@@ -149,6 +149,11 @@ impl Record {
 
     /// Reads a record, or says what is wrong with it.
     pub(crate) fn parse(bytes: &[u8]) -> Result<Self, Damage> {
+        // Checked first: a newer format may have another encoding or checksum, and a record that is mistaken for a torn
+        // one can be treated as free after a reboot.
+        if has_unknown_version(bytes) {
+            return Err(Damage::NewerFormat);
+        }
         let text = str::from_utf8(bytes).map_err(|_| Damage::Torn("it is not text"))?;
         let (body, check) = text.rsplit_once("check ").ok_or(Damage::Torn("it has no checksum"))?;
         if check.strip_suffix('\n') != Some(&checksum(body)) {
@@ -156,7 +161,7 @@ impl Record {
         }
         let mut lines = Lines(body);
         if lines.rest_of_line() != Some(HEAD) {
-            return Err(Damage::Foreign("another version of this library wrote it"));
+            return Err(Damage::Foreign("its first line names no format version"));
         }
         lines.record().ok_or(Damage::Foreign("its checksum is right and a line is not: another program wrote it"))
     }
@@ -178,13 +183,25 @@ pub(crate) enum Damage {
     Torn(&'static str),
     /// Somebody else has made it.
     Foreign(&'static str),
+    /// Its format version is unknown. It may be intact and held.
+    NewerFormat,
 }
 
+/// Completes a sentence that starts with the record.
 impl fmt::Display for Damage {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (Self::Torn(why) | Self::Foreign(why)) = self;
-        f.pad(why)
+        match self {
+            Self::Torn(why) | Self::Foreign(why) => write!(f, "is damaged: {why}"),
+            Self::NewerFormat => f.write_str("was written by a newer release (unknown format version)"),
+        }
     }
+}
+
+/// Returns whether the first line is `lock-file <version>` with a version other than ours.
+fn has_unknown_version(bytes: &[u8]) -> bool {
+    let line = bytes.split(|byte| *byte == b'\n').next().unwrap_or_default();
+    let version = line.strip_prefix(b"lock-file ").unwrap_or_default();
+    line != HEAD.as_bytes() && !version.is_empty() && version.iter().all(u8::is_ascii_graphic)
 }
 
 struct Text(String);

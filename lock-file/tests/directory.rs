@@ -112,12 +112,35 @@ async fn a_damaged_record_is_neither_held_nor_free() {
         fs::write(&record, &whole[..length]).unwrap();
         let error = backend.try_acquire(&claim("a")).await.unwrap_err();
         assert_eq!(error.kind(), ErrorKind::Denied, "{length}: {error}");
+        assert!(error.to_string().contains("is damaged"), "{length}: {error}");
         assert_eq!(backend.extend(&held).await.unwrap(), Extension::Lost);
         assert_eq!(backend.release(&held).await.unwrap(), Release::NotHeld);
         assert_eq!(backend.inspect(&held.name).await.unwrap().unwrap().token, Some(token));
     }
     assert_eq!(backend.force_release(&held.name, None).await.unwrap(), Release::Released);
     assert!(granted(backend.try_acquire(&claim("a")).await).token > token);
+}
+
+#[tokio::test]
+async fn an_unknown_format_version_is_reported_as_a_newer_release() {
+    let lab = Lab::new();
+    let backend = lab.backend();
+    let held = claim("a");
+    granted(backend.try_acquire(&held).await);
+    let record = lab.record("a");
+    let renumbered = fs::read_to_string(&record).unwrap().replace("lock-file 1", "lock-file 2");
+    for content in [renumbered.as_bytes(), b"lock-file 10\n\xff\0", b"lock-file 1.1\n"] {
+        fs::write(&record, content).unwrap();
+        let error = backend.try_acquire(&claim("a")).await.unwrap_err();
+        assert_eq!(error.kind(), ErrorKind::Denied);
+        let inspected = backend.inspect(&held.name).await.unwrap().unwrap();
+        let listed = backend.list("", None).await.unwrap().items.remove(0);
+        for message in [error.to_string(), inspected.owner, listed.owner] {
+            assert!(message.contains("written by a newer release"), "{message}");
+            assert!(!message.contains("force") && !message.contains("damaged"), "{message}");
+        }
+        assert_eq!(fs::read(lab.record("a")).unwrap(), content);
+    }
 }
 
 #[tokio::test]
