@@ -3,6 +3,7 @@
 
 mod access;
 mod outages;
+mod suite_sensitivity;
 mod support;
 mod waiting;
 mod wire;
@@ -37,6 +38,7 @@ fn main() -> ExitCode {
         access::a_missing_right_shows_before_there_is_a_lock,
         access::a_right_that_only_wakes_waiters_is_a_warning,
         access::a_server_that_is_not_fit_for_locks_is_refused,
+        suite_sensitivity::version_2_fails_a_backend_without_tombstones,
     ];
     run_tests(REDIS, tests)
 }

@@ -75,11 +75,12 @@ impl Backend for Unordered {
 }
 
 fn tests() -> Vec<Trial> {
-    let tests: [(&str, fn()); 11] = [
+    let tests: [(&str, fn()); 12] = [
         ("help_tells_of_every_option", help_tells_of_every_option),
         ("every_case_is_listed", every_case_is_listed),
         ("a_runner_is_told_beforehand_what_will_be_skipped", a_runner_is_told_beforehand_what_will_be_skipped),
         ("a_filter_chooses_and_exact_chooses_one", a_filter_chooses_and_exact_chooses_one),
+        ("filters_accept_a_former_case_name", filters_accept_a_former_case_name),
         ("skip_leaves_out", skip_leaves_out),
         ("a_skip_is_shown_with_its_reason", a_skip_is_shown_with_its_reason),
         ("a_failure_is_the_exit_status", a_failure_is_the_exit_status),
@@ -143,6 +144,15 @@ fn a_filter_chooses_and_exact_chooses_one() {
     assert!(said(&output).contains("running 1 test\n"), "{}", said(&output));
     let output = run("memory", &["--exact", QUICK, "--nocapture"]);
     assert!(said(&output).contains(&format!("test {QUICK} ... ok")), "{}", said(&output));
+}
+
+fn filters_accept_a_former_case_name() {
+    let former = "watching::the_next_in_line_is_called";
+    let lists_it = |arguments: &[&str]| {
+        String::from_utf8(run("memory", arguments).stdout).unwrap().contains("the_next_in_the_queue_is_called")
+    };
+    assert!(lists_it(&["--list", "--exact", former]));
+    assert!(!lists_it(&["--list", "--skip", former]));
 }
 
 fn skip_leaves_out() {

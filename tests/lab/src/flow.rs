@@ -64,6 +64,11 @@ impl Settings {
         }
     }
 
+    /// Holds back the traffic of all existing connections.
+    pub(crate) fn forget(&mut self) {
+        self.forgotten_before = self.next_age();
+    }
+
     pub(crate) fn set(&mut self, direction: Direction, flow: Flow) {
         match direction {
             Direction::ToServer => self.to_server = flow,

@@ -4,7 +4,7 @@ use std::sync::{LazyLock, Mutex, PoisonError, mpsc};
 use lock_conformance::Network;
 use tokio::runtime::Runtime;
 
-use crate::{Direction, Flow, Relay};
+use crate::{Direction, Flow, Relay, Settings};
 
 /// A network of its own between one client and the server at `target`, for `Service::with_link` of the conformance suite: where
 /// the client connects to, and what makes the network good or bad.
@@ -26,13 +26,15 @@ pub fn link(target: SocketAddr) -> (SocketAddr, impl Fn(Network) + Send + Sync +
         if before == Network::RepliesLost {
             relay.reset();
         }
+        if network == Network::Forgotten {
+            return relay.heal_and(Settings::forget);
+        }
         relay.heal();
         match network {
             Network::Healthy => {}
             Network::Slow(by) => relay.set(Direction::ToClient, Flow::Delay(by)),
             Network::RepliesLost => relay.set(Direction::ToClient, Flow::Swallow),
             Network::Silent => relay.black_hole(),
-            Network::Forgotten => relay.forget(),
             Network::Refused => {
                 relay.refuse();
                 relay.reset();

@@ -112,7 +112,7 @@ impl Relay {
     /// Silently holds back everything on present connections, while new ones work, as behind a router that was
     /// restarted. What is sent over the old ones arrives after [`heal`](Self::heal).
     pub fn forget(&self) {
-        self.change(|settings| settings.forgotten_before = settings.next_age());
+        self.change(Settings::forget);
     }
 
     /// Refuses new connections, as if no server were running. Present ones stay as they are.
@@ -134,13 +134,19 @@ impl Relay {
     ///
     /// If the system has no file descriptor for listening again after [`refuse`](Self::refuse).
     pub fn heal(&self) {
+        self.heal_and(|_| {});
+    }
+
+    /// Heals the relay and applies `change` atomically, so that no held traffic passes in between.
+    pub(crate) fn heal_and(&self, change: impl FnOnce(&mut Settings)) {
         let mut listener = self.network.listener();
         if listener.is_none() {
             *listener = Some(self.network.port.listen().expect("the port is reserved for this relay"));
         }
         self.change(|settings| {
             let (age, reset_before) = (settings.age, settings.reset_before);
-            *settings = Settings { age, reset_before, ..Settings::passing_to(settings.target) }
+            *settings = Settings { age, reset_before, ..Settings::passing_to(settings.target) };
+            change(settings);
         });
     }
 

@@ -2,6 +2,7 @@
 
 pub(crate) mod case;
 pub(crate) mod failure;
+mod former_names;
 pub(crate) mod need;
 pub(crate) mod pace;
 pub(crate) mod pins;
@@ -56,7 +57,7 @@ pub(crate) type Connect = Box<dyn Fn(&str) -> Instance + Send + Sync>;
 
 impl Suite {
     /// The newest version of the suite that this crate has.
-    pub const VERSION: u32 = 1;
+    pub const VERSION: u32 = 2;
 
     /// A suite for a backend whose service is already there. `service` is a [`Service`], or just a function that opens
     /// another backend instance, as another client would. All instances must see the same locks.
@@ -98,7 +99,8 @@ impl Suite {
     }
 
     /// Pins the cases that this backend skips because of its [`Capabilities`], by their full names. The run fails if it
-    /// skips other cases, or fewer. Cases without their hook need no pin.
+    /// skips other cases, or fewer. Cases without their hook need no pin. The former names of renamed and removed cases
+    /// are accepted.
     ///
     /// By default no skip is expected, so that a promise that is given up by accident gets noticed.
     #[must_use]
@@ -117,8 +119,14 @@ impl Suite {
 
     /// Runs the cases of the suite up to this version. Later ones are shown as ignored.
     ///
-    /// By default it is 1. Minor releases of this crate add cases in a new version, so that they turn nobody's run red
-    /// without being asked for. [`Suite::VERSION`] is always the newest.
+    /// The default is 1. New cases and stricter checks go into a new version, so that updating this crate does not fail
+    /// a run that passed. [`Suite::VERSION`] is always the newest.
+    ///
+    /// Version 2 has the cases of version 1, with two stricter checks for services with a [link](Service::with_link):
+    ///
+    /// - The release that has to stop a delayed acquire request is sent only after the backend has reconnected.
+    /// - The cases that use [`Network::Forgotten`](crate::Network::Forgotten) fail if the link ignores it. This is
+    ///   detected only if the service responds within 50 ms.
     #[must_use]
     pub fn with_version(mut self, version: u32) -> Self {
         self.version = version;
@@ -264,7 +272,7 @@ impl Suite {
             // Paused time belongs to one runtime, and so must the locks that depend on it.
             let service = if self.paused_time { (self.start)().map(Arc::new) } else { self.service() };
             let service = service.map_err(|reason| Failure::new(Evidence::Panic, reason))?;
-            Trial::new(service, pace, self.paused_time)
+            Trial::new(service, pace, self.paused_time, self.version)
         };
         let limit = pace.limit(trial.capabilities());
         let run =

@@ -1,5 +1,10 @@
 use crate::suite::failure::{Evidence, Failure, Outcome};
+use crate::suite::former_names::{REMOVED, updated};
 use crate::{Suite, cases};
+
+/// Version 1 was released both with and without this case, so its skip needs no pin. Other cases need the same
+/// capability, and their pins detect its loss.
+const OPTIONAL_PIN: &str = "watching::a_watch_whose_connection_broke_does_not_sleep_on";
 
 impl Suite {
     /// Whether exactly those cases are skipped that were pinned.
@@ -7,7 +12,8 @@ impl Suite {
         if self.is_in_use {
             return Outcome::Passed;
         }
-        let mut pinned = self.expected_skips.clone();
+        let mut pinned: Vec<String> = self.expected_skips.iter().map(|pin| updated(pin)).collect();
+        pinned.retain(|pin| !REMOVED.contains(&pin.as_str()));
         let checked = self.offers(|offer| {
             let (mut wrong, mut skipped) = (Vec::new(), Vec::new());
             for case in cases::all().filter(|case| case.since <= self.version) {
@@ -19,7 +25,7 @@ impl Suite {
                     skipped.push(format!("{name:?},"));
                 }
                 match (reason, pinned.len() < before) {
-                    (Some(reason), false) => {
+                    (Some(reason), false) if name != OPTIONAL_PIN => {
                         wrong.push(format!("{name:?} is skipped and not expected to be: it {reason}"));
                     }
                     (None, true) => wrong.push(format!("{name:?} is expected to be skipped and runs")),

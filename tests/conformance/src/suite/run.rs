@@ -9,6 +9,7 @@ use libtest_mimic::{Arguments, Completion, Failed};
 use crate::cases;
 use crate::process::serving::{ADDRESS, serve};
 use crate::suite::failure::Outcome;
+use crate::suite::former_names;
 use crate::suite::report::Report;
 use crate::{Case, Suite};
 
@@ -79,6 +80,9 @@ fn run(suites: impl IntoIterator<Item = Suite>, arguments: impl IntoIterator<Ite
         println!("{OWN_HELP}");
     }
     let mut arguments = Arguments::from_iter(rest);
+    for filter in arguments.filter.iter_mut().chain(&mut arguments.skip) {
+        *filter = former_names::updated(filter);
+    }
     arguments.test_threads.get_or_insert(suites.iter().map(|suite| suite.at_once).sum());
     let is_one = suites.len() == 1;
     let runs = suites.into_iter().map(|suite| (suite, Arc::new(Report::new()))).collect::<Vec<_>>();

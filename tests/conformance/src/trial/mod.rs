@@ -1,6 +1,7 @@
 //! What a case is written in: one run of it, the clients that take part, and their verbs.
 
 pub(crate) mod contender;
+mod dead_connections;
 pub(crate) mod hints;
 pub(crate) mod hooks;
 pub(crate) mod instance;
@@ -41,6 +42,7 @@ const CLOCKS_DIFFER: Duration = Duration::from_secs(4);
 pub(crate) struct Trial {
     service: Arc<Service>,
     paused_time: bool,
+    version: u32,
     capabilities: Capabilities,
     pace: Pace,
     name: LockName,
@@ -57,7 +59,7 @@ pub(crate) struct Trial {
 
 impl Trial {
     /// To be called within the case's runtime, whose time may be paused.
-    pub(crate) fn new(service: Arc<Service>, pace: Pace, paused_time: bool) -> Self {
+    pub(crate) fn new(service: Arc<Service>, pace: Pace, paused_time: bool, version: u32) -> Self {
         let clock = if paused_time { Clock::tokio() } else { Clock::system() };
         let capabilities = (service.open)(Duration::ZERO).capabilities();
         let (story, name) = (Story::beginning_now(&clock), random_name());
@@ -65,6 +67,7 @@ impl Trial {
         Self {
             service,
             paused_time,
+            version,
             capabilities,
             pace,
             name,
@@ -77,6 +80,11 @@ impl Trial {
             clients,
             promised,
         }
+    }
+
+    /// The suite version that the run requested.
+    pub(crate) fn version(&self) -> u32 {
+        self.version
     }
 
     /// The case's own lock, which nobody outside of it uses.

@@ -19,6 +19,14 @@ pub(crate) fn memory() -> Service {
 
 /// The same, with each backend instance wrapped by `over`, between the client and its network.
 pub(crate) fn remote<B: Backend>(over: impl Fn(Remote) -> B + Clone + Send + Sync + 'static) -> Service {
+    remote_with_relay(over, Some)
+}
+
+/// The same, with a relay that applies the state that `relay` returns instead of the requested one, or changes nothing.
+pub(crate) fn remote_with_relay<B: Backend>(
+    over: impl Fn(Remote) -> B + Clone + Send + Sync + 'static,
+    relay: fn(Network) -> Option<Network>,
+) -> Service {
     let store = MemoryBackend::with_clock(Clock::tokio());
     // What a restart breaks is under way everywhere.
     let restarts = watch::Sender::new(0_u64);
@@ -48,7 +56,11 @@ pub(crate) fn remote<B: Backend>(over: impl Fn(Remote) -> B + Clone + Send + Syn
         .with_link(move || {
             let remote = links.0();
             let wire = Arc::clone(&remote.wire);
-            (links.1(remote), move |now| wire.send_modify(|wire| wire.set(now)))
+            (links.1(remote), move |requested| {
+                if let Some(network) = relay(requested) {
+                    wire.send_modify(|wire| wire.set(network));
+                }
+            })
         })
         .with_restart(move || {
             restarts.send_modify(|restarts| *restarts += 1);
@@ -63,6 +75,7 @@ pub(crate) struct Remote {
     wire: Arc<watch::Sender<Wire>>,
     restarts: watch::Receiver<u64>,
     redials: bool,
+    connects_per_request: bool,
 }
 
 /// The network of one client, and its connection.
@@ -97,7 +110,13 @@ const REDIALS_AFTER: Duration = Duration::from_millis(100);
 impl Remote {
     fn new(memory: MemoryBackend, restarts: &watch::Sender<u64>) -> Self {
         let wire = Wire { network: Network::Healthy, connection: 1, forgotten: 0 };
-        Self { memory, wire: Arc::new(watch::Sender::new(wire)), restarts: restarts.subscribe(), redials: true }
+        Self {
+            memory,
+            wire: Arc::new(watch::Sender::new(wire)),
+            restarts: restarts.subscribe(),
+            redials: true,
+            connects_per_request: false,
+        }
     }
 
     /// The same client, which never changes its connection.
@@ -106,12 +125,21 @@ impl Remote {
         Self { redials: false, ..self.clone() }
     }
 
+    /// The same client, which opens a new connection for each request. It supports one request at a time.
+    #[allow(dead_code, reason = "only one test program uses it")]
+    pub(crate) fn connecting_per_request(self) -> Self {
+        Self { connects_per_request: true, ..self }
+    }
+
     /// Sends a request, lets the service answer it, and waits for the answer.
     async fn ask<T, F>(&self, request: impl FnOnce(MemoryBackend) -> F + Send + 'static) -> Result<T>
     where
         T: Send + 'static,
         F: Future<Output = Result<T>> + Send + 'static,
     {
+        if self.connects_per_request {
+            self.wire.send_modify(|wire| wire.connection += 1);
+        }
         let (answer, answered) = oneshot::channel();
         let (memory, mut wire, connection) =
             (self.memory.clone(), self.wire.subscribe(), self.wire.borrow().connection);

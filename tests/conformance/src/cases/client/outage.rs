@@ -193,6 +193,9 @@ async fn is_lost_in_time(t: &Trial, network: Network) {
 
 /// Field case A6: a router forgot the connection, and the service answers over new ones.
 async fn a_connection_that_fell_silent_is_replaced(t: &Trial) {
+    if t.version() >= 2 {
+        t.check_link_forgets().await;
+    }
     let (client, link) = t.client_over_link();
     let ttl = (t.double_ttl() * 2).min(t.capabilities().ttl_max);
     let (guard, rival) = rivals(t, &client, Network::Forgotten, ttl).await;

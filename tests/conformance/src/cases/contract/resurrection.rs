@@ -6,6 +6,7 @@ use tokio::time::{sleep, timeout};
 
 use crate::Trial;
 use crate::suite::case::cases;
+use crate::suite::failure::too_slow;
 use crate::suite::service::Network;
 
 cases! { "5_no_resurrection":
@@ -103,6 +104,9 @@ async fn of_many_asks_given_up_none_lands_after_its_release(t: &Trial) {
 /// Field case A1, over two connections, between which there is no order: the release went over a new one, and what had
 /// been sent over the old one arrives only after it.
 async fn an_ask_over_an_old_connection_does_not_land_after_the_release(t: &Trial) {
+    if t.version() >= 2 {
+        t.check_link_forgets().await;
+    }
     let (mut first, link) = t.contender_over_link();
     let mut before = first.sibling_for(&t.name_with("/before"));
     before.acquires().await;
@@ -110,6 +114,10 @@ async fn an_ask_over_an_old_connection_does_not_land_after_the_release(t: &Trial
     // It may be answered, if the backend asks again over another connection.
     let _ = timeout(t.ttl(), first.tries_and_may_fail()).await;
     first.is_unsure();
+    // A release that also entered the dead connection would arrive after the delayed request and undo it.
+    if t.version() >= 2 && !t.reaches_service(&first).await {
+        too_slow("the backend did not replace its dead connection");
+    }
     t.answered(|| async {
         let release = timeout(t.op_timeout(), first.backend().release(&first.claim())).await;
         release.unwrap_or_else(|_| Err(Error::new(ErrorKind::Unavailable, "the release was not answered in time")))
