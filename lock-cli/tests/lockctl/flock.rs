@@ -7,6 +7,7 @@ use std::time::Duration;
 use lock_core::Clock;
 use tokio::process::{Child, Command};
 
+use crate::default_directory::isolated_lockctl;
 use crate::support::{Done, Locks, Output, done, finished};
 
 /// Each program, and what it locks.
@@ -125,7 +126,7 @@ async fn a_script_that_locks_itself_runs_once_at_a_time() {
 /// Cron sends what a job prints.
 #[tokio::test]
 async fn a_job_of_cron_sends_no_mail() {
-    let name = format!("lockctl-test/{:032x}", fastrand::u128(..));
+    let name = "job";
     let as_cron_does = |job: String| {
         let mut shell = Command::new("sh");
         shell.args(["-c", &job]).env_clear();
@@ -133,8 +134,9 @@ async fn a_job_of_cron_sends_no_mail() {
         shell.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped()).kill_on_drop(true);
         shell
     };
-    let lockctl = env!("CARGO_BIN_EXE_lockctl");
     let locks = Locks::new();
+    let with_url = format!("LOCK_URL={} {}", locks.url(), env!("CARGO_BIN_EXE_lockctl"));
+    let lockctl = isolated_lockctl(&locks).await.unwrap_or(with_url);
     let (held, over) = (locks.path("held"), locks.path("over"));
     let (held, over) = (held.display(), over.display());
     // One of them is there already, one waits for it, and one is skipped.

@@ -5,6 +5,7 @@ mod config;
 #[cfg(feature = "conformance")]
 mod conformance;
 mod counter;
+mod default_directory;
 mod flock;
 mod loss;
 mod manual;

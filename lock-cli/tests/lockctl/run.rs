@@ -6,7 +6,7 @@ use rustix::process::Signal;
 use tokio::io::AsyncWriteExt;
 use tokio::task::JoinSet;
 
-use crate::support::{Locks, Output, STAY, done, finished, lives, lockctl, pid, send};
+use crate::support::{Locks, Output, STAY, done, finished, lives, pid, send};
 
 #[tokio::test]
 async fn the_first_command_of_the_readme_runs() {
@@ -52,9 +52,6 @@ async fn a_lock_within_a_lock_is_of_the_same_service() {
         assert!(list.contains(r#""name":"inner""#) && list.contains(r#""name":"outer""#), "{list}");
         assert_eq!((names.clone().next(), names.last()), (Some("inner"), Some("outer")));
     }
-    let mut outer = lockctl();
-    outer.args(["run", "lockctl-test", "--", "sh", "-c", "echo $LOCK_URL"]);
-    assert_eq!(done(&mut outer).await.stdout, "file:\n");
 }
 
 /// On a busy machine its watchdog may end later.

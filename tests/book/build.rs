@@ -1,0 +1,19 @@
+//! Copies the pages for the doc tests, with `"file:"` redirected away from the user's real lock directory.
+use std::error::Error;
+use std::path::PathBuf;
+use std::{env, fs};
+
+fn main() -> Result<(), Box<dyn Error>> {
+    println!("cargo:rerun-if-changed=../../docs");
+    let out = PathBuf::from(env::var("OUT_DIR")?);
+    let url = format!("file:{}", out.join("locks").display());
+    fs::create_dir_all(out.join("docs"))?;
+    for page in fs::read_dir("../../docs")? {
+        let page = page?;
+        if page.path().extension().is_some_and(|extension| extension == "md") {
+            let text = fs::read_to_string(page.path())?.replace(r#""file:""#, &format!("{url:?}"));
+            fs::write(out.join("docs").join(page.file_name()), text)?;
+        }
+    }
+    Ok(())
+}
