@@ -7,6 +7,7 @@
 //! - [`write_certificates()`] is for servers and clients that speak TLS.
 //! - [`acquires`], [`is_refused`] and [`soon`] ask a backend as a client does, when a test knows the answer.
 //! - [`run_tests`] runs tests that need a server's program, and says so where it is missing.
+//! - [`Extra`] marks the slow tests that only `scripts/test --full` runs.
 //!
 //! Everything stays on 127.0.0.1. Linux only: it takes `/proc`, `setpriv` and what Linux does with ports.
 mod asking;
@@ -14,6 +15,7 @@ mod certificates;
 mod connection;
 mod counts;
 mod etcd;
+mod extra;
 mod flow;
 mod lifeline;
 mod link;
@@ -36,6 +38,7 @@ pub use asking::{PATIENCE, USUAL_TTL, acquires, is_refused, refusal, soon};
 pub use certificates::write_certificates;
 pub use counts::{Counts, Traffic};
 pub use etcd::{ETCD, etcd};
+pub use extra::Extra;
 pub use flow::{Direction, Flow};
 pub use link::link;
 pub use port::Port;

@@ -6,7 +6,7 @@ use libtest_mimic::{Arguments, Completion, Trial};
 use tokio::runtime::Runtime;
 use tokio::time::timeout;
 
-use crate::Program;
+use crate::{Extra, Program};
 
 /// Longer than any test takes on a busy machine, unless it is stuck.
 const PATIENCE: Duration = Duration::from_secs(300);
@@ -35,9 +35,9 @@ pub fn run_tests(program: Program, tests: impl IntoIterator<Item = (&'static str
 /// Like [`run_tests`], for tests that need different programs or none.
 pub fn run_tests_with(tests: impl IntoIterator<Item = (Option<Program>, (&'static str, Test))>) -> ExitCode {
     let trials = tests.into_iter().map(|(program, (name, test))| {
-        let missing = program.and_then(|program| program.reason_to_skip());
+        let skipped = Extra::reason_to_skip(name).or_else(|| program?.reason_to_skip());
         Trial::ignorable_test(name, move || {
-            if let Some(reason) = missing {
+            if let Some(reason) = skipped {
                 return Ok(Completion::ignored_with(reason));
             }
             // Two threads: a test may block one, and what it runs in the background goes on.

@@ -1,0 +1,71 @@
+//! An empty lock service of any backend.
+use std::net::SocketAddr;
+use std::path::PathBuf;
+
+use lock_lab::{ETCD, Program, REDIS, Server, ZOOKEEPER, etcd, redis, zookeeper};
+use tempfile::TempDir;
+
+use crate::support::Locks;
+use crate::version::Version;
+
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Kind {
+    File,
+    Redis,
+    Redlock,
+    Etcd,
+    ZooKeeper,
+}
+
+impl Kind {
+    pub(crate) fn scheme(self) -> String {
+        format!("{self:?}").to_lowercase()
+    }
+
+    pub(crate) fn program(self) -> Option<Program> {
+        match self {
+            Self::File => None,
+            Self::Redis | Self::Redlock => Some(REDIS),
+            Self::Etcd => Some(ETCD),
+            Self::ZooKeeper => Some(ZOOKEEPER),
+        }
+    }
+}
+
+pub(crate) struct Deployment {
+    pub(crate) kind: Kind,
+    servers: Vec<Server>,
+    temporary: TempDir,
+}
+
+impl Deployment {
+    pub(crate) async fn start(kind: Kind) -> Self {
+        let servers = match kind {
+            Kind::File => Vec::new(),
+            Kind::Redis => vec![Server::start(redis).await.unwrap()],
+            Kind::Redlock => Server::start_together(|ports: [_; 3]| ports.map(redis)).await.unwrap().into(),
+            Kind::Etcd => Server::start_together(|[a, b]| etcd([a], [b])).await.unwrap().into(),
+            Kind::ZooKeeper => Server::start_together(|[a, b, c]| zookeeper([a], [b], [c])).await.unwrap().into(),
+        };
+        Self { kind, servers, temporary: TempDir::new().unwrap() }
+    }
+
+    pub(crate) fn addresses(&self) -> Vec<SocketAddr> {
+        self.servers.iter().map(Server::address).collect()
+    }
+
+    /// Returns the directory of the file backend.
+    pub(crate) fn directory(&self) -> PathBuf {
+        self.temporary.path().join("locks")
+    }
+
+    /// Returns a lockctl of `version` that uses this service.
+    pub(crate) fn lockctl(&self, version: Version) -> Locks {
+        let hosts: Vec<_> = self.addresses().iter().map(ToString::to_string).collect();
+        let url = match self.kind {
+            Kind::File => format!("file:{}", self.directory().display()),
+            kind => format!("{}://{}", kind.scheme(), hosts.join(",")),
+        };
+        Locks::at(url).by(version.binary())
+    }
+}

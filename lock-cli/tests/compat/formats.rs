@@ -1,0 +1,109 @@
+//! lockctl reads every released format, and writes the newest one.
+//!
+//! `fixtures/<scheme>/<release>.toml` has what a service stores for a held lock. Values that differ between runs are
+//! `<placeholders>`.
+use std::collections::BTreeMap;
+use std::fs;
+use std::os::unix::fs::MetadataExt;
+use std::time::{Duration, UNIX_EPOCH};
+
+use lock_core::Clock;
+use regex::{Captures, Regex};
+use serde_json::{Value, json};
+
+use crate::deployment::{Deployment, Kind};
+use crate::file_store::{PIPE, SLOT, deadline};
+use crate::job::{Job, LABEL, assert_holders};
+use crate::store::{Entries, dump, load};
+use crate::support::done;
+use crate::version::Version;
+
+/// Returns the formats that `version` reads, oldest first. It writes the last one.
+fn formats(kind: Kind, version: Version) -> &'static [&'static str] {
+    match (kind, version) {
+        (Kind::File, Version::Released("064b90e") | Version::Current) => &["37a5ff3", "064b90e"],
+        (_, Version::Released("064b90e") | Version::Current) => &["064b90e"],
+        (_, Version::Released(commit)) => panic!("the formats of {commit} are not listed"),
+    }
+}
+
+/// Returns the entries of a fixture, by lock name.
+fn fixture(kind: Kind, release: &str) -> BTreeMap<String, Entries> {
+    let path = format!("{}/tests/compat/fixtures/{}/{release}.toml", env!("CARGO_MANIFEST_DIR"), kind.scheme());
+    toml::from_str(&fs::read_to_string(path).unwrap()).unwrap()
+}
+
+/// A stored lock is reported in full, excludes other clients, and is followed by a higher token.
+pub(crate) async fn are_read(kind: Kind, version: Version) {
+    for (name, templates) in formats(kind, version).iter().flat_map(|release| fixture(kind, release)) {
+        let deployment = Deployment::start(kind).await;
+        let locks = deployment.lockctl(version);
+        // Ahead of the clock, so that the next token has to come from the stored data.
+        let token = (Clock::wall() + Duration::from_secs(5)).duration_since(UNIX_EPOCH).unwrap().as_micros();
+        let mut holder = json!({
+            "name": name, "owner": "0123456789abcdef0123456789abcdef", "token": token, "label": LABEL,
+            "host": "app-3", "pid": 4711, "since": "2023-11-14T22:13:20Z",
+        });
+        let example = |template: &str| fill(template, |name| placeholder(name, &holder).0);
+        let entries = templates.iter().map(|(key, value)| (example(key), example(value))).collect();
+        let loaded = load(&deployment, &entries).await;
+        if let Some(token) = loaded.token {
+            holder["token"] = token.into();
+        }
+
+        assert_holders(&locks, &[&holder]).await;
+        let refused = done(&mut locks.run(&name, &["-n"], "true")).await;
+        assert_eq!(refused.status, Some(75), "{refused:?}");
+        assert_eq!(locks.json(&["release", &name, "--force", "--json"]).await["released"], true);
+        let next = Job::start(&locks, &name).await;
+        assert!(next.token > holder["token"].as_u64().unwrap(), "token {} after {holder}", next.token);
+        next.finish().await;
+    }
+}
+
+/// A held lock is stored exactly as in the newest fixture.
+pub(crate) async fn are_written(kind: Kind, version: Version) {
+    for (name, templates) in fixture(kind, formats(kind, version).last().unwrap()) {
+        let deployment = Deployment::start(kind).await;
+        let job = Job::start(&deployment.lockctl(version), &name).await;
+        let text = |entries: Entries| entries.iter().map(|(key, value)| format!("{key} = {value}\n")).collect();
+        let stored: String = text(dump(&deployment).await);
+        let expected: String = text(templates);
+        let pattern = fill(&regex::escape(&expected), |name| placeholder(name, &job.holder).1);
+        let matches = Regex::new(&format!("^{pattern}$")).unwrap().is_match(&stored);
+        assert!(matches, "the stored format has changed; expected:\n{expected}\nfound:\n{stored}");
+        job.finish().await;
+    }
+}
+
+fn fill(template: &str, value: impl Fn(&str) -> String) -> String {
+    Regex::new(r"<(\w+)>").unwrap().replace_all(template, |found: &Captures<'_>| value(&found[1])).into_owned()
+}
+
+/// Returns a placeholder's value for loading, and the pattern that a written value has to match.
+fn placeholder(name: &str, holder: &Value) -> (String, String) {
+    let exactly = |value: &dyn ToString| (value.to_string(), regex::escape(&value.to_string()));
+    let like = |example: &dyn ToString, pattern: &str| (example.to_string(), pattern.to_owned());
+    let token = holder["token"].as_u64().unwrap();
+    let owner = holder["owner"].as_str().unwrap();
+    match name {
+        "owner" => exactly(&owner),
+        "owner_uuid" => exactly(&[0..8, 8..12, 12..16, 16..20, 20..32].map(|part| &owner[part]).join("-")),
+        "token" => exactly(&token),
+        "padded_token" => exactly(&format!("{token:016}")),
+        "next_token" => exactly(&(token + 1)),
+        "reserved_token" => exactly(&(token + 1000)),
+        "pid" => exactly(&holder["pid"]),
+        "host" => exactly(&holder["host"].as_str().unwrap()),
+        "boot_id" => exactly(&fs::read_to_string("/proc/sys/kernel/random/boot_id").unwrap().trim()),
+        "time_namespace" => exactly(&fs::metadata("/proc/self/ns/time").map_or(0, |namespace| namespace.ino())),
+        "machine_id" => like(&"machine", r"\S+"),
+        "sequence" => like(&"0000000000", r"\d{10}"),
+        "since_ms" => like(&"1700000000123", r"\d{13}"),
+        "since_ns" => like(&"1700000000123456789", r"\d{19}"),
+        "deadline_ns" => like(&deadline().as_nanos(), r"\d{11,}"),
+        "pipe" => like(&PIPE, r"\S+"),
+        "slot" => like(&SLOT, r"\d+"),
+        _ => panic!("unknown placeholder <{name}>"),
+    }
+}

@@ -1,0 +1,81 @@
+//! Compatibility with earlier releases: lockctl's interface, the stored formats, and mixed-version operation.
+//!
+//! The pins and fixtures also run against the released binaries, which shows that they describe those releases.
+#![cfg(test)]
+
+mod deployment;
+mod file_store;
+mod formats;
+mod interface_064b90e;
+mod job;
+mod mixed;
+mod store;
+#[allow(dead_code, reason = "shared with other test programs")]
+#[path = "../lockctl/support.rs"]
+mod support;
+mod version;
+
+use std::process::ExitCode;
+
+use lock_lab::{Extra, Program, REDIS, Test, run_tests_with, tests};
+
+use crate::deployment::Kind;
+use crate::support::Locks;
+use crate::version::Version::{Current, Released};
+
+type Named = (&'static str, Test);
+
+/// Names each async call after its own text.
+macro_rules! calls {
+    ($($call:expr),+ $(,)?) => { [$((stringify!($call), (|| Box::pin($call)) as Test)),+] };
+}
+
+/// The tests that every backend runs.
+macro_rules! on_backends {
+    ($($kind:ident),+) => {
+        [$(needing(
+            Kind::$kind.program(),
+            calls![formats::are_read(Kind::$kind, Current), formats::are_written(Kind::$kind, Current)],
+            calls![
+                formats::are_read(Kind::$kind, Released("064b90e")),
+                formats::are_written(Kind::$kind, Released("064b90e")),
+                mixed::hand_over(Kind::$kind, Released("064b90e")),
+                mixed::contend(Kind::$kind, Released("064b90e")),
+                mixed::list_and_inspect(Kind::$kind, Released("064b90e")),
+                mixed::force_release(Kind::$kind, Released("064b90e")),
+            ],
+        )),+].concat()
+    };
+}
+
+fn main() -> ExitCode {
+    let interface = needing(
+        Some(REDIS),
+        calls![
+            interface_064b90e::flags(Current),
+            interface_064b90e::exit_statuses(Current),
+            interface_064b90e::json_fields(Current),
+        ],
+        calls![
+            interface_064b90e::flags(Released("064b90e")),
+            interface_064b90e::exit_statuses(Released("064b90e")),
+            interface_064b90e::json_fields(Released("064b90e")),
+        ],
+    );
+    let restored = needing(None, tests![backends_report_ceiling_beside_ttl_per], []);
+    run_tests_with([interface, restored, on_backends!(File, Redis, Redlock, Etcd, ZooKeeper)].concat())
+}
+
+fn needing(
+    program: Option<Program>,
+    default: impl IntoIterator<Item = Named>,
+    with_releases: impl IntoIterator<Item = Named>,
+) -> Vec<(Option<Program>, Named)> {
+    default.into_iter().chain(Extra::RELEASES.tests(with_releases)).map(|test| (program, test)).collect()
+}
+
+async fn backends_report_ceiling_beside_ttl_per() {
+    for backend in Locks::new().json(&["backends", "--json"]).await.as_array().unwrap() {
+        assert!(backend["ceiling"].is_string() && backend["ceiling"] == backend["ttl_per"], "{backend}");
+    }
+}

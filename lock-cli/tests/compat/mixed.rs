@@ -1,0 +1,80 @@
+//! A released lockctl and the current one share a service.
+use std::fs;
+
+use crate::deployment::{Deployment, Kind};
+use crate::job::{Job, assert_holders};
+use crate::support::{Locks, done, finished};
+use crate::version::Version;
+
+async fn start(kind: Kind, release: Version) -> (Deployment, Locks, Locks) {
+    let deployment = Deployment::start(kind).await;
+    let old = deployment.lockctl(release);
+    let new = deployment.lockctl(Version::Current);
+    (deployment, old, new)
+}
+
+/// Each version excludes the other, which then acquires the lock with a higher token.
+pub(crate) async fn hand_over(kind: Kind, release: Version) {
+    let (_deployment, old, new) = start(kind, release).await;
+    let mut holder = Job::start(&old, "a").await;
+    for waiter in [&new, &old, &new] {
+        let token = holder.token;
+        let release = async {
+            let refused = done(&mut waiter.run("a", &["-n"], "echo ran")).await;
+            assert_eq!((refused.status, refused.stdout.as_str()), (Some(75), ""), "{refused:?}");
+            holder.finish().await;
+        };
+        (holder, ()) = tokio::join!(Job::start(waiter, "a"), release);
+        assert!(holder.token > token, "token {} after {token}", holder.token);
+    }
+    holder.finish().await;
+}
+
+/// Under contention no two commands overlap, and tokens increase strictly.
+pub(crate) async fn contend(kind: Kind, release: Version) {
+    const ROUNDS: usize = 10;
+    let (_deployment, old, new) = start(kind, release).await;
+    let script = "mkdir busy && echo $LOCK_TOKEN >>tokens && sleep 0.02 && rmdir busy";
+    let work = async |locks: &Locks| {
+        for _ in 0..ROUNDS {
+            let done = done(locks.run("a", &["--ttl", "20s"], script).current_dir(old.path(""))).await;
+            assert_eq!(done.status, Some(0), "{done:?}");
+        }
+    };
+    tokio::join!(work(&old), work(&new), work(&old), work(&new));
+    let tokens = fs::read_to_string(old.path("tokens")).unwrap();
+    let tokens: Vec<u64> = tokens.lines().map(|line| line.parse().unwrap()).collect();
+    assert!(tokens.len() == 4 * ROUNDS && tokens.is_sorted_by(|a, b| a < b), "{tokens:?}");
+}
+
+/// Both versions report every holder, including those of names that the backends escape or hash.
+pub(crate) async fn list_and_inspect(kind: Kind, release: Version) {
+    let (_deployment, old, new) = start(kind, release).await;
+    let mut jobs = Vec::new();
+    for (prefix, locks) in [("new", &new), ("old", &old)] {
+        for suffix in ["", "/{a} 100% ü*", &"x".repeat(150)] {
+            jobs.push(Job::start(locks, &format!("{prefix}{suffix}")).await);
+        }
+    }
+    for locks in [&old, &new] {
+        assert_holders(locks, &jobs.iter().map(|job| &job.holder).collect::<Vec<_>>()).await;
+    }
+    for job in jobs {
+        job.finish().await;
+    }
+    for locks in [&old, &new] {
+        assert_holders(locks, &[]).await;
+    }
+}
+
+/// Each version can force-release a lock of the other, whose holder reports the loss.
+pub(crate) async fn force_release(kind: Kind, release: Version) {
+    let (_deployment, old, new) = start(kind, release).await;
+    for (holder, operator) in [(&old, &new), (&new, &old)] {
+        let mut job = Job::start(holder, "a").await;
+        let _keeps_it_running = job.child.stdin.take();
+        let result = operator.json(&["release", "a", "--force", "--if-token", &job.token.to_string(), "--json"]).await;
+        assert_eq!(result["released"], true);
+        assert_eq!(finished(job.child).await.status, Some(70));
+    }
+}

@@ -1,0 +1,107 @@
+//! Raw access to a service's data, without the backend's code.
+use std::any::Any;
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+
+use etcd_client::{GetOptions, PutOptions};
+use redis::Commands;
+use zookeeper_client::{Acls, CreateMode};
+
+use crate::deployment::{Deployment, Kind};
+use crate::file_store;
+
+/// Keys, znodes or files, with their contents.
+pub(crate) type Entries = BTreeMap<String, String>;
+
+const TTL_SECONDS: u32 = 300;
+
+#[derive(Default)]
+pub(crate) struct Loaded {
+    /// The fencing token, if the server assigns it.
+    pub(crate) token: Option<u64>,
+    /// The session or file that keeps the lock held.
+    _holder: Option<Box<dyn Any>>,
+}
+
+/// Stores the entries of a held lock.
+pub(crate) async fn load(deployment: &Deployment, entries: &Entries) -> Loaded {
+    let addresses = deployment.addresses();
+    let mut loaded = Loaded::default();
+    match deployment.kind {
+        Kind::File => loaded._holder = Some(Box::new(file_store::load(&deployment.directory(), entries))),
+        Kind::Redis | Kind::Redlock => {
+            for mut connection in addresses.into_iter().map(redis) {
+                for (key, value) in entries {
+                    let () = connection.set_ex(key, value, TTL_SECONDS.into()).unwrap();
+                }
+            }
+        }
+        Kind::Etcd => {
+            let mut client = etcd(addresses[0]).await;
+            let lease = client.lease_grant(TTL_SECONDS.into(), None).await.unwrap().id();
+            for (key, value) in entries {
+                let put = client.put(&**key, &**value, Some(PutOptions::new().with_lease(lease))).await.unwrap();
+                loaded.token = Some(put.header().unwrap().revision().unsigned_abs());
+            }
+        }
+        Kind::ZooKeeper => {
+            let client = zookeeper(addresses[0]).await;
+            let options = |mode: CreateMode| mode.with_acls(Acls::anyone_all());
+            for (path, data) in entries {
+                client.mkdir(path.rsplit_once('/').unwrap().0, &options(CreateMode::Container)).await.unwrap();
+                let (stat, _) = client.create(path, data.as_bytes(), &options(CreateMode::Ephemeral)).await.unwrap();
+                loaded.token = Some(stat.czxid.unsigned_abs());
+            }
+            loaded._holder = Some(Box::new(client));
+        }
+    }
+    loaded
+}
+
+/// Returns what the service stores, except for directories and the leftovers of preflight checks.
+pub(crate) async fn dump(deployment: &Deployment) -> Entries {
+    let addresses = deployment.addresses();
+    let mut entries = Entries::new();
+    match deployment.kind {
+        Kind::File => entries = file_store::dump(&deployment.directory()),
+        Kind::Redis | Kind::Redlock => {
+            for mut connection in addresses.into_iter().map(redis) {
+                for key in connection.keys::<_, Vec<String>>("*").unwrap() {
+                    let value: Option<String> = connection.get(&key).unwrap();
+                    entries.extend(value.map(|value| (key, value)));
+                }
+            }
+        }
+        Kind::Etcd => {
+            let all = etcd(addresses[0]).await.get("", Some(GetOptions::new().with_all_keys())).await.unwrap();
+            entries.extend(all.kvs().iter().map(|kv| (kv.key_str().unwrap().into(), kv.value_str().unwrap().into())));
+        }
+        Kind::ZooKeeper => {
+            let client = zookeeper(addresses[0]).await;
+            for lock in client.list_children("/lock").await.unwrap() {
+                // The server deletes empty containers at any time.
+                for node in client.list_children(&format!("/lock/{lock}")).await.unwrap_or_default() {
+                    let path = format!("/lock/{lock}/{node}");
+                    let (data, _) = client.get_data(&path).await.unwrap();
+                    entries.insert(path, String::from_utf8(data).unwrap());
+                }
+            }
+        }
+    }
+    // A tombstone depends on timing, and concerns only the client that wrote it.
+    entries.retain(|key, _| !key.contains("trial of ") && !key.contains("released"));
+    entries
+}
+
+fn redis(address: SocketAddr) -> redis::Connection {
+    redis::Client::open(format!("redis://{address}")).unwrap().get_connection().unwrap()
+}
+
+async fn etcd(address: SocketAddr) -> etcd_client::Client {
+    etcd_client::Client::connect([address.to_string()], None).await.unwrap()
+}
+
+async fn zookeeper(address: SocketAddr) -> zookeeper_client::Client {
+    let connector = zookeeper_client::Client::connector().with_session_timeout(lock_lab::USUAL_TTL);
+    connector.connect(&address.to_string()).await.unwrap()
+}

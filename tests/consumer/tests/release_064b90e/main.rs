@@ -1,0 +1,10 @@
+//! Programs written against 064b90e.
+#![cfg(test)]
+#![allow(deprecated, reason = "released programs keep using deprecated items")]
+
+mod application;
+mod backend;
+mod configuration;
+mod conformance;
+mod signatures;
+mod wrapper;

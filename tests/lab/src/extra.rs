@@ -1,0 +1,44 @@
+use std::env;
+
+/// A group of slow tests that only `scripts/test --full` runs.
+///
+/// The names of its tests start with a tag such as `[interop]`, by which the script selects them. They run only if
+/// `LOCK_TEST_FULL` is set.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Extra(&'static str);
+
+impl Extra {
+    /// Tests that need a browser.
+    pub const BROWSER: Self = Self("browser");
+    /// Tests that need Java clients, Python clients or Consul.
+    pub const INTEROP: Self = Self("interop");
+    /// Tests that need the lockctl of an earlier release.
+    pub const RELEASES: Self = Self("releases");
+    /// Tests on more servers than the backend's smallest deployment has.
+    pub const TOPOLOGIES: Self = Self("topologies");
+
+    /// Returns whether this run includes the slow tests.
+    pub fn enabled() -> bool {
+        env::var_os("LOCK_TEST_FULL").is_some_and(|value| !value.is_empty())
+    }
+
+    /// Returns `name` with this group's tag.
+    pub fn tag(self, name: &str) -> String {
+        format!("[{}] {name}", self.0)
+    }
+
+    /// Puts tests for [`run_tests`](crate::run_tests) into this group.
+    pub fn tests<T>(
+        self,
+        tests: impl IntoIterator<Item = (&'static str, T)>,
+    ) -> impl Iterator<Item = (&'static str, T)> {
+        tests.into_iter().map(move |(name, test)| (&*self.tag(name).leak(), test))
+    }
+
+    /// Returns why this run skips the test `name`, if it does. Only groups that the script knows can be skipped.
+    pub(crate) fn reason_to_skip(name: &str) -> Option<String> {
+        let groups = [Self::BROWSER, Self::INTEROP, Self::RELEASES, Self::TOPOLOGIES];
+        let group = groups.into_iter().find(|group| name.starts_with(&group.tag("")))?;
+        (!Self::enabled()).then(|| format!("run scripts/test --full {}", group.0))
+    }
+}
