@@ -11,20 +11,19 @@ mod support;
 
 use std::process::ExitCode;
 
-use lock_lab::{Server, ZOOKEEPER, run_tests, tests, zookeeper};
+use lock_lab::{Extra, Server, ZOOKEEPER, run_tests, tests, zookeeper};
 
 const SCHEME: &str = "zookeeper";
 
 fn main() -> ExitCode {
-    let tests = tests![
+    let tests = tests![cluster::the_suite_runs_on_an_operators_servers, the_doctor_says_what_a_short_session_means,];
+    let topologies = Extra::TOPOLOGIES.tests(tests![
         cluster::the_count_comes_out_right_while_a_server_dies,
         cluster::the_count_comes_out_right_even_if_holders_are_killed,
         cluster::the_command_of_a_stopped_holder_is_dead_before_the_next_one_runs,
         cluster::the_command_of_a_holder_that_is_cut_off_is_dead_before_the_next_one_runs,
-        cluster::the_suite_runs_on_an_operators_servers,
-        the_doctor_says_what_a_short_session_means,
-    ];
-    run_tests(ZOOKEEPER, tests)
+    ]);
+    run_tests(ZOOKEEPER, tests.into_iter().chain(topologies))
 }
 
 async fn start() -> [Server; 3] {

@@ -9,7 +9,7 @@ use futures_util::future::join_all;
 use lock_conformance::{Entry, Service, Suite};
 use lock_core::LockName;
 use lock_etcd::{EtcdBackend, EtcdConfig};
-use lock_lab::{Data, ETCD, Server, ServerError, etcd, link};
+use lock_lab::{Data, ETCD, Extra, Server, ServerError, etcd, link};
 use tokio::runtime::Runtime;
 
 const EXPECTED_SKIPS: [&str; 0] = [];
@@ -25,7 +25,11 @@ fn main() -> ExitCode {
             Server::start_together(|[a, b, c, x, y, z]| etcd([a, b, c], [x, y, z])).await.map(Vec::from)
         })
     };
-    Suite::run_together([suite("one server", one), suite("three servers", three)])
+    let mut suites = vec![suite("one server", one)];
+    if Extra::enabled() {
+        suites.push(suite(&Extra::TOPOLOGIES.tag("three servers"), three));
+    }
+    Suite::run_together(suites)
 }
 
 fn suite(name: &str, start: impl Fn() -> Result<Vec<Server>, ServerError> + Send + Sync + 'static) -> Suite {

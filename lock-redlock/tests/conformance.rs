@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use lock_conformance::{Entry, Service, Suite};
-use lock_lab::{Data, REDIS, Server, link};
+use lock_lab::{Data, Extra, REDIS, Server, link};
 use lock_redis::RedisConfig;
 use lock_redlock::{Redis, RedlockBackend};
 use tokio::runtime::Runtime;
@@ -18,18 +18,23 @@ use crate::expected_skips::EXPECTED_SKIPS;
 const LONGEST_LEASE: Duration = Duration::from_secs(10);
 
 fn main() -> ExitCode {
-    Suite::run_together([
-        suite("three servers", start::<3>(Trouble::None)),
-        suite("five servers", start::<5>(Trouble::None)),
-        suite("five servers, two dead", start::<5>(Trouble::TwoDead)),
-        suite("five servers, one silent", start::<5>(Trouble::OneSilent)),
-    ])
+    let mut suites = vec![suite("three servers", start::<3>(Trouble::None))];
+    if Extra::enabled() {
+        let five = [
+            ("five servers", Trouble::None),
+            ("five servers, two dead", Trouble::TwoDead),
+            ("five servers, one silent", Trouble::OneSilent),
+        ];
+        // The suites share one pool of threads.
+        suites.extend(
+            five.map(|(name, trouble)| suite(&Extra::TOPOLOGIES.tag(name), start::<5>(trouble)).with_parallelism(5)),
+        );
+    }
+    Suite::run_together(suites)
 }
 
 fn suite(name: &str, start: impl Fn() -> Result<Service, String> + Send + Sync + 'static) -> Suite {
     Suite::starting(name, start)
-        // The others run beside it.
-        .with_parallelism(8)
         .with_processes(|addresses| backend(addresses.split(' ').map(|address| address.parse().expect("it is one"))))
         .with_expected_skips(EXPECTED_SKIPS)
         .with_version(Suite::VERSION)

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use futures_util::future::join_all;
 use lock_conformance::{Entry, Service, Suite};
 use lock_core::LockName;
-use lock_lab::{Data, Server, ServerError, ZOOKEEPER, link, zookeeper};
+use lock_lab::{Data, Extra, Server, ServerError, ZOOKEEPER, link, zookeeper};
 use lock_zookeeper::{ZooKeeperBackend, ZooKeeperConfig};
 use tokio::runtime::Runtime;
 use zookeeper_client::{Client, Error};
@@ -34,7 +34,11 @@ fn main() -> ExitCode {
             ensemble.await.map(Vec::from)
         })
     };
-    Suite::run_together([suite("one server", one), suite("three servers", three)])
+    let mut suites = vec![suite("one server", one)];
+    if Extra::enabled() {
+        suites.push(suite(&Extra::TOPOLOGIES.tag("three servers"), three));
+    }
+    Suite::run_together(suites)
 }
 
 fn suite(name: &str, start: impl Fn() -> Result<Vec<Server>, ServerError> + Send + Sync + 'static) -> Suite {

@@ -9,15 +9,13 @@ mod waiting;
 
 use std::process::ExitCode;
 
-use lock_lab::{ETCD, run_tests, tests};
+use lock_lab::{ETCD, Extra, run_tests, tests};
 
 fn main() -> ExitCode {
     let tests = tests![
         neighbours::etcdctl_lock_excludes_and_is_excluded,
         neighbours::waiters_are_served_in_one_order_with_those_of_etcdctl,
         neighbours::other_data_under_the_same_beginning_is_in_nobodys_way,
-        outages::the_death_of_any_one_server_costs_a_holder_nothing_and_others_an_election,
-        outages::a_standstill_of_any_one_server_costs_a_holder_nothing_and_others_an_election,
         outages::after_a_loss_of_data_clients_refuse_tokens_that_they_have_seen,
         outages::what_is_asked_twice_is_done_once,
         outages::a_server_that_is_known_to_be_slow_is_given_time,
@@ -35,5 +33,9 @@ fn main() -> ExitCode {
         access::with_tls_both_sides_know_each_other,
         access::a_look_at_the_cluster_finds_what_is_wrong_with_it,
     ];
-    run_tests(ETCD, tests)
+    let topologies = Extra::TOPOLOGIES.tests(tests![
+        outages::the_death_of_any_one_server_costs_a_holder_nothing_and_others_an_election,
+        outages::a_standstill_of_any_one_server_costs_a_holder_nothing_and_others_an_election,
+    ]);
+    run_tests(ETCD, tests.into_iter().chain(topologies))
 }

@@ -15,7 +15,7 @@ mod terminal;
 
 use std::process::ExitCode;
 
-use lock_lab::{ETCD, Program, REDIS, Test, ZOOKEEPER, run_tests_with, tests};
+use lock_lab::{ETCD, Extra, Program, REDIS, Test, ZOOKEEPER, run_tests_with, tests};
 
 use crate::terminal::ACTS_AS;
 
@@ -38,7 +38,6 @@ fn main() -> ExitCode {
         late_writes::object_store::an_object_refuses_late_writes,
         other_tools::every_tool_on_the_pages_has_a_test,
         other_tools::flock_and_lockctl_do_not_exclude_each_other_unless_both_are_taken,
-        other_tools::consul_and_lockctl_exclude_each_other_where_both_are_taken,
         quotes::what_is_quoted_is_in_a_file_of_this_project,
         quotes::the_backend_for_sqlite_has_at_most_150_lines,
         scripts::the_scripts_run,
@@ -54,15 +53,18 @@ fn main() -> ExitCode {
         other_tools::clients_that_set_a_key_exclude_and_are_excluded,
     ];
     let of_etcd = tests![late_writes::etcd::keys_refuse_late_writes, other_tools::etcdctl_excludes_and_is_excluded];
-    let of_zookeeper = tests![
-        late_writes::zookeeper::a_node_refuses_late_writes,
+    let of_zookeeper = tests![late_writes::zookeeper::a_node_refuses_late_writes,];
+    let interop = Extra::INTEROP.tests(tests![
+        other_tools::consul_and_lockctl_exclude_each_other_where_both_are_taken,
         other_tools::curator_excludes_and_is_excluded,
         other_tools::kazoo_excludes_and_is_excluded,
-    ];
+        other_tools::redis_py_excludes_and_is_excluded,
+    ]);
     run_tests_with(
         needing(None, of_no_service.into())
             .chain(needing(Some(REDIS), of_redis.into()))
             .chain(needing(Some(ETCD), of_etcd.into()))
-            .chain(needing(Some(ZOOKEEPER), of_zookeeper.into())),
+            .chain(needing(Some(ZOOKEEPER), of_zookeeper.into()))
+            .chain(needing(None, interop.collect())),
     )
 }

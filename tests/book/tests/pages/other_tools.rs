@@ -113,13 +113,18 @@ async fn reindex<T>(redis: &str, job: impl Future<Output = T>) -> Result<T, rslo
     Ok(done)
 }
 
-pub(crate) async fn clients_that_set_a_key_exclude_and_are_excluded() {
-    let [by_hand, with_python] = ["By hand", "redis-py"].map(|name| section("redis-clients.md", name));
-    let mut terminal = terminal(&by_hand).await;
-    assert_exclude(&terminal, &by_hand).await;
+pub(crate) async fn redis_py_excludes_and_is_excluded() {
+    let code = section("redis-clients.md", "redis-py");
+    let mut terminal = terminal(&code).await;
     if terminal.has_python_package("redis", "6.4.0") {
-        assert_exclude(&terminal, &with_python).await;
+        assert_exclude(&terminal, &code).await;
     }
+}
+
+pub(crate) async fn clients_that_set_a_key_exclude_and_are_excluded() {
+    let by_hand = section("redis-clients.md", "By hand");
+    let terminal = terminal(&by_hand).await;
+    assert_exclude(&terminal, &by_hand).await;
     let (redis, ours) = (terminal.place("redis://localhost"), by_hand.last().unwrap());
     let theirs = async || reindex(&redis, terminal.end(Command::new("./reindex"))).await.unwrap();
     for _ in 0..3 {

@@ -5,7 +5,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
-use lock_lab::{Program, run_tests, tests};
+use lock_lab::{Extra, Program, run_tests, tests};
 use serde::Deserialize;
 use tokio::process::Command;
 
@@ -14,11 +14,11 @@ const CHROMIUM: Program = Program { name: "chromium", package: "chromium" };
 fn main() -> ExitCode {
     run_tests(
         CHROMIUM,
-        tests![
+        Extra::BROWSER.tests(tests![
             every_field_opens_its_picture,
             it_can_be_read_on_a_phone_in_the_dark,
             a_page_that_loads_something_or_fails_is_noticed,
-        ],
+        ]),
     )
 }
 
