@@ -234,6 +234,8 @@ pub(crate) async fn force_release<D: Directory>(
         let Some(seen) = look(directory).await? else { return Ok(Release::NotHeld) };
         let successor = match (seen.state(clock_id), &seen.record) {
             (LockState::Free(_), _) => return Ok(Release::NotHeld),
+            // Only that record knows which tokens are reserved, so a successor could repeat one.
+            (LockState::Unknown(why), Err(newer @ Damage::NewerFormat)) => return Err(unknown(&why, Some(newer))),
             (_, Ok(record)) => record.successor(clock_id).0,
             // What the files can't tell, a person has decided.
             (_, Err(_)) => Record::free(name, seen.generation.next(), seen.generation.next().next(), clock_id),

@@ -139,6 +139,7 @@ async fn an_unknown_format_version_is_reported_as_a_newer_release() {
             assert!(message.contains("written by a newer release"), "{message}");
             assert!(!message.contains("force") && !message.contains("damaged"), "{message}");
         }
+        assert_eq!(backend.force_release(&held.name, None).await.unwrap_err().to_string(), error.to_string());
         assert_eq!(fs::read(lab.record("a")).unwrap(), content);
     }
 }
