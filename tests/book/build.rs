@@ -3,10 +3,14 @@ use std::error::Error;
 use std::path::PathBuf;
 use std::{env, fs};
 
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_encode};
+
+const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'/');
+
 fn main() -> Result<(), Box<dyn Error>> {
     println!("cargo:rerun-if-changed=../../docs");
     let out = PathBuf::from(env::var("OUT_DIR")?);
-    let url = format!("file:{}", out.join("locks").display());
+    let url = format!("file:{}/locks", percent_encode(out.as_os_str().as_encoded_bytes(), ESCAPED));
     fs::create_dir_all(out.join("docs"))?;
     for page in fs::read_dir("../../docs")? {
         let page = page?;

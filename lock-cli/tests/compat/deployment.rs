@@ -34,6 +34,8 @@ impl Kind {
 
 pub(crate) struct Deployment {
     pub(crate) kind: Kind,
+    /// A path or options for the URL.
+    url_suffix: String,
     servers: Vec<Server>,
     temporary: TempDir,
 }
@@ -47,7 +49,11 @@ impl Deployment {
             Kind::Etcd => Server::start_together(|[a, b]| etcd([a], [b])).await.unwrap().into(),
             Kind::ZooKeeper => Server::start_together(|[a, b, c]| zookeeper([a], [b], [c])).await.unwrap().into(),
         };
-        Self { kind, servers, temporary: TempDir::new().unwrap() }
+        Self { kind, url_suffix: String::new(), servers, temporary: TempDir::new().unwrap() }
+    }
+
+    pub(crate) fn with_url_suffix(self, url_suffix: String) -> Self {
+        Self { url_suffix, ..self }
     }
 
     pub(crate) fn addresses(&self) -> Vec<SocketAddr> {
@@ -66,6 +72,6 @@ impl Deployment {
             Kind::File => format!("file:{}", self.directory().display()),
             kind => format!("{}://{}", kind.scheme(), hosts.join(",")),
         };
-        Locks::at(url).by(version.binary())
+        Locks::at(url + &self.url_suffix).by(version.binary())
     }
 }

@@ -1,14 +1,14 @@
 //! lockctl reads every released format, and writes the newest one.
 //!
-//! `fixtures/<scheme>/<release>.toml` has what a service stores for a held lock. Values that differ between runs are
+//! `fixtures/<scheme>/<release>.toml` has what a service stores for a few locks. Values that differ between runs are
 //! `<placeholders>`.
-use std::collections::BTreeMap;
 use std::fs;
 use std::os::unix::fs::MetadataExt;
 use std::time::{Duration, UNIX_EPOCH};
 
 use lock_core::Clock;
 use regex::{Captures, Regex};
+use serde::Deserialize;
 use serde_json::{Value, json};
 
 use crate::deployment::{Deployment, Kind};
@@ -27,16 +27,32 @@ fn formats(kind: Kind, version: Version) -> &'static [&'static str] {
     }
 }
 
-/// Returns the entries of a fixture, by lock name.
-fn fixture(kind: Kind, release: &str) -> BTreeMap<String, Entries> {
-    let path = format!("{}/tests/compat/fixtures/{}/{release}.toml", env!("CARGO_MANIFEST_DIR"), kind.scheme());
-    toml::from_str(&fs::read_to_string(path).unwrap()).unwrap()
+#[derive(Deserialize)]
+struct Fixture {
+    lock: Vec<StoredLock>,
 }
 
-/// A stored lock is reported in full, excludes other clients, and is followed by a higher token.
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct StoredLock {
+    name: String,
+    #[serde(default)]
+    url_suffix: String,
+    #[serde(default)]
+    free: bool,
+    entries: Entries,
+}
+
+fn fixture(kind: Kind, release: &str) -> Vec<StoredLock> {
+    let path = format!("{}/tests/compat/fixtures/{}/{release}.toml", env!("CARGO_MANIFEST_DIR"), kind.scheme());
+    toml::from_str::<Fixture>(&fs::read_to_string(path).unwrap()).unwrap().lock
+}
+
+/// A stored holder is reported in full and excludes other clients. The next token is above the stored one.
 pub(crate) async fn are_read(kind: Kind, version: Version) {
-    for (name, templates) in formats(kind, version).iter().flat_map(|release| fixture(kind, release)) {
-        let deployment = Deployment::start(kind).await;
+    for lock in formats(kind, version).iter().flat_map(|release| fixture(kind, release)) {
+        let StoredLock { name, url_suffix, free, entries } = lock;
+        let deployment = Deployment::start(kind).await.with_url_suffix(url_suffix);
         let locks = deployment.lockctl(version);
         // Ahead of the clock, so that the next token has to come from the stored data.
         let token = (Clock::wall() + Duration::from_secs(5)).duration_since(UNIX_EPOCH).unwrap().as_micros();
@@ -45,16 +61,19 @@ pub(crate) async fn are_read(kind: Kind, version: Version) {
             "host": "app-3", "pid": 4711, "since": "2023-11-14T22:13:20Z",
         });
         let example = |template: &str| fill(template, |name| placeholder(name, &holder).0);
-        let entries = templates.iter().map(|(key, value)| (example(key), example(value))).collect();
+        let entries = entries.iter().map(|(key, value)| (example(key), example(value))).collect();
         let loaded = load(&deployment, &entries).await;
         if let Some(token) = loaded.token {
             holder["token"] = token.into();
         }
 
-        assert_holders(&locks, &[&holder]).await;
-        let refused = done(&mut locks.run(&name, &["-n"], "true")).await;
-        assert_eq!(refused.status, Some(75), "{refused:?}");
-        assert_eq!(locks.json(&["release", &name, "--force", "--json"]).await["released"], true);
+        if !free {
+            assert_holders(&locks, &[&holder]).await;
+            let refused = done(&mut locks.run(&name, &["-n"], "true")).await;
+            assert_eq!(refused.status, Some(75), "{refused:?}");
+            assert_eq!(locks.json(&["release", &name, "--force", "--json"]).await["released"], true);
+        }
+        assert_holders(&locks, &[]).await;
         let next = Job::start(&locks, &name).await;
         assert!(next.token > holder["token"].as_u64().unwrap(), "token {} after {holder}", next.token);
         next.finish().await;
@@ -63,12 +82,12 @@ pub(crate) async fn are_read(kind: Kind, version: Version) {
 
 /// A held lock is stored exactly as in the newest fixture.
 pub(crate) async fn are_written(kind: Kind, version: Version) {
-    for (name, templates) in fixture(kind, formats(kind, version).last().unwrap()) {
-        let deployment = Deployment::start(kind).await;
-        let job = Job::start(&deployment.lockctl(version), &name).await;
+    for lock in fixture(kind, formats(kind, version).last().unwrap()).into_iter().filter(|lock| !lock.free) {
+        let deployment = Deployment::start(kind).await.with_url_suffix(lock.url_suffix);
+        let job = Job::start(&deployment.lockctl(version), &lock.name).await;
         let text = |entries: Entries| entries.iter().map(|(key, value)| format!("{key} = {value}\n")).collect();
         let stored: String = text(dump(&deployment).await);
-        let expected: String = text(templates);
+        let expected: String = text(lock.entries);
         let pattern = fill(&regex::escape(&expected), |name| placeholder(name, &job.holder).1);
         let matches = Regex::new(&format!("^{pattern}$")).unwrap().is_match(&stored);
         assert!(matches, "the stored format has changed; expected:\n{expected}\nfound:\n{stored}");

@@ -23,7 +23,7 @@ pub(crate) struct Loaded {
     _holder: Option<Box<dyn Any>>,
 }
 
-/// Stores the entries of a held lock.
+/// Stores the entries of a lock.
 pub(crate) async fn load(deployment: &Deployment, entries: &Entries) -> Loaded {
     let addresses = deployment.addresses();
     let mut loaded = Loaded::default();
@@ -78,12 +78,17 @@ pub(crate) async fn dump(deployment: &Deployment) -> Entries {
         }
         Kind::ZooKeeper => {
             let client = zookeeper(addresses[0]).await;
-            for lock in client.list_children("/lock").await.unwrap() {
+            let mut pending = vec!["/".to_owned()];
+            while let Some(parent) = pending.pop() {
                 // The server deletes empty containers at any time.
-                for node in client.list_children(&format!("/lock/{lock}")).await.unwrap_or_default() {
-                    let path = format!("/lock/{lock}/{node}");
-                    let (data, _) = client.get_data(&path).await.unwrap();
-                    entries.insert(path, String::from_utf8(data).unwrap());
+                for node in client.list_children(&parent).await.unwrap_or_default() {
+                    let path = format!("{}/{node}", parent.trim_end_matches('/'));
+                    if let Ok((data, _)) = client.get_data(&path).await
+                        && !data.is_empty()
+                    {
+                        entries.insert(path.clone(), String::from_utf8(data).unwrap());
+                    }
+                    pending.push(path);
                 }
             }
         }

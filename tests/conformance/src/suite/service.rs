@@ -64,6 +64,8 @@ pub enum Network {
     Silent,
     /// It passes nothing over existing connections, and everything over new ones, as after a restart of a router.
     /// Nobody is told, and what was sent may arrive when the network is healthy again.
+    ///
+    /// The change from [`Silent`](Self::Silent) must be atomic: traffic that was held back stays held back.
     Forgotten,
     /// It breaks existing connections, and refuses new ones.
     Refused,

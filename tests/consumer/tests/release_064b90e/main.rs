@@ -6,5 +6,6 @@ mod application;
 mod backend;
 mod configuration;
 mod conformance;
+mod features;
 mod signatures;
 mod wrapper;

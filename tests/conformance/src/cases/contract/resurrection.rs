@@ -1,4 +1,5 @@
 //! What is gone stays gone.
+use std::panic::Location;
 use std::time::Duration;
 
 use lock_core::{Backend, Error, ErrorKind};
@@ -6,7 +7,7 @@ use tokio::time::{sleep, timeout};
 
 use crate::Trial;
 use crate::suite::case::cases;
-use crate::suite::failure::too_slow;
+use crate::suite::failure::fail_with_error;
 use crate::suite::service::Network;
 
 cases! { "5_no_resurrection":
@@ -116,7 +117,8 @@ async fn an_ask_over_an_old_connection_does_not_land_after_the_release(t: &Trial
     first.is_unsure();
     // A release that also entered the dead connection would arrive after the delayed request and undo it.
     if t.version() >= 2 && !t.reaches_service(&first).await {
-        too_slow("the backend did not replace its dead connection");
+        let message = "no response in Network::Forgotten: the backend does not reconnect, or the link blocks it";
+        fail_with_error(ErrorKind::Unavailable, Location::caller(), message.to_owned());
     }
     t.answered(|| async {
         let release = timeout(t.op_timeout(), first.backend().release(&first.claim())).await;
