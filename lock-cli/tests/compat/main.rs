@@ -27,7 +27,9 @@ type Named = (&'static str, Test);
 
 /// Names each async call after its own text.
 macro_rules! calls {
-    ($($call:expr),+ $(,)?) => { [$((&*stringify!($call).replace(" :: ", "::").leak(), (|| Box::pin($call)) as Test)),+] };
+    ($($call:expr),+ $(,)?) => {
+        [$((&*stringify!($call).replace(" :: ", "::").leak(), (|| Box::pin($call)) as Test)),+]
+    };
 }
 
 /// The tests that every backend runs.

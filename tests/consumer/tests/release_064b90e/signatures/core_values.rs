@@ -83,7 +83,8 @@ const _: fn(&Error) -> ErrorKind = Error::kind;
 const _: fn(&Error) -> bool = Error::had_no_effect;
 const _: fn(&Error) -> Option<Duration> = Error::retry_after;
 
-assert_impl_all!(LockName: AsRef<str>, Debug, Display, FromStr, Send, Sync, TryFrom<&'static str>, TryFrom<String>, Unpin);
+assert_impl_all!(LockName: AsRef<str>, Clone, Debug, DeserializeOwned, Display, FromStr, Hash);
+assert_impl_all!(LockName: Ord, Send, Serialize, Sync, TryFrom<&'static str>, TryFrom<String>, Unpin);
 const _: usize = LockName::MAX_BYTES;
 
 fn lock_name_new(name: impl Into<String>) -> Result<LockName> {
