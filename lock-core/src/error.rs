@@ -95,6 +95,15 @@ impl Error {
         self
     }
 
+    /// Reports that the call may have changed the lock, so that the client cleans up after it. Use it when one request
+    /// of a call is rejected after another may have succeeded. It overrides [`without_effect`](Self::without_effect),
+    /// and the default of kinds such as [`Denied`](ErrorKind::Denied).
+    #[must_use]
+    pub fn with_possible_effect(mut self) -> Self {
+        self.without_effect = false;
+        self
+    }
+
     /// Puts `context` and a colon before the message.
     #[must_use]
     pub fn in_context(mut self, context: impl fmt::Display) -> Self {
@@ -170,6 +179,7 @@ mod tests {
     #[test]
     fn only_no_answer_may_have_had_an_effect() {
         assert!(Error::new(ErrorKind::Denied, "no rights").had_no_effect());
+        assert!(!Error::new(ErrorKind::Denied, "no permission").with_possible_effect().had_no_effect());
         let silent = Error::new(ErrorKind::Unavailable, "no answer");
         assert!(!silent.had_no_effect());
         assert!(silent.without_effect().in_context("lock \"a\"").had_no_effect());

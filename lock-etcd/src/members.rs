@@ -142,7 +142,7 @@ impl Members {
                 Err(error) => error.in_context(format_args!("etcd at {}", self.members[number].address)),
             };
             if error.kind() != ErrorKind::Unavailable {
-                return Err(error);
+                return Err(if is_doubtful { error.with_possible_effect() } else { error });
             }
             // The next request goes over a new connection.
             self.members[number].kept().take_if(|kept| kept.ptr_eq(&dialed));
@@ -168,11 +168,7 @@ impl Members {
         silent.iter().for_each(end_watches);
         let trouble = trouble.expect("it was not over before");
         // Even if the last server has done nothing, an earlier one may have.
-        Err(if is_doubtful && trouble.had_no_effect() {
-            Error::new(trouble.kind(), trouble.to_string()).with_source(trouble)
-        } else {
-            trouble
-        })
+        Err(if is_doubtful { trouble.with_possible_effect() } else { trouble })
     }
 
     /// How long an answer takes at present. If each request were repeated over a new connection before its answer can

@@ -17,6 +17,13 @@ pub(crate) const TRIES: usize = 5;
 
 pub(crate) async fn acquire(etcd: &EtcdBackend, claim: &Claim) -> Result<Attempt> {
     let _permit = etcd.concurrency_limit.take().await?;
+    let mut may_have_put = false;
+    let attempt = try_to_acquire(etcd, claim, &mut may_have_put).await;
+    attempt.map_err(|error| if may_have_put { error.with_possible_effect() } else { error })
+}
+
+/// Sets `may_have_put` once the transaction that creates the claim's key has run.
+async fn try_to_acquire(etcd: &EtcdBackend, claim: &Claim, may_have_put: &mut bool) -> Result<Attempt> {
     let mut standing = claim.place.as_ref().and_then(Standing::of);
     let (mut may_stand, mut is_late) = (claim.unsure, claim.unsure);
     for tries in 0..TRIES {
@@ -28,7 +35,7 @@ pub(crate) async fn acquire(etcd: &EtcdBackend, claim: &Claim) -> Result<Attempt
                 is_late |= standing.is_late;
                 etcd.ask_again(claim, standing).await?
             }
-            None => etcd.ask_first(claim, tries == 0, &mut is_late).await?,
+            None => etcd.ask_first(claim, tries == 0, &mut is_late, may_have_put).await?,
         };
         if let Some(attempt) = asked {
             return Ok(attempt);
@@ -126,13 +133,21 @@ impl EtcdBackend {
     /// allowed to queue gets there only while no other claim is.
     ///
     /// `is_late` tells whether a request of this claim may still arrive, perhaps under another lease.
-    async fn ask_first(&self, claim: &Claim, may_reuse: bool, is_late: &mut bool) -> Result<Option<Attempt>> {
+    async fn ask_first(
+        &self,
+        claim: &Claim,
+        may_reuse: bool,
+        is_late: &mut bool,
+        may_have_put: &mut bool,
+    ) -> Result<Option<Attempt>> {
         let (lease, mut age) = self.lease(claim, may_reuse).await?;
         // The last revision at which the queue is known to have had no claims, whatever else was there.
         let mut empty_at = 0;
         loop {
             let request = self.request(claim, lease, empty_at);
-            let Some(answer) = self.transact_under(lease, age, request, claim).await? else { return Ok(None) };
+            let answer = self.transact_under(lease, age, request, claim).await?;
+            *may_have_put = true;
+            let Some(answer) = answer else { return Ok(None) };
             *is_late |= answer.is_repeated;
             let standing = Standing { lease, is_late: *is_late };
             let created = answer.value.header().map_or(0, ResponseHeader::revision);

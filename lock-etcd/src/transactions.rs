@@ -47,7 +47,8 @@ impl EtcdBackend {
                 Ok(answer.filter(|_| is_renewed))
             }
         });
-        Ok(answer.await?.transposed())
+        // The server may have rejected the renewal and still applied the transaction.
+        Ok(answer.await.map_err(Error::with_possible_effect)?.transposed())
     }
 }
 

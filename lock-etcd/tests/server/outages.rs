@@ -258,3 +258,36 @@ pub(crate) async fn a_lock_that_was_confirmed_at_the_last_moment_gets_a_new_leas
     assert_ne!(lease(&extended).await, before[0]);
     assert_ne!(lease(&asked).await, before[1]);
 }
+
+/// The rejected request is the next one of the call, or a retry of the put if the response to that was lost.
+pub(crate) async fn a_rejection_after_the_put_reports_a_possible_effect() {
+    for loses_response in [false, true] {
+        let etcd = Etcd::start().await;
+        let mut admin = etcd.plain.clone();
+        admin.user_add("root", "s3cret", None).await.unwrap();
+        admin.user_grant_role("root", "root").await.unwrap();
+        // With other data in the queue, the client reads again after its put.
+        admin.put("lock/a/data", "", None).await.unwrap();
+        let relay = Relay::to(etcd.servers[0].address()).await.unwrap();
+        let backend = lock_etcd::EtcdBackend::new(config([relay.address()]));
+        // This leaves a spare lease, so that the put is the first request.
+        let mut earlier = claim("b");
+        acquires(&backend, &mut earlier).await;
+        backend.release(&earlier).await.unwrap();
+
+        relay.set(Direction::ToClient, Flow::Hold);
+        let deny = async {
+            soon(async { while etcd.keys("lock/a/").await.len() < 2 {} }).await;
+            admin.auth_enable().await.unwrap();
+            if loses_response {
+                relay.reset();
+            }
+            relay.heal();
+        };
+        let mut queued = claim("a");
+        queued.may_queue = true;
+        let (attempt, ()) = tokio::join!(backend.try_acquire(&queued), deny);
+        let error = attempt.unwrap_err();
+        assert!(error.kind() == ErrorKind::Denied && !error.had_no_effect(), "{error:?}");
+    }
+}
