@@ -5,7 +5,10 @@ use lock_core::{
     Notice, Order, Page, Release, Restart, Result, Scope, TtlChange, TtlPer, Watching, async_trait,
 };
 use tokio::sync::Semaphore;
+use tokio::time::timeout;
 
+use crate::connection::CLOSE_TIMEOUT;
+use crate::containers::Containers;
 use crate::sessions::Sessions;
 use crate::{ZooKeeperConfig, inspect, preflight, protocol, watch};
 
@@ -17,6 +20,7 @@ const AT_ONCE: usize = 64;
 #[derive(Debug)]
 pub struct ZooKeeperBackend {
     pub(crate) sessions: Sessions,
+    pub(crate) containers: Containers,
     /// The node under which the locks are.
     pub(crate) root: String,
     /// Whose turn it is to ask for a lock.
@@ -26,7 +30,12 @@ pub struct ZooKeeperBackend {
 impl ZooKeeperBackend {
     /// Locks as `config` says. Nothing is opened before the first call.
     pub fn new(config: ZooKeeperConfig) -> Self {
-        Self { sessions: Sessions::new(&config), root: config.root, concurrency_limit: Semaphore::new(AT_ONCE) }
+        Self {
+            sessions: Sessions::new(&config),
+            containers: Containers::default(),
+            root: config.root,
+            concurrency_limit: Semaphore::new(AT_ONCE),
+        }
     }
 }
 
@@ -35,7 +44,8 @@ impl Backend for ZooKeeperBackend {
     fn capabilities(&self) -> Capabilities {
         let mut capabilities = Capabilities::new(
             Scope::Network,
-            "the ensemble keeps its data (no restore of an older backup), and its leader's clock runs no faster than ours",
+            "the ensemble keeps its data (no restore of an older backup), its leader's clock runs no faster than \
+             ours, and servers behind one address have the same maxSessionTimeout",
         );
         capabilities.expiry_clock = ExpiryClock::ServerMonotonic;
         // The leader ends sessions once per tick, and hears just as late which ones are alive.
@@ -80,7 +90,7 @@ impl Backend for ZooKeeperBackend {
     }
 
     async fn list(&self, prefix: &str, after: Option<&LockName>) -> Result<Page<Holder>> {
-        inspect::list(self, prefix, after).await.map(Page::last)
+        inspect::list(self, prefix, after).await
     }
 
     async fn preflight(&self, ttl: Duration) -> Vec<Finding> {
@@ -88,6 +98,9 @@ impl Backend for ZooKeeperBackend {
     }
 
     async fn close(&self) {
+        if let Some(session) = self.sessions.connected() {
+            let _ = timeout(CLOSE_TIMEOUT, self.containers.sweep(&session, usize::MAX)).await;
+        }
         self.sessions.close().await;
     }
 }

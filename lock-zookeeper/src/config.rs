@@ -15,6 +15,8 @@ pub struct ZooKeeperConfig {
 pub(crate) struct Access {
     pub(crate) tls: Option<Tls>,
     pub(crate) login: Option<(String, Password)>,
+    /// Whether the credentials are for SASL DIGEST-MD5 instead of the `digest` scheme.
+    pub(crate) uses_sasl: bool,
     pub(crate) acl: Option<Acl>,
 }
 
@@ -31,7 +33,7 @@ impl Access {
 pub enum Acl {
     /// Everybody who reaches the ensemble.
     Open,
-    /// Everybody who logs in with the same user and password, in ZooKeeper's scheme `digest`.
+    /// Clients with the creator's identity: the same user and password in the `digest` scheme, or the same SASL user.
     Digest,
 }
 
@@ -61,9 +63,19 @@ impl ZooKeeperConfig {
         if url.scheme() == "zookeepers" {
             config = config.with_tls(settings.tls()?);
         }
-        if let Some((user, password)) = settings.login()? {
-            config = config.with_login(user, password);
-        }
+        config = match (settings.login()?, settings.text("sasl")) {
+            (_, Some(other)) if !other.eq_ignore_ascii_case("digest-md5") => {
+                let message =
+                    format!("invalid SASL mechanism {other:?}: expected digest-md5; Kerberos (GSSAPI) is unsupported");
+                return Err(settings.invalid(message));
+            }
+            (None, Some(_)) => {
+                return Err(settings.invalid("sasl=digest-md5 needs a user and a password, as in user:password@host"));
+            }
+            (Some((user, password)), Some(_)) => config.with_sasl_digest_md5(user, password),
+            (Some((user, password)), None) => config.with_login(user, password),
+            (None, None) => config,
+        };
         config = match settings.text("acl") {
             None => config,
             Some("open") => config.with_acl(Acl::Open),
@@ -96,8 +108,19 @@ impl ZooKeeperConfig {
     /// Logs in as this user, in ZooKeeper's scheme `digest`. By default nobody does.
     #[must_use]
     pub fn with_login(mut self, user: impl Into<String>, password: Password) -> Self {
-        Arc::make_mut(&mut self.access).login = Some((user.into(), password));
+        let access = Arc::make_mut(&mut self.access);
+        access.login = Some((user.into(), password));
+        access.uses_sasl = false;
         self
+    }
+
+    /// Authenticates with SASL DIGEST-MD5, as a user of the server's JAAS configuration. This replaces
+    /// [`with_login`](Self::with_login). Kerberos (GSSAPI) is unsupported.
+    #[must_use]
+    pub fn with_sasl_digest_md5(self, user: impl Into<String>, password: Password) -> Self {
+        let mut config = self.with_login(user, password);
+        Arc::make_mut(&mut config.access).uses_sasl = true;
+        config
     }
 
     /// Who may use the nodes that are made. By default it is everybody who logs in with the same user, or simply everybody if nobody logs in.
@@ -167,6 +190,8 @@ mod tests {
     fn what_can_not_be_meant_is_an_error_that_says_so() {
         for (url, part) in [
             ("zookeeper://a?acl=digest", "needs a user"),
+            ("zookeeper://a?sasl=digest-md5", "needs a user"),
+            ("zookeeper://me:s3cret@a?sasl=gssapi", "Kerberos (GSSAPI) is unsupported"),
             ("zookeeper://a?acl=closed", "expected open or digest"),
             ("zookeeper://a/b//c", "without a name"),
             ("zookeeper://a/b/../c", "without a name"),

@@ -1,56 +1,134 @@
-use std::fs;
-use std::path::Path;
+//! One TCP connection to one server, which never reconnects.
+//!
+//! Left alone, zookeeper-client reconnects to any server and does not report the session timeout that it negotiates
+//! there. So this module runs the crate's I/O task itself, through the crate's executor hook, and stops polling it at
+//! the first disconnect.
+use std::cell::Cell;
+use std::future::{pending, poll_fn};
+use std::pin::pin;
+use std::time::Duration;
 
-use futures_util::future::join_all;
-use lock_core::{Address, Error, ErrorKind, Result, Secret, Tls, read_files};
-use tokio::net::TcpStream;
+use lock_core::BootTime;
+use spawns_core::{Spawn, Task};
 use tokio::time::timeout;
-use zookeeper_client::{Client, Connector, TlsOptions};
+use tokio_util::sync::{CancellationToken, DropGuard};
+use zookeeper_client::{Client, Error, SessionState};
 
-use crate::config::Access;
-use crate::session::PATIENCE;
+/// How long to wait for a server to confirm that a session is closed. An unconfirmed session expires.
+pub(crate) const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// How to connect, with the present contents of the files.
-pub(crate) async fn connector(access: &Access) -> Result<Connector> {
-    let access = access.clone();
-    read_files(move || {
-        let mut connector = Client::connector();
-        if let Some(tls) = &access.tls {
-            connector = connector.with_tls(options(tls)?);
-        }
-        if let Some((user, password)) = &access.login {
-            let login = Secret::new(format!("{user}:{}", password.read()?.expose()));
-            connector = connector.with_auth("digest", login.expose().as_bytes());
-        }
-        Ok(connector)
-    })
-    .await
+/// No znode has this path, and no lock name maps to it.
+const NOWHERE: &str = "/nothing\u{a0}/here";
+
+/// Dropping it closes its session, unless it is disconnected by then.
+#[derive(Debug)]
+pub(crate) struct Connection {
+    pub(crate) client: Client,
+    /// The server's index in the configuration.
+    pub(crate) server: usize,
+    /// A time before the connect request was sent.
+    pub(crate) requested_at: BootTime,
+    disconnected: CancellationToken,
+    _dropped: DropGuard,
 }
 
-fn options(tls: &Tls) -> Result<TlsOptions> {
-    let read = |file: &Path| {
-        fs::read_to_string(file)
-            .map_err(|error| Error::new(ErrorKind::InvalidConfig, format!("{}: {error}", file.display())))
-    };
-    let trusted = match tls.ca() {
-        Some(file) => read(file)?,
-        None => {
-            let certificates = rustls_native_certs::load_native_certs().certs;
-            certificates.into_iter().map(|it| pem::encode(&pem::Pem::new("CERTIFICATE", it.to_vec()))).collect()
-        }
-    };
-    let invalid = |error: zookeeper_client::Error| Error::new(ErrorKind::InvalidConfig, error.to_string());
-    let options = TlsOptions::new().with_pem_ca(&trusted).map_err(invalid)?;
-    match tls.identity() {
-        None => Ok(options),
-        Some((certificate, key)) => options.with_pem_identity(&read(certificate)?, &read(key)?).map_err(invalid),
+/// Receives the task that the client crate spawns.
+struct Spawned(Cell<Option<Task>>);
+
+impl Spawn for Spawned {
+    fn spawn(&self, task: Task) {
+        self.0.set(Some(task));
     }
 }
 
-/// Whether anything listens at any of the addresses.
-pub(crate) async fn any_listens(servers: &[Address]) -> bool {
-    let listens = servers.iter().map(async |Address { host, port }| {
-        matches!(timeout(PATIENCE, TcpStream::connect((host.as_str(), *port))).await, Ok(Ok(_)))
-    });
-    join_all(listens).await.contains(&true)
+impl Connection {
+    pub(crate) async fn establish(
+        connect: impl Future<Output = Result<Client, Error>>,
+        server: usize,
+        requested_at: BootTime,
+    ) -> Result<Self, Error> {
+        let mut connect = pin!(connect);
+        let (client, task) = poll_fn(|context| {
+            let spawned = Spawned(Cell::new(None));
+            let _scope = spawns_core::enter(&spawned);
+            connect.as_mut().poll(context).map_ok(|client| (client, spawned.0.take()))
+        })
+        .await?;
+        let task = task.ok_or_else(|| Error::UnexpectedError("zookeeper-client spawned no I/O task".to_owned()))?;
+        let disconnected = CancellationToken::new();
+        let dropped = CancellationToken::new();
+        tokio::spawn(drive(task, client.clone(), disconnected.clone(), dropped.clone()));
+        Ok(Self { client, server, requested_at, disconnected, _dropped: dropped.drop_guard() })
+    }
+
+    /// Returns the session timeout that the server granted.
+    pub(crate) fn timeout(&self) -> Duration {
+        self.client.session_timeout()
+    }
+
+    /// Returns whether the server has no quorum and serves only reads.
+    pub(crate) fn is_read_only(&self) -> bool {
+        self.client.session().is_readonly()
+    }
+
+    pub(crate) fn is_connected(&self) -> bool {
+        !self.disconnected.is_cancelled()
+    }
+
+    /// Resolves when the connection has failed or its session is closed.
+    pub(crate) fn disconnected(&self) -> impl Future<Output = ()> + use<> {
+        self.disconnected.clone().cancelled_owned()
+    }
+
+    /// Returns a guard that disconnects without closing the session, unless it is disarmed.
+    pub(crate) fn disconnect_on_drop(&self) -> DropGuard {
+        self.disconnected.clone().drop_guard()
+    }
+
+    /// Waits for the response to a request on this connection.
+    pub(crate) async fn response<T>(&self, request: impl Future<Output = Result<T, Error>>) -> Result<T, Error> {
+        tokio::select! {
+            biased;
+            response = request => response,
+            () = self.disconnected.cancelled() => Err(Error::ConnectionLoss),
+        }
+    }
+
+    /// Immediately sends a write that changes nothing. If it succeeds, later reads see every write that completed
+    /// before it. ZooKeeper's `sync` does not guarantee that, since it does not go through the quorum.
+    pub(crate) fn barrier(&self) -> impl Future<Output = Result<(), Error>> {
+        let deleted = self.client.delete(NOWHERE, None);
+        async move { deleted.await.or_else(|error| if error == Error::NoNode { Ok(()) } else { Err(error) }) }
+    }
+
+    /// Closes the session, and waits so that the connection stops counting against `maxClientCnxns`.
+    pub(crate) async fn close(self) {
+        let closed = self.disconnected();
+        drop(self);
+        let _ = timeout(CLOSE_TIMEOUT, closed).await;
+    }
+}
+
+async fn drive(task: Task, client: Client, disconnected: CancellationToken, dropped: CancellationToken) {
+    let mut task = Box::into_pin(task.future);
+    let stopped = disconnected.clone().drop_guard();
+    let mut states = client.state_watcher();
+    // The task closes the session when it sees that the last client is gone.
+    let close = async {
+        dropped.cancelled().await;
+        if !disconnected.is_cancelled() {
+            drop(client);
+        }
+        pending().await
+    };
+    tokio::select! {
+        biased;
+        () = disconnected.cancelled() => {}
+        () = async { while states.changed().await != SessionState::Disconnected {} } => {}
+        () = close => {}
+        () = &mut task => {}
+    }
+    drop(stopped);
+    // The crate's pending requests and watches would panic if the task were dropped before them.
+    dropped.cancelled().await;
 }

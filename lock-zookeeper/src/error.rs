@@ -1,24 +1,31 @@
 use lock_core::{Error, ErrorKind};
+use zookeeper_client::Error as Cause;
 
-/// What an error of the client crate means for a lock.
-pub(crate) fn explained(error: zookeeper_client::Error) -> Error {
-    use zookeeper_client::Error as Cause;
-
-    let (kind, remedy, had_no_effect) = match &error {
-        Cause::NoAuth => (ErrorKind::Denied, "; give the user all rights on the node of the locks", true),
-        Cause::AuthFailed => (ErrorKind::Denied, "; check the user and the password", true),
-        Cause::InvalidAcl => (ErrorKind::Denied, "; log in, or let everybody use the nodes with acl=open", true),
-        Cause::Unimplemented => (ErrorKind::Unsupported, "; ZooKeeper 3.5.3 or newer is needed", true),
-        Cause::BadArguments(_) => (ErrorKind::InvalidConfig, "", true),
-        Cause::NoHosts | Cause::NotReadOnly | Cause::Throttled | Cause::QuotaExceeded => {
-            (ErrorKind::Unavailable, "", true)
+/// Converts an error of the client crate. `Unavailable` always reports a possible effect: even if the server rejected
+/// this request, an earlier request of the same call may have succeeded.
+pub(crate) fn classify(error: Cause) -> Error {
+    let (kind, remedy) = match &error {
+        Cause::NoAuth => (ErrorKind::Denied, "; give the user all rights on the node of the locks"),
+        Cause::AuthFailed => {
+            (ErrorKind::Denied, "; check the user and the password, and whether the server requires sasl=digest-md5")
         }
-        Cause::ConnectionLoss | Cause::SessionExpired | Cause::SessionMoved | Cause::Timeout | Cause::ClientClosed => {
-            (ErrorKind::Unavailable, "", false)
+        Cause::InvalidAcl => (ErrorKind::Denied, "; log in, or let everybody use the nodes with acl=open"),
+        Cause::Unimplemented => (ErrorKind::Unsupported, "; ZooKeeper 3.5.3 or newer is needed"),
+        Cause::BadArguments(_) => (ErrorKind::InvalidConfig, ""),
+        // After a sequence overflow, a claim's znode from an abandoned session has the name that the new one would get.
+        Cause::NodeExists => (ErrorKind::Unavailable, ""),
+        Cause::NotReadOnly | Cause::QuotaExceeded | Cause::SessionExpired | Cause::ClientClosed => {
+            (ErrorKind::Unavailable, "")
         }
-        Cause::Custom(_) => (ErrorKind::Unavailable, "", false),
-        _ => (ErrorKind::Unexpected, "", false),
+        _ if is_retryable(&error) => (ErrorKind::Unavailable, ""),
+        _ => (ErrorKind::Unexpected, ""),
     };
-    let explained = Error::new(kind, format!("{error}{remedy}")).with_source(error);
-    if had_no_effect { explained.without_effect() } else { explained }
+    Error::new(kind, format!("{error}{remedy}")).with_source(error)
+}
+
+/// Returns whether the same request may soon succeed in the same session. The crate reports I/O errors as `Custom`.
+pub(crate) fn is_retryable(error: &Cause) -> bool {
+    use Cause::{ConnectionLoss, Custom, NoHosts, SessionMoved, Throttled, Timeout};
+
+    matches!(error, ConnectionLoss | Custom(_) | NoHosts | SessionMoved | Throttled | Timeout)
 }

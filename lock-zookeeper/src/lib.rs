@@ -5,9 +5,12 @@
 //! - It cannot stop a holder that was paused for longer than its ttl. Let the resource check the fencing token.
 //! - After a restore from an older backup, two may hold one lock, and fencing tokens may repeat.
 //! - Without a majority of its servers, the ensemble grants no lock, and holders lose theirs when their leases end.
-//! - A client that was without its servers for more than a ttl gets no lock for up to half a ttl more, until it can be sure of its session again.
 //! - The ttl can't change while a lock is held. It is at most three fifths of the servers' `maxSessionTimeout`, which makes 24 s by default.
-//! - All locks of one client with the same ttl share a session, and are lost with it.
+//! - Locks that share a session are lost with it.
+//! - The znode paths of one client's locks are limited to 8 MiB, or about 100,000 short names.
+//! - It does not exclude Curator's read/write lock, and does not support Kerberos.
+//!
+//! `docs/zookeeper.md` explains the server's limits and how the client stays within them.
 //!
 //! ```no_run
 //! use std::time::Duration;
@@ -28,8 +31,9 @@
 //!
 //! # What it promises
 //!
-//! - Exclusion, as long as the ensemble keeps its data and its leader's clock runs no faster than ours. That includes Curator's `InterProcessMutex` on
-//!   the same node, and kazoo's `Lock` if it is made with `extra_lock_patterns=["-lock-"]`.
+//! - Mutual exclusion, as long as the ensemble keeps its data, its leader's clock runs no faster than ours, and servers
+//!   behind one address have the same `maxSessionTimeout`. That includes Curator's `InterProcessMutex` on the same
+//!   node, and kazoo's `Lock` if it is made with `extra_lock_patterns=["-lock-"]`.
 //! - Fencing tokens that rise across everything that the ensemble survives. A token is the transaction that created the claim's node, its `czxid`. The
 //!   number at the end of the node's name can't be the token, since it starts again when the lock's node is recreated. But within one queue both
 //!   have the same order.
@@ -42,7 +46,7 @@
 //! # What it sends
 //!
 //! Each claim has one ephemeral node, `<root>/<name>/_c_<owner>-lock-<number>`, as in Curator. In names, `/`, `%` and everything beyond ASCII are
-//! escaped. The node's data is `<since in ms> <pid> <host>[ <label>]`. The claim with the lowest number has the lock, and each of the others watches the
+//! escaped. The node's data is `<since in ms> <pid> <host>[ <label>]`. The oldest claim has the lock, and each of the others watches the
 //! node before its own.
 //!
 //! | call | requests |
@@ -51,11 +55,11 @@
 //! | ask again | none if the watch has told that it is this claim's turn; otherwise write to the node and list the queue, at once |
 //! | extend | write to the node |
 //! | release | delete the node |
-//! | inspect, list | a deletion of nothing, which brings the server up to date, and reads |
+//! | inspect, a page of list | a deletion of nothing, which brings the server up to date, and reads |
 //!
-//! All claims of a client that ask for the same ttl share one session, with one connection. Its timeout is five thirds of the ttl, and it ends when nobody
-//! has used it for one ttl. While one of the claims is next in its queue, the session writes after every tenth of the ttl. So the claim knows without
-//! asking how long its grant will last.
+//! A session has one connection and a timeout of five thirds of the TTL, and closes after one TTL without use. Claims
+//! whose TTLs get the same timeout share it until it is full. While one of them is next in its queue, the session
+//! writes every tenth of the TTL, so the claim knows without a request how long its grant will last.
 //!
 //! A lost answer does no harm. ZooKeeper handles the requests of a session in order or not at all, so the next request finds whatever the one before
 //! has made.
@@ -96,7 +100,8 @@
 //! | nothing listens at the address | says nothing, and keeps a processor busy | gives an error after 10 s |
 //! | the client is dropped | its node stays | the node is gone after 0.007 s |
 //!
-//! Leases do not depend on what the client crate says: they end by our own clock.
+//! Leases do not depend on what the client crate says: they end by our own clock. The backend also reconnects by
+//! itself, because the crate does not report the session timeout that a reconnect negotiates.
 //!
 //! # Options
 //!
@@ -107,17 +112,24 @@
 //! | `zookeepers://...` | [`with_tls`](ZooKeeperConfig::with_tls) | |
 //! | `ca=/file`, `cert=/file`, `key=/file` | [`Tls`] | the authorities that the system trusts; no certificate |
 //! | `user:password@`, or `user@` and `password_file=/file` | [`with_login`](ZooKeeperConfig::with_login) | no login |
+//! | `sasl=digest-md5`, with a user and a password | [`with_sasl_digest_md5`](ZooKeeperConfig::with_sasl_digest_md5) | the `digest` scheme |
 //! | `acl=open` or `acl=digest` | [`with_acl`](ZooKeeperConfig::with_acl) | `digest` after a login: then only the same user can use the locks |
 //!
 //! Name all servers of the ensemble: a client that knows only one can't do without it. ZooKeeper has to be 3.5.3 or newer.
 mod backend;
+mod budget;
 mod config;
 mod connection;
+mod containers;
+mod dial;
+mod ensemble;
 mod error;
+mod failover;
 mod inspect;
 mod nodes;
 mod preflight;
 mod protocol;
+mod requests;
 mod session;
 mod session_timeout;
 mod sessions;

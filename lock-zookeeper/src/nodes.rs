@@ -38,18 +38,32 @@ pub(crate) fn owner(node: &str) -> String {
     if plain.parse::<OwnerId>().is_ok() { plain } else { owner.to_owned() }
 }
 
-/// The nodes that are in the queue, in order. All others are other people's data.
-pub(crate) fn in_order(children: Vec<String>) -> Vec<String> {
-    let numbered = |node: String| {
-        let (_, number) = MARKS.iter().find_map(|mark| node.rsplit_once(mark))?;
-        let number = number.parse::<i32>().ok().filter(|_| number.len() >= 10)?;
-        Some((number, node))
-    };
-    let mut queue = children.into_iter().filter_map(numbered).collect::<Vec<_>>();
-    // After the largest number comes the smallest. The numbers that exist at the same time are close to each other.
-    let any = queue.first().map_or(0, |(number, _)| *number);
-    queue.sort_by_key(|(number, _)| number.wrapping_sub(any));
-    queue.into_iter().map(|(_, node)| node).collect()
+/// Returns the sequence number of a claim's znode, or `None` for other data.
+fn sequence(node: &str) -> Option<i32> {
+    let (_, number) = MARKS.iter().find_map(|mark| node.rsplit_once(mark))?;
+    number.parse().ok().filter(|_| number.len() >= 10)
+}
+
+pub(crate) fn has_claims(children: &[String]) -> bool {
+    children.iter().any(|node| sequence(node).is_some())
+}
+
+/// Returns the claims that their sequence numbers put in order, and the later ones, whose numbers have overflowed.
+///
+/// The server's counter stops at `i32::MAX` and repeats it. Creates that overlap there get negative numbers, which
+/// repeat too.
+pub(crate) fn by_sequence(children: Vec<String>) -> (Vec<String>, Vec<String>) {
+    let mut ordered = Vec::new();
+    let mut overflowed = Vec::new();
+    for node in children {
+        match sequence(&node) {
+            Some(number) if (0..i32::MAX).contains(&number) => ordered.push((number, node)),
+            Some(_) => overflowed.push(node),
+            None => {}
+        }
+    }
+    ordered.sort_unstable();
+    (ordered.into_iter().map(|(_, node)| node).collect(), overflowed)
 }
 
 /// Where a claim stands in the queue of a lock.
@@ -116,20 +130,16 @@ mod tests {
         assert_eq!(ours.len(), "_c_b9bdd4a9-1cd3-4f2a-a52f-5b0ac0ea7a8b-lock-0000000002".len());
         let kazoos = format!("{id}__lock__0000000001");
         let children = [&ours, "config", "_c_x-lock-", "_c_x-lock-7", &kazoos, "x-lock-000000000x"].map(str::to_owned);
-        assert_eq!(in_order(children.into()), [&*kazoos, &ours]);
+        assert_eq!(by_sequence(children.into()).0, [&*kazoos, &ours]);
         assert_eq!([&kazoos, &ours].map(|node| owner(node)), [&*id, &id]);
         assert_eq!(owner("me-lock-0000000001"), "me");
     }
 
-    /// Field case A33.
     #[test]
-    fn the_order_goes_on_after_the_largest_number() {
-        let numbers = ["2147483646", "2147483647", "-2147483648", "-2147483647"];
-        let right = numbers.map(|number| format!("_c_x-lock-{number}"));
-        for first in 0..right.len() {
-            let mut children = right.to_vec();
-            children.rotate_left(first);
-            assert_eq!(in_order(children), right);
-        }
+    fn the_largest_and_negative_sequence_numbers_imply_no_order() {
+        let nodes = |numbers: &[i32]| Vec::from_iter(numbers.iter().map(|number| format!("x-lock-{number:010}")));
+        let (ordered, overflowed) = by_sequence(nodes(&[i32::MIN, i32::MAX - 1, i32::MAX, 0]));
+        assert_eq!(ordered, nodes(&[0, i32::MAX - 1]));
+        assert_eq!(overflowed, nodes(&[i32::MIN, i32::MAX]));
     }
 }

@@ -1,23 +1,22 @@
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::join_all;
 use lock_core::{Address, Attempt, Claim, Error, ErrorKind, Finding, Result};
-use tokio::sync::Semaphore;
-use tokio::time::{Instant, sleep};
+use tokio::time::Instant;
 
 use crate::ZooKeeperBackend;
+use crate::connection::Connection;
+use crate::ensemble::{REQUEST_TIMEOUT, gather, survey_error};
 use crate::nodes::Standing;
-use crate::session::{LIMIT, PATIENCE, Session};
-
-/// Longer than any server lets a session last, to find out how long that is.
-const A_DAY: Duration = Duration::from_secs(24 * 60 * 60);
-
-type Look<'a> = (&'a Address, Result<Session>);
+use crate::session::Session;
+use crate::session_timeout::SessionTimeout;
 
 pub(crate) async fn preflight(zookeeper: &ZooKeeperBackend, ttl: Duration) -> Vec<Finding> {
-    let end = Instant::now() + LIMIT;
+    let end = Instant::now() + REQUEST_TIMEOUT;
     loop {
-        let findings = zookeeper.look(ttl).await;
+        let findings =
+            zookeeper.look(ttl).await.unwrap_or_else(|error| vec![Finding::refused("connection", error, "")]);
         // If a server has just died, or an election is going on, it will soon be over.
         let is_changing = |finding: &Finding| {
             let error = finding.error.as_ref().filter(|_| finding.check == "rights");
@@ -31,42 +30,59 @@ pub(crate) async fn preflight(zookeeper: &ZooKeeperBackend, ttl: Duration) -> Ve
 
 /// Checks whether the ensemble is fit for locks.
 impl ZooKeeperBackend {
-    async fn look(&self, ttl: Duration) -> Vec<Finding> {
-        let servers = &self.sessions.servers;
-        let looks = ask_each(servers, |server| self.sessions.with(server, A_DAY)).await;
-        let looks = servers.iter().zip(looks).collect::<Vec<_>>();
-        let mut findings = connections(&looks);
-        if findings.iter().any(|finding| finding.error.is_some()) {
-            return findings;
+    /// Runs the checks with at most one connection to each server at a time. Fails if it cannot connect.
+    async fn look(&self, ttl: Duration) -> Result<Vec<Finding>> {
+        let ensemble = &self.sessions.ensemble;
+        let wanted = SessionTimeout::needed_for(ttl);
+        let dialer = self.sessions.dialer(wanted).await?;
+        let probes = ensemble.survey(&dialer).await;
+        if let Some(error) = survey_error(&probes) {
+            return Err(error);
         }
-        let there = looks.iter().filter_map(in_service).collect::<Vec<_>>();
-        findings.push(match self.try_out(&there, ttl).await {
-            Ok(()) => Finding::good("rights", "a lock was taken, extended and given back"),
+        let mut findings = connections(&ensemble.servers, &probes);
+        let limits = session_limits(&ensemble.servers, &probes, ttl);
+
+        let writable = probes.into_iter().flatten().filter(|probe| !probe.is_read_only());
+        let mut sessions = Vec::from_iter(
+            writable.map(|probe| (&ensemble.servers[probe.server], Arc::new(Session::new(probe, ensemble, &dialer)))),
+        );
+        // Spreads clients over the servers, since the first session may be kept.
+        fastrand::shuffle(&mut sessions);
+        findings.push(match self.try_out(&sessions).await {
+            Ok(()) => {
+                join_all(sessions.into_iter().map(|(_, session)| self.sessions.adopt_or_close(session, wanted))).await;
+                // The next lock will need this session.
+                self.sessions.any_or_open(wanted).await?;
+                Finding::good("rights", "a lock was taken, extended and given back")
+            }
             Err(error) => Finding::refused("rights", error, ""),
         });
-        findings.extend(there.first().map(|(_, session)| longest(session.ttl(), ttl)));
-        findings
+        findings.extend(limits);
+        Ok(findings)
     }
 
     /// Does everything that is done with a lock, and checks that each server knows of it.
-    async fn try_out(&self, servers: &[(&Address, &Session)], ttl: Duration) -> Result<()> {
+    async fn try_out(&self, servers: &[(&Address, Arc<Session>)]) -> Result<()> {
         let gone = || Error::new(ErrorKind::Unavailable, "a lock that was taken on trial was gone at once");
-        // The next lock will need this session.
-        let (session, trial) = (self.sessions.lasting(ttl).await?, Claim::on_trial());
-        let taken = match self.enter(&session, &trial).await? {
+        let (_, session) = &servers[0];
+        let mut trial = Claim::on_trial();
+        // Saves a round trip.
+        trial.may_queue = true;
+        let taken = match self.enter(session, &trial).await? {
             Attempt::Granted(grant) => grant.place.as_ref().and_then(Standing::of),
             Attempt::Contended(_) => None,
         };
         let standing = taken.ok_or_else(gone)?;
-        let looks = ask_each(servers, |(_, session)| self.find(session, &trial)).await;
+        let looks = gather(servers.iter().map(|(_, session)| self.find(session, &trial)).collect(), |_| true).await;
         let mut looks = servers.iter().zip(looks);
         let stranger = looks.find(|(_, found)| found.as_ref().is_ok_and(Vec::is_empty));
-        let extended = self.renew(&session, &trial, &standing).await;
+        let extended = self.renew(session, &trial, &standing).await;
         // Even if it could not be extended. Its directory would be there for a minute, and many clients may connect.
-        let was_there = self.delete(&session, &trial, &standing).await?;
+        let was_there = self.delete(session, &trial, &standing).await?;
         session.delete(&self.directory(&trial.name)).await?;
         if let Some(((stranger, _), _)) = stranger {
-            let message = format!("{stranger} belongs to another ensemble than the others: two could hold one lock");
+            let message =
+                format!("{stranger} belongs to another ensemble than {}: two could hold one lock", servers[0].0);
             return Err(Error::new(ErrorKind::InvalidConfig, message));
         }
         if extended?.is_none() || !was_there {
@@ -76,45 +92,9 @@ impl ZooKeeperBackend {
     }
 }
 
-/// What each server answers. One that stands still, or dies just now, must not hold up everybody who connects: it is waited for only until most have
-/// answered, and a little longer.
-async fn ask_each<'a, S, T, A>(servers: &'a [S], ask: impl Fn(&'a S) -> A) -> Vec<Result<T>>
-where
-    A: Future<Output = Result<T>>,
-{
-    let (answered, majority) = (Semaphore::new(0), servers.len() as u32 / 2 + 1);
-    let answers = servers.iter().map(|server| {
-        let (answer, answered) = (ask(server), &answered);
-        async move {
-            let others = async {
-                let _ = answered.acquire_many(majority).await;
-                sleep(PATIENCE).await;
-            };
-            let answer = tokio::select! {
-                answer = answer => answer,
-                () = others => Err(Error::new(ErrorKind::Unavailable, "no answer while most of the others gave one")),
-            };
-            answered.add_permits(usize::from(answer.is_ok()));
-            answer
-        }
-    });
-    join_all(answers).await
-}
-
-/// The session with a server, if that takes part in the ensemble's decisions.
-fn in_service<'a>((server, look): &'a Look<'_>) -> Option<(&'a Address, &'a Session)> {
-    Some((server, look.as_ref().ok().filter(|session| !session.is_read_only())?))
-}
-
 /// What the servers' answers mean for locks.
-fn connections(looks: &[Look<'_>]) -> Vec<Finding> {
-    if looks.iter().all(|look| in_service(look).is_none()) {
-        let error = looks.iter().find_map(|(_, look)| look.as_ref().err().cloned()).unwrap_or_else(|| {
-            Error::new(ErrorKind::Unavailable, "the servers have lost each other, and can only be read")
-        });
-        return vec![Finding::refused("connection", error, "")];
-    }
-    let trouble = looks.iter().filter_map(|(server, look)| {
+fn connections(servers: &[Address], looks: &[Result<Connection>]) -> Vec<Finding> {
+    let trouble = servers.iter().zip(looks).filter_map(|(server, look)| {
         let found = match look {
             Ok(session) if session.is_read_only() => format!("{server} has lost the others, and can only be read"),
             Ok(_) => return None,
@@ -132,6 +112,23 @@ fn connections(looks: &[Look<'_>]) -> Vec<Finding> {
         return vec![Finding::good("connection", found)];
     }
     trouble
+}
+
+/// Checks the `maxSessionTimeout` of every server that responded.
+fn session_limits(servers: &[Address], probes: &[Result<Connection>], ttl: Duration) -> Vec<Finding> {
+    let probes = || probes.iter().flatten();
+    let Some(lowest) = probes().map(Connection::timeout).min() else { return Vec::new() };
+    let mut findings = vec![longest(SessionTimeout::ttl_for(lowest), ttl)];
+    if probes().any(|probe| probe.timeout() != lowest) {
+        let limits = probes().map(|probe| format!("{} ms on {}", probe.timeout().as_millis(), servers[probe.server]));
+        findings.push(Finding::warning(
+            "sessions",
+            format!("the servers differ in maxSessionTimeout: {}", Vec::from_iter(limits).join(", ")),
+            "the lowest value limits the TTL, and a holder with a longer lease can lose its lock in a failover",
+            "set the same maxSessionTimeout on every server",
+        ));
+    }
+    findings
 }
 
 /// What the longest possible session means for locks with this ttl.

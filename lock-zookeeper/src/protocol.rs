@@ -6,30 +6,28 @@ use lock_core::{
 };
 
 use crate::ZooKeeperBackend;
-use crate::nodes::{Standing, beginning, directory, in_order};
+use crate::nodes::{Standing, beginning, directory, has_claims};
+use crate::requests::Written;
 use crate::session::Session;
+use crate::sessions::Reservation;
 
 /// How often to start over when a node is deleted while its claim looks at the queue.
 const TRIES: usize = 10;
 
 pub(crate) async fn acquire(zookeeper: &ZooKeeperBackend, claim: &Claim) -> Result<Attempt> {
     let _permit = zookeeper.concurrency_limit.acquire().await;
-    if let Some((session, standing)) = zookeeper.standing(claim)
-        && let Some(attempt) = zookeeper.ask_again(&session, claim, standing).await?
-    {
-        return Ok(attempt);
+    let path = zookeeper.claim_path(claim);
+    let Reservation { session, is_new } = zookeeper.sessions.reserve(&path, claim.ttl).await?;
+    let attempt = zookeeper.resume_or_enter(&session, claim, is_new).await;
+    let has_no_node = match &attempt {
+        Ok(Attempt::Granted(_)) => false,
+        Ok(Attempt::Contended(contention)) => contention.place.is_none(),
+        Err(error) => is_new && error.had_no_effect(),
+    };
+    if has_no_node {
+        zookeeper.sessions.unreserve(&path);
     }
-    let session = zookeeper.sessions.lasting(claim.ttl).await?;
-    if claim.unsure {
-        // An earlier request may have made a node. A node of an older session ends with that session.
-        let mut found = zookeeper.find(&session, claim).await?.into_iter();
-        if let Some(own) = found.find(|standing| standing.session == session.id())
-            && let Some(attempt) = zookeeper.ask_again(&session, claim, own).await?
-        {
-            return Ok(attempt);
-        }
-    }
-    zookeeper.enter(&session, claim).await
+    attempt
 }
 
 pub(crate) async fn extend(zookeeper: &ZooKeeperBackend, claim: &Claim) -> Result<Extension> {
@@ -39,15 +37,17 @@ pub(crate) async fn extend(zookeeper: &ZooKeeperBackend, claim: &Claim) -> Resul
 }
 
 pub(crate) async fn release(zookeeper: &ZooKeeperBackend, claim: &Claim) -> Result<Release> {
+    let path = zookeeper.claim_path(claim);
+    let reserved = zookeeper.sessions.reserved(&path);
     let (standing, mut was_there) = (zookeeper.standing(claim), false);
     if let Some((session, standing)) = &standing {
         was_there = zookeeper.delete(session, claim, standing).await?;
     }
     // A request without an answer may have made a node, and a node of an ended session may still be there.
-    if claim.unsure || (standing.is_none() && claim.place.is_some()) {
-        let session = match standing {
-            Some((session, _)) => session,
-            None => zookeeper.sessions.lasting(claim.ttl).await?,
+    if claim.unsure || (standing.is_none() && (claim.place.is_some() || reserved.is_some())) {
+        let session = match reserved.or(standing.map(|(session, _)| session)) {
+            Some(session) => session,
+            None => zookeeper.sessions.any().await?,
         };
         for standing in zookeeper.find(&session, claim).await? {
             if standing.session != session.id() {
@@ -58,6 +58,7 @@ pub(crate) async fn release(zookeeper: &ZooKeeperBackend, claim: &Claim) -> Resu
             was_there |= zookeeper.delete(&session, claim, &standing).await?;
         }
     }
+    zookeeper.sessions.unreserve(&path);
     // A place in the queue is not a lock.
     Ok(if was_there && claim.token.is_some() { Release::Released } else { Release::NotHeld })
 }
@@ -69,7 +70,8 @@ pub(crate) async fn force_release(
     only: Option<FencingToken>,
 ) -> Result<Release> {
     let session = zookeeper.sessions.any().await?;
-    let Some((first, _)) = zookeeper.first(&session, name).await? else { return Ok(Release::NotHeld) };
+    let children = session.list_now(&zookeeper.directory(name)).await?;
+    let Some((first, _)) = zookeeper.first(&session, name, children).await? else { return Ok(Release::NotHeld) };
     if only.is_some_and(|only| first.token().ok() != Some(only)) {
         return Ok(Release::NotHeld);
     }
@@ -93,9 +95,9 @@ impl ZooKeeperBackend {
         Some((self.sessions.find(standing.session)?, standing))
     }
 
-    /// The present queue of a lock, in order.
-    pub(crate) async fn queue(&self, session: &Session, name: &LockName) -> Result<Vec<String>> {
-        session.list_now(&self.directory(name)).await.map(in_order)
+    /// Returns the path of the claim's znode, without the sequence number.
+    fn claim_path(&self, claim: &Claim) -> String {
+        self.node(&claim.name, &beginning(claim.owner))
     }
 
     /// All nodes of the claim, whatever requests have made them, with their sessions.
@@ -110,13 +112,32 @@ impl ZooKeeperBackend {
 
     /// Writes to the claim's node again, and returns the time that a grant has after that. `None` if the node is gone.
     pub(crate) async fn renew(&self, session: &Session, claim: &Claim, own: &Standing) -> Result<Option<Duration>> {
-        let renewed = session.write(&self.node(&claim.name, &own.node), &claim.about).await?;
-        Ok(renewed.filter(|(created, _)| *created == own.created).map(|(_, ttl)| ttl))
+        let renewed = session.renew(&self.directory(&claim.name), own, &claim.about, false).await?;
+        Ok(renewed.map(|written| written.ttl))
     }
 }
 
 /// How a claim gets into the queue, and becomes the first one there.
 impl ZooKeeperBackend {
+    /// Continues with the claim's znode in this session, or creates one. A znode of an older session expires with it.
+    async fn resume_or_enter(&self, session: &Session, claim: &Claim, is_new: bool) -> Result<Attempt> {
+        if !is_new {
+            let is_here = |standing: &Standing| standing.session == session.id();
+            if let Some(own) = claim.place.as_ref().and_then(Standing::of).filter(is_here)
+                && let Some(attempt) = self.ask_again(session, claim, own).await?
+            {
+                return Ok(attempt);
+            }
+            // An earlier call may have created a znode without reporting it.
+            if let Some(own) = self.find(session, claim).await?.into_iter().find(is_here)
+                && let Some(attempt) = self.ask_again(session, claim, own).await?
+            {
+                return Ok(attempt);
+            }
+        }
+        self.enter(session, claim).await
+    }
+
     /// Asks for a claim that does not have a node yet.
     pub(crate) async fn enter(&self, session: &Session, claim: &Claim) -> Result<Attempt> {
         for _ in 0..TRIES {
@@ -138,10 +159,8 @@ impl ZooKeeperBackend {
             return grant(claim, &standing, left).map(Some);
         }
         let directory = self.directory(&claim.name);
-        // Both are sent at once, and the list is as recent as the write.
-        let (ttl, found) = tokio::join!(self.renew(session, claim, &standing), session.list(&directory));
-        let (Some(ttl), found) = (ttl?, found?) else { return Ok(None) };
-        self.judge(session, claim, standing, ttl, found).await
+        let Some(written) = session.renew(&directory, &standing, &claim.about, true).await? else { return Ok(None) };
+        self.judge(session, claim, written).await
     }
 
     /// Puts the claim's node into the queue; `None` if that was deleted meanwhile. The node of a claim that is not allowed to queue gets
@@ -150,29 +169,36 @@ impl ZooKeeperBackend {
         let directory = self.directory(&claim.name);
         // This server may be behind. It is brought up to date only if that matters.
         if !claim.may_queue
-            && !in_order(session.list(&directory).await?).is_empty()
-            && !self.queue(session, &claim.name).await?.is_empty()
+            && has_claims(&session.list(&directory).await?)
+            && has_claims(&session.list_now(&directory).await?)
         {
             return Ok(Some(Attempt::Contended(Contention::new())));
         }
-        let Some((standing, ttl, found)) = session.enqueue(&directory, &beginning(claim.owner), &claim.about).await?
-        else {
-            session.make(&directory).await?;
+        let Some(written) = session.enqueue(&directory, &beginning(claim.owner), &claim.about).await? else {
+            self.containers.create(session, &directory).await?;
             return Ok(None);
         };
-        self.judge(session, claim, standing, ttl, found).await
+        let own = written.standing.clone();
+        match self.judge(session, claim, written).await {
+            // Undo the create here: without the permission to list the queue, a release could not find the znode.
+            Err(error) if error.had_no_effect() => match self.delete(session, claim, &own).await {
+                Ok(_) => Err(error),
+                Err(_) => Err(error.with_possible_effect()),
+            },
+            attempt => attempt,
+        }
     }
 
     /// The first in the queue has the lock. `None` if the claim is not in it any more.
-    async fn judge(
-        &self,
-        session: &Session,
-        claim: &Claim,
-        standing: Standing,
-        ttl: Duration,
-        found: Vec<String>,
-    ) -> Result<Option<Attempt>> {
-        let Some(ahead) = in_order(found).iter().position(|node| *node == standing.node) else { return Ok(None) };
+    async fn judge(&self, session: &Session, claim: &Claim, written: Written) -> Result<Option<Attempt>> {
+        let Written { standing, ttl, children } = written;
+        let directory = self.directory(&claim.name);
+        let children = match children {
+            Some(children) => children,
+            None => session.list(&directory).await?,
+        };
+        let queue = session.queue(&directory, children).await?;
+        let Some(ahead) = queue.iter().position(|node| *node == standing.node) else { return Ok(None) };
         if ahead > 0 {
             if claim.may_queue {
                 return Ok(Some(Attempt::Contended(Contention::new().with_place(standing.place()))));

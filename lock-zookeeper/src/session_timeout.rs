@@ -11,6 +11,9 @@ const SHARE: (u32, u32) = (3, 5);
 /// shortest ttl.
 const SHORTEST: Duration = Duration::from_secs(4);
 
+/// The longest timeout that the protocol can express.
+const LONGEST: Duration = Duration::from_millis(i32::MAX as u64);
+
 /// When the session's timeout started, as the ensemble's leader counts it.
 ///
 /// The leader learns only through the client's server that a session is alive, and with a delay: a write moves the end
@@ -24,22 +27,60 @@ pub(crate) struct SessionTimeout {
     since: BootTime,
     /// When later writes were sent, and when they were acknowledged.
     writes: VecDeque<(BootTime, BootTime)>,
+    /// When the last lease that was granted on the session expires.
+    leased_until: BootTime,
 }
 
 impl SessionTimeout {
     pub(crate) fn new(timeout: Duration, connected: BootTime) -> Self {
-        Self { timeout, since: connected, writes: VecDeque::new() }
+        Self { timeout, since: connected, writes: VecDeque::new(), leased_until: connected }
+    }
+
+    pub(crate) fn duration(&self) -> Duration {
+        self.timeout
+    }
+
+    /// Returns the TTL of a lease that starts at `sent`, and records that the session must outlast it.
+    pub(crate) fn lease(&mut self, sent: BootTime) -> Duration {
+        let ttl = self.left(sent);
+        self.leased_until = self.leased_until.max(sent + ttl);
+        ttl
+    }
+
+    /// Returns the remaining time of the longest lease.
+    pub(crate) fn leased(&self, now: BootTime) -> Duration {
+        self.leased_until.since(now)
+    }
+
+    /// Lowers the timeout to at most `granted`, unless a lease would outlast a session that restarts with it at `now`.
+    pub(crate) fn try_shorten(&mut self, granted: Duration, now: BootTime) -> bool {
+        let covers_leases = granted >= self.leased(now);
+        if covers_leases {
+            self.timeout = self.timeout.min(granted);
+        }
+        covers_leases
+    }
+
+    /// Records a reconnect. The leader validates the session and restarts its timeout before the server responds.
+    pub(crate) fn restarted(&mut self, sent: BootTime) {
+        self.since = sent;
+        self.writes.clear();
     }
 
     /// The longest ttl that a grant can have.
     pub(crate) fn ttl(&self) -> Duration {
-        Duration::from_millis((self.timeout * SHARE.0 / SHARE.1).as_millis() as u64)
+        Self::ttl_for(self.timeout)
+    }
+
+    /// Returns the longest TTL that a session timeout allows.
+    pub(crate) fn ttl_for(timeout: Duration) -> Duration {
+        Duration::from_millis((timeout * SHARE.0 / SHARE.1).as_millis() as u64)
     }
 
     /// The session timeout that a ttl needs.
     pub(crate) fn needed_for(ttl: Duration) -> Duration {
         // The server counts whole milliseconds.
-        Duration::from_millis((ttl * SHARE.1 / SHARE.0).as_millis() as u64 + 1).max(SHORTEST)
+        Duration::from_millis((ttl * SHARE.1 / SHARE.0).as_millis() as u64 + 1).clamp(SHORTEST, LONGEST)
     }
 
     /// Notes a write that has just been acknowledged.
@@ -131,6 +172,18 @@ mod tests {
             let more = late + written(&mut timeout, late, late) > now + left + Duration::from_secs(10);
             assert_eq!(can_be_extended, more, "{left:?} left after {silence} s and {since_then} s");
         }
+    }
+
+    #[test]
+    fn the_timeout_is_shortened_only_when_it_covers_every_lease() {
+        let mut timeout = timeout();
+        assert_eq!(timeout.lease(at(5)), Duration::from_secs(30));
+        assert!(!timeout.try_shorten(Duration::from_secs(10), at(24)));
+        assert_eq!(timeout.ttl(), Duration::from_secs(30));
+        assert!(timeout.try_shorten(Duration::from_secs(10), at(25)));
+        assert_eq!(timeout.lease(at(25)), Duration::ZERO);
+        timeout.restarted(at(25));
+        assert_eq!(timeout.lease(at(26)), Duration::from_secs(6));
     }
 
     #[test]

@@ -1,133 +1,223 @@
+//! The sessions of one client, and which claim uses which.
+//!
+//! Claims whose TTLs lead to the same session timeout share a session until its budget is full. They are lost together
+//! with it. In return a thousand locks need one connection; few servers would allow one for each.
+use std::cmp::Ordering;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::Duration;
 
 use futures_util::FutureExt;
 use futures_util::future::{BoxFuture, Shared, join_all};
-use lock_core::{Address, Clock, Error, ErrorKind, Result};
-use tokio::time::{sleep, timeout};
+use lock_core::{Error, ErrorKind, Result};
+use tokio::time::sleep;
 
 use crate::ZooKeeperConfig;
+use crate::budget::Budget;
 use crate::config::Access;
+use crate::dial::Dialer;
+use crate::ensemble::Ensemble;
 use crate::session::Session;
-
-/// How long the ensemble may take to end the sessions when the client closes. The rest ends by itself.
-const FAREWELL: Duration = Duration::from_secs(1);
+use crate::session_timeout::SessionTimeout;
 
 /// The default ttl of a lock.
 const USUAL: Duration = Duration::from_secs(30);
 
-/// The sessions of one client: one for each ttl that it asks for.
-///
-/// Everything that a session holds is lost with it. In return, a thousand locks need only one connection. Few servers
-/// would allow one for each.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct Sessions {
-    pub(crate) servers: Vec<Address>,
-    pub(crate) access: Arc<Access>,
-    clock: Clock,
-    open: Arc<Mutex<Vec<Kept>>>,
+    pub(crate) ensemble: Arc<Ensemble>,
+    access: Arc<Access>,
+    pool: Arc<Mutex<Pool>>,
 }
+
+#[derive(Debug, Default)]
+struct Pool {
+    entries: Vec<Entry>,
+    opening: Option<Opening>,
+}
+
+/// Resolves when another session is in the pool. Sessions are opened one at a time, since only the granted timeout
+/// shows which TTLs can share one, and in a task, since the first caller may be cancelled.
+type Opening = Shared<BoxFuture<'static, Result<()>>>;
 
 #[derive(Debug)]
-struct Kept {
-    ttl: Duration,
-    session: Opened,
+struct Entry {
+    session: Arc<Session>,
+    /// The timeout that the session was opened for.
+    wanted: Duration,
+    budget: Budget,
+    /// Whether only preflight checks and reads have needed the session. The next new session replaces it.
+    is_spare: bool,
 }
 
-/// A session that is open or being opened, or the reason why there is none. It is opened in a task of its own: the
-/// caller that needed it first may go away, and others wait for it too.
-type Opened = Shared<BoxFuture<'static, Result<Arc<Session>>>>;
+/// The session in which a claim may create its znode.
+pub(crate) struct Reservation {
+    pub(crate) session: Arc<Session>,
+    /// If not, the claim may have a znode there already.
+    pub(crate) is_new: bool,
+}
 
-impl Kept {
-    fn session(&self) -> Option<&Arc<Session>> {
-        self.session.peek()?.as_ref().ok()
+impl Entry {
+    /// Returns whether a new session with the `wanted` timeout would be granted the same timeout as this one.
+    fn serves(&self, wanted: Duration) -> bool {
+        let granted = self.session.timeout();
+        // A server clamps the timeout to its minimum and maximum.
+        [Ordering::Equal, self.wanted.cmp(&granted)].contains(&wanted.cmp(&granted))
     }
 
-    fn has_ended(&self) -> bool {
-        self.session
-            .peek()
-            .is_some_and(|opened| opened.as_ref().is_ok_and(|session| session.has_ended()) || opened.is_err())
+    /// Returns the session, and keeps it from being closed as idle.
+    fn session(&self) -> Arc<Session> {
+        self.session.touch();
+        Arc::clone(&self.session)
     }
 }
 
 impl Sessions {
     pub(crate) fn new(config: &ZooKeeperConfig) -> Self {
-        let access = Arc::clone(&config.access);
-        Self { servers: config.servers.clone(), access, clock: Clock::system(), open: Arc::default() }
+        let ensemble = Arc::new(Ensemble::new(config.servers.clone()));
+        Self { ensemble, access: Arc::clone(&config.access), pool: Arc::default() }
+    }
+
+    /// Returns the connection settings for a session with the `wanted` timeout.
+    pub(crate) async fn dialer(&self, wanted: Duration) -> Result<Dialer> {
+        if self.ensemble.servers.is_empty() {
+            return Err(Error::new(ErrorKind::InvalidConfig, "invalid server list: expected at least one server"));
+        }
+        Dialer::new(&self.access, wanted).await
     }
 
     /// The session with this id, if it has not ended.
     pub(crate) fn find(&self, id: i64) -> Option<Arc<Session>> {
-        let open = lock(&self.open);
-        let mut alive = open.iter().filter(|kept| !kept.has_ended()).filter_map(Kept::session);
-        alive.find(|session| session.id() == id).inspect(|session| session.touch()).cloned()
+        self.select(|entry| entry.session.id() == id)
+    }
+
+    /// Returns the session in which the claim with this path may have a znode.
+    pub(crate) fn reserved(&self, path: &str) -> Option<Arc<Session>> {
+        self.select(|entry| entry.budget.contains(path))
+    }
+
+    pub(crate) fn connected(&self) -> Option<Arc<Session>> {
+        self.select(|entry| entry.session.is_connected())
     }
 
     /// Any session, for requests that are not about a claim.
     pub(crate) async fn any(&self) -> Result<Arc<Session>> {
-        let last = lock(&self.open).iter().rfind(|kept| !kept.has_ended()).map(|kept| kept.ttl);
-        self.lasting(last.unwrap_or(USUAL)).await
+        self.any_or_open(SessionTimeout::needed_for(USUAL)).await
     }
 
-    /// The session for claims that ask for this ttl.
-    pub(crate) async fn lasting(&self, ttl: Duration) -> Result<Arc<Session>> {
-        let opened = {
-            let mut open = lock(&self.open);
-            open.retain(|kept| !kept.has_ended());
-            match open.iter().find(|kept| kept.ttl == ttl) {
-                Some(kept) => {
-                    // So that it is not ended just now.
-                    kept.session().inspect(|session| session.touch());
-                    kept.session.clone()
+    /// Returns any session. If there is none, opens one with the `wanted` timeout.
+    pub(crate) async fn any_or_open(&self, wanted: Duration) -> Result<Arc<Session>> {
+        loop {
+            let opening = {
+                let mut pool = self.live();
+                if let Some(entry) = pool.entries.iter().min_by_key(|entry| !entry.session.is_connected()) {
+                    return Ok(entry.session());
                 }
-                None => {
-                    let session = self.begin(ttl);
-                    open.push(Kept { ttl, session: session.clone() });
-                    session
+                self.open(&mut pool, wanted, true)
+            };
+            opening.await?;
+        }
+    }
+
+    /// Assigns the claim with this path to a session, until [`unreserve`](Self::unreserve) or the session's end.
+    pub(crate) async fn reserve(&self, path: &str, ttl: Duration) -> Result<Reservation> {
+        let wanted = SessionTimeout::needed_for(ttl);
+        loop {
+            let opening = {
+                let mut pool = self.live();
+                if let Some(entry) = pool.entries.iter().find(|entry| entry.budget.contains(path)) {
+                    return Ok(Reservation { session: entry.session(), is_new: false });
                 }
+                Budget::check(pool.entries.iter().map(|entry| &entry.budget), path)?;
+                let fits = |entry: &&mut Entry| entry.budget.has_room(path) && entry.serves(wanted);
+                if let Some(entry) = pool.entries.iter_mut().find(fits) {
+                    entry.budget.insert(path);
+                    entry.is_spare = false;
+                    return Ok(Reservation { session: entry.session(), is_new: true });
+                }
+                self.open(&mut pool, wanted, false)
+            };
+            opening.await?;
+        }
+    }
+
+    /// Frees the budget of a claim that certainly has no znode.
+    pub(crate) fn unreserve(&self, path: &str) {
+        lock(&self.pool).entries.iter_mut().for_each(|entry| entry.budget.remove(path));
+    }
+
+    /// Keeps a session of the preflight checks if the pool is empty and would open the same one for `wanted`.
+    /// Otherwise closes it.
+    pub(crate) async fn adopt_or_close(&self, session: Arc<Session>, wanted: Duration) {
+        if session.is_connected() && session.timeout() == self.ensemble.capped(wanted) {
+            let mut pool = self.live();
+            if pool.entries.is_empty() && pool.opening.is_none() {
+                return self.insert(&mut pool, session, wanted, true);
             }
-        };
-        opened.await
-    }
-
-    /// A session of its own with one server, which may have lost the others.
-    pub(crate) async fn with(&self, server: &Address, ttl: Duration) -> Result<Session> {
-        Session::open(std::slice::from_ref(server), &self.access, ttl, self.clock.clone(), true).await
-    }
-
-    fn begin(&self, ttl: Duration) -> Opened {
-        let (servers, access, clock) = (self.servers.clone(), Arc::clone(&self.access), self.clock.clone());
-        let open = Arc::downgrade(&self.open);
-        let opening = tokio::spawn(async move {
-            let session = Arc::new(Session::open(&servers, &access, ttl, clock, false).await?);
-            tokio::spawn(look_after(Arc::downgrade(&session), open));
-            Ok(session)
-        });
-        let opened = opening.map(|opened| {
-            opened
-                .unwrap_or_else(|stopped| Err(Error::new(ErrorKind::Unavailable, stopped.to_string()).without_effect()))
-        });
-        opened.boxed().shared()
+        }
+        session.close().await;
     }
 
     /// Ends all sessions, and what they hold.
     pub(crate) async fn close(&self) {
-        let open = std::mem::take(&mut *lock(&self.open));
-        let ends = join_all(open.iter().filter_map(Kept::session).map(|session| session.end())).boxed();
-        drop(open);
-        let _ = timeout(FAREWELL, ends).await;
+        let pool = std::mem::take(&mut *lock(&self.pool));
+        join_all(pool.entries.into_iter().map(|entry| entry.session.close())).await;
+    }
+
+    fn open(&self, pool: &mut Pool, wanted: Duration, is_spare: bool) -> Opening {
+        if let Some(opening) = pool.opening.as_ref().filter(|opening| opening.peek().is_none()) {
+            return opening.clone();
+        }
+        let spares = pool.entries.extract_if(.., |entry| entry.is_spare);
+        let close_spares = join_all(spares.map(|entry| entry.session.close()));
+        let sessions = self.clone();
+        let task = tokio::spawn(async move {
+            close_spares.await;
+            let session = sessions.connect(wanted).await;
+            let mut pool = lock(&sessions.pool);
+            if pool.opening.take().is_none() {
+                return Err(Error::new(ErrorKind::Unavailable, "the backend was closed"));
+            }
+            sessions.insert(&mut pool, Arc::new(session?), wanted, is_spare);
+            Ok(())
+        });
+        let opening = task.map(|opened| {
+            let opened = opened.unwrap_or_else(|stopped| Err(Error::new(ErrorKind::Unavailable, stopped.to_string())));
+            // Every call gets its session before it changes a lock.
+            opened.map_err(Error::without_effect)
+        });
+        pool.opening.insert(opening.boxed().shared()).clone()
+    }
+
+    async fn connect(&self, wanted: Duration) -> Result<Session> {
+        let dialer = self.dialer(wanted).await?;
+        Ok(Session::new(self.ensemble.open(&dialer, wanted).await?, &self.ensemble, &dialer))
+    }
+
+    fn insert(&self, pool: &mut Pool, session: Arc<Session>, wanted: Duration, is_spare: bool) {
+        tokio::spawn(look_after(Arc::downgrade(&session), Arc::downgrade(&self.pool)));
+        pool.entries.push(Entry { session, wanted, budget: Budget::default(), is_spare });
+    }
+
+    fn select(&self, matches: impl Fn(&Entry) -> bool) -> Option<Arc<Session>> {
+        lock(&self.pool).entries.iter().find(|entry| matches(entry) && !entry.session.has_ended()).map(Entry::session)
+    }
+
+    /// Locks the pool, and removes the sessions that have ended.
+    fn live(&self) -> MutexGuard<'_, Pool> {
+        let mut pool = lock(&self.pool);
+        pool.entries.retain(|entry| !entry.session.has_ended());
+        pool
     }
 }
 
 /// Keeps a session alive while it is used, and ends it when it no longer is. Otherwise it would last as long as this
 /// process.
-async fn look_after(session: Weak<Session>, open: Weak<Mutex<Vec<Kept>>>) {
+async fn look_after(session: Weak<Session>, pool: Weak<Mutex<Pool>>) {
     while let Some(looked_after) = session.upgrade().filter(|session| !session.has_ended()) {
-        if let Some(open) = open.upgrade() {
+        if let Some(pool) = pool.upgrade() {
             // A caller that still waits for an answer also keeps it.
             let is_idle = |session: &Arc<Session>| session.is_idle() && Arc::strong_count(session) == 2;
-            lock(&open)
-                .retain(|kept| kept.session().is_none_or(|kept| !Arc::ptr_eq(kept, &looked_after) || !is_idle(kept)));
+            lock(&pool).entries.retain(|entry| !Arc::ptr_eq(&entry.session, &looked_after) || !is_idle(&entry.session));
         }
         looked_after.keep_young().await;
         let pause = looked_after.ttl() / 10;
@@ -136,6 +226,6 @@ async fn look_after(session: Weak<Session>, open: Weak<Mutex<Vec<Kept>>>) {
     }
 }
 
-fn lock(open: &Mutex<Vec<Kept>>) -> MutexGuard<'_, Vec<Kept>> {
-    open.lock().unwrap_or_else(PoisonError::into_inner)
+fn lock(pool: &Mutex<Pool>) -> MutexGuard<'_, Pool> {
+    pool.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -3,7 +3,7 @@ use std::future::pending;
 use lock_core::{Claim, Result, Watching};
 
 use crate::ZooKeeperBackend;
-use crate::nodes::{Standing, in_order};
+use crate::nodes::Standing;
 use crate::session::Session;
 
 /// Returns when the event has come, and never if it can't be watched.
@@ -15,7 +15,7 @@ pub(crate) async fn watch(zookeeper: &ZooKeeperBackend, claim: &Claim, what: Wat
         (Some((session, standing)), _) => zookeeper.watch_turn(&session, claim, Some(&standing)).await,
         // It has gone with its session.
         (None, _) if claim.place.is_some() => Ok(()),
-        (None, _) => match zookeeper.sessions.lasting(claim.ttl).await {
+        (None, _) => match zookeeper.sessions.any().await {
             Ok(session) => zookeeper.watch_turn(&session, claim, None).await,
             Err(error) => Err(error),
         },
@@ -36,8 +36,9 @@ impl ZooKeeperBackend {
             }
         };
         let is_free = async {
+            let directory = self.directory(&claim.name);
             loop {
-                let queue = in_order(session.list(&self.directory(&claim.name)).await?);
+                let queue = session.queue(&directory, session.list(&directory).await?).await?;
                 let place = queue.iter().position(|node| own.is_some_and(|own| *node == own.node));
                 let ahead = place.unwrap_or(queue.len());
                 let Some(before) = queue[..ahead].last() else { return Ok(()) };

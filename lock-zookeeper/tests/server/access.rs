@@ -1,8 +1,8 @@
 //! Logins and TLS, and which ensembles are unfit for locks.
 use std::time::Duration;
 
-use lock_core::{Backend, ErrorKind, Level};
-use lock_lab::{Server, USUAL_TTL, acquires, is_refused, refusal, soon, write_certificates, zookeeper};
+use lock_core::{Backend, ErrorKind, Extension, Level};
+use lock_lab::{Relay, Server, USUAL_TTL, acquires, is_refused, refusal, soon, write_certificates, zookeeper};
 
 use crate::support::{Ensemble, at, backend, claim};
 
@@ -27,6 +27,44 @@ pub(crate) async fn clients_with_the_same_login_share_locks() {
         }
     }
     ours.release(&held).await.unwrap();
+}
+
+pub(crate) async fn sasl_digest_md5_authenticates_on_every_connection() {
+    let users = r#"Server {
+        org.apache.zookeeper.server.auth.DigestLoginModule required user_app="s3cret/@" user_other="hunter3";
+    };"#;
+    let lines = "authProvider.1=org.apache.zookeeper.server.auth.SASLAuthenticationProvider\n\
+                 sessionRequireClientSASLAuth=true\n";
+    let server = Server::start_together(|[client, peer, election]| {
+        zookeeper([client], [peer], [election]).map(|setup| {
+            setup
+                .with_file("zoo.cfg", lines)
+                .with_file("jaas.conf", users)
+                .with_env("JVMFLAGS", "-Djava.security.auth.login.config=jaas.conf")
+        })
+    });
+    let [server] = server.await.unwrap();
+    let relay = Relay::to(server.address()).await.unwrap();
+    let connect = |login: &str, options: &str| at(&format!("zookeeper://{login}@{}{options}", relay.address()));
+    let ours = connect("app:s3cret%2F%40", "?sasl=digest-md5");
+    assert!(refusal(ours.preflight(USUAL_TTL).await).is_none());
+    let mut held = claim("a");
+    acquires(&ours, &mut held).await;
+    for _ in 0..20 {
+        relay.reset();
+        assert_ne!(ours.extend(&held).await.unwrap(), Extension::Lost);
+    }
+    assert!(!format!("{ours:?}").contains("s3cret"));
+    is_refused(&connect("app:s3cret%2F%40", "?sasl=DIGEST-MD5"), &mut claim("a")).await;
+    for (login, options, cause) in [
+        ("app:hunter3", "?sasl=digest-md5", "authentication failed"),
+        ("other:hunter3", "?sasl=digest-md5", "not authorized"),
+        ("other:hunter3", "", "sasl=digest-md5"),
+    ] {
+        let error = connect(login, options).try_acquire(&claim("a")).await.unwrap_err();
+        assert_eq!(error.kind(), ErrorKind::Denied, "{login}{options}: {error}");
+        assert!(error.to_string().contains(cause) && !format!("{error:?}").contains("hunter"), "{error:?}");
+    }
 }
 
 pub(crate) async fn with_tls_both_sides_know_each_other() {

@@ -3,9 +3,13 @@
 
 mod access;
 mod followers;
+mod limits;
 mod neighbours;
 mod outages;
+mod overflow;
+mod rejections;
 mod support;
+mod timeouts;
 
 use std::process::ExitCode;
 
@@ -13,6 +17,24 @@ use lock_lab::{Extra, ZOOKEEPER, run_tests, tests};
 
 fn main() -> ExitCode {
     let tests = tests![
+        timeouts::the_lowest_limit_caps_the_ttl_and_preflight_warns,
+        timeouts::a_server_that_was_unreachable_cannot_shorten_a_lease,
+        timeouts::a_server_that_lowers_its_limit_cannot_shorten_a_lease,
+        timeouts::a_holder_continues_with_a_shorter_ttl_after_renegotiation,
+        timeouts::an_unexpected_renegotiation_ends_the_lease,
+        timeouts::reads_are_retried_until_the_callers_timeout,
+        timeouts::one_unresponsive_server_of_two_fails_no_client,
+        limits::a_server_restarts_after_a_client_with_3_mb_of_paths_has_gone,
+        limits::locks_and_watches_with_2_mb_of_paths_survive_a_reconnect,
+        limits::a_client_is_refused_past_8_mib_of_paths_until_it_releases,
+        limits::preflight_and_a_lock_need_one_connection_and_the_limit_is_named,
+        limits::ttls_with_the_same_timeout_share_a_session,
+        limits::empty_znodes_are_bounded_and_foreign_ones_are_kept,
+        limits::closing_deletes_the_empty_znodes_that_the_client_created,
+        limits::list_pages_and_does_not_write_for_each_name,
+        overflow::there_is_one_holder_when_the_sequence_number_repeats,
+        rejections::a_throttled_listing_is_retried_or_reports_a_possible_effect,
+        rejections::a_denied_listing_reports_whether_it_left_a_znode,
         neighbours::curators_mutex_excludes_and_is_excluded,
         neighbours::other_data_beside_a_lock_is_in_nobodys_way,
         neighbours::a_locks_node_may_be_deleted_whenever_it_is_empty,
@@ -23,6 +45,7 @@ fn main() -> ExitCode {
         outages::the_next_in_the_queue_takes_the_lock_without_a_request,
         outages::a_waiter_goes_on_whatever_happened_to_its_watch,
         access::clients_with_the_same_login_share_locks,
+        access::sasl_digest_md5_authenticates_on_every_connection,
         access::with_tls_both_sides_know_each_other,
         access::a_look_at_the_ensemble_finds_what_is_wrong_with_it,
         access::a_ttl_that_is_too_long_for_the_servers_is_shortened_and_the_holder_told,

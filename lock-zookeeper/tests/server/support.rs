@@ -5,6 +5,8 @@ use std::time::Duration;
 use lock_core::{Claim, LockClient, LockUrl};
 use lock_lab::{Server, Setup, zookeeper};
 use lock_zookeeper::{ZooKeeperBackend, ZooKeeperConfig};
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::TcpStream;
 use zookeeper_client::{Client, Error};
 
 /// Longer than most tests take, and no longer than the servers allow.
@@ -73,4 +75,12 @@ pub(crate) fn at(url: &str) -> ZooKeeperBackend {
 
 pub(crate) fn claim(name: &str) -> Claim {
     Claim::new(name.parse().unwrap(), LONG)
+}
+
+pub(crate) async fn four_letter_word(server: &Server, word: &str) -> String {
+    let mut connection = TcpStream::connect(server.address()).await.unwrap();
+    connection.write_all(word.as_bytes()).await.unwrap();
+    let mut response = String::new();
+    connection.read_to_string(&mut response).await.unwrap();
+    response
 }

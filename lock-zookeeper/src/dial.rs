@@ -1,0 +1,155 @@
+//! Connection settings, and a single attempt to connect to one server.
+use std::io::ErrorKind::{BrokenPipe, ConnectionReset};
+use std::path::Path;
+use std::time::Duration;
+use std::{fmt, fs};
+
+use lock_core::{Address, BootTime, Error, ErrorKind, Result, Secret, Tls, read_files};
+use tokio::net::TcpStream;
+use tokio::time::{Instant, timeout};
+use zookeeper_client::{Acls, Client, Connector, SaslOptions, SessionInfo, TlsOptions};
+
+use crate::config::{Access, Acl};
+use crate::connection::Connection;
+use crate::error::{classify, is_retryable};
+
+/// The bounds on how long a server may be unresponsive before its connection is replaced. Between them it is a sixth of
+/// the session timeout, which leaves time to try several servers. A busy server can stall for 500 ms, and callers time
+/// out after 5 s by default.
+const SILENCE: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(3));
+
+/// The settings of one session's connections. Not `Debug`: the connector would print the SASL password.
+#[derive(Clone)]
+pub(crate) struct Dialer {
+    connector: Connector,
+    is_secure: bool,
+    silence: Duration,
+    pub(crate) acls: Acls<'static>,
+}
+
+/// Why a server provided no usable session.
+#[derive(Clone)]
+pub(crate) enum Failure {
+    Unreachable(String),
+    Unresponsive,
+    Closed { is_secure: bool },
+    TimeoutTooShort,
+    Fatal(Error),
+}
+
+impl Dialer {
+    /// Reads the current credentials and certificates, for a session with the `wanted` timeout.
+    pub(crate) async fn new(access: &Access, wanted: Duration) -> Result<Self> {
+        let access = access.clone();
+        read_files(move || {
+            let silence = (wanted / 6).clamp(SILENCE.0, SILENCE.1);
+            let mut connector = Client::connector().with_connection_timeout(silence).with_fail_eagerly();
+            if let Some(tls) = &access.tls {
+                connector = connector.with_tls(options(tls)?);
+            }
+            if let Some((user, password)) = &access.login {
+                let password = password.read()?;
+                connector = if access.uses_sasl {
+                    connector.with_sasl(SaslOptions::digest_md5(user.clone(), password.expose().to_owned()))
+                } else {
+                    let login = Secret::new(format!("{user}:{}", password.expose()));
+                    connector.with_auth("digest", login.expose().as_bytes())
+                };
+            }
+            let acls = if access.acl() == Acl::Digest { Acls::creator_all() } else { Acls::anyone_all() };
+            Ok(Self { connector, is_secure: access.tls.is_some(), silence, acls })
+        })
+        .await
+    }
+
+    /// Returns settings that also accept a server without a quorum.
+    pub(crate) fn allowing_read_only(&self) -> Self {
+        Self { connector: self.connector.clone().with_readonly(true), ..*self }
+    }
+
+    /// Returns settings that resume `session` instead of opening a new one.
+    pub(crate) fn resume(&self, session: &SessionInfo) -> Self {
+        Self { connector: self.connector.clone().with_session(session.clone()), ..*self }
+    }
+
+    pub(crate) async fn connect(
+        &self,
+        servers: &[Address],
+        server: usize,
+        wanted: Duration,
+        now: BootTime,
+    ) -> Result<Connection, zookeeper_client::Error> {
+        let connector = self.connector.clone().with_session_timeout(wanted);
+        let address = format!("{}://{}", if self.is_secure { "tcp+tls" } else { "tcp" }, servers[server]);
+        Connection::establish(Box::pin(connector.connect(&address)), server, now).await
+    }
+
+    /// Connects, and diagnoses a failure, since the client crate does not report its cause.
+    pub(crate) async fn open(
+        &self,
+        servers: &[Address],
+        server: usize,
+        wanted: Duration,
+        now: BootTime,
+    ) -> Result<Connection, Failure> {
+        let started = Instant::now();
+        match self.connect(servers, server, wanted, now).await {
+            Ok(connection) => return Ok(connection),
+            Err(error) if !is_retryable(&error) => return Err(Failure::Fatal(classify(error))),
+            Err(_) if started.elapsed() >= self.silence => return Err(Failure::Unresponsive),
+            Err(_) => {}
+        }
+        let Address { host, port } = &servers[server];
+        Err(match timeout(self.silence, TcpStream::connect((host.as_str(), *port))).await {
+            Ok(Err(error)) if !matches!(error.kind(), ConnectionReset | BrokenPipe) => {
+                Failure::Unreachable(error.to_string())
+            }
+            Ok(_) => Failure::Closed { is_secure: self.is_secure },
+            Err(_) => Failure::Unresponsive,
+        })
+    }
+}
+
+impl Failure {
+    /// Returns whether the server may only be paused or electing a leader.
+    pub(crate) fn may_clear_soon(&self) -> bool {
+        matches!(self, Self::Unresponsive | Self::Closed { .. })
+    }
+}
+
+impl fmt::Display for Failure {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Unreachable(cause) => f.write_str(cause),
+            Self::Unresponsive => f.write_str("no response"),
+            Self::Closed { is_secure } => write!(
+                f,
+                "connection closed (this host has reached the server's maxClientCnxns, 60 by default, or the server \
+                 has no quorum, or {})",
+                if *is_secure { "the TLS handshake failed" } else { "it requires TLS" },
+            ),
+            Self::TimeoutTooShort => f.write_str("its maxSessionTimeout is too low"),
+            Self::Fatal(error) => error.fmt(f),
+        }
+    }
+}
+
+fn options(tls: &Tls) -> Result<TlsOptions> {
+    let read = |file: &Path| {
+        fs::read_to_string(file)
+            .map_err(|error| Error::new(ErrorKind::InvalidConfig, format!("{}: {error}", file.display())))
+    };
+    let trusted = match tls.ca() {
+        Some(file) => read(file)?,
+        None => {
+            let certificates = rustls_native_certs::load_native_certs().certs;
+            certificates.into_iter().map(|it| pem::encode(&pem::Pem::new("CERTIFICATE", it.to_vec()))).collect()
+        }
+    };
+    let invalid = |error: zookeeper_client::Error| Error::new(ErrorKind::InvalidConfig, error.to_string());
+    let options = TlsOptions::new().with_pem_ca(&trusted).map_err(invalid)?;
+    match tls.identity() {
+        None => Ok(options),
+        Some((certificate, key)) => options.with_pem_identity(&read(certificate)?, &read(key)?).map_err(invalid),
+    }
+}

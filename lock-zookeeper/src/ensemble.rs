@@ -1,0 +1,187 @@
+//! The configured servers: which one to connect to, and the longest session that all of them grant.
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use futures_util::StreamExt;
+use futures_util::future::join_all;
+use futures_util::stream::FuturesUnordered;
+use lock_core::{Address, BootTime, Clock, Error, ErrorKind, Result};
+use tokio::sync::watch;
+use tokio::time::{Instant, sleep, timeout_at};
+
+use crate::connection::Connection;
+use crate::dial::{Dialer, Failure};
+
+/// The timeout for connecting and for one request. It is slightly below the client's default timeout, so that callers
+/// get the cause.
+pub(crate) const REQUEST_TIMEOUT: Duration = Duration::from_millis(4500);
+
+/// How long one server may take to respond before the client goes on with the others.
+const HEDGE_DELAY: Duration = Duration::from_millis(500);
+
+/// The first backoff after a failed connection attempt. It doubles up to [`HEDGE_DELAY`].
+const BACKOFF: Duration = Duration::from_millis(50);
+
+/// A session timeout above any usual `maxSessionTimeout`. A server responds to it with its limit.
+const PROBE_TIMEOUT: Duration = Duration::from_secs(24 * 60 * 60);
+
+/// How long new sessions use the result of a survey.
+const SURVEY_VALIDITY: Duration = Duration::from_secs(60);
+
+#[derive(Debug)]
+pub(crate) struct Ensemble {
+    pub(crate) servers: Vec<Address>,
+    pub(crate) clock: Clock,
+    observed: Mutex<Observed>,
+}
+
+#[derive(Debug)]
+struct Observed {
+    /// For each server, whether its last connection failed or is still pending. Such servers are tried last.
+    suspect: Vec<bool>,
+    /// The lowest `maxSessionTimeout` of the last survey, and the time of that survey.
+    limit: Option<(Duration, BootTime)>,
+}
+
+impl Ensemble {
+    pub(crate) fn new(servers: Vec<Address>) -> Self {
+        let observed = Mutex::new(Observed { suspect: vec![false; servers.len()], limit: None });
+        Self { servers, clock: Clock::system(), observed }
+    }
+
+    /// Opens a session with the `wanted` timeout, or with the longest one that every reachable server grants.
+    pub(crate) async fn open(&self, dialer: &Dialer, wanted: Duration) -> Result<Connection> {
+        if self.servers.len() > 1 && self.limit().is_none() {
+            let probes = self.survey(dialer).await;
+            if let Some(error) = survey_error(&probes) {
+                return Err(error);
+            }
+            join_all(probes.into_iter().flatten().map(Connection::close)).await;
+        }
+        self.connect(dialer, self.capped(wanted), Duration::ZERO).await
+    }
+
+    /// Caps a session timeout at the limit of a recent survey.
+    pub(crate) fn capped(&self, wanted: Duration) -> Duration {
+        self.limit().map_or(wanted, |limit| limit.min(wanted))
+    }
+
+    /// Opens the longest possible session on each server, and records the lowest limit.
+    pub(crate) async fn survey(&self, dialer: &Dialer) -> Vec<Result<Connection>> {
+        let dialer = &dialer.allowing_read_only();
+        let probes =
+            (0..self.servers.len()).map(|server| self.connect_to(vec![server], dialer, PROBE_TIMEOUT, Duration::ZERO));
+        let probes = gather(probes.collect(), |probe| !probe.is_read_only()).await;
+        if let Some(lowest) = probes.iter().flatten().map(Connection::timeout).min() {
+            let limit = if lowest < PROBE_TIMEOUT { lowest } else { Duration::MAX };
+            self.observed().limit = Some((limit, self.clock.now()));
+        }
+        probes
+    }
+
+    /// Opens a session on the first server that grants `at_least` of the `wanted` timeout.
+    pub(crate) async fn connect(&self, dialer: &Dialer, wanted: Duration, at_least: Duration) -> Result<Connection> {
+        let mut order = Vec::from_iter(0..self.servers.len());
+        fastrand::shuffle(&mut order);
+        let suspect = self.observed().suspect.clone();
+        order.sort_by_key(|server| suspect[*server]);
+        self.connect_to(order, dialer, wanted, at_least).await
+    }
+
+    pub(crate) fn suspect(&self, server: usize) {
+        self.observed().suspect[server] = true;
+    }
+
+    /// Starts on the next server whenever an attempt fails or is slow. Retries while a server may be electing a leader.
+    async fn connect_to(
+        &self,
+        order: Vec<usize>,
+        dialer: &Dialer,
+        wanted: Duration,
+        at_least: Duration,
+    ) -> Result<Connection> {
+        let attempt = |position: usize, backoff: Duration| {
+            let server = order[position];
+            async move {
+                if !backoff.is_zero() {
+                    sleep(backoff).await;
+                }
+                self.suspect(server);
+                let result = dialer.open(&self.servers, server, wanted, self.clock.now()).await;
+                (position, backoff, result)
+            }
+        };
+        let deadline = Instant::now() + REQUEST_TIMEOUT;
+        let mut failures = vec![Failure::Unresponsive; order.len()];
+        let mut untried = 0..order.len();
+        let mut attempts = FuturesUnordered::new();
+        while Instant::now() < deadline && failures.iter().any(Failure::may_clear_soon) {
+            attempts.extend(untried.next().map(|position| attempt(position, Duration::ZERO)));
+            let next = timeout_at(deadline.min(Instant::now() + HEDGE_DELAY), attempts.next()).await;
+            let Ok(Some((position, backoff, result))) = next else { continue };
+            failures[position] = match result {
+                Ok(connection) if connection.timeout() >= at_least => {
+                    self.observed().suspect[connection.server] = false;
+                    return Ok(connection);
+                }
+                Ok(_) => Failure::TimeoutTooShort,
+                Err(Failure::Fatal(error)) => return Err(error.in_context(&self.servers[order[position]])),
+                Err(failure) => failure,
+            };
+            attempts.push(attempt(position, (backoff * 2).clamp(BACKOFF, HEDGE_DELAY)));
+        }
+        let causes = order.iter().zip(failures).map(|(server, cause)| format!("{}: {cause}", self.servers[*server]));
+        let message = format!("cannot open a session with {}", Vec::from_iter(causes).join("; "));
+        Err(Error::new(ErrorKind::Unavailable, message))
+    }
+
+    fn limit(&self) -> Option<Duration> {
+        let (limit, surveyed_at) = self.observed().limit?;
+        (self.clock.now().since(surveyed_at) < SURVEY_VALIDITY).then_some(limit)
+    }
+
+    fn observed(&self) -> MutexGuard<'_, Observed> {
+        self.observed.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// Returns the cause if a survey found no server that accepts writes.
+pub(crate) fn survey_error(probes: &[Result<Connection>]) -> Option<Error> {
+    if probes.iter().flatten().any(|probe| !probe.is_read_only()) {
+        return None;
+    }
+    let errors = Vec::from_iter(probes.iter().filter_map(|probe| probe.as_ref().err()));
+    if let Some(&fatal) = errors.iter().find(|error| error.kind() != ErrorKind::Unavailable) {
+        return Some(fatal.clone());
+    }
+    let read_only = (errors.len() < probes.len()).then(|| "the reachable servers are read-only: no quorum".to_owned());
+    let causes = Vec::from_iter(read_only.into_iter().chain(errors.iter().map(ToString::to_string)));
+    Some(Error::new(ErrorKind::Unavailable, causes.join("; ")))
+}
+
+/// Runs one request per server concurrently, and gives up on the slow ones soon after the first usable response. That
+/// response already proves a quorum, and the configuration may list only a part of the ensemble.
+pub(crate) async fn gather<T>(
+    requests: Vec<impl Future<Output = Result<T>>>,
+    is_usable: impl Fn(&T) -> bool,
+) -> Vec<Result<T>> {
+    let majority = requests.len() / 2 + 1;
+    let usable = &watch::Sender::new(0);
+    let is_usable = &is_usable;
+    let after = |responses: usize, delay: Duration| async move {
+        let _ = usable.subscribe().wait_for(|usable| *usable >= responses).await;
+        sleep(delay).await;
+        Err(Error::new(ErrorKind::Unavailable, "no response, although other servers responded"))
+    };
+    let responses = requests.into_iter().map(|request| async move {
+        let response = tokio::select! {
+            biased;
+            response = request => response,
+            late = after(majority, HEDGE_DELAY) => late,
+            late = after(1, HEDGE_DELAY * 2) => late,
+        };
+        usable.send_modify(|usable| *usable += usize::from(response.as_ref().is_ok_and(is_usable)));
+        response
+    });
+    join_all(responses).await
+}

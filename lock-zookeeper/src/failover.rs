@@ -1,0 +1,139 @@
+//! Keeps a session connected, without letting a server shorten it below the leases that depend on it.
+//!
+//! A server applies its own `maxSessionTimeout` when it receives a reconnect request, even if the response is lost. So
+//! the client first opens a throwaway session to learn what the server grants, and moves the real session only if that
+//! covers every lease. Otherwise it tries the other servers until the leases have run down far enough.
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use lock_core::{Error, ErrorKind, Result};
+use tokio::sync::watch;
+use tokio::time::{sleep, timeout};
+use zookeeper_client::SessionInfo;
+
+use crate::connection::Connection;
+use crate::dial::Dialer;
+use crate::ensemble::Ensemble;
+use crate::error::{classify, is_retryable};
+use crate::session_timeout::SessionTimeout;
+
+/// The first and the longest backoff between rounds of reconnect attempts.
+const BACKOFF: (Duration, Duration) = (Duration::from_millis(20), Duration::from_millis(500));
+
+/// The current connection of a session, and the session's timeout.
+pub(crate) struct Failover {
+    state: watch::Sender<State>,
+    timeout: Mutex<SessionTimeout>,
+    ensemble: Arc<Ensemble>,
+    dialer: Dialer,
+}
+
+enum State {
+    Connected(Arc<Connection>),
+    Reconnecting,
+    Ended(Error),
+}
+
+impl Failover {
+    pub(crate) fn new(connection: Connection, ensemble: Arc<Ensemble>, dialer: Dialer) -> Self {
+        let timeout = Mutex::new(SessionTimeout::new(connection.timeout(), connection.requested_at));
+        Self { state: watch::Sender::new(State::Connected(Arc::new(connection))), timeout, ensemble, dialer }
+    }
+
+    pub(crate) fn timeout(&self) -> MutexGuard<'_, SessionTimeout> {
+        self.timeout.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Returns the connection, or why the session has ended. Returns `None` while reconnecting.
+    pub(crate) fn current(&self) -> Option<Result<Arc<Connection>>> {
+        match &*self.state.borrow() {
+            State::Connected(connection) => connection.is_connected().then(|| Ok(Arc::clone(connection))),
+            State::Reconnecting => None,
+            State::Ended(error) => Some(Err(error.clone())),
+        }
+    }
+
+    /// Waits until the session is connected or has ended.
+    pub(crate) async fn connection(&self) -> Result<Arc<Connection>> {
+        let mut state = self.state.subscribe();
+        loop {
+            if let Some(current) = self.current() {
+                return current;
+            }
+            // This cannot fail: `self` owns the sender.
+            let _ = state.changed().await;
+        }
+    }
+
+    /// Replaces failed connections until the session ends.
+    pub(crate) async fn run(self: Arc<Self>) {
+        loop {
+            let connection = match &*self.state.borrow() {
+                State::Connected(connection) => Arc::clone(connection),
+                _ => return,
+            };
+            connection.disconnected().await;
+            self.state.send_replace(State::Reconnecting);
+            self.ensemble.suspect(connection.server);
+            let session = connection.client.session().clone();
+            drop(connection);
+            // Longer than the session timeout, since a new leader restarts that.
+            let limit = self.timeout().duration() * 7 / 5;
+            let expired = |_| Err(classify(zookeeper_client::Error::SessionExpired));
+            let resumed = timeout(limit, self.reconnect(&session)).await.unwrap_or_else(expired);
+            self.state.send_replace(resumed.map(Arc::new).map_or_else(State::Ended, State::Connected));
+        }
+    }
+
+    async fn reconnect(&self, session: &SessionInfo) -> Result<Connection> {
+        let mut backoff = BACKOFF.0;
+        loop {
+            if let Some(connection) = self.try_reconnect(session).await? {
+                return Ok(connection);
+            }
+            sleep(backoff.mul_f32(0.5 + fastrand::f32() / 2.0)).await;
+            backoff = BACKOFF.1.min(backoff * 2);
+        }
+    }
+
+    /// Returns `None` if a retry may succeed. An error ends the session.
+    async fn try_reconnect(&self, session: &SessionInfo) -> Result<Option<Connection>> {
+        let Ensemble { servers, clock, .. } = &*self.ensemble;
+        let wanted = self.timeout().duration();
+        let leased = self.timeout().leased(clock.now());
+        let probe = match self.ensemble.connect(&self.dialer, wanted, leased).await {
+            Err(error) if error.kind() == ErrorKind::Unavailable => return Ok(None),
+            probe => probe?,
+        };
+        let server = probe.server;
+        let granted = probe.timeout().min(wanted);
+        probe.close().await;
+        if !self.timeout().try_shorten(granted, clock.now()) {
+            return Ok(None);
+        }
+        let connection = match self.dialer.resume(session).connect(servers, server, granted, clock.now()).await {
+            Err(error) if is_retryable(&error) => {
+                self.ensemble.suspect(server);
+                return Ok(None);
+            }
+            connection => connection.map_err(classify)?,
+        };
+        // Closing the session would release its locks before their holders know.
+        let keep_session = connection.disconnect_on_drop();
+        if !self.timeout().try_shorten(connection.timeout(), connection.requested_at) {
+            let message = format!(
+                "{} shortened the session to {:?}; servers behind one address need the same maxSessionTimeout",
+                servers[server],
+                connection.timeout(),
+            );
+            return Err(Error::new(ErrorKind::Unavailable, message));
+        }
+        // This server may lag behind the previous one, or follow a leader that has lost its quorum.
+        if connection.response(connection.barrier()).await.is_err() {
+            return Ok(None);
+        }
+        self.timeout().restarted(connection.requested_at);
+        keep_session.disarm();
+        Ok(Some(connection))
+    }
+}
