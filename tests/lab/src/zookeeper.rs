@@ -6,9 +6,13 @@ use crate::{Port, Probe, Program, Setup};
 pub const ZOOKEEPER: Program = Program { name: "/usr/share/zookeeper/bin/zkServer.sh", package: "zookeeper" };
 
 /// Options for Java: to use little memory, to start fast, and to write errors where the lab looks.
-const JAVA: &str = "-Xmx128m -XX:+UseSerialGC -XX:TieredStopAtLevel=1 -cp /usr/share/java/zookeeper.jar:/usr/share/java/slf4j-simple.jar:\
-                    /usr/share/java/netty-codec.jar:/usr/share/java/netty-resolver.jar \
-                    -Dorg.slf4j.simpleLogger.defaultLogLevel=error";
+const JAVA: &str = "-Xmx128m -XX:+UseSerialGC -XX:TieredStopAtLevel=1 -Dorg.slf4j.simpleLogger.defaultLogLevel=error";
+
+const CLASS_PATH: &str = "/usr/share/java/zookeeper.jar:/usr/share/java/slf4j-simple.jar:\
+                          /usr/share/java/netty-codec.jar:/usr/share/java/netty-resolver.jar";
+
+/// Names the `zookeeper.jar` of another version, which then precedes the installed one on the class path.
+const JAR_VARIABLE: &str = "LOCK_TEST_ZOOKEEPER_JAR";
 
 /// A ZooKeeper ensemble: for each server the port that clients come to, the one for its followers, and the one for elections.
 ///
@@ -34,6 +38,7 @@ pub fn zookeeper<const SERVERS: usize>(
     for (id, (peer, election)) in (1..).zip(peers.iter().zip(&elections)).filter(|_| SERVERS > 1) {
         let _ = writeln!(ensemble, "server.{id}=127.0.0.1:{}:{}", peer.number(), election.number());
     }
+    let jar = std::env::var(JAR_VARIABLE).map(|jar| jar + ":").unwrap_or_default();
     let mut others = (1..).zip(peers.into_iter().zip(elections));
     clients.map(|client| {
         let (id, (peer, election)) = others.next().expect("there are as many");
@@ -48,7 +53,7 @@ pub fn zookeeper<const SERVERS: usize>(
             .with_port(election)
             .with_args(["start-foreground", "./zoo.cfg"])
             .with_env("JMXDISABLE", "true")
-            .with_env("SERVER_JVMFLAGS", JAVA)
+            .with_env("SERVER_JVMFLAGS", format!("{JAVA} -cp {jar}{CLASS_PATH}"))
             .with_file("zoo.cfg", configuration)
             .with_file("data/myid", id.to_string())
             // It listens before it has a leader.
