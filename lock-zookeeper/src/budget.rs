@@ -43,6 +43,10 @@ impl Budget {
         Ok(())
     }
 
+    pub(crate) fn is_empty(&self) -> bool {
+        self.paths.is_empty()
+    }
+
     pub(crate) fn contains(&self, path: &str) -> bool {
         self.paths.contains(path)
     }

@@ -1,6 +1,7 @@
 //! Connection settings, and a single attempt to connect to one server.
 use std::io::ErrorKind::{BrokenPipe, ConnectionReset};
 use std::path::Path;
+use std::sync::Arc;
 use std::time::Duration;
 use std::{fmt, fs};
 
@@ -22,7 +23,7 @@ const SILENCE: (Duration, Duration) = (Duration::from_secs(1), Duration::from_se
 #[derive(Clone)]
 pub(crate) struct Dialer {
     connector: Connector,
-    is_secure: bool,
+    access: Arc<Access>,
     silence: Duration,
     pub(crate) acls: Acls<'static>,
 }
@@ -34,13 +35,13 @@ pub(crate) enum Failure {
     Unresponsive,
     Closed { is_secure: bool },
     TimeoutTooShort,
-    Fatal(Error),
+    Rejected(Error),
 }
 
 impl Dialer {
     /// Reads the current credentials and certificates, for a session with the `wanted` timeout.
-    pub(crate) async fn new(access: &Access, wanted: Duration) -> Result<Self> {
-        let access = access.clone();
+    pub(crate) async fn new(access: &Arc<Access>, wanted: Duration) -> Result<Self> {
+        let access = Arc::clone(access);
         read_files(move || {
             let silence = (wanted / 6).clamp(SILENCE.0, SILENCE.1);
             let mut connector = Client::connector().with_connection_timeout(silence).with_fail_eagerly();
@@ -50,26 +51,37 @@ impl Dialer {
             if let Some((user, password)) = &access.login {
                 let password = password.read()?;
                 connector = if access.uses_sasl {
-                    connector.with_sasl(SaslOptions::digest_md5(user.clone(), password.expose().to_owned()))
+                    connector.with_sasl(sasl(user, password.expose())?)
                 } else {
                     let login = Secret::new(format!("{user}:{}", password.expose()));
                     connector.with_auth("digest", login.expose().as_bytes())
                 };
             }
             let acls = if access.acl() == Acl::Digest { Acls::creator_all() } else { Acls::anyone_all() };
-            Ok(Self { connector, is_secure: access.tls.is_some(), silence, acls })
+            Ok(Self { connector, access, silence, acls })
         })
         .await
     }
 
+    /// Returns settings with the current SASL password, if it can be read. A session must keep its password in the
+    /// `digest` scheme, where that is a part of the identity that owns its znodes.
+    pub(crate) async fn refreshed(&self, wanted: Duration) -> Self {
+        if self.access.uses_sasl
+            && let Ok(refreshed) = Self::new(&self.access, wanted).await
+        {
+            return refreshed;
+        }
+        self.clone()
+    }
+
     /// Returns settings that also accept a server without a quorum.
     pub(crate) fn allowing_read_only(&self) -> Self {
-        Self { connector: self.connector.clone().with_readonly(true), ..*self }
+        Self { connector: self.connector.clone().with_readonly(true), ..self.clone() }
     }
 
     /// Returns settings that resume `session` instead of opening a new one.
     pub(crate) fn resume(&self, session: &SessionInfo) -> Self {
-        Self { connector: self.connector.clone().with_session(session.clone()), ..*self }
+        Self { connector: self.connector.clone().with_session(session.clone()), ..self.clone() }
     }
 
     pub(crate) async fn connect(
@@ -80,7 +92,7 @@ impl Dialer {
         now: BootTime,
     ) -> Result<Connection, zookeeper_client::Error> {
         let connector = self.connector.clone().with_session_timeout(wanted);
-        let address = format!("{}://{}", if self.is_secure { "tcp+tls" } else { "tcp" }, servers[server]);
+        let address = format!("{}://{}", if self.access.tls.is_some() { "tcp+tls" } else { "tcp" }, servers[server]);
         Connection::establish(Box::pin(connector.connect(&address)), server, now).await
     }
 
@@ -95,7 +107,7 @@ impl Dialer {
         let started = Instant::now();
         match self.connect(servers, server, wanted, now).await {
             Ok(connection) => return Ok(connection),
-            Err(error) if !is_retryable(&error) => return Err(Failure::Fatal(classify(error))),
+            Err(error) if !is_retryable(&error) => return Err(Failure::Rejected(classify(error))),
             Err(_) if started.elapsed() >= self.silence => return Err(Failure::Unresponsive),
             Err(_) => {}
         }
@@ -104,16 +116,16 @@ impl Dialer {
             Ok(Err(error)) if !matches!(error.kind(), ConnectionReset | BrokenPipe) => {
                 Failure::Unreachable(error.to_string())
             }
-            Ok(_) => Failure::Closed { is_secure: self.is_secure },
+            Ok(_) => Failure::Closed { is_secure: self.access.tls.is_some() },
             Err(_) => Failure::Unresponsive,
         })
     }
 }
 
 impl Failure {
-    /// Returns whether the server may only be paused or electing a leader.
+    /// Returns whether waiting can help, as it does when the server is paused or electing a leader.
     pub(crate) fn may_clear_soon(&self) -> bool {
-        matches!(self, Self::Unresponsive | Self::Closed { .. })
+        matches!(self, Self::Unresponsive | Self::Closed { .. } | Self::TimeoutTooShort)
     }
 }
 
@@ -129,9 +141,20 @@ impl fmt::Display for Failure {
                 if *is_secure { "the TLS handshake failed" } else { "it requires TLS" },
             ),
             Self::TimeoutTooShort => f.write_str("its maxSessionTimeout is too low"),
-            Self::Fatal(error) => error.fmt(f),
+            Self::Rejected(error) => error.fmt(f),
         }
     }
+}
+
+/// Rejects the credentials that the client crate encodes incorrectly, which would look like a wrong password. It does
+/// not escape the user, and hashes UTF-8 where the server expects Latin-1.
+fn sasl(user: &str, password: &str) -> Result<SaslOptions> {
+    let is_latin1 = |text: &str| !text.is_ascii() && text.chars().all(|character| character <= '\u{ff}');
+    if user.contains(['"', '\\']) || is_latin1(user) || is_latin1(password) {
+        let message = "invalid SASL credentials: expected ASCII, and no double quote or backslash in the user";
+        return Err(Error::new(ErrorKind::InvalidConfig, message));
+    }
+    Ok(SaslOptions::digest_md5(user.to_owned(), password.to_owned()).into())
 }
 
 fn options(tls: &Tls) -> Result<TlsOptions> {

@@ -111,7 +111,7 @@ impl Ensemble {
                 (position, backoff, result)
             }
         };
-        let deadline = Instant::now() + REQUEST_TIMEOUT;
+        let mut deadline = Instant::now() + REQUEST_TIMEOUT;
         let mut failures = vec![Failure::Unresponsive; order.len()];
         let mut untried = 0..order.len();
         let mut attempts = FuturesUnordered::new();
@@ -124,11 +124,23 @@ impl Ensemble {
                     self.observed().suspect[connection.server] = false;
                     return Ok(connection);
                 }
-                Ok(_) => Failure::TimeoutTooShort,
-                Err(Failure::Fatal(error)) => return Err(error.in_context(&self.servers[order[position]])),
+                Ok(connection) => {
+                    // By then the caller's leases are short enough for this server.
+                    deadline = deadline.min(Instant::now() + (at_least - connection.timeout()));
+                    Failure::TimeoutTooShort
+                }
                 Err(failure) => failure,
             };
-            attempts.push(attempt(position, (backoff * 2).clamp(BACKOFF, HEDGE_DELAY)));
+            let backoff = match failures[position] {
+                Failure::TimeoutTooShort | Failure::Rejected(_) => REQUEST_TIMEOUT,
+                _ => (backoff * 2).clamp(BACKOFF, HEDGE_DELAY),
+            };
+            attempts.push(attempt(position, backoff));
+        }
+        for (server, failure) in order.iter().zip(&failures) {
+            if let Failure::Rejected(error) = failure {
+                return Err(error.clone().in_context(&self.servers[*server]));
+            }
         }
         let causes = order.iter().zip(failures).map(|(server, cause)| format!("{}: {cause}", self.servers[*server]));
         let message = format!("cannot open a session with {}", Vec::from_iter(causes).join("; "));

@@ -9,7 +9,10 @@ pub(crate) fn classify(error: Cause) -> Error {
         Cause::AuthFailed => {
             (ErrorKind::Denied, "; check the user and the password, and whether the server requires sasl=digest-md5")
         }
-        Cause::InvalidAcl => (ErrorKind::Denied, "; log in, or let everybody use the nodes with acl=open"),
+        Cause::InvalidAcl => (
+            ErrorKind::Denied,
+            "; not authenticated: add credentials, enable SASL on the server if the URL has sasl=, or use acl=open",
+        ),
         Cause::Unimplemented => (ErrorKind::Unsupported, "; ZooKeeper 3.5.3 or newer is needed"),
         Cause::BadArguments(_) => (ErrorKind::InvalidConfig, ""),
         // After a sequence overflow, a claim's znode from an abandoned session has the name that the new one would get.

@@ -9,12 +9,13 @@ use std::time::Duration;
 use lock_core::{Error, ErrorKind, Result};
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
+use zookeeper_client::Error::SessionExpired;
 use zookeeper_client::SessionInfo;
 
 use crate::connection::Connection;
 use crate::dial::Dialer;
 use crate::ensemble::Ensemble;
-use crate::error::{classify, is_retryable};
+use crate::error::classify;
 use crate::session_timeout::SessionTimeout;
 
 /// The first and the longest backoff between rounds of reconnect attempts.
@@ -79,7 +80,7 @@ impl Failover {
             drop(connection);
             // Longer than the session timeout, since a new leader restarts that.
             let limit = self.timeout().duration() * 7 / 5;
-            let expired = |_| Err(classify(zookeeper_client::Error::SessionExpired));
+            let expired = |_| Err(classify(SessionExpired));
             let resumed = timeout(limit, self.reconnect(&session)).await.unwrap_or_else(expired);
             self.state.send_replace(resumed.map(Arc::new).map_or_else(State::Ended, State::Connected));
         }
@@ -88,7 +89,7 @@ impl Failover {
     async fn reconnect(&self, session: &SessionInfo) -> Result<Connection> {
         let mut backoff = BACKOFF.0;
         loop {
-            if let Some(connection) = self.try_reconnect(session).await? {
+            if let Some(connection) = self.try_reconnect(session, backoff == BACKOFF.0).await? {
                 return Ok(connection);
             }
             sleep(backoff.mul_f32(0.5 + fastrand::f32() / 2.0)).await;
@@ -97,22 +98,26 @@ impl Failover {
     }
 
     /// Returns `None` if a retry may succeed. An error ends the session.
-    async fn try_reconnect(&self, session: &SessionInfo) -> Result<Option<Connection>> {
+    async fn try_reconnect(&self, session: &SessionInfo, is_first: bool) -> Result<Option<Connection>> {
         let Ensemble { servers, clock, .. } = &*self.ensemble;
         let wanted = self.timeout().duration();
         let leased = self.timeout().leased(clock.now());
-        let probe = match self.ensemble.connect(&self.dialer, wanted, leased).await {
-            Err(error) if error.kind() == ErrorKind::Unavailable => return Ok(None),
-            probe => probe?,
-        };
+        let dialer = self.dialer.refreshed(wanted).await;
+        // Rejected credentials are retried too, since they may be in the middle of a rotation.
+        let Ok(probe) = self.ensemble.connect(&dialer, wanted, leased).await else { return Ok(None) };
         let server = probe.server;
         let granted = probe.timeout().min(wanted);
-        probe.close().await;
+        if is_first {
+            // Not waiting saves a round trip, but needs a second connection, which `maxClientCnxns` may not allow.
+            drop(probe);
+        } else {
+            probe.close().await;
+        }
         if !self.timeout().try_shorten(granted, clock.now()) {
             return Ok(None);
         }
-        let connection = match self.dialer.resume(session).connect(servers, server, granted, clock.now()).await {
-            Err(error) if is_retryable(&error) => {
+        let connection = match dialer.resume(session).connect(servers, server, granted, clock.now()).await {
+            Err(error) if error != SessionExpired => {
                 self.ensemble.suspect(server);
                 return Ok(None);
             }

@@ -1,12 +1,12 @@
 use std::time::Duration;
 
 use futures_util::future::try_join_all;
-use lock_core::{ErrorKind, Holder, LockName, Page, Result};
-use tokio::time::{Instant, sleep};
+use lock_core::{Holder, LockName, Page, Result};
+use tokio::time::Instant;
 
 use crate::ZooKeeperBackend;
 use crate::nodes::{Standing, lock_name, owner};
-use crate::session::{BACKOFF, Session};
+use crate::session::Session;
 
 /// How many locks are looked at together.
 const AT_ONCE: usize = 128;
@@ -19,28 +19,18 @@ const PAGE_TIME: Duration = Duration::from_millis(500);
 
 pub(crate) async fn inspect(zookeeper: &ZooKeeperBackend, name: &LockName) -> Result<Option<Holder>> {
     let session = &*zookeeper.sessions.any().await?;
-    while_alive(session, || async move {
-        let children = session.list_now(&zookeeper.directory(name)).await?;
-        zookeeper.holder(session, name, children).await
-    })
-    .await
+    session
+        .retry_until_ended(|| async move {
+            let children = session.list_now(&zookeeper.directory(name)).await?;
+            zookeeper.holder(session, name, children).await
+        })
+        .await
 }
 
 /// Returns a page of the locks whose names begin with `prefix`, in the order of their names.
 pub(crate) async fn list(zookeeper: &ZooKeeperBackend, prefix: &str, after: Option<&LockName>) -> Result<Page<Holder>> {
     let session = &*zookeeper.sessions.any().await?;
-    while_alive(session, || zookeeper.page(session, prefix, after)).await
-}
-
-/// Retries a read until the session ends. The caller's timeout cancels it earlier.
-async fn while_alive<T, F: Future<Output = Result<T>>>(session: &Session, read: impl Fn() -> F) -> Result<T> {
-    loop {
-        match read().await {
-            Err(error) if error.kind() == ErrorKind::Unavailable && !session.has_ended() => {}
-            result => return result,
-        }
-        sleep(BACKOFF).await;
-    }
+    session.retry_until_ended(|| zookeeper.page(session, prefix, after)).await
 }
 
 /// Who has what.

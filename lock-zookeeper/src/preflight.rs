@@ -98,6 +98,15 @@ fn connections(servers: &[Address], looks: &[Result<Connection>]) -> Vec<Finding
         let found = match look {
             Ok(session) if session.is_read_only() => format!("{server} has lost the others, and can only be read"),
             Ok(_) => return None,
+            Err(error) if error.kind() == ErrorKind::Denied => {
+                let remedy = "configure the same users on every server";
+                return Some(Finding::warning(
+                    "connection",
+                    error.to_string(),
+                    "this client cannot fail over to it",
+                    remedy,
+                ));
+            }
             Err(error) => format!("{server} does not answer: {error}"),
         };
         Some(Finding::warning("connection", found, "locks work as long as most servers do", "bring it back"))

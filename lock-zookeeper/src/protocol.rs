@@ -113,7 +113,7 @@ impl ZooKeeperBackend {
     /// Writes to the claim's node again, and returns the time that a grant has after that. `None` if the node is gone.
     pub(crate) async fn renew(&self, session: &Session, claim: &Claim, own: &Standing) -> Result<Option<Duration>> {
         let renewed = session.renew(&self.directory(&claim.name), own, &claim.about, false).await?;
-        Ok(renewed.map(|written| written.ttl))
+        Ok(renewed.map(|written| session.lease(written.sent)))
     }
 }
 
@@ -191,7 +191,7 @@ impl ZooKeeperBackend {
 
     /// The first in the queue has the lock. `None` if the claim is not in it any more.
     async fn judge(&self, session: &Session, claim: &Claim, written: Written) -> Result<Option<Attempt>> {
-        let Written { standing, ttl, children } = written;
+        let Written { standing, sent, children } = written;
         let directory = self.directory(&claim.name);
         let children = match children {
             Some(children) => children,
@@ -206,6 +206,7 @@ impl ZooKeeperBackend {
             self.delete(session, claim, &standing).await?;
             return Ok(Some(Attempt::Contended(Contention::new())));
         }
+        let ttl = session.lease(sent);
         if !session.can_extend(ttl) {
             // A holder that began to work now would soon lose the lock.
             let message = format!(

@@ -1,9 +1,7 @@
 //! The znode operations of the lock protocol. The client crate sends a request when its future is created, so two
 //! requests that are created before the first is awaited share a round trip, and the server handles them in order.
-use std::time::Duration;
-
 use futures_util::future::try_join_all;
-use lock_core::{About, Result};
+use lock_core::{About, BootTime, Result};
 use zookeeper_client::{CreateMode, Error, EventType, Stat};
 
 use crate::nodes::{Standing, by_sequence};
@@ -12,8 +10,7 @@ use crate::session::{Retry, Session};
 /// The result of a write to a claim's znode.
 pub(crate) struct Written {
     pub(crate) standing: Standing,
-    /// The TTL of a grant that is based on this write.
-    pub(crate) ttl: Duration,
+    pub(crate) sent: BootTime,
     /// The children of the lock's znode after the write. `None` if the listing failed.
     pub(crate) children: Option<Vec<String>>,
 }
@@ -29,8 +26,9 @@ impl Session {
             let created = connection.client.create(path, data.as_bytes(), options);
             let children = connection.client.list_children(directory);
             let (stat, number) = created.await?;
+            self.acknowledged(sent);
             let standing = Standing { session: self.id(), created: stat.czxid, node: format!("{prefix}{number}") };
-            Ok(Written { standing, ttl: self.written(sent), children: children.await.ok() })
+            Ok(Written { standing, sent, children: children.await.ok() })
         })
         .await
     }
@@ -50,11 +48,12 @@ impl Session {
             let stat = connection.client.set_data(path, data.as_bytes(), None);
             let children = list.then(|| connection.client.list_children(directory));
             let is_same = stat.await?.czxid == own.created;
+            self.acknowledged(sent);
             let children = match children {
                 Some(children) => children.await.ok(),
                 None => None,
             };
-            Ok(is_same.then(|| Written { standing: own.clone(), ttl: self.written(sent), children }))
+            Ok(is_same.then(|| Written { standing: own.clone(), sent, children }))
         });
         Ok(written.await?.flatten())
     }

@@ -18,7 +18,7 @@ use crate::failover::Failover;
 use crate::nodes::Standing;
 
 /// The backoff before a request is retried.
-pub(crate) const BACKOFF: Duration = Duration::from_millis(50);
+const BACKOFF: Duration = Duration::from_millis(50);
 
 /// How many watches are set concurrently. After a reconnect, extensions must not queue behind thousands of them.
 const CONCURRENT_WATCHES: usize = 64;
@@ -112,7 +112,7 @@ impl Session {
             && let Some(Ok(connection)) = self.failover.current()
             && let Ok(Ok(())) = timeout(REQUEST_TIMEOUT, connection.response(connection.barrier())).await
         {
-            self.failover.timeout().acknowledged(sent, self.clock.now());
+            self.acknowledged(sent);
         }
     }
 
@@ -152,11 +152,14 @@ impl Session {
         }
     }
 
-    /// Notes a write, and returns the time that a grant has with it.
-    pub(crate) fn written(&self, sent: BootTime) -> Duration {
-        let mut timeout = self.failover.timeout();
-        timeout.acknowledged(sent, self.clock.now());
-        timeout.lease(sent)
+    /// Records that a write has just been acknowledged.
+    pub(crate) fn acknowledged(&self, sent: BootTime) {
+        self.failover.timeout().acknowledged(sent, self.clock.now());
+    }
+
+    /// Returns the TTL of a lease that is based on the write at `sent`. No reconnect will shorten that lease.
+    pub(crate) fn lease(&self, sent: BootTime) -> Duration {
+        self.failover.timeout().lease(sent)
     }
 
     /// Sends a request once the session is connected. Returns `None` if the znode does not exist.
@@ -185,6 +188,16 @@ impl Session {
             let message = format!("request timed out after {REQUEST_TIMEOUT:?}{state}{last_error}");
             Err(Error::new(ErrorKind::Unavailable, message))
         })
+    }
+
+    /// Retries a read until the session ends. The caller's timeout cancels it earlier.
+    pub(crate) async fn retry_until_ended<T, F: Future<Output = Result<T>>>(&self, read: impl Fn() -> F) -> Result<T> {
+        loop {
+            match read().await {
+                Err(error) if error.kind() == ErrorKind::Unavailable && !self.has_ended() => sleep(BACKOFF).await,
+                result => return result,
+            }
+        }
     }
 
     fn progress(&self) -> MutexGuard<'_, Progress> {

@@ -47,6 +47,11 @@ impl SessionTimeout {
         ttl
     }
 
+    /// Records that every lease has been released.
+    pub(crate) fn clear_leases(&mut self) {
+        self.leased_until = self.since;
+    }
+
     /// Returns the remaining time of the longest lease.
     pub(crate) fn leased(&self, now: BootTime) -> Duration {
         self.leased_until.since(now)

@@ -142,7 +142,12 @@ impl Sessions {
 
     /// Frees the budget of a claim that certainly has no znode.
     pub(crate) fn unreserve(&self, path: &str) {
-        lock(&self.pool).entries.iter_mut().for_each(|entry| entry.budget.remove(path));
+        for entry in &mut lock(&self.pool).entries {
+            entry.budget.remove(path);
+            if entry.budget.is_empty() {
+                entry.session.failover.timeout().clear_leases();
+            }
+        }
     }
 
     /// Keeps a session of the preflight checks if the pool is empty and would open the same one for `wanted`.
@@ -151,6 +156,7 @@ impl Sessions {
         if session.is_connected() && session.timeout() == self.ensemble.capped(wanted) {
             let mut pool = self.live();
             if pool.entries.is_empty() && pool.opening.is_none() {
+                session.failover.timeout().clear_leases();
                 return self.insert(&mut pool, session, wanted, true);
             }
         }

@@ -9,10 +9,17 @@ use crate::session::Session;
 /// Returns when the event has come, and never if it can't be watched.
 pub(crate) async fn watch(zookeeper: &ZooKeeperBackend, claim: &Claim, what: Watching) {
     let watched = match (zookeeper.standing(claim), what) {
-        (Some((session, standing)), Watching::Grant) => {
-            session.until_gone(&zookeeper.node(&claim.name, &standing.node)).await.map(drop)
+        (Some((session, standing)), _) => {
+            let watch = || async {
+                match what {
+                    Watching::Grant => session.until_gone(&zookeeper.node(&claim.name, &standing.node)).await.map(drop),
+                    _ => zookeeper.watch_turn(&session, claim, Some(&standing)).await,
+                }
+            };
+            // The holder must learn of the session's end even if the watch was never armed.
+            let watched = session.retry_until_ended(watch).await;
+            if session.has_ended() { Ok(()) } else { watched }
         }
-        (Some((session, standing)), _) => zookeeper.watch_turn(&session, claim, Some(&standing)).await,
         // It has gone with its session.
         (None, _) if claim.place.is_some() => Ok(()),
         (None, _) => match zookeeper.sessions.any().await {

@@ -29,21 +29,45 @@ pub(crate) async fn clients_with_the_same_login_share_locks() {
     ours.release(&held).await.unwrap();
 }
 
-pub(crate) async fn sasl_digest_md5_authenticates_on_every_connection() {
-    let users = r#"Server {
-        org.apache.zookeeper.server.auth.DigestLoginModule required user_app="s3cret/@" user_other="hunter3";
-    };"#;
-    let lines = "authProvider.1=org.apache.zookeeper.server.auth.SASLAuthenticationProvider\n\
-                 sessionRequireClientSASLAuth=true\n";
+/// Starts a server that requires SASL, with the users `app` and `other`.
+async fn sasl_server(app_password: &str, data: &str) -> Server {
+    let module = "org.apache.zookeeper.server.auth.DigestLoginModule";
+    let users = format!(r#"Server {{ {module} required user_app="{app_password}" user_other="hunter3"; }};"#);
+    let lines = format!(
+        "authProvider.1=org.apache.zookeeper.server.auth.SASLAuthenticationProvider\n\
+         sessionRequireClientSASLAuth=true\ndataDir={data}\n"
+    );
     let server = Server::start_together(|[client, peer, election]| {
         zookeeper([client], [peer], [election]).map(|setup| {
             setup
-                .with_file("zoo.cfg", lines)
-                .with_file("jaas.conf", users)
+                .with_file("zoo.cfg", &lines)
+                .with_file("jaas.conf", &users)
                 .with_env("JVMFLAGS", "-Djava.security.auth.login.config=jaas.conf")
         })
     });
     let [server] = server.await.unwrap();
+    server
+}
+
+pub(crate) async fn a_holder_survives_a_rotation_of_its_sasl_password() {
+    let old = sasl_server("old", "data").await;
+    let relay = Relay::to(old.address()).await.unwrap();
+    let file = old.directory().join("password");
+    std::fs::write(&file, "old").unwrap();
+    let backend = at(&format!("zookeeper://app@{}?sasl=digest-md5&password_file={}", relay.address(), file.display()));
+    let mut held = claim("a");
+    acquires(&backend, &mut held).await;
+    old.kill().unwrap();
+    let new = sasl_server("new", old.directory().join("data").to_str().unwrap()).await;
+    relay.point_to(new.address());
+    // The file lags behind the server.
+    assert_eq!(backend.extend(&held).await.unwrap_err().kind(), ErrorKind::Unavailable);
+    std::fs::write(&file, "new").unwrap();
+    assert_ne!(backend.extend(&held).await.unwrap(), Extension::Lost);
+}
+
+pub(crate) async fn sasl_digest_md5_authenticates_on_every_connection() {
+    let server = sasl_server("s3cret/@", "data").await;
     let relay = Relay::to(server.address()).await.unwrap();
     let connect = |login: &str, options: &str| at(&format!("zookeeper://{login}@{}{options}", relay.address()));
     let ours = connect("app:s3cret%2F%40", "?sasl=digest-md5");
@@ -56,6 +80,10 @@ pub(crate) async fn sasl_digest_md5_authenticates_on_every_connection() {
     }
     assert!(!format!("{ours:?}").contains("s3cret"));
     is_refused(&connect("app:s3cret%2F%40", "?sasl=DIGEST-MD5"), &mut claim("a")).await;
+    for login in ["app:hunter%C3%A4", "j%C3%BCrgen:hunter3", "a%22b:hunter3"] {
+        let error = connect(login, "?sasl=digest-md5").try_acquire(&claim("a")).await.unwrap_err();
+        assert!(error.kind() == ErrorKind::InvalidConfig && !error.to_string().contains("hunter"), "{error}");
+    }
     for (login, options, cause) in [
         ("app:hunter3", "?sasl=digest-md5", "authentication failed"),
         ("other:hunter3", "?sasl=digest-md5", "not authorized"),

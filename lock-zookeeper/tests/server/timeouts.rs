@@ -2,8 +2,8 @@
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use lock_core::{Backend, Level, LockClient, LockGuard, LossReason};
-use lock_lab::{Direction, Flow, Relay, Server, acquires, refusal, soon, zookeeper};
+use lock_core::{Backend, Extension, Level, LockClient, LockGuard, Watching};
+use lock_lab::{Direction, Flow, Relay, Server, acquires, is_refused, refusal, soon, zookeeper};
 use tokio::time::sleep;
 
 use crate::support::{Ensemble, LONG, backend, claim, four_letter_word};
@@ -97,19 +97,39 @@ pub(crate) async fn a_holder_continues_with_a_shorter_ttl_after_renegotiation() 
     assert_eq!(guard.ttl(), Duration::from_secs(12));
 }
 
+pub(crate) async fn a_session_without_leases_accepts_a_lower_limit_immediately() {
+    let ensemble = Ensemble::start_with("maxSessionTimeout=1000000\n").await;
+    let relay = Relay::to(ensemble.servers[0].address()).await.unwrap();
+    let holder = ensemble.backend();
+    acquires(&holder, &mut claim("a")).await;
+    let backend = backend([relay.address()]);
+    let [mut waiting, mut released] = ["a", "b"].map(claim);
+    waiting.may_queue = true;
+    waiting.ttl = Duration::from_secs(600);
+    released.ttl = waiting.ttl;
+    acquires(&backend, &mut released).await;
+    backend.release(&released).await.unwrap();
+    is_refused(&backend, &mut waiting).await;
+    let restarted = restart_with(&ensemble, &relay, LOW_LIMIT).await;
+    is_refused(&backend, &mut waiting).await;
+    assert_eq!(restarted.nodes("a").await.len(), 2);
+}
+
 /// The address leads to another server between the client's check and its reconnect, as a load balancer's can.
 pub(crate) async fn an_unexpected_renegotiation_ends_the_lease() {
     let ensemble = mixed_ensemble().await;
     let relay = Relay::to(ensemble.servers[0].address()).await.unwrap();
-    let client = LockClient::new(backend([relay.address()]));
-    let guard = client.lock("a").ttl(LONG).acquire().await.unwrap();
+    let backend = backend([relay.address()]);
+    let mut held = claim("a");
+    acquires(&backend, &mut held).await;
     relay.set(Direction::ToClient, Flow::Hold);
     relay.reset();
     // The second session of this client is the check.
     soon(async { while !four_letter_word(&ensemble.servers[0], "dump").await.contains("Global Sessions(3)") {} }).await;
     relay.point_to(ensemble.servers[1].address());
-    relay.heal();
-    assert_eq!(soon(guard.lost()).await, LossReason::Gone);
+    // The session ends before this watch can be armed.
+    tokio::join!(soon(backend.watch(&held, Watching::Grant)), async { relay.heal() });
+    assert_eq!(backend.extend(&held).await.unwrap(), Extension::Lost);
     assert_eq!(ensemble.nodes("a").await.len(), 1, "the znode was deleted before its holder knew");
 }
 
