@@ -46,8 +46,8 @@
 //! # What it sends
 //!
 //! Each claim has one ephemeral node, `<root>/<name>/_c_<owner>-lock-<number>`, as in Curator. In names, `/`, `%` and everything beyond ASCII are
-//! escaped. The node's data is `<since in ms> <pid> <host>[ <label>]`. The oldest claim has the lock, and each of the others watches the
-//! node before its own.
+//! escaped. The node's data is `<since in ms> <pid> <host>[ <label>]`. The oldest claim has the lock, and each of the
+//! others watches the node before its own.
 //!
 //! | call | requests |
 //! | --- | --- |

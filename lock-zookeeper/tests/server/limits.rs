@@ -8,7 +8,14 @@ use lock_lab::{Data, Relay, USUAL_TTL, acquires, is_refused, refusal, soon};
 use tokio::time::sleep;
 use zookeeper_client::{Acls, CreateMode};
 
-use crate::support::{Ensemble, at, backend, claim, four_letter_word};
+use crate::support::{Ensemble, at, backend, four_letter_word};
+
+const LONG_SESSIONS: &str = "maxSessionTimeout=600000\n";
+
+/// Returns a claim that outlasts any test without being extended.
+fn claim(name: &str) -> Claim {
+    Claim::new(name.parse().unwrap(), Duration::from_secs(300))
+}
 
 /// Makes each lock's path about 16 kB long, so that few locks reach the limits.
 fn long_root() -> String {
@@ -31,7 +38,7 @@ async fn until_metric(ensemble: &Ensemble, metric: &str, value: usize) {
 }
 
 pub(crate) async fn a_server_restarts_after_a_client_with_3_mb_of_paths_has_gone() {
-    let ensemble = Ensemble::start().await;
+    let ensemble = Ensemble::start_with(LONG_SESSIONS).await;
     let backend = at(&format!("zookeeper://{}/{}", ensemble.servers[0].address(), long_root()));
     acquire_many(&backend, 200).await;
     backend.close().await;
@@ -41,7 +48,7 @@ pub(crate) async fn a_server_restarts_after_a_client_with_3_mb_of_paths_has_gone
 }
 
 pub(crate) async fn locks_and_watches_with_2_mb_of_paths_survive_a_reconnect() {
-    let ensemble = Ensemble::start().await;
+    let ensemble = Ensemble::start_with(LONG_SESSIONS).await;
     let relay = Relay::to(ensemble.servers[0].address()).await.unwrap();
     let backend = at(&format!("zookeeper://{}/{}", relay.address(), long_root()));
     let claims = acquire_many(&backend, 128).await;
@@ -65,9 +72,16 @@ pub(crate) async fn locks_and_watches_with_2_mb_of_paths_survive_a_reconnect() {
 }
 
 pub(crate) async fn a_client_is_refused_past_8_mib_of_paths_until_it_releases() {
-    let ensemble = Ensemble::start().await;
+    let ensemble = Ensemble::start_with(LONG_SESSIONS).await;
     let backend = at(&format!("zookeeper://{}/{}", ensemble.servers[0].address(), long_root()));
-    let claims = acquire_many(&backend, 522).await;
+    let claims = acquire_many(&backend, 2).await;
+    // Waiters count like holders, and need fewer requests.
+    let wait = async |_| {
+        let mut waiter = claim("00001");
+        waiter.may_queue = true;
+        is_refused(&backend, &mut waiter).await;
+    };
+    stream::iter(0..520).for_each_concurrent(8, wait).await;
     let error = backend.try_acquire(&claim("extra")).await.unwrap_err();
     assert_eq!(error.kind(), ErrorKind::Denied);
     assert!(error.had_no_effect() && error.to_string().contains("8 MiB"), "{error}");
@@ -98,7 +112,7 @@ pub(crate) async fn ttls_with_the_same_timeout_share_a_session() {
 }
 
 pub(crate) async fn empty_znodes_are_bounded_and_foreign_ones_are_kept() {
-    let ensemble = Ensemble::start().await;
+    let ensemble = Ensemble::start_with(LONG_SESSIONS).await;
     let persistent = CreateMode::Persistent.with_acls(Acls::anyone_all());
     ensemble.plain.mkdir("/lock/0", &persistent).await.unwrap();
     let backend = &ensemble.backend();
@@ -117,7 +131,7 @@ pub(crate) async fn empty_znodes_are_bounded_and_foreign_ones_are_kept() {
 }
 
 pub(crate) async fn closing_deletes_the_empty_znodes_that_the_client_created() {
-    let ensemble = Ensemble::start().await;
+    let ensemble = Ensemble::start_with(LONG_SESSIONS).await;
     let backend = ensemble.backend();
     for claim in acquire_many(&backend, 2).await {
         backend.release(&claim).await.unwrap();
@@ -129,7 +143,7 @@ pub(crate) async fn closing_deletes_the_empty_znodes_that_the_client_created() {
 }
 
 pub(crate) async fn list_pages_and_does_not_write_for_each_name() {
-    let ensemble = Ensemble::start().await;
+    let ensemble = Ensemble::start_with(LONG_SESSIONS).await;
     let holder = ensemble.backend();
     let claims = acquire_many(&holder, 1100).await;
     // Every write consumes a zxid, even one that fails.

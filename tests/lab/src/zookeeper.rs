@@ -11,8 +11,8 @@ const JAVA: &str = "-Xmx128m -XX:+UseSerialGC -XX:TieredStopAtLevel=1 -Dorg.slf4
 const CLASS_PATH: &str = "/usr/share/java/zookeeper.jar:/usr/share/java/slf4j-simple.jar:\
                           /usr/share/java/netty-codec.jar:/usr/share/java/netty-resolver.jar";
 
-/// Names the `zookeeper.jar` of another version, which then precedes the installed one on the class path.
-const JAR_VARIABLE: &str = "LOCK_TEST_ZOOKEEPER_JAR";
+/// Names a directory with the jars of another version, which then precede the installed ones on the class path.
+const JARS_VARIABLE: &str = "LOCK_TEST_ZOOKEEPER_JARS";
 
 /// A ZooKeeper ensemble: for each server the port that clients come to, the one for its followers, and the one for elections.
 ///
@@ -38,7 +38,9 @@ pub fn zookeeper<const SERVERS: usize>(
     for (id, (peer, election)) in (1..).zip(peers.iter().zip(&elections)).filter(|_| SERVERS > 1) {
         let _ = writeln!(ensemble, "server.{id}=127.0.0.1:{}:{}", peer.number(), election.number());
     }
-    let jar = std::env::var(JAR_VARIABLE).map(|jar| jar + ":").unwrap_or_default();
+    // Debian's zookeeper.jar refers to the installed jute jar, so the matching one has to come first.
+    let jars = std::env::var(JARS_VARIABLE).map(|jars| format!("{jars}/zookeeper-jute.jar:{jars}/zookeeper.jar:"));
+    let jars = jars.unwrap_or_default();
     let mut others = (1..).zip(peers.into_iter().zip(elections));
     clients.map(|client| {
         let (id, (peer, election)) = others.next().expect("there are as many");
@@ -53,7 +55,7 @@ pub fn zookeeper<const SERVERS: usize>(
             .with_port(election)
             .with_args(["start-foreground", "./zoo.cfg"])
             .with_env("JMXDISABLE", "true")
-            .with_env("SERVER_JVMFLAGS", format!("{JAVA} -cp {jar}{CLASS_PATH}"))
+            .with_env("SERVER_JVMFLAGS", format!("{JAVA} -cp {jars}{CLASS_PATH}"))
             .with_file("zoo.cfg", configuration)
             .with_file("data/myid", id.to_string())
             // It listens before it has a leader.
