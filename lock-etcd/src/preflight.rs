@@ -44,7 +44,7 @@ pub(crate) async fn preflight(etcd: &EtcdBackend) -> Vec<Finding> {
     let (alarms, history) = tokio::join!(etcd.alarms(), etcd.history());
     findings.extend([alarms, history]);
     findings.push(match Claim::on_trial().try_out(etcd).await {
-        Ok(()) => Finding::good("rights", "a lock was taken, extended and given back"),
+        Ok(()) => Finding::good("rights", "a lock was acquired, extended and released"),
         Err(error) => Finding::refused("rights", error, ""),
     });
     findings

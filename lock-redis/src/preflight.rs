@@ -19,7 +19,7 @@ impl Server {
         let (mut findings, tried, told) =
             tokio::join!(settings(self, &connection), try_out(&claim), notification(self, &connection, &claim.name));
         findings.push(match tried {
-            Ok(()) => Finding::good("rights", "a lock was taken, extended and given back"),
+            Ok(()) => Finding::good("rights", "a lock was acquired, extended and released"),
             Err(error) => Finding::refused("rights", error, ""),
         });
         findings.push(told);

@@ -17,14 +17,14 @@ use crate::error::{classify, is_retryable};
 /// The bounds on how long a server may be unresponsive before its connection is replaced. Between them it is a sixth of
 /// the session timeout, which leaves time to try several servers. A busy server can stall for 500 ms, and callers time
 /// out after 5 s by default.
-const SILENCE: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(3));
+const CONNECTION_TIMEOUT: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(3));
 
 /// The settings of one session's connections. Not `Debug`: the connector would print the SASL password.
 #[derive(Clone)]
 pub(crate) struct Dialer {
     connector: Connector,
     access: Arc<Access>,
-    silence: Duration,
+    connection_timeout: Duration,
     pub(crate) acls: Acls<'static>,
 }
 
@@ -43,8 +43,8 @@ impl Dialer {
     pub(crate) async fn new(access: &Arc<Access>, wanted: Duration) -> Result<Self> {
         let access = Arc::clone(access);
         read_files(move || {
-            let silence = (wanted / 6).clamp(SILENCE.0, SILENCE.1);
-            let mut connector = Client::connector().with_connection_timeout(silence).with_fail_eagerly();
+            let connection_timeout = (wanted / 6).clamp(CONNECTION_TIMEOUT.0, CONNECTION_TIMEOUT.1);
+            let mut connector = Client::connector().with_connection_timeout(connection_timeout).with_fail_eagerly();
             if let Some(tls) = &access.tls {
                 connector = connector.with_tls(options(tls)?);
             }
@@ -58,7 +58,7 @@ impl Dialer {
                 };
             }
             let acls = if access.acl() == Acl::Digest { Acls::creator_all() } else { Acls::anyone_all() };
-            Ok(Self { connector, access, silence, acls })
+            Ok(Self { connector, access, connection_timeout, acls })
         })
         .await
     }
@@ -108,11 +108,11 @@ impl Dialer {
         match self.connect(servers, server, wanted, now).await {
             Ok(connection) => return Ok(connection),
             Err(error) if !is_retryable(&error) => return Err(Failure::Rejected(classify(error))),
-            Err(_) if started.elapsed() >= self.silence => return Err(Failure::Unresponsive),
+            Err(_) if started.elapsed() >= self.connection_timeout => return Err(Failure::Unresponsive),
             Err(_) => {}
         }
         let Address { host, port } = &servers[server];
-        Err(match timeout(self.silence, TcpStream::connect((host.as_str(), *port))).await {
+        Err(match timeout(self.connection_timeout, TcpStream::connect((host.as_str(), *port))).await {
             Ok(Err(error)) if !matches!(error.kind(), ConnectionReset | BrokenPipe) => {
                 Failure::Unreachable(error.to_string())
             }

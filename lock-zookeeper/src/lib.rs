@@ -10,7 +10,7 @@
 //! - The znode paths of one client's locks are limited to 8 MiB, or about 100,000 short names.
 //! - It does not exclude Curator's read/write lock, and does not support Kerberos.
 //!
-//! `docs/zookeeper.md` explains the server's limits and how the client stays within them.
+//! `docs/zookeeper.md` explains the server's limits, and the server settings that the guarantees assume.
 //!
 //! ```no_run
 //! use std::time::Duration;
@@ -36,12 +36,10 @@
 //!   node, and kazoo's `Lock` if it is made with `extra_lock_patterns=["-lock-"]`.
 //! - Fencing tokens that rise across everything that the ensemble survives. A token is the transaction that created the claim's node, its `czxid`. The
 //!   number at the end of the node's name can't be the token, since it starts again when the lock's node is recreated. But within one queue both
-//!   have the same order.
+//!   have the same order, until the number overflows.
 //! - A holder that loses its connection for a moment loses nothing. When a session has ended, its locks are lost for good, and their holders have been
 //!   told before anybody else could get them.
 //! - A holder is told at once when its node is deleted.
-//!
-//! Do not set `minSessionTimeout` below two ticks on any server: the leader would hear too seldom which sessions are alive.
 //!
 //! # What it sends
 //!

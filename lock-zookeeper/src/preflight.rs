@@ -53,7 +53,7 @@ impl ZooKeeperBackend {
                 join_all(sessions.into_iter().map(|(_, session)| self.sessions.adopt_or_close(session, wanted))).await;
                 // The next lock will need this session.
                 self.sessions.any_or_open(wanted).await?;
-                Finding::good("rights", "a lock was taken, extended and given back")
+                Finding::good("rights", "a lock was acquired, extended and released")
             }
             Err(error) => Finding::refused("rights", error, ""),
         });
