@@ -10,9 +10,9 @@ use tokio_util::task::TaskTracker;
 
 use crate::concurrency_limit::ConcurrencyLimit;
 use crate::keys::Keys;
-use crate::leases::{self, Lease, Leases};
+use crate::leases::{Lease, Leases};
 use crate::members::Members;
-use crate::{EtcdConfig, inspect, preflight, protocol, watch};
+use crate::{EtcdConfig, inspect, lease_requests, preflight, protocol, watch};
 
 /// Locks on an etcd cluster.
 #[derive(Debug)]
@@ -91,7 +91,7 @@ impl Backend for EtcdBackend {
     }
 
     async fn list(&self, prefix: &str, after: Option<&LockName>) -> Result<Page<Holder>> {
-        inspect::list(self, prefix, after).await.map(Page::last)
+        inspect::list(self, prefix, after).await
     }
 
     async fn preflight(&self, _: Duration) -> Vec<Finding> {
@@ -99,6 +99,6 @@ impl Backend for EtcdBackend {
     }
 
     async fn close(&self) {
-        leases::close(self).await;
+        lease_requests::close(self).await;
     }
 }

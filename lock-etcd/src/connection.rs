@@ -8,8 +8,8 @@ use lock_core::{Address, Error, ErrorKind, Result, Tls, read_files};
 use tokio::time::timeout;
 
 use crate::config::Access;
-use crate::error::explained;
-use crate::stream::Stream;
+use crate::error::{explained, is_auth_disabled, is_unauthenticated};
+use crate::stream::Watches;
 
 /// How long it may take to connect and log in.
 const LIMIT: Duration = Duration::from_secs(5);
@@ -24,26 +24,64 @@ const PONG: Duration = Duration::from_secs(3);
 /// A connection to one server.
 pub(crate) struct Connection {
     pub(crate) client: Client,
-    pub(crate) stream: Stream,
+    pub(crate) watches: Watches,
+    pub(crate) auth: Auth,
+}
+
+/// How a connection authenticated when it was opened.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Auth {
+    NoCredentials,
+    /// Credentials are configured, but the cluster had authentication disabled.
+    Disabled,
+    Password,
 }
 
 impl Connection {
     pub(crate) async fn open(address: &Address, access: Arc<Access>) -> Result<Arc<Self>> {
         let opened = timeout(LIMIT, connect(address, access)).await;
-        let client = opened
+        let (client, auth) = opened
             .unwrap_or_else(|_| Err(Error::new(ErrorKind::Unavailable, format!("no answer within {LIMIT:?}"))))
             // No request about a lock was sent.
             .map_err(Error::without_effect)?;
-        Ok(Arc::new(Self { stream: Stream::over(client.watch_client()), client }))
+        Ok(Arc::new(Self { watches: Watches::new(client.watch_client()), client, auth }))
+    }
+
+    /// Classifies the error of a request on this connection.
+    ///
+    /// The password or the cluster's auth setting may have changed since it was opened, so an authentication failure
+    /// is transient here. The retry opens a new connection, which rereads the credentials and fails if they are wrong.
+    pub(crate) fn classify(&self, error: etcd_client::Error) -> Error {
+        let is_unauthenticated = is_unauthenticated(&error);
+        let error = explained(error);
+        let is_stale = match self.auth {
+            Auth::NoCredentials => false,
+            // Without a token, the server may have checked the permissions of the client certificate's name.
+            Auth::Disabled => error.kind() == ErrorKind::Denied,
+            Auth::Password => is_unauthenticated,
+        };
+        if is_stale { Error::new(ErrorKind::Unavailable, error.to_string()).without_effect() } else { error }
     }
 }
 
-async fn connect(address: &Address, access: Arc<Access>) -> Result<Client> {
-    let is_with_tls = access.tls.is_some();
+async fn connect(address: &Address, access: Arc<Access>) -> Result<(Client, Auth)> {
+    let scheme = if access.tls.is_some() { "https" } else { "http" };
     // Files may have been renewed since the last connection.
-    let options = read_files(move || options(&access)).await?;
-    let scheme = if is_with_tls { "https" } else { "http" };
-    Client::connect([format!("{scheme}://{address}")], Some(options)).await.map_err(explained)
+    let (options, credentials) = read_files(move || Ok((options(&access)?, credentials(&access)?))).await?;
+    let mut client = Client::connect([format!("{scheme}://{address}")], Some(options)).await.map_err(explained)?;
+    if credentials.is_none() {
+        return Ok((client, Auth::NoCredentials));
+    }
+    match client.update_user(credentials).await {
+        Ok(()) => Ok((client, Auth::Password)),
+        Err(error) if is_auth_disabled(&error) => Ok((client, Auth::Disabled)),
+        Err(error) => Err(explained(error)),
+    }
+}
+
+fn credentials(access: &Access) -> Result<Option<(String, String)>> {
+    let Some((user, password)) = &access.login else { return Ok(None) };
+    Ok(Some((user.clone(), password.read()?.expose().to_owned())))
 }
 
 fn options(access: &Access) -> Result<ConnectOptions> {
@@ -55,9 +93,6 @@ fn options(access: &Access) -> Result<ConnectOptions> {
         // Otherwise a server that has lost the others would keep watches that never report anything.
         .with_require_leader(true)
         .with_auto_token_refresh(true);
-    if let Some((user, password)) = &access.login {
-        options = options.with_user(user, password.read()?.expose());
-    }
     if let Some(tls) = &access.tls {
         options = options.with_tls(trust(tls)?);
     }

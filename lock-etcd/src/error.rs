@@ -1,7 +1,33 @@
 use std::io;
 
 use lock_core::{Error, ErrorKind};
-use tonic::Code;
+use tonic::{Code, Status};
+
+const AUTH_DISABLED: &str = "authentication is not enabled";
+
+/// The codes by which etcd's messages are classified. The messages are stable, but the server's own codes differ
+/// between versions, and grpc-proxy replaces most of them with `Unknown`.
+const CODES: &[(&str, Code)] = &[
+    (AUTH_DISABLED, Code::Unauthenticated),
+    ("etcdserver: authentication failed", Code::Unauthenticated),
+    ("invalid auth token", Code::Unauthenticated),
+    ("user name is empty", Code::Unauthenticated),
+    ("etcdserver: permission denied", Code::PermissionDenied),
+    ("requested lease not found", Code::NotFound),
+    ("database space exceeded", Code::ResourceExhausted),
+    ("required revision has been compacted", Code::OutOfRange),
+    ("too large lease TTL", Code::OutOfRange),
+    ("request is too large", Code::InvalidArgument),
+    // Users or permissions have changed. A new connection gets a new auth token.
+    ("auth store is old", Code::Unavailable),
+    // Another member can serve the request.
+    ("not supported for learner", Code::Unavailable),
+    ("etcdserver: not capable", Code::Unavailable),
+    ("etcdserver: not leader", Code::Unavailable),
+];
+
+/// Transient errors that the server returns before it executes a request.
+const WITHOUT_EFFECT: &[&str] = &["no leader", "auth store is old", "not supported for learner", "not capable"];
 
 /// What an error of the client crate means for a lock.
 pub(crate) fn explained(error: etcd_client::Error) -> Error {
@@ -13,10 +39,7 @@ pub(crate) fn explained(error: etcd_client::Error) -> Error {
         _ => return Error::new(ErrorKind::Unavailable, error.to_string()).with_source(error),
     };
     let message = status.message();
-    let (kind, remedy) = match status.code() {
-        // Somebody changed the rights. After a new login the user is known again.
-        Code::InvalidArgument if message.contains("auth store is old") => (ErrorKind::Unavailable, ""),
-        Code::InvalidArgument if is_of_login(message) => (ErrorKind::Denied, "; check the user and the password"),
+    let (kind, remedy) = match code(&status) {
         Code::Unauthenticated => (ErrorKind::Denied, "; check the user and the password"),
         Code::PermissionDenied => {
             (ErrorKind::Denied, "; give the user the right to read and write the keys of the prefix")
@@ -34,15 +57,23 @@ pub(crate) fn explained(error: etcd_client::Error) -> Error {
     };
     let is_refused = is_refusal(&status);
     let message = if is_refused { "connection refused" } else { message };
-    let had_no_effect = is_refused || ["no leader", "auth store is old"].iter().any(|it| message.contains(it));
+    let had_no_effect = is_refused || WITHOUT_EFFECT.iter().any(|it| message.contains(it));
     let explained = Error::new(kind, format!("{message}{remedy}")).with_source(status);
     if had_no_effect { explained.without_effect() } else { explained }
+}
+
+/// Returns the server's message, without advice.
+pub(crate) fn message(error: &etcd_client::Error) -> String {
+    match error {
+        etcd_client::Error::GRpcStatus(status) => status.message().to_owned(),
+        _ => error.to_string(),
+    }
 }
 
 /// Whether the lease of a request is gone.
 pub(crate) fn is_of_lost_lease(error: &etcd_client::Error) -> bool {
     match error {
-        etcd_client::Error::GRpcStatus(status) => status.code() == Code::NotFound,
+        etcd_client::Error::GRpcStatus(status) => code(status) == Code::NotFound,
         // The client crate returns this when the server says that a lease has no time left.
         etcd_client::Error::LeaseKeepAliveError(_) => true,
         _ => false,
@@ -59,10 +90,24 @@ pub(crate) fn is_of_transport(error: &(dyn std::error::Error + 'static)) -> bool
     error.is::<tonic::transport::Error>() || error.source().is_some_and(is_of_transport)
 }
 
-fn is_of_login(message: &str) -> bool {
-    ["authentication failed", "user name is empty", "authentication is not enabled"]
-        .iter()
-        .any(|reason| message.contains(reason))
+/// Whether the server rejected the password or the auth token, or needs one that the request lacked.
+pub(crate) fn is_unauthenticated(error: &etcd_client::Error) -> bool {
+    matches!(error, etcd_client::Error::GRpcStatus(status) if code(status) == Code::Unauthenticated)
+}
+
+/// Whether authenticating failed because the cluster has authentication disabled.
+pub(crate) fn is_auth_disabled(error: &etcd_client::Error) -> bool {
+    matches!(error, etcd_client::Error::GRpcStatus(status) if status.message().contains(AUTH_DISABLED))
+}
+
+/// Whether a retry on this member cannot help, although another member may work: its certificate is rejected, or it
+/// does not serve the API.
+pub(crate) fn is_unusable_member(error: &Error) -> bool {
+    error.kind() == ErrorKind::Unsupported || (error.kind() == ErrorKind::Denied && is_of_tls(error))
+}
+
+fn code(status: &Status) -> Code {
+    CODES.iter().find(|(message, _)| status.message().contains(message)).map_or(status.code(), |(_, code)| *code)
 }
 
 fn is_of_tls(error: &(dyn std::error::Error + 'static)) -> bool {

@@ -55,6 +55,11 @@ impl Keys {
         format!("{}\nreleased/{owner}", self.prefix)
     }
 
+    /// A key that diagnostics can read with the permissions of the prefix. The prefix itself may be empty.
+    pub(crate) fn probe(&self) -> String {
+        format!("{}\nprobe", self.prefix)
+    }
+
     /// The lock to which a key belongs, and its entry in the queue. `None` for other people's data.
     pub(crate) fn entry(&self, kv: &KeyValue) -> Option<(LockName, Entry)> {
         let key = kv.key_str().ok()?.strip_prefix(&self.prefix)?;

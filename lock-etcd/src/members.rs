@@ -1,3 +1,4 @@
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -11,7 +12,7 @@ use tokio::time::{Instant, sleep, timeout_at};
 
 use crate::config::Access;
 use crate::connection::Connection;
-use crate::error::{explained, is_of_transport, is_refusal};
+use crate::error::{is_of_transport, is_refusal, is_unusable_member};
 
 /// How long a server may be silent before the next one is asked, unless the request sets a shorter time.
 pub(crate) const PATIENCE: Duration = Duration::from_millis(500);
@@ -99,10 +100,11 @@ impl Members {
     where
         A: Future<Output = Result<T, etcd_client::Error>>,
     {
-        let (end, mut is_doubtful, mut refused, mut trouble) = (Instant::now() + LIMIT, false, 0, None);
+        let (end, mut is_doubtful, mut refused, mut trouble) = (Instant::now() + LIMIT, false, BTreeSet::new(), None);
         patience = patience.max(self.pace() * 2).min(LIMIT / 2);
         let (mut pause, mut next_pause) = (Duration::ZERO, PAUSE);
         let (mut under_way, mut silent) = (FuturesUnordered::new(), Vec::new());
+        let mut unusable = BTreeMap::new();
         for asked in 1.. {
             let number = self.preferred.load(Ordering::Relaxed);
             let dialed = self.members[number].dialed();
@@ -114,7 +116,7 @@ impl Members {
                         sleep(pause).await;
                     }
                     let (connection, asked_at) = (dialed.await?, Instant::now());
-                    let answer = ask(connection).await.map_err(explained)?;
+                    let answer = ask(Arc::clone(&connection)).await.map_err(|error| connection.classify(error))?;
                     Ok((answer, asked_at.elapsed()))
                 }
             };
@@ -141,39 +143,55 @@ impl Members {
                 }
                 Err(error) => error.in_context(format_args!("etcd at {}", self.members[number].address)),
             };
-            if error.kind() != ErrorKind::Unavailable {
+            let is_unusable = is_unusable_member(&error);
+            if is_unusable {
+                unusable.insert(number, error.clone());
+            } else if error.kind() != ErrorKind::Unavailable {
                 return Err(if is_doubtful { error.with_possible_effect() } else { error });
             }
             // The next request goes over a new connection.
-            self.members[number].kept().take_if(|kept| kept.ptr_eq(&dialed));
+            self.members[number].discard(&dialed);
             let next = (number + 1) % self.members.len();
             // Unless somebody else has found that out already.
             let _ = self.preferred.compare_exchange(number, next, Ordering::Relaxed, Ordering::Relaxed);
-            refused = if is_refusal(&error) { refused + 1 } else { 0 };
-            let is_over = Instant::now() >= end || (refused >= self.members.len() && under_way.is_empty());
+            if is_unusable || is_refusal(&error) {
+                refused.insert(number);
+            } else {
+                refused.clear();
+            }
+            let is_over = Instant::now() >= end
+                || unusable.len() == self.members.len()
+                || (refused.len() == self.members.len() && under_way.is_empty());
             is_doubtful |= !error.had_no_effect();
             let has_broken = is_of_transport(&error);
-            trouble = Some(error);
+            if !is_unusable {
+                trouble = Some(error);
+            }
             if is_over {
                 break;
             }
             pause = Duration::ZERO;
             if asked % self.members.len() == 0 {
                 pause = next_pause;
+                // A timeout during the backoff would hide the server's error.
+                if under_way.is_empty() && Instant::now() + pause * 2 >= end {
+                    break;
+                }
                 if !has_broken {
                     next_pause = PATIENCE.min(next_pause * 2);
                 }
             }
         }
         silent.iter().for_each(end_watches);
-        let trouble = trouble.expect("it was not over before");
+        let transient = trouble.filter(|_| unusable.len() < self.members.len());
+        let trouble = combine(transient, unusable.into_values().next());
         // Even if the last server has done nothing, an earlier one may have.
         Err(if is_doubtful { trouble.with_possible_effect() } else { trouble })
     }
 
     /// How long an answer takes at present. If each request were repeated over a new connection before its answer can
     /// arrive, an overloaded cluster would only get more to do.
-    fn pace(&self) -> Duration {
+    pub(crate) fn pace(&self) -> Duration {
         Duration::from_micros(self.pace.load(Ordering::Relaxed))
     }
 
@@ -193,7 +211,7 @@ impl Member {
     pub(crate) fn dialed(&self) -> Dialed {
         let is_of_use = |dialed: &&Dialed| match dialed.peek() {
             None => true,
-            Some(Ok(connection)) => !connection.stream.has_ended(),
+            Some(Ok(connection)) => !connection.watches.has_ended(),
             Some(Err(_)) => false,
         };
         let mut kept = self.kept();
@@ -209,8 +227,21 @@ impl Member {
         kept.insert(dialed.boxed().shared()).clone()
     }
 
+    /// Stops using this connection for new requests. Its watches continue.
+    pub(crate) fn discard(&self, dialed: &Dialed) {
+        self.kept().take_if(|kept| kept.ptr_eq(dialed));
+    }
+
     fn kept(&self) -> MutexGuard<'_, Option<Dialed>> {
         self.dialed.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// Returns the error of a request that no member served. It is transient if any member may recover.
+pub(crate) fn combine(transient: Option<Error>, permanent: Option<Error>) -> Error {
+    match (transient, permanent) {
+        (Some(transient), Some(permanent)) => transient.in_context(format_args!("{permanent}; also")),
+        (transient, permanent) => transient.or(permanent).expect("a member has failed"),
     }
 }
 
@@ -220,7 +251,7 @@ impl Member {
 /// requests.
 fn end_watches(dialed: &Dialed) {
     if let Some(Ok(connection)) = dialed.peek() {
-        connection.stream.end();
+        connection.watches.end();
     }
 }
 

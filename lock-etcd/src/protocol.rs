@@ -255,7 +255,7 @@ impl EtcdBackend {
 impl EtcdBackend {
     /// Finds out where a claim stands after one of its requests got no answer.
     pub(crate) async fn find(&self, claim: &Claim) -> Result<Option<Standing>> {
-        let own = self.get(&self.keys.claim(claim), GetOptions::new().with_keys_only()).await?;
+        let own = self.get(&self.keys.claim(claim), GetOptions::new()).await?;
         let Some(own) = own.kvs().first() else { return Ok(None) };
         let Some((lease, _)) = self.look_at_lease(own.lease()).await? else { return Ok(None) };
         self.leases.assign(lease, claim.owner);

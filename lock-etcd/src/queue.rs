@@ -20,7 +20,7 @@ impl EtcdBackend {
     /// The server goes through all keys that the queue has had since the last compaction, so once per request is
     /// enough.
     pub(crate) fn look_at_first(&self, name: &LockName) -> TxnOp {
-        let first = in_order().with_prefix().with_limit(1).with_keys_only();
+        let first = in_order().with_prefix().with_limit(1);
         TxnOp::get(self.keys.queue(name), Some(first))
     }
 
@@ -39,7 +39,8 @@ impl EtcdBackend {
         Ok((answer.kvs().iter().filter_map(|kv| self.entry(kv)).collect(), revision))
     }
 
-    pub(crate) async fn get(&self, key: &str, options: GetOptions) -> Result<GetResponse> {
+    pub(crate) async fn get(&self, key: &impl AsRef<[u8]>, options: GetOptions) -> Result<GetResponse> {
+        let key = key.as_ref();
         let answer = self.members.ask(PATIENCE, |connection| {
             let options = options.clone();
             // However many keys there are.
@@ -58,7 +59,7 @@ fn in_order() -> GetOptions {
     GetOptions::new().with_sort(SortTarget::Create, SortOrder::Ascend)
 }
 
-/// The part of a transaction that reads one key, without its value.
+/// The part of a transaction that reads one key. No read uses `keys_only`, with which etcd 3.7 omits the lease.
 pub(crate) fn look_at(key: &str) -> TxnOp {
-    TxnOp::get(key, Some(GetOptions::new().with_keys_only()))
+    TxnOp::get(key, None)
 }

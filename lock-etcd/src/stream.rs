@@ -1,180 +1,212 @@
 use std::collections::BTreeMap;
-use std::sync::atomic::{AtomicI64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use etcd_client::{EventType, WatchClient, WatchFilterType, WatchOptions, WatchResponse};
 use lock_core::{Error, ErrorKind, Result};
 use tokio::sync::{mpsc, watch};
-use tokio::task::AbortHandle;
+use tokio_util::sync::CancellationToken;
 
-/// The watches over one connection. All keys share one stream, which is opened for the first of them.
-pub(crate) struct Stream {
+use crate::error::message;
+
+/// The watches of one connection. They share a stream until the server rejects one.
+///
+/// The server checks each new watch against the auth token with which its stream was opened. So after a rejection, new
+/// watches get a new stream. The old one keeps delivering events, and closes with its last watch.
+pub(crate) struct Watches {
     client: WatchClient,
-    watched: Arc<Watched>,
-    /// How many watches there have been, to tell a late answer for an old watch from one for the next.
-    count: AtomicI64,
-    driver: OnceLock<(mpsc::UnboundedSender<Order>, AbortHandle)>,
+    current: Mutex<Option<Stream>>,
+    ended: CancellationToken,
 }
 
-/// By the number of each watch. `None` when the stream has ended.
+/// A handle of a stream, which closes when all handles are dropped.
+#[derive(Clone)]
+struct Stream {
+    table: Arc<Mutex<Table>>,
+    requests: mpsc::UnboundedSender<Request>,
+}
+
+/// The watches of one stream.
 #[derive(Default)]
-struct Watched(Mutex<Option<BTreeMap<i64, watch::Sender<State>>>>);
+struct Table {
+    by_id: BTreeMap<i64, watch::Sender<State>>,
+    /// grpc-proxy ignores the requested id, and numbers the accepted watches of a stream from 0. Counting in the same
+    /// way gives the same ids up to the first rejection. The order of its confirmations is arbitrary.
+    next_id: i64,
+    /// Why the stream accepts no new watches.
+    rejection: Option<String>,
+}
 
 /// What is known of a watched key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum State {
     /// The server has not confirmed the watch.
-    Asked,
+    Requested,
     /// From now on, all changes of the key are reported.
     Armed,
-    /// The server does not let us watch.
-    Refused,
-    /// The key was deleted.
-    Gone,
+    Deleted,
 }
 
-enum Order {
-    Watch(i64, String),
-    Forget(i64),
+enum Request {
+    Create(i64, String),
+    Cancel(i64),
 }
 
 /// A key that is watched until this is dropped.
 pub(crate) struct WatchedKey {
-    number: i64,
+    id: i64,
     state: watch::Receiver<State>,
-    watched: Arc<Watched>,
-    orders: mpsc::UnboundedSender<Order>,
+    stream: Stream,
 }
 
-impl Stream {
-    pub(crate) fn over(client: WatchClient) -> Self {
-        let watched = Arc::new(Watched(Mutex::new(Some(BTreeMap::new()))));
-        Self { client, watched, count: AtomicI64::new(0), driver: OnceLock::new() }
+impl Watches {
+    pub(crate) fn new(client: WatchClient) -> Self {
+        Self { client, current: Mutex::new(None), ended: CancellationToken::new() }
     }
 
     pub(crate) fn has_ended(&self) -> bool {
-        self.watched.lock().is_none()
+        self.ended.is_cancelled()
     }
 
-    /// Nothing more will be reported. Whoever watches is told so.
+    /// Closes all streams, and wakes their watchers.
     pub(crate) fn end(&self) {
-        self.watched.lock().take();
-        if let Some((_, driver)) = self.driver.get() {
-            driver.abort();
-        }
+        self.ended.cancel();
     }
 
-    /// Watches for the end of a key, from the moment when this returns.
+    /// Watches for the deletion of a key, from the moment when this returns.
     ///
     /// # Errors
     ///
     /// If nothing will be reported.
     pub(crate) async fn watch(&self, key: &str) -> Result<WatchedKey> {
-        let mut key = {
-            let mut watched = self.watched.lock();
-            let by_number = watched.as_mut().ok_or_else(unwatched)?;
-            let (orders, _) = self.driver.get_or_init(|| {
-                let (orders, received) = mpsc::unbounded_channel();
-                let (client, watched) = (self.client.clone(), Arc::clone(&self.watched));
-                let driver = tokio::spawn(async move {
-                    drive(client, received, &watched).await;
-                    watched.lock().take();
-                });
-                (orders, driver.abort_handle())
-            });
-            let number = 1 + self.count.fetch_add(1, Ordering::Relaxed);
-            let (sender, state) = watch::channel(State::Asked);
-            by_number.insert(number, sender);
-            // In the order of their numbers.
-            let _ = orders.send(Order::Watch(number, key.to_owned()));
-            WatchedKey { number, state, watched: Arc::clone(&self.watched), orders: orders.clone() }
+        let mut watched = {
+            let mut current = lock(&self.current);
+            let added = current.as_ref().and_then(|stream| stream.add(key));
+            added.unwrap_or_else(|| {
+                let first = self.open_stream(key);
+                *current = Some(first.stream.clone());
+                first
+            })
         };
-        let state = key.state.wait_for(|state| *state != State::Asked).await.map(|state| *state);
-        if matches!(state, Ok(State::Armed | State::Gone)) { Ok(key) } else { Err(unwatched()) }
+        if watched.state.wait_for(|state| *state != State::Requested).await.is_ok() {
+            return Ok(watched);
+        }
+        let reason = lock(&watched.stream.table).rejection.clone().unwrap_or_default();
+        Err(Error::new(ErrorKind::Unavailable, format!("cannot create a watch: {reason}")))
+    }
+
+    /// Opens a stream, and returns its first watch.
+    fn open_stream(&self, key: &str) -> WatchedKey {
+        let (requests, received) = mpsc::unbounded_channel();
+        let table = Arc::default();
+        let first = Stream { table: Arc::clone(&table), requests }.add(key).expect("a new stream accepts watches");
+        let client = self.client.clone();
+        let ended = self.ended.clone();
+        tokio::spawn(async move {
+            ended.run_until_cancelled(drive(client, received, &table, &ended)).await;
+            let mut table = lock(&table);
+            table.reject("the connection was closed");
+            table.by_id.clear();
+        });
+        first
     }
 }
 
-impl Drop for Stream {
+impl Drop for Watches {
     fn drop(&mut self) {
         self.end();
     }
 }
 
+impl Stream {
+    /// Requests a watch, unless the stream has rejected one.
+    fn add(&self, key: &str) -> Option<WatchedKey> {
+        let mut table = lock(&self.table);
+        if table.rejection.is_some() {
+            return None;
+        }
+        let id = table.next_id;
+        table.next_id += 1;
+        let (sender, state) = watch::channel(State::Requested);
+        table.by_id.insert(id, sender);
+        // The lock keeps the requests in the order of their ids.
+        let _ = self.requests.send(Request::Create(id, key.to_owned()));
+        Some(WatchedKey { id, state, stream: self.clone() })
+    }
+}
+
 impl WatchedKey {
-    /// Returns when the key was deleted, or when nothing more will be reported.
-    pub(crate) async fn is_gone(&mut self) {
-        let _ = self.state.wait_for(|state| *state == State::Gone).await;
+    /// Returns `true` when the key was deleted, and `false` when nothing more will be reported.
+    pub(crate) async fn is_gone(&mut self) -> bool {
+        self.state.wait_for(|state| *state == State::Deleted).await.is_ok()
     }
 }
 
 impl Drop for WatchedKey {
     fn drop(&mut self) {
-        if let Some(by_number) = self.watched.lock().as_mut() {
-            by_number.remove(&self.number);
-            let _ = self.orders.send(Order::Forget(self.number));
-        }
+        lock(&self.stream.table).by_id.remove(&self.id);
+        let _ = self.stream.requests.send(Request::Cancel(self.id));
     }
 }
 
-impl Watched {
-    fn lock(&self) -> MutexGuard<'_, Option<BTreeMap<i64, watch::Sender<State>>>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    /// Passes an answer on to those that it concerns.
-    fn hear(&self, answer: &WatchResponse) {
-        let watched = self.lock();
-        let Some(by_number) = watched.as_ref() else { return };
-        let state = match (answer.created(), answer.canceled()) {
-            (true, true) => State::Refused,
+impl Table {
+    fn dispatch(&mut self, response: &WatchResponse) {
+        let state = match (response.created(), response.canceled()) {
+            (true, true) => return self.reject(response.cancel_reason()),
             (true, false) => State::Armed,
-            // The history may have been compacted, for example. Whoever watches has to look at the key again.
-            (false, true) => State::Gone,
-            (false, false) if answer.events().iter().any(|event| event.event_type() == EventType::Delete) => {
-                State::Gone
-            }
-            (false, false) => return,
+            // The history may have been compacted, for example. The watcher has to read the key again.
+            (false, true) => return drop(self.by_id.remove(&response.watch_id())),
+            _ if response.events().iter().any(|event| event.event_type() == EventType::Delete) => State::Deleted,
+            _ => return,
         };
-        let watcher = match by_number.get(&answer.watch_id()) {
-            // Newer servers refuse a watch without giving its number, but they answer in the order of the requests.
-            None if state == State::Refused => by_number.values().find(|watcher| *watcher.borrow() == State::Asked),
-            watcher => watcher,
-        };
-        if let Some(watcher) = watcher {
+        if let Some(watcher) = self.by_id.get(&response.watch_id()) {
             watcher.send_replace(state);
         }
     }
+
+    /// Fails all unconfirmed watches, since a rejection carries no id.
+    fn reject(&mut self, reason: &str) {
+        self.rejection.get_or_insert_with(|| reason.to_owned());
+        self.by_id.retain(|_, watcher| *watcher.borrow() != State::Requested);
+    }
 }
 
-/// Sends requests for watches and handles what the server reports, until the connection breaks.
-async fn drive(mut client: WatchClient, mut orders: mpsc::UnboundedReceiver<Order>, watched: &Watched) {
-    let Some(Order::Watch(number, key)) = orders.recv().await else { return };
-    let Ok(stream) = client.watch(key, Some(options(number))).await else { return };
-    let (mut requests, mut answers) = stream.split();
+/// Sends a stream's requests and dispatches its responses. If an open stream breaks, this cancels `ended`.
+async fn drive(
+    mut client: WatchClient,
+    mut requests: mpsc::UnboundedReceiver<Request>,
+    table: &Mutex<Table>,
+    ended: &CancellationToken,
+) {
+    let Some(Request::Create(id, key)) = requests.recv().await else { return };
+    let (mut sender, mut responses) = match client.watch(key, Some(options(id))).await {
+        Ok(stream) => stream.split(),
+        Err(error) => return lock(table).reject(&message(&error)),
+    };
     loop {
         tokio::select! {
-            answer = answers.message() => match answer {
-                Ok(Some(answer)) => watched.hear(&answer),
-                _ => return,
+            response = responses.message() => match response {
+                Ok(Some(response)) => lock(table).dispatch(&response),
+                _ => break,
             },
-            order = orders.recv() => {
-                let sent = match order {
-                    Some(Order::Watch(number, key)) => requests.watch(key, Some(options(number))).await,
-                    Some(Order::Forget(number)) => requests.cancel(number).await,
+            request = requests.recv() => {
+                let sent = match request {
+                    Some(Request::Create(id, key)) => sender.watch(key, Some(options(id))).await,
+                    Some(Request::Cancel(id)) => sender.cancel(id).await,
                     None => return,
                 };
                 if sent.is_err() {
-                    return;
+                    break;
                 }
             }
         }
     }
+    ended.cancel();
 }
 
-fn unwatched() -> Error {
-    Error::new(ErrorKind::Unavailable, "etcd does not tell what happens to a key")
+fn options(id: i64) -> WatchOptions {
+    WatchOptions::new().with_watch_id(id).with_filters([WatchFilterType::NoPut])
 }
 
-fn options(number: i64) -> WatchOptions {
-    WatchOptions::new().with_watch_id(number).with_filters([WatchFilterType::NoPut])
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -1,5 +1,6 @@
 use std::fmt;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use etcd_client::{GetResponse, Txn, TxnOpResponse, TxnResponse};
@@ -30,14 +31,19 @@ impl EtcdBackend {
         transaction: Txn,
         patience: Duration,
     ) -> Result<Option<Answer<TxnResponse>>> {
+        let attempts = AtomicUsize::new(0);
         let answer = self.members.ask(patience, |connection| {
+            attempts.fetch_add(1, Ordering::Relaxed);
             let (mut leases, asked_at) = (connection.client.lease_client(), self.leases.now());
             let transaction = transact(connection, transaction.clone());
             async move {
                 let renewal = async {
+                    let since = self.leases.start_keep_alive(lease);
                     match leases.keep_alive(lease.id).await {
                         Err(error) if is_of_lost_lease(&error) => Ok(false),
-                        renewed => renewed.map(|_| self.leases.age(lease) != Age::Over),
+                        renewed => renewed.map(|_| {
+                            self.leases.finish_keep_alive(lease, since) && self.leases.age(lease) != Age::Over
+                        }),
                     }
                 };
                 let (is_renewed, answer) = tokio::try_join!(renewal, transaction)?;
@@ -48,12 +54,14 @@ impl EtcdBackend {
             }
         });
         // The server may have rejected the renewal and still applied the transaction.
-        Ok(answer.await.map_err(Error::with_possible_effect)?.transposed())
+        let value = answer.await.map_err(Error::with_possible_effect)?.value;
+        Ok(Answer { value, is_repeated: attempts.into_inner() > 1 }.transposed())
     }
 }
 
 async fn transact(connection: Arc<Connection>, transaction: Txn) -> Result<Option<TxnResponse>, etcd_client::Error> {
-    match connection.client.kv_client().txn(transaction).await {
+    // The first key of a queue can be other data, of any size.
+    match connection.client.kv_client().max_decoding_message_size(usize::MAX).txn(transaction).await {
         Err(error) if is_of_lost_lease(&error) => Ok(None),
         answer => answer.map(Some),
     }

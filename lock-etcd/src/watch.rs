@@ -1,29 +1,40 @@
-use std::future::pending;
+use std::time::Duration;
 
 use etcd_client::{GetOptions, KeyValue};
 use lock_core::{Claim, Result, Watching};
+use tokio::time::sleep;
 
 use crate::EtcdBackend;
 use crate::connection::Connection;
 
-/// Returns when the event has come, and never if it can't be watched.
+/// The range of the backoff between attempts to create a watch. The first retry is immediate.
+const MIN_BACKOFF: Duration = Duration::from_millis(250);
+const MAX_BACKOFF: Duration = Duration::from_secs(10);
+
+/// Returns when the event has occurred, or the connection broke. Retries for as long as no watch can be created.
 pub(crate) async fn watch(etcd: &EtcdBackend, claim: &Claim, what: Watching) {
-    // Then the core asks again at intervals.
-    let Ok(connection) = etcd.members.connection().await else { return pending().await };
-    let watched = match what {
-        Watching::Grant => etcd.watch_grant(&connection, claim).await,
-        _ => etcd.watch_turn(&connection, claim).await,
-    };
-    // A broken connection reports nothing more.
-    if watched.is_err() && !connection.stream.has_ended() {
-        pending().await
+    let mut backoff = Duration::ZERO;
+    loop {
+        if let Ok(connection) = etcd.members.connection().await {
+            let watched = match what {
+                Watching::Grant => etcd.watch_grant(&connection, claim).await,
+                _ => etcd.watch_turn(&connection, claim).await,
+            };
+            if watched.is_ok() || connection.watches.has_ended() {
+                return;
+            }
+        }
+        sleep(backoff).await;
+        backoff = (backoff * 2).clamp(MIN_BACKOFF, MAX_BACKOFF);
+        // A read refreshes the auth token, and moves on to a member that works.
+        let _ = etcd.created(&etcd.keys.claim(claim)).await;
     }
 }
 
 impl EtcdBackend {
     async fn watch_grant(&self, connection: &Connection, claim: &Claim) -> Result<()> {
         let key = self.keys.claim(claim);
-        let mut own = connection.stream.watch(&key).await?;
+        let mut own = connection.watches.watch(&key).await?;
         // Anything that happened before the watch shows now.
         let created = self.created(&key).await?;
         if created.is_some() && created == claim.token.map(|token| token.as_i64()) {
@@ -34,7 +45,7 @@ impl EtcdBackend {
 
     /// Watches the claim's own key and the one before it. A watch on the whole queue would wake every waiter whenever one leaves.
     async fn watch_turn(&self, connection: &Connection, claim: &Claim) -> Result<()> {
-        let mut own = connection.stream.watch(&self.keys.claim(claim)).await?;
+        let mut own = connection.watches.watch(&self.keys.claim(claim)).await?;
         let owner = claim.owner.to_string();
         loop {
             let (claims, _) = self.queue(&claim.name).await?;
@@ -46,16 +57,16 @@ impl EtcdBackend {
             };
             let Some(last) = claims[..ahead].last() else { return Ok(()) };
             let key = self.keys.queue(&claim.name) + &last.owner;
-            let mut before = connection.stream.watch(&key).await?;
+            let mut before = connection.watches.watch(&key).await?;
             if self.created(&key).await? != Some(last.revision) {
                 continue;
             }
             tokio::select! {
-                () = before.is_gone() => {}
-                () = own.is_gone() => return Ok(()),
+                _ = before.is_gone() => {}
+                _ = own.is_gone() => return Ok(()),
             }
             // If there were others ahead, it may have left the queue before its turn.
-            if ahead == 1 || connection.stream.has_ended() {
+            if ahead == 1 || connection.watches.has_ended() {
                 return Ok(());
             }
         }
@@ -63,7 +74,7 @@ impl EtcdBackend {
 
     /// When a key was created, if it is there.
     async fn created(&self, key: &str) -> Result<Option<i64>> {
-        let found = self.get(key, GetOptions::new().with_keys_only()).await?;
+        let found = self.get(&key, GetOptions::new()).await?;
         Ok(found.kvs().first().map(KeyValue::create_revision))
     }
 }

@@ -1,16 +1,21 @@
-//! The backend passes the whole suite, on one real server and on three.
+//! The backend passes the whole suite, on one real server and on three, and as a non-root user.
+mod common;
+
 use std::net::SocketAddr;
 use std::process::ExitCode;
 use std::sync::Arc;
 use std::time::Duration;
 
-use etcd_client::{Client, GetOptions, KeyValue, SortOrder, SortTarget};
+use etcd_client::{Client, ConnectOptions, GetOptions, KeyValue, SortOrder, SortTarget};
+use futures_util::TryFutureExt;
 use futures_util::future::join_all;
 use lock_conformance::{Entry, Service, Suite};
-use lock_core::LockName;
+use lock_core::{LockName, Password, Secret};
 use lock_etcd::{EtcdBackend, EtcdConfig};
 use lock_lab::{Data, ETCD, Extra, Server, ServerError, etcd, link};
 use tokio::runtime::Runtime;
+
+use crate::common::{PASSWORD, enable_auth};
 
 const EXPECTED_SKIPS: [&str; 0] = [];
 
@@ -25,38 +30,59 @@ fn main() -> ExitCode {
             Server::start_together(|[a, b, c, x, y, z]| etcd([a, b, c], [x, y, z])).await.map(Vec::from)
         })
     };
-    let mut suites = vec![suite("one server", one)];
+    let with_auth = || {
+        Runtime::new().expect("a runtime can be created").block_on(async {
+            let setup =
+                |[client, peer]: [_; 2]| etcd([client], [peer]).map(|setup| setup.with_args(["--bcrypt-cost", "4"]));
+            let [server] = Server::start_together(setup).await?;
+            let client = Client::connect([server.address().to_string()], None).await.expect("the address is valid");
+            enable_auth(&client).await.expect("the server is new");
+            Ok(vec![server])
+        })
+    };
+    let mut suites = vec![suite("one server", None, one)];
     if Extra::enabled() {
-        suites.push(suite(&Extra::TOPOLOGIES.tag("three servers"), three));
+        suites.push(suite(&Extra::TOPOLOGIES.tag("three servers"), None, three));
+        suites.push(suite(&Extra::TOPOLOGIES.tag("non-root user"), Some("app"), with_auth));
     }
     Suite::run_together(suites)
 }
 
-fn suite(name: &str, start: impl Fn() -> Result<Vec<Server>, ServerError> + Send + Sync + 'static) -> Suite {
+fn suite(
+    name: &str,
+    user: Option<&'static str>,
+    start: impl Fn() -> Result<Vec<Server>, ServerError> + Send + Sync + 'static,
+) -> Suite {
     let start = move || match ETCD.reason_to_skip() {
         Some(reason) => Err(reason),
-        None => start().map(service).map_err(|error| error.to_string()),
+        None => start().map(|servers| service(user, servers)).map_err(|error| error.to_string()),
     };
     Suite::starting(name, start)
-        .with_processes(|addresses| backend(addresses.split(' ').map(|address| address.parse().expect("it is one"))))
+        .with_processes(move |addresses| {
+            backend(user, addresses.split(' ').map(|address| address.parse().expect("it is one")))
+        })
         .with_expected_skips(EXPECTED_SKIPS)
         .with_version(Suite::VERSION)
 }
 
-fn backend(addresses: impl IntoIterator<Item = SocketAddr>) -> EtcdBackend {
-    EtcdBackend::new(EtcdConfig::new(addresses.into_iter().map(|address| (address.ip().to_string(), address.port()))))
+fn backend(user: Option<&str>, addresses: impl IntoIterator<Item = SocketAddr>) -> EtcdBackend {
+    let config = EtcdConfig::new(addresses.into_iter().map(|address| (address.ip().to_string(), address.port())));
+    EtcdBackend::new(match user {
+        Some(user) => config.with_login(user, Password::Given(Secret::new(PASSWORD))),
+        None => config,
+    })
 }
 
 /// Servers of their own, with what an operator can do to them.
-fn service(servers: Vec<Server>) -> Service {
+fn service(user: Option<&'static str>, servers: Vec<Server>) -> Service {
     let addresses = servers.iter().map(Server::address).collect::<Vec<_>>();
     let text = addresses.iter().map(ToString::to_string).collect::<Vec<_>>().join(" ");
     let (evicted, looked, linked, servers) = (addresses[0], addresses[0], addresses.clone(), Arc::new(servers));
-    Service::new(move || backend(addresses.clone()))
+    Service::new(move || backend(user, addresses.clone()))
         .with_address(text)
         .with_evict(move |name| async move {
-            let first = queue(evicted, &name).await.into_iter().next().expect("somebody has the lock");
-            ask(evicted, |mut client| {
+            let first = queue(user, evicted, &name).await.into_iter().next().expect("somebody has the lock");
+            ask(user, evicted, |mut client| {
                 let key = first.key().to_owned();
                 async move { client.delete(key, None).await }
             })
@@ -64,8 +90,8 @@ fn service(servers: Vec<Server>) -> Service {
         })
         .with_look(move |name| async move {
             let mut entries = Vec::new();
-            for key in queue(looked, &name).await {
-                let lease = ask(looked, |mut client| {
+            for key in queue(user, looked, &name).await {
+                let lease = ask(user, looked, |mut client| {
                     let lease = key.lease();
                     async move { client.lease_time_to_live(lease, None).await }
                 })
@@ -77,7 +103,7 @@ fn service(servers: Vec<Server>) -> Service {
         })
         .with_link(move || {
             let (addresses, networks): (Vec<_>, Vec<_>) = linked.iter().copied().map(link).unzip();
-            (backend(addresses), move |network| networks.iter().for_each(|set| set(network)))
+            (backend(user, addresses), move |network| networks.iter().for_each(|set| set(network)))
         })
         .with_restart(move || {
             let servers = Arc::clone(&servers);
@@ -91,10 +117,10 @@ fn service(servers: Vec<Server>) -> Service {
 }
 
 /// What the server itself keeps of a lock, in its order.
-async fn queue(address: SocketAddr, name: &LockName) -> Vec<KeyValue> {
+async fn queue(user: Option<&str>, address: SocketAddr, name: &LockName) -> Vec<KeyValue> {
     let options = GetOptions::new().with_prefix().with_sort(SortTarget::Create, SortOrder::Ascend);
     let key = format!("lock/{}/", name.as_str().replace('/', "\t"));
-    ask(address, |mut client| {
+    ask(user, address, |mut client| {
         let (key, options) = (key.clone(), options.clone());
         async move { client.get(key, Some(options)).await }
     })
@@ -103,13 +129,13 @@ async fn queue(address: SocketAddr, name: &LockName) -> Vec<KeyValue> {
 }
 
 /// Asks the server with a plain client, until it answers. An overloaded server may refuse at first.
-async fn ask<T, A>(address: SocketAddr, ask: impl Fn(Client) -> A) -> T
+async fn ask<T, A>(user: Option<&str>, address: SocketAddr, ask: impl Fn(Client) -> A) -> T
 where
     A: Future<Output = Result<T, etcd_client::Error>>,
 {
     loop {
-        let client = Client::connect([address.to_string()], None).await.expect("nothing is sent");
-        match ask(client).await {
+        let options = user.map(|user| ConnectOptions::new().with_user(user, PASSWORD));
+        match Client::connect([address.to_string()], options).and_then(&ask).await {
             Ok(answer) => return answer,
             Err(error) => eprintln!("asking {address} again: {error}"),
         }

@@ -1,30 +1,20 @@
 //! Logins and TLS, and which clusters are unfit for locks.
 use std::time::Duration;
 
-use etcd_client::{AlarmAction, AlarmType, Permission};
-use lock_core::{Backend, ErrorKind, Level, LockClient, LockUrl};
-use lock_etcd::{EtcdBackend, EtcdConfig};
+use etcd_client::{AlarmAction, AlarmType};
+use lock_core::{Backend, ErrorKind, Level, LockClient};
+use lock_etcd::EtcdBackend;
 use lock_lab::{Server, USUAL_TTL, acquires, etcd, is_refused, refusal, soon, write_certificates};
 use tokio::time::sleep;
 
-use crate::support::{Etcd, claim, config};
-
-fn backend(url: &str) -> EtcdBackend {
-    EtcdBackend::new(EtcdConfig::from_url(&url.parse::<LockUrl>().unwrap()).unwrap())
-}
+use crate::common::enable_auth;
+use crate::support::{Etcd, backend, claim, config};
 
 /// A server with an operator, and a user who may use all keys that begin with `lock/`.
 async fn with_users() -> Etcd {
     // After a second without a request the client has to log in again.
     let etcd = Etcd::start_with(&["--auth-token-ttl", "1"]).await;
-    let mut auth = etcd.plain.auth_client();
-    auth.role_add("locks").await.unwrap();
-    auth.role_grant_permission("locks", Permission::read_write("lock/").with_prefix()).await.unwrap();
-    for (user, role) in [("root", "root"), ("app", "locks")] {
-        auth.user_add(user, "s3cret/@", None).await.unwrap();
-        auth.user_grant_role(user, role).await.unwrap();
-    }
-    auth.auth_enable().await.unwrap();
+    enable_auth(&etcd.plain).await.unwrap();
     etcd
 }
 
@@ -73,8 +63,7 @@ pub(crate) async fn a_client_that_has_to_log_in_again_goes_on_holding_and_waitin
     let address = etcd.servers[0].address().to_string();
     let open = || LockClient::new(backend(&format!("etcd://app:s3cret%2F%40@{address}")));
     let (holder, waiter) = (open(), open());
-    let login = etcd_client::ConnectOptions::new().with_user("root", "s3cret/@").with_auto_token_refresh(true);
-    let root = etcd_client::Client::connect([&address], Some(login)).await.unwrap();
+    let root = etcd.root().await;
     for trouble in ["forgotten", "changed"] {
         let guard = holder.lock("a").acquire().await.unwrap();
         let waiting = tokio::spawn({
@@ -111,6 +100,12 @@ pub(crate) async fn with_tls_both_sides_know_each_other() {
     let (plain, mut ours) = (EtcdBackend::new(config([server.address()])), claim("a"));
     acquires(&backend(&format!("etcds://{address}?ca={ca}&cert={certificate}&key={key}")), &mut ours).await;
     is_refused(&plain, &mut claim("a")).await;
+    // A TLS failure of one member does not fail a call. Each backend starts at a random member.
+    let misnamed = address.replace("127.0.0.1", "localhost");
+    for _ in 0..20 {
+        let backend = backend(&format!("etcds://{misnamed},{address}?ca={ca}&cert={certificate}&key={key}"));
+        assert!(backend.inspect(&ours.name).await.unwrap().is_some());
+    }
     // A server without a trusted certificate, a client without one, and files that contain none.
     for (options, kind) in [
         (format!("cert={certificate}&key={key}"), ErrorKind::Denied),

@@ -2,9 +2,17 @@
 #![allow(clippy::unwrap_used, reason = "a test that fails")]
 
 mod access;
+#[path = "../common/mod.rs"]
+mod common;
+mod credentials;
+mod grpc_relay;
+mod listing;
 mod neighbours;
 mod outages;
+mod proxy;
+mod restore;
 mod support;
+mod versions;
 mod waiting;
 
 use std::process::ExitCode;
@@ -33,10 +41,28 @@ fn main() -> ExitCode {
         access::a_client_that_has_to_log_in_again_goes_on_holding_and_waiting,
         access::with_tls_both_sides_know_each_other,
         access::a_look_at_the_cluster_finds_what_is_wrong_with_it,
+        credentials::a_holder_survives_a_password_rotation,
+        credentials::old_and_new_watches_work_after_the_auth_token_expired,
+        credentials::credentials_work_before_auth_enable_and_after_auth_disable,
+        listing::pages_contain_each_lock_once_in_name_order,
+        listing::a_queue_longer_than_a_page_is_listed_with_its_holder,
+        proxy::watches_notify_holders_and_waiters,
+        proxy::preflight_warns_if_a_watch_does_not_deliver,
+        proxy::errors_keep_their_meaning,
+        proxy::an_extension_counts_only_if_the_server_renewed_the_lease,
+        restore::tokens_repeat_after_a_restore_unless_they_are_raised,
+        versions::locks_work_when_keys_only_reads_omit_the_lease,
+        versions::a_diagnostic_that_cannot_run_is_a_note,
+        versions::preflight_accepts_an_empty_prefix,
+        versions::an_error_of_one_member_moves_on_to_the_next,
+        versions::an_error_of_one_member_is_permanent_only_if_all_have_one,
+        versions::a_learner_in_the_url_fails_no_call,
+        versions::the_lock_service_rechecks_its_key_since_3_5,
     ];
     let topologies = Extra::TOPOLOGIES.tests(tests![
         outages::the_death_of_any_one_server_costs_a_holder_nothing_and_others_an_election,
         outages::a_standstill_of_any_one_server_costs_a_holder_nothing_and_others_an_election,
+        listing::fifty_thousand_locks_are_listed_with_the_default_timeout,
     ]);
     run_tests(ETCD, tests.into_iter().chain(topologies))
 }

@@ -2,10 +2,13 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use etcd_client::Client;
-use lock_core::{Claim, FencingToken, LockClient};
+use etcd_client::{Client, ConnectOptions};
+use lock_core::{Claim, FencingToken, Finding, LockClient, LockGuard, LossReason};
 use lock_etcd::{EtcdBackend, EtcdConfig};
-use lock_lab::{Server, etcd};
+use lock_lab::{Server, etcd, soon};
+use tokio::time::{sleep, timeout};
+
+use crate::common::PASSWORD;
 
 /// Longer than any test takes.
 pub(crate) const LONG: Duration = Duration::from_secs(600);
@@ -47,6 +50,19 @@ impl Etcd {
         LockClient::new(self.backend())
     }
 
+    /// Connects as root, once authentication is enabled.
+    pub(crate) async fn root(&self) -> Client {
+        let options = ConnectOptions::new().with_user("root", PASSWORD).with_auto_token_refresh(true);
+        Client::connect([self.servers[0].address().to_string()], Some(options)).await.unwrap()
+    }
+
+    /// Returns the server's major, minor and patch version.
+    pub(crate) async fn version(&self) -> [u32; 3] {
+        let status = self.plain.maintenance_client().status().await.unwrap();
+        let mut numbers = status.version().split(['.', '-']);
+        std::array::from_fn(|_| numbers.next().unwrap().parse().unwrap())
+    }
+
     /// All keys that begin with this.
     pub(crate) async fn keys(&self, beginning: &str) -> Vec<String> {
         let options = etcd_client::GetOptions::new().with_prefix().with_keys_only();
@@ -57,6 +73,33 @@ impl Etcd {
 
 pub(crate) fn config(addresses: impl IntoIterator<Item = SocketAddr>) -> EtcdConfig {
     EtcdConfig::new(addresses.into_iter().map(|address| (address.ip().to_string(), address.port())))
+}
+
+pub(crate) fn backend(url: &str) -> EtcdBackend {
+    EtcdBackend::new(EtcdConfig::from_url(&url.parse().unwrap()).unwrap())
+}
+
+/// Returns a backend that authenticates as the non-root user.
+pub(crate) fn as_app(address: SocketAddr) -> EtcdBackend {
+    backend(&format!("etcd://app:s3cret%2F%40@{address}"))
+}
+
+#[track_caller]
+pub(crate) fn finding<'a>(findings: &'a [Finding], check: &str) -> &'a Finding {
+    findings.iter().find(|finding| finding.check == check).unwrap_or_else(|| panic!("no {check} in {findings:?}"))
+}
+
+/// Acquires a lock whose first extension is minutes away, and gives the holder time to watch it.
+pub(crate) async fn hold(client: &LockClient, name: &str) -> LockGuard {
+    let guard = soon(client.lock(name).ttl(LONG).acquire()).await.unwrap();
+    sleep(Duration::from_millis(700)).await;
+    guard
+}
+
+/// Force-releases a lock from [`hold`], and asserts that a watch notifies the holder.
+pub(crate) async fn assert_watched(guard: &LockGuard, operator: &LockClient) {
+    operator.lock(guard.name().as_str()).force_release(None).await.unwrap();
+    assert_eq!(timeout(Duration::from_secs(10), guard.lost()).await, Ok(LossReason::Gone), "{guard:?}");
 }
 
 pub(crate) fn claim(name: &str) -> Claim {

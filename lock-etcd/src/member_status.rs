@@ -1,0 +1,164 @@
+//! The part of preflight that checks each member.
+use std::time::Duration;
+
+use etcd_client::{GetOptions, ResponseHeader, StatusResponse};
+use futures_util::future::join_all;
+use lock_core::{Error, ErrorKind, Finding, Result};
+use tokio::sync::Semaphore;
+use tokio::time::{sleep, timeout};
+
+use crate::connection::{Auth, Connection};
+use crate::error::{explained, is_unusable_member, message};
+use crate::members::{Member, Members, PATIENCE, combine};
+
+/// The timeout for checking one member.
+const LIMIT: Duration = Duration::from_secs(3);
+
+/// What a reachable member reports.
+struct Report {
+    cluster_id: Option<u64>,
+    auth: Auth,
+    /// Some versions allow this request only to root.
+    status: Result<StatusResponse, String>,
+}
+
+/// Checks all members concurrently, and prefers the leader from then on. The user must be allowed to read `key`.
+pub(crate) async fn check(members: &Members, key: &str) -> Vec<Finding> {
+    let (answered, majority) = (Semaphore::new(0), members.iter().count() as u32 / 2 + 1);
+    let reports = join_all(members.iter().map(async |member| {
+        let others = async {
+            let _ = answered.acquire_many(majority).await;
+            sleep(PATIENCE).await;
+        };
+        let report = tokio::select! {
+            report = probe(member, key) => report,
+            // One that stands still must not hold up everybody who connects.
+            () = others => Err(Error::new(ErrorKind::Unavailable, "no answer while most of the others gave one")),
+        };
+        answered.add_permits(usize::from(report.is_ok()));
+        (member, report)
+    }))
+    .await;
+    // The other servers pass all requests on to the leader.
+    if let Some((leader, _)) = reports.iter().find(|(_, report)| report.as_ref().is_ok_and(Report::is_leader)) {
+        members.prefer(leader);
+    }
+    findings(&reports)
+}
+
+async fn probe(member: &Member, key: &str) -> Result<Report> {
+    let report = async {
+        let dialed = member.dialed();
+        if let Ok(report) = Report::read(&*dialed.clone().await?, key).await {
+            return Ok(report);
+        }
+        // The connection may predate a change of the password or of the auth setting.
+        member.discard(&dialed);
+        Report::read(&*member.dialed().await?, key).await
+    };
+    let unresponsive = |_| Err(Error::new(ErrorKind::Unavailable, format!("no answer within {LIMIT:?}")));
+    timeout(LIMIT, report).await.unwrap_or_else(unresponsive)
+}
+
+impl Report {
+    async fn read(connection: &Connection, key: &str) -> Result<Self> {
+        let status = connection.client.maintenance_client().status().await.map_err(|error| message(&error));
+        let cluster_id = match &status {
+            Ok(status) => status.header().map(ResponseHeader::cluster_id),
+            Err(_) => {
+                let local = GetOptions::new().with_serializable();
+                let response = connection.client.kv_client().get(key, Some(local)).await.map_err(explained)?;
+                response.header().map(ResponseHeader::cluster_id)
+            }
+        };
+        Ok(Self { cluster_id, auth: connection.auth, status })
+    }
+
+    fn is_leader(&self) -> bool {
+        self.status.as_ref().is_ok_and(|status| status.header().map(ResponseHeader::member_id) == Some(status.leader()))
+    }
+}
+
+/// What the servers say of themselves, and what that means for locks.
+fn findings(reports: &[(&Member, Result<Report>)]) -> Vec<Finding> {
+    let there = reports.iter().filter_map(|(member, report)| Some((member, report.as_ref().ok()?))).collect::<Vec<_>>();
+    let missing = reports.iter().filter_map(|(member, report)| Some((member, report.as_ref().err()?)));
+    let Some((first, report)) = there.first() else {
+        let errors =
+            missing.map(|(member, error)| error.clone().in_context(format_args!("etcd at {}", member.address)));
+        let (mut transient, mut permanent): (Vec<_>, Vec<_>) =
+            errors.partition(|error| error.kind() == ErrorKind::Unavailable);
+        // An error such as a wrong password applies to the whole cluster.
+        let decisive = permanent.iter().find(|error| !is_unusable_member(error)).cloned();
+        let error = decisive.unwrap_or_else(|| combine(transient.pop(), permanent.pop()));
+        return vec![Finding::refused("connection", error, "")];
+    };
+    if let Some((other, _)) = there.iter().find(|(_, other)| other.cluster_id != report.cluster_id) {
+        let error =
+            format!("{} and {} belong to different clusters: two could hold one lock", first.address, other.address);
+        return vec![Finding::refused(
+            "connection",
+            Error::new(ErrorKind::InvalidConfig, error),
+            "name the servers of one cluster",
+        )];
+    }
+    let mut findings = missing
+        .map(|(member, error)| {
+            let found = format!("{} does not answer: {error}", member.address);
+            Finding::warning("connection", found, "locks work as long as most servers do", "bring it back")
+        })
+        .collect::<Vec<_>>();
+    if findings.is_empty() {
+        let found = if there.len() == 1 {
+            "the server answers".to_owned()
+        } else {
+            format!("all {} servers answer", there.len())
+        };
+        findings.push(Finding::good("connection", found));
+    }
+    if there.iter().all(|(_, report)| report.auth == Auth::Disabled) {
+        let found = "the cluster has authentication disabled";
+        findings.push(Finding::note("authentication", found, "the credentials are not checked until it is enabled"));
+    }
+    let versions = there.iter().filter_map(|(_, report)| Some(report.status.as_ref().ok()?.version()));
+    findings.extend(versions.min_by_key(|version| numbers(version)).map(check_version));
+    findings.extend(there.iter().find_map(|(member, report)| {
+        let found = format!("cannot read the status of {}: {}", member.address, report.status.as_ref().err()?);
+        Some(Finding::note("version", found, "its version was not checked; some versions report it only to root"))
+    }));
+    findings
+}
+
+fn check_version(oldest: &str) -> Finding {
+    match numbers(oldest) {
+        (3, 4, 31..) | (3, 5, 13..) | (3, 6.., _) | (4.., _, _) => Finding::good("version", format!("etcd {oldest}")),
+        (3, 4 | 5, _) => Finding::warning(
+            "version",
+            format!("etcd {oldest}"),
+            "a leader that stood still and goes on ends locks that are held; their holders are told",
+            "update it to 3.4.31, 3.5.13 or newer",
+        ),
+        _ => {
+            let error = Error::new(ErrorKind::Unsupported, format!("etcd {oldest} is too old"));
+            Finding::refused("version", error, "update it to 3.4.31, 3.5.13 or newer")
+        }
+    }
+}
+
+fn numbers(version: &str) -> (u32, u32, u32) {
+    let mut numbers = version.split(['.', '-', '+']).map(|number| number.parse().unwrap_or(0));
+    let mut next = || numbers.next().unwrap_or(0);
+    (next(), next(), next())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn versions_are_compared_by_their_numbers() {
+        assert_eq!(numbers("3.4.23"), (3, 4, 23));
+        assert!(numbers("3.5.13-rc.1") > numbers("3.5.9"));
+        assert_eq!(numbers(""), (0, 0, 0));
+    }
+}

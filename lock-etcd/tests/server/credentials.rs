@@ -1,0 +1,82 @@
+//! Holders keep their locks and watches while passwords, auth tokens and the auth setting change.
+use std::fs;
+use std::time::Duration;
+
+use lock_core::{ErrorKind, Level, LockClient};
+use tempfile::NamedTempFile;
+use tokio::time::sleep;
+
+use crate::common::{PASSWORD, enable_auth};
+use crate::support::{Etcd, LONG, as_app, assert_watched, backend, finding, hold};
+
+/// Runs `test` on a server with simple auth tokens and on one with JWTs. They become invalid in different ways.
+async fn with_each_token_type(token_seconds: &str, test: impl AsyncFn(Etcd)) {
+    let key = NamedTempFile::new().unwrap();
+    fs::write(&key, "signing key").unwrap();
+    let jwt = format!("jwt,priv-key={},sign-method=HS256,ttl={token_seconds}s", key.path().display());
+    let run = async |token: &str| {
+        test(Etcd::start_with(&["--bcrypt-cost", "4", "--auth-token-ttl", token_seconds, "--auth-token", token]).await)
+            .await;
+    };
+    tokio::join!(run("simple"), run(&jwt));
+}
+
+pub(crate) async fn a_holder_survives_a_password_rotation() {
+    with_each_token_type("600", async |etcd| {
+        enable_auth(&etcd.plain).await.unwrap();
+        let server = &etcd.servers[0];
+        let file = server.directory().join("password");
+        fs::write(&file, PASSWORD).unwrap();
+        let client =
+            LockClient::new(backend(&format!("etcd://app@{}?password_file={}", server.address(), file.display())));
+        let guard = hold(&client, "a").await;
+
+        fs::write(&file, "second").unwrap();
+        etcd.root().await.user_change_password("app", "second").await.unwrap();
+        guard.extend(LONG).await.unwrap();
+
+        // While the file is out of date, extensions fail and the lease stays valid.
+        etcd.root().await.user_change_password("app", "third").await.unwrap();
+        let error = guard.extend(LONG).await.unwrap_err();
+        assert!(error.kind() == ErrorKind::Denied && !format!("{error:?}").contains("second"), "{error:?}");
+        fs::write(&file, "third").unwrap();
+        guard.extend(LONG).await.unwrap();
+
+        assert_watched(&hold(&client, "b").await, &client).await;
+        assert_watched(&guard, &client).await;
+    })
+    .await;
+}
+
+pub(crate) async fn old_and_new_watches_work_after_the_auth_token_expired() {
+    with_each_token_type("2", async |etcd| {
+        enable_auth(&etcd.plain).await.unwrap();
+        let client = LockClient::new(as_app(etcd.servers[0].address()));
+        let old = hold(&client, "old").await;
+        sleep(Duration::from_secs(4)).await;
+        let (a, b) = tokio::join!(hold(&client, "a"), hold(&client, "b"));
+        for guard in [a, b, old] {
+            assert_watched(&guard, &client).await;
+        }
+    })
+    .await;
+}
+
+pub(crate) async fn credentials_work_before_auth_enable_and_after_auth_disable() {
+    with_each_token_type("600", async |etcd| {
+        let client = LockClient::new(as_app(etcd.servers[0].address()));
+        assert_eq!(finding(&client.preflight().await.unwrap(), "authentication").level, Level::Note);
+        let guard = hold(&client, "a").await;
+
+        enable_auth(&etcd.plain).await.unwrap();
+        guard.extend(LONG).await.unwrap();
+        assert_watched(&hold(&client, "b").await, &client).await;
+        assert!(client.preflight().await.unwrap().iter().all(|finding| finding.check != "authentication"));
+
+        etcd.root().await.auth_disable().await.unwrap();
+        guard.extend(LONG).await.unwrap();
+        assert_watched(&hold(&client, "c").await, &client).await;
+        assert_watched(&guard, &client).await;
+    })
+    .await;
+}
