@@ -231,3 +231,20 @@ async fn a_holder_that_could_not_ask_after_a_hint_asks_again_soon_whatever_the_t
     assert_eq!(guard.lost().await, LossReason::Gone);
     assert!(start.elapsed() <= Duration::from_secs(2), "{:?}", start.elapsed());
 }
+
+/// Proxies close long-lived connections at intervals, which breaks their watches.
+#[tokio::test(start_paused = true)]
+async fn watches_that_break_now_and_then_do_not_increase_the_backoff() {
+    let (service, client) = Scripted::default().client();
+    let guard = client.lock("a").ttl(1000 * TTL).acquire().await.unwrap();
+    for _ in 0..20 {
+        sleep(Duration::from_secs(20)).await;
+        service.hints.notify_waiters();
+    }
+    sleep(Duration::from_millis(200)).await;
+    service.will_extend(Some(Ok(Extension::Lost)));
+    let start = Instant::now();
+    service.hints.notify_waiters();
+    assert_eq!(guard.lost().await, LossReason::Gone);
+    assert!(start.elapsed() < Duration::from_millis(100), "{:?}", start.elapsed());
+}

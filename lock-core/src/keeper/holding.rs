@@ -14,6 +14,9 @@ use crate::{BootTime, Lease, LossReason, Watching};
 /// After what time a grant is watched. Most locks are held only for a moment, and a watch may cost more than that.
 const WATCH_AFTER: Duration = Duration::from_millis(100);
 
+/// A watch that has lasted this long resets the backoff between watches.
+const STABLE_WATCH: Duration = Duration::from_secs(10);
+
 /// A lease as its keeper has it.
 pub(super) struct KeptLease {
     pub(super) lease: Arc<Lease>,
@@ -64,6 +67,9 @@ impl Keeper {
                     answered = next_answer(&mut held.asked) => drop(self.hear(&mut held, answered)),
                     () = self.alarm.at(end.min(held.extend_at).min(watch_at)) => {}
                     () = hint(&mut watch) => {
+                        if clock.now() >= watch_from + STABLE_WATCH {
+                            hint_pause = HINT_PAUSE;
+                        }
                         self.verify(&mut held).await;
                         // Hints without a reason are followed less and less often.
                         (watch, watch_from) = (None, clock.now() + hint_pause);
