@@ -8,6 +8,8 @@
 //! - A ttl is a whole number of seconds, and at least 2 s. After a change of leader, a lock that nobody extends lives for its whole ttl again.
 //! - Before etcd 3.4.31 and 3.5.13, a leader that was paused and resumes may end locks that are held. Their holders are told.
 //!
+//! `docs/etcd.md` covers server versions, authentication, grpc-proxy, and a restore that keeps tokens increasing.
+//!
 //! ```no_run
 //! use std::time::Duration;
 //!
@@ -61,7 +63,7 @@
 //! At most 64 claims of one client ask at once, and fewer when the cluster answers slowly. The others wait in the client. So a crowd does not
 //! overwhelm the cluster, and does not hold up extensions.
 //!
-//! etcd has a lock service of its own, which is not used: it tells a waiter whose lease has ended that it has the lock.
+//! etcd's own lock service is not used. Before 3.5.0, it grants the lock to a waiter whose lease has expired.
 //!
 //! # What it costs
 //!
@@ -88,7 +90,8 @@
 //! | the server's lock and unlock | 44.8 ms | 4.2 ms | 3.0 ms |
 //! | `etcdctl lock` | 10.7 ms | 8.0 ms | 6.7 ms |
 //!
-//! The difference: before our client takes the lock it checks that its own key is still there. The server's lock does not.
+//! These figures are from etcd 3.4.23. After waiting, our client checks that its own key still exists; the server's
+//! lock does so only from 3.5.0.
 //!
 //! **Let the servers forget their history** (`--auto-compaction-retention=1` keeps one hour). Each claim leaves a trace in the history, and for each
 //! acquire the server goes through all traces of that lock, 4000 per millisecond. [`preflight`](lock_core::Backend::preflight) warns if the history is
