@@ -1,10 +1,10 @@
 use std::fs;
 use std::path::Path;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use etcd_client::{Certificate, Client, ConnectOptions, Identity, TlsOptions};
-use lock_core::{Address, Error, ErrorKind, Result, Tls, read_files};
+use lock_core::{Address, Error, ErrorKind, Result, Secret, Tls, read_files};
 use tokio::time::timeout;
 
 use crate::config::Access;
@@ -20,6 +20,9 @@ const PING: Duration = Duration::from_secs(6);
 
 /// How long the answer to that may take.
 const PONG: Duration = Duration::from_secs(3);
+
+/// The last password that any member has accepted.
+pub(crate) type AcceptedPassword = Mutex<Option<Secret>>;
 
 /// A connection to one server.
 pub(crate) struct Connection {
@@ -38,8 +41,8 @@ pub(crate) enum Auth {
 }
 
 impl Connection {
-    pub(crate) async fn open(address: &Address, access: Arc<Access>) -> Result<Arc<Self>> {
-        let opened = timeout(LIMIT, connect(address, access)).await;
+    pub(crate) async fn open(address: &Address, access: Arc<Access>, accepted: &AcceptedPassword) -> Result<Arc<Self>> {
+        let opened = timeout(LIMIT, connect(address, access, accepted)).await;
         let (client, auth) = opened
             .unwrap_or_else(|_| Err(Error::new(ErrorKind::Unavailable, format!("no answer within {LIMIT:?}"))))
             // No request about a lock was sent.
@@ -64,24 +67,42 @@ impl Connection {
     }
 }
 
-async fn connect(address: &Address, access: Arc<Access>) -> Result<(Client, Auth)> {
+async fn connect(address: &Address, access: Arc<Access>, accepted: &AcceptedPassword) -> Result<(Client, Auth)> {
     let scheme = if access.tls.is_some() { "https" } else { "http" };
     // Files may have been renewed since the last connection.
     let (options, credentials) = read_files(move || Ok((options(&access)?, credentials(&access)?))).await?;
     let mut client = Client::connect([format!("{scheme}://{address}")], Some(options)).await.map_err(explained)?;
-    if credentials.is_none() {
-        return Ok((client, Auth::NoCredentials));
-    }
-    match client.update_user(credentials).await {
+    let Some((user, password)) = credentials else { return Ok((client, Auth::NoCredentials)) };
+    match authenticate(&mut client, user, password, accepted).await {
         Ok(()) => Ok((client, Auth::Password)),
         Err(error) if is_auth_disabled(&error) => Ok((client, Auth::Disabled)),
         Err(error) => Err(explained(error)),
     }
 }
 
-fn credentials(access: &Access) -> Result<Option<(String, String)>> {
+/// Tries `password`, and then the last accepted one: during a rotation, the password file is ahead of the server.
+async fn authenticate(
+    client: &mut Client,
+    user: String,
+    password: Secret,
+    accepted: &AcceptedPassword,
+) -> Result<(), etcd_client::Error> {
+    let accepted = || accepted.lock().unwrap_or_else(PoisonError::into_inner);
+    let credentials = |password: &Secret| Some((user.clone(), password.expose().to_owned()));
+    let previous = accepted().clone().filter(|previous| previous.expose() != password.expose());
+    match (client.update_user(credentials(&password)).await, previous) {
+        (Ok(()), _) => {
+            *accepted() = Some(password);
+            Ok(())
+        }
+        (Err(error), Some(previous)) if is_unauthenticated(&error) => client.update_user(credentials(&previous)).await,
+        (Err(error), _) => Err(error),
+    }
+}
+
+fn credentials(access: &Access) -> Result<Option<(String, Secret)>> {
     let Some((user, password)) = &access.login else { return Ok(None) };
-    Ok(Some((user.clone(), password.read()?.expose().to_owned())))
+    Ok(Some((user.clone(), password.read()?)))
 }
 
 fn options(access: &Access) -> Result<ConnectOptions> {

@@ -4,6 +4,8 @@ use lock_core::{Error, ErrorKind};
 use tonic::{Code, Status};
 
 const AUTH_DISABLED: &str = "authentication is not enabled";
+const LEARNER: &str = "not supported for learner";
+const NO_USER: &str = "user name is empty";
 
 /// The codes by which etcd's messages are classified. The messages are stable, but the server's own codes differ
 /// between versions, and grpc-proxy replaces most of them with `Unknown`.
@@ -11,7 +13,7 @@ const CODES: &[(&str, Code)] = &[
     (AUTH_DISABLED, Code::Unauthenticated),
     ("etcdserver: authentication failed", Code::Unauthenticated),
     ("invalid auth token", Code::Unauthenticated),
-    ("user name is empty", Code::Unauthenticated),
+    (NO_USER, Code::Unauthenticated),
     ("etcdserver: permission denied", Code::PermissionDenied),
     ("requested lease not found", Code::NotFound),
     ("database space exceeded", Code::ResourceExhausted),
@@ -21,13 +23,13 @@ const CODES: &[(&str, Code)] = &[
     // Users or permissions have changed. A new connection gets a new auth token.
     ("auth store is old", Code::Unavailable),
     // Another member can serve the request.
-    ("not supported for learner", Code::Unavailable),
+    (LEARNER, Code::Unavailable),
     ("etcdserver: not capable", Code::Unavailable),
     ("etcdserver: not leader", Code::Unavailable),
 ];
 
 /// Transient errors that the server returns before it executes a request.
-const WITHOUT_EFFECT: &[&str] = &["no leader", "auth store is old", "not supported for learner", "not capable"];
+const WITHOUT_EFFECT: &[&str] = &["no leader", "auth store is old", LEARNER, "not capable"];
 
 /// What an error of the client crate means for a lock.
 pub(crate) fn explained(error: etcd_client::Error) -> Error {
@@ -104,6 +106,15 @@ pub(crate) fn is_auth_disabled(error: &etcd_client::Error) -> bool {
 /// does not serve the API.
 pub(crate) fn is_unusable_member(error: &Error) -> bool {
     error.kind() == ErrorKind::Unsupported || (error.kind() == ErrorKind::Denied && is_of_tls(error))
+}
+
+/// Whether the server found no user in the request.
+pub(crate) fn lacks_user(error: &Error) -> bool {
+    error.to_string().contains(NO_USER)
+}
+
+pub(crate) fn is_from_learner(error: &Error) -> bool {
+    error.to_string().contains(LEARNER)
 }
 
 fn code(status: &Status) -> Code {

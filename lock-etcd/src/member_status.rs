@@ -8,7 +8,7 @@ use tokio::sync::Semaphore;
 use tokio::time::{sleep, timeout};
 
 use crate::connection::{Auth, Connection};
-use crate::error::{explained, is_unusable_member, message};
+use crate::error::{explained, is_from_learner, is_unusable_member, message};
 use crate::members::{Member, Members, PATIENCE, combine};
 
 /// The timeout for checking one member.
@@ -104,6 +104,10 @@ fn findings(reports: &[(&Member, Result<Report>)]) -> Vec<Finding> {
     }
     let mut findings = missing
         .map(|(member, error)| {
+            if is_from_learner(error) {
+                let found = format!("{} is a learner", member.address);
+                return Finding::note("connection", found, "requests go to the other members until it is promoted");
+            }
             let found = format!("{} does not answer: {error}", member.address);
             Finding::warning("connection", found, "locks work as long as most servers do", "bring it back")
         })

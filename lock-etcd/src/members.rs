@@ -7,12 +7,12 @@ use std::time::Duration;
 use futures_util::future::{BoxFuture, Shared};
 use futures_util::stream::FuturesUnordered;
 use futures_util::{FutureExt, StreamExt};
-use lock_core::{Address, Error, ErrorKind, Result};
+use lock_core::{Address, Error, ErrorKind, Result, Tls};
 use tokio::time::{Instant, sleep, timeout_at};
 
 use crate::config::Access;
-use crate::connection::Connection;
-use crate::error::{is_of_transport, is_refusal, is_unusable_member};
+use crate::connection::{AcceptedPassword, Connection};
+use crate::error::{is_of_transport, is_refusal, is_unusable_member, lacks_user};
 
 /// How long a server may be silent before the next one is asked, unless the request sets a shorter time.
 pub(crate) const PATIENCE: Duration = Duration::from_millis(500);
@@ -43,6 +43,7 @@ pub(crate) struct Members {
 pub(crate) struct Member {
     pub(crate) address: Address,
     access: Arc<Access>,
+    accepted: Arc<AcceptedPassword>,
     dialed: Mutex<Option<Dialed>>,
 }
 
@@ -65,9 +66,11 @@ impl<T> Answer<Option<T>> {
 
 impl Members {
     pub(crate) fn new(addresses: &[Address], access: &Arc<Access>) -> Self {
+        let accepted = Arc::default();
         let member = |address: &Address| Member {
             address: address.clone(),
             access: Arc::clone(access),
+            accepted: Arc::clone(&accepted),
             dialed: Mutex::new(None),
         };
         // So that not every client asks the same server.
@@ -143,7 +146,7 @@ impl Members {
                 }
                 Err(error) => error.in_context(format_args!("etcd at {}", self.members[number].address)),
             };
-            let is_unusable = is_unusable_member(&error);
+            let is_unusable = is_unusable_member(&error) || self.members[number].ignores_certificate(&error);
             if is_unusable {
                 unusable.insert(number, error.clone());
             } else if error.kind() != ErrorKind::Unavailable {
@@ -219,12 +222,18 @@ impl Member {
             return dialed.clone();
         }
         let (address, access) = (self.address.clone(), Arc::clone(&self.access));
-        let dialing = tokio::spawn(async move { Connection::open(&address, access).await });
+        let accepted = Arc::clone(&self.accepted);
+        let dialing = tokio::spawn(async move { Connection::open(&address, access, &accepted).await });
         let dialed = dialing.map(|dialed| {
             dialed
                 .unwrap_or_else(|stopped| Err(Error::new(ErrorKind::Unavailable, stopped.to_string()).without_effect()))
         });
         kept.insert(dialed.boxed().shared()).clone()
+    }
+
+    /// Whether the error means that this member runs without `--client-cert-auth`.
+    fn ignores_certificate(&self, error: &Error) -> bool {
+        self.access.login.is_none() && self.access.tls.as_ref().and_then(Tls::identity).is_some() && lacks_user(error)
     }
 
     /// Stops using this connection for new requests. Its watches continue.

@@ -4,7 +4,7 @@ use etcd_client::{AlarmAction, AlarmType, GetOptions};
 use lock_core::{Claim, Error, ErrorKind, Finding, Result};
 use tokio::time::timeout;
 
-use crate::connection::Connection;
+use crate::connection::{Auth, Connection};
 use crate::members::PATIENCE;
 use crate::stream::WatchedKey;
 use crate::{EtcdBackend, member_status};
@@ -15,6 +15,9 @@ const WATCH_TIMEOUT: Duration = Duration::from_secs(1);
 /// How long a history has to be before its compaction is worth a warning.
 const LONG_HISTORY: i64 = 100_000;
 
+const PROXY_REMEDY: &str = "check the cluster's health; if this is a grpc-proxy, which cannot authenticate \
+    keep-alives, connect to the members directly";
+
 pub(crate) async fn preflight(etcd: &EtcdBackend) -> Vec<Finding> {
     let mut findings = member_status::check(&etcd.members, &etcd.keys.probe()).await;
     if findings.iter().any(|finding| finding.error.is_some()) {
@@ -24,18 +27,24 @@ pub(crate) async fn preflight(etcd: &EtcdBackend) -> Vec<Finding> {
     let can_read = history.error.is_none();
     findings.extend([alarms, history]);
     if can_read {
-        findings.extend(trial(etcd).await.unwrap_or_else(|error| vec![Finding::refused("rights", error, "")]));
+        findings.extend(trial(etcd).await);
     }
     findings
 }
 
 /// Acquires, extends and releases a lock, and checks that a watch reports the release.
-async fn trial(etcd: &EtcdBackend) -> Result<Vec<Finding>> {
+async fn trial(etcd: &EtcdBackend) -> Vec<Finding> {
     let claim = Claim::on_trial();
-    let connection = etcd.members.connection().await?;
+    let connection = match etcd.members.connection().await {
+        Ok(connection) => connection,
+        Err(error) => return vec![Finding::refused("connection", error, "")],
+    };
     let limit = WATCH_TIMEOUT + etcd.members.pace();
     let watched = timeout(limit, create_watch(&connection, &etcd.keys.claim(&claim))).await;
-    claim.try_out(etcd).await?;
+    if let Err(error) = claim.try_out(etcd).await {
+        let may_be_proxy = connection.auth == Auth::Password && error.kind() == ErrorKind::Unavailable;
+        return vec![Finding::refused("rights", error, if may_be_proxy { PROXY_REMEDY } else { "" })];
+    }
 
     let warning = |found: &str| {
         Finding::warning(
@@ -54,7 +63,7 @@ async fn trial(etcd: &EtcdBackend) -> Result<Vec<Finding>> {
         Ok(Err(error)) => warning(&error.to_string()),
         Err(_) => warning("the server did not confirm a watch"),
     };
-    Ok(vec![Finding::good("rights", "a lock was acquired, extended and released"), watch])
+    vec![Finding::good("rights", "a lock was acquired, extended and released"), watch]
 }
 
 async fn create_watch(connection: &Connection, key: &str) -> Result<WatchedKey> {

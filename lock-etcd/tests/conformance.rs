@@ -58,7 +58,8 @@ fn suite(
         None => start().map(|servers| service(user, servers)).map_err(|error| error.to_string()),
     };
     Suite::starting(name, start)
-        .with_processes(move |addresses| {
+        .with_processes(|text| {
+            let (user, addresses) = text.split_once('@').map_or((None, text), |(user, rest)| (Some(user), rest));
             backend(user, addresses.split(' ').map(|address| address.parse().expect("it is one")))
         })
         .with_expected_skips(EXPECTED_SKIPS)
@@ -79,7 +80,7 @@ fn service(user: Option<&'static str>, servers: Vec<Server>) -> Service {
     let text = addresses.iter().map(ToString::to_string).collect::<Vec<_>>().join(" ");
     let (evicted, looked, linked, servers) = (addresses[0], addresses[0], addresses.clone(), Arc::new(servers));
     Service::new(move || backend(user, addresses.clone()))
-        .with_address(text)
+        .with_address(user.map(|user| format!("{user}@")).unwrap_or_default() + &text)
         .with_evict(move |name| async move {
             let first = queue(user, evicted, &name).await.into_iter().next().expect("somebody has the lock");
             ask(user, evicted, |mut client| {

@@ -80,30 +80,44 @@ pub(crate) async fn a_client_that_has_to_log_in_again_goes_on_holding_and_waitin
     }
 }
 
+/// Starts a server with a second client port for TLS, and returns that port's address.
+async fn start_with_tls(args: &[&str]) -> (Server, String) {
+    let tls = std::sync::Mutex::new(String::new());
+    let server = Server::start_together(|[client, peer, secret]| {
+        let urls = format!("http://{},https://{}", client.address(), secret.address());
+        *tls.lock().unwrap() = secret.address().to_string();
+        etcd([client], [peer])
+            .map(|setup| setup.with_args(["--listen-client-urls", &urls]).with_args(args).with_port(secret.clone()))
+    });
+    let [server] = server.await.unwrap();
+    (server, tls.into_inner().unwrap())
+}
+
 pub(crate) async fn with_tls_both_sides_know_each_other() {
     let files = tempfile::TempDir::new().unwrap();
     write_certificates(files.path()).unwrap();
     let path = |file: &str| files.path().join(file).to_str().unwrap().to_owned();
     let (ca, certificate, key) = (path("ca.pem"), path("cert.pem"), path("key.pem"));
-    let tls = std::sync::Mutex::new(String::new());
-    let server = Server::start_together(|[client, peer, secret]| {
-        let urls = format!("http://{},https://{}", client.address(), secret.address());
-        *tls.lock().unwrap() = secret.address().to_string();
-        etcd([client], [peer]).map(|setup| {
-            let identity =
-                ["--cert-file", &certificate, "--key-file", &key, "--trusted-ca-file", &ca, "--client-cert-auth"];
-            setup.with_args(["--listen-client-urls", &urls]).with_args(identity).with_port(secret.clone())
-        })
-    });
-    let [server] = server.await.unwrap();
-    let address = tls.into_inner().unwrap();
+    let (server, address) = start_with_tls(&[
+        "--cert-file",
+        &certificate,
+        "--key-file",
+        &key,
+        "--trusted-ca-file",
+        &ca,
+        "--client-cert-auth",
+    ])
+    .await;
     let (plain, mut ours) = (EtcdBackend::new(config([server.address()])), claim("a"));
     acquires(&backend(&format!("etcds://{address}?ca={ca}&cert={certificate}&key={key}")), &mut ours).await;
     is_refused(&plain, &mut claim("a")).await;
-    // A TLS failure of one member does not fail a call. Each backend starts at a random member.
+    // Calls move on from a member that ignores client certificates, or whose own is for another name. Each backend
+    // starts at a random member.
+    let (other, ignoring) = start_with_tls(&["--cert-file", &certificate, "--key-file", &key]).await;
+    enable_auth(&etcd_client::Client::connect([other.address().to_string()], None).await.unwrap()).await.unwrap();
     let misnamed = address.replace("127.0.0.1", "localhost");
     for _ in 0..20 {
-        let backend = backend(&format!("etcds://{misnamed},{address}?ca={ca}&cert={certificate}&key={key}"));
+        let backend = backend(&format!("etcds://{ignoring},{misnamed},{address}?ca={ca}&cert={certificate}&key={key}"));
         assert!(backend.inspect(&ours.name).await.unwrap().is_some());
     }
     // A server without a trusted certificate, a client without one, and files that contain none.

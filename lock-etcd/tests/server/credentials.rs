@@ -3,6 +3,7 @@ use std::fs;
 use std::time::Duration;
 
 use lock_core::{ErrorKind, Level, LockClient};
+use lock_lab::Relay;
 use tempfile::NamedTempFile;
 use tokio::time::sleep;
 
@@ -21,17 +22,26 @@ async fn with_each_token_type(token_seconds: &str, test: impl AsyncFn(Etcd)) {
     tokio::join!(run("simple"), run(&jwt));
 }
 
+/// Returns a separate client, since a client notifies its own holders of a force-release without a watch.
+fn operator(etcd: &Etcd) -> LockClient {
+    LockClient::new(backend(&format!("etcd://root:s3cret%2F%40@{}", etcd.servers[0].address())))
+}
+
 pub(crate) async fn a_holder_survives_a_password_rotation() {
     with_each_token_type("600", async |etcd| {
         enable_auth(&etcd.plain).await.unwrap();
         let server = &etcd.servers[0];
+        let relay = Relay::to(server.address()).await.unwrap();
         let file = server.directory().join("password");
         fs::write(&file, PASSWORD).unwrap();
         let client =
-            LockClient::new(backend(&format!("etcd://app@{}?password_file={}", server.address(), file.display())));
+            LockClient::new(backend(&format!("etcd://app@{}?password_file={}", relay.address(), file.display())));
         let guard = hold(&client, "a").await;
 
         fs::write(&file, "second").unwrap();
+        // A reconnect works before the server has the new password.
+        relay.reset();
+        guard.extend(LONG).await.unwrap();
         etcd.root().await.user_change_password("app", "second").await.unwrap();
         guard.extend(LONG).await.unwrap();
 
@@ -42,8 +52,8 @@ pub(crate) async fn a_holder_survives_a_password_rotation() {
         fs::write(&file, "third").unwrap();
         guard.extend(LONG).await.unwrap();
 
-        assert_watched(&hold(&client, "b").await, &client).await;
-        assert_watched(&guard, &client).await;
+        assert_watched(&hold(&client, "b").await, &operator(&etcd)).await;
+        assert_watched(&guard, &operator(&etcd)).await;
     })
     .await;
 }
@@ -56,7 +66,7 @@ pub(crate) async fn old_and_new_watches_work_after_the_auth_token_expired() {
         sleep(Duration::from_secs(4)).await;
         let (a, b) = tokio::join!(hold(&client, "a"), hold(&client, "b"));
         for guard in [a, b, old] {
-            assert_watched(&guard, &client).await;
+            assert_watched(&guard, &operator(&etcd)).await;
         }
     })
     .await;
@@ -70,13 +80,13 @@ pub(crate) async fn credentials_work_before_auth_enable_and_after_auth_disable()
 
         enable_auth(&etcd.plain).await.unwrap();
         guard.extend(LONG).await.unwrap();
-        assert_watched(&hold(&client, "b").await, &client).await;
+        assert_watched(&hold(&client, "b").await, &operator(&etcd)).await;
         assert!(client.preflight().await.unwrap().iter().all(|finding| finding.check != "authentication"));
 
         etcd.root().await.auth_disable().await.unwrap();
         guard.extend(LONG).await.unwrap();
-        assert_watched(&hold(&client, "c").await, &client).await;
-        assert_watched(&guard, &client).await;
+        assert_watched(&hold(&client, "c").await, &operator(&etcd)).await;
+        assert_watched(&guard, &operator(&etcd)).await;
     })
     .await;
 }

@@ -1,6 +1,6 @@
 //! Behavior that differs between etcd versions, or between the members of a cluster.
 use etcd_client::{GetOptions, LockOptions, MemberAddOptions};
-use lock_core::{Backend, ErrorKind, Extension, Level};
+use lock_core::{Backend, ErrorKind, Extension, Level, Password, Secret};
 use lock_etcd::EtcdBackend;
 use lock_lab::{Port, Probe, Server, USUAL_TTL, acquires, etcd, is_refused, refusal, soon};
 use tonic::Code;
@@ -107,7 +107,12 @@ pub(crate) async fn a_learner_in_the_url_fails_no_call() {
         acquires(&cluster.backend(), &mut claim(&number.to_string())).await;
     }
     assert_watched(&hold(&cluster.client(), "a").await, &cluster.client()).await;
-    assert!(refusal(cluster.backend().preflight(USUAL_TTL).await).is_none());
+
+    // A learner rejects the request to authenticate.
+    let config = cluster.config().with_login("app", Password::Given(Secret::new("any")));
+    let findings = EtcdBackend::new(config).preflight(USUAL_TTL).await;
+    assert_eq!(finding(&findings, "connection").level, Level::Note, "{findings:?}");
+    assert!(refusal(findings).is_none());
 }
 
 /// Checks what the crate docs say about etcd's own lock service.
