@@ -67,11 +67,13 @@ impl Leases {
         Self { clock: Clock::system(), known: Mutex::new(known) }
     }
 
-    /// Takes an idle lease with this ttl that has enough time left to be renewed.
+    /// Takes an idle lease with this ttl that has enough time left to be renewed, and no pending keep-alive.
     pub(crate) fn take(&self, ttl: Duration) -> Option<Lease> {
         let (mut known, now) = (self.lock(), self.clock.now());
         let is_fit = |lease: &Lease| {
-            lease.ttl.as_secs().cast_signed() == whole_seconds(ttl) && known.left(lease.id, now) > patience(ttl)
+            lease.ttl.as_secs().cast_signed() == whole_seconds(ttl)
+                && known.left(lease.id, now) > patience(ttl)
+                && known.terms.get(&lease.id).is_some_and(|term| term.pending_since.is_none())
         };
         let position = known.idle.iter().rposition(is_fit)?;
         known.idle.remove(position)

@@ -24,22 +24,23 @@ struct Report {
 
 /// Checks all members concurrently, and prefers the leader from then on. The user must be allowed to read `key`.
 pub(crate) async fn check(members: &Members, key: &str) -> Vec<Finding> {
-    let (answered, majority) = (Semaphore::new(0), members.iter().count() as u32 / 2 + 1);
+    let responded = Semaphore::new(0);
+    let majority = members.iter().count() as u32 / 2 + 1;
     let reports = join_all(members.iter().map(async |member| {
         let others = async {
-            let _ = answered.acquire_many(majority).await;
+            let _ = responded.acquire_many(majority).await;
             sleep(PATIENCE).await;
         };
         let report = tokio::select! {
             report = probe(member, key) => report,
-            // One that stands still must not hold up everybody who connects.
+            // An unresponsive member must not delay every connect.
             () = others => Err(Error::new(ErrorKind::Unavailable, "no answer while most of the others gave one")),
         };
-        answered.add_permits(usize::from(report.is_ok()));
+        responded.add_permits(usize::from(report.is_ok()));
         (member, report)
     }))
     .await;
-    // The other servers pass all requests on to the leader.
+    // Followers forward requests to the leader.
     if let Some((leader, _)) = reports.iter().find(|(_, report)| report.as_ref().is_ok_and(Report::is_leader)) {
         members.prefer(leader);
     }
@@ -79,11 +80,12 @@ impl Report {
     }
 }
 
-/// What the servers say of themselves, and what that means for locks.
+/// Checks reachability, cluster identity, authentication and versions.
 fn findings(reports: &[(&Member, Result<Report>)]) -> Vec<Finding> {
-    let there = reports.iter().filter_map(|(member, report)| Some((member, report.as_ref().ok()?))).collect::<Vec<_>>();
+    let reachable =
+        reports.iter().filter_map(|(member, report)| Some((member, report.as_ref().ok()?))).collect::<Vec<_>>();
     let missing = reports.iter().filter_map(|(member, report)| Some((member, report.as_ref().err()?)));
-    let Some((first, report)) = there.first() else {
+    let Some((first, report)) = reachable.first() else {
         let errors =
             missing.map(|(member, error)| error.clone().in_context(format_args!("etcd at {}", member.address)));
         let (mut transient, mut permanent): (Vec<_>, Vec<_>) =
@@ -93,7 +95,7 @@ fn findings(reports: &[(&Member, Result<Report>)]) -> Vec<Finding> {
         let error = decisive.unwrap_or_else(|| combine(transient.pop(), permanent.pop()));
         return vec![Finding::refused("connection", error, "")];
     };
-    if let Some((other, _)) = there.iter().find(|(_, other)| other.cluster_id != report.cluster_id) {
+    if let Some((other, _)) = reachable.iter().find(|(_, other)| other.cluster_id != report.cluster_id) {
         let error =
             format!("{} and {} belong to different clusters: two could hold one lock", first.address, other.address);
         return vec![Finding::refused(
@@ -113,20 +115,20 @@ fn findings(reports: &[(&Member, Result<Report>)]) -> Vec<Finding> {
         })
         .collect::<Vec<_>>();
     if findings.is_empty() {
-        let found = if there.len() == 1 {
+        let found = if reachable.len() == 1 {
             "the server answers".to_owned()
         } else {
-            format!("all {} servers answer", there.len())
+            format!("all {} servers answer", reachable.len())
         };
         findings.push(Finding::good("connection", found));
     }
-    if there.iter().all(|(_, report)| report.auth == Auth::Disabled) {
+    if reachable.iter().all(|(_, report)| report.auth == Auth::Disabled) {
         let found = "the cluster has authentication disabled";
         findings.push(Finding::note("authentication", found, "the credentials are not checked until it is enabled"));
     }
-    let versions = there.iter().filter_map(|(_, report)| Some(report.status.as_ref().ok()?.version()));
+    let versions = reachable.iter().filter_map(|(_, report)| Some(report.status.as_ref().ok()?.version()));
     findings.extend(versions.min_by_key(|version| numbers(version)).map(check_version));
-    findings.extend(there.iter().find_map(|(member, report)| {
+    findings.extend(reachable.iter().find_map(|(member, report)| {
         let found = format!("cannot read the status of {}: {}", member.address, report.status.as_ref().err()?);
         Some(Finding::note("version", found, "its version was not checked; some versions report it only to root"))
     }));

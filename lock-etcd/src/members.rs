@@ -103,10 +103,13 @@ impl Members {
     where
         A: Future<Output = Result<T, etcd_client::Error>>,
     {
-        let (end, mut is_doubtful, mut refused, mut trouble) = (Instant::now() + LIMIT, false, BTreeSet::new(), None);
+        let end = Instant::now() + LIMIT;
+        let mut is_doubtful = false;
+        let mut transient = None;
         patience = patience.max(self.pace() * 2).min(LIMIT / 2);
         let (mut pause, mut next_pause) = (Duration::ZERO, PAUSE);
         let (mut under_way, mut silent) = (FuturesUnordered::new(), Vec::new());
+        let mut refused = BTreeSet::new();
         let mut unusable = BTreeMap::new();
         for asked in 1.. {
             let number = self.preferred.load(Ordering::Relaxed);
@@ -168,7 +171,7 @@ impl Members {
             is_doubtful |= !error.had_no_effect();
             let has_broken = is_of_transport(&error);
             if !is_unusable {
-                trouble = Some(error);
+                transient = Some(error);
             }
             if is_over {
                 break;
@@ -186,10 +189,10 @@ impl Members {
             }
         }
         silent.iter().for_each(end_watches);
-        let transient = trouble.filter(|_| unusable.len() < self.members.len());
-        let trouble = combine(transient, unusable.into_values().next());
+        let transient = transient.filter(|_| unusable.len() < self.members.len());
+        let error = combine(transient, unusable.into_values().next());
         // Even if the last server has done nothing, an earlier one may have.
-        Err(if is_doubtful { trouble.with_possible_effect() } else { trouble })
+        Err(if is_doubtful { error.with_possible_effect() } else { error })
     }
 
     /// How long an answer takes at present. If each request were repeated over a new connection before its answer can

@@ -3,7 +3,7 @@ use std::fs;
 use std::time::Duration;
 
 use lock_core::{ErrorKind, Level, LockClient};
-use lock_lab::Relay;
+use lock_lab::{Relay, soon};
 use tempfile::NamedTempFile;
 use tokio::time::sleep;
 
@@ -50,7 +50,8 @@ pub(crate) async fn a_holder_survives_a_password_rotation() {
         let error = guard.extend(LONG).await.unwrap_err();
         assert!(error.kind() == ErrorKind::Denied && !format!("{error:?}").contains("second"), "{error:?}");
         fs::write(&file, "third").unwrap();
-        guard.extend(LONG).await.unwrap();
+        // A background retry may have just read the old file.
+        soon(async { while guard.extend(LONG).await.is_err() {} }).await;
 
         assert_watched(&hold(&client, "b").await, &operator(&etcd)).await;
         assert_watched(&guard, &operator(&etcd)).await;

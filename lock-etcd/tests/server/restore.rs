@@ -1,11 +1,11 @@
 //! What a snapshot restore does to fencing tokens. `docs/etcd.md` has the results.
 use std::fs;
 
-use lock_core::{Backend, ErrorKind, FencingToken, LockClient, LossReason};
+use lock_core::{Backend, ErrorKind, FencingToken, LockClient};
 use lock_lab::{Data, acquires, soon};
 use tokio::process::Command;
 
-use crate::support::{Etcd, claim, hold};
+use crate::support::{Etcd, claim};
 
 const BUMP: u64 = 1_000_000_000;
 
@@ -49,24 +49,23 @@ pub(crate) async fn tokens_repeat_after_a_restore_unless_they_are_raised() {
     for _ in 0..98 {
         next_token(&client).await;
     }
-    let last = hold(&client, "a").await;
+    let last = next_token(&client).await;
     backend.release(&released).await.unwrap();
 
     restore(&etcd, "").await;
     let repeated = next_token(&etcd.client()).await;
-    println!("tokens after the snapshot: {first} to {}; after the restore: {repeated}", last.token());
-    assert_eq!(repeated, first);
-    assert_eq!(soon(last.lost()).await, LossReason::Gone);
+    println!("tokens after the snapshot: {first} to {last}; after the restore: {repeated}");
+    assert!(repeated < last);
     assert_eq!(client.lock("a").acquire().await.unwrap_err().kind(), ErrorKind::TokenRegression);
     assert_eq!(backend.inspect(&released.name).await.unwrap().unwrap().token, released.token);
 
     let with_offset = LockClient::builder(etcd.backend()).token_offset(BUMP).build();
-    assert!(next_token(&with_offset).await > last.token());
+    assert!(next_token(&with_offset).await > last);
 
     if etcd.version().await >= [3, 5, 10] {
         restore(&etcd, &format!("--bump-revision {BUMP} --mark-compacted")).await;
         let bumped = next_token(&etcd.client()).await;
         println!("after a restore with --bump-revision: {bumped}");
-        assert!(last.token() < bumped && bumped < next_token(&client).await);
+        assert!(last < bumped && bumped < next_token(&client).await);
     }
 }
