@@ -82,7 +82,7 @@ fn service(user: Option<&'static str>, servers: Vec<Server>) -> Service {
     Service::new(move || backend(user, addresses.clone()))
         .with_address(user.map(|user| format!("{user}@")).unwrap_or_default() + &text)
         .with_evict(move |name| async move {
-            let first = queue(user, evicted, &name).await.into_iter().next().expect("somebody has the lock");
+            let first = queue(user, evicted, &name).await.into_iter().next().expect("the lock has a holder");
             ask(user, evicted, |mut client| {
                 let key = first.key().to_owned();
                 async move { client.delete(key, None).await }
