@@ -100,8 +100,8 @@ pub(crate) struct ServiceArgs {
     /// The service [default: $LOCK_URL, or this host]
     ///
     /// Without it --config decides, then LOCK_URL, then LOCK_CONFIG, and at last the locks are those of this user on
-    /// this host. Other users of this machine can read a command line, so a URL with a password belongs in LOCK_URL or
-    /// in a file.
+    /// this host. A URL has to meet the `require` of a configuration that it overrides. Other users of this machine can
+    /// read a command line, so a URL with a password belongs in LOCK_URL or in a file.
     #[arg(long, value_name = "URL")]
     pub(crate) url: Option<String>,
 

@@ -1,8 +1,10 @@
 //! How a holder is shown.
 
-use std::time::Duration;
+use std::fmt::Write;
+use std::time::{Duration, UNIX_EPOCH};
 
 use humantime::{format_duration, format_rfc3339_seconds};
+use lock_core::internal::{printable, truncate};
 use lock_core::{Clock, Holder};
 use serde_json::{Value, json};
 
@@ -15,7 +17,7 @@ pub(crate) fn to_json(holder: &Holder) -> Value {
         "label": holder.label,
         "host": holder.host,
         "pid": holder.pid,
-        "since": holder.since.map(|since| format_rfc3339_seconds(since).to_string()),
+        "since": since(holder),
         "remaining_ms": holder.remaining.map(to_millis),
     })
 }
@@ -24,10 +26,10 @@ pub(crate) fn to_json(holder: &Holder) -> Value {
 pub(crate) fn describe(holder: &Holder) -> String {
     let mut words = Vec::new();
     words.extend(holder.pid.map(|pid| format!("pid {pid}")));
-    words.extend(holder.host.as_deref().filter(|host| !host.is_empty()).map(|host| format!("on {}", printable(host))));
-    words.extend(holder.label.as_deref().map(|label| format!("(\"{}\")", printable(label))));
+    words.extend(holder.host.as_deref().filter(|host| !host.is_empty()).map(|host| format!("on {}", field(host))));
+    words.extend(holder.label.as_deref().map(|label| format!("(\"{}\")", field(label))));
     if words.is_empty() {
-        words.push(format!("owner {}", printable(&holder.owner)));
+        words.push(format!("owner {}", field(&holder.owner)));
     }
     // By two different clocks, of which one may be ahead.
     let held_for = holder.since.map(|since| Clock::wall().duration_since(since).unwrap_or_default());
@@ -41,12 +43,17 @@ pub(crate) fn in_short(time: Duration) -> String {
     seconds.split(' ').take(2).collect()
 }
 
-/// Makes somebody else's text safe for this terminal: control characters and anything that could pass for something
-/// else are escaped.
-pub(crate) fn printable(text: &str) -> String {
-    let quoted = format!("{text:?}");
-    // Quotes need no escape where there are none around.
-    quoted[1..quoted.len() - 1].replace("\\\"", "\"")
+/// Returns `since` in RFC 3339, if it is in the years 1970 to 9999. The formatter fails outside of them.
+pub(crate) fn since(holder: &Holder) -> Option<String> {
+    let since = holder.since.filter(|since| *since >= UNIX_EPOCH)?;
+    let mut text = String::new();
+    write!(text, "{}", format_rfc3339_seconds(since)).ok()?;
+    Some(text)
+}
+
+/// Formats stored text for a terminal. Only another program can have stored more than a label's 256 bytes.
+pub(crate) fn field(text: &str) -> String {
+    printable(&truncate(text, 256))
 }
 
 pub(crate) fn to_millis(duration: Duration) -> u64 {
@@ -76,12 +83,14 @@ mod tests {
     fn a_holder_can_not_write_to_the_terminal() {
         let holder = Holder::new(LockName::new("a").unwrap(), "\u{1b}[2J");
         assert_eq!(describe(&holder), r"owner \u{1b}[2J");
-        for (text, shown) in [
-            ("a\u{202e}b\u{2028}c", r"a\u{202e}b\u{2028}c"),
-            (r#"it's the "é" of \ñ"#, r#"it's the "é" of \\ñ"#),
-            (r#"\"#, r"\\"),
-        ] {
-            assert_eq!(printable(text), shown);
+    }
+
+    #[test]
+    fn a_time_that_cannot_be_formatted_is_null() {
+        let mut holder = Holder::new(LockName::new("a").unwrap(), "other");
+        for time in [UNIX_EPOCH - Duration::from_secs(1), UNIX_EPOCH + Duration::from_secs(1 << 40)] {
+            holder.since = Some(time);
+            assert_eq!(to_json(&holder)["since"], Value::Null);
         }
     }
 }

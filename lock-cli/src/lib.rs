@@ -34,12 +34,15 @@ compile_error!("lockctl needs Linux: its watchdog relies on /proc and on a clock
 
 mod args;
 mod commands;
+mod config_file;
 mod exit;
 mod holder;
+mod nested;
 mod output;
 mod program;
 mod run;
 mod service;
+mod usage;
 mod watchdog;
 
 pub use program::main_with;

@@ -1,6 +1,8 @@
 use std::io::{self, Write};
 
+use lock_core::internal::is_invisible;
 use serde_json::Value;
+use unicode_width::UnicodeWidthStr;
 
 use crate::exit::Failure;
 
@@ -16,7 +18,17 @@ pub(crate) fn print(text: &str) -> Result<(), Failure> {
 
 /// Writes a result as JSON, for people too.
 pub(crate) fn print_json(value: &Value) -> Result<(), Failure> {
-    print(&format!("{value:#}\n"))
+    let mut text = String::new();
+    // serde_json escapes only C0 controls, but terminals also act on C1 and bidirectional ones. They occur only within
+    // strings, where an escape has the same value.
+    for c in format!("{value:#}\n").chars() {
+        if c != '\n' && is_invisible(c) {
+            text.extend(c.encode_utf16(&mut [0; 2]).iter().map(|unit| format!("\\u{unit:04x}")));
+        } else {
+            text.push(c);
+        }
+    }
+    print(&text)
 }
 
 /// The widest a column gets. A longer cell, a long name for example, is shown whole and shifts its own row only.
@@ -25,10 +37,11 @@ const WIDEST: usize = 40;
 /// Arranges `rows` in columns, each as wide as its widest cell, within reason.
 pub(crate) fn table(rows: &[Vec<String>]) -> String {
     let columns = rows.iter().map(Vec::len).max().unwrap_or(0);
-    let width = |column: usize| rows.iter().filter_map(|row| row.get(column)).map(|cell| cell.chars().count()).max();
+    let width = |column: usize| rows.iter().filter_map(|row| row.get(column)).map(|cell| cell.width()).max();
     let widths: Vec<usize> = (0..columns).map(|column| width(column).unwrap_or(0).min(WIDEST)).collect();
     let line = |row: &Vec<String>| {
-        let cells = row.iter().zip(&widths).map(|(cell, width)| format!("{cell:width$}"));
+        let cells =
+            row.iter().zip(&widths).map(|(cell, width)| cell.clone() + &" ".repeat(width.saturating_sub(cell.width())));
         format!("{}\n", cells.collect::<Vec<_>>().join("  ").trim_end())
     };
     rows.iter().map(line).collect()
@@ -42,6 +55,12 @@ mod tests {
     fn columns_are_as_wide_as_they_must_be() {
         let rows = [["NAME", "X"], ["é", "yy"], ["longer", ""]].map(|row| row.map(str::to_owned).to_vec());
         assert_eq!(table(&rows), "NAME    X\né       yy\nlonger\n");
+    }
+
+    #[test]
+    fn combining_marks_and_wide_characters_keep_columns_aligned() {
+        let rows = [["ล็อค", "1"], ["锁", "2"], ["abcd", "3"]].map(|row| row.map(str::to_owned).to_vec());
+        assert_eq!(table(&rows), "ล็อค   1\n锁    2\nabcd  3\n");
     }
 
     #[test]

@@ -17,6 +17,7 @@ use crate::commands::release::release;
 use crate::commands::token_offset::token_offset;
 use crate::exit::{Failure, Status, say};
 use crate::run::run;
+use crate::usage;
 use crate::watchdog::handle::{NAME, Watchdog};
 use crate::watchdog::watch_over;
 
@@ -46,9 +47,7 @@ pub fn main_with(schemes: Schemes) -> ExitCode {
             if let Some(Ok(command)) = command {
                 runtime.block_on(command.dismiss());
             }
-            // If this fails, there is nobody to tell.
-            let _ = answer.print();
-            Ok(if answer.use_stderr() { Status::USAGE } else { Status::DONE }.into())
+            Ok(usage::report(answer).into())
         }
     };
     // It ends sooner with the process, even if a call hangs, on a disk for example.

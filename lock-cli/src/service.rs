@@ -1,23 +1,20 @@
 use std::env;
-use std::fs;
 use std::io::{self, IsTerminal};
+use std::path::Path;
 use std::time::Duration;
 
 use lock_config::{LockConfig, Schemes};
+use lock_core::internal::{read_text, show_path};
 use lock_core::{LockClient, LockClientBuilder, Scope};
 use lock_file::FileConfig;
 use serde::Deserialize;
-use serde_json::Value;
+use serde_json::{Value, json};
 use tokio::runtime::Handle;
 
 use crate::args::ServiceArgs;
+use crate::config_file::{Format, parse_file};
 use crate::exit::{Failure, Status, say};
-
-/// The environment variable with the URL of the lock service.
-const URL: &str = "LOCK_URL";
-
-/// The environment variable with a whole configuration: a file, or the table itself in JSON.
-const CONFIG: &str = "LOCK_CONFIG";
+use crate::nested::{self, CONFIG, URL};
 
 /// How long lockctl stays to give its locks back: long enough for a service that is restarting, and short enough after
 /// Ctrl-C. Anything that is left ends by its ttl.
@@ -29,66 +26,68 @@ const DEFAULT: &str = "file:";
 /// The lock service that is in force, and how it is used.
 pub(crate) struct Service {
     config: LockConfig,
-    /// The variable that tells the command under a lock, so that a lockctl in it uses the same service.
-    told: (&'static str, String),
+    /// The URL or table for a nested lockctl.
+    source: Value,
 }
 
 impl Service {
     /// The service that the options name, or the environment, or else this host.
     pub(crate) fn find(args: &ServiceArgs) -> Result<Self, Failure> {
         if let Some(url) = &args.url {
-            return Ok(Self::at(url));
+            return Self::overriding(url, args);
         }
         if let Some(file) = &args.config {
             return Self::in_file(file);
         }
         if let Some(url) = variable(URL)? {
-            return Ok(Self::at(&url));
+            return Self::overriding(&url, args);
         }
         match variable(CONFIG)? {
-            Some(table) if table.starts_with('{') => Self::as_told(&table),
+            Some(table) if is_inline(&table) => parse_inline(&table).map(Self::of),
             Some(file) => Self::in_file(&file),
-            None => {
-                // Only on a terminal: in a log or a mail nobody needs it.
-                if io::stderr().is_terminal() {
-                    say(format_args!("locks of this user on this host; --url or {URL} names another service"));
-                }
-                Ok(Self::at(DEFAULT))
-            }
+            None => Self::on_this_host(),
         }
     }
 
     /// The service at a URL.
     pub(crate) fn at(url: &str) -> Self {
-        Self { config: url.into(), told: (URL, url.to_owned()) }
+        Self::of(url.into())
     }
 
-    /// The service as the command under a lock is told of it: a URL, or a table in JSON.
-    pub(crate) fn as_told(told: &str) -> Result<Self, Failure> {
-        if !told.starts_with('{') {
-            return Ok(Self::at(told));
+    fn on_this_host() -> Result<Self, Failure> {
+        if let Some(name) = [URL, CONFIG].into_iter().find(|name| env::var_os(name).is_some()) {
+            let message = format!(
+                "{name} is set but empty; name the lock service, or set {URL}={DEFAULT} for locks on this host"
+            );
+            return Err(Failure::new(Status::CONFIG, message));
         }
-        let table = serde_json::from_str(told);
-        table.map(Self::of).map_err(|error| Failure::new(Status::CONFIG, format!("{CONFIG} is no JSON: {error}")))
+        // Only on a terminal: in a log or a mail nobody needs it.
+        if io::stderr().is_terminal() {
+            say(format_args!("locks of this user on this host; --url or {URL} names another service"));
+        }
+        Ok(Self::at(DEFAULT))
+    }
+
+    /// Returns the service at `url`, which has to meet the `require` of the configuration that it overrides.
+    fn overriding(url: &str, args: &ServiceArgs) -> Result<Self, Failure> {
+        let overridden = overridden_config(args).map_err(|Failure { status, message }| {
+            let remedy = format!("its require field also applies to the URL: fix it, or drop --config and {CONFIG}");
+            Failure::new(status, format!("{message}; {remedy}"))
+        })?;
+        Ok(Self { source: url.into(), ..Self::of(json!({ "url": url, "require": overridden["require"] })) })
     }
 
     fn in_file(file: &str) -> Result<Self, Failure> {
-        let wrong = |why: String| Failure::new(Status::CONFIG, format!("the configuration {file:?}: {why}"));
-        let text = fs::read_to_string(file).map_err(|error| wrong(error.to_string()))?;
-        let mut table = read(file, &text).map_err(wrong)?;
-        // An application's own settings will do.
-        let locks = table.get_mut("locks").map(Value::take);
-        Ok(Self::of(locks.unwrap_or(table)))
+        let (source, format) = read_file(file)?;
+        let service = Self::of(source);
+        let context = || format!("{} (read as {format})", show_path(Path::new(file)));
+        service.config.url().map_err(|error| error.in_context(context()))?;
+        Ok(service)
     }
 
-    fn of(value: Value) -> Self {
-        let told = match (&value, &value["url"]) {
-            (Value::String(url), _) => (URL, url.clone()),
-            (Value::Object(table), Value::String(url)) if table.len() == 1 => (URL, url.clone()),
-            _ => (CONFIG, value.to_string()),
-        };
-        let config = LockConfig::deserialize(value).expect("it takes every value, and says later what is wrong");
-        Self { config, told }
+    fn of(source: Value) -> Self {
+        let config = LockConfig::deserialize(&source).expect("it takes every value, and says later what is wrong");
+        Self { config, source }
     }
 
     /// A client, after a check that locks can be taken there. It has to be closed. It runs on this runtime: lockctl
@@ -115,7 +114,7 @@ impl Service {
 
     /// The URL, with its secrets masked.
     pub(crate) fn address(&self) -> Result<String, Failure> {
-        Ok(self.config.url()?.to_string())
+        Ok(format!("{:#}", self.config.url()?))
     }
 
     /// Warns if the directory for the locks does not exist. It may be a typing error.
@@ -128,24 +127,45 @@ impl Service {
     }
 
     /// The variables that the command under a lock must have, and those that it must not have.
-    pub(crate) fn variables(&self) -> [(&'static str, Option<String>); 2] {
-        let (name, value) = &self.told;
-        [URL, CONFIG].map(|variable| (variable, (variable == *name).then(|| value.clone())))
+    pub(crate) fn variables(&self) -> [(&'static str, Option<String>); 3] {
+        nested::variables(&self.source)
     }
 }
 
-/// Parses the file's text. An error says where it is, but quotes nothing, since there may be a password.
-fn read(file: &str, text: &str) -> Result<Value, String> {
-    if text.trim_start().starts_with('{') {
-        return serde_json::from_str(text).map_err(|error| error.to_string());
+/// Returns the configuration that would apply without a URL, or null if there is none or it was inherited.
+fn overridden_config(args: &ServiceArgs) -> Result<Value, Failure> {
+    let file = match args.config.clone().map_or_else(|| variable(CONFIG), |file| Ok(Some(file)))? {
+        Some(table) if args.config.is_none() && is_inline(&table) => {
+            return Ok(Some(parse_inline(&table)?).filter(|table| !nested::is_inherited(table)).unwrap_or_default());
+        }
+        Some(file) if !file.is_empty() => file,
+        _ => return Ok(Value::Null),
+    };
+    let path = Path::new(&file);
+    // A container image may name a file that is mounted only when no URL is given.
+    if path.is_dir() || !path.try_exists().unwrap_or(true) {
+        say(format_args!("there is no configuration file {}; using the URL without requirements", show_path(path)));
+        return Ok(Value::Null);
     }
-    if [".yaml", ".yml"].iter().any(|end| file.ends_with(end)) {
-        return serde_saphyr::from_str(text).map_err(|error| error.without_snippet().to_string());
-    }
-    toml::from_str(text).map_err(|error| {
-        let line = error.span().map_or(0, |span| text[..span.start].matches('\n').count()) + 1;
-        format!("{} in line {line}", error.message())
-    })
+    Ok(read_file(&file)?.0)
+}
+
+fn is_inline(config: &str) -> bool {
+    config.trim_start_matches('\u{feff}').trim_start().starts_with('{')
+}
+
+fn parse_inline(json: &str) -> Result<Value, Failure> {
+    let parsed = parse_file(".json", json.trim_start_matches('\u{feff}'));
+    parsed.map(|(table, _)| table).map_err(|why| Failure::new(Status::CONFIG, format!("{CONFIG}: {why}")))
+}
+
+fn read_file(file: &str) -> Result<(Value, Format), Failure> {
+    let path = Path::new(file);
+    let text = read_text(path).map_err(|error| {
+        if file.contains(":/") { format!("{error}; a URL belongs in --url or {URL}") } else { error.to_string() }
+    });
+    text.and_then(|text| parse_file(file, &text))
+        .map_err(|why| Failure::new(Status::CONFIG, format!("the configuration {}: {why}", show_path(path))))
 }
 
 /// For tests of the service itself.
@@ -156,9 +176,14 @@ impl Service {
         Ok(schemes.builder(&self.config)?.into_backend())
     }
 
-    /// The value that the command under a lock gets, with its secrets.
-    pub(crate) fn told(&self) -> &str {
-        &self.told.1
+    /// Returns the configuration as JSON, with its secrets.
+    pub(crate) fn to_json(&self) -> String {
+        self.source.to_string()
+    }
+
+    /// Reads the result of [`to_json`](Self::to_json).
+    pub(crate) fn from_json(json: &str) -> Result<Self, Failure> {
+        parse_inline(json).map(Self::of)
     }
 }
 

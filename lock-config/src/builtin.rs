@@ -18,6 +18,10 @@ pub(crate) const LEFT_OUT: &[(&str, &str)] = &[
     ("rediss", "redis"),
     #[cfg(not(feature = "redis"))]
     ("redis+unix", "redis"),
+    #[cfg(not(feature = "redis"))]
+    ("valkey", "redis"),
+    #[cfg(not(feature = "redis"))]
+    ("valkeys", "redis"),
     #[cfg(not(feature = "redlock"))]
     ("redlock", "redlock"),
     #[cfg(not(feature = "redlock"))]
@@ -26,7 +30,32 @@ pub(crate) const LEFT_OUT: &[(&str, &str)] = &[
     ("zookeeper", "zookeeper"),
     #[cfg(not(feature = "zookeeper"))]
     ("zookeepers", "zookeeper"),
+    #[cfg(not(feature = "zookeeper"))]
+    ("zk", "zookeeper"),
 ];
+
+/// The aliases that yield to an alias of an added scheme, since released programs were free to use them.
+pub(crate) const WEAK_ALIASES: [&str; 3] = ["valkey", "valkeys", "zk"];
+
+/// What the path means in a URL of a built-in scheme.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum PathKind {
+    Database,
+    Socket,
+    Namespace,
+}
+
+impl PathKind {
+    /// Returns `None` for any other scheme.
+    pub(crate) fn of(scheme: &str) -> Option<Self> {
+        match scheme {
+            "redis" | "rediss" | "valkey" | "valkeys" | "redlock" | "redlocks" => Some(Self::Database),
+            "redis+unix" => Some(Self::Socket),
+            "file" | "etcd" | "etcds" | "zookeeper" | "zookeepers" | "zk" => Some(Self::Namespace),
+            _ => None,
+        }
+    }
+}
 
 /// The schemes of this crate whose feature is on.
 pub(crate) fn schemes() -> Vec<Scheme> {
@@ -38,7 +67,7 @@ pub(crate) fn schemes() -> Vec<Scheme> {
             .with_example("file:/var/lib/lockctl"),
         #[cfg(feature = "redis")]
         Scheme::new("redis", redis)
-            .with_aliases(["rediss", "redis+unix"])
+            .with_aliases(["rediss", "redis+unix", "valkey", "valkeys"])
             .with_about("one Redis or Valkey: excludes all that reach it")
             .with_example("redis://localhost"),
         #[cfg(feature = "redlock")]
@@ -53,7 +82,7 @@ pub(crate) fn schemes() -> Vec<Scheme> {
             .with_example("etcd://one,two,three"),
         #[cfg(feature = "zookeeper")]
         Scheme::new("zookeeper", zookeeper)
-            .with_aliases(["zookeepers"])
+            .with_aliases(["zookeepers", "zk"])
             .with_about("a ZooKeeper ensemble: excludes all that reach it, and serves them in order")
             .with_example("zookeeper://one,two,three"),
         Scheme::new("memory", memory).with_about("this process's memory: excludes its tasks, for tests"),

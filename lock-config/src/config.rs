@@ -3,11 +3,13 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
+use lock_core::internal::{DurationError, excerpt, parse_duration};
 use lock_core::{Error, ErrorKind, FencingToken, LockClient, LockClientBuilder, LockUrl, Result};
 use serde::{Deserialize, Deserializer};
 
 use crate::Schemes;
 use crate::requirement::Requirement;
+use crate::url::parse_url;
 use crate::value::Value;
 
 /// Which service keeps the locks, and how they are taken. It is made to be a field of an application's own settings.
@@ -38,7 +40,7 @@ use crate::value::Value;
 /// | field | what it is | by default |
 /// | --- | --- | --- |
 /// | `url` | the service | it must be there |
-/// | `ttl` | how long a lock outlives a holder that died, such as `30s` or `500ms` | 30 s |
+/// | `ttl` | how long a lock outlives a holder that died, such as `30s`, `500ms`, or `30` for seconds | 30 s |
 /// | `wait` | how long to wait for a lock; `0s` asks once | without limit |
 /// | `op_timeout` | how long one call of the service may take | 5 s |
 /// | `label` | what people see who look at a lock | none |
@@ -154,7 +156,7 @@ impl Fields {
 
 impl From<&str> for LockConfig {
     fn from(url: &str) -> Self {
-        Self(url.parse().map(Fields::at))
+        Self(parse_url(url).map(Fields::at))
     }
 }
 
@@ -194,11 +196,9 @@ impl<'de> Deserialize<'de> for LockConfig {
 /// The names of the fields, as errors list them.
 const FIELDS: &str = "url, ttl, wait, op_timeout, label, password_file, token_offset, require";
 
-const DURATION: &str = "a duration with its unit, such as \"500ms\" or \"30s\"";
-
 fn read(table: Vec<(String, Value)>) -> Result<Fields> {
     let url = match table.iter().find(|(field, _)| field == "url") {
-        Some((_, Value::Text(url))) => url.parse()?,
+        Some((_, Value::Text(url))) => parse_url(url)?,
         Some((_, Value::Nothing)) | None => {
             return Err(invalid("there is no url; name the lock service, as in url = \"redis://localhost\""));
         }
@@ -228,7 +228,7 @@ fn read(table: Vec<(String, Value)>) -> Result<Fields> {
             ("password_file", _) => return Err(wrong("password_file", &value, "the name of a file in quotes")),
             ("token_offset", _) => fields.token_offset = token_offset(&value)?,
             ("require", _) => fields.require = requirements(&value)?,
-            _ => return Err(invalid(format!("there is no field {field:?}; the fields are {FIELDS}"))),
+            _ => return Err(invalid(format!("there is no field \"{}\"; the fields are {FIELDS}", excerpt(&field)))),
         }
         seen.push(field);
     }
@@ -237,10 +237,10 @@ fn read(table: Vec<(String, Value)>) -> Result<Fields> {
 
 fn duration(field: &str, value: &Value) -> Result<Duration> {
     match value {
-        Value::Text(text) => humantime::parse_duration(text).ok(),
-        _ => None,
+        Value::Text(text) | Value::Bare(text) => parse_duration(text),
+        _ => Err(DurationError::Invalid),
     }
-    .ok_or_else(|| wrong(field, value, DURATION))
+    .map_err(|why| invalid(format!("{field} is {}; {why}", value.shown())))
 }
 
 fn token_offset(value: &Value) -> Result<u64> {

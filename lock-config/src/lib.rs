@@ -18,10 +18,10 @@
 //! | scheme | feature | excludes |
 //! | --- | --- | --- |
 //! | `file:` | `file`, on by default | the processes of one host and one directory |
-//! | `redis:`, `rediss:`, `redis+unix:` | `redis`, on by default | all that reach one Redis or Valkey |
+//! | `redis:`, `rediss:`, `redis+unix:`, `valkey:`, `valkeys:` | `redis`, on by default | all that reach one Redis or Valkey |
 //! | `redlock:`, `redlocks:` | `redlock`, on by default | all that reach the independent Redis servers of which a majority decides |
 //! | `etcd:`, `etcds:` | `etcd` | all that reach one etcd cluster |
-//! | `zookeeper:`, `zookeepers:` | `zookeeper`, on by default | all that reach one ZooKeeper ensemble |
+//! | `zookeeper:`, `zookeepers:`, `zk:` | `zookeeper`, on by default | all that reach one ZooKeeper ensemble |
 //! | `memory:` | none | the tasks of one process: for tests |
 //!
 //! To build the feature `etcd` takes protoc, on Debian the packages `protobuf-compiler` and `libprotobuf-dev`.
@@ -30,9 +30,11 @@
 //! a URL can mean is a value that the program passes on.
 mod builtin;
 mod config;
+mod equivalent;
 mod requirement;
 mod scheme;
 mod schemes;
+mod url;
 mod value;
 
 pub use config::LockConfig;

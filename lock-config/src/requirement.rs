@@ -1,6 +1,7 @@
 use std::fmt;
 use std::str::FromStr;
 
+use lock_core::internal::excerpt;
 use lock_core::{Capabilities, Fencing, Order, Scope};
 
 /// A promise that a program needs, such as `fencing:consensus`.
@@ -65,7 +66,11 @@ impl FromStr for Requirement {
     fn from_str(text: &str) -> Result<Self, String> {
         Self::all().find(|requirement| requirement.to_string() == text).ok_or_else(|| {
             let known = Self::all().map(|requirement| requirement.to_string()).collect::<Vec<_>>().join(", ");
-            format!("require has {text:?}; expected some of {known}")
+            let shown = match text.split_once(':') {
+                Some((aspect @ ("scope" | "fencing" | "order"), level)) => format!("{aspect}:{}", excerpt(level)),
+                _ => excerpt(text),
+            };
+            format!("require has \"{shown}\"; expected some of {known}")
         })
     }
 }

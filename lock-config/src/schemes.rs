@@ -1,6 +1,8 @@
+use lock_core::internal::{URL_LIMIT, excerpt, truncate};
 use lock_core::{Backend, Capabilities, Error, ErrorKind, Level, LockClient, LockClientBuilder, LockUrl, Result};
 
 use crate::config::invalid;
+use crate::equivalent::with_equivalent;
 use crate::requirement::Requirement;
 use crate::{LockConfig, Scheme, builtin};
 
@@ -84,8 +86,9 @@ impl Schemes {
     fn scheme_of(&self, url: &LockUrl) -> Result<&Scheme> {
         // A scheme that a program has added takes precedence over an alias of another one.
         let by_name = self.iter().find(|scheme| scheme.name() == url.scheme());
-        let any = || self.iter().find(|scheme| scheme.names().any(|name| name == url.scheme()));
-        by_name.or_else(any).ok_or_else(|| self.unknown(url.scheme()))
+        let mut by_alias = self.iter().filter(|scheme| scheme.names().any(|name| name == url.scheme()));
+        let by_alias = if builtin::WEAK_ALIASES.contains(&url.scheme()) { by_alias.last() } else { by_alias.next() };
+        by_name.or(by_alias).ok_or_else(|| with_equivalent(self.unknown(url.scheme()), &url.to_string()))
     }
 
     fn check_promise(&self, needed: Requirement, promised: &Capabilities, scheme: &str) -> Result<()> {
@@ -108,7 +111,7 @@ impl Schemes {
         let left_out = left_out.unwrap_or_default();
         Error::new(
             ErrorKind::InvalidConfig,
-            format!("lock URL: there is no scheme {scheme:?}{left_out}; the schemes are {known}"),
+            format!("lock URL: there is no scheme \"{}\"{left_out}; the schemes are {known}", excerpt(scheme)),
         )
     }
 
@@ -145,7 +148,8 @@ impl Schemes {
         settings: impl FnOnce(LockClientBuilder) -> LockClientBuilder,
     ) -> Result<LockClient> {
         let config = config.into();
-        let (locks, url) = (settings(self.builder(&config)?).build(), config.into_fields()?.url);
+        let locks = settings(self.builder(&config)?).build();
+        let url = truncate(&format!("{:#}", config.url()?), URL_LIMIT);
         for finding in locks.preflight().await.map_err(|error| error.in_context(&url))? {
             let (check, found) = (finding.check, finding.found.as_str());
             let (consequence, remedy) = (finding.consequence.as_str(), finding.remedy.as_str());

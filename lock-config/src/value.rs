@@ -1,5 +1,6 @@
 use std::fmt;
 
+use lock_core::internal::excerpt;
 use serde::de::{Deserialize, Deserializer, Error, MapAccess, SeqAccess, Visitor};
 
 /// Whatever a file format has in the place of a lock configuration. It accepts everything; errors are reported later.
@@ -18,8 +19,8 @@ impl Value {
     /// there.
     pub(crate) fn shown(&self) -> String {
         match self {
-            Self::Text(text) => format!("{text:?}"),
-            Self::Bare(text) => format!("{text}, which is no text"),
+            Self::Text(text) => format!("\"{}\"", excerpt(text)),
+            Self::Bare(text) => excerpt(text),
             Self::List(_) => "a list".to_owned(),
             Self::Table(_) => "a table".to_owned(),
             Self::Nothing => "empty".to_owned(),

@@ -77,7 +77,7 @@ fn fault(format: &str, config: &LockConfig) -> Error {
 async fn a_url_or_a_table_of_any_format_leads_to_a_client() {
     let url = json!(format!("test://me:{SECRET}@host"));
     let table = json!({
-        "url": url, "ttl": "20s", "wait": "0s", "op_timeout": "3s", "label": "shipping", "token_offset": 1000,
+        "url": url, "ttl": 20, "wait": 0, "op_timeout": "3S", "label": "shipping", "token_offset": 1000,
         "require": ["scope:process", "order:fifo"],
     });
     let mut plain = in_each_format(&url);
@@ -109,19 +109,19 @@ fn what_is_wrong_is_named_with_its_value_and_a_way_out_in_each_format() {
         ("url", json!([url]), ["url is a list", "redis://localhost"], false),
         ("url", json!({ "password": SECRET }), ["url is a table", "redis://localhost"], false),
         ("url", json!(null), ["there is no url", "redis://localhost"], false),
-        ("url", json!("localhost"), ["\"localhost\" has no scheme", "file:/path"], true),
+        ("url", json!("localhost"), ["it has no scheme", "file:/path"], true),
         ("url", json!(format!("none://me:{SECRET}@host")), ["no scheme \"none\"", "the schemes are test"], true),
-        ("url", json!(format!("test://me:{SECRET}")), ["the port of host", "a password before '@'"], true),
+        ("url", json!(format!("test://me:{SECRET}")), ["an invalid port", "a password before '@'"], true),
         ("url", json!(format!("{url}?prefx=a")), ["no option \"prefx\"", "the options are password_file"], true),
-        ("ttl", json!(30), ["ttl is 30", "\"30s\""], true),
-        ("ttl", json!("30"), ["ttl is \"30\"", "\"30s\""], true),
+        ("ttl", json!(-30), ["ttl is -30", "\"30s\""], true),
+        ("ttl", json!("5M"), ["ambiguous", "\"5m\""], true),
         ("ttl", json!(["30s"]), ["ttl is a list", "\"30s\""], false),
         ("ttl", json!("5ms"), ["ttl of 5ms", "takes 10ms to"], true),
         ("ttl", json!("2 days"), ["ttl of 172800s", "to 86400s"], true),
         ("wait", json!(true), ["wait is true", "\"30s\""], true),
         ("wait", json!("soon"), ["wait is \"soon\"", "\"30s\""], true),
         ("wait", json!("-1s"), ["wait is \"-1s\"", "\"30s\""], true),
-        ("op_timeout", json!(5), ["op_timeout is 5", "\"30s\""], true),
+        ("op_timeout", json!(-5), ["op_timeout is -5", "\"30s\""], true),
         ("op_timeout", json!("0s"), ["op_timeout is \"0s\"", "no call could succeed"], true),
         ("label", json!(5), ["label is 5", "text in quotes"], false),
         ("label", json!(long), ["a label has at most 256 bytes", "257"], true),

@@ -118,6 +118,16 @@ impl Error {
         self
     }
 
+    /// Appends the hint of `Password::read_with_hint` if the server has denied the request.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_rejection_hint(self, hint: Option<&str>) -> Self {
+        match hint {
+            Some(hint) if self.kind == ErrorKind::Denied => self.followed_by("; ", hint),
+            _ => self,
+        }
+    }
+
     /// This backend can't do `what`.
     pub(crate) fn unsupported(what: &str) -> Self {
         Self::new(ErrorKind::Unsupported, format!("this backend can't {what}"))

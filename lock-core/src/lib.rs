@@ -61,6 +61,8 @@ mod backend;
 mod client;
 mod clock;
 mod error;
+#[doc(hidden)]
+pub mod internal;
 mod keeper;
 mod name;
 mod owner;

@@ -2,6 +2,7 @@ use std::fmt;
 use std::str::FromStr;
 use std::sync::Arc;
 
+use crate::internal::quoted;
 use crate::{Error, ErrorKind, Result};
 
 /// The name of a lock. The rules are the same on every backend.
@@ -58,7 +59,7 @@ fn invalid(message: String) -> Error {
 
 impl fmt::Debug for LockName {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        fmt::Debug::fmt(&self.0, f)
+        f.write_str(&quoted(&self.0))
     }
 }
 

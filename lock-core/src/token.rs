@@ -2,6 +2,7 @@ use std::fmt;
 use std::num::NonZeroU64;
 use std::str::FromStr;
 
+use crate::internal::excerpt;
 use crate::{Error, ErrorKind, Result};
 
 /// A number that grows with every grant of a name.
@@ -82,7 +83,10 @@ impl FromStr for FencingToken {
 
     fn from_str(token: &str) -> Result<Self> {
         let number = token.parse().map_err(|_| {
-            Error::new(ErrorKind::Unexpected, format!("{token:?} is no fencing token: it is not a whole number"))
+            Error::new(
+                ErrorKind::Unexpected,
+                format!("invalid fencing token \"{}\": expected a whole number", excerpt(token)),
+            )
         })?;
         Self::new(number)
     }

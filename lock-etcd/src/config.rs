@@ -50,9 +50,7 @@ impl EtcdConfig {
             ("", None) => config,
             ("", Some(prefix)) => config.with_prefix(prefix),
             (path, None) => config.with_prefix(format!("{path}/")),
-            (path, Some(_)) => {
-                return Err(settings.invalid(format!("there is a path, {path:?}, and a prefix; keep one of them")));
-            }
+            (_, Some(_)) => return Err(settings.invalid("there is a path and a prefix; keep one of them")),
         };
         settings.finish()?;
         Ok(config)

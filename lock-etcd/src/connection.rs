@@ -1,14 +1,13 @@
-use std::fs;
-use std::path::Path;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use etcd_client::{Certificate, Client, ConnectOptions, Identity, TlsOptions};
+use lock_core::internal::read_pem;
 use lock_core::{Address, Error, ErrorKind, Result, Secret, Tls, read_files};
 use tokio::time::timeout;
 
 use crate::config::Access;
-use crate::error::{explained, is_auth_disabled, is_unauthenticated};
+use crate::error::{classify_authentication, explained, is_auth_disabled, is_unauthenticated};
 use crate::stream::Watches;
 
 /// How long it may take to connect and log in.
@@ -72,37 +71,45 @@ async fn connect(address: &Address, access: Arc<Access>, accepted: &AcceptedPass
     // Files may have been renewed since the last connection.
     let (options, credentials) = read_files(move || Ok((options(&access)?, credentials(&access)?))).await?;
     let mut client = Client::connect([format!("{scheme}://{address}")], Some(options)).await.map_err(explained)?;
-    let Some((user, password)) = credentials else { return Ok((client, Auth::NoCredentials)) };
-    match authenticate(&mut client, user, password, accepted).await {
-        Ok(()) => Ok((client, Auth::Password)),
-        Err(error) if is_auth_disabled(&error) => Ok((client, Auth::Disabled)),
-        Err(error) => Err(explained(error)),
-    }
+    let Some(credentials) = credentials else { return Ok((client, Auth::NoCredentials)) };
+    let auth = authenticate(&mut client, credentials, accepted).await?;
+    Ok((client, auth))
 }
 
-/// Tries `password`, and then the last accepted one: during a rotation, the password file is ahead of the server.
-async fn authenticate(
-    client: &mut Client,
-    user: String,
-    password: Secret,
-    accepted: &AcceptedPassword,
-) -> Result<(), etcd_client::Error> {
+/// Tries the configured password, and then the last accepted one: during a rotation, the file is ahead of the server.
+async fn authenticate(client: &mut Client, credentials: Credentials, accepted: &AcceptedPassword) -> Result<Auth> {
+    let Credentials { user, password, hint } = credentials;
     let accepted = || accepted.lock().unwrap_or_else(PoisonError::into_inner);
-    let credentials = |password: &Secret| Some((user.clone(), password.expose().to_owned()));
-    let previous = accepted().clone().filter(|previous| previous.expose() != password.expose());
-    match (client.update_user(credentials(&password)).await, previous) {
+    let pair = |password: &Secret| Some((user.clone(), password.expose().to_owned()));
+    let previous = accepted().clone().filter(|previous| *previous != password);
+    let (response, sent) = match (client.update_user(pair(&password)).await, previous) {
         (Ok(()), _) => {
             *accepted() = Some(password);
-            Ok(())
+            return Ok(Auth::Password);
         }
-        (Err(error), Some(previous)) if is_unauthenticated(&error) => client.update_user(credentials(&previous)).await,
-        (Err(error), _) => Err(error),
+        (Err(error), Some(previous)) if is_unauthenticated(&error) => {
+            (client.update_user(pair(&previous)).await, previous)
+        }
+        (response, _) => (response, password),
+    };
+    match response {
+        Ok(()) => Ok(Auth::Password),
+        Err(error) if is_auth_disabled(&error) => Ok(Auth::Disabled),
+        Err(error) => Err(classify_authentication(error, &sent).with_rejection_hint(hint)),
     }
 }
 
-fn credentials(access: &Access) -> Result<Option<(String, Secret)>> {
+struct Credentials {
+    user: String,
+    password: Secret,
+    /// A probable cause to report if the server rejects them.
+    hint: Option<&'static str>,
+}
+
+fn credentials(access: &Access) -> Result<Option<Credentials>> {
     let Some((user, password)) = &access.login else { return Ok(None) };
-    Ok(Some((user.clone(), password.read()?)))
+    let (password, hint) = password.read_with_hint()?;
+    Ok(Some(Credentials { user: user.clone(), password, hint }))
 }
 
 fn options(access: &Access) -> Result<ConnectOptions> {
@@ -122,15 +129,11 @@ fn options(access: &Access) -> Result<ConnectOptions> {
 
 fn trust(tls: &Tls) -> Result<TlsOptions> {
     let options = match tls.ca() {
-        Some(file) => TlsOptions::new().ca_certificate(Certificate::from_pem(read(file)?)),
+        Some(file) => TlsOptions::new().ca_certificate(Certificate::from_pem(read_pem(file)?)),
         None => TlsOptions::new().with_native_roots(),
     };
     Ok(match tls.identity() {
-        Some((certificate, key)) => options.identity(Identity::from_pem(read(certificate)?, read(key)?)),
+        Some((certificate, key)) => options.identity(Identity::from_pem(read_pem(certificate)?, read_pem(key)?)),
         None => options,
     })
-}
-
-fn read(file: &Path) -> Result<Vec<u8>> {
-    fs::read(file).map_err(|error| Error::new(ErrorKind::InvalidConfig, format!("{}: {error}", file.display())))
 }

@@ -1,6 +1,7 @@
 use std::io;
 
-use lock_core::{Error, ErrorKind};
+use lock_core::internal::scrub;
+use lock_core::{Error, ErrorKind, Secret};
 use tonic::{Code, Status};
 
 const AUTH_DISABLED: &str = "authentication is not enabled";
@@ -62,6 +63,13 @@ pub(crate) fn explained(error: etcd_client::Error) -> Error {
     let had_no_effect = is_refused || WITHOUT_EFFECT.iter().any(|it| message.contains(it));
     let explained = Error::new(kind, format!("{message}{remedy}")).with_source(status);
     if had_no_effect { explained.without_effect() } else { explained }
+}
+
+/// Converts the error of a request that carried `password`, which a proxy may have echoed.
+pub(crate) fn classify_authentication(error: etcd_client::Error, password: &Secret) -> Error {
+    // A mask within this well-known message would reveal a password such as "password".
+    let is_standard = message(&error) == "etcdserver: authentication failed, invalid user ID or password";
+    if is_standard { explained(error) } else { scrub(explained(error), password.expose()) }
 }
 
 /// Returns the server's message, without advice.

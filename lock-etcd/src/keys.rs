@@ -62,15 +62,19 @@ impl Keys {
 
     /// The lock to which a key belongs, and its entry in the queue. `None` for other people's data.
     pub(crate) fn entry(&self, kv: &KeyValue) -> Option<(LockName, Entry)> {
-        let key = kv.key_str().ok()?.strip_prefix(&self.prefix)?;
-        let (name, owner) = key.rsplit_once('/')?;
-        let is_claim = owner.len() == 32 && owner.bytes().all(|c| matches!(c, b'0'..=b'9' | b'a'..=b'f'));
-        // Other clients name a key after its lease. A key without a lease is data, since it would never end.
-        if kv.lease() == 0 || !(is_claim || owner == format!("{:x}", kv.lease())) {
-            return None;
-        }
-        let name = LockName::new(name.replace('\t', "/")).ok().filter(|_| !name.contains('/'))?;
+        let (name, owner) = self.parse(kv.key_str().ok()?, kv.lease())?;
         let about = String::from_utf8_lossy(kv.value()).into_owned();
         Some((name, Entry { owner: owner.to_owned(), revision: kv.create_revision(), lease: kv.lease(), about }))
+    }
+
+    /// Returns the lock and the owner of a key that is attached to `lease`.
+    pub(crate) fn parse<'a>(&self, key: &'a str, lease: i64) -> Option<(LockName, &'a str)> {
+        let (name, owner) = key.strip_prefix(&self.prefix)?.rsplit_once('/')?;
+        let is_claim = owner.len() == 32 && owner.bytes().all(|c| matches!(c, b'0'..=b'9' | b'a'..=b'f'));
+        // Other clients name a key after its lease. A key without a lease is data, since it would never end.
+        if lease == 0 || !(is_claim || owner == format!("{lease:x}")) {
+            return None;
+        }
+        Some((LockName::new(name.replace('\t', "/")).ok().filter(|_| !name.contains('/'))?, owner))
     }
 }

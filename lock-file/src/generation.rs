@@ -19,7 +19,7 @@ impl Generation {
     pub(crate) const FIRST: Self = Self(0);
 
     pub(crate) const fn next(self) -> Self {
-        Self(self.0 + 1)
+        Self(self.0.saturating_add(1))
     }
 
     /// The last token of the range that begins with this one.

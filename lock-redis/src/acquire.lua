@@ -12,7 +12,7 @@ if held then
         redis.call('PEXPIRE', KEYS[1], ttl)
         left = ttl
     end
-    return {held, left}
+    return {held:sub(1, 65536), left}
 end
 if #KEYS == 1 then
     return {}

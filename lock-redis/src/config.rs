@@ -1,13 +1,15 @@
 use std::fmt;
 use std::path::PathBuf;
 
+use lock_core::internal::excerpt;
 use lock_core::{Address, Host, LockUrl, Password, Result, Secret, Settings, Tls};
 
 /// Which Redis keeps the locks, and how.
 #[derive(Clone, Debug)]
 pub struct RedisConfig {
     pub(crate) endpoint: Endpoint,
-    pub(crate) user: Option<String>,
+    /// Masked, since redis-cli reads the user of `redis://word@host` as a password.
+    pub(crate) user: Option<Secret>,
     pub(crate) password: Option<Password>,
     pub(crate) database: u32,
     pub(crate) prefix: String,
@@ -56,7 +58,7 @@ impl RedisConfig {
         let config = match url.scheme() {
             "redis+unix" => at_socket(&mut settings)?,
             scheme => {
-                let mut servers = Self::at_hosts(&mut settings, scheme == "rediss")?;
+                let mut servers = Self::at_hosts(&mut settings, matches!(scheme, "rediss" | "valkeys"))?;
                 match servers.len() {
                     0 => return Err(settings.invalid("there is no host; name one, as in redis://localhost")),
                     1 => servers.remove(0),
@@ -79,12 +81,7 @@ impl RedisConfig {
     ///
     /// As for [`from_url`](Self::from_url).
     pub fn at_hosts(settings: &mut Settings<'_>, has_tls: bool) -> Result<Vec<Self>> {
-        let path = settings.path().trim_start_matches('/');
-        let database = if path.is_empty() { Some(0) } else { path.parse().ok() };
-        let database = database.ok_or_else(|| {
-            settings
-                .invalid(format!("the path is {path:?}; expected the number of a database, as in redis://localhost/0"))
-        })?;
+        let database = database(settings)?;
         let tls = if has_tls { Some(settings.tls()?) } else { None };
         let common = Self::at(Endpoint::Unix(PathBuf::new())).with_database(database).with_options(settings)?;
         let at = |host: &Host| {
@@ -96,7 +93,7 @@ impl RedisConfig {
 
     /// Reads the options that do not depend on the kind of address.
     fn with_options(mut self, settings: &mut Settings<'_>) -> Result<Self> {
-        self.user = settings.user().map(str::to_owned);
+        self.user = settings.user().map(Secret::new);
         self.password = settings.password_or_file()?;
         if let Some(prefix) = settings.text("prefix") {
             self.prefix = prefix.to_owned();
@@ -104,7 +101,11 @@ impl RedisConfig {
         self.is_eviction_allowed = match settings.text("eviction") {
             None => false,
             Some("allowed") => true,
-            Some(other) => return Err(settings.invalid(format!("option \"eviction\" is {other:?}; expected allowed"))),
+            Some(other) => {
+                return Err(
+                    settings.invalid(format!("option \"eviction\" is \"{}\"; expected allowed", excerpt(other)))
+                );
+            }
         };
         Ok(self)
     }
@@ -117,7 +118,7 @@ impl RedisConfig {
     /// Logs in as this user. By default it is the one that the server calls `default`.
     #[must_use]
     pub fn with_user(mut self, user: impl Into<String>) -> Self {
-        self.user = Some(user.into());
+        self.user = Some(Secret::new(user));
         self
     }
 
@@ -158,6 +159,18 @@ impl RedisConfig {
     pub fn with_eviction_allowed(mut self, is_allowed: bool) -> Self {
         self.is_eviction_allowed = is_allowed;
         self
+    }
+}
+
+/// Reads the database number from the path or from the option `db`.
+fn database(settings: &mut Settings<'_>) -> Result<u32> {
+    let option = settings.parse("db", "the number of a database")?;
+    let path = settings.path().trim_start_matches('/');
+    match path.parse() {
+        _ if path.is_empty() => Ok(option.unwrap_or(0)),
+        Ok(number) if option.is_none_or(|option| option == number) => Ok(number),
+        Ok(_) => Err(settings.invalid("the path and the option \"db\" name different databases; keep one of them")),
+        Err(_) => Err(settings.invalid("invalid path: expected the number of a database, as in redis://localhost/0")),
     }
 }
 
@@ -205,7 +218,8 @@ mod tests {
         assert_eq!(config.address().to_string(), "redis at [::1]:7");
         assert_eq!((config.database, config.prefix.as_str(), config.is_eviction_allowed), (3, "", true));
         let shown = format!("{config:?}");
-        for part in ["ann", "/ca", "/cert", "/key"] {
+        assert_eq!(config.user, Some(Secret::new("ann")));
+        for part in ["/ca", "/cert", "/key"] {
             assert!(shown.contains(part), "{shown}");
         }
         assert!(!shown.contains("s3cret"), "{shown}");

@@ -6,11 +6,12 @@ use std::sync::{Arc, Weak};
 use std::task::Poll;
 use std::time::Duration;
 
-use lock_core::{Address, Error, ErrorKind, Result, Tls, read_files};
+use lock_core::internal::{read_pem, show_path};
+use lock_core::{Address, Error, ErrorKind, Result, Secret, Tls, read_files};
 use redis::aio::{AsyncPushSender, MultiplexedConnection};
 use redis::{AsyncConnectionConfig, ProtocolVersion, RedisConnectionInfo};
 use rustls::crypto::aws_lc_rs;
-use rustls::pki_types::pem::{self, PemObject};
+use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
 use rustls::{ClientConfig, RootCertStore};
 use tokio::io::{AsyncRead, AsyncWrite};
@@ -22,7 +23,7 @@ use tokio_rustls::TlsConnector;
 
 use crate::RedisConfig;
 use crate::config::Endpoint;
-use crate::error::{explained, is_of_tls};
+use crate::error::{classify_handshake, is_of_tls};
 
 /// How long it may take to connect and log in. Half a second is enough for four round trips to the other side of the
 /// earth. But if the first packet is lost, the kernel waits for a second before it sends it again.
@@ -85,24 +86,33 @@ async fn log_in(
         .set_protocol(ProtocolVersion::RESP3)
         .set_skip_set_lib_name();
     if let Some(user) = &config.user {
-        login = login.set_username(user);
+        login = login.set_username(user.expose());
     }
-    match config.password.clone() {
-        // Without any password there would be no login, and the user would be ignored.
-        None if config.user.is_some() => login = login.set_password(""),
-        None => {}
-        Some(password) => login = login.set_password(read_files(move || password.read()).await?.expose()),
+    let (password, hint) = read_password(config).await?;
+    // Without any password there would be no login, and the user would be ignored.
+    if config.password.is_some() || config.user.is_some() {
+        login = login.set_password(password.expose());
     }
+    let secret = config.user.as_ref().filter(|_| password.expose().is_empty()).unwrap_or(&password);
     let settings = AsyncConnectionConfig::new()
         // Each request has its own limit.
         .set_response_timeout(None)
         .set_pipeline_buffer_size(QUEUE)
         .set_push_sender(pushes);
     let dialed = MultiplexedConnection::new_with_config(&login, stream, settings).await;
-    let (redis, driver) = dialed.map_err(explained)?;
+    let (redis, driver) = dialed.map_err(|error| classify_handshake(error, secret).with_rejection_hint(hint))?;
     let requests = Arc::new(());
     let driver = tokio::spawn(drive(driver, Arc::downgrade(&requests))).abort_handle();
     Ok(Wire { redis, requests, driver })
+}
+
+/// Returns the password, which is empty if there is none, and a hint in case the server rejects it.
+async fn read_password(config: &RedisConfig) -> Result<(Secret, Option<&'static str>)> {
+    let Some(source) = config.password.clone() else {
+        let hint = "there is a user and no password; a password alone needs a colon, as in redis://:password@host";
+        return Ok((Secret::new(""), config.user.is_some().then_some(hint)));
+    };
+    read_files(move || source.read_with_hint()).await
 }
 
 /// Drives a connection, and takes its turns when that is best for the callers.
@@ -160,15 +170,20 @@ fn trust(tls: &Tls) -> Result<ClientConfig> {
     match tls.identity() {
         None => Ok(builder.with_no_client_auth()),
         Some((certificate, key)) => {
-            let private = PrivateKeyDer::from_pem_file(key).map_err(|error| unreadable(key, &error))?;
+            let private = PrivateKeyDer::from_pem_slice(read_pem(key)?.as_bytes()).map_err(|_| invalid_pem(key))?;
             builder.with_client_auth_cert(certificates(certificate)?, private).map_err(|error| unreadable(key, &error))
         }
     }
 }
 
 fn certificates(file: &Path) -> Result<Vec<CertificateDer<'static>>> {
-    let read = CertificateDer::pem_file_iter(file).and_then(Iterator::collect::<Result<Vec<_>, pem::Error>>);
-    read.map_err(|error| unreadable(file, &error))
+    CertificateDer::pem_slice_iter(read_pem(file)?.as_bytes()).collect::<Result<_, _>>().map_err(|_| invalid_pem(file))
+}
+
+/// Replaces the parser's error, which can quote a private key.
+fn invalid_pem(file: &Path) -> Error {
+    let message = format!("invalid PEM file {}: expected certificates or an unencrypted key", show_path(file));
+    Error::new(ErrorKind::InvalidConfig, message)
 }
 
 fn unreadable(file: &Path, error: &dyn std::error::Error) -> Error {

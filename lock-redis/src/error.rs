@@ -1,7 +1,8 @@
 use std::io;
 use std::sync::Arc;
 
-use lock_core::{Error, ErrorKind};
+use lock_core::internal::scrub;
+use lock_core::{Error, ErrorKind, Secret};
 use redis::{ErrorKind as RedisKind, RedisError, ServerErrorKind};
 
 /// What an error of the client crate means for a lock.
@@ -31,6 +32,24 @@ pub(crate) fn explained(error: RedisError) -> Error {
     let explained = Error::new(kind, format!("{said}{remedy}")).with_source(error);
     // The server has answered, and no script can fail after it has taken a lock.
     if had_no_effect { explained.without_effect() } else { explained }
+}
+
+/// Converts an error of the handshake, which has sent `secret`.
+///
+/// Known errors get a fixed message. Redis echoes the arguments of an unknown command, and a mask within a well-known
+/// message would reveal a password such as "password".
+pub(crate) fn classify_handshake(error: RedisError, secret: &Secret) -> Error {
+    let detail = error.detail().unwrap_or_default().to_ascii_lowercase().replace(['\'', '`', '"'], "");
+    if error.code() == Some("WRONGPASS") {
+        Error::new(
+            ErrorKind::Denied,
+            "WRONGPASS: invalid credentials or a disabled user; check the user and the password",
+        )
+    } else if detail.starts_with("unknown command hello") {
+        Error::new(ErrorKind::Unsupported, "the server does not support HELLO; Redis 6.0 or Valkey is needed")
+    } else {
+        scrub(explained(error), secret.expose())
+    }
 }
 
 /// Whether a script failed because the user lacks a right. There is no error code for that: Redis up to 7.0 says it in

@@ -81,6 +81,8 @@
 //! | --- | --- | --- |
 //! | `redis://host[:port][/database]` | [`RedisConfig::new`], [`with_database`](RedisConfig::with_database) | port 6379, database 0 |
 //! | `rediss://...` | [`RedisConfig::over_tls`] | |
+//! | `valkey://...`, `valkeys://...` | the same as `redis://` and `rediss://` | |
+//! | `db=1` | the same as the path `/1` | |
 //! | `ca=/file`, `cert=/file`, `key=/file` | [`Tls`] | the authorities that the system trusts; no certificate |
 //! | `redis+unix:///path/of/the.sock`, `db=1` | [`RedisConfig::at_socket`] | database 0 |
 //! | `user:password@` | [`with_user`](RedisConfig::with_user), [`with_password`](RedisConfig::with_password) | no login |

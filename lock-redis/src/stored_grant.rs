@@ -8,7 +8,7 @@ use crate::server::values;
 /// What a lock's key says: who has it, and what is left of the grant.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct StoredGrant {
-    /// The key's value, which is different for each grant.
+    /// The key's value, which is different for each grant. The scripts return at most its first 64 KiB.
     pub value: Vec<u8>,
     /// `None` for a lock that another kind of client has taken for ever.
     pub left: Option<Duration>,

@@ -22,7 +22,7 @@ if held then
         return left
     end
     if #KEYS == 1 or held:sub(1, #owner) ~= owner then
-        return {held, left}
+        return {held:sub(1, 65536), left}
     end
     -- An earlier grant of the same claim makes room for this one, and lends it its life.
     ttl = math.max(left, ttl)

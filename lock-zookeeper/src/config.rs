@@ -1,5 +1,6 @@
 use std::sync::Arc;
 
+use lock_core::internal::excerpt;
 use lock_core::{Address, LockUrl, Password, Result, Tls};
 
 /// Which ZooKeeper ensemble keeps the locks, and how.
@@ -65,8 +66,10 @@ impl ZooKeeperConfig {
         }
         config = match (settings.login()?, settings.text("sasl")) {
             (_, Some(other)) if !other.eq_ignore_ascii_case("digest-md5") => {
-                let message =
-                    format!("invalid SASL mechanism {other:?}: expected digest-md5; Kerberos (GSSAPI) is unsupported");
+                let message = format!(
+                    "invalid SASL mechanism \"{}\": expected digest-md5; Kerberos (GSSAPI) is unsupported",
+                    excerpt(other)
+                );
                 return Err(settings.invalid(message));
             }
             (None, Some(_)) => {
@@ -84,13 +87,15 @@ impl ZooKeeperConfig {
                 return Err(settings.invalid("acl=digest needs a user and a password, as in user:password@host"));
             }
             Some(other) => {
-                return Err(settings.invalid(format!("option \"acl\" is {other:?}; expected open or digest")));
+                return Err(
+                    settings.invalid(format!("option \"acl\" is \"{}\"; expected open or digest", excerpt(other)))
+                );
             }
         };
         let path = settings.path().trim_matches('/');
         if !path.is_empty() {
             if path.split('/').any(|node| matches!(node, "" | "." | "..")) {
-                return Err(settings.invalid(format!("the path {path:?} has a node without a name")));
+                return Err(settings.invalid("the path has a node without a name"));
             }
             config = config.with_root(path);
         }

@@ -1,10 +1,10 @@
 //! Connection settings, and a single attempt to connect to one server.
+use std::fmt;
 use std::io::ErrorKind::{BrokenPipe, ConnectionReset};
-use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
-use std::{fmt, fs};
 
+use lock_core::internal::read_pem;
 use lock_core::{Address, BootTime, Error, ErrorKind, Result, Secret, Tls, read_files};
 use tokio::net::TcpStream;
 use tokio::time::{Instant, timeout};
@@ -26,6 +26,8 @@ pub(crate) struct Dialer {
     access: Arc<Access>,
     connection_timeout: Duration,
     pub(crate) acls: Acls<'static>,
+    /// A probable cause to report if the server denies a request.
+    pub(crate) password_hint: Option<&'static str>,
 }
 
 /// Why a server provided no usable session.
@@ -48,8 +50,10 @@ impl Dialer {
             if let Some(tls) = &access.tls {
                 connector = connector.with_tls(options(tls)?);
             }
+            let mut password_hint = None;
             if let Some((user, password)) = &access.login {
-                let password = password.read()?;
+                let (password, hint) = password.read_with_hint()?;
+                password_hint = hint;
                 connector = if access.uses_sasl {
                     connector.with_sasl(sasl(user, password.expose())?)
                 } else {
@@ -58,7 +62,7 @@ impl Dialer {
                 };
             }
             let acls = if access.acl() == Acl::Digest { Acls::creator_all() } else { Acls::anyone_all() };
-            Ok(Self { connector, access, connection_timeout, acls })
+            Ok(Self { connector, access, connection_timeout, acls, password_hint })
         })
         .await
     }
@@ -107,7 +111,9 @@ impl Dialer {
         let started = Instant::now();
         match self.connect(servers, server, wanted, now).await {
             Ok(connection) => return Ok(connection),
-            Err(error) if !is_retryable(&error) => return Err(Failure::Rejected(classify(error))),
+            Err(error) if !is_retryable(&error) => {
+                return Err(Failure::Rejected(classify(error).with_rejection_hint(self.password_hint)));
+            }
             Err(_) if started.elapsed() >= self.connection_timeout => return Err(Failure::Unresponsive),
             Err(_) => {}
         }
@@ -158,21 +164,23 @@ fn sasl(user: &str, password: &str) -> Result<SaslOptions> {
 }
 
 fn options(tls: &Tls) -> Result<TlsOptions> {
-    let read = |file: &Path| {
-        fs::read_to_string(file)
-            .map_err(|error| Error::new(ErrorKind::InvalidConfig, format!("{}: {error}", file.display())))
-    };
     let trusted = match tls.ca() {
-        Some(file) => read(file)?,
+        Some(file) => read_pem(file)?,
         None => {
             let certificates = rustls_native_certs::load_native_certs().certs;
             certificates.into_iter().map(|it| pem::encode(&pem::Pem::new("CERTIFICATE", it.to_vec()))).collect()
         }
     };
-    let invalid = |error: zookeeper_client::Error| Error::new(ErrorKind::InvalidConfig, error.to_string());
-    let options = TlsOptions::new().with_pem_ca(&trusted).map_err(invalid)?;
+    // The parser's own error can quote a private key.
+    let invalid = |option: &str| {
+        let message = format!("invalid PEM file for {option}: expected certificates or an unencrypted key");
+        Error::new(ErrorKind::InvalidConfig, message)
+    };
+    let options = TlsOptions::new().with_pem_ca(&trusted).map_err(|_| invalid("ca"))?;
     match tls.identity() {
         None => Ok(options),
-        Some((certificate, key)) => options.with_pem_identity(&read(certificate)?, &read(key)?).map_err(invalid),
+        Some((certificate, key)) => {
+            options.with_pem_identity(&read_pem(certificate)?, &read_pem(key)?).map_err(|_| invalid("cert or key"))
+        }
     }
 }

@@ -105,7 +105,7 @@
 //!
 //! | URL | configuration | default |
 //! | --- | --- | --- |
-//! | `zookeeper://host[:port],...` | [`ZooKeeperConfig::new`] | port 2181 |
+//! | `zookeeper://host[:port],...` or `zk://...` | [`ZooKeeperConfig::new`] | port 2181 |
 //! | `/root/of/the/locks` | [`with_root`](ZooKeeperConfig::with_root) | `/lock` |
 //! | `zookeepers://...` | [`with_tls`](ZooKeeperConfig::with_tls) | |
 //! | `ca=/file`, `cert=/file`, `key=/file` | [`Tls`] | the authorities that the system trusts; no certificate |

@@ -27,6 +27,8 @@ const CONCURRENT_WATCHES: usize = 64;
 pub(crate) struct Session {
     id: i64,
     pub(crate) acls: Acls<'static>,
+    /// The `digest` scheme accepts any password, so a wrong one shows only when a request is denied.
+    password_hint: Option<&'static str>,
     pub(crate) clock: Clock,
     pub(crate) failover: Arc<Failover>,
     pub(crate) watch_permits: Semaphore,
@@ -59,6 +61,7 @@ impl Session {
         Self {
             id,
             acls: dialer.acls,
+            password_hint: dialer.password_hint,
             clock: ensemble.clock.clone(),
             watch_permits: Semaphore::new(CONCURRENT_WATCHES),
             progress: Mutex::new(Progress { used: ensemble.clock.now(), first: HashSet::new() }),
@@ -175,7 +178,7 @@ impl Session {
                     Ok(response) => return Ok(Some(response)),
                     Err(zookeeper_client::Error::NoNode) => return Ok(None),
                     Err(error) if retry == Retry::Yes && is_retryable(&error) => last_error = format!(": {error}"),
-                    Err(error) => return Err(classify(error)),
+                    Err(error) => return Err(classify(error).with_rejection_hint(self.password_hint)),
                 }
                 drop(connection);
                 sleep(BACKOFF).await;

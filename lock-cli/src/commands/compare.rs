@@ -3,6 +3,7 @@ use std::time::Duration;
 use humantime::format_duration;
 use lock_config::{Scheme, Schemes};
 use lock_core::Capabilities;
+use lock_core::internal::excerpt;
 use serde_json::{Value, json};
 
 use crate::exit::{Failure, Status};
@@ -60,7 +61,7 @@ pub(crate) fn compare(names: &[String], schemes: &Schemes, as_json: bool) -> Res
 fn promises(name: &str, schemes: &Schemes) -> Result<Capabilities, Failure> {
     let scheme = schemes.iter().find(|scheme| scheme.name() == name).ok_or_else(|| {
         let known = schemes.iter().map(Scheme::name).collect::<Vec<_>>().join(", ");
-        Failure::new(Status::USAGE, format!("there is no backend {name:?}; the backends are {known}"))
+        Failure::new(Status::USAGE, format!("there is no backend \"{}\"; the backends are {known}", excerpt(name)))
     })?;
     Ok(scheme.capabilities()?)
 }

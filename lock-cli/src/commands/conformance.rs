@@ -25,7 +25,7 @@ pub(crate) fn conformance(args: &ConformanceArgs, schemes: &Schemes, runtime: &R
         arguments.extend(["--report".into(), file.into()]);
     }
     arguments.extend(args.more.iter().cloned());
-    Ok(suite(&service.address()?, service.told(), schemes).run_with(arguments))
+    Ok(suite(&service.address()?, &service.to_json(), schemes).run_with(arguments))
 }
 
 /// The work of a process that a case has started.
@@ -33,11 +33,11 @@ pub(crate) fn serve(schemes: &Schemes) -> ExitCode {
     suite("", "", schemes).run()
 }
 
-/// The suite for the service that a command would get by these variables.
+/// The suite for the service with this configuration in JSON.
 fn suite(name: &str, told: &str, schemes: &Schemes) -> Suite {
     let schemes = schemes.clone();
     let connect = move |told: &str| -> Arc<dyn Backend> {
-        let backend = Service::as_told(told).and_then(|service| service.backend(&schemes));
+        let backend = Service::from_json(told).and_then(|service| service.backend(&schemes));
         backend.unwrap_or_else(|failure| panic!("it was connected to before: {}", failure.message))
     };
     let (open, here) = (connect.clone(), told.to_owned());

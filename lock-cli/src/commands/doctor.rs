@@ -1,10 +1,10 @@
 use lock_config::Schemes;
+use lock_core::internal::printable;
 use lock_core::{Error, ErrorKind, Finding, Level};
 use serde_json::{Value, json};
 
 use crate::args::DoctorArgs;
 use crate::exit::{Failure, Status};
-use crate::holder::printable;
 use crate::output::{print, print_json};
 use crate::service::Service;
 

@@ -1,4 +1,5 @@
 use lock_config::Schemes;
+use lock_core::internal::quoted;
 use serde_json::Value;
 
 use crate::args::InspectArgs;
@@ -18,11 +19,11 @@ pub(crate) async fn inspect(args: InspectArgs, schemes: &Schemes) -> Result<Stat
             let token = found.token.map(|token| format!("fencing token {token}"));
             let left = found.remaining.map(|left| format!("free in {} unless extended", holder::in_short(left)));
             let more = token.into_iter().chain(left).map(|more| format!("; {more}")).collect::<String>();
-            print(&format!("{:?} is held by {}{more}\n", args.name, holder::describe(&found)))?;
+            print(&format!("{} is held by {}{more}\n", quoted(&args.name), holder::describe(&found)))?;
         }
         None => {
             service.tell_of_missing_directory();
-            print(&format!("{:?} is free\n", args.name))?;
+            print(&format!("{} is free\n", quoted(&args.name)))?;
         }
     }
     Ok(Status::DONE)

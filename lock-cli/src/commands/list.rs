@@ -1,12 +1,13 @@
-use humantime::{format_duration, format_rfc3339_seconds};
+use humantime::format_duration;
 use lock_config::Schemes;
 use lock_core::Holder;
+use lock_core::internal::printable;
 use serde_json::Value;
 
 use crate::args::ListArgs;
 use crate::exit::{Failure, Status};
 use crate::holder;
-use crate::holder::{printable, rounded};
+use crate::holder::{field, rounded};
 use crate::output::{print, print_json, table};
 use crate::service::Service;
 
@@ -32,10 +33,10 @@ fn row(holder: &Holder) -> Vec<String> {
     let cells = [
         Some(printable(holder.name.as_str())),
         holder.token.map(|token| token.to_string()),
-        holder.label.as_deref().map(printable),
-        holder.host.as_deref().map(printable),
+        holder.label.as_deref().map(field),
+        holder.host.as_deref().map(field),
         holder.pid.map(|pid| pid.to_string()),
-        holder.since.map(|since| format_rfc3339_seconds(since).to_string()),
+        holder::since(holder),
         holder.remaining.map(|left| format_duration(rounded(left)).to_string()),
     ];
     cells.into_iter().map(|cell| cell.unwrap_or_else(|| "-".to_owned())).collect()

@@ -5,6 +5,7 @@ use std::io;
 use clap::{Command, CommandFactory};
 use clap_mangen::Man;
 use clap_mangen::roff::{Roff, roman};
+use lock_core::internal::excerpt;
 
 use crate::args::{CompletionsArgs, HelpArgs, Lockctl, ManArgs};
 use crate::exit::{Failure, Status};
@@ -36,7 +37,7 @@ fn definition(subcommand: Option<&str>) -> Result<Command, Failure> {
     lockctl.build();
     let Some(name) = subcommand else { return Ok(lockctl) };
     lockctl.find_subcommand(name).cloned().ok_or_else(|| {
-        let message = format!("there is no command {name:?}; lockctl --help has all of them");
+        let message = format!("there is no command \"{}\"; lockctl --help has all of them", excerpt(name));
         Failure::new(Status::USAGE, message)
     })
 }

@@ -1,5 +1,6 @@
 use lock_config::Schemes;
 use lock_core::Release;
+use lock_core::internal::quoted;
 use serde_json::json;
 
 use crate::args::ReleaseArgs;
@@ -16,12 +17,12 @@ pub(crate) async fn release(args: ReleaseArgs, schemes: &Schemes) -> Result<Stat
     }
     let locks = Service::find(&args.service)?.open(schemes)?;
     let released = locks.lock(args.name.as_str()).force_release(args.if_token).await? == Release::Released;
-    let (name, token) = (&args.name, args.if_token);
-    match (released, token) {
-        _ if args.json => print_json(&json!({ "name": name, "released": released }))?,
-        (true, _) => print(&format!("{name:?} has been taken away from its holder\n"))?,
-        (false, None) => print(&format!("{name:?} was not held\n"))?,
-        (false, Some(token)) => print(&format!("{name:?} was not held with token {token}\n"))?,
+    let name = quoted(&args.name);
+    match (released, args.if_token) {
+        _ if args.json => print_json(&json!({ "name": args.name, "released": released }))?,
+        (true, _) => print(&format!("{name} has been taken away from its holder\n"))?,
+        (false, None) => print(&format!("{name} was not held\n"))?,
+        (false, Some(token)) => print(&format!("{name} was not held with token {token}\n"))?,
     }
     Ok(Status::DONE)
 }

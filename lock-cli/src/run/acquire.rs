@@ -1,19 +1,18 @@
 use std::env;
 
+use lock_core::internal::quoted;
 use lock_core::{ErrorKind, Lock, LockGuard};
 use rustix::process::Signal;
 
 use crate::exit::{Failure, Status, is_quiet};
 use crate::holder::describe;
+use crate::nested::OWNER;
 use crate::run::args::RunArgs;
 use crate::run::signals::Signals;
 use crate::run::waiting::tell_of_waiting;
 
 /// The environment variable with the fencing token, for the command under a lock.
 pub(crate) const TOKEN: &str = "LOCK_TOKEN";
-
-/// The same for the owner.
-pub(crate) const OWNER: &str = "LOCK_OWNER";
 
 /// The owners of all outer locks, separated by blanks.
 pub(crate) const OUTER_OWNERS: &str = "LOCK_OUTER_OWNERS";
@@ -49,7 +48,7 @@ pub(crate) async fn acquire(args: &RunArgs, lock: &Lock, signals: &mut Signals) 
 async fn held_by_another(args: &RunArgs, lock: &Lock) -> Failure {
     let holder = if is_quiet() || args.takes_conflict_well() { None } else { lock.inspect().await.ok().flatten() };
     let holder = holder.map_or_else(|| "somebody else".to_owned(), |holder| describe(&holder));
-    Failure::new(Status::CONTENDED, format!("lock {:?} is held by {holder}", args.name))
+    Failure::new(Status::CONTENDED, format!("lock {} is held by {holder}", quoted(&args.name)))
 }
 
 /// The owners of the locks that this process runs under.
@@ -67,9 +66,9 @@ async fn refuse_to_wait_for_itself(args: &RunArgs, lock: &Lock) -> Result<(), Fa
         return Ok(());
     }
     let message = format!(
-        "lock {:?} is held for the command that this lockctl runs in, and would never be free for it; leave the inner one out, or \
+        "lock {} is held for the command that this lockctl runs in, and would never be free for it; leave the inner one out, or \
          give it another name",
-        args.name
+        quoted(&args.name)
     );
     Err(Failure::new(Status::CONTENDED, message))
 }

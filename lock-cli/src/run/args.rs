@@ -3,6 +3,7 @@ use std::ffi::OsString;
 use std::time::Duration;
 
 use clap::Args;
+use lock_core::internal::parse_duration;
 
 use crate::args::{STATUSES, ServiceArgs};
 
@@ -57,7 +58,7 @@ pub(crate) struct RunArgs {
     /// Give up after this many seconds, or 1m30s
     ///
     /// By default the configuration decides, and without that there is no limit. --timeout means the same.
-    #[arg(short, long, alias = "timeout", value_name = "TIME", value_parser = duration)]
+    #[arg(short, long, alias = "timeout", value_name = "TIME", value_parser = parse_duration)]
     pub(crate) wait: Option<Duration>,
 
     /// Exit status after giving up [default: 75]
@@ -77,7 +78,7 @@ pub(crate) struct RunArgs {
     /// How long a dead host keeps it [default: 30s]
     ///
     /// Without it the configuration decides. The lock is extended while the command runs.
-    #[arg(long, value_name = "TIME", value_parser = duration)]
+    #[arg(long, value_name = "TIME", value_parser = parse_duration)]
     pub(crate) ttl: Option<Duration>,
 
     /// A label, shown to people who ask for the holder
@@ -106,12 +107,4 @@ impl RunArgs {
         let shell = env::var_os("SHELL").filter(|shell| !shell.is_empty()).unwrap_or_else(|| "/bin/sh".into());
         vec![shell, "-c".into(), line.clone()]
     }
-}
-
-/// A bare number is seconds.
-fn duration(text: &str) -> Result<Duration, String> {
-    let seconds = text.parse().ok().and_then(|seconds| Duration::try_from_secs_f64(seconds).ok());
-    seconds
-        .map_or_else(|| humantime::parse_duration(text), Ok)
-        .map_err(|error| format!("{error}; write seconds, or a duration such as 500ms, 30s or 1m30s"))
 }

@@ -3,6 +3,7 @@ use std::fmt::Display;
 use std::future::{pending, ready};
 use std::io;
 
+use lock_core::internal::{quoted, show_path};
 use lock_core::{Clock, Error, LockGuard, LossReason};
 use rustix::process::{Pid, Signal};
 use tokio::time::Instant;
@@ -138,8 +139,8 @@ impl CommandRun {
     /// The exit status of the command, or the reason why it can't be used.
     pub(crate) fn verdict(self, command: &[OsString], lock: &str) -> Result<Status, Failure> {
         if let Some(error) = self.not_started {
-            let program = command[0].to_string_lossy();
-            return Err(Failure::new(Status::of_start(&error), format!("can't run {program:?}: {error}")));
+            let program = show_path(command[0].as_ref());
+            return Err(Failure::new(Status::of_start(&error), format!("can't run {program}: {error}")));
         }
         if self.left {
             let message = "what the command has started can't be ended, and may run on without the lock";
@@ -149,7 +150,8 @@ impl CommandRun {
             (Some(reason), _) => Err(lost(lock, reason)),
             (None, _) if self.cut_short => {
                 let why = self.no_extension.map(|error| format!(": {error}")).unwrap_or_default();
-                let message = format!("the command was ended because lock {lock:?} had not been extended in time{why}");
+                let message =
+                    format!("the command was ended because lock {} had not been extended in time{why}", quoted(lock));
                 Err(Failure::new(Status::LOST, message))
             }
             (None, Some(ended)) => Ok(ended.into()),
@@ -193,7 +195,7 @@ async fn give(terminal: &mut Terminal, to: Option<Pid>) {
 
 /// The failure if the lock was lost before the command had ended.
 pub(crate) fn lost(lock: &str, why: impl Display) -> Failure {
-    Failure::new(Status::LOST, format!("lock {lock:?} was lost while the command ran: {why}"))
+    Failure::new(Status::LOST, format!("lock {} was lost while the command ran: {why}", quoted(lock)))
 }
 
 #[cfg(test)]

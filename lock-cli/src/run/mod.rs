@@ -11,13 +11,15 @@ use std::io;
 use std::time::Duration;
 
 use lock_config::Schemes;
+use lock_core::internal::quoted;
 use lock_core::{Clock, Lock, LockClient, LossReason, Release};
 use rustix::process::Signal;
 use tokio::time::timeout;
 
 use crate::exit::{Failure, Status, be_quiet, say};
 use crate::holder::describe;
-use crate::run::acquire::{Acquired, OUTER_OWNERS, OWNER, TOKEN, acquire, owners_around};
+use crate::nested::OWNER;
+use crate::run::acquire::{Acquired, OUTER_OWNERS, TOKEN, acquire, owners_around};
 use crate::run::args::RunArgs;
 use crate::run::command::{CommandRun, lost};
 use crate::run::signals::{HANDED_ON, Signals};
@@ -68,8 +70,8 @@ async fn run_guarded(
     };
     let done = run_locked(args, (&service, &locks), command, signals, terminal).await;
     if !locks.close(CLOSE_WITHIN).await.is_empty() {
-        let name = &args.name;
-        say(format_args!("the service may still keep something of lock {name:?}; it ends by itself with the ttl"));
+        let name = quoted(&args.name);
+        say(format_args!("the service may still keep something of lock {name}; it ends by itself with the ttl"));
     }
     done
 }

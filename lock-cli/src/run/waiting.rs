@@ -3,6 +3,7 @@ use std::io::{self, IsTerminal, Write};
 use std::process::id;
 use std::time::Duration;
 
+use lock_core::internal::quoted;
 use lock_core::{Holder, Lock, LockGuard};
 use rustix::system::uname;
 use rustix::termios::tcgetwinsize;
@@ -25,12 +26,13 @@ const NEXT_NOTICE: Duration = Duration::from_secs(60);
 ///
 /// Somebody else's lock is not worth a line in a log: a job that waits and then succeeds should send no mail.
 pub(crate) async fn tell_of_waiting(name: &str, lock: &Lock) -> LockGuard {
+    let name = quoted(name);
     let mut line = Line::on_terminal();
     sleep(FIRST_NOTICE).await;
     loop {
         let trouble = match lock.inspect().await {
             Ok(Some(holder)) if !is_this_process(&holder) => {
-                let notice = || format!("waiting for lock {name:?}, held by {}", describe(&holder));
+                let notice = || format!("waiting for lock {name}, held by {}", describe(&holder));
                 keep_up_to_date(&mut line, notice).await;
                 continue;
             }
@@ -41,7 +43,7 @@ pub(crate) async fn tell_of_waiting(name: &str, lock: &Lock) -> LockGuard {
                 Ok(None) => None,
                 Err(error) => Some(format!("waiting although nobody has the lock: {error}")),
             },
-            Err(error) => Some(format!("waiting for lock {name:?}: {error}")),
+            Err(error) => Some(format!("waiting for lock {name}: {error}")),
         };
         match trouble {
             None => sleep(FIRST_NOTICE).await,

@@ -9,6 +9,7 @@ mod formats;
 mod interface_064b90e;
 mod job;
 mod mixed;
+mod registry;
 mod store;
 #[allow(dead_code, reason = "shared with other test programs")]
 #[path = "../lockctl/support.rs"]
@@ -17,20 +18,12 @@ mod version;
 
 use std::process::ExitCode;
 
-use lock_lab::{Extra, Program, REDIS, Test, run_tests_with, tests};
+use lock_lab::{REDIS, run_tests_with, tests};
 
 use crate::deployment::Kind;
+use crate::registry::{calls, needing};
 use crate::support::Locks;
 use crate::version::Version::{Current, Released};
-
-type Named = (&'static str, Test);
-
-/// Names each async call after its own text.
-macro_rules! calls {
-    ($($call:expr),+ $(,)?) => {
-        [$((&*stringify!($call).replace(" :: ", "::").leak(), (|| Box::pin($call)) as Test)),+]
-    };
-}
 
 /// The tests that every backend runs.
 macro_rules! on_backends {
@@ -66,14 +59,6 @@ fn main() -> ExitCode {
     );
     let restored = needing(None, tests![backends_report_ceiling_beside_ttl_per], []);
     run_tests_with([interface, restored, on_backends!(File, Redis, Redlock, Etcd, ZooKeeper)].concat())
-}
-
-fn needing(
-    program: Option<Program>,
-    default: impl IntoIterator<Item = Named>,
-    with_releases: impl IntoIterator<Item = Named>,
-) -> Vec<(Option<Program>, Named)> {
-    default.into_iter().chain(Extra::RELEASES.tests(with_releases)).map(|test| (program, test)).collect()
 }
 
 async fn backends_report_ceiling_beside_ttl_per() {

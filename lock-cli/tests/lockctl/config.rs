@@ -109,7 +109,7 @@ async fn the_configurations_times_count_unless_an_option_says_otherwise() {
 async fn what_is_wrong_in_a_configuration_is_told_without_its_secrets() {
     let locks = Locks::new();
     for (text, told) in [
-        ("url = 'redis://me:hunter2@h'\nttl = 30\n", "ttl is 30"),
+        ("url = 'redis://me:hunter2@h'\nttl = -30\n", "ttl is -30"),
         ("url = 'redis://me:hunter2@h'\nttl = \n", "in line 2"),
         ("url = 'redis://me:hunter2@h\n", "in line 1"),
         ("{ \"url\": \"redis://me:hunter2@h\", }", "line 1"),
@@ -125,7 +125,7 @@ async fn what_is_wrong_in_a_configuration_is_told_without_its_secrets() {
             assert!(done.stderr.contains(told) && !done.stderr.contains("hunter2"), "{text}: {done:?}");
         }
     }
-    for (variable, told) in [("/no/such/file", "/no/such/file"), ("{ \"url\": hunter2", "LOCK_CONFIG is no JSON")] {
+    for (variable, told) in [("/no/such/file", "/no/such/file"), ("{ \"url\": hunter2", "LOCK_CONFIG: invalid JSON")] {
         let done = done(run(&[]).env("LOCK_CONFIG", variable)).await;
         assert_eq!(done.status, Some(78), "{done:?}");
         assert!(done.stderr.contains(told) && !done.stderr.contains("hunter2"), "{done:?}");

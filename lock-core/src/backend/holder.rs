@@ -2,6 +2,9 @@ use std::time::{Duration, SystemTime};
 
 use crate::{About, FencingToken, LockName};
 
+/// The start of the year 10000, as time since the Unix epoch. RFC 3339 cannot express it, and formatters panic on it.
+const END_OF_CALENDAR: Duration = Duration::from_secs(253_402_300_800);
+
 /// The holder of a lock, as the service shows it. What the service can't tell is `None`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
@@ -39,13 +42,13 @@ impl Holder {
         self
     }
 
-    /// Adds what the claim said of itself.
+    /// Adds what the claim said of itself. A time after the year 9999 is treated as unknown.
     #[must_use]
     pub fn with_about(mut self, about: &About) -> Self {
         self.label.clone_from(&about.label);
         self.host = Some(about.host.to_string());
         self.pid = Some(about.pid);
-        self.since = Some(about.since);
+        self.since = Some(about.since).filter(|since| *since < SystemTime::UNIX_EPOCH + END_OF_CALENDAR);
         self
     }
 

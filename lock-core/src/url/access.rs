@@ -1,8 +1,9 @@
+use std::fmt;
 use std::path::{Path, PathBuf};
-use std::{fmt, fs};
 
 use tokio::task::spawn_blocking;
 
+use crate::internal::{MASK, is_invisible, read_text, show_path};
 use crate::{Error, ErrorKind, Host, Result, Secret, Settings};
 
 /// Where a server listens. An IPv6 address is shown in brackets.
@@ -77,19 +78,39 @@ pub enum Password {
 }
 
 impl Password {
-    /// The password itself. If it is in a file, without the line break at the end. That may block: see [`read_files`].
+    /// The password itself. A file is read without its byte order mark and its final line breaks, which may block:
+    /// see [`read_files`].
     ///
     /// # Errors
     ///
-    /// [`ErrorKind::InvalidConfig`] when the file can't be read.
+    /// [`ErrorKind::InvalidConfig`] when the file can't be read, or is larger than 1 MiB.
     pub fn read(&self) -> Result<Secret> {
         match self {
             Self::Given(password) => Ok(password.clone()),
-            Self::InFile(file) => match fs::read_to_string(file) {
+            Self::InFile(file) => match read_text(file) {
                 Ok(text) => Ok(Secret::new(text.trim_end_matches(['\r', '\n']))),
-                Err(error) => Err(Error::new(ErrorKind::InvalidConfig, format!("{}: {error}", file.display()))),
+                Err(error) => {
+                    // Anything else could be the password itself.
+                    let is_path = file.is_absolute() || file.ancestors().any(Path::exists);
+                    let file = if is_path { show_path(file) } else { format!("{MASK} in the working directory") };
+                    Err(Error::new(ErrorKind::InvalidConfig, format!("cannot read the password file {file}: {error}")))
+                }
             },
         }
+    }
+
+    /// Reads the password, along with a probable cause to report if the server rejects it. A suspicious password is
+    /// returned unchanged, since it may be correct.
+    #[doc(hidden)]
+    pub fn read_with_hint(&self) -> Result<(Secret, Option<&'static str>)> {
+        let password = self.read()?;
+        let hint = match password.expose() {
+            "" if matches!(self, Self::InFile(_)) => Some("the password file is empty"),
+            "" => Some("the password is empty"),
+            text if text.trim() != text => Some("the password has leading or trailing whitespace"),
+            text => text.contains(is_invisible).then_some("the password has a line break or an invisible character"),
+        };
+        Ok((password, hint))
     }
 }
 
@@ -144,7 +165,9 @@ impl Settings<'_> {
         match (self.user(), self.password_or_file()?) {
             (Some(user), Some(password)) => Ok(Some((user.to_owned(), password))),
             (None, None) => Ok(None),
-            (Some(user), None) => Err(self.invalid(format!("user {user:?} has no password and no password_file"))),
+            (Some(_), None) => {
+                Err(self.invalid("the user has no password; expected user:password@host or password_file"))
+            }
             (None, Some(_)) => Err(self.invalid("there is a password and no user")),
         }
     }

@@ -1,7 +1,6 @@
 use std::fmt;
 
-/// What is shown instead of a secret.
-pub(crate) const MASK: &str = "***";
+use crate::internal::MASK;
 
 /// A text that `Debug` and `Display` mask. Only [`expose`](Self::expose) shows it.
 #[derive(Clone, PartialEq, Eq)]

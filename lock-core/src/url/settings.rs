@@ -2,8 +2,8 @@ use std::fmt;
 use std::str::FromStr;
 use std::time::Duration;
 
-use super::is_secret;
-use super::secret::MASK;
+use super::display::is_secret;
+use crate::internal::{MASK, excerpt, parse_duration};
 use crate::{Error, ErrorKind, Host, LockUrl, Result, Secret};
 
 /// Reads a [`LockUrl`] into a typed configuration: ask for every part that the backend uses, then [`finish`](Self::finish).
@@ -79,16 +79,16 @@ impl<'a> Settings<'a> {
     ///
     /// [`ErrorKind::InvalidConfig`] when it is neither.
     pub fn flag(&mut self, name: &'static str) -> Result<Option<bool>> {
-        self.read(name, "true or false", |text| text.parse().ok())
+        self.parse(name, "true or false")
     }
 
-    /// The option `name` as a duration such as `500ms` or `1m 30s`.
+    /// The option `name` as a number of seconds, or a duration such as `500ms` or `1m 30s`.
     ///
     /// # Errors
     ///
     /// [`ErrorKind::InvalidConfig`] when it is none.
     pub fn duration(&mut self, name: &'static str) -> Result<Option<Duration>> {
-        self.read(name, "a duration such as 500ms or 30s", |text| humantime::parse_duration(text).ok())
+        self.read(name, parse_duration)
     }
 
     /// The option `name` as any type that can be read from text. `expected` is for the error, for example "a number
@@ -98,13 +98,17 @@ impl<'a> Settings<'a> {
     ///
     /// [`ErrorKind::InvalidConfig`] when the type refuses it.
     pub fn parse<T: FromStr>(&mut self, name: &'static str, expected: &str) -> Result<Option<T>> {
-        self.read(name, expected, |text| text.parse().ok())
+        self.read(name, |text| text.parse().map_err(|_| format!("expected {expected}")))
     }
 
-    fn read<T>(&mut self, name: &'static str, expected: &str, parse: impl Fn(&str) -> Option<T>) -> Result<Option<T>> {
+    fn read<T, E: fmt::Display>(
+        &mut self,
+        name: &'static str,
+        parse: impl Fn(&str) -> Result<T, E>,
+    ) -> Result<Option<T>> {
         let Some(text) = self.text(name) else { return Ok(None) };
-        let shown = if is_secret(name) { MASK } else { text };
-        parse(text).map(Some).ok_or_else(|| self.invalid(format!("option {name:?} is {shown:?}; expected {expected}")))
+        let shown = if is_secret(name) { MASK.to_owned() } else { excerpt(text) };
+        parse(text).map(Some).map_err(|why| self.invalid(format!("option {name:?} is \"{shown}\"; {why}")))
     }
 
     /// Refuses what was not asked for.
@@ -124,15 +128,19 @@ impl<'a> Settings<'a> {
             return Err(self.invalid(format!("it takes no host, and here is {:?}", host.to_string())));
         }
         if surplus(self.asked.path, !self.url.path().is_empty()) {
-            return Err(self.invalid(format!("it takes no path, and here is {:?}", self.url.path())));
+            return Err(self.invalid(format!("it takes no path, and here is \"{}\"", excerpt(self.url.path()))));
         }
-        match self.url.options().find(|(given, _)| !self.options.contains(given)) {
-            None => Ok(()),
-            Some((name, _)) if self.options.is_empty() => Err(self.invalid(format!("no option {name:?}; it has none"))),
-            Some((name, _)) => {
-                Err(self.invalid(format!("no option {name:?}; the options are {}", self.options.join(", "))))
-            }
-        }
+        let Some((name, _)) = self.url.options().find(|(given, _)| !self.options.contains(given)) else {
+            return Ok(());
+        };
+        let remedy = if self.asked.password && is_secret(name) {
+            format!("put the password before the host, as in {}://user:password@host", self.url.scheme())
+        } else if self.options.is_empty() {
+            "it has none".to_owned()
+        } else {
+            format!("the options are {}", self.options.join(", "))
+        };
+        Err(self.invalid(format!("no option \"{}\"; {remedy}", excerpt(name))))
     }
 
     /// The error for a URL that can't be used, with the reason.
@@ -165,14 +173,11 @@ mod tests {
 
     #[test]
     fn a_bad_value_is_named_with_what_is_expected() {
-        let url = url("test:?on=yes&wait=30&n=x&proxy_password=hunter2");
+        let url = url("test:?on=yes&wait=5M&n=x&proxy_password=hunter2");
         let mut settings = url.settings();
         for (error, expected) in [
             (settings.flag("on").unwrap_err(), "test URL: option \"on\" is \"yes\"; expected true or false"),
-            (
-                settings.duration("wait").unwrap_err(),
-                "option \"wait\" is \"30\"; expected a duration such as 500ms or 30s",
-            ),
+            (settings.duration("wait").unwrap_err(), "option \"wait\" is \"5M\"; the unit M is ambiguous"),
             (settings.parse::<u8>("n", "a digit").unwrap_err(), "option \"n\" is \"x\"; expected a digit"),
             (settings.parse::<u8>("proxy_password", "a digit").unwrap_err(), "is \"***\"; expected"),
         ] {

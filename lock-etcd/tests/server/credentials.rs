@@ -8,6 +8,7 @@ use tempfile::NamedTempFile;
 use tokio::time::sleep;
 
 use crate::common::{PASSWORD, enable_auth};
+use crate::grpc_relay::{Difference, relay};
 use crate::support::{Etcd, LONG, as_app, assert_watched, backend, finding, hold};
 
 /// Runs `test` on a server with simple auth tokens and on one with JWTs. They become invalid in different ways.
@@ -90,4 +91,15 @@ pub(crate) async fn credentials_work_before_auth_enable_and_after_auth_disable()
         assert_watched(&guard, &operator(&etcd)).await;
     })
     .await;
+}
+
+pub(crate) async fn a_password_that_a_proxy_echoes_is_scrubbed() {
+    let etcd = Etcd::start().await;
+    let echo = Difference::Rejects("Authenticate", tonic::Code::Unauthenticated, "rejected password:hunter2");
+    let address = relay(etcd.servers[0].address(), echo).await;
+    let error = LockClient::new(backend(&format!("etcd://app:hunter2@{address}"))).list("").await.unwrap_err();
+    assert!(
+        error.to_string().contains("rejected password:***") && !format!("{error:?}").contains("hunter"),
+        "{error:?}"
+    );
 }

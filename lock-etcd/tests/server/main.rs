@@ -41,6 +41,7 @@ fn main() -> ExitCode {
         access::a_client_that_has_to_log_in_again_goes_on_holding_and_waiting,
         access::with_tls_both_sides_know_each_other,
         access::a_look_at_the_cluster_finds_what_is_wrong_with_it,
+        credentials::a_password_that_a_proxy_echoes_is_scrubbed,
         credentials::a_holder_survives_a_password_rotation,
         credentials::old_and_new_watches_work_after_the_auth_token_expired,
         credentials::credentials_work_before_auth_enable_and_after_auth_disable,

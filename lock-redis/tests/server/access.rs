@@ -63,6 +63,7 @@ pub(crate) async fn with_tls_both_sides_know_each_other() {
     lead_to_the_same_locks(&[
         format!("redis://{}", server.address()),
         format!("rediss://{address}?ca={ca}&{identity}"),
+        format!("valkeys://{address}?ca={ca}&{identity}"),
     ])
     .await;
     // A server without a trusted certificate, and a client without one.

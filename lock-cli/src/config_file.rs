@@ -1,0 +1,151 @@
+//! Parses the text of a configuration. Errors name the format and the position, and quote nothing.
+use std::collections::HashSet;
+use std::fmt;
+
+use lock_core::internal::excerpt;
+use serde::de::{Deserialize, Deserializer, Error, MapAccess, Visitor};
+use serde_json::Value;
+use serde_json::value::RawValue;
+use toml::de::{DeTable, DeValue};
+
+/// The key under which an application's own settings have the lock configuration.
+const SECTION: &str = "locks";
+
+/// The TOML parser limits dotted keys and inline tables separately. Combined, they would overflow the stack.
+const TOML_DEPTH: usize = 128;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Format {
+    Json,
+    Toml,
+    Yaml,
+}
+
+/// Returns the lock configuration in a file, and the format in which it was read.
+pub(crate) fn parse_file(name: &str, text: &str) -> Result<(Value, Format), String> {
+    let parse = |format: Format| format.parse(text).map(|document| (document, format));
+    // Released versions read a file in this format, even if its extension names another one.
+    let released = match name.rsplit_once('.') {
+        _ if text.trim_start().starts_with('{') => Format::Json,
+        Some((_, "yaml" | "yml")) => Format::Yaml,
+        _ => Format::Toml,
+    };
+    let detected = Format::detect(name, text);
+    let (mut document, format) = match parse(released) {
+        Err(_) if detected != released => parse(detected)?,
+        result => result?,
+    };
+    let section = document.get_mut(SECTION).map(Value::take);
+    Ok((section.unwrap_or(document), format))
+}
+
+impl Format {
+    /// Decides by the extension, or else by the first line that is not a comment.
+    fn detect(name: &str, text: &str) -> Self {
+        let extension = name.rsplit_once('.').map(|(_, extension)| extension.to_ascii_lowercase());
+        let is_json = text.trim_start().strip_prefix('{').is_some_and(|rest| rest.trim_start().starts_with('"'));
+        let line = text.lines().map(str::trim).find(|line| !line.is_empty() && !line.starts_with('#')).unwrap_or("");
+        let has_yaml_key = line.split_once(':').is_some_and(|(key, value)| {
+            !key.contains(['=', '[']) && value.chars().next().is_none_or(char::is_whitespace)
+        });
+        match extension.as_deref() {
+            Some("json") => Self::Json,
+            Some("yaml" | "yml") => Self::Yaml,
+            _ if is_json => Self::Json,
+            Some("toml") => Self::Toml,
+            _ if has_yaml_key || line.starts_with(['{', '%']) || line.starts_with("---") => Self::Yaml,
+            _ => Self::Toml,
+        }
+    }
+
+    /// Parses a whole document.
+    fn parse(self, text: &str) -> Result<Value, String> {
+        match self {
+            Self::Json => parse_json(text).map_err(|error| error.to_string()),
+            Self::Yaml => serde_saphyr::from_str(text).map_err(|error| describe_yaml_error(error.without_snippet())),
+            Self::Toml => parse_toml(text),
+        }
+        .map_err(|why| format!("invalid {self}: {why}"))
+    }
+}
+
+impl fmt::Display for Format {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::Json => "JSON",
+            Self::Toml => "TOML",
+            Self::Yaml => "YAML",
+        })
+    }
+}
+
+/// Replaces the parser's message, which can quote keys, tags and values.
+fn describe_yaml_error(error: &serde_saphyr::Error) -> String {
+    let cause = match error {
+        serde_saphyr::Error::DuplicateMappingKey { .. } => "duplicate key",
+        serde_saphyr::Error::MultipleDocuments { .. } => "more than one document",
+        serde_saphyr::Error::NonFiniteFloat { .. } => "non-finite number",
+        _ if error.budget_breach().is_some() => "too many nodes, aliases or levels",
+        _ => "syntax error",
+    };
+    error
+        .location()
+        .map_or_else(|| cause.to_owned(), |at| format!("{cause} in line {}, column {}", at.line(), at.column()))
+}
+
+fn parse_toml(text: &str) -> Result<Value, String> {
+    let describe = |error: toml::de::Error| {
+        let before = text.bytes().take(error.span().map_or(0, |span| span.start));
+        format!("{} in line {}", error.message(), before.filter(|byte| *byte == b'\n').count() + 1)
+    };
+    let document = DeTable::parse(text).map_err(describe)?;
+    if !document.get_ref().values().all(|value| is_shallow(value.get_ref(), TOML_DEPTH)) {
+        return Err(format!("nested too deeply: the limit is {TOML_DEPTH} levels"));
+    }
+    Value::deserialize(toml::Deserializer::from(document)).map_err(describe)
+}
+
+fn is_shallow(value: &DeValue<'_>, levels: usize) -> bool {
+    match value {
+        _ if levels == 0 => false,
+        DeValue::Array(items) => items.iter().all(|item| is_shallow(item.get_ref(), levels - 1)),
+        DeValue::Table(table) => table.values().all(|item| is_shallow(item.get_ref(), levels - 1)),
+        _ => true,
+    }
+}
+
+fn parse_json(text: &str) -> serde_json::Result<Value> {
+    let document = serde_json::from_str(text)?;
+    check_duplicates(text)?;
+    Ok(document)
+}
+
+/// Refuses duplicate keys in the lock configuration of a valid JSON text. The rest of an application's settings may
+/// repeat keys, as the comment convention `"//"` does.
+fn check_duplicates(json: &str) -> serde_json::Result<()> {
+    let Ok(mut entries) = serde_json::Deserializer::from_str(json).deserialize_map(Entries) else { return Ok(()) };
+    if let Some((_, section)) = entries.iter().find(|(key, _)| key == SECTION) {
+        check_duplicates(section.get())?;
+        entries.retain(|(key, _)| key == SECTION);
+    }
+    let mut seen = HashSet::new();
+    match entries.iter().find(|(key, _)| !seen.insert(key)) {
+        Some((key, _)) => Err(Error::custom(format!("duplicate key \"{}\"; keep one of them", excerpt(key)))),
+        None => Ok(()),
+    }
+}
+
+/// Collects the entries of an object, including duplicates.
+struct Entries;
+
+impl<'de> Visitor<'de> for Entries {
+    type Value = Vec<(String, &'de RawValue)>;
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("an object")
+    }
+
+    fn visit_map<A: MapAccess<'de>>(self, mut object: A) -> Result<Self::Value, A::Error> {
+        std::iter::from_fn(|| object.next_entry().transpose()).collect()
+    }
+}

@@ -1,0 +1,133 @@
+//! Passwords and keys: how their files are read, and that no output contains them.
+use fastrand::Rng;
+use lock_lab::{Server, redis};
+
+use crate::deployment::{Deployment, Kind};
+use crate::shell::Shell;
+use crate::version::Version::Current;
+
+/// The places where users put a password. `HOST` requires one, and `ECHO` echoes the arguments of `HELLO`.
+const URLS: &[&str] = &[
+    "SECRET",
+    "redis://SECRET@HOST",
+    "redis://SECRET@ECHO",
+    "redis://SECRET:@HOST",
+    "redis://:SECRET@HOST",
+    "redis://:SECRET@ECHO",
+    "redis://app:SECRET@ECHO",
+    "redis://app:SECRET@HOST?prefix=a ",
+    "redis:/:SECRET@HOST",
+    "app:SECRET@HOST",
+    "HOST,password=SECRET",
+    "redis://HOST,password=SECRET,ssl=False",
+    "localhost?password=SECRET",
+    "redis://HOST?password=SECRET",
+    "redis://HOST?auth=SECRET ",
+    "redis://HOST?db=1;password=SECRET",
+    "redis://HOST?prefix=a?password=SECRET",
+    "redis://HOST/0 -a SECRET",
+    "redis://HOST/0,SECRET",
+    "etcd://HOST/app, password: SECRET",
+    "etcd://HOST/app\u{a0}--user\u{a0}root:SECRET",
+    "etcd://SECRET@HOST",
+    "etcd://HOST/app,password=SECRET",
+    "zk://SECRET@HOST",
+    "https://app:SECRET@HOST",
+];
+
+const COMMANDS: &[&str] = &[
+    r#"LOCK_URL="$1" lockctl run -n job true"#,
+    r#"lockctl doctor --url "$1""#,
+    r#"lockctl doctor --json --url "$1""#,
+    r#"printf 'url: %s\n' "$1" >c.yaml; lockctl list --config c.yaml"#,
+    r#"printf 'url = %s\n' "$1" >c.toml; lockctl list --config c.toml"#,
+    r#"printf '{"url": "%s"}' "$1" >c.json; lockctl list --config c.json"#,
+];
+
+/// Commands with a URL in the wrong place.
+const MISPLACED: &[&str] = &[
+    r#"LOCK_CONFIG="$1" lockctl list"#,
+    r#"lockctl "$1""#,
+    r#"lockctl doctor "$1""#,
+    r#"lockctl man "$1""#,
+    r#"lockctl list --uri="$1""#,
+    r#"lockctl run --url $LOCAL job "$1" true"#,
+    r#"lockctl backends --compare "$1" etcd"#,
+    r#"printf '{url:%s}' "$1" >c.yaml; lockctl list --config c.yaml"#,
+];
+
+pub(crate) async fn a_planted_secret_never_appears_in_output() {
+    let host = Server::start(redis).await.unwrap();
+    let echo = Server::start(|port| redis(port).with_args(["--rename-command", "HELLO", ""])).await.unwrap();
+    let shell = Shell::new();
+    shell.expect("redis-cli -u redis://$1 config set requirepass other", &host.address().to_string(), 0, "OK").await;
+    let mut rng = Rng::with_seed(1);
+    for template in URLS {
+        let url = template.replace("HOST", &host.address().to_string()).replace("ECHO", &echo.address().to_string());
+        let misplaced = MISPLACED.iter().filter(|_| *template != "SECRET");
+        for command in COMMANDS.iter().chain(misplaced) {
+            // The second secret has unescaped punctuation, and is longer than what Redis echoes.
+            let punctuation = char::from(*rng.choice(br#"@/?#%&=,; "'!*[\"#).unwrap());
+            for middle in [String::new(), format!("{}{punctuation}", "x".repeat(130))] {
+                let halves = [(); 2].map(|()| String::from_iter((0..8).map(|_| rng.alphanumeric())));
+                let url = url.replace("SECRET", &halves.join(&middle));
+                let (status, output) = shell.run(command, &url).await;
+                assert!(matches!(status, 64 | 77 | 78 | 127), "{command}, with {url}: {status}, {output}");
+                assert!(!halves.iter().any(|half| output.contains(half)), "{command}, with {url}: {output}");
+            }
+        }
+    }
+    shell.acquire(&format!("redis://other@{}", host.address()), 77, "redis://:password@host").await;
+    shell.acquire(&format!("redis://{}", echo.address()), 64, "does not support HELLO").await;
+}
+
+/// Makes the service require the user `root` with the password `hunter2`.
+async fn require_password(deployment: &Deployment, shell: &Shell) {
+    let script = match deployment.kind {
+        Kind::Etcd => "export ETCDCTL_ENDPOINTS=$1; etcdctl user add root:hunter2 && etcdctl auth enable",
+        // The first client creates the root znode, with its own ACL.
+        Kind::ZooKeeper => "lockctl run job --url zookeeper://root:hunter2@$1 true",
+        _ => "redis-cli -u redis://$1 acl setuser root on '>hunter2' '~*' '&*' +@all",
+    };
+    for address in deployment.addresses() {
+        shell.expect(script, &address.to_string(), 0, "").await;
+    }
+}
+
+pub(crate) async fn in_files(kind: Kind) {
+    let deployment = Deployment::start(kind).await;
+    let shell = Shell::new();
+    require_password(&deployment, &shell).await;
+    let base = deployment.lockctl(Current).url().replace("://", "://root@");
+    let url = format!("{base}?password_file=password");
+    for (contents, status, part) in [
+        ("\n", 77, "the password file is empty"),
+        ("hunter2 \n", 77, "leading or trailing whitespace"),
+        ("hunter2\nhunter2", 77, "line break"),
+        ("\u{feff}hunter2\r\n", 0, ""),
+    ] {
+        shell.write("password", contents);
+        assert!(!shell.acquire(&url, status, part).await.contains("hunter2"));
+    }
+
+    shell.write("field.toml", format!("url = '{base}'\npassword_file = 'password'"));
+    shell.write("option.toml", format!("url = '{url}'\nttl = 20"));
+    let nested =
+        "mkdir -p 'a &%'; cp password 'a &%'; cd 'a &%'; lockctl run outer $1 -c 'cd /; lockctl run inner true'";
+    for flag in [&format!("--url {url}"), "--config ../field.toml", "--config ../option.toml"] {
+        shell.expect(nested, flag, 0, "").await;
+    }
+
+    shell.acquire(&format!("{base}?password_file=/dev/zero"), 78, "the limit is 1 MiB").await;
+    assert!(!shell.acquire(&format!("{base}?password_file=hunter2"), 78, "password file").await.contains("hunter2"));
+
+    lock_lab::write_certificates(shell.directory()).unwrap();
+    let tls = url.replace("://", "s://");
+    for files in ["ca=/dev/zero", "ca=ca.pem&cert=/dev/zero&key=key.pem", "ca=ca.pem&cert=cert.pem&key=/dev/zero"] {
+        shell.acquire(&format!("{tls}&{files}"), 78, "the limit is 16 MiB").await;
+    }
+    // A key whose line breaks were lost. The PEM parser would quote it as decimal bytes.
+    shell.write("key.pem", "-----BEGIN PRIVATE KEY----- hunter2 -----END PRIVATE KEY-----\n");
+    let (status, output) = shell.run(r#"lockctl list --url "$1&ca=ca.pem&cert=cert.pem&key=key.pem""#, &tls).await;
+    assert!(status != 0 && !output.contains("hunter2") && !output.contains("104, 117, 110"), "{output}");
+}

@@ -1,0 +1,56 @@
+//! A shell with `lockctl` on its path, in a temporary directory.
+use std::os::unix::fs::symlink;
+use std::path::Path;
+use std::{env, fs};
+
+use lock_lab::soon;
+use tempfile::TempDir;
+use tokio::process::Command;
+
+pub(crate) struct Shell(TempDir);
+
+impl Shell {
+    pub(crate) fn new() -> Self {
+        let directory = TempDir::new().unwrap();
+        symlink(env!("CARGO_BIN_EXE_lockctl"), directory.path().join("lockctl")).unwrap();
+        Self(directory)
+    }
+
+    pub(crate) fn directory(&self) -> &Path {
+        self.0.path()
+    }
+
+    /// Returns the URL of a lock directory, which scripts have as `$LOCAL`.
+    pub(crate) fn local_url(&self) -> String {
+        format!("file:{}/locks", self.0.path().display())
+    }
+
+    pub(crate) fn write(&self, name: &str, contents: impl AsRef<[u8]>) {
+        fs::write(self.0.path().join(name), contents).unwrap();
+    }
+
+    /// Runs `script` with `argument` as `$1`, and returns its status and both of its outputs.
+    pub(crate) async fn run(&self, script: &str, argument: &str) -> (i32, String) {
+        let mut shell = Command::new("sh");
+        shell.args(["-c", &format!("exec 2>&1; ulimit -v 1000000; {script}"), "sh", argument]);
+        shell.env_clear().env("PATH", format!("{}:{}", self.0.path().display(), env::var("PATH").unwrap()));
+        shell.env("LOCAL", self.local_url()).current_dir(&self.0).kill_on_drop(true);
+        let output = soon(shell.output()).await.unwrap();
+        (output.status.code().unwrap_or(-1), String::from_utf8(output.stdout).unwrap())
+    }
+
+    /// Asserts the status of `script` and a part of its output, and returns the output.
+    pub(crate) async fn expect(&self, script: &str, argument: &str, status: i32, part: &str) -> String {
+        let (actual, output) = self.run(script, argument).await;
+        assert!(
+            actual == status && output.contains(part),
+            "{script}, with {argument:.200}: expected {status} and {part:?}, got {actual} and {output:.1000}"
+        );
+        output
+    }
+
+    /// Tries to acquire the lock `job` at `url`.
+    pub(crate) async fn acquire(&self, url: &str, status: i32, part: &str) -> String {
+        self.expect(r#"LOCK_URL="$1" lockctl run -n job true"#, url, status, part).await
+    }
+}

@@ -1,0 +1,130 @@
+//! A pasted URL reaches the same locks as the clean one, or is refused with the correct form.
+use crate::deployment::{Deployment, Kind};
+use crate::job::Job;
+use crate::shell::Shell;
+use crate::support::Locks;
+use crate::version::Version::{Current, Released};
+
+/// Returns what is appended to a backend's URL, the cause in the error, and the end of the literal form.
+fn ambiguous_suffixes(kind: Kind) -> Vec<(&'static str, &'static str, &'static str)> {
+    let path = [
+        ("/app ", "trailing space", "/app%20"),
+        ("/app /", "trailing space", "/app%20/"),
+        ("/ app", "trailing space", "/%20app"),
+        ("/app\u{a0}", "U+00A0", "/app%C2%A0"),
+        ("/a\u{200b}pp", "U+200B", "/a%E2%80%8Bpp"),
+        ("/app\u{3164}", "U+3164", "/app%E3%85%A4"),
+        ("/app\"", "quotation mark", "/app%22"),
+        ("/${APP}", "variable", "/%24%7BAPP%7D"),
+        ("/$APP", "variable", "/%24APP"),
+        ("/{{app}}", "variable", "/%7B%7Bapp%7D%7D"),
+        ("/app,", "stray", "/app%2C"),
+        (r"/app\n", "stray", "/app%5Cn"),
+        ("/a,/b", "list", "/a%2C/b"),
+        ("/day=1/a - b ", "trailing space", "/day%3D1/a%20-%20b%20"),
+    ];
+    let hosts = [
+        ("/app,b/app", "all hosts before one path", "/app%2Cb/app"),
+        ("/app;b:1/app", "all hosts before one path", "/app%3Bb:1/app"),
+        ("/app b/app", "all hosts before one path", "/app%20b/app"),
+    ];
+    let prefix = [
+        ("?prefix=app ", "trailing space", "?prefix=app%20"),
+        ("?prefix=\u{feff}app", "U+FEFF", "?prefix=%EF%BB%BFapp"),
+        ("?prefix='app'", "quotation mark", "?prefix=%27app%27"),
+        ("?prefix=app,b:1", "list", "?prefix=app%2Cb:1"),
+    ];
+    match kind {
+        Kind::File => [&path[..], &[("/a,file:/b", "one location", "/a%2Cfile:/b")]].concat(),
+        Kind::Redis | Kind::Redlock => prefix.into(),
+        Kind::Etcd => [
+            &path[..],
+            &hosts,
+            &prefix,
+            &[("/,etcd://b/", "list", "/%2Cetcd%3A//b/"), ("/etcd://b", "second URL", "/etcd%3A//b")],
+        ]
+        .concat(),
+        Kind::ZooKeeper => [&path[..], &hosts].concat(),
+    }
+}
+
+pub(crate) async fn reach_the_same_lock_or_are_refused(kind: Kind) {
+    let deployment = Deployment::start(kind).await;
+    let shell = Shell::new();
+    let base = deployment.lockctl(Current).url().to_owned();
+    let clean = format!("{base}/1");
+    let _holder = Job::start(&Locks::at(&clean), "job").await;
+
+    let mut same = vec![format!(" {clean}"), format!("{clean}\r\n"), format!("\u{feff}\t{clean} \n")];
+    same.extend(match kind {
+        Kind::File => vec![format!("{clean}?shared=false ")],
+        Kind::Etcd => vec![format!("{clean}? ")],
+        Kind::ZooKeeper => vec![clean.replace("zookeeper:", "zk:"), format!("{clean}?acl=open ")],
+        Kind::Redis | Kind::Redlock => vec![
+            clean.replace("redis:", "valkey:"),
+            format!("{clean} "),
+            format!("{clean}?db=1"),
+            format!("{base}?db=1"),
+            format!("{base}/?db=1\u{a0}"),
+        ],
+    });
+    for url in same {
+        shell.acquire(&url, 75, "is held by").await;
+    }
+    for (suffix, cause, literal) in ambiguous_suffixes(kind) {
+        let message = shell.acquire(&format!("{base}{suffix}"), 78, cause).await;
+        assert!(message.contains(&format!("({base}{literal})")), "{message}");
+        shell.acquire(&format!("{base}{literal}"), 0, "").await;
+    }
+    for suffix in ["/1&prefix=a", "?prefix=a?db=1"] {
+        shell.acquire(&format!("{base}{suffix}"), 78, "?name=value&name=value").await;
+    }
+    if matches!(kind, Kind::Redis | Kind::Redlock) {
+        shell.acquire(&format!("{clean}?db=2"), 78, "different databases").await;
+        shell.acquire(&format!("{base} "), 0, "").await;
+    }
+}
+
+pub(crate) async fn literal_forms_reach_the_old_locks(kind: Kind) {
+    let deployment = Deployment::start(kind).await;
+    let shell = Shell::new();
+    let base = deployment.lockctl(Current).url().to_owned();
+    let old = Released("064b90e").binary();
+    for (suffix, _, literal) in ambiguous_suffixes(kind) {
+        let new = format!("env -u LOCK_OWNER lockctl run -n job --url '{base}{literal}' true");
+        let script = format!(r#"'{}' run job --url "$1" -- {new}"#, old.display());
+        shell.expect(&script, &format!("{base}{suffix}"), 75, "is held by").await;
+    }
+}
+
+pub(crate) async fn other_connection_strings_get_an_equivalent_url() {
+    let shell = Shell::new();
+    for (pasted, equivalent) in [
+        ("localhost:6379", "redis://localhost:6379"),
+        ("[::1]:2379", "etcd://[::1]:2379"),
+        ("a:7000", "redis://a:7000 or etcd://a:7000 or zookeeper://a:7000"),
+        ("http://a:2379,http://b:2379", "etcd://a:2379,b:2379"),
+        ("https://a:2379/", "etcds://a:2379"),
+        ("a:2181,b:2181/kafka", "zookeeper://a:2181,b:2181/kafka"),
+        ("a,b/kafka", "zookeeper://a,b/kafka"),
+        ("zookeeper://127.0.0.1:1/app,b/app", "zookeeper://127.0.0.1:1,b/app"),
+        ("etcd://127.0.0.1:1/,etcd://b/", "etcd://127.0.0.1:1,b"),
+        ("etcd://a, b", "etcd://a,b"),
+        ("etcd://me:x@a,etcd://me:x@b", "etcd://USER:PASSWORD@a,b"),
+        ("a,password=x=,ssl=True,abortConnect=False", "rediss://:PASSWORD@a:6380"),
+        ("redis://a,user=me,password=x,defaultDatabase=2", "redis://USER:PASSWORD@a/2"),
+        ("a:6379,b:6379,ssl=false", "redis://a:6379 (name only the primary)"),
+    ] {
+        shell.acquire(pasted, 78, &format!("the equivalent URL is {equivalent}\n")).await;
+    }
+    for pasted in [
+        "localhost",
+        "a:2181/x,b:2181/y",
+        "http://a,https://b",
+        "http://a/v3",
+        "tcp://a,tcp://b",
+        "a,serviceName=main,ssl=true",
+    ] {
+        assert!(!shell.acquire(pasted, 78, "lock URL").await.contains("equivalent"), "{pasted}");
+    }
+}

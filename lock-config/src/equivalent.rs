@@ -1,0 +1,140 @@
+//! Suggests the lock URL for a connection string of another tool.
+//!
+//! A suggestion is built from parsed hosts, paths and numbers. Credentials appear only as placeholders.
+use lock_core::internal::URL_LIMIT;
+use lock_core::{Error, Host, LockUrl};
+
+use crate::builtin::PathKind;
+
+/// The longest connection string that is analyzed, in bytes.
+const LIMIT: usize = 4096;
+
+const PASSWORD: &str = ":PASSWORD@";
+const USER_AND_PASSWORD: &str = "USER:PASSWORD@";
+
+/// The common options of StackExchange.Redis, by which its strings are recognized.
+const REDIS_OPTIONS: [&str; 7] =
+    ["abortConnect", "allowAdmin", "connectTimeout", "defaultDatabase", "password", "ssl", "syncTimeout"];
+
+/// Appends the equivalent of `text` to the error that refuses it, if `text` has a known form.
+pub(crate) fn with_equivalent(error: Error, text: &str) -> Error {
+    let urls = ConnectionString::parse(text.trim()).and_then(|parsed| parsed.urls());
+    let Some(urls) = urls.filter(|urls| urls.len() <= URL_LIMIT) else { return error };
+    Error::new(error.kind(), format!("{error}; the equivalent URL is {urls}"))
+}
+
+/// A list of endpoints, as etcdctl and Kafka take it, optionally followed by the options of StackExchange.Redis.
+#[derive(Default)]
+struct ConnectionString {
+    scheme: Option<String>,
+    userinfo: &'static str,
+    hosts: Vec<Host>,
+    default_port: Option<u16>,
+    path: String,
+}
+
+impl ConnectionString {
+    fn parse(text: &str) -> Option<Self> {
+        if text.len() > LIMIT {
+            return None;
+        }
+        let items: Vec<&str> = text.split([',', ';']).map(str::trim).filter(|item| !item.is_empty()).collect();
+        let (endpoints, options) = items.split_at(items.iter().take_while(|item| !item.contains('=')).count());
+        // A separator before an '@' may be inside a password, whose pieces must not be taken for hosts.
+        let has_userinfo = endpoints.iter().any(|endpoint| endpoint.contains('@'));
+        if has_userinfo && !endpoints.iter().all(|endpoint| endpoint.contains('@') && endpoint.contains("://")) {
+            return None;
+        }
+        let mut parsed = Self::default();
+        endpoints.iter().try_for_each(|endpoint| parsed.add_endpoint(endpoint))?;
+        if !options.is_empty() {
+            parsed.add_redis_options(options)?;
+        }
+        // A single URL is already in the right form, and a word without a port or path could be a password.
+        let first = parsed.hosts.first()?;
+        let is_foreign = match parsed.scheme.as_deref() {
+            // An HTTP path such as `/v3` is not a namespace.
+            Some("http" | "https") => parsed.path.is_empty(),
+            Some(scheme) => PathKind::of(scheme).is_some() && items.len() > 1 && text.parse::<LockUrl>().is_err(),
+            None => first.port().is_some() || (parsed.hosts.len() > 1 && !parsed.path.is_empty()),
+        };
+        is_foreign.then_some(parsed)
+    }
+
+    /// Adds `[scheme://]host[:port][/path]`. Fails if its scheme or path contradicts an earlier one.
+    fn add_endpoint(&mut self, text: &str) -> Option<()> {
+        let has_scheme = text.contains("://");
+        let url: LockUrl = if has_scheme { text.parse() } else { format!("any://{text}").parse() }.ok()?;
+        if has_scheme && self.scheme.get_or_insert_with(|| url.scheme().to_owned()) != url.scheme() {
+            return None;
+        }
+        let path = url.path().trim_end_matches('/');
+        let is_plain = path.chars().all(|c| c.is_alphanumeric() || "/-._".contains(c));
+        if !is_plain || !(self.path.is_empty() || self.path == path) {
+            return None;
+        }
+        path.clone_into(&mut self.path);
+        if text.contains('@') {
+            self.userinfo = if url.user().is_some() { USER_AND_PASSWORD } else { PASSWORD };
+        }
+        self.hosts.push(url.hosts().first()?.clone());
+        Some(())
+    }
+
+    fn add_redis_options(&mut self, options: &[&str]) -> Option<()> {
+        let value = |wanted: &str| {
+            let mut pairs = options.iter().filter_map(|option| option.split_once('='));
+            pairs.find(|(name, _)| name.trim().eq_ignore_ascii_case(wanted)).map(|(_, value)| value.trim())
+        };
+        let is_recognized =
+            self.scheme.as_deref().is_none_or(is_redis) && REDIS_OPTIONS.iter().any(|name| value(name).is_some());
+        // With a service name, the hosts are Sentinels.
+        if !is_recognized || value("serviceName").is_some() {
+            return None;
+        }
+        if value("ssl").is_some_and(|ssl| ssl.eq_ignore_ascii_case("true")) {
+            self.scheme = Some("rediss".to_owned());
+            // The default of StackExchange.Redis with TLS.
+            self.default_port = Some(6380);
+        }
+        self.scheme.get_or_insert_with(|| "redis".to_owned());
+        if value("password").is_some() {
+            self.userinfo = if value("user").is_some() { USER_AND_PASSWORD } else { PASSWORD };
+        }
+        if let Some(database) = value("defaultDatabase") {
+            self.path = format!("/{}", database.parse::<u32>().ok()?);
+        }
+        Some(())
+    }
+
+    /// Returns the equivalent URL, or the alternatives if the string does not identify its service.
+    fn urls(&self) -> Option<String> {
+        let has_database = self.path.trim_start_matches('/').parse::<u32>().is_ok();
+        let schemes: &[&str] = match (self.scheme.as_deref(), self.hosts.first()?.port()) {
+            (Some("http"), _) | (None, Some(2379)) => &["etcd"],
+            (Some("https"), _) => &["etcds"],
+            (Some(scheme), _) => &[scheme],
+            (None, Some(6379)) => &["redis"],
+            (None, Some(2181)) => &["zookeeper"],
+            (None, _) if has_database => &["redis"],
+            (None, _) if !self.path.is_empty() => &["zookeeper"],
+            (None, _) => &["redis", "etcd", "zookeeper"],
+        };
+        let address = |host: &Host| match (host.port(), self.default_port) {
+            (None, Some(port)) => format!("{host}:{port}"),
+            _ => host.to_string(),
+        };
+        let url = |scheme: &&str| {
+            let is_single = is_redis(scheme) && self.hosts.len() > 1;
+            let (hosts, note) =
+                if is_single { (&self.hosts[..1], " (name only the primary)") } else { (&*self.hosts, "") };
+            let hosts: Vec<String> = hosts.iter().map(address).collect();
+            format!("{scheme}://{}{}{}{note}", self.userinfo, hosts.join(","), self.path)
+        };
+        Some(schemes.iter().map(url).collect::<Vec<_>>().join(" or "))
+    }
+}
+
+fn is_redis(scheme: &str) -> bool {
+    matches!(scheme, "redis" | "rediss" | "valkey" | "valkeys")
+}

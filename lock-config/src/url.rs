@@ -1,0 +1,31 @@
+//! Parses a URL with knowledge of the built-in backends.
+use lock_core::{Error, LockUrl, Result};
+
+use crate::builtin::PathKind;
+use crate::equivalent::with_equivalent;
+
+pub(crate) fn parse_url(text: &str) -> Result<LockUrl> {
+    text.parse().or_else(|error| {
+        let trimmed = text.trim_end().parse().ok().filter(ignores_trailing_space);
+        trimmed.ok_or_else(|| with_equivalent(invalid_database(text).unwrap_or(error), text))
+    })
+}
+
+/// Returns whether the URL ends in a part such as a database number, where no release reads a trailing space as a part
+/// of the namespace.
+fn ignores_trailing_space(url: &LockUrl) -> bool {
+    PathKind::of(url.scheme())
+        .is_some_and(|path| url.options().last().map_or(path != PathKind::Namespace, |(name, _)| name != "prefix"))
+}
+
+/// Returns the error for a Redis URL whose path is not a number. The parser's advice to percent-encode it would not help.
+fn invalid_database(text: &str) -> Option<Error> {
+    let (slash, _) = text.match_indices('/').nth(2)?;
+    let server: LockUrl = text[..slash].parse().ok()?;
+    let rest = &text[slash + 1..];
+    let is_number = rest.split('?').next()?.chars().all(|c| c.is_ascii_digit());
+    let is_database = PathKind::of(server.scheme())? == PathKind::Database && server.options().next().is_none();
+    // Before an '@', the slash is a part of a password.
+    (is_database && !is_number && !rest.contains('@'))
+        .then(|| server.settings().invalid("invalid path: expected a database number, then ?name=value&name=value"))
+}

@@ -1,0 +1,57 @@
+//! Bounded reads of the files that a configuration names.
+use std::fs::File;
+use std::io::{self, Read};
+use std::path::Path;
+
+use super::redact::show_path;
+use crate::{Error, ErrorKind, Result};
+
+/// The size limit of a Kubernetes ConfigMap or Secret. Parsed TOML can be several hundred times larger than its text.
+const TEXT_MIB: usize = 1;
+
+/// A system's whole CA bundle has about 200 KiB.
+const PEM_MIB: usize = 16;
+
+/// Reads a configuration or password file.
+///
+/// # Errors
+///
+/// If the file is unreadable, too large or not text. The error contains neither its path nor its contents.
+pub fn read_text(path: &Path) -> io::Result<String> {
+    String::from_utf8(read(path, TEXT_MIB)?).map_err(|_| invalid_encoding())
+}
+
+/// Reads a certificate or key file. Comments in it may have any encoding.
+///
+/// # Errors
+///
+/// [`ErrorKind::InvalidConfig`] if the file is unreadable or too large.
+pub fn read_pem(path: &Path) -> Result<String> {
+    read(path, PEM_MIB).map(|bytes| String::from_utf8_lossy(&bytes).into_owned()).map_err(|error| {
+        Error::new(ErrorKind::InvalidConfig, format!("cannot read the PEM file {}: {error}", show_path(path)))
+    })
+}
+
+/// Reads a file or pipe without its byte order mark. UTF-16, which Windows PowerShell writes, is converted to UTF-8.
+fn read(path: &Path, limit_mib: usize) -> io::Result<Vec<u8>> {
+    let limit = limit_mib << 20;
+    let mut bytes = Vec::new();
+    File::open(path)?.take(limit as u64 + 1).read_to_end(&mut bytes)?;
+    match bytes.as_slice() {
+        _ if bytes.len() > limit => Err(io::Error::other(format!("file too large: the limit is {limit_mib} MiB"))),
+        [0xef, 0xbb, 0xbf, text @ ..] => Ok(text.to_vec()),
+        [0xff, 0xfe, text @ ..] => from_utf16(text, u16::from_le_bytes),
+        [0xfe, 0xff, text @ ..] => from_utf16(text, u16::from_be_bytes),
+        _ => Ok(bytes),
+    }
+}
+
+fn from_utf16(bytes: &[u8], decode: fn([u8; 2]) -> u16) -> io::Result<Vec<u8>> {
+    let (pairs, []) = bytes.as_chunks() else { return Err(invalid_encoding()) };
+    let text: Result<String, _> = char::decode_utf16(pairs.iter().copied().map(decode)).collect();
+    text.map(String::into_bytes).map_err(|_| invalid_encoding())
+}
+
+fn invalid_encoding() -> io::Error {
+    io::Error::other("invalid encoding: expected UTF-8")
+}

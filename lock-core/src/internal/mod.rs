@@ -1,0 +1,11 @@
+//! Input handling that the crates of this workspace share. It is not a public API, and may change in any release.
+
+mod duration;
+mod file;
+mod redact;
+mod text;
+
+pub use self::duration::{DurationError, parse_duration};
+pub use self::file::{read_pem, read_text};
+pub use self::redact::{MASK, URL_LIMIT, excerpt, scrub, show_path};
+pub use self::text::{is_invisible, printable, quoted, truncate};

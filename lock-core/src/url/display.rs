@@ -1,0 +1,84 @@
+//! Formats a URL without its secrets.
+use std::fmt;
+
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
+
+use crate::internal::MASK;
+use crate::{Host, LockUrl};
+
+/// The characters that are encoded in a user.
+const IN_USER: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
+
+/// The characters that are encoded in a path or an option.
+const IN_PATH: &AsciiSet = &IN_USER.remove(b'/').remove(b':');
+
+/// Returns whether the name of an option suggests that its value is a secret.
+pub(super) fn is_secret(option: &str) -> bool {
+    let option = option.trim().to_ascii_lowercase();
+    ["password", "passwd", "passphrase", "pwd", "secret", "token"].iter().any(|suffix| option.ends_with(suffix))
+}
+
+/// Returns whether an option is known to hold no secret.
+fn is_harmless(option: &str, value: &str) -> bool {
+    match option {
+        "prefix" => true,
+        "acl" | "db" | "drift" | "eviction" | "sasl" | "shared" => {
+            value.trim().chars().all(|c| c.is_ascii_alphanumeric() || "-.".contains(c))
+        }
+        // Any other value could be the contents of the file, or include credentials.
+        "ca" | "cert" | "key" | "password_file" => value.starts_with('/') && !value.contains(['=', '@']),
+        _ => false,
+    }
+}
+
+impl fmt::Display for LockUrl {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}:", self.scheme)?;
+        let has_userinfo = self.user.is_some() || self.password.is_some();
+        // Without an authority, a path that begins with two slashes would read as one.
+        if has_userinfo || !self.hosts.is_empty() || self.path.starts_with("//") {
+            f.write_str("//")?;
+        }
+        let has_password = self.password().is_some_and(|password| !password.expose().is_empty())
+            || self.options().any(|(name, _)| name == "password_file");
+        match &self.user {
+            Some(user) if has_password => write!(f, "{}", utf8_percent_encode(user, IN_USER))?,
+            // Other tools read `scheme://word@host` as a password.
+            Some(_) => f.write_str(MASK)?,
+            None => {}
+        }
+        if let Some(password) = &self.password {
+            write!(f, ":{password}")?;
+        }
+        if has_userinfo {
+            f.write_str("@")?;
+        }
+        for (i, host) in self.hosts.iter().enumerate() {
+            write!(f, "{}{host}", if i == 0 { "" } else { "," })?;
+        }
+        f.write_str(&utf8_percent_encode(&self.path, IN_PATH).to_string().replace("://", "%3A//"))?;
+        for (i, (name, value)) in self.options().enumerate() {
+            write!(f, "{}{}=", if i == 0 { '?' } else { '&' }, utf8_percent_encode(name, IN_PATH))?;
+            let is_shown = if f.alternate() { is_harmless(name, value) } else { !is_secret(name) };
+            if is_shown { write!(f, "{}", utf8_percent_encode(value, IN_PATH))? } else { f.write_str(MASK)? }
+        }
+        Ok(())
+    }
+}
+
+impl fmt::Debug for LockUrl {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "LockUrl({self:#})")
+    }
+}
+
+impl fmt::Display for Host {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if self.name.contains(':') {
+            write!(f, "[{}]", self.name)?
+        } else {
+            f.write_str(&self.name)?
+        }
+        self.port.map_or(Ok(()), |port| write!(f, ":{port}"))
+    }
+}

@@ -1,0 +1,164 @@
+//! The URL parser. Any part of a malformed URL could be a password, so errors name parts by position and quote none.
+use std::net::Ipv6Addr;
+use std::str::FromStr;
+
+use percent_encoding::percent_decode_str;
+
+use super::ambiguity::{Ambiguity, QUOTES};
+use crate::internal::is_invisible;
+use crate::{Error, ErrorKind, Host, LockUrl, Result, Secret};
+
+/// The size limit of a URL. It leaves room for a signed token as the password.
+const LIMIT_KIB: usize = 64;
+
+/// The length limit of a DNS name.
+const HOST_LIMIT: usize = 255;
+
+type Parsed<T> = Result<T, String>;
+
+impl FromStr for LockUrl {
+    type Err = Error;
+
+    /// # Errors
+    ///
+    /// [`ErrorKind::InvalidConfig`], naming the part that is wrong.
+    fn from_str(text: &str) -> Result<Self> {
+        // Text that is well-formed as it stands is never trimmed: for released clients, its trailing space is a part of
+        // the namespace.
+        parse(text)
+            .or_else(|_| parse(text.trim_start_matches('\u{feff}').trim()))
+            .and_then(|(url, raw)| raw.check_ambiguity(&url).map(|()| url))
+            .map_err(|why| Error::new(ErrorKind::InvalidConfig, format!("lock URL: {why}")))
+    }
+}
+
+/// Parts of a URL before percent-decoding.
+struct Raw<'a> {
+    path: &'a str,
+    query: &'a str,
+}
+
+impl Raw<'_> {
+    fn check_ambiguity(&self, url: &LockUrl) -> Parsed<()> {
+        if let Some(ambiguity) = Ambiguity::in_path(self.path, !url.hosts.is_empty()) {
+            return Err(ambiguity.explain("the path", url));
+        }
+        let values = self.query.split('&').filter_map(|option| Some(option.split_once('=')?.1));
+        for (((name, _), value), position) in url.options().zip(values).zip(1..) {
+            if let Some(ambiguity) = Ambiguity::in_option(name, value) {
+                return Err(ambiguity.explain(&format!("option {position}"), url));
+            }
+        }
+        Ok(())
+    }
+}
+
+fn parse(text: &str) -> Parsed<(LockUrl, Raw<'_>)> {
+    if text.len() > LIMIT_KIB << 10 {
+        return Err(format!("too long: the limit is {LIMIT_KIB} KiB"));
+    }
+    if let Some((at, c)) = text.char_indices().find(|(_, c)| c.is_control()) {
+        return Err(format!("it has the control character {c:?} at byte {at}"));
+    }
+    let (scheme, rest) = split_scheme(text)?;
+    let (location, query) = rest.split_once('?').unwrap_or((rest, ""));
+    let (authority, path) = match location.strip_prefix("//") {
+        Some(location) => location.split_at(location.find('/').unwrap_or(location.len())),
+        None => ("", location),
+    };
+    // Checked first, since an '@' in such a password would make its second half the host.
+    if authority.to_ascii_lowercase().replace(' ', "").replace([';', '&'], ",").contains(",password=") {
+        return Err("password= follows a host; expected user:password@host, with %3D for '=' in a password".to_owned());
+    }
+    let (userinfo, hosts) = authority.split_once('@').unwrap_or(("", authority));
+    for (part, text) in [("user or password", userinfo), ("hosts", hosts), ("path", path), ("options", query)] {
+        if text.contains(['@', '#']) {
+            return Err(format!(
+                "there is an '@' or '#' in the {part}; write %40 and %23, and in a password %2F for '/' and %3F for '?'"
+            ));
+        }
+    }
+    let (user, password) = userinfo.split_once(':').map_or((userinfo, None), |(user, password)| (user, Some(password)));
+    let url = LockUrl {
+        scheme: scheme.to_ascii_lowercase(),
+        user: Some(decode("the user", user)?).filter(|user| !user.is_empty()),
+        password: password.map(|password| decode("the password", password).map(Secret::new)).transpose()?,
+        hosts: parse_hosts(hosts)?,
+        path: decode("the path", path)?,
+        options: parse_options(query)?,
+    };
+    Ok((url, Raw { path, query }))
+}
+
+fn split_scheme(text: &str) -> Parsed<(&str, &str)> {
+    let is_inner = |c: char| c.is_ascii_alphanumeric() || "+-.".contains(c);
+    let is_scheme = |name: &str| name.starts_with(|c: char| c.is_ascii_alphabetic()) && name.chars().all(is_inner);
+    let problem = match text.split_once(':').filter(|(scheme, _)| is_scheme(scheme)) {
+        Some((scheme, rest)) if rest.is_empty() || rest.starts_with(['/', '?']) => return Ok((scheme, rest)),
+        Some((_, rest)) if !rest.starts_with(|c: char| c.is_ascii_digit()) => "no '/' follows the scheme",
+        _ if text.is_empty() => "it is empty",
+        _ if text.starts_with(QUOTES) => "it starts with a quotation mark",
+        _ if text.starts_with(is_invisible) => "it starts with an invisible character",
+        _ => "it has no scheme",
+    };
+    Err(format!("{problem}; expected scheme://host:port or file:/path"))
+}
+
+fn parse_hosts(text: &str) -> Parsed<Vec<Host>> {
+    let hosts = text.split(',').filter(|_| !text.is_empty()).zip(1..);
+    hosts.map(|(host, position)| parse_host(host).map_err(|why| format!("host {position} {why}"))).collect()
+}
+
+fn parse_host(text: &str) -> Result<Host, &'static str> {
+    if text.contains(|c| c == ' ' || is_invisible(c)) {
+        return Err("has a space or an invisible character; expected host or host:port, separated by commas");
+    }
+    let (name, port) = if let Some(bracketed) = text.strip_prefix('[') {
+        let address = bracketed.split_once(']').filter(|(address, _)| address.parse::<Ipv6Addr>().is_ok());
+        address.ok_or("is not an IPv6 address in brackets")?
+    } else {
+        let (name, port) = text.split_at(text.find(':').unwrap_or(text.len()));
+        if name.is_empty() {
+            return Err("is empty; expected host or host:port, separated by commas");
+        }
+        if name.len() > HOST_LIMIT || !name.chars().all(|c| c.is_ascii_alphanumeric() || "-._".contains(c)) {
+            return Err("has an invalid name; expected at most 255 ASCII letters, digits, '-', '.' and '_'");
+        }
+        (name, port)
+    };
+    let digits = port.strip_prefix(':').filter(|digits| digits.chars().all(|c| c.is_ascii_digit()));
+    let number = digits.and_then(|digits| digits.parse().ok()).filter(|number| *number != 0);
+    if number.is_none() && !port.is_empty() {
+        return Err("has an invalid port; expected 1 to 65535, an IPv6 address in brackets, and a password before '@'");
+    }
+    Ok(Host { name: name.to_owned(), port: number })
+}
+
+fn parse_options(query: &str) -> Parsed<Vec<(String, String)>> {
+    let mut options = Vec::<(String, String)>::new();
+    for (option, position) in query.split('&').filter(|_| !query.is_empty()).zip(1..) {
+        let part = format!("option {position}");
+        let (name, value) = option
+            .split_once('=')
+            .filter(|(name, _)| !name.is_empty())
+            .ok_or_else(|| format!("{part} is not of the form name=value"))?;
+        let name = decode(&part, name)?;
+        if let Some(earlier) = options.iter().position(|(earlier, _)| *earlier == name) {
+            return Err(format!("{part} has the same name as option {}; keep one of them", earlier + 1));
+        }
+        options.push((name, decode(&part, value)?));
+    }
+    Ok(options)
+}
+
+fn decode(part: &str, text: &str) -> Parsed<String> {
+    let is_escape = |after: &str| after.get(..2).is_some_and(|digits| digits.chars().all(|c| c.is_ascii_hexdigit()));
+    if !text.split('%').skip(1).all(is_escape) {
+        return Err(format!("{part} has a '%' without two hexadecimal digits; write %25 for '%'"));
+    }
+    let decoded = percent_decode_str(text).decode_utf8().map_err(|_| format!("{part} is not UTF-8"))?;
+    if decoded.contains(char::is_control) {
+        return Err(format!("{part} has a percent-encoded control character; write %25 for '%'"));
+    }
+    Ok(decoded.into_owned())
+}

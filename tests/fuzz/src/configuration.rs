@@ -1,0 +1,55 @@
+//! URLs and configuration files. Nothing here opens a connection.
+use lock_config::LockConfig;
+use lock_core::{ErrorKind, LockUrl};
+use serde::Deserialize;
+
+use crate::config_file::parse_file;
+
+const SECRET: &str = "Zq7Xw9Kv";
+
+/// Plants a secret at each place in `text` where a password would be.
+fn plant(text: &str) -> String {
+    // With a password file, a single word before the '@' is known to be a user.
+    let colon = if text.contains("_file") { ":" } else { "" };
+    let mut text = text.replace(SECRET, "_").replace('@', &format!("{colon}{SECRET}@"));
+    for separator in [',', ';', '?', '&'] {
+        text = text.replace(&format!("{separator}password="), &format!("{separator}password={SECRET}"));
+    }
+    text
+}
+
+fn check_message(message: &str) {
+    assert!(!message.contains(SECRET), "a secret is shown: {message}");
+    assert!(!message.contains(char::is_control), "a control character is shown: {message:?}");
+}
+
+fn check_config(config: &LockConfig) {
+    if let Err(error) = config.builder() {
+        assert_eq!(error.kind(), ErrorKind::InvalidConfig, "{error}");
+        check_message(&format!("{error} {error:?}"));
+    }
+    if let Ok(url) = config.url() {
+        check_message(&format!("{url:?}"));
+    }
+}
+
+pub(crate) fn check_url(text: &str) {
+    check_config(&LockConfig::from(&plant(text)));
+    if let Ok(url) = text.parse::<LockUrl>() {
+        let shown = url.to_string();
+        if !shown.contains("***") {
+            assert_eq!(shown.parse::<LockUrl>().ok().as_ref(), Some(&url), "{text:?} is shown as {shown}");
+        }
+        assert!(text.contains('%') || url.path().trim() == url.path(), "whitespace in the namespace of {text:?}");
+    }
+}
+
+pub(crate) fn check_file(text: &str) {
+    let text = plant(text);
+    for name in ["c", "c.json", "c.yaml"] {
+        match parse_file(name, &text) {
+            Ok((value, _)) => check_config(&LockConfig::deserialize(value).expect("it accepts every value")),
+            Err(message) => check_message(&message),
+        }
+    }
+}

@@ -1,0 +1,14 @@
+//! Runs the target in `LOCK_FUZZ_TARGET`: under libFuzzer if `scripts/fuzz` built it, or else on the given files.
+#![cfg_attr(fuzzing, no_main)]
+
+fn check(input: &[u8]) {
+    lock_fuzz::check(&std::env::var("LOCK_FUZZ_TARGET").unwrap_or_default(), input);
+}
+
+#[cfg(fuzzing)]
+libfuzzer_sys::fuzz_target!(|input: &[u8]| check(input));
+
+#[cfg(not(fuzzing))]
+fn main() -> std::io::Result<()> {
+    std::env::args_os().skip(1).try_for_each(|file| std::fs::read(file).map(|input| check(&input)))
+}

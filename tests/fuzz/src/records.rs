@@ -1,0 +1,77 @@
+//! The stored records of each backend.
+use std::fs::{self, DirBuilder};
+use std::io;
+use std::os::unix::fs::DirBuilderExt;
+use std::time::Duration;
+
+use lock_core::{Attempt, Backend, Claim, Holder, LockName};
+use lock_file::{FileBackend, FileConfig};
+use lock_redis::parts::StoredGrant;
+use sha2::{Digest, Sha256};
+
+use crate::etcd_keys::Keys;
+use crate::zookeeper_nodes as nodes;
+
+/// The generation under which a file record is stored.
+const GENERATION: u64 = 5;
+
+fn name() -> LockName {
+    LockName::new("a").expect("a valid name")
+}
+
+fn check_holder(holder: &Holder) {
+    if let Some(since) = holder.since {
+        assert!(humantime::format_rfc3339(since).to_string().ends_with('Z'));
+    }
+}
+
+/// Reads `input` as a Redis or Redlock value, as an etcd key, as the names of znodes, and as the value of either.
+pub(crate) fn check_server_record(input: &[u8]) {
+    check_holder(&StoredGrant::new(input, None).holder(name()));
+    let text = String::from_utf8_lossy(input);
+    if let Ok(about) = text.parse() {
+        check_holder(&Holder::new(name(), nodes::owner(&text)).with_about(&about));
+    }
+    let keys = Keys::new("lock/");
+    if let Some((name, owner)) = keys.parse(&text, 1) {
+        assert_eq!(keys.queue(&name) + owner, text);
+    }
+    if let Some(name) = nodes::lock_name(&text) {
+        assert_eq!(nodes::directory("", &name), format!("/{text}"));
+    }
+    let children: Vec<String> = text.split(' ').map(str::to_owned).collect();
+    let (ordered, overflowed) = nodes::by_sequence(children.clone());
+    assert_eq!(nodes::has_claims(&children), ordered.len() + overflowed.len() > 0);
+    assert!(ordered.iter().all(|node| nodes::owner(node).len() < node.len()));
+}
+
+/// Stores `body` with a valid checksum, and uses its lock. A call may fail, but must not reuse a fencing token.
+pub(crate) fn check_file_record(body: &[u8]) -> io::Result<()> {
+    let temporary = tempfile::tempdir()?;
+    let root = temporary.path().join("locks");
+    DirBuilder::new().recursive(true).mode(0o700).create(root.join("a"))?;
+    fs::write(root.join(format!("a/{GENERATION:016}")), with_checksum(body))?;
+    let backend = FileBackend::new(FileConfig::new(root).with_calls_in_place(true));
+    tokio::runtime::Builder::new_current_thread().enable_all().build()?.block_on(async {
+        if let Ok(Some(holder)) = backend.inspect(&name()).await {
+            check_holder(&holder);
+        }
+        let _ = backend.force_release(&name(), None).await;
+        let mut claim = Claim::new(name(), Duration::from_secs(10));
+        if let Ok(Attempt::Granted(grant)) = backend.try_acquire(&claim).await {
+            assert!(grant.token.as_u64() > GENERATION, "{grant:?}");
+            claim.token = Some(grant.token);
+        }
+        let _ = backend.release(&claim).await;
+        backend.close().await;
+    });
+    Ok(())
+}
+
+/// The checksum skips the digits after `held` and `lasts`.
+fn with_checksum(body: &[u8]) -> Vec<u8> {
+    let is_covered = |at: &usize| !body[..*at].ends_with(b"\nheld ") && !body[..*at].ends_with(b"\nlasts ");
+    let covered: Vec<u8> = (0..body.len()).filter(is_covered).map(|at| body[at]).collect();
+    let checksum: String = Sha256::digest(covered)[..8].iter().map(|byte| format!("{byte:02x}")).collect();
+    [body, format!("check {checksum}\n").as_bytes()].concat()
+}
