@@ -86,6 +86,9 @@ fn describe_yaml_error(error: &serde_saphyr::Error) -> String {
         serde_saphyr::Error::MultipleDocuments { .. } => "more than one document",
         serde_saphyr::Error::NonFiniteFloat { .. } => "non-finite number",
         _ if error.budget_breach().is_some() => "too many nodes, aliases or levels",
+        // A message of the scanner has at most one character of the input.
+        serde_saphyr::Error::ExternalMessage { msg, .. } => msg,
+        serde_saphyr::Error::UnknownAnchor { .. } => "unknown alias; quote a value that starts with '*'",
         _ => "syntax error",
     };
     error

@@ -61,7 +61,7 @@ impl Service {
             );
             return Err(Failure::new(Status::CONFIG, message));
         }
-        // Only on a terminal: in a log or a mail nobody needs it.
+        // Only on a terminal: it would be noise in a log or a mail.
         if io::stderr().is_terminal() {
             say(format_args!("locks of this user on this host; --url or {URL} names another service"));
         }
@@ -86,7 +86,7 @@ impl Service {
     }
 
     fn of(source: Value) -> Self {
-        let config = LockConfig::deserialize(&source).expect("it takes every value, and says later what is wrong");
+        let config = LockConfig::deserialize(&source).expect("it accepts every value, and reports errors later");
         Self { config, source }
     }
 

@@ -126,8 +126,11 @@ impl ConnectionString {
         };
         let url = |scheme: &&str| {
             let is_single = is_redis(scheme) && self.hosts.len() > 1;
-            let (hosts, note) =
-                if is_single { (&self.hosts[..1], " (name only the primary)") } else { (&*self.hosts, "") };
+            let (hosts, note) = if is_single {
+                (&self.hosts[..1], " (name only the primary; independent servers use redlock://)")
+            } else {
+                (&*self.hosts, "")
+            };
             let hosts: Vec<String> = hosts.iter().map(address).collect();
             format!("{scheme}://{}{}{}{note}", self.userinfo, hosts.join(","), self.path)
         };

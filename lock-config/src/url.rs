@@ -18,7 +18,7 @@ fn ignores_trailing_space(url: &LockUrl) -> bool {
         .is_some_and(|path| url.options().last().map_or(path != PathKind::Namespace, |(name, _)| name != "prefix"))
 }
 
-/// Returns the error for a Redis URL whose path is not a number. The parser's advice to percent-encode it would not help.
+/// Returns the error for a Redis URL whose path is not a number. Percent-encoding it would not help.
 fn invalid_database(text: &str) -> Option<Error> {
     let (slash, _) = text.match_indices('/').nth(2)?;
     let server: LockUrl = text[..slash].parse().ok()?;

@@ -4,6 +4,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::{fs, io};
 
+use lock_core::internal::{URL_LIMIT, truncate};
 use lock_core::{Error, ErrorKind};
 use nix::errno::Errno;
 use nix::unistd::geteuid;
@@ -30,7 +31,8 @@ pub(crate) fn failed(doing: &str, path: &Path, errno: impl Into<io::Error>) -> E
         Errno::EMFILE | Errno::ENFILE => (ErrorKind::Unavailable, "; raise the limit of open files"),
         _ => (ErrorKind::Unavailable, ""),
     };
-    Error::new(kind, format!("can't {doing} {}: {error}{remedy}", path.display())).with_source(error)
+    let path = truncate(&path.to_string_lossy(), URL_LIMIT);
+    Error::new(kind, format!("can't {doing} {path}: {error}{remedy}")).with_source(error)
 }
 
 /// Adds to an error about missing rights what to do about it.

@@ -1,7 +1,7 @@
 use std::fmt;
 use std::path::PathBuf;
 
-use lock_core::internal::excerpt;
+use lock_core::internal::{URL_LIMIT, excerpt, truncate};
 use lock_core::{Address, Host, LockUrl, Password, Result, Secret, Settings, Tls};
 
 /// Which Redis keeps the locks, and how.
@@ -190,7 +190,7 @@ impl fmt::Display for Endpoint {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Tcp { server, .. } => write!(f, "redis at {server}"),
-            Self::Unix(path) => write!(f, "redis at {}", path.display()),
+            Self::Unix(path) => write!(f, "redis at {}", truncate(&path.to_string_lossy(), URL_LIMIT)),
         }
     }
 }

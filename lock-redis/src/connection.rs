@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use lock_core::internal::{URL_LIMIT, quoted, truncate};
 use lock_core::{Error, ErrorKind, Result};
 use redis::{Cmd, RedisResult, ServerErrorKind, Value};
 use tokio::runtime::Handle;
@@ -90,7 +91,11 @@ impl Connection {
 
     /// Adds the server and the key to an error.
     pub(crate) fn explain(&self, error: Unanswered, key: Word<'_>) -> Error {
-        Error::from(error).in_context(format_args!("{}, key {:?}", self.endpoint, key.to_string()))
+        Error::from(error).in_context(format_args!(
+            "{}, key {}",
+            self.endpoint,
+            quoted(&truncate(&key.to_string(), URL_LIMIT))
+        ))
     }
 
     /// Sends a command. After `patience`, other callers get another connection, while this one still waits for its

@@ -89,10 +89,11 @@ async fn log_in(
         login = login.set_username(user.expose());
     }
     let (password, hint) = read_password(config).await?;
-    // Without any password there would be no login, and the user would be ignored.
+    // Without a password, the crate would skip authentication and ignore the user.
     if config.password.is_some() || config.user.is_some() {
         login = login.set_password(password.expose());
     }
+    // A user without a password may be a misplaced password.
     let secret = config.user.as_ref().filter(|_| password.expose().is_empty()).unwrap_or(&password);
     let settings = AsyncConnectionConfig::new()
         // Each request has its own limit.

@@ -66,8 +66,8 @@ async fn refuse_to_wait_for_itself(args: &RunArgs, lock: &Lock) -> Result<(), Fa
         return Ok(());
     }
     let message = format!(
-        "lock {} is held for the command that this lockctl runs in, and would never be free for it; leave the inner one out, or \
-         give it another name",
+        "lock {} is held for the command that this lockctl runs in, and would never be free for it; leave the inner \
+         one out, or give it another name",
         quoted(&args.name)
     );
     Err(Failure::new(Status::CONTENDED, message))

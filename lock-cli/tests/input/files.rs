@@ -38,7 +38,8 @@ pub(crate) async fn an_error_names_the_format_and_the_cause() {
     let shell = Shell::new();
     for (name, text, part) in [
         ("c", "url = file:/a", "invalid TOML"),
-        ("c", "url: [", "invalid YAML: syntax error in line"),
+        ("c", "url: [", "invalid YAML: unclosed bracket"),
+        ("c.yaml", "locks:\n\turl: file:/a", "tab"),
         ("c", r#"{"url": "file:/a",}"#, "invalid JSON: trailing comma"),
         ("c.toml", "url: file:/a", "invalid TOML"),
         ("c.JSON", "url: file:/a", "invalid JSON"),
@@ -86,6 +87,7 @@ pub(crate) async fn oversized_input_is_refused_with_a_short_message() {
         ("aliases.yaml", format!("a: &a {long}\nb: [{}]", "*a,".repeat(40_000)), "too many"),
         ("url.toml", format!("url = 'file:/{long}{long}'"), "the limit is 64 KiB"),
         ("path.toml", format!("url = 'file:/{long} '"), "%20"),
+        ("directory.toml", format!("url = 'file:/{long}'"), "shorter path"),
         ("scheme.toml", format!("url = '{long}:'"), "xxx..."),
         ("option.toml", format!("url = 'file:/a?shared={long}'"), "xxx..."),
         ("value.toml", format!("url = 'file:/a'\nttl = '{long}'"), "xxx..."),

@@ -55,8 +55,8 @@ fn damaged_lock(kind: Kind, name: &str, rng: &mut Rng) -> Entries {
             let [reserved, next, namespace, owner, ttl, deadline, pipe, slot, pid, since, host] =
                 ["1005", "6", "0", OWNER, "1", "1", "holder", "3", "7", "1", "host"].map(field);
             let record = format!(
-                "lock-file 1\nheld {}\nlasts 1\nreserved {reserved}\nname {name}\ngeneration 5\nnext {next}\nhost other\n\
-                 boot {}\ntime-namespace {namespace}\nowner {owner}\nttl-ns {ttl}\ndeadline-ns {deadline}\n\
+                "lock-file 1\nheld {}\nlasts 1\nreserved {reserved}\nname {name}\ngeneration 5\nnext {next}\n\
+                 host other\nboot {}\ntime-namespace {namespace}\nowner {owner}\nttl-ns {ttl}\ndeadline-ns {deadline}\n\
                  life {pipe} {slot}\npid {pid}\nsince-unix-ns {since}\nhost-name {host}\n",
                 u8::from(is_held),
                 boot.trim(),

@@ -113,7 +113,7 @@ pub(crate) async fn other_connection_strings_get_an_equivalent_url() {
         ("etcd://me:x@a,etcd://me:x@b", "etcd://USER:PASSWORD@a,b"),
         ("a,password=x=,ssl=True,abortConnect=False", "rediss://:PASSWORD@a:6380"),
         ("redis://a,user=me,password=x,defaultDatabase=2", "redis://USER:PASSWORD@a/2"),
-        ("a:6379,b:6379,ssl=false", "redis://a:6379 (name only the primary)"),
+        ("a:6379,b:6379,ssl=false", "redis://a:6379 (name only the primary; independent servers use redlock://)"),
     ] {
         shell.acquire(pasted, 78, &format!("the equivalent URL is {equivalent}\n")).await;
     }

@@ -1,5 +1,6 @@
 use std::time::Duration;
 
+use crate::internal::excerpt;
 use crate::{Capabilities, Error, ErrorKind, Result};
 
 /// Long enough to survive a short outage of service or network, and short enough that a crashed holder does not block
@@ -51,9 +52,10 @@ impl LockOptions {
         if let Some(label) = &self.label
             && (label.len() > LABEL_MAX || label.contains(char::is_control))
         {
-            let (bytes, start) = (label.len(), label.chars().take(40).collect::<String>());
             return invalid(format!(
-                "a label has at most {LABEL_MAX} bytes and no control characters, this one has {bytes} and begins with {start:?}"
+                "a label has at most {LABEL_MAX} bytes and no control characters, this one has {}: \"{}\"",
+                label.len(),
+                excerpt(label),
             ));
         }
         match self.hold.max_hold {

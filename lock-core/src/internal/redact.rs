@@ -10,7 +10,7 @@ pub const MASK: &str = "***";
 /// The maximum number of characters of an excerpt.
 const EXCERPT_LIMIT: usize = 200;
 
-/// The maximum number of characters of a URL in an error.
+/// The maximum number of characters of a URL, path or key in an error.
 pub const URL_LIMIT: usize = 500;
 
 /// From this many bytes on, the start of a secret counts as an echo that the server has truncated.
