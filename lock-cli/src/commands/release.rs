@@ -20,7 +20,7 @@ pub(crate) async fn release(args: ReleaseArgs, schemes: &Schemes) -> Result<Stat
     let name = quoted(&args.name);
     match (released, args.if_token) {
         _ if args.json => print_json(&json!({ "name": args.name, "released": released }))?,
-        (true, _) => print(&format!("{name} has been taken away from its holder\n"))?,
+        (true, _) => print(&format!("{name} was force-released\n"))?,
         (false, None) => print(&format!("{name} was not held\n"))?,
         (false, Some(token)) => print(&format!("{name} was not held with token {token}\n"))?,
     }
