@@ -153,12 +153,10 @@ impl WatchdogProcess {
                                 tree.has_no_lock();
                                 self.report(FromWatchdog::CutShort).await;
                             }
-                            let reached = tree.send(Signal::TERM);
+                            let reached = tree.terminate();
                             if has_ended && !reached.is_empty() {
                                 self.report(FromWatchdog::EndsRest(named(&reached))).await;
                             }
-                            // A stopped process would not notice SIGTERM.
-                            tree.send(Signal::CONT);
                         }
                         Step::Kill => drop(tree.send(Signal::KILL)),
                         Step::GiveUp => {

@@ -86,6 +86,18 @@ impl ProcessTree {
         send(signal, reached, self.reach, 0)
     }
 
+    /// Like [`send`](Self::send) with SIGTERM, followed by SIGCONT so that stopped processes handle it. Both share one
+    /// scan of `/proc`, which is slow on a busy host and delays reaping and SIGKILL.
+    pub(crate) fn terminate(&self) -> Vec<Process> {
+        let reached = self.send(Signal::TERM);
+        self.hand_on(Signal::CONT);
+        for id in reached.iter().filter_map(Process::id) {
+            // The process may have exited already.
+            let _ = kill_process(id, Signal::CONT);
+        }
+        reached
+    }
+
     /// Reaps all children that have ended: the command, and orphans. If the command was stopped, returns the signal.
     pub(crate) fn reap(&mut self) -> Option<Signal> {
         let mut stopped = None;

@@ -107,7 +107,9 @@ impl Locks {
     #[allow(dead_code, reason = "not every test program has a service")]
     pub(crate) async fn next_runs_alone(&self, members: [Pid; 2]) {
         let members = members.map(|pid| pid.to_string()).join(" ");
-        let script = format!("for pid in {members}; do kill -0 $pid 2>/dev/null && echo $pid; done; echo entered");
+        // On a failure, the state distinguishes a running process from one that has not been reaped.
+        let report = "{ read -r stat </proc/$pid/stat; echo $pid $stat; }";
+        let script = format!("for pid in {members}; do kill -0 $pid 2>/dev/null && {report}; done; echo entered");
         assert_eq!(done(&mut self.run("a", &["--ttl", "2s"], &script)).await.stdout, "entered\n");
     }
 
