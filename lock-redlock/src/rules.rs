@@ -1,7 +1,7 @@
 //! What one server decides, as a pure function.
 //!
-//! [`LockState::decide`] does what the scripts do on a real server. The servers in memory and the model run it
-//! directly.
+//! [`LockRecord::decide`] does what the scripts do on a real server. The in-memory servers and the model run it
+//! directly. [`LockState::decide`] does what the scripts of 064b90e clients do.
 use std::time::Duration;
 
 use lock_core::OwnerId;
@@ -17,7 +17,17 @@ pub const TOKEN_WINDOW: Duration = Duration::from_secs(10);
 /// request may be on its way.
 pub const FENCE_AHEAD: Duration = Duration::from_secs(12);
 
-/// What a server keeps of one name.
+/// What a server stores for one name.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, PartialOrd, Ord)]
+#[non_exhaustive]
+pub struct LockRecord {
+    /// The holder and the fence.
+    pub state: LockState,
+    /// Grants up to this token cannot be restored. Unlike the fence, it is not raised by a proposal, which may fail.
+    pub ended: u64,
+}
+
+/// The part of a [`LockRecord`] that clients of all versions use.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct LockState {
     /// Who has the lock here.
@@ -44,7 +54,7 @@ pub enum Action {
     Extend(Grant),
     /// Take back a grant that a majority has and this server lacks.
     Restore(Grant),
-    /// End the owner's grants up to this token, including those that are still on their way. Its next grant stays.
+    /// Remove this failed proposal, and reject delayed proposals up to its token. The owner's next grant stays.
     Withdraw(Grant),
     /// End the owner's grant, and any up to this token that is still on its way.
     End(Grant),
@@ -61,12 +71,60 @@ pub enum Decision {
     No,
     /// The lock is free, but it has seen this token.
     Below(u64),
-    /// The lock is free, but the token is too far from the server's time, which is this.
+    /// The token or the fence is too far from the server's time, which is this.
     OffTime(u64),
 }
 
+impl LockRecord {
+    /// Decides at `now`, the server's time in microseconds. The caller must first remove a grant that has expired.
+    pub fn decide(&mut self, action: Action, now: u64) -> Decision {
+        let LockState { held, fence } = self.state;
+        let window = micros(TOKEN_WINDOW);
+        match action {
+            Action::Acquire(grant) | Action::Extend(grant) | Action::Restore(grant) if held == Some(grant) => {
+                Decision::Yes
+            }
+            Action::Extend(_) => Decision::No,
+            // Also for a held lock, so that the client corrects its token before withdrawing it raises the fence.
+            Action::Acquire(grant) if grant.token.abs_diff(now) > window => Decision::OffTime(now),
+            Action::Acquire(grant) | Action::Restore(grant) if held.is_some_and(|held| held.owner != grant.owner) => {
+                Decision::No
+            }
+            // No token within the window is above this fence.
+            Action::Acquire(_) if fence >= now + window => Decision::OffTime(now),
+            Action::Restore(grant) if held.is_none() => self.grant(grant, self.ended),
+            Action::Acquire(grant) | Action::Restore(grant) => self.grant(grant, fence),
+            Action::Withdraw(grant) => self.remove(|held| held == grant, grant.token, 0, now),
+            Action::End(grant) => self.remove(|held| held.owner == grant.owner, grant.token, grant.token, now),
+            Action::TakeAway(only) => {
+                let token = only.or(held.map(|held| held.token)).unwrap_or(0);
+                self.remove(|held| held.token == token, token, token, now)
+            }
+        }
+    }
+
+    fn grant(&mut self, grant: Grant, above: u64) -> Decision {
+        if grant.token <= above {
+            return Decision::Below(self.state.fence);
+        }
+        self.state = LockState { held: Some(grant), fence: self.state.fence.max(grant.token) };
+        Decision::Yes
+    }
+
+    /// Removes a matching grant, rejects proposals up to `proposed`, and blocks restores up to `granted`.
+    fn remove(&mut self, matches: impl Fn(Grant) -> bool, proposed: u64, granted: u64, now: u64) -> Decision {
+        // The window rejects a token that is too far ahead. As a fence, it would block all clients.
+        let proposed = if proposed > now + micros(FENCE_AHEAD) { now } else { proposed };
+        self.state.fence = self.state.fence.max(proposed);
+        if granted <= self.state.fence {
+            self.ended = self.ended.max(granted);
+        }
+        if self.state.held.take_if(|held| matches(*held)).is_some() { Decision::Yes } else { Decision::No }
+    }
+}
+
 impl LockState {
-    /// Decides at `now`, the server's time in microseconds. A grant that has expired must have been removed before.
+    /// Like [`LockRecord::decide`], by the rules of 064b90e: any fence at or above a grant's token blocks its restore.
     pub fn decide(&mut self, action: Action, now: u64) -> Decision {
         match action {
             Action::Acquire(grant) | Action::Extend(grant) | Action::Restore(grant) if self.held == Some(grant) => {

@@ -1,17 +1,10 @@
-//! Every order of events with two clients and three servers: at most one holds the lock, and tokens rise. Each flaw
-//! that the protocol once had is found again.
-//!
-//! Servers restart without their data again and again, but never a majority of them within one lease. What is sent may get lost or
-//! arrive late. Time goes in steps, and the longest lease has two of them.
-#![allow(clippy::unwrap_used, reason = "a test that fails")]
-
+//! The steps and the properties of the model.
 use lock_core::OwnerId;
 use lock_redlock::majority::{Votes, majority};
-use lock_redlock::rules::{Action, Decision, Grant, LockState};
-use stateright::{Checker, HasDiscoveries, Model, Property};
+use lock_redlock::rules::{Action, Decision, Grant};
+use stateright::{Model, Property};
 
-/// The longest lease, in steps of time.
-const LEASE: u8 = 2;
+use crate::state::{CLIENTS, Client, LEASE, Round, Server, State};
 
 /// A step in microseconds, as tokens count.
 const STEP: u64 = 30_000_000;
@@ -19,30 +12,32 @@ const STEP: u64 = 30_000_000;
 /// By how much a client's clock may be wrong: as much as a server tolerates.
 const CLOCK_ERROR: u64 = 10_000_000;
 
-const CLIENTS: usize = 2;
-
 /// Two clients that want one lock.
 #[derive(Clone, Copy, Debug)]
-struct Redlock {
-    servers: usize,
+pub(crate) struct Redlock {
+    pub(crate) servers: usize,
     /// Whether the servers have just been started for the first time. If not, they have been up for long.
-    are_new: bool,
-    watched: Watched,
-    flaw: Option<Flaw>,
+    pub(crate) are_new: bool,
+    /// The client that follows the rules of 064b90e, if any.
+    pub(crate) legacy: Option<usize>,
+    pub(crate) watched: Watched,
+    pub(crate) flaw: Option<Flaw>,
 }
 
-/// What is checked. Both together are too much for one run.
+/// What is checked. All together are too much for one run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Watched {
+pub(crate) enum Watched {
     /// Who holds the lock, while clients extend it for ever.
     Holders,
     /// The tokens, while clients whose clocks are wrong take the lock and let go of it, within a few leases.
     Tokens,
+    /// Holders and restores, while one client extends the lock and the other withdraws or releases at any server.
+    Restores,
 }
 
 /// What the protocol would be without one of its rules.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Flaw {
+pub(crate) enum Flaw {
     /// An extension counts the votes of any majority, also of servers that have just started.
     YoungVotesExtend,
     /// A server's own age is believed, and it counts a step that is not over.
@@ -53,53 +48,14 @@ enum Flaw {
     NoFence,
     /// A server grants a token however far it is from its own time.
     NoWindow,
+    /// A proposal blocks the restore of all lower tokens, as in 064b90e.
+    FenceBlocksRestore,
+    /// A fence that a 064b90e client has raised does not block a restore.
+    LegacyFenceIgnored,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-struct State {
-    /// Only the check of the tokens needs it.
-    now: u8,
-    /// Sorted: it does not matter which server is which.
-    servers: Vec<Server>,
-    clients: [Client; CLIENTS],
-    /// The tokens that were granted, if they are checked.
-    granted: Vec<u64>,
-    have_fallen: bool,
-}
-
-#[derive(Clone, Debug, Default, PartialEq, Eq, Hash, PartialOrd, Ord)]
-struct Server {
-    record: LockState,
-    /// What is left of the grant.
-    left: u8,
-    /// How long it has been up since it lost its memory, but no more than a lease.
-    age: u8,
-    memory: u8,
-    /// What each client has sent that has not arrived yet.
-    asked: [Option<Action>; CLIENTS],
-    restores: [Option<Grant>; CLIENTS],
-}
-
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
-struct Client {
-    has_tried: bool,
-    round: Option<Round>,
-    /// What is left of its lease by its own clock.
-    lease: Option<(Grant, u8)>,
-}
-
-/// A request that is put to the vote.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-struct Round {
-    grant: Grant,
-    age: u8,
-    votes: Votes,
-    /// The highest token that was granted before it.
-    above: u64,
-}
-
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
-enum Step {
+pub(crate) enum Step {
     /// A step of time passes.
     Pass,
     Acquire {
@@ -122,9 +78,10 @@ enum Step {
         server: usize,
         client: usize,
     },
-    /// A server is told that a grant has ended.
+    /// A release or a withdrawal arrives.
     End {
         server: usize,
+        client: usize,
     },
     Restart {
         server: usize,
@@ -143,26 +100,48 @@ impl Redlock {
     fn tokens(&self, client: usize, now: u8) -> Vec<u64> {
         let time = u64::from(now) * STEP + client as u64;
         match self.watched {
-            Watched::Holders => vec![time],
+            Watched::Holders | Watched::Restores => vec![time],
             Watched::Tokens if self.has(Flaw::NoWindow) => vec![time - 3 * STEP, time],
             Watched::Tokens => vec![time - CLOCK_ERROR, time + CLOCK_ERROR],
         }
     }
 
-    fn decide(&self, server: &mut Server, action: Action, now: u8, lease: u8) -> bool {
+    fn decide(&self, server: &mut Server, action: Action, now: u8, client: usize) -> bool {
         let mut time = u64::from(now) * STEP;
         match action {
-            Action::Acquire(_) if self.has(Flaw::NoFence) => server.record.fence = 0,
+            Action::Acquire(_) if self.has(Flaw::NoFence) => server.record.state.fence = 0,
             Action::Acquire(grant) if self.has(Flaw::NoWindow) => time = grant.token,
+            Action::Restore(_) if self.has(Flaw::FenceBlocksRestore) => server.record.ended = server.record.state.fence,
             _ => {}
         }
-        let said_yes = server.record.decide(action, time) == Decision::Yes;
-        server.left = match server.record.held {
+        let record = &mut server.record;
+        let fence = record.state.fence;
+        let is_legacy = self.legacy == Some(client);
+        let decision = if is_legacy { record.state.decide(action, time) } else { record.decide(action, time) };
+        if is_legacy && record.state.fence != fence {
+            server.blocked = record.state.fence;
+            // The script has overwritten the key that holds both numbers.
+            if !self.has(Flaw::LegacyFenceIgnored) {
+                record.ended = record.state.fence;
+            }
+        } else if !is_legacy && let Action::End(grant) = action {
+            server.blocked = server.blocked.max(grant.token);
+        }
+        let said_yes = decision == Decision::Yes;
+        server.left = match record.state.held {
             None => 0,
-            Some(_) if said_yes => server.left.max(lease),
+            Some(_) if said_yes => server.left.max(self.lease_of(client)),
             Some(_) => server.left,
         };
         said_yes
+    }
+
+    /// Returns whether `server` would accept a restore of the client's proposal once its lock is free.
+    fn would_restore(&self, state: &State, server: &Server, client: usize) -> bool {
+        let mut server = server.clone();
+        server.record.state.held = None;
+        let proposal = state.clients[client].proposal;
+        proposal.is_some_and(|grant| self.decide(&mut server, Action::Restore(grant), state.now, client))
     }
 
     /// A server's yes reaches its client, which may have the lock now.
@@ -178,13 +157,11 @@ impl Redlock {
         let left = self.lease_of(client).saturating_sub(round.age);
         let is_in_time = left > 0 && (asking.lease.is_some() || matches!(action, Action::Acquire(_)));
         asking.lease = is_in_time.then_some((grant, left));
+        asking.was_granted = true;
         let above = asking.round.take().unwrap().above;
         for server in &mut state.servers {
             // What is still on its way can only bring the grant to a server that lacks it, as restoring it does.
             server.asked[client] = None;
-            if server.record.held.is_none() {
-                server.restores[client] = Some(grant);
-            }
         }
         if let Action::Acquire(_) = action
             && self.watched == Watched::Tokens
@@ -193,30 +170,6 @@ impl Redlock {
             state.granted.push(grant.token);
             state.granted.sort_unstable();
         }
-    }
-}
-
-impl State {
-    fn pass(&mut self) {
-        for server in &mut self.servers {
-            (server.age, server.memory) = (LEASE.min(server.age + 1), LEASE.min(server.memory + 1));
-            server.left = server.left.saturating_sub(1);
-            server.record.held.take_if(|_| server.left == 0);
-        }
-        for client in &mut self.clients {
-            client.lease = client.lease.and_then(|(grant, left)| Some((grant, left - 1)).filter(|(_, left)| *left > 0));
-            if let Some(round) = &mut client.round {
-                round.age += 1;
-            }
-            // Later it is given up, but the lock's safety does not depend on that.
-            client.round.take_if(|round| round.age == LEASE);
-        }
-    }
-
-    /// Whether a client still wants or has what was granted to it.
-    fn is_wanted(&self, held: Grant) -> bool {
-        let wanted = |client: &Client| client.round.map(|round| round.grant).or(client.lease.map(|(grant, _)| grant));
-        self.clients.iter().any(|client| wanted(client) == Some(held))
     }
 }
 
@@ -231,12 +184,12 @@ impl Model for Redlock {
     }
 
     fn actions(&self, state: &State, steps: &mut Vec<Step>) {
-        let is_through = |client: &Client| client.has_tried && client.round.is_none() && client.lease.is_none();
-        let through = state.clients.iter().filter(|client| is_through(client)).count();
+        let through = state.clients.iter().filter_map(Client::cleanup).count();
         // One restart alone does no harm, and after a few leases nobody remembers a token.
         let is_over = match self.watched {
             Watched::Holders => through > 0,
             Watched::Tokens => through == CLIENTS || state.now == 7,
+            Watched::Restores => through == CLIENTS,
         };
         if is_over {
             return;
@@ -244,12 +197,14 @@ impl Model for Redlock {
         steps.push(Step::Pass);
         for (number, client) in state.clients.iter().enumerate() {
             let is_busy = client.round.is_some() || client.lease.is_some();
-            if !client.has_tried {
+            if client.proposal.is_none() {
                 let tokens = self.tokens(number, state.now).into_iter();
                 steps.extend(tokens.map(|token| Step::Acquire { client: number, token }));
-            } else if is_busy && self.watched == Watched::Tokens {
+            }
+            if is_busy && self.watched != Watched::Holders {
                 steps.push(Step::Leave { client: number });
-            } else if is_busy && client.round.is_none() {
+            }
+            if is_busy && client.round.is_none() && self.watched != Watched::Tokens {
                 steps.push(Step::Extend { client: number });
             }
         }
@@ -259,12 +214,15 @@ impl Model for Redlock {
                 if server.asked[client].is_some() {
                     steps.push(Step::Arrive { server: number, client });
                 }
-                if server.restores[client].is_some() {
+                let held = server.record.state.held;
+                let sender = &state.clients[client];
+                // A real holder restores only after an extension, but safety does not depend on that.
+                if sender.lease.is_some() && held.is_none() {
                     steps.push(Step::Restore { server: number, client });
                 }
-            }
-            if server.record.held.is_some_and(|held| !state.is_wanted(held)) {
-                steps.push(Step::End { server: number });
+                if sender.cleanup().is_some() && (held == sender.proposal || self.watched == Watched::Restores) {
+                    steps.push(Step::End { server: number, client });
+                }
             }
             if forgetful + usize::from(server.memory == LEASE) < majority(self.servers) {
                 steps.push(Step::Restart { server: number });
@@ -283,14 +241,14 @@ impl Model for Redlock {
                 let grant = Grant { owner: format!("{client:032x}").parse::<OwnerId>().unwrap(), token };
                 let above = state.granted.last().copied().unwrap_or(0);
                 let round = Some(Round { grant, age: 0, votes: Votes::default(), above });
-                state.clients[client] = Client { has_tried: true, round, lease: None };
+                state.clients[client] = Client { proposal: Some(grant), round, ..Client::default() };
                 state.servers.iter_mut().for_each(|server| server.asked[client] = Some(Action::Acquire(grant)));
             }
             Step::Extend { client } => {
                 let (grant, _) = state.clients[client].lease?;
                 state.clients[client].round = Some(Round { grant, age: 0, votes: Votes::default(), above: 0 });
                 // The others say no. One that gets the grant back in time was asked after that.
-                let have_it = state.servers.iter_mut().filter(|server| server.record.held == Some(grant));
+                let have_it = state.servers.iter_mut().filter(|server| server.record.state.held == Some(grant));
                 have_it.for_each(|server| server.asked[client] = Some(Action::Extend(grant)));
             }
             Step::Leave { client } => (state.clients[client].round, state.clients[client].lease) = (None, None),
@@ -299,29 +257,22 @@ impl Model for Redlock {
                 let action = server.asked[client].take()?;
                 let age = server.age + u8::from(self.has(Flaw::UptimeAtItsWord));
                 let counts_anyway = matches!(action, Action::Extend(_)) && self.has(Flaw::YoungVotesExtend);
-                if self.decide(server, action, last.now, self.lease_of(client)) {
+                if self.decide(server, action, last.now, client) {
                     self.count(&mut state, client, action, age >= LEASE || counts_anyway);
                 }
             }
             Step::Restore { server, client } => {
-                let server = &mut state.servers[server];
-                let grant = server.restores[client].take()?;
-                self.decide(server, Action::Restore(grant), last.now, self.lease_of(client));
+                let (grant, _) = last.clients[client].lease?;
+                self.decide(&mut state.servers[server], Action::Restore(grant), last.now, client);
             }
-            Step::End { server } => {
-                let held = state.servers[server].record.held?;
-                self.decide(&mut state.servers[server], Action::End(held), last.now, 0);
+            Step::End { server, client } => {
+                self.decide(&mut state.servers[server], last.clients[client].cleanup()?, last.now, client);
             }
-            Step::Restart { server } => {
-                // What is sent only now reaches the new one.
-                let restores = state.servers[server].restores;
-                state.servers[server] = Server { restores, ..Server::default() };
-            }
+            Step::Restart { server } => state.servers[server] = Server::default(),
         }
         for (number, client) in state.clients.iter().enumerate() {
             // Nothing matters any more of a client that neither asks nor holds.
             for server in state.servers.iter_mut().filter(|_| client.lease.is_none()) {
-                server.restores[number] = None;
                 server.asked[number].take_if(|_| client.round.is_none());
             }
         }
@@ -335,65 +286,24 @@ impl Model for Redlock {
                 state.clients.iter().filter(|client| client.lease.is_some()).count() < 2
             }),
             Property::always("tokens rise", |_, state: &State| !state.have_fallen),
+            // Liveness: a holder sends a restore after each extension, so a server that always accepts it is repaired.
+            Property::always("every server accepts the holder's restore", |model: &Self, state: &State| {
+                let granted = (0..CLIENTS).filter(|client| state.clients[*client].was_granted);
+                let newest = granted.max_by_key(|client| state.clients[*client].proposal.map(|grant| grant.token));
+                let is_accepted =
+                    |holder| state.servers.iter().all(|server| model.would_restore(state, server, holder));
+                model.watched != Watched::Restores
+                    || model.legacy.is_some()
+                    || newest.filter(|client| state.clients[*client].lease.is_some()).is_none_or(is_accepted)
+            }),
+            Property::always("an ended grant is not restored", |model: &Self, state: &State| {
+                let revives = |server: &Server, client: usize| {
+                    state.clients[client].proposal.is_some_and(|grant| grant.token <= server.blocked)
+                        && model.would_restore(state, server, client)
+                };
+                model.watched != Watched::Restores
+                    || !state.servers.iter().any(|server| (0..CLIENTS).any(|client| revives(server, client)))
+            }),
         ]
     }
-}
-
-/// Checks everything that can happen. `None` if nothing goes wrong.
-fn violation(servers: usize, are_new: bool, watched: Watched, flaw: Option<Flaw>) -> Option<String> {
-    let checker =
-        Redlock { servers, are_new, watched, flaw }.checker().threads(2).finish_when(HasDiscoveries::AnyFailures);
-    let checker = checker.spawn_bfs().join();
-    println!("{watched:?}, new servers: {are_new}: {} states", checker.unique_state_count());
-    let mut found = checker.discoveries().into_iter();
-    found.next().map(|(broken, path)| format!("{broken}: {:#?}", path.into_actions()))
-}
-
-fn assert_sound(servers: usize) {
-    for (watched, are_new) in
-        [(Watched::Holders, false), (Watched::Holders, true), (Watched::Tokens, false), (Watched::Tokens, true)]
-    {
-        assert_eq!(violation(servers, are_new, watched, None), None);
-    }
-}
-
-#[test]
-fn of_three_servers_one_may_restart_at_any_time() {
-    assert_sound(3);
-}
-
-#[test]
-#[ignore = "it takes minutes; `scripts/test --full` runs it"]
-fn of_five_servers_two_may_restart_at_any_time() {
-    assert_sound(5);
-}
-
-fn assert_breaks(flaw: Flaw, watched: Watched, broken: &str) {
-    let found = violation(3, false, watched, Some(flaw)).expect("nothing is wrong without this rule");
-    assert!(found.starts_with(broken), "{found}");
-}
-
-#[test]
-fn two_hold_the_lock_when_the_votes_of_new_servers_extend_it() {
-    assert_breaks(Flaw::YoungVotesExtend, Watched::Holders, "at most one holds the lock");
-}
-
-#[test]
-fn two_hold_the_lock_when_a_server_is_taken_for_as_old_as_it_says() {
-    assert_breaks(Flaw::UptimeAtItsWord, Watched::Holders, "at most one holds the lock");
-}
-
-#[test]
-fn two_hold_the_lock_when_one_has_a_longer_lease_than_others_expect() {
-    assert_breaks(Flaw::LongerLease, Watched::Holders, "at most one holds the lock");
-}
-
-#[test]
-fn tokens_fall_when_a_server_grants_one_below_its_fence() {
-    assert_breaks(Flaw::NoFence, Watched::Tokens, "tokens rise");
-}
-
-#[test]
-fn tokens_fall_when_a_server_grants_one_that_is_far_from_its_time() {
-    assert_breaks(Flaw::NoWindow, Watched::Tokens, "tokens rise");
 }
