@@ -150,7 +150,7 @@ impl Schemes {
         let config = config.into();
         let locks = settings(self.builder(&config)?).build();
         let url = truncate(&format!("{:#}", config.url()?), URL_LIMIT);
-        for finding in locks.preflight().await.map_err(|error| error.in_context(&url))? {
+        for finding in locks.quick_preflight().await.map_err(|error| error.in_context(&url))? {
             let (check, found) = (finding.check, finding.found.as_str());
             let (consequence, remedy) = (finding.consequence.as_str(), finding.remedy.as_str());
             if finding.level == Level::Warning {

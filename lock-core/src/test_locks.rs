@@ -257,6 +257,10 @@ impl Backend for TestLocks {
         self.memory.preflight(ttl).await
     }
 
+    async fn quick_preflight(&self, ttl: Duration) -> Vec<Finding> {
+        self.memory.quick_preflight(ttl).await
+    }
+
     async fn close(&self) {
         self.memory.close().await;
     }

@@ -84,6 +84,10 @@ impl Backend for RedisBackend {
         self.server.preflight(async |claim| claim.try_out(self).await).await
     }
 
+    async fn quick_preflight(&self, _: Duration) -> Vec<Finding> {
+        self.server.run_preflight(true, async |claim| claim.try_out(self).await).await
+    }
+
     async fn close(&self) {
         self.server.close();
     }

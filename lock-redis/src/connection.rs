@@ -6,20 +6,22 @@ use std::time::Duration;
 
 use lock_core::internal::{URL_LIMIT, quoted, truncate};
 use lock_core::{Error, ErrorKind, Result};
-use redis::{Cmd, RedisResult, ServerErrorKind, Value};
+use redis::{Cmd, FromRedisValue, RedisResult, ServerErrorKind, Value};
 use tokio::runtime::Handle;
-use tokio::sync::OnceCell;
-use tokio::time::timeout;
+use tokio::sync::{Mutex, OnceCell};
+use tokio::time::{Instant, timeout_at};
 
 use crate::RedisConfig;
 use crate::config::Endpoint;
 use crate::dial::{Wire, dial};
-use crate::error::{explained, wants_another_connection};
+use crate::error::{classify, wants_another_connection};
+use crate::info::Info;
+use crate::liveness::Liveness;
 use crate::script::{Script, Word};
 use crate::server_run::ServerRun;
 use crate::subscriptions::Subscriptions;
 
-/// After how long without an answer later requests use another connection, unless the request sets a shorter time.
+/// How long a response may be overdue before the connection counts as stalled, unless the request sets a shorter time.
 pub(crate) const PATIENCE: Duration = Duration::from_millis(500);
 
 /// How long to wait for an answer. A server that takes longer is useless, and the core asks again.
@@ -32,7 +34,10 @@ pub struct Connection {
     pub(crate) subscriptions: Arc<Subscriptions>,
     /// Whether a check is under way that the server still answers.
     is_tried: AtomicBool,
+    liveness: Liveness,
     server_run: OnceCell<ServerRun>,
+    /// When the server's settings were last read, and whether they were safe for locks.
+    pub(crate) settings: Mutex<Option<(Instant, Result<()>)>>,
 }
 
 impl Connection {
@@ -41,7 +46,36 @@ impl Connection {
         let told = Arc::clone(&subscriptions);
         let wire = dial(config, move |push| told.push(push)).await?;
         let (endpoint, server_run) = (config.endpoint.clone(), OnceCell::new());
-        Ok(Arc::new(Self { endpoint, wire, subscriptions, is_tried: AtomicBool::new(false), server_run }))
+        Ok(Arc::new(Self {
+            endpoint,
+            wire,
+            subscriptions,
+            is_tried: AtomicBool::new(false),
+            liveness: Liveness::new(),
+            server_run,
+            settings: Mutex::default(),
+        }))
+    }
+
+    /// Opens a new connection, unless this one has only stalled and responds first.
+    pub(crate) async fn recover_or_replace(self: Arc<Self>, config: &RedisConfig) -> Result<Arc<Self>> {
+        let mut open = pin!(Self::open(config));
+        let opened = tokio::select! {
+            biased;
+            () = self.liveness.recovered() => if self.has_ended() { open.await } else { return Ok(self) },
+            opened = &mut open => opened,
+        };
+        // An overloaded server may refuse new connections, and still serve this one.
+        if opened.is_err() && !self.has_ended() {
+            return Ok(self);
+        }
+        self.subscriptions.end();
+        opened
+    }
+
+    /// Returns whether a new request should use this connection.
+    pub(crate) fn is_healthy(&self) -> bool {
+        !self.has_ended() && !self.liveness.is_stalled()
     }
 
     /// Whether it broke or was given up. Requests over it may still be answered.
@@ -49,8 +83,8 @@ impl Connection {
         self.subscriptions.have_ended()
     }
 
-    /// Runs a script, by its hash if the server knows it. After `patience`, other callers get another connection, while
-    /// this one still waits for its answer.
+    /// Runs a script, by its hash if the server knows it. Once the response is overdue by `patience`, other callers
+    /// try a new connection.
     ///
     /// # Errors
     ///
@@ -79,14 +113,27 @@ impl Connection {
     ///
     /// Why the server did not say.
     pub async fn server_run(self: &Arc<Self>) -> Result<&ServerRun> {
-        let ask = async || {
-            let mut info = redis::cmd("INFO");
-            let answer = self.send(info.arg("server"), PATIENCE).await?;
-            ServerRun::read(&redis::from_redis_value::<String>(answer).map_err(|error| explained(error.into()))?)
-        };
+        let ask = async || ServerRun::read(&self.info(Some("server")).await?);
         // It was no request about a lock.
         let run = self.server_run.get_or_try_init(ask).await;
         run.map_err(|error: Error| error.without_effect().in_context(&self.endpoint))
+    }
+
+    /// Reads one section of `INFO`, or the default sections.
+    pub(crate) async fn info(self: &Arc<Self>, section: Option<&str>) -> Result<Info> {
+        self.query::<String>(redis::cmd("INFO").arg(section)).await.map(Info)
+    }
+
+    /// Reads the server's wall clock, in microseconds since the Unix epoch.
+    #[doc(hidden)]
+    pub async fn time(self: &Arc<Self>) -> Result<u64> {
+        let time = self.query::<(u32, u32)>(&redis::cmd("TIME")).await;
+        let (seconds, micros) = time.map_err(|error| error.in_context(&self.endpoint))?;
+        Ok(u64::from(seconds) * 1_000_000 + u64::from(micros))
+    }
+
+    async fn query<T: FromRedisValue>(self: &Arc<Self>, command: &Cmd) -> Result<T> {
+        redis::from_redis_value(self.send(command, PATIENCE).await?).map_err(|error| classify(error.into()))
     }
 
     /// Adds the server and the key to an error.
@@ -98,8 +145,7 @@ impl Connection {
         ))
     }
 
-    /// Sends a command. After `patience`, other callers get another connection, while this one still waits for its
-    /// answer.
+    /// Sends a command. Once the response is overdue by `patience`, other callers try a new connection.
     pub(crate) async fn send(self: &Arc<Self>, command: &Cmd, patience: Duration) -> Result<Value, Unanswered> {
         let mut redis = self.wire.redis.clone();
         self.answer(command.query_async(&mut redis), patience).await
@@ -121,36 +167,43 @@ impl Connection {
         answer: impl Future<Output = RedisResult<T>>,
         patience: Duration,
     ) -> Result<T, Unanswered> {
-        let mut answer = pin!(answer);
+        let mut response = pin!(answer);
         let _request = Arc::clone(&self.wire.requests);
         let under_way = UnderWay(self);
-        let answered = match timeout(patience, &mut answer).await {
-            Ok(answered) => Ok(answered),
-            Err(_) => {
-                self.subscriptions.end();
-                timeout(LIMIT.saturating_sub(patience), answer).await
+        let sent = Instant::now();
+        let deadline = sent + LIMIT;
+        let overdue = || self.liveness.expected(sent) + patience.min(LIMIT);
+        let mut check_at = overdue();
+        let result = loop {
+            if let Ok(result) = timeout_at(check_at.min(deadline), &mut response).await {
+                if result.as_ref().is_err_and(wants_another_connection) {
+                    self.subscriptions.end();
+                }
+                self.liveness.record_response(sent);
+                break result.map_err(Unanswered::Error);
+            }
+            if check_at >= deadline {
+                if self.liveness.is_stalled() || !self.liveness.has_responded_since(sent) {
+                    self.subscriptions.end();
+                }
+                break Err(Unanswered::Silence);
+            }
+            // Responses to earlier requests may have arrived in the meantime.
+            check_at = overdue();
+            if check_at <= Instant::now() {
+                self.liveness.record_stall();
+                check_at = deadline;
             }
         };
         // The request has ended, one way or another.
         std::mem::forget(under_way);
-        match answered {
-            Ok(Ok(answer)) => Ok(answer),
-            Ok(Err(error)) => {
-                if wants_another_connection(&error) {
-                    self.subscriptions.end();
-                }
-                Err(Unanswered::Error(error))
-            }
-            Err(_) => Err(Unanswered::Silence),
-        }
+        result
     }
 
     /// Finds out whether the server still answers over this connection.
     async fn try_out(self: Arc<Self>) {
-        let mut redis = self.wire.redis.clone();
-        if timeout(PATIENCE, redis::cmd("PING").query_async::<Value>(&mut redis)).await.is_err() {
-            self.subscriptions.end();
-        }
+        // Only the timing matters, which `send` records.
+        let _ = self.send(&redis::cmd("PING"), PATIENCE).await;
         self.is_tried.store(false, Ordering::Relaxed);
     }
 }
@@ -190,7 +243,7 @@ pub(crate) enum Unanswered {
 impl From<Unanswered> for Error {
     fn from(unanswered: Unanswered) -> Self {
         match unanswered {
-            Unanswered::Error(error) => explained(error),
+            Unanswered::Error(error) => classify(error),
             Unanswered::Silence => Self::new(ErrorKind::Unavailable, format!("no answer within {LIMIT:?}")),
         }
     }

@@ -1,10 +1,11 @@
 use std::collections::BTreeMap;
 use std::sync::LazyLock;
 
+use lock_core::internal::report_progress;
 use lock_core::{LockName, Result};
 
 use crate::connection::PATIENCE;
-use crate::error::explained;
+use crate::error::classify;
 use crate::script::{Script, Word};
 use crate::server::{Server, values};
 use crate::stored_grant::StoredGrant;
@@ -40,14 +41,16 @@ impl Server {
             scan.arg(&cursor).arg("MATCH").arg(&pattern).arg("COUNT").arg(SCANNED).arg("TYPE").arg("string");
             let connection = self.connection().await?;
             let (next, keys): (String, Vec<Vec<u8>>) = match connection.send(&scan, PATIENCE).await {
-                Ok(answer) => redis::from_redis_value(answer).map_err(|error| explained(error.into()))?,
+                Ok(answer) => redis::from_redis_value(answer).map_err(|error| classify(error.into()))?,
                 Err(error) => return Err(connection.explain(error, &pattern)),
             };
+            report_progress();
             let names = keys.iter().filter_map(|key| self.keys().name(key)).collect::<Vec<_>>();
             if !names.is_empty() {
                 let keys = names.iter().map(|name| self.keys().lock(name)).collect::<Vec<_>>();
                 let keys = keys.iter().map(|key| key as Word<'_>).collect::<Vec<_>>();
                 let mut answer = values(self.run(&INSPECT, &keys, &[], PATIENCE).await?)?;
+                report_progress();
                 for name in &names {
                     // A lock that was released since then has none.
                     if let Some(stored) = StoredGrant::read(&mut answer) {

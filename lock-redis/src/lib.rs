@@ -90,20 +90,26 @@
 //! | `prefix=app:` | [`with_prefix`](RedisConfig::with_prefix) | `lock:` |
 //! | `eviction=allowed` | [`with_eviction_allowed`](RedisConfig::with_eviction_allowed) | a server that throws keys away is refused |
 //!
-//! The server has to be Redis 6.0 or newer, or Valkey. Sentinel, Cluster and replicas are not supported yet. The user needs the right to the commands
-//! above and to `INFO`, for keys and channels that begin with the prefix. [`preflight`](lock_core::Backend::preflight) tries them out.
+//! The server has to be Redis 6.0 or newer, or Valkey. Sentinel, Cluster and replicas are not supported yet.
+//! The manual lists the required permissions in `docs/redis.md`, and [`preflight`](lock_core::Backend::preflight)
+//! checks them.
 mod backend;
 mod config;
 mod connection;
 mod dial;
 mod error;
+mod error_response;
+mod info;
 mod inspect;
 mod keys;
+mod liveness;
 mod preflight;
+mod probes;
 mod protocol;
 mod script;
 mod server;
 mod server_run;
+mod settings;
 mod stored_grant;
 mod subscriptions;
 mod watch;

@@ -69,7 +69,7 @@ impl Server {
 
     fn present(&self) -> Option<Arc<Connection>> {
         match &*self.kept().as_ref()?.borrow() {
-            Some(Ok(connection)) if !connection.has_ended() => Some(Arc::clone(connection)),
+            Some(Ok(connection)) if connection.is_healthy() => Some(Arc::clone(connection)),
             _ => None,
         }
     }
@@ -87,7 +87,7 @@ impl Server {
         let mut kept = self.kept();
         let is_of_use = |dialed: &&Dialed| match &*dialed.borrow() {
             None => dialed.has_changed().is_ok(),
-            Some(Ok(connection)) => !connection.has_ended(),
+            Some(Ok(connection)) => connection.is_healthy(),
             Some(Err(_)) => false,
         };
         if let Some(dialed) = kept.as_ref().filter(is_of_use) {
@@ -95,8 +95,15 @@ impl Server {
         }
         let (sender, dialed) = watch::channel(None);
         let config = Arc::clone(&self.config);
+        let previous = kept.as_ref().and_then(|dialed| dialed.borrow().clone()?.ok());
         // In a task: the caller that needed it first may go away, and others wait for it too.
-        tokio::spawn(async move { sender.send_replace(Some(Connection::open(&config).await)) });
+        tokio::spawn(async move {
+            let connection = match previous {
+                Some(previous) => previous.recover_or_replace(&config).await,
+                None => Connection::open(&config).await,
+            };
+            sender.send_replace(Some(connection))
+        });
         kept.insert(dialed).clone()
     }
 

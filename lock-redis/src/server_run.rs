@@ -1,7 +1,8 @@
-use std::collections::HashMap;
 use std::time::Duration;
 
 use lock_core::{BootTime, Clock, Error, ErrorKind, Result};
+
+use crate::info::Info;
 
 /// One run of a server, from its start to its end. Whatever it has in memory is not older than that.
 #[derive(Clone, Debug)]
@@ -23,14 +24,15 @@ impl ServerRun {
     }
 
     /// Reads what the server has just said about itself.
-    pub(crate) fn read(info: &str) -> Result<Self> {
-        let info: HashMap<_, _> = info.lines().filter_map(|line| line.trim_end().split_once(':')).collect();
-        let uptime = info.get("uptime_in_seconds").and_then(|uptime| uptime.parse().ok()).map(Duration::from_secs);
+    pub(crate) fn read(info: &Info) -> Result<Self> {
+        let uptime = info.get("uptime_in_seconds").and_then(|uptime| uptime.parse::<i64>().ok());
+        // The uptime is negative if the server's clock was set back past its start.
+        let uptime = uptime.map(|uptime| Duration::from_secs(uptime.try_into().unwrap_or(0)));
         let (Some(id), Some(uptime)) = (info.get("run_id"), uptime) else {
             let message = "INFO tells no run_id or no uptime_in_seconds; Redis 6.0 or Valkey is needed";
             return Err(Error::new(ErrorKind::Unsupported, message));
         };
-        Ok(Self { id: (*id).to_owned(), known: (uptime.saturating_sub(ROUNDING), Clock::system().now()) })
+        Ok(Self { id: id.to_owned(), known: (uptime.saturating_sub(ROUNDING), Clock::system().now()) })
     }
 }
 
@@ -40,10 +42,11 @@ mod tests {
 
     #[test]
     fn a_server_is_never_taken_for_older_than_it_is() {
-        let run = ServerRun::read("# Server\r\nrun_id:abc\r\nuptime_in_seconds:61\r\n").unwrap();
+        let read = |info: &str| ServerRun::read(&Info(info.to_owned()));
+        let run = read("# Server\r\nrun_id:abc\r\nuptime_in_seconds:61\r\n").unwrap();
         assert_eq!(run.id, "abc");
         assert!((60..70).contains(&run.age().as_secs()), "{:?}", run.age());
-        assert!(ServerRun::read("run_id:abc\r\nuptime_in_seconds:0\r\n").unwrap().age() < Duration::from_secs(10));
-        assert_eq!(ServerRun::read("run_id:abc\r\n").unwrap_err().kind(), ErrorKind::Unsupported);
+        assert!(read("run_id:abc\r\nuptime_in_seconds:0\r\n").unwrap().age() < Duration::from_secs(10));
+        assert_eq!(read("run_id:abc\r\n").unwrap_err().kind(), ErrorKind::Unsupported);
     }
 }

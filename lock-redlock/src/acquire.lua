@@ -1,51 +1,49 @@
--- Grants the lock, renews a grant or takes one back. Answers with what is left of it in ms. Else it says why not: with the lock's
--- value and what is left of it in ms, or for a free lock with its fence or the server's time, which the token has to fit.
+-- Acquires, extends or restores a grant, and returns its remaining time in ms. A refusal returns the lock's value and
+-- remaining time, or the fence or the server's time that the token has to fit. Follows record.lua.
 --
--- KEYS: the lock, and where a free one may be taken: its fence
--- ARGV: the owner, the token, the ttl in ms, and where a free one may be taken: what is to be said of the holder,
---       and for a new grant: how far its token may be from the server's time in microseconds
-local found = redis.call('MGET', unpack(KEYS))
-local held, fence = found[1], tonumber(found[2]) or 0
-local owner, token, ttl = ARGV[1] .. ' ', tonumber(ARGV[2]), tonumber(ARGV[3])
--- A restarted server is waited for no longer than that: whoever had a longer lease would not be alone.
+-- ARGV[2..4]: the owner, the token, the TTL in ms
+-- ARGV[5]: to acquire or restore, the description of the holder
+-- ARGV[6]: to acquire, how far the token may be from the server's time, in microseconds
+local owner = ARGV[2] .. ' '
+local grant = owner .. ARGV[3] .. ' '
+local token = tonumber(ARGV[3])
+local ttl = tonumber(ARGV[4])
+local about = ARGV[5]
+local window = tonumber(ARGV[6])
+-- A restarted server votes again after this time, so a longer lease would not be exclusive.
 if ttl > 60000 then
     return redis.error_reply('TOOLONG a lease has 60 s at most')
 end
+local left = held and redis.call('PTTL', KEYS[1]) or 0
+if held and held:sub(1, #grant) == grant then
+    if left < ttl then
+        redis.call('PEXPIRE', KEYS[2], retention + ttl)
+        redis.call('PEXPIRE', KEYS[1], ttl)
+    end
+    return math.max(left, ttl)
+end
+local now = window and server_time()
+if now and math.abs(token - now) > window then
+    return {'time', digits(now)}
+end
+if not about or (held and held:sub(1, #owner) ~= owner) then
+    return held and {held:sub(1, 65536), left} or {}
+end
+if now and fence >= now + window then
+    return {'time', digits(now)}
+end
+local ended = read_ended()
+if token <= ((window or held) and fence or ended) then
+    return {'below', digits(fence)}
+end
+-- This grant may replace an earlier one of the same claim, and must not shorten it.
+ttl = math.max(left, ttl)
+-- The lock comes last, so that an error leaves nothing that excludes other clients.
+write_fence(math.max(fence, token), ended, 'PX', retention + ttl)
 if held then
-    local left = redis.call('PTTL', KEYS[1])
-    local grant = owner .. ARGV[2] .. ' '
-    if held:sub(1, #grant) == grant then
-        if left < ttl then
-            redis.call('PEXPIRE', KEYS[1], ttl)
-            left = ttl
-        end
-        return left
-    end
-    if #KEYS == 1 or held:sub(1, #owner) ~= owner then
-        return {held:sub(1, 65536), left}
-    end
-    -- An earlier grant of the same claim makes room for this one, and lends it its life.
-    ttl = math.max(left, ttl)
-elseif #KEYS == 1 then
-    return {}
-end
-if token <= fence then
-    return {'below', string.format('%.0f', fence)}
-end
-if ARGV[5] then
-    local time = redis.call('TIME')
-    local now = time[1] * 1000000 + time[2]
-    if math.abs(token - now) > tonumber(ARGV[5]) then
-        return {'time', string.format('%.0f', now)}
-    end
-end
--- For a day, which is longer than any clock is set back. The lock comes last: an error before it leaves nothing that excludes anybody.
-redis.call('SET', KEYS[2], ARGV[2], 'PX', 86400000)
-held = owner .. ARGV[2] .. ' ' .. ARGV[4]
-if found[1] then
-    redis.call('SET', KEYS[1], held, 'PX', ttl)
-elseif not redis.call('SET', KEYS[1], held, 'NX', 'PX', ttl) then
-    -- MGET takes a key of another type for a free one. This says that it is none.
+    redis.call('SET', KEYS[1], grant .. about, 'PX', ttl)
+elseif not redis.call('SET', KEYS[1], grant .. about, 'NX', 'PX', ttl) then
+    -- MGET returns nil for a key of another type, whereas GET fails with WRONGTYPE.
     return redis.call('GET', KEYS[1])
 end
 return ttl

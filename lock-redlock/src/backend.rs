@@ -14,7 +14,7 @@ use crate::instance::Instance;
 use crate::member::Member;
 use crate::redis::Redis;
 use crate::tokens::Tokens;
-use crate::{RedlockConfig, inspect, preflight, protocol, watch};
+use crate::{RedlockConfig, acquire, inspect, preflight, protocol, watch};
 
 /// Locks that a majority of independent Redis or Valkey servers keeps.
 #[derive(Debug)]
@@ -86,7 +86,7 @@ impl<I: Instance> Backend for RedlockBackend<I> {
     }
 
     async fn try_acquire(&self, claim: &Claim) -> Result<Attempt> {
-        protocol::acquire(self, claim).await
+        acquire::acquire(self, claim).await
     }
 
     async fn extend(&self, claim: &Claim) -> Result<Extension> {
@@ -111,12 +111,15 @@ impl<I: Instance> Backend for RedlockBackend<I> {
 
     async fn list(&self, prefix: &str, after: Option<&LockName>) -> Result<Page<Holder>> {
         let found = inspect::list(self, prefix).await?.into_iter();
-        let found = found.filter(|(name, _)| after.is_none_or(|after| name > after));
-        Ok(Page::last(found.map(|(name, stored)| stored.holder(name)).collect()))
+        Ok(Page::last(found.filter(|holder| after.is_none_or(|after| holder.name > *after)).collect()))
     }
 
     async fn preflight(&self, _: Duration) -> Vec<Finding> {
         preflight::preflight(self).await
+    }
+
+    async fn quick_preflight(&self, _: Duration) -> Vec<Finding> {
+        preflight::quick_preflight(self).await
     }
 
     async fn close(&self) {

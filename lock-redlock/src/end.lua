@@ -1,28 +1,27 @@
--- Deletes the lock if its value fits, tells those who wait for it, and raises the fence. Answers 1 if it deleted something.
+-- Deletes the lock if its value matches, notifies the waiters, and rejects delayed requests. Returns 1 if it deleted
+-- the lock. Follows record.lua.
 --
--- KEYS: the lock, its fence
--- ARGV: the pattern that the value has to fit; the highest token that may still be on its way, or '' for that of the value; how far
---       ahead of the server's time the fence may be raised for it, in microseconds; and anything if a higher one shall not end
-local found = redis.call('MGET', unpack(KEYS))
-local held, fence = found[1], tonumber(found[2]) or 0
-local last = tonumber(ARGV[2])
-local fits = held and held:find(ARGV[1])
-local token = fits and tonumber(held:match('^%x+ (%d+) ')) or 0
-if ARGV[4] and token > last then
-    fits = false
+-- ARGV[2]: the pattern for the value
+-- ARGV[3]: the token of the grant that ends: 0 for none, or '' for that of the value
+-- ARGV[4]: the highest token of a proposal that may still be in flight
+-- ARGV[5]: how far ahead of the server's time the fence may be raised, in microseconds
+local matches = held and held:find(ARGV[2])
+local granted = tonumber(ARGV[3]) or (matches and tonumber(held:match('^%x+ (%d+) '))) or 0
+local proposed = math.max(granted, tonumber(ARGV[4]))
+local new_fence = fence
+if proposed > fence then
+    local now = server_time()
+    new_fence = math.max(fence, proposed > now + ARGV[5] and now or proposed)
 end
--- Nothing with such a token comes any more: no request that is still on its way, and nobody takes the grant back.
-last = last or token
-if last > fence then
-    local time = redis.call('TIME')
-    last = math.min(last, time[1] * 1000000 + time[2] + ARGV[3])
-    if last > fence then
-        redis.call('SET', KEYS[2], string.format('%.0f', last), 'PX', 86400000)
-    end
-end
-if fits then
+local ended = read_ended()
+local new_ended = granted <= new_fence and math.max(ended, granted) or ended
+if matches then
+    -- This comes first: a server that is out of memory allows SET only in a script that has already written.
     redis.call('DEL', KEYS[1])
-    -- Without the right to publish the lock is free all the same.
+    -- The lock is released even without the permission to publish.
     redis.pcall('PUBLISH', KEYS[1], '')
+    write_fence(new_fence, new_ended, 'PX', retention)
+elseif new_fence > fence or new_ended > ended then
+    write_fence(new_fence, new_ended, unpack(held and is_unexpired() and {'KEEPTTL'} or {'PX', retention}))
 end
-return fits and 1 or 0
+return matches and 1 or 0

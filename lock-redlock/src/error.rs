@@ -1,6 +1,15 @@
 use lock_core::{Error, ErrorKind};
 
-use crate::majority::Poll;
+use crate::answers::Answered;
+use crate::instance::{Answer, Vote};
+use crate::majority::{Poll, majority};
+
+/// Returns a permanent error if so many servers report one that no majority is left.
+pub(crate) fn permanent_error<T>(responses: &[Answered<T>]) -> Option<&Error> {
+    let errors = responses.iter().flatten().filter_map(|response| response.as_ref().err());
+    let mut permanent = errors.filter(|error| !matches!(error.kind(), ErrorKind::Unavailable | ErrorKind::Unexpected));
+    permanent.nth(responses.len() - majority(responses.len()))
+}
 
 impl<'a> Poll<'a> {
     fn errors(self) -> impl Iterator<Item = &'a Error> {
@@ -10,9 +19,7 @@ impl<'a> Poll<'a> {
     /// The reason why there is neither a yes nor a no. `names` are the servers as messages show them.
     pub(crate) fn unavailable(self, names: &[String]) -> Error {
         let servers = self.answered.len();
-        // If so many have refused for good that no majority is left, asking again won't help.
-        let is_final = |error: &&Error| !matches!(error.kind(), ErrorKind::Unavailable | ErrorKind::Unexpected);
-        if let Some(error) = self.errors().filter(is_final).nth(servers - self.majority()) {
+        if let Some(error) = permanent_error(self.answered) {
             return error.clone();
         }
         if self.servers_time().is_some() {
@@ -22,6 +29,7 @@ impl<'a> Poll<'a> {
         let missing = names.iter().zip(self.answered).filter_map(|(name, answer)| match answer {
             None => Some(format!("{name}: no answer yet")),
             Some(Err(error)) => Some(error.to_string()),
+            Some(Ok(Vote { answer: Answer::OffTime(_), .. })) => Some(format!("{name}: its clock or its fence is off")),
             Some(Ok(_)) => None,
         });
         let missing = missing.collect::<Vec<_>>().join("; ");

@@ -2,13 +2,20 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::stream::{self, FuturesUnordered};
+use futures_util::{FutureExt, StreamExt, TryStreamExt};
+use lock_core::internal::report_progress;
 use lock_core::{Error, ErrorKind, Holder, LockName, Result};
 use lock_redis::parts::StoredGrant;
 
 use crate::RedlockBackend;
 use crate::answers::Answered;
+use crate::error::permanent_error;
 use crate::instance::Instance;
 use crate::majority::most_common;
+
+/// How many locks a listing inspects concurrently.
+const CONCURRENT_INSPECTIONS: usize = 256;
 
 /// Tells who has the lock, or keeps everybody else from getting it.
 pub(crate) async fn inspect<I: Instance>(redlock: &RedlockBackend<I>, name: &LockName) -> Result<Option<Holder>> {
@@ -26,18 +33,35 @@ pub(crate) async fn inspect<I: Instance>(redlock: &RedlockBackend<I>, name: &Loc
 }
 
 /// All holders that [`inspect`] would show, in the order of the locks' names.
-pub(crate) async fn list<I: Instance>(
-    redlock: &RedlockBackend<I>,
-    beginning: &str,
-) -> Result<Vec<(LockName, StoredGrant)>> {
-    let found = redlock.ask(|member| Arc::clone(&member.instance).list(beginning.to_owned()), |_| false).await;
-    let silent = redlock.silent(&found)?;
-    let mut by_name = BTreeMap::<_, Vec<_>>::new();
-    for (name, stored) in found.into_iter().flatten().flatten().flatten() {
+///
+/// A held lock is on at least one server of any majority, so the remaining scans are cancelled.
+pub(crate) async fn list<I: Instance>(redlock: &RedlockBackend<I>, prefix: &str) -> Result<Vec<Holder>> {
+    let mut scans = FuturesUnordered::new();
+    for member in redlock.members() {
+        scans.push(Arc::clone(&member.instance).list(prefix.to_owned()).map(Some));
+    }
+    let mut scanned = Vec::new();
+    while scanned.iter().filter(|scan| matches!(scan, Some(Ok(_)))).count() < redlock.majority()
+        && let Some(scan) = scans.next().await
+    {
+        scanned.push(scan);
+    }
+    drop(scans);
+    scanned.resize(redlock.members.len(), None);
+    redlock.silent(&scanned)?;
+    let mut by_name = BTreeMap::<LockName, Vec<StoredGrant>>::new();
+    for (name, stored) in scanned.into_iter().flatten().flatten().flatten() {
         by_name.entry(name).or_default().push(stored);
     }
-    let held = by_name.into_iter().filter_map(|(name, found)| Some((name, redlock.holder(found.iter(), silent)?)));
-    Ok(held.collect())
+    let resolve = |(name, found): (LockName, Vec<StoredGrant>)| async move {
+        match redlock.holder(found.iter(), 0) {
+            Some(stored) => Ok(Some(stored.holder(name))),
+            None => inspect(redlock, &name).await.inspect(|_| report_progress()),
+        }
+    };
+    let holders: Vec<Option<Holder>> =
+        stream::iter(by_name).map(resolve).buffered(CONCURRENT_INSPECTIONS).try_collect().await?;
+    Ok(holders.into_iter().flatten().collect())
 }
 
 /// Who has what.
@@ -48,8 +72,10 @@ impl<I: Instance> RedlockBackend<I> {
         if self.members.len() - silent >= self.majority() {
             return Ok(silent);
         }
-        let error = answered.iter().flatten().find_map(|answer| answer.as_ref().err()).cloned();
-        let error = error.unwrap_or_else(|| Error::new(ErrorKind::Unavailable, "no answer"));
+        let error = permanent_error(answered).cloned().unwrap_or_else(|| {
+            let first = answered.iter().flatten().find_map(|response| response.as_ref().err());
+            Error::new(ErrorKind::Unavailable, first.map_or_else(|| "no response".to_owned(), Error::to_string))
+        });
         Err(error.in_context(format_args!("{silent} of {} servers are missing", self.members.len())))
     }
 

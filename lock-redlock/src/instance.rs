@@ -6,7 +6,7 @@ use std::time::Duration;
 use lock_core::{Claim, Finding, LockName, Result, Watching};
 use lock_redis::parts::StoredGrant;
 
-use crate::rules::Action;
+use crate::rules::{Action, Grant};
 
 /// One of the servers. It answers requests, and knows nothing of the others.
 ///
@@ -30,6 +30,35 @@ pub trait Instance: fmt::Debug + fmt::Display + Send + Sync + 'static {
 
     /// Closes its connection when the last request over it has ended.
     fn close(&self);
+
+    /// Sends a request that ends a grant. An [`Action::End`] atomically rejects proposals up to `proposed` too, without
+    /// counting them as ended grants.
+    #[doc(hidden)]
+    fn end(self: Arc<Self>, mut request: Arc<Request>, proposed: u64) -> impl Future<Output = Result<Vote>> + Send {
+        if let Action::End(grant) = request.action {
+            Arc::make_mut(&mut request).action = Action::End(Grant { token: grant.token.max(proposed), ..grant });
+        }
+        self.ask(request)
+    }
+
+    /// As [`Backend::quick_preflight`](lock_core::Backend::quick_preflight), for this server alone.
+    #[doc(hidden)]
+    fn quick_preflight(self: Arc<Self>) -> impl Future<Output = Vec<Finding>> + Send {
+        self.preflight()
+    }
+
+    /// Reads the server's time in microseconds, if it has its own clock.
+    #[doc(hidden)]
+    fn time(&self) -> impl Future<Output = Option<Result<u64>>> + Send {
+        async { None }
+    }
+
+    /// Returns the highest token that the server could have granted before a recent restart, or 0. It is known once the
+    /// server has voted.
+    #[doc(hidden)]
+    fn token_floor(&self) -> u64 {
+        0
+    }
 }
 
 /// A request that goes to all servers.
@@ -70,6 +99,6 @@ pub enum Answer {
     No(Option<StoredGrant>),
     /// The lock is free, but the token is not above this one.
     Below(u64),
-    /// The lock is free, but the token is too far from the server's time, which is this.
+    /// The token or the fence is too far from the server's time, which is this.
     OffTime(u64),
 }

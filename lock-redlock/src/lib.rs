@@ -55,7 +55,7 @@
 //! Why the tokens rise: suppose that A got the lock before B asked for it. Each had a majority, so at least one server granted both, A first. A server
 //! remembers the highest token that it has granted for the name, its fence, and grants only higher ones. So B's token is above A's. This needs
 //! neither clocks nor leases. A server that has lost its fence gets no vote until all earlier tokens are out of reach: no token may be more than 10 s away
-//! from the server's time.
+//! from the server's time. If all servers have just restarted, clients propose tokens above that reach.
 //!
 //! # New servers and old ones
 //!
@@ -67,7 +67,7 @@
 //! replica, one whose clock was set forward after its start, and one behind a proxy that reconnects under an open connection. One of them is enough to
 //! let a second holder in; the tokens tell the two apart.
 //!
-//! `tests/model.rs` checks the protocol in all its states, for three and five servers of which any minority keeps restarting. It also shows that each
+//! `tests/model` checks the protocol in all its states, for three and five servers of which any minority keeps restarting. It also shows that each
 //! rule is needed.
 //!
 //! # What it sends
@@ -78,9 +78,9 @@
 //!
 //! | call | commands in the script |
 //! | --- | --- |
-//! | acquire | `MGET`; for a free lock `TIME`, `SET`, `SET NX PX`; for a held one `PTTL`, and `PEXPIRE` if it is the claim's own |
+//! | acquire | `MGET`, `PTTL`, `TIME`; for a free lock `SET`, `SET NX PX`; for the claim's own `PEXPIRE` |
 //! | extend | `MGET`, `PTTL`, `PEXPIRE` |
-//! | release, take away | `MGET`, `DEL`, `PUBLISH`; `TIME` and `SET` where the fence has to rise |
+//! | release, force-release | `MGET`, `DEL`, `PUBLISH`, `SET`; `TIME` and `PTTL` if the server lacks the grant |
 //!
 //! Clients that take a lock by `SET key value NX PX` on a majority, such as rslock, redsync and node-redlock, exclude these and are excluded if they use the
 //! same key (an empty `prefix=`). But they don't know the rule about new servers, so this holds only as long as no server restarts.
@@ -106,7 +106,9 @@
 //! | `redlocks://...` | [`RedisConfig::over_tls`](lock_redis::RedisConfig::over_tls) | |
 //! | `drift=0.01` | [`with_drift`](RedlockConfig::with_drift) | a hundredth of the time |
 //!
-//! All other options are those of [`lock_redis`], and apply to all servers. The user needs the right to the commands above and to `INFO`.
+//! All other options are those of [`lock_redis`], and apply to all servers. The manual covers rolling restarts and
+//! the stored format in `docs/redlock.md`, and permissions in `docs/redis.md`.
+mod acquire;
 mod answers;
 mod backend;
 mod config;
@@ -120,6 +122,8 @@ mod preflight;
 mod protocol;
 mod redis;
 pub mod rules;
+mod scripts;
+mod token_floor;
 mod tokens;
 mod watch;
 

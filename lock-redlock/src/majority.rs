@@ -6,6 +6,10 @@ use lock_redis::parts::StoredGrant;
 
 use crate::answers::Answered;
 use crate::instance::{Answer, Vote};
+use crate::rules::micros;
+
+/// How far apart the fences or the clocks of healthy servers usually are at most.
+const AGREEMENT: Duration = Duration::from_secs(1);
 
 /// The yeses to one request that needs a majority.
 ///
@@ -77,7 +81,17 @@ impl<'a> Poll<'a> {
         let (free, majority) = (yes.yes + self.below(), self.majority());
         !at_best.carry(self.answered.len())
             && self.votes().count() >= majority
-            && (free + open < majority || self.wants_another_token())
+            && if self.wants_another_token() { self.agrees_on_next_token() } else { free + open < majority }
+    }
+
+    /// Returns whether a majority reports similar fences or times. Otherwise one of them may be an outlier.
+    fn agrees_on_next_token(self) -> bool {
+        let target = self.servers_time().unwrap_or_else(|| self.fence());
+        let agrees = |vote: &&Vote| match vote.answer {
+            Answer::Below(value) | Answer::OffTime(value) => value.abs_diff(target) < micros(AGREEMENT),
+            Answer::Yes(_) | Answer::No(_) => false,
+        };
+        self.votes().filter(agrees).count() >= self.majority()
     }
 
     /// Whether so many have said no that no majority can say yes.
@@ -116,10 +130,17 @@ impl<'a> Poll<'a> {
         left.first().zip(left.last()).is_none_or(|(most, least)| *least > *most / 2)
     }
 
-    /// The highest token that a server has held against the proposed one.
+    /// Returns the lowest fence that a token must exceed to reach a quorum, or the highest if none is enough.
     pub(crate) fn fence(self) -> u64 {
-        let fences = self.votes().map(|vote| if let Answer::Below(fence) = vote.answer { fence } else { 0 });
-        fences.max().unwrap_or_default()
+        let below = |vote: &Vote| if let Answer::Below(fence) = vote.answer { Some((fence, vote.age)) } else { None };
+        let mut fences: Vec<(u64, Duration)> = self.votes().filter_map(below).collect();
+        fences.sort_unstable();
+        let mut votes = self.yes();
+        let sufficient = fences.iter().find(|(_, age)| {
+            votes.add(*age >= self.longest_lease);
+            votes.carry(self.answered.len())
+        });
+        sufficient.or(fences.last()).map_or(0, |(fence, _)| *fence)
     }
 
     /// The time by which a majority has refused the proposed token.

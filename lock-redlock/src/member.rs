@@ -21,8 +21,16 @@ pub(crate) struct Member<I> {
     pub(crate) instance: Arc<I>,
     /// Whether it was late with an answer and has given none since.
     is_late: AtomicBool,
-    /// The ends that it could not be told of, and until when they matter.
-    due: Mutex<VecDeque<(Instant, Arc<Request>)>>,
+    /// The ends that it could not be told of.
+    due: Mutex<VecDeque<PendingEnd>>,
+}
+
+/// The arguments of an [`Instance::end`] that has failed, and until when it is retried.
+#[derive(Clone, Debug)]
+struct PendingEnd {
+    request: Arc<Request>,
+    proposed: u64,
+    until: Instant,
 }
 
 impl<I> Member<I> {
@@ -38,7 +46,7 @@ impl<I> Member<I> {
         self.is_late.store(is_late, Ordering::Relaxed);
     }
 
-    fn due(&self) -> MutexGuard<'_, VecDeque<(Instant, Arc<Request>)>> {
+    fn due(&self) -> MutexGuard<'_, VecDeque<PendingEnd>> {
         self.due.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
@@ -46,12 +54,13 @@ impl<I> Member<I> {
 impl<I: Instance> Member<I> {
     /// Tells the server that a grant has ended. If that fails, a task of its own tells it later. An order to take the
     /// lock from whoever has it is not repeated, since that may be somebody else by then.
-    pub(crate) async fn end(self: Arc<Self>, request: Arc<Request>) -> Result<Vote> {
-        let answer = Arc::clone(&self.instance).ask(Arc::clone(&request)).await;
+    pub(crate) async fn end(self: Arc<Self>, request: Arc<Request>, proposed: u64) -> Result<Vote> {
+        let answer = Arc::clone(&self.instance).end(Arc::clone(&request), proposed).await;
         if answer.is_err() && request.action != Action::TakeAway(None) {
             let mut due = self.due();
             if due.len() < MOST_DUE {
-                due.push_back((Instant::now() + request.ttl.max(FENCE_AHEAD), request));
+                let until = Instant::now() + request.ttl.max(FENCE_AHEAD);
+                due.push_back(PendingEnd { request, proposed, until });
             }
             if due.len() == 1 {
                 tokio::spawn(Arc::clone(&self).catch_up());
@@ -63,8 +72,8 @@ impl<I: Instance> Member<I> {
     async fn catch_up(self: Arc<Self>) {
         sleep(PAUSE).await;
         loop {
-            let Some((until, request)) = self.due().front().cloned() else { return };
-            let told = Instant::now() >= until || Arc::clone(&self.instance).ask(request).await.is_ok();
+            let Some(PendingEnd { request, proposed, until }) = self.due().front().cloned() else { return };
+            let told = Instant::now() >= until || Arc::clone(&self.instance).end(request, proposed).await.is_ok();
             if !told {
                 sleep(PAUSE).await;
                 continue;

@@ -1,10 +1,9 @@
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use lock_core::{Attempt, Claim, Error, Extension, FencingToken, Grant, LockName, Release, Result};
+use lock_core::{Claim, Error, Extension, FencingToken, LockName, Release, Result};
 use tokio::sync::watch;
-use tokio::time::{sleep, timeout};
+use tokio::time::timeout;
 
 use crate::RedlockBackend;
 use crate::answers::{Answered, UnderWay};
@@ -13,21 +12,8 @@ use crate::majority::{Poll, majority};
 use crate::member::Member;
 use crate::rules::{self, Action};
 
-/// How often one call asks for a lock that nobody has: with a better token, or after several clients have got some of
-/// the servers each.
-const TRIES: u32 = 6;
-
-/// The longest pause after the first split vote; it doubles with each. It is a few round trips within a data centre.
-const SPLIT_PAUSE: Duration = Duration::from_millis(2);
-
 /// How long a client that is closed waits for the servers that its last calls did not wait for.
 const FAREWELL: Duration = Duration::from_millis(100);
-
-pub(crate) async fn acquire<I: Instance>(redlock: &RedlockBackend<I>, claim: &Claim) -> Result<Attempt> {
-    let attempt = redlock.try_to_acquire(claim).await;
-    redlock.lacks_servers.store(attempt.is_err(), Ordering::Relaxed);
-    attempt
-}
 
 pub(crate) async fn extend<I: Instance>(redlock: &RedlockBackend<I>, claim: &Claim) -> Result<Extension> {
     let Some(token) = claim.token.map(FencingToken::as_u64) else { return Ok(Extension::Lost) };
@@ -48,8 +34,9 @@ pub(crate) async fn extend<I: Instance>(redlock: &RedlockBackend<I>, claim: &Cla
     };
     let answered = redlock.ask(ask, |answered| redlock.poll(answered).is_decided()).await;
     let poll = redlock.poll(&answered);
+    // Recently restarted servers count here. Once the grant is back on all servers, a retry succeeds unanimously.
+    outcome.send_replace(poll.yes().yes >= redlock.majority());
     if poll.is_carried() {
-        outcome.send_replace(true);
         return Ok(Extension::extended(redlock.without_drift(poll.left())));
     }
     if poll.is_refused() { Ok(Extension::Lost) } else { Err(redlock.unavailable(&answered)) }
@@ -58,9 +45,9 @@ pub(crate) async fn extend<I: Instance>(redlock: &RedlockBackend<I>, claim: &Cla
 pub(crate) async fn release<I: Instance>(redlock: &RedlockBackend<I>, claim: &Claim) -> Result<Release> {
     // If a call got no answer, its proposals may still be on their way.
     let proposed = if claim.unsure || claim.token.is_none() { redlock.tokens.newest() } else { 0 };
-    let last = claim.token.map_or(0, FencingToken::as_u64).max(proposed);
-    let action = Action::End(rules::Grant { owner: claim.owner, token: last });
-    let answered = redlock.end(claim, action, |answered| redlock.released(answered).is_some()).await;
+    let token = claim.token.map_or(0, FencingToken::as_u64);
+    let action = Action::End(rules::Grant { owner: claim.owner, token });
+    let answered = redlock.end(claim, action, proposed, |answered| redlock.released(answered).is_some()).await;
     redlock.release_of(&answered)
 }
 
@@ -71,7 +58,7 @@ pub(crate) async fn force_release<I: Instance>(
 ) -> Result<Release> {
     let claim = Claim::new(name.clone(), redlock.longest_lease);
     let action = Action::TakeAway(only.map(FencingToken::as_u64));
-    let answered = redlock.end(&claim, action, |answered| redlock.released(answered).is_some()).await;
+    let answered = redlock.end(&claim, action, 0, |answered| redlock.released(answered).is_some()).await;
     redlock.release_of(&answered)
 }
 
@@ -115,75 +102,37 @@ impl<I: Instance> RedlockBackend<I> {
         UnderWay::new(answers, &self.background).gather(&self.members, enough).await
     }
 
-    fn poll<'a>(&self, answered: &'a [Answered<Vote>]) -> Poll<'a> {
+    pub(crate) fn poll<'a>(&self, answered: &'a [Answered<Vote>]) -> Poll<'a> {
         Poll { answered, longest_lease: self.longest_lease }
     }
 
-    fn unavailable(&self, answered: &[Answered<Vote>]) -> Error {
+    pub(crate) fn unavailable(&self, answered: &[Answered<Vote>]) -> Error {
         let names = self.members.iter().map(|member| member.instance.to_string()).collect::<Vec<_>>();
         self.poll(answered).unavailable(&names)
     }
 
     /// Sends a request that needs a majority.
-    async fn vote(&self, claim: &Claim, action: Action) -> Vec<Answered<Vote>> {
+    pub(crate) async fn vote(&self, claim: &Claim, action: Action) -> Vec<Answered<Vote>> {
         let request = Request::new(claim, action);
         let ask = |member: Arc<Member<I>>| Arc::clone(&member.instance).ask(Arc::clone(&request));
         self.ask(ask, |answered| self.poll(answered).is_decided()).await
     }
 
     /// How much of a lease is certainly left, even if the servers' clocks run fast.
-    fn without_drift(&self, left: Duration) -> Duration {
+    pub(crate) fn without_drift(&self, left: Duration) -> Duration {
         left.saturating_sub(left.mul_f64(self.drift))
     }
 
-    async fn try_to_acquire(&self, claim: &Claim) -> Result<Attempt> {
-        let mut above = claim.above.map_or(0, FencingToken::as_u64);
-        // A claim that asks again finds its grant by the token.
-        let mut token = claim.token.map_or_else(|| self.tokens.next(above), FencingToken::as_u64);
-        let mut pause = SPLIT_PAUSE;
-        for tries_left in (0..TRIES).rev() {
-            let answered = self.vote(claim, Action::Acquire(rules::Grant { owner: claim.owner, token })).await;
-            let poll = self.poll(&answered);
-            if poll.is_carried() {
-                return Ok(Attempt::Granted(Grant::new(FencingToken::new(token)?, self.without_drift(poll.left()))));
-            }
-            if let Some(time) = poll.servers_time() {
-                self.tokens.follow(time);
-            }
-            above = above.max(poll.fence());
-            if tries_left == 0 || !poll.wants_another_token() {
-                // The servers that it has got must not be in anybody's way. Its own next try has a higher token.
-                self.withdraw(claim, token, &answered).await;
-                let contention = poll.contention().ok_or_else(|| self.unavailable(&answered))?;
-                if tries_left == 0 || !poll.is_split() {
-                    return Ok(Attempt::Contended(contention));
-                }
-                sleep(pause.mul_f64(fastrand::f64())).await;
-                pause *= 2;
-            }
-            token = self.tokens.next(above);
-        }
-        unreachable!("the last try returns")
-    }
-
-    /// Ends the grants of a proposal that has failed. Waits for the servers that had said yes to it.
-    async fn withdraw(&self, claim: &Claim, token: u64, answered: &[Answered<Vote>]) {
-        let said_yes = |answer: &Answered<Vote>| matches!(answer, Some(Ok(Vote { answer: Answer::Yes(_), .. })));
-        let enough = |ended: &[Answered<Vote>]| {
-            answered.iter().zip(ended).all(|(answer, ended)| !said_yes(answer) || ended.is_some())
-        };
-        self.end(claim, Action::Withdraw(rules::Grant { owner: claim.owner, token }), enough).await;
-    }
-
     /// Ends something at every server, sooner or later.
-    async fn end(
+    pub(crate) async fn end(
         &self,
         claim: &Claim,
         action: Action,
+        proposed: u64,
         enough: impl Fn(&[Answered<Vote>]) -> bool,
     ) -> Vec<Answered<Vote>> {
         let request = Request::new(claim, action);
-        self.ask(|member| member.end(Arc::clone(&request)), enough).await
+        self.ask(|member| member.end(Arc::clone(&request), proposed), enough).await
     }
 
     /// Whether a majority had the lock and no longer has it. `None` until enough have answered for the next claim to

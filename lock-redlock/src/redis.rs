@@ -1,19 +1,23 @@
 use std::fmt;
-use std::sync::{Arc, LazyLock};
+use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::TryFutureExt;
 use lock_core::{Claim, Error, ErrorKind, Finding, LockName, Result, Watching};
 use lock_redis::RedisConfig;
-use lock_redis::parts::{Connection, Script, Server, StoredGrant, Word, millis, patience, unexpected};
-use redis::Value;
+use lock_redis::parts::{Connection, Server, ServerRun, StoredGrant};
 
 use crate::distinct_servers::DistinctServers;
 use crate::instance::{Answer, Instance, Request, Vote};
-use crate::rules::{Action, FENCE_AHEAD, Grant, TOKEN_WINDOW};
-use crate::tokens::Tokens;
+use crate::rules::{Action, Grant};
+use crate::token_floor::TokenFloor;
+use crate::{scripts, tokens};
 
-static ACQUIRE: LazyLock<Script> = LazyLock::new(|| Script::new(include_str!("acquire.lua")));
-static END: LazyLock<Script> = LazyLock::new(|| Script::new(include_str!("end.lua")));
+/// How long a fence outlives its lock: longer than any clock is set back.
+const RETENTION: Duration = Duration::from_secs(24 * 60 * 60);
+
+/// The same for a trial lock, whose name is never used again.
+const TRIAL_RETENTION: Duration = Duration::from_millis(1);
 
 /// A real Redis as one of the servers.
 #[derive(Debug)]
@@ -22,6 +26,7 @@ pub struct Redis {
     /// Which runs of servers the addresses lead to, and this server's number among them.
     distinct: Arc<DistinctServers>,
     number: usize,
+    floor: TokenFloor,
 }
 
 impl Redis {
@@ -33,98 +38,58 @@ impl Redis {
 
     /// One of several servers, which must all be different.
     pub(crate) fn among(distinct: &Arc<DistinctServers>, number: usize, config: RedisConfig) -> Self {
-        Self { server: Server::new(config), distinct: Arc::clone(distinct), number }
+        Self { server: Server::new(config), distinct: Arc::clone(distinct), number, floor: TokenFloor::default() }
     }
 
-    async fn answer(&self, connection: &Arc<Connection>, request: &Request) -> Result<Answer> {
-        let keys = self.server.keys();
-        let (lock, fence) = (keys.lock(&request.name), keys.beside(&request.name, "fence"));
-        let both: &[Word<'_>] = &[&lock, &fence];
-        let (ttl, patience) = (millis(request.ttl), patience(request.ttl));
-        let ahead = FENCE_AHEAD.as_micros();
-        match request.action {
-            Action::Acquire(Grant { owner, token }) => {
-                let args: [Word<'_>; 5] = [&owner, &token, &ttl, &request.about, &TOKEN_WINDOW.as_micros()];
-                acquired(connection.run(&ACQUIRE, both, &args, patience).await?)
-            }
-            Action::Restore(Grant { owner, token }) => {
-                let args: [Word<'_>; 4] = [&owner, &token, &ttl, &request.about];
-                acquired(connection.run(&ACQUIRE, both, &args, patience).await?)
-            }
-            Action::Extend(Grant { owner, token }) => {
-                acquired(connection.run(&ACQUIRE, &[&lock], &[&owner, &token, &ttl], patience).await?)
-            }
-            Action::Withdraw(Grant { owner, token }) => {
-                let args: [Word<'_>; 4] = [&format!("^{owner} "), &token, &ahead, &"higher stays"];
-                ended(connection.run(&END, both, &args, patience).await?)
-            }
-            Action::End(Grant { owner, token }) => {
-                ended(connection.run(&END, both, &[&format!("^{owner} "), &token, &ahead], patience).await?)
-            }
-            Action::TakeAway(None) => ended(connection.run(&END, both, &[&"", &"", &ahead], patience).await?),
-            Action::TakeAway(Some(token)) => {
-                let pattern = format!("^{} {token} ", "%x".repeat(32));
-                ended(connection.run(&END, both, &[&pattern, &token, &ahead], patience).await?)
-            }
-        }
+    /// Returns the server's current run, unless another address leads to the same server.
+    async fn identify<'a>(&self, connection: &'a Arc<Connection>) -> Result<&'a ServerRun> {
+        let run = connection.server_run().await?;
+        self.distinct.check(self.number, &run.id).map(|()| run)
     }
 
-    /// Takes a lock on this server alone, extends it and gives it back.
-    async fn try_out(self: &Arc<Self>, claim: &Claim) -> Result<()> {
-        let ask = async |action| Ok::<_, Error>(Arc::clone(self).ask(Request::new(claim, action)).await?.answer);
-        let mut grant = Grant { owner: claim.owner, token: Tokens::default().next(0) };
-        let mut answer = ask(Action::Acquire(grant)).await?;
+    /// Acquires, extends and releases a lock on this server alone.
+    async fn try_out(&self, claim: &Claim) -> Result<()> {
+        let connection = self.server.connection().await?;
+        self.identify(&connection).await?;
+        let send = async |claim: &Claim, action: Action| {
+            scripts::run(&connection, self.server.keys(), &Request::new(claim, action), 0, TRIAL_RETENTION).await
+        };
+        let mut grant = Grant { owner: claim.owner, token: tokens::now() };
+        let mut answer = send(claim, Action::Acquire(grant)).await?;
         if let Answer::OffTime(time) = answer {
             grant.token = time;
-            answer = ask(Action::Acquire(grant)).await?;
+            answer = send(claim, Action::Acquire(grant)).await?;
         }
+        // An extension to the same TTL might not write.
+        let mut longer = claim.clone();
+        longer.ttl *= 2;
         for action in [Action::Extend(grant), Action::End(grant)] {
             if !matches!(answer, Answer::Yes(_)) {
                 break;
             }
-            answer = ask(action).await?;
+            answer = send(&longer, action).await?;
         }
         match answer {
-            Answer::Yes(_) => Ok(()),
+            Answer::Yes(_) => self.identify(&connection).await.map(drop),
             // Another program that deletes all keys, say.
             _ => Err(Error::new(ErrorKind::Unavailable, "a lock that was taken on trial was gone at once")),
         }
     }
 }
 
-fn acquired(answer: Value) -> Result<Answer> {
-    let values = match answer {
-        Value::Int(left) => return Ok(Answer::Yes(Duration::from_millis(left.try_into().unwrap_or_default()))),
-        Value::Array(values) => values,
-        other => return Err(unexpected(&other)),
-    };
-    if let [Value::BulkString(what), Value::BulkString(number)] = &values[..] {
-        let number = std::str::from_utf8(number).ok().and_then(|number| number.parse().ok());
-        return match (&what[..], number) {
-            (b"below", Some(fence)) => Ok(Answer::Below(fence)),
-            (b"time", Some(time)) => Ok(Answer::OffTime(time)),
-            _ => Err(unexpected(&values)),
-        };
-    }
-    Ok(Answer::No(StoredGrant::read(&mut values.into_iter())))
-}
-
-fn ended(answer: Value) -> Result<Answer> {
-    match answer {
-        Value::Int(1) => Ok(Answer::Yes(Duration::ZERO)),
-        Value::Int(0) => Ok(Answer::No(None)),
-        other => Err(unexpected(&other)),
-    }
-}
-
 impl Instance for Redis {
     async fn ask(self: Arc<Self>, request: Arc<Request>) -> Result<Vote> {
         let connection = self.server.connection().await?;
-        let run = connection.server_run().await?;
-        self.distinct.check(self.number, &run.id)?;
+        let run = self.identify(&connection).await?;
         // Before the request is sent: if the server is old enough now, it will be when it answers.
         let age = run.age();
-        Ok(Vote { answer: self.answer(&connection, &request).await?, age })
+        // The checks are pipelined with the script, so it may have run even if they fail.
+        let ((), (), answer) = tokio::try_join!(
+            self.server.check_settings(&connection).map_err(Error::with_possible_effect),
+            self.floor.update(&connection, run).map_err(Error::with_possible_effect),
+            scripts::run(&connection, self.server.keys(), &request, 0, RETENTION),
+        )?;
+        Ok(Vote { answer, age })
     }
 
     async fn inspect(self: Arc<Self>, name: LockName) -> Result<Option<StoredGrant>> {
@@ -145,6 +110,31 @@ impl Instance for Redis {
 
     fn close(&self) {
         self.server.close();
+    }
+
+    async fn end(self: Arc<Self>, request: Arc<Request>, proposed: u64) -> Result<Vote> {
+        // The settings are not checked: a server that has lost its vote may still store the lock.
+        let connection = self.server.connection().await?;
+        let age = self.identify(&connection).await?.age();
+        Ok(Vote { answer: scripts::run(&connection, self.server.keys(), &request, proposed, RETENTION).await?, age })
+    }
+
+    async fn quick_preflight(self: Arc<Self>) -> Vec<Finding> {
+        self.server.run_preflight(true, async |claim| self.try_out(claim).await).await
+    }
+
+    async fn time(&self) -> Option<Result<u64>> {
+        let time = async {
+            let connection = self.server.connection().await?;
+            // A second address of this server may have been found since its trial.
+            self.identify(&connection).await?;
+            connection.time().await
+        };
+        Some(time.await)
+    }
+
+    fn token_floor(&self) -> u64 {
+        self.floor.get()
     }
 }
 

@@ -84,6 +84,7 @@ async fn a_minority_that_is_silent_costs_nothing() {
         is_refused(&client).await;
         assert!(matches!(client.extend(&claim).await.unwrap(), Extension::Extended { .. }));
         assert!(client.inspect(&claim.name).await.unwrap().is_some());
+        assert_eq!(client.list("", None).await.unwrap().items.len(), 1);
         assert_eq!(client.release(&claim).await.unwrap(), Release::Released);
         assert!(client.inspect(&claim.name).await.unwrap().is_none());
     }
@@ -277,4 +278,55 @@ async fn a_claim_that_is_always_outbid_is_refused_and_told_of_no_outage() {
     servers[..2].iter().for_each(|server| server.delay(NEVER));
     servers[2..].iter().for_each(Memory::outbid);
     is_refused(&client).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_holder_survives_restarts_that_are_less_than_a_minute_apart() {
+    let servers = servers::<3>().await;
+    let client = client(&servers);
+    let held = acquires(&client).await;
+    for server in &servers {
+        server.restart();
+        is_refused(&client).await;
+        assert!(!matches!(client.extend(&held).await, Ok(Extension::Lost)));
+        sleep(TTL / 20).await;
+        assert!(matches!(client.extend(&held).await.unwrap(), Extension::Extended { .. }));
+    }
+}
+
+/// The next proposal could be the same token or a lower one, since the first was ahead of the clock.
+#[tokio::test(start_paused = true)]
+async fn a_delayed_withdrawal_does_not_delete_the_next_grant() {
+    for is_lower in [false, true] {
+        let servers = servers::<3>().await;
+        let client = client(&servers);
+        let first = acquires(&client).await;
+        client.release(&first).await.unwrap();
+        sleep(AT_ONCE).await;
+        let mut claim = claim();
+        claim.above = FencingToken::new(first.token.unwrap().as_u64() + 9_000_000).ok();
+        servers.iter().for_each(|server| server.delay(NEVER));
+        client.try_acquire(&claim).await.unwrap_err();
+        sleep(AT_ONCE).await;
+        servers.iter().for_each(|server| server.delay(Duration::ZERO));
+        claim.above.take_if(|_| is_lower);
+        is_granted(&client, &claim).await;
+        sleep(TTL / 2).await;
+        assert_eq!(has(&claim, &servers), 3);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_fence_of_one_server_does_not_choose_the_token() {
+    let servers = servers::<3>().await;
+    let client = client(&servers);
+    let first = acquires(&client).await;
+    client.release(&first).await.unwrap();
+    sleep(AT_ONCE).await;
+    let now = first.token.unwrap().as_u64();
+    for (server, ahead) in servers.iter().zip([9_000_000, 5_000_000, 5_000_000]) {
+        let withdraw = Action::Withdraw(Grant { owner: first.owner, token: now + ahead });
+        Arc::new(server.clone()).ask(Request::new(&first, withdraw)).await.unwrap();
+    }
+    assert!(is_granted(&client, &claim()).await.as_u64() < now + 9_000_000);
 }

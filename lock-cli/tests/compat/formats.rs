@@ -18,10 +18,12 @@ use crate::store::{Entries, dump, load};
 use crate::support::done;
 use crate::version::Version;
 
-/// Returns the formats that `version` reads, oldest first. It writes the last one.
+/// Returns the formats that `version` reads. It writes the last one.
 fn formats(kind: Kind, version: Version) -> &'static [&'static str] {
     match (kind, version) {
         (Kind::File, Version::Released("064b90e") | Version::Current) => &["37a5ff3", "064b90e"],
+        (Kind::Redlock, Version::Current) => &["064b90e", "fence-fraction"],
+        (Kind::Redlock, Version::Released("064b90e")) => &["fence-fraction", "064b90e"],
         (_, Version::Released("064b90e") | Version::Current) => &["064b90e"],
         (_, Version::Released(commit)) => panic!("the formats of {commit} are not listed"),
     }

@@ -113,6 +113,12 @@ pub trait Backend: fmt::Debug + Send + Sync + 'static {
         Vec::new()
     }
 
+    /// Runs the part of [`preflight`](Self::preflight) that a client waits for when it connects. By default that is all
+    /// of it. A backend may omit checks that cannot refuse the service, such as those of a minority of its servers.
+    async fn quick_preflight(&self, ttl: Duration) -> Vec<Finding> {
+        self.preflight(ttl).await
+    }
+
     /// Closes connections and sessions, after the clean-up that is still under way. By default there is nothing to close.
     async fn close(&self) {}
 }
@@ -155,6 +161,10 @@ impl<B: Backend + ?Sized> Backend for Arc<B> {
 
     async fn preflight(&self, ttl: Duration) -> Vec<Finding> {
         (**self).preflight(ttl).await
+    }
+
+    async fn quick_preflight(&self, ttl: Duration) -> Vec<Finding> {
+        (**self).quick_preflight(ttl).await
     }
 
     async fn close(&self) {

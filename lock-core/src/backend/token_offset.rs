@@ -110,6 +110,10 @@ impl Backend for OffsetTokens {
         self.backend.preflight(ttl).await
     }
 
+    async fn quick_preflight(&self, ttl: Duration) -> Vec<Finding> {
+        self.backend.quick_preflight(ttl).await
+    }
+
     async fn close(&self) {
         self.backend.close().await;
     }

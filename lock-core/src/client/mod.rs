@@ -8,13 +8,15 @@ mod options;
 
 use std::fmt;
 use std::future::Future;
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::runtime::Handle;
-use tokio::sync::oneshot;
+use tokio::sync::{Notify, oneshot};
 
 use crate::backend::OffsetTokens;
+use crate::internal::PROGRESS;
 use crate::keeper::{Background, Shared, Timer, check_may_block};
 use crate::{Backend, Capabilities, Clock, Error, ErrorKind, Finding, Holder, LockName, Result};
 
@@ -78,7 +80,8 @@ impl LockClient {
 
     /// Who holds the locks whose names begin with `prefix`, in the order of their names.
     ///
-    /// This is not a snapshot: locks may change while the list is made.
+    /// This is not a snapshot: locks may change while the list is made. The
+    /// [`op_timeout`](LockClientBuilder::op_timeout) applies to each step, not to the whole list.
     ///
     /// # Errors
     ///
@@ -116,9 +119,19 @@ impl LockClient {
     ///
     /// Dropping it has no effect.
     pub async fn preflight(&self) -> Result<Vec<Finding>> {
+        self.run_preflight(false).await
+    }
+
+    /// Like [`preflight`](Self::preflight), with [`Backend::quick_preflight`].
+    #[doc(hidden)]
+    pub async fn quick_preflight(&self) -> Result<Vec<Finding>> {
+        self.run_preflight(true).await
+    }
+
+    async fn run_preflight(&self, is_quick: bool) -> Result<Vec<Finding>> {
         let ttl = self.shared().options.ttl();
         self.ask(async move |backend| {
-            let findings = backend.preflight(ttl).await;
+            let findings = if is_quick { backend.quick_preflight(ttl).await } else { backend.preflight(ttl).await };
             if findings.is_empty() {
                 // This backend has no checks of its own. Any request shows whether the service is there.
                 let silent = backend.inspect(&LockName::new("preflight")?).await.err();
@@ -181,7 +194,7 @@ impl LockClient {
         &self.background.shared
     }
 
-    /// Runs a call of the backend in the background, for no longer than one call may take.
+    /// Runs a call of the backend in the background. It times out unless it ends or reports progress in time.
     pub(crate) async fn ask<T: Send + 'static, F>(&self, call: impl FnOnce(Arc<dyn Backend>) -> F) -> Result<T>
     where
         F: Future<Output = Result<T>> + Send + 'static,
@@ -192,9 +205,21 @@ impl LockClient {
         let client = self.clone();
         self.background.spawn(async move {
             let shared = client.shared();
-            // Whoever asked may have gone.
-            let answer = shared.call(&mut Timer::new(&shared.clock), shared.op_timeout, call).await;
-            let _ = reply.send(answer);
+            let progress = Arc::new(Notify::new());
+            let mut call = pin!(PROGRESS.scope(Arc::clone(&progress), call));
+            let result = loop {
+                let mut timer = Timer::new(&shared.clock);
+                tokio::select! {
+                    result = shared.call(&mut timer, shared.op_timeout, &mut call) => break result,
+                    () = progress.notified() => match shared.check_open() {
+                        Err(error) => break Err(error),
+                        Ok(()) if reply.is_closed() => return,
+                        Ok(()) => {}
+                    },
+                }
+            };
+            // The caller may have been cancelled.
+            let _ = reply.send(result);
         })?;
         answer.await.unwrap_or_else(|_| Err(gone()))
     }

@@ -1,11 +1,14 @@
-//! Input handling that the crates of this workspace share. It is not a public API, and may change in any release.
+//! Helpers that the crates of this workspace share. It is not a public API, and may change in any release.
 
 mod duration;
 mod file;
+mod progress;
 mod redact;
 mod text;
 
 pub use self::duration::{DurationError, parse_duration};
 pub use self::file::{read_pem, read_text};
+pub(crate) use self::progress::PROGRESS;
+pub use self::progress::report_progress;
 pub use self::redact::{MASK, URL_LIMIT, excerpt, scrub, show_path};
 pub use self::text::{is_invisible, printable, quoted, truncate};

@@ -87,8 +87,8 @@ pub(crate) async fn a_refused_client_is_told_why_and_no_secret() {
 }
 
 /// What the preflight finds for a user with these rights.
-async fn findings(redis: &Redis, rights: &str) -> Vec<Finding> {
-    let _: () = redis.ask(&format!("ACL SETUSER app reset on nopass {rights}")).await;
+pub(crate) async fn findings(redis: &Redis, rights: &str) -> Vec<Finding> {
+    let _: () = redis.ask(&format!("ACL SETUSER app reset resetchannels on nopass {rights}")).await;
     let backend = RedisBackend::new(redis.config().with_user("app"));
     LockClient::new(backend).preflight().await.unwrap()
 }
@@ -103,9 +103,9 @@ pub(crate) async fn a_missing_right_shows_before_there_is_a_lock() {
     }
     let error = refusal(findings(&redis, "~app:* &lock:* +@all").await).expect("it has no right to these keys");
     assert_eq!(error.kind(), ErrorKind::Denied, "{error}");
-    // The rights that the front page lists are enough.
+    // The permissions that the manual lists are enough.
     let least = "+eval +evalsha +mget +get +time +set +pttl +pexpire +del +publish +subscribe +unsubscribe +info +ping";
-    let found = findings(&redis, &format!("{keys} {least}")).await;
+    let found = findings(&redis, &format!("{keys} {least} +scan")).await;
     assert!(found.iter().all(|finding| finding.level <= Level::Note), "{found:?}");
 }
 
@@ -118,7 +118,7 @@ pub(crate) async fn a_right_that_only_wakes_waiters_is_a_warning() {
         assert!(refusal(found).is_none());
     }
     let found = findings(&redis, "~lock:* &lock:* +@all -info").await;
-    assert!(found.iter().any(|finding| finding.level == Level::Note && finding.check == "settings"), "{found:?}");
+    assert!(found.iter().any(|finding| finding.level == Level::Warning && finding.check == "settings"), "{found:?}");
     assert!(refusal(found).is_none());
 }
 
@@ -126,7 +126,8 @@ pub(crate) async fn a_server_that_is_not_fit_for_locks_is_refused() {
     let redis = Redis::start().await;
     let look = async |config| refusal(LockClient::new(RedisBackend::new(config)).preflight().await.unwrap());
     assert!(look(redis.config()).await.is_none());
-    let _: () = redis.ask("CONFIG SET maxmemory 1gb maxmemory-policy volatile-lru").await;
+    let _: () = redis.ask("CONFIG SET maxmemory 1gb").await;
+    let _: () = redis.ask("CONFIG SET maxmemory-policy volatile-lru").await;
     let error = look(redis.config()).await.unwrap();
     assert!(error.to_string().contains("eviction=allowed"), "{error}");
     assert!(look(redis.config().with_eviction_allowed(true)).await.is_none());

@@ -2,6 +2,8 @@
 #![allow(clippy::unwrap_used, reason = "a test that fails")]
 
 mod access;
+mod errors;
+mod latency;
 mod outages;
 mod suite_sensitivity;
 mod support;
@@ -39,6 +41,13 @@ fn main() -> ExitCode {
         access::a_right_that_only_wakes_waiters_is_a_warning,
         access::a_server_that_is_not_fit_for_locks_is_refused,
         suite_sensitivity::version_2_fails_a_backend_without_tombstones,
+        errors::handshake_errors_are_classified,
+        errors::maxclients_does_not_end_a_wait,
+        errors::the_acl_error_of_a_script_is_complete,
+        errors::a_lock_is_released_after_a_proxy_reports_a_timeout,
+        errors::the_preflight_names_every_denied_or_missing_command,
+        latency::a_slow_server_keeps_its_connection,
+        latency::a_list_times_out_only_without_progress,
     ];
     run_tests(REDIS, tests)
 }

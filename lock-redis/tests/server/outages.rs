@@ -29,7 +29,7 @@ pub(crate) async fn a_connection_is_made_even_if_its_caller_goes_away() {
 
 /// Field cases A18 and A19.
 pub(crate) async fn a_server_that_can_not_serve_is_an_outage_and_no_answer() {
-    let limits = ["--busy-reply-threshold", "10", "--maxmemory-policy", "noeviction"];
+    let limits = ["--lua-time-limit", "10", "--maxmemory-policy", "noeviction"];
     let redis = Redis::start_with(Box::leak(Box::new(limits))).await;
     let client = LockClient::builder(redis.backend()).op_timeout(Duration::from_secs(1)).build();
     let held = client.lock("held").ttl(LONG).acquire().await.unwrap();
@@ -41,6 +41,10 @@ pub(crate) async fn a_server_that_can_not_serve_is_an_outage_and_no_answer() {
         ("REPLICAOF 127.0.0.1 1", "REPLICAOF NO ONE"),
         ("killed", "restarted"),
     ] {
+        // Scripts ignore this setting on Redis 6.2.6.
+        if trouble.contains("min-replicas") && redis.is_version("6.").await {
+            continue;
+        }
         match trouble {
             "stopped" => redis.server.stop().unwrap(),
             "killed" => redis.server.kill().unwrap(),

@@ -42,6 +42,10 @@ impl Redis {
         stats.map_or(0, |stats| stats.split(',').next().unwrap().parse().unwrap())
     }
 
+    pub(crate) async fn is_version(&self, prefix: &str) -> bool {
+        self.ask::<String>("INFO server").await.contains(&format!("redis_version:{prefix}"))
+    }
+
     pub(crate) fn config(&self) -> RedisConfig {
         config(self.server.address())
     }

@@ -7,7 +7,7 @@ use std::time::{Duration, SystemTime};
 use lock_core::{BootTime, Claim, Clock, Error, ErrorKind, Finding, LockName, Result, Watching};
 use lock_redis::parts::StoredGrant;
 use lock_redlock::instance::{Answer, Instance, Request, Vote};
-use lock_redlock::rules::{Action, Decision, Grant, LockState};
+use lock_redlock::rules::{Action, Decision, Grant, LockRecord};
 use tokio::sync::watch;
 use tokio::time::sleep;
 
@@ -33,7 +33,7 @@ struct State {
 
 #[derive(Default)]
 struct Lock {
-    record: LockState,
+    record: LockRecord,
     until: Option<BootTime>,
     about: String,
 }
@@ -65,7 +65,7 @@ impl Memory {
     /// The server forgets who has the lock, as when an operator deletes its key.
     #[allow(dead_code, reason = "only the suite does it")]
     pub(crate) fn evict(&self, name: &LockName) {
-        self.state().lock(name, self.clock.now()).record.held = None;
+        self.state().lock(name, self.clock.now()).record.state.held = None;
     }
 
     /// From now on a request takes up to this long to arrive. From 2 s on it never does.
@@ -111,7 +111,7 @@ impl State {
     fn lock(&mut self, name: &LockName, now: BootTime) -> &mut Lock {
         let lock = self.locks.entry(name.clone()).or_default();
         if lock.until.take_if(|until| *until <= now).is_some() {
-            lock.record.held = None;
+            lock.record.state.held = None;
         }
         lock
     }
@@ -119,7 +119,7 @@ impl State {
 
 impl Lock {
     fn stored(&self, now: BootTime) -> Option<StoredGrant> {
-        let held = self.record.held?;
+        let held = self.record.state.held?;
         let left = self.until.map(|until| until.since(now));
         Some(StoredGrant::new(format!("{} {} {}", held.owner, held.token, self.about), left))
     }

@@ -1,13 +1,12 @@
 //! Logins and TLS, and which servers are unfit for locks.
 use std::time::Duration;
 
-use lock_core::{Backend, Clock, ErrorKind, Level, LockClient, Release};
+use lock_core::{Backend, ErrorKind, Level, LockClient, Release};
 use lock_lab::{Data, Server, USUAL_TTL};
 use lock_redlock::{RedlockBackend, RedlockConfig};
 use rslock::LockManager;
-use tokio::runtime::Builder;
 
-use crate::support::{acquires, ask, claim, client, config, start, tries, until};
+use crate::support::{acquires, ask, claim, client, config, start, tries, until, with_fast_clock};
 
 /// As an application does it: with a minute as the longest lease.
 fn redlock(addresses: impl IntoIterator<Item = std::net::SocketAddr>) -> RedlockBackend {
@@ -48,7 +47,7 @@ pub(crate) async fn one_server_under_two_addresses_is_refused() {
     assert!(error.kind() == ErrorKind::InvalidConfig && error.to_string().contains(&expected), "{error}");
 }
 
-pub(crate) async fn a_replica_is_refused_and_a_dead_server_is_a_warning() {
+pub(crate) async fn a_replica_or_a_dead_server_is_a_warning_and_both_are_refused() {
     let servers = start::<3>().await;
     servers[2].kill().unwrap();
     let backend = redlock(servers.each_ref().map(Server::address));
@@ -58,6 +57,9 @@ pub(crate) async fn a_replica_is_refused_and_a_dead_server_is_a_warning() {
     servers[2].restart(Data::Lost).await.unwrap();
     let primary = servers[0].address();
     let () = ask(&servers[1], &format!("REPLICAOF 127.0.0.1 {}", primary.port())).await;
+    let findings = redlock(servers.each_ref().map(Server::address)).preflight(USUAL_TTL).await;
+    assert_eq!(worst(&findings), Level::Warning, "{findings:?}");
+    servers[2].kill().unwrap();
     let findings = redlock(servers.each_ref().map(Server::address)).preflight(USUAL_TTL).await;
     let error = findings.into_iter().find_map(lock_core::Finding::into_error).unwrap().to_string();
     for part in [servers[1].address().to_string(), format!("a replica of {primary}")] {
@@ -85,25 +87,20 @@ pub(crate) async fn rslock_excludes_and_is_excluded() {
 pub(crate) async fn a_client_whose_clock_is_wrong_gets_the_lock_and_leaves_it_to_others() {
     let servers = start::<3>().await;
     let addresses = servers.each_ref().map(Server::address);
-    let elsewhere = std::thread::spawn(move || {
-        Clock::ahead_by(Duration::from_secs(3600), || {
-            let runtime = Builder::new_current_thread().enable_all().build().unwrap();
-            runtime.block_on(async {
-                let client = client(addresses);
-                let mut last = None;
-                for _ in 0..5 {
-                    let mut held = acquires(&client).await;
-                    assert!(held.token > last);
-                    last = held.token;
-                    // It has to stop whatever may still be on its way then.
-                    held.unsure = true;
-                    assert_eq!(client.release(&held).await.unwrap(), Release::Released);
-                }
-                last
-            })
-        })
-    });
-    let last = tokio::task::spawn_blocking(|| elsewhere.join().unwrap()).await.unwrap();
+    let last = with_fast_clock(3600, async move {
+        let client = client(addresses);
+        let mut last = None;
+        for _ in 0..5 {
+            let mut held = acquires(&client).await;
+            assert!(held.token > last);
+            last = held.token;
+            // It has to stop whatever may still be on its way then.
+            held.unsure = true;
+            assert_eq!(client.release(&held).await.unwrap(), Release::Released);
+        }
+        last
+    })
+    .await;
     let (here, mut claim) = (client(addresses), claim());
     until(async || {
         claim.token = tries(&here, &claim).await;

@@ -2,7 +2,10 @@
 #![allow(clippy::unwrap_used, reason = "a test that fails")]
 
 mod access;
+mod clocks;
+mod minority;
 mod outages;
+mod restores;
 mod scripts;
 mod support;
 
@@ -24,9 +27,25 @@ fn main() -> ExitCode {
         outages::scripts_that_one_server_has_forgotten_are_sent_again,
         access::new_servers_work_at_once_and_say_what_is_missing,
         access::one_server_under_two_addresses_is_refused,
-        access::a_replica_is_refused_and_a_dead_server_is_a_warning,
+        access::a_replica_or_a_dead_server_is_a_warning_and_both_are_refused,
         access::rslock_excludes_and_is_excluded,
         access::a_client_whose_clock_is_wrong_gets_the_lock_and_leaves_it_to_others,
+        restores::a_holder_with_waiters_survives_a_rolling_restart_of_3_and_5,
+        restores::a_grant_that_expired_on_one_server_is_restored,
+        restores::the_release_of_a_waiter_in_doubt_does_not_block_a_restore,
+        restores::whatever_064b90e_may_have_ended_is_not_restored,
+        restores::release_064b90e_reads_a_fence_with_a_fraction_exactly,
+        restores::a_server_that_is_out_of_memory_extends_and_releases,
+        clocks::a_refused_client_with_a_fast_clock_does_not_block_the_lock,
+        clocks::tokens_increase_after_all_servers_restart,
+        clocks::a_server_with_a_wrong_clock_is_reported_and_outvoted,
+        minority::a_client_connects_and_locks_whatever_one_server_responds,
+        minority::connecting_does_not_wait_for_an_unresponsive_server,
+        minority::one_server_does_not_decide_the_kind_of_an_error,
+        minority::a_server_that_starts_to_evict_loses_its_vote,
+        minority::a_duplicate_that_appears_after_connecting_has_no_vote,
+        minority::connecting_leaves_no_keys,
+        minority::a_long_scan_lists_what_a_majority_holds,
     ];
     run_tests(REDIS, tests)
 }

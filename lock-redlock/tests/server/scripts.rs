@@ -2,20 +2,12 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use lock_core::{Claim, Clock, OwnerId};
+use lock_core::{Claim, OwnerId};
 use lock_redlock::Redis;
 use lock_redlock::instance::{Answer, Instance, Request};
-use lock_redlock::rules::{Action, Decision, Grant, LockState};
+use lock_redlock::rules::{Action, Decision, Grant, LockRecord};
 
-use crate::support::{ask, claim, config, start};
-
-fn now() -> u64 {
-    Clock::wall().duration_since(std::time::SystemTime::UNIX_EPOCH).unwrap().as_micros().try_into().unwrap()
-}
-
-async fn decides(server: &Arc<Redis>, claim: &Claim, action: Action) -> Answer {
-    Arc::clone(server).ask(Request::new(claim, action)).await.unwrap().answer
-}
+use crate::support::{ask, claim, config, decides, now, start};
 
 /// Thousands of requests in a row, each to the server and to the rules. Their times are a bit apart.
 pub(crate) async fn a_real_server_decides_as_the_rules_say() {
@@ -23,7 +15,7 @@ pub(crate) async fn a_real_server_decides_as_the_rules_say() {
     let redis = Arc::new(Redis::new(config(server.address())));
     let claim = Claim::new("a".parse().unwrap(), Duration::from_secs(60));
     let owners = [(); 3].map(|()| OwnerId::random());
-    let (mut record, start) = (LockState::default(), now());
+    let (mut record, start) = (LockRecord::default(), now());
     let seed = fastrand::u64(..);
     let mut random = fastrand::Rng::with_seed(seed);
     // A token may be 10 s off. This stays far from that bound, however slow the machine is.
@@ -39,18 +31,18 @@ pub(crate) async fn a_real_server_decides_as_the_rules_say() {
         let grant = Grant { owner: owners[random.usize(0..3)], token };
         let action = match random.u8(0..20) {
             0..8 => Action::Acquire(grant),
-            8..11 => Action::Extend(record.held.unwrap_or(grant)),
+            8..11 => Action::Extend(record.state.held.unwrap_or(grant)),
             11..13 => Action::Restore(grant),
-            13 => Action::Withdraw(record.held.unwrap_or(grant)),
+            13 => Action::Withdraw(record.state.held.unwrap_or(grant)),
             14 => Action::Withdraw(grant),
-            15 => Action::End(record.held.unwrap_or(grant)),
+            15 => Action::End(record.state.held.unwrap_or(grant)),
             16..18 => Action::End(grant),
             18 => Action::TakeAway(None),
             _ => Action::TakeAway(Some(token)),
         };
         if random.u8(0..100) == 0 {
             // A fresh start, since after a token far ahead nobody gets the name for a while.
-            record = LockState::default();
+            record = LockRecord::default();
             let () = ask(&server, "FLUSHALL").await;
         }
         let before = record;
@@ -61,7 +53,7 @@ pub(crate) async fn a_real_server_decides_as_the_rules_say() {
             (Decision::No, Answer::No(stored)) => {
                 let is_of_an_end = matches!(action, Action::Withdraw(_) | Action::End(_) | Action::TakeAway(_));
                 let holder = stored.as_ref().map(|stored| stored.token().unwrap().as_u64());
-                is_of_an_end || holder == record.held.map(|held| held.token)
+                is_of_an_end || holder == record.state.held.map(|held| held.token)
             }
             // Where it was raised by the time, the times are a bit apart.
             (Decision::Below(one), Answer::Below(other)) => one == other || (*one > start + 20 && close(*one, *other)),
@@ -94,8 +86,8 @@ pub(crate) async fn an_earlier_ask_that_ends_late_leaves_the_claims_next_grant_a
 pub(crate) async fn nothing_that_is_on_its_way_brings_back_what_has_ended() {
     let [server] = start().await;
     let (redis, claim) = (Arc::new(Redis::new(config(server.address()))), claim());
-    let ends: [fn(Grant) -> Action; 4] =
-        [Action::Withdraw, Action::End, |grant| Action::TakeAway(Some(grant.token)), |_| Action::TakeAway(None)];
+    let ends: [fn(Grant) -> Action; 3] =
+        [Action::End, |grant| Action::TakeAway(Some(grant.token)), |_| Action::TakeAway(None)];
     for end in ends {
         let grant = Grant { owner: claim.owner, token: now() };
         assert!(matches!(decides(&redis, &claim, Action::Acquire(grant)).await, Answer::Yes(_)));
@@ -106,9 +98,18 @@ pub(crate) async fn nothing_that_is_on_its_way_brings_back_what_has_ended() {
         assert_eq!(decides(&redis, &claim, Action::Extend(grant)).await, Answer::No(None));
     }
     // Even if the first request has not arrived yet.
-    let grant = Grant { owner: claim.owner, token: now() };
-    assert_eq!(decides(&redis, &claim, Action::End(grant)).await, Answer::No(None));
-    assert_eq!(decides(&redis, &claim, Action::Acquire(grant)).await, Answer::Below(grant.token));
+    for end in [Action::End, Action::Withdraw] {
+        let grant = Grant { owner: claim.owner, token: now() };
+        assert_eq!(decides(&redis, &claim, end(grant)).await, Answer::No(None));
+        assert_eq!(decides(&redis, &claim, Action::Acquire(grant)).await, Answer::Below(grant.token));
+    }
+    // A withdrawn proposal was never a grant, so no client restores it.
+    let proposal = Grant { owner: claim.owner, token: now() };
+    for action in [Action::Acquire(proposal), Action::Withdraw(proposal)] {
+        assert!(matches!(decides(&redis, &claim, action).await, Answer::Yes(_)));
+    }
+    assert_eq!(decides(&redis, &claim, Action::Acquire(proposal)).await, Answer::Below(proposal.token));
+    assert_eq!(decides(&redis, &claim, Action::Extend(proposal)).await, Answer::No(None));
 }
 
 pub(crate) async fn a_lease_that_is_too_long_is_refused() {

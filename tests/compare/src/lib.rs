@@ -46,7 +46,6 @@ mod trial;
 mod trial_log;
 mod trouble;
 mod verdict;
-mod wall_clocks;
 mod worker;
 
 use std::time::Duration;

@@ -95,9 +95,10 @@ async fn plain(servers: &[Server]) -> Contestant {
         let client = redis::Client::open(format!("redis://{}", server.address())).unwrap();
         connections.push(client.get_multiplexed_async_connection().await.unwrap());
     }
+    let record = include_str!("../../../lock-redlock/src/record.lua");
     let [acquire, end] =
         [include_str!("../../../lock-redlock/src/acquire.lua"), include_str!("../../../lock-redlock/src/end.lua")]
-            .map(|script| Arc::new(Script::new(script)));
+            .map(|script| Arc::new(Script::new(&format!("{record}{script}"))));
     Contestant::new("five plain clients that send the same scripts", move || {
         let (connections, acquire, end) = (connections.clone(), Arc::clone(&acquire), Arc::clone(&end));
         async move {
@@ -105,7 +106,7 @@ async fn plain(servers: &[Server]) -> Contestant {
             let token = Clock::wall().duration_since(SystemTime::UNIX_EPOCH).unwrap().as_micros().to_string();
             ask(&connections, &acquire, &[&owner.to_string(), &token, "30000", "1797500765000 4711 host", "10000000"])
                 .await;
-            ask(&connections, &end, &[&format!("^{owner} "), &token, "12000000"]).await;
+            ask(&connections, &end, &[&format!("^{owner} "), &token, "0", "12000000"]).await;
         }
     })
 }
@@ -117,7 +118,7 @@ async fn ask(connections: &[MultiplexedConnection], script: &Arc<Script>, args: 
         let args = args.iter().map(|arg| (*arg).to_owned()).collect::<Vec<_>>();
         answers.push(tokio::spawn(async move {
             let mut call = script.key("plain");
-            call.key("plain fence");
+            call.key("plain fence").arg("86400000");
             args.iter().for_each(|arg| _ = call.arg(arg));
             call.invoke_async::<Value>(&mut connection).await
         }));

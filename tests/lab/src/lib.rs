@@ -4,6 +4,7 @@
 //!   ended with the test however the test ends. What is started is a [`Setup`], such as [`redis()`].
 //! - [`Relay`] is the network between a client and a server: it delays, holds, loses, cuts and refuses, and counts what goes
 //!   through. [`link()`] is one for the hooks of the conformance suite.
+//! - [`WallClocks`] sets the clocks of running servers.
 //! - [`write_certificates()`] is for servers and clients that speak TLS.
 //! - [`acquires`], [`is_refused`] and [`soon`] ask a backend as a client does, when a test knows the answer.
 //! - [`run_tests`] runs tests that need a server's program, and says so where it is missing.
@@ -32,6 +33,7 @@ mod server_error;
 mod setup;
 mod trials;
 
+mod wall_clocks;
 mod zookeeper;
 
 pub use asking::{PATIENCE, USUAL_TTL, acquires, is_refused, refusal, soon};
@@ -52,6 +54,7 @@ pub use server_error::{Said, ServerError};
 pub use setup::Setup;
 pub use trials::{Test, run_tests, run_tests_with};
 
+pub use wall_clocks::WallClocks;
 pub use zookeeper::{ZOOKEEPER, zookeeper};
 
 pub(crate) use flow::Settings;

@@ -2,12 +2,11 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use lock_core::async_trait;
-use lock_lab::{Probe, REDIS, Relay, Server, redis};
+use lock_lab::{Probe, REDIS, Relay, Server, WallClocks, redis};
 
 use super::Deployment;
 use crate::servers::Servers;
 use crate::trouble::Played;
-use crate::wall_clocks::WallClocks;
 
 pub(super) const DEPLOYMENT: Deployment = Deployment {
     name: "redis-replica",
@@ -56,7 +55,7 @@ impl Servers for Replicated {
     }
 
     async fn set_clock_forward(&self, server: usize, by: Duration) -> Played {
-        self.clocks.set_forward(server, by)
+        Ok(self.clocks.set_offset(server, by.as_secs().cast_signed())?)
     }
 
     async fn stop_replication(&self) -> Played<bool> {

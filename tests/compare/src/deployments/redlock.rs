@@ -2,13 +2,12 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use lock_core::async_trait;
-use lock_lab::{REDIS, Server, redis};
+use lock_lab::{REDIS, Server, WallClocks, redis};
 
 use super::Deployment;
 use crate::LONGEST_LEASE;
 use crate::servers::Servers;
 use crate::trouble::Played;
-use crate::wall_clocks::WallClocks;
 
 pub(super) const DEPLOYMENT: Deployment = Deployment {
     name: "redlock",
@@ -54,7 +53,7 @@ impl Servers for Independent {
     }
 
     async fn set_clock_forward(&self, server: usize, by: Duration) -> Played {
-        self.clocks.set_forward(server, by)
+        Ok(self.clocks.set_offset(server, by.as_secs().cast_signed())?)
     }
 }
 

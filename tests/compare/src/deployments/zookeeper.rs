@@ -2,12 +2,11 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use lock_core::async_trait;
-use lock_lab::{Probe, Server, ZOOKEEPER, zookeeper};
+use lock_lab::{Probe, Server, WallClocks, ZOOKEEPER, zookeeper};
 
 use super::{Deployment, redlock};
 use crate::servers::Servers;
 use crate::trouble::Played;
-use crate::wall_clocks::WallClocks;
 
 pub(super) const DEPLOYMENT: Deployment = Deployment {
     name: "zookeeper",
@@ -47,6 +46,6 @@ impl Servers for Ensemble {
     }
 
     async fn set_clock_forward(&self, server: usize, by: Duration) -> Played {
-        self.clocks.set_forward(server, by)
+        Ok(self.clocks.set_offset(server, by.as_secs().cast_signed())?)
     }
 }

@@ -96,6 +96,10 @@ impl Backend for Instance {
         self.there(self.backend.preflight(ttl)).await
     }
 
+    async fn quick_preflight(&self, ttl: Duration) -> Vec<Finding> {
+        self.there(self.backend.quick_preflight(ttl)).await
+    }
+
     async fn close(&self) {
         self.there(self.backend.close()).await;
     }

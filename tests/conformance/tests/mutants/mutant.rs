@@ -183,6 +183,10 @@ impl<F: Flaw> Backend for Flawed<F> {
         self.sound.preflight(ttl).await
     }
 
+    async fn quick_preflight(&self, ttl: Duration) -> Vec<Finding> {
+        self.sound.quick_preflight(ttl).await
+    }
+
     async fn close(&self) {
         self.sound.close().await;
     }

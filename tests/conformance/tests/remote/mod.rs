@@ -274,6 +274,10 @@ impl Backend for Remote {
         self.memory.preflight(ttl).await
     }
 
+    async fn quick_preflight(&self, ttl: Duration) -> Vec<Finding> {
+        self.memory.quick_preflight(ttl).await
+    }
+
     async fn close(&self) {
         self.memory.close().await;
     }

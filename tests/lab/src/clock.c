@@ -14,7 +14,7 @@ static volatile int64_t *ahead;
 
 __attribute__((constructor)) static void load(void)
 {
-    const char *path = getenv("LOCK_COMPARE_CLOCK");
+    const char *path = getenv("LOCK_LAB_CLOCK");
     int file = path ? open(path, O_RDONLY | O_CLOEXEC) : -1;
     if (file < 0)
         return;

@@ -1,20 +1,24 @@
 use std::fs::{self, File};
-use std::io::Write;
+use std::io::{self, Write};
 use std::path::PathBuf;
 use std::process::Command;
-use std::time::Duration;
 
-use lock_lab::Setup;
 use tempfile::TempDir;
 
-use crate::trouble::{Played, Trouble};
+use crate::Setup;
 
 /// A wall clock for each of several servers, which can be set while they run. It needs a C compiler, as Rust does.
 #[derive(Debug)]
-pub(crate) struct WallClocks(TempDir);
+#[non_exhaustive]
+pub struct WallClocks(TempDir);
 
 impl WallClocks {
-    pub(crate) fn new(clocks: usize) -> Played<Self> {
+    /// Creates this many clocks.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the library that the servers preload cannot be compiled.
+    pub fn new(clocks: usize) -> io::Result<Self> {
         let directory = TempDir::new()?;
         for number in 0..clocks {
             fs::write(directory.path().join(number.to_string()), 0_i64.to_ne_bytes())?;
@@ -23,19 +27,22 @@ impl WallClocks {
         fs::write(&source, include_str!("clock.c"))?;
         let compiled = Command::new("cc").args(["-shared", "-fPIC", "-O1", "-o"]).arg(library).arg(source).status()?;
         if !compiled.success() {
-            return Err(std::io::Error::other(format!("cc can't compile clock.c: {compiled}")).into());
+            return Err(io::Error::other(format!("cc can't compile clock.c: {compiled}")));
         }
         Ok(Self(directory))
     }
 
     /// Gives a server the clock with this number, which is right until it is set.
-    pub(crate) fn for_server(&self, setup: Setup, number: usize) -> Setup {
-        setup.with_env("LD_PRELOAD", self.0.path().join("clock.so")).with_env("LOCK_COMPARE_CLOCK", self.path(number))
+    pub fn for_server(&self, setup: Setup, number: usize) -> Setup {
+        setup.with_env("LD_PRELOAD", self.0.path().join("clock.so")).with_env("LOCK_LAB_CLOCK", self.path(number))
     }
 
-    /// Sets a clock forward, by whole seconds.
-    pub(crate) fn set_forward(&self, number: usize, by: Duration) -> Played {
-        let seconds = i64::try_from(by.as_secs()).map_err(|_| Trouble::NotApplicable("there is no such year"))?;
+    /// Sets how many seconds a clock is ahead of the real time.
+    ///
+    /// # Errors
+    ///
+    /// Fails if there is no such clock.
+    pub fn set_offset(&self, number: usize, seconds: i64) -> io::Result<()> {
         // In place: the server has the file's pages.
         File::options().write(true).open(self.path(number))?.write_all(&seconds.to_ne_bytes())?;
         Ok(())

@@ -1,0 +1,96 @@
+//! Sends each command separately, to name those that are denied or missing. No probe writes a key.
+use std::sync::Arc;
+
+use futures_util::future::join_all;
+use lock_core::{Error, ErrorKind, Finding};
+
+use crate::connection::{Connection, PATIENCE, Unanswered};
+
+/// The commands that have failed, grouped by cause.
+#[derive(Debug, Default)]
+pub(crate) struct Failures(Vec<(String, Vec<&'static str>)>);
+
+impl Failures {
+    fn new(results: impl IntoIterator<Item = (&'static str, Result<(), Unanswered>)>) -> Self {
+        let mut failures = Self::default();
+        for (command, result) in results {
+            let Err(error) = result.map_err(Error::from) else { continue };
+            let cause = match error.kind() {
+                ErrorKind::Denied => "denied".to_owned(),
+                ErrorKind::Unsupported => "missing".to_owned(),
+                _ => format!("not checked ({error})"),
+            };
+            match failures.0.iter_mut().find(|(other, _)| *other == cause) {
+                Some((_, commands)) => commands.push(command),
+                None => failures.0.push((cause, vec![command])),
+            }
+        }
+        failures
+    }
+
+    fn describe(&self) -> Option<String> {
+        let groups = self.0.iter().map(|(cause, commands)| format!("{} {cause}", commands.join(", ")));
+        groups.reduce(|all, group| format!("{all}; {group}"))
+    }
+
+    pub(crate) fn add_to(self, error: Error) -> Error {
+        match self.describe() {
+            Some(failures) => error.in_context(failures),
+            None => error,
+        }
+    }
+
+    pub(crate) fn into_finding(self) -> Finding {
+        let Some(found) = self.describe() else {
+            return Finding::good("commands", "every key and script command that the backend sends is allowed");
+        };
+        let consequence = "operations that send these commands can fail, such as inspect, list or reloading a script";
+        Finding::warning("commands", found, consequence, "enable the commands, and grant them to the user")
+    }
+}
+
+/// Probes all commands except those of the handshake, of [`notification`], and `INFO`. `key` must not exist.
+///
+/// Permissions and renamed commands apply equally inside and outside a script.
+pub(crate) async fn commands(connection: &Arc<Connection>, key: &str) -> Failures {
+    let unknown_hash = "0".repeat(40);
+    let probes: [(&'static str, &[&str]); 11] = [
+        ("EVAL", &["return 1", "1", key]),
+        ("EVALSHA", &[&unknown_hash, "1", key]),
+        ("GET", &[key]),
+        ("MGET", &[key]),
+        ("SET", &[key, "", "XX", "KEEPTTL"]),
+        ("DEL", &[key]),
+        ("PEXPIRE", &[key, "1"]),
+        ("PTTL", &[key]),
+        ("SCAN", &["0", "MATCH", key, "COUNT", "1", "TYPE", "string"]),
+        ("TIME", &[]),
+        ("PING", &[]),
+    ];
+    let results = join_all(probes.map(|(command, args)| send(connection, command, args))).await;
+    Failures::new(probes.map(|(command, _)| command).into_iter().zip(results))
+}
+
+/// Probes the commands that notify waiters of a release.
+pub(crate) async fn notification(connection: &Arc<Connection>, channel: &str, prefix: &str) -> Finding {
+    let subscribe = connection.subscribe(channel).await;
+    let message = [channel, ""];
+    let (publish, unsubscribe) = tokio::join!(send(connection, "PUBLISH", &message), connection.unsubscribe(channel));
+    let results = [("SUBSCRIBE", subscribe), ("PUBLISH", publish), ("UNSUBSCRIBE", unsubscribe)];
+    match Failures::new(results).describe() {
+        None => Finding::good("notification", "releases can be published to waiters"),
+        Some(found) => Finding::warning(
+            "notification",
+            found,
+            "a waiter may notice a release only at its next retry, up to 2 s later",
+            format!("let the user publish and subscribe to the channels that begin with {prefix:?}"),
+        ),
+    }
+}
+
+async fn send(connection: &Arc<Connection>, command: &str, args: &[&str]) -> Result<(), Unanswered> {
+    match connection.send(redis::cmd(command).arg(args), PATIENCE).await {
+        Err(Unanswered::Error(error)) if error.code() == Some("NOSCRIPT") => Ok(()),
+        result => result.map(drop),
+    }
+}

@@ -1,0 +1,85 @@
+//! Proposes tokens until a quorum grants one, and withdraws the proposals if none does.
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use lock_core::{Attempt, Claim, FencingToken, Grant, Result};
+use tokio::time::sleep;
+
+use crate::RedlockBackend;
+use crate::answers::Answered;
+use crate::instance::{Answer, Instance, Vote};
+use crate::rules::{self, Action};
+
+/// How often one call asks for a lock that nobody has: with a better token, or after several clients have got some of
+/// the servers each.
+const TRIES: u32 = 6;
+
+/// The longest pause after the first split vote; it doubles with each. It is a few round trips within a data centre.
+const SPLIT_PAUSE: Duration = Duration::from_millis(2);
+
+pub(crate) async fn acquire<I: Instance>(redlock: &RedlockBackend<I>, claim: &Claim) -> Result<Attempt> {
+    let attempt = redlock.try_to_acquire(claim).await;
+    redlock.lacks_servers.store(attempt.is_err(), Ordering::Relaxed);
+    attempt
+}
+
+impl<I: Instance> RedlockBackend<I> {
+    async fn try_to_acquire(&self, claim: &Claim) -> Result<Attempt> {
+        let above = claim.above.map_or(0, FencingToken::as_u64);
+        let next_token = |fence: u64| self.tokens.next(claim.owner, above.max(fence).max(self.token_floor()));
+        // A retry finds its earlier grant by the token.
+        let granted = claim.token.map(FencingToken::as_u64);
+        let mut token = granted.unwrap_or_else(|| next_token(0));
+        let mut fence = 0;
+        let mut failed = Vec::new();
+        let mut pause = SPLIT_PAUSE;
+        for tries_left in (0..TRIES).rev() {
+            let proposal = rules::Grant { owner: claim.owner, token };
+            let answered = self.vote(claim, Action::Acquire(proposal)).await;
+            let poll = self.poll(&answered);
+            // The floor of a restarted server is known only after its first vote.
+            if poll.is_carried() && (granted == Some(token) || token > self.token_floor()) {
+                return Ok(Attempt::Granted(Grant::new(FencingToken::new(token)?, self.without_drift(poll.left()))));
+            }
+            if let Some(time) = poll.servers_time() {
+                self.tokens.follow(time);
+            }
+            // Withdrawing a token that is outside the window would only raise the fence out of reach.
+            if poll.servers_time().is_none() || poll.yes().yes > 0 {
+                failed.push((proposal, answered.clone()));
+            }
+            // A fence that has led outside the window was that of a minority.
+            fence = if poll.servers_time().is_some() { 0 } else { fence.max(poll.fence()) };
+            if tries_left == 0 || !(poll.is_carried() || poll.wants_another_token()) {
+                join_all(failed.drain(..).map(|(proposal, votes)| self.withdraw(claim, proposal, votes))).await;
+                let contention = poll.contention().ok_or_else(|| self.unavailable(&answered))?;
+                if tries_left == 0 || !poll.is_split() {
+                    return Ok(Attempt::Contended(contention));
+                }
+                sleep(pause.mul_f64(fastrand::f64())).await;
+                pause *= 2;
+            }
+            token = next_token(fence);
+        }
+        unreachable!("the last try returns")
+    }
+
+    /// Returns an upper bound for the tokens that all servers have forgotten.
+    ///
+    /// A majority granted each of them, so the median floor is high enough, and a minority cannot raise it.
+    fn token_floor(&self) -> u64 {
+        let mut floors: Vec<u64> = self.members().map(|member| member.instance.token_floor()).collect();
+        floors.sort_unstable();
+        floors.get(floors.len() / 2).copied().unwrap_or(0)
+    }
+
+    /// Removes a failed proposal from all servers, and waits for those that accepted it.
+    async fn withdraw(&self, claim: &Claim, proposal: rules::Grant, votes: Vec<Answered<Vote>>) {
+        self.tokens.retire(proposal);
+        let accepted = |vote: &Answered<Vote>| matches!(vote, Some(Ok(Vote { answer: Answer::Yes(_), .. })));
+        let enough =
+            |ended: &[Answered<Vote>]| votes.iter().zip(ended).all(|(vote, end)| !accepted(vote) || end.is_some());
+        self.end(claim, Action::Withdraw(proposal), 0, enough).await;
+    }
+}

@@ -1,0 +1,73 @@
+//! The arguments and the results of the Lua scripts.
+use std::sync::{Arc, LazyLock};
+use std::time::Duration;
+
+use lock_core::Result;
+use lock_redis::parts::{Connection, Keys, Script, StoredGrant, Word, millis, patience, unexpected};
+use redis::Value;
+
+use crate::instance::{Answer, Request};
+use crate::rules::{Action, FENCE_AHEAD, Grant, TOKEN_WINDOW};
+
+static ACQUIRE: LazyLock<Script> =
+    LazyLock::new(|| Script::new(concat!(include_str!("record.lua"), include_str!("acquire.lua"))));
+static END: LazyLock<Script> =
+    LazyLock::new(|| Script::new(concat!(include_str!("record.lua"), include_str!("end.lua"))));
+
+/// Runs the script for `request`. The fence outlives the lock by `retention`. For `proposed`, see `Instance::end`.
+pub(crate) async fn run(
+    connection: &Arc<Connection>,
+    keys: &Keys,
+    request: &Request,
+    proposed: u64,
+    retention: Duration,
+) -> Result<Answer> {
+    let keys: [Word<'_>; 2] = [&keys.lock(&request.name), &keys.beside(&request.name, "fence")];
+    let retention = millis(retention);
+    let patience = patience(request.ttl);
+    let (pattern, granted, proposed) = match request.action {
+        Action::Acquire(grant) | Action::Restore(grant) | Action::Extend(grant) => {
+            let window = TOKEN_WINDOW.as_micros();
+            let args: [Word<'_>; 6] =
+                [&retention, &grant.owner, &grant.token, &millis(request.ttl), &request.about, &window];
+            let args = match request.action {
+                Action::Extend(_) => &args[..4],
+                Action::Restore(_) => &args[..5],
+                _ => &args,
+            };
+            return acquired(connection.run(&ACQUIRE, &keys, args, patience).await?);
+        }
+        Action::Withdraw(Grant { owner, token }) => (format!("^{owner} {token} "), Some(0), token),
+        Action::End(Grant { owner, token }) => (format!("^{owner} "), Some(token), proposed),
+        Action::TakeAway(Some(token)) => (format!("^{} {token} ", "%x".repeat(32)), Some(token), 0),
+        Action::TakeAway(None) => (String::new(), None, 0),
+    };
+    let granted = granted.as_ref().map_or(&"" as Word<'_>, |token| token);
+    let args: [Word<'_>; 5] = [&retention, &pattern, granted, &proposed, &FENCE_AHEAD.as_micros()];
+    ended(connection.run(&END, &keys, &args, patience).await?)
+}
+
+fn acquired(answer: Value) -> Result<Answer> {
+    let values = match answer {
+        Value::Int(left) => return Ok(Answer::Yes(Duration::from_millis(left.try_into().unwrap_or_default()))),
+        Value::Array(values) => values,
+        other => return Err(unexpected(&other)),
+    };
+    if let [Value::BulkString(what), Value::BulkString(number)] = &values[..] {
+        let number = std::str::from_utf8(number).ok().and_then(|number| number.parse().ok());
+        return match (&what[..], number) {
+            (b"below", Some(fence)) => Ok(Answer::Below(fence)),
+            (b"time", Some(time)) => Ok(Answer::OffTime(time)),
+            _ => Err(unexpected(&values)),
+        };
+    }
+    Ok(Answer::No(StoredGrant::read(&mut values.into_iter())))
+}
+
+fn ended(answer: Value) -> Result<Answer> {
+    match answer {
+        Value::Int(1) => Ok(Answer::Yes(Duration::ZERO)),
+        Value::Int(0) => Ok(Answer::No(None)),
+        other => Err(unexpected(&other)),
+    }
+}
