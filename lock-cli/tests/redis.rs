@@ -135,11 +135,11 @@ async fn the_doctor_says_what_is_wrong_with_a_server_and_what_it_means() {
             format!("redis://ann:hunter2@{address}"),
             "notification",
             "warning",
-            "who waits learns of a release only when",
+            "a waiter may notice a release only at",
             "publish",
             1,
         ),
-        (format!("redis://{}", replica.address()), "role", "refused", "it takes no locks", "name the primary", 69),
+        (format!("redis://{}", replica.address()), "role", "refused", "it cannot grant locks", "use a primary", 69),
     ] {
         let (finding, ended) = Locks::at(url).diagnosis(check).await;
         assert_eq!((&finding["level"], ended), (&json!(level), status), "{finding}");
@@ -151,7 +151,7 @@ async fn the_doctor_says_what_is_wrong_with_a_server_and_what_it_means() {
     for (options, level, status) in [("", "refused", 78), ("?eviction=allowed", "warning", 1)] {
         let (finding, ended) = Locks::at(format!("redis://{address}{options}")).diagnosis("eviction").await;
         assert_eq!((&finding["level"], ended), (&json!(level), status), "{finding}");
-        assert_eq!(finding["consequence"], "a held lock may vanish, and then two hold it");
+        assert_eq!(finding["consequence"], "a held lock may be evicted, which allows two concurrent holders");
         assert!(finding["remedy"].as_str().unwrap().contains("noeviction"), "{finding}");
     }
 }

@@ -1,7 +1,7 @@
 use std::fmt;
 use std::pin::pin;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, PoisonError, RwLock};
 use std::time::Duration;
 
 use lock_core::internal::{URL_LIMIT, quoted, truncate};
@@ -35,6 +35,8 @@ pub struct Connection {
     /// Whether a check is under way that the server still answers.
     is_tried: AtomicBool,
     liveness: Liveness,
+    /// The hashes of the eager scripts that have run on this connection.
+    loaded: RwLock<Vec<String>>,
     server_run: OnceCell<ServerRun>,
     /// When the server's settings were last read, and whether they were safe for locks.
     pub(crate) settings: Mutex<Option<(Instant, Result<()>)>>,
@@ -52,6 +54,7 @@ impl Connection {
             subscriptions,
             is_tried: AtomicBool::new(false),
             liveness: Liveness::new(),
+            loaded: RwLock::default(),
             server_run,
             settings: Mutex::default(),
         }))
@@ -96,7 +99,10 @@ impl Connection {
         args: &[Word<'_>],
         patience: Duration,
     ) -> Result<Value> {
-        let answer = match self.send(&script.by_hash(keys, args), patience).await {
+        let must_load =
+            || script.is_eager && !self.loaded.read().unwrap_or_else(PoisonError::into_inner).contains(&script.hash);
+        let command = if must_load() { script.whole(keys, args) } else { script.by_hash(keys, args) };
+        let answer = match self.send(&command, patience).await {
             // The server was restarted, or somebody emptied its cache.
             Err(Unanswered::Error(error)) if error.kind() == ServerErrorKind::NoScript.into() => {
                 // Boxed, since it is rare and would make the future of every call larger.
@@ -104,6 +110,9 @@ impl Connection {
             }
             answer => answer,
         };
+        if answer.is_ok() && must_load() {
+            self.loaded.write().unwrap_or_else(PoisonError::into_inner).push(script.hash.clone());
+        }
         answer.map_err(|error| self.explain(error, keys[0]))
     }
 

@@ -12,8 +12,8 @@ use crate::{probes, settings};
 const SETTINGS_TTL: Duration = Duration::from_secs(5);
 
 impl Server {
-    /// Checks the server's settings and every command that the backend sends. `try_out` must acquire, extend and release
-    /// the claim's lock.
+    /// Checks the server's settings and every command that the backend sends. `try_out` must acquire, extend and
+    /// release the claim's lock.
     pub async fn preflight(&self, try_out: impl AsyncFnOnce(&Claim) -> Result<()>) -> Vec<Finding> {
         self.run_preflight(false, try_out).await
     }

@@ -9,7 +9,8 @@ use redis::{Cmd, RedisWrite};
 #[derive(Debug)]
 pub struct Script {
     code: &'static str,
-    hash: String,
+    pub(crate) hash: String,
+    pub(crate) is_eager: bool,
 }
 
 /// A key or an argument, written into the command as `Display` shows it.
@@ -21,7 +22,14 @@ const USUAL: usize = 512;
 impl Script {
     /// The script with this code.
     pub fn new(code: &'static str) -> Self {
-        Self { code, hash: redis::Script::new(code).get_hash().to_owned() }
+        Self { code, hash: redis::Script::new(code).get_hash().to_owned(), is_eager: false }
+    }
+
+    /// Like [`new`](Self::new), but each connection sends the code until it has run once. The script then also takes
+    /// effect if the client exits before the response, and cannot resend it.
+    #[doc(hidden)]
+    pub fn eager(code: &'static str) -> Self {
+        Self { is_eager: true, ..Self::new(code) }
     }
 
     pub(crate) fn by_hash(&self, keys: &[Word<'_>], args: &[Word<'_>]) -> Cmd {

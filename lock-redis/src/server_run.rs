@@ -11,6 +11,7 @@ pub struct ServerRun {
     pub id: String,
     /// How long it had lasted at least, and at what time.
     known: (Duration, BootTime),
+    has_negative_uptime: bool,
 }
 
 /// By how much a server may overstate its uptime, since it counts whole seconds of its wall clock.
@@ -23,16 +24,26 @@ impl ServerRun {
         age + Clock::system().now().since(at)
     }
 
+    /// Returns whether the server's clock was set back past its start. The age then counts from the connect.
+    #[doc(hidden)]
+    pub fn has_negative_uptime(&self) -> bool {
+        self.has_negative_uptime
+    }
+
     /// Reads what the server has just said about itself.
     pub(crate) fn read(info: &Info) -> Result<Self> {
         let uptime = info.get("uptime_in_seconds").and_then(|uptime| uptime.parse::<i64>().ok());
-        // The uptime is negative if the server's clock was set back past its start.
+        let has_negative_uptime = uptime.is_some_and(i64::is_negative);
         let uptime = uptime.map(|uptime| Duration::from_secs(uptime.try_into().unwrap_or(0)));
         let (Some(id), Some(uptime)) = (info.get("run_id"), uptime) else {
             let message = "INFO tells no run_id or no uptime_in_seconds; Redis 6.0 or Valkey is needed";
             return Err(Error::new(ErrorKind::Unsupported, message));
         };
-        Ok(Self { id: id.to_owned(), known: (uptime.saturating_sub(ROUNDING), Clock::system().now()) })
+        Ok(Self {
+            id: id.to_owned(),
+            known: (uptime.saturating_sub(ROUNDING), Clock::system().now()),
+            has_negative_uptime,
+        })
     }
 }
 

@@ -42,7 +42,7 @@ impl<I: Instance> RedlockBackend<I> {
             if poll.is_carried() && (granted == Some(token) || token > self.token_floor()) {
                 return Ok(Attempt::Granted(Grant::new(FencingToken::new(token)?, self.without_drift(poll.left()))));
             }
-            if let Some(time) = poll.servers_time() {
+            if let Some(time) = poll.servers_time().or_else(|| poll.compromise(token)) {
                 self.tokens.follow(time);
             }
             // Withdrawing a token that is outside the window would only raise the fence out of reach.

@@ -39,20 +39,21 @@ where
         Self { answers: answers.collect(), background: background.clone() }
     }
 
-    /// Waits until there are enough answers, or until it makes no sense to wait for the others.
+    /// Waits until there are enough answers, or until it makes no sense to wait for the others. The wait is
+    /// shortened to [`LATE`] only if the responses of a majority give a usable result.
     pub(crate) async fn gather<I>(
         mut self,
         members: &[Arc<Member<I>>],
         enough: impl Fn(&[Answered<T>]) -> bool,
+        is_usable: impl Fn(&[Answered<T>]) -> bool,
     ) -> Vec<Answered<T>> {
         let mut answered: Vec<Answered<T>> = members.iter().map(|_| None).collect();
         let mut patience = pin!(sleep(LIMIT));
-        let mut most_have_answered = false;
         while !enough(&answered) {
             let silent =
                 || members.iter().zip(&answered).filter(|(_, answer)| answer.is_none()).map(|(member, _)| member);
-            if !most_have_answered && answered.iter().flatten().flatten().count() >= majority(members.len()) {
-                most_have_answered = true;
+            let most_have_answered = answered.iter().flatten().flatten().count() >= majority(members.len());
+            if most_have_answered && is_usable(&answered) {
                 let end = patience.deadline().min(Instant::now() + LATE);
                 patience.as_mut().reset(end);
             }

@@ -5,7 +5,7 @@ use std::time::Duration;
 use futures_util::stream::{self, FuturesUnordered};
 use futures_util::{FutureExt, StreamExt, TryStreamExt};
 use lock_core::internal::report_progress;
-use lock_core::{Error, ErrorKind, Holder, LockName, Result};
+use lock_core::{Error, ErrorKind, FencingToken, Holder, LockName, Result};
 use lock_redis::parts::StoredGrant;
 
 use crate::RedlockBackend;
@@ -26,10 +26,25 @@ pub(crate) async fn inspect<I: Instance>(redlock: &RedlockBackend<I>, name: &Loc
         let held = most_common(heard.flatten()).map_or(0, |(_, servers)| servers);
         held >= majority || (silent < majority && (held == 0 || held + silent < majority))
     };
-    let found = redlock.ask(|member| Arc::clone(&member.instance).inspect(name.clone()), enough).await;
+    let found = redlock.ask(|member| Arc::clone(&member.instance).inspect(name.clone()), enough, |_| true).await;
     let silent = redlock.silent(&found)?;
     let holder = redlock.holder(found.iter().flatten().flatten().flatten(), silent);
     Ok(holder.map(|stored| stored.holder(name.clone())))
+}
+
+/// Returns whether a majority confirms that the lock is held with a lower token.
+pub(crate) async fn is_held_below<I: Instance>(
+    redlock: &RedlockBackend<I>,
+    name: &LockName,
+    token: FencingToken,
+) -> bool {
+    let is_below =
+        |stored: &Option<StoredGrant>| stored.as_ref().and_then(StoredGrant::token).is_some_and(|held| held < token);
+    let majority_is = |below: bool, found: &[Answered<Option<StoredGrant>>]| {
+        found.iter().flatten().flatten().filter(|stored| is_below(stored) == below).count() >= redlock.majority()
+    };
+    let enough = |found: &[_]| majority_is(true, found) || majority_is(false, found);
+    majority_is(true, &redlock.ask(|member| Arc::clone(&member.instance).inspect(name.clone()), enough, |_| true).await)
 }
 
 /// All holders that [`inspect`] would show, in the order of the locks' names.

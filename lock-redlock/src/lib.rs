@@ -67,8 +67,8 @@
 //! replica, one whose clock was set forward after its start, and one behind a proxy that reconnects under an open connection. One of them is enough to
 //! let a second holder in; the tokens tell the two apart.
 //!
-//! `tests/model` checks the protocol in all its states, for three and five servers of which any minority keeps restarting. It also shows that each
-//! rule is needed.
+//! `tests/model` checks the protocol in all its states, for three and five servers of which any minority keeps
+//! restarting. It also shows that each rule is needed.
 //!
 //! # What it sends
 //!

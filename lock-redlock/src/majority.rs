@@ -6,7 +6,7 @@ use lock_redis::parts::StoredGrant;
 
 use crate::answers::Answered;
 use crate::instance::{Answer, Vote};
-use crate::rules::micros;
+use crate::rules::{TOKEN_WINDOW, micros};
 
 /// How far apart the fences or the clocks of healthy servers usually are at most.
 const AGREEMENT: Duration = Duration::from_secs(1);
@@ -152,6 +152,18 @@ impl<'a> Poll<'a> {
         (times.len() >= self.majority()).then(|| times[times.len() / 2])
     }
 
+    /// Returns a time that suits more servers, if a minority has narrowly refused `token` and no quorum is left.
+    pub(crate) fn compromise(self, token: u64) -> Option<u64> {
+        let half = micros(TOKEN_WINDOW) / 2;
+        let nearer = |vote: &Vote| match vote.answer {
+            Answer::OffTime(time) if (2 * half..3 * half).contains(&time.abs_diff(token)) => {
+                Some(token.clamp(time.saturating_sub(half), time + half))
+            }
+            _ => None,
+        };
+        self.votes().find_map(nearer).filter(|_| self.contention().is_none())
+    }
+
     /// Whether the lock could be had with another token.
     pub(crate) fn wants_another_token(self) -> bool {
         self.servers_time().is_some() || (self.below() > 0 && self.below() + self.yes().yes >= self.majority())
@@ -172,7 +184,7 @@ impl<'a> Poll<'a> {
         let is_held = all_stored.iter().any(Option::is_some);
         // Each new token is above all earlier ones. So others have asked meanwhile, and have given up as this claim
         // does.
-        let was_outbid = self.below() > 0 && self.servers_time().is_none();
+        let was_outbid = self.wants_another_token() && self.servers_time().is_none();
         if all_stored.len() < self.majority() || !(is_held || was_outbid) {
             return None;
         }

@@ -76,12 +76,17 @@ async fn clock_offset(server: &impl Instance, findings: &mut Vec<Finding>) -> Op
 
 fn clock_finding(skew: i64) -> Finding {
     let distance = Duration::from_micros(skew.unsigned_abs());
-    if distance < TOKEN_WINDOW {
-        return Finding::good("clock", format!("the clock is within {} s of the median", TOKEN_WINDOW.as_secs()));
+    let tolerance = TOKEN_WINDOW / 2;
+    if distance < tolerance {
+        return Finding::good("clock", format!("the clock is within {} s of the median", tolerance.as_secs()));
     }
     let direction = if skew > 0 { "ahead of" } else { "behind" };
     let found = format!("the clock is {:.0} s {direction} the other servers", distance.as_secs_f64());
-    Finding::refused("clock", Error::new(ErrorKind::Unavailable, found), "synchronize the servers' clocks")
+    let remedy = "synchronize the servers' clocks";
+    if distance < TOKEN_WINDOW {
+        return Finding::warning("clock", found, "the server may reject tokens that the others accept", remedy);
+    }
+    Finding::refused("clock", Error::new(ErrorKind::Unavailable, found), remedy)
 }
 
 /// Returns why a server is refused, if it is.

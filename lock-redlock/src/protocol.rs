@@ -5,12 +5,12 @@ use lock_core::{Claim, Error, Extension, FencingToken, LockName, Release, Result
 use tokio::sync::watch;
 use tokio::time::timeout;
 
-use crate::RedlockBackend;
 use crate::answers::{Answered, UnderWay};
 use crate::instance::{Answer, Instance, Request, Vote};
 use crate::majority::{Poll, majority};
 use crate::member::Member;
 use crate::rules::{self, Action};
+use crate::{RedlockBackend, inspect};
 
 /// How long a client that is closed waits for the servers that its last calls did not wait for.
 const FAREWELL: Duration = Duration::from_millis(100);
@@ -32,7 +32,9 @@ pub(crate) async fn extend<I: Instance>(redlock: &RedlockBackend<I>, claim: &Cla
             vote
         }
     };
-    let answered = redlock.ask(ask, |answered| redlock.poll(answered).is_decided()).await;
+    let answered = redlock
+        .ask(ask, |answered| redlock.poll(answered).is_decided(), |votes| redlock.poll(votes).is_carried())
+        .await;
     let poll = redlock.poll(&answered);
     // Recently restarted servers count here. Once the grant is back on all servers, a retry succeeds unanimously.
     outcome.send_replace(poll.yes().yes >= redlock.majority());
@@ -56,6 +58,12 @@ pub(crate) async fn force_release<I: Instance>(
     name: &LockName,
     only: Option<FencingToken>,
 ) -> Result<Release> {
+    // Ending a token that was never granted would block the restores of the holder.
+    if let Some(token) = only
+        && inspect::is_held_below(redlock, name, token).await
+    {
+        return Ok(Release::NotHeld);
+    }
     let claim = Claim::new(name.clone(), redlock.longest_lease);
     let action = Action::TakeAway(only.map(FencingToken::as_u64));
     let answered = redlock.end(&claim, action, 0, |answered| redlock.released(answered).is_some()).await;
@@ -84,6 +92,7 @@ impl<I: Instance> RedlockBackend<I> {
         &self,
         ask: impl Fn(Arc<Member<I>>) -> F,
         enough: impl Fn(&[Answered<T>]) -> bool,
+        is_usable: impl Fn(&[Answered<T>]) -> bool,
     ) -> Vec<Answered<T>>
     where
         T: Send + 'static,
@@ -99,7 +108,7 @@ impl<I: Instance> RedlockBackend<I> {
                 (number, answer)
             }
         });
-        UnderWay::new(answers, &self.background).gather(&self.members, enough).await
+        UnderWay::new(answers, &self.background).gather(&self.members, enough, is_usable).await
     }
 
     pub(crate) fn poll<'a>(&self, answered: &'a [Answered<Vote>]) -> Poll<'a> {
@@ -115,7 +124,8 @@ impl<I: Instance> RedlockBackend<I> {
     pub(crate) async fn vote(&self, claim: &Claim, action: Action) -> Vec<Answered<Vote>> {
         let request = Request::new(claim, action);
         let ask = |member: Arc<Member<I>>| Arc::clone(&member.instance).ask(Arc::clone(&request));
-        self.ask(ask, |answered| self.poll(answered).is_decided()).await
+        let is_usable = |poll: Poll<'_>| poll.is_carried() || poll.wants_another_token() || poll.contention().is_some();
+        self.ask(ask, |answered| self.poll(answered).is_decided(), |votes| is_usable(self.poll(votes))).await
     }
 
     /// How much of a lease is certainly left, even if the servers' clocks run fast.
@@ -132,7 +142,7 @@ impl<I: Instance> RedlockBackend<I> {
         enough: impl Fn(&[Answered<Vote>]) -> bool,
     ) -> Vec<Answered<Vote>> {
         let request = Request::new(claim, action);
-        self.ask(|member| member.end(Arc::clone(&request), proposed), enough).await
+        self.ask(|member| member.end(Arc::clone(&request), proposed), enough, |_| true).await
     }
 
     /// Whether a majority had the lock and no longer has it. `None` until enough have answered for the next claim to

@@ -105,7 +105,19 @@ impl Instance for Redis {
     }
 
     async fn preflight(self: Arc<Self>) -> Vec<Finding> {
-        self.server.preflight(async |claim| self.try_out(claim).await).await
+        let mut findings = self.server.preflight(async |claim| self.try_out(claim).await).await;
+        if findings.iter().all(|finding| finding.error.is_none())
+            && let Ok(connection) = self.server.connection().await
+            && connection.server_run().await.is_ok_and(ServerRun::has_negative_uptime)
+        {
+            findings.push(Finding::warning(
+                "uptime",
+                "the uptime is negative, because the clock was set back",
+                "each new client treats the server as just restarted",
+                "restart the server",
+            ));
+        }
+        findings
     }
 
     fn close(&self) {
@@ -113,9 +125,9 @@ impl Instance for Redis {
     }
 
     async fn end(self: Arc<Self>, request: Arc<Request>, proposed: u64) -> Result<Vote> {
-        // The settings are not checked: a server that has lost its vote may still store the lock.
+        // Nothing is checked here: a server that has lost its vote may still store the lock.
         let connection = self.server.connection().await?;
-        let age = self.identify(&connection).await?.age();
+        let age = connection.server_run().await?.age();
         Ok(Vote { answer: scripts::run(&connection, self.server.keys(), &request, proposed, RETENTION).await?, age })
     }
 

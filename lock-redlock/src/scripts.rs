@@ -12,7 +12,7 @@ use crate::rules::{Action, FENCE_AHEAD, Grant, TOKEN_WINDOW};
 static ACQUIRE: LazyLock<Script> =
     LazyLock::new(|| Script::new(concat!(include_str!("record.lua"), include_str!("acquire.lua"))));
 static END: LazyLock<Script> =
-    LazyLock::new(|| Script::new(concat!(include_str!("record.lua"), include_str!("end.lua"))));
+    LazyLock::new(|| Script::eager(concat!(include_str!("record.lua"), include_str!("end.lua"))));
 
 /// Runs the script for `request`. The fence outlives the lock by `retention`. For `proposed`, see `Instance::end`.
 pub(crate) async fn run(

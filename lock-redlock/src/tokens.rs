@@ -34,7 +34,7 @@ impl Tokens {
         self.newest.load(Ordering::Relaxed)
     }
 
-    /// Follows the servers' time from now on. This is the median of the servers that have refused a token.
+    /// Follows the servers' time from now on.
     pub(crate) fn follow(&self, servers_time: u64) {
         // A token that far ahead is refused even if it arrives later.
         if self.newest() > servers_time.saturating_add(micros(FENCE_AHEAD)) {

@@ -288,6 +288,8 @@ async fn a_holder_survives_restarts_that_are_less_than_a_minute_apart() {
     for server in &servers {
         server.restart();
         is_refused(&client).await;
+        let wrong_token = FencingToken::new(held.token.unwrap().as_u64() + 1).ok();
+        assert_eq!(client.force_release(&held.name, wrong_token).await.unwrap(), Release::NotHeld);
         assert!(!matches!(client.extend(&held).await, Ok(Extension::Lost)));
         sleep(TTL / 20).await;
         assert!(matches!(client.extend(&held).await.unwrap(), Extension::Extended { .. }));

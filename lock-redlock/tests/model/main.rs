@@ -1,8 +1,8 @@
 //! Every order of events with two clients, one of which may be of 064b90e: mutual exclusion holds, tokens increase
 //! strictly, and a holder can restore its grant until it ends. Removing any one rule breaks a property.
 //!
-//! Servers restart without their data again and again, but never a majority of them within one lease. What is sent may get lost or
-//! arrive late. Time goes in steps, and the longest lease has two of them.
+//! Servers restart without their data again and again, but never a majority of them within one lease. What is sent
+//! may get lost or arrive late. Time goes in steps, and the longest lease has two of them.
 #![allow(clippy::unwrap_used, reason = "a test that fails")]
 
 mod protocol;

@@ -4,6 +4,7 @@ use std::time::Duration;
 use lock_core::{Backend, ErrorKind, Level, LockClient};
 use lock_lab::{Direction, Flow, Relay, Server, USUAL_TTL, refusal, soon};
 use lock_redlock::{RedlockBackend, RedlockConfig};
+use tokio::time::timeout;
 
 use crate::support::{acquires, ask, claim, client, config, grow_old, plain, start, until};
 
@@ -114,4 +115,19 @@ pub(crate) async fn a_long_scan_lists_what_a_majority_holds() {
     let locks = LockClient::builder(client(relays.iter().map(Relay::address))).op_timeout(Duration::from_secs(2));
     let listed = locks.build().list("").await.unwrap();
     assert_eq!(listed.iter().map(|holder| holder.name.as_str()).collect::<Vec<_>>(), ["a", "b"]);
+}
+
+/// New servers have to agree unanimously.
+pub(crate) async fn a_distant_server_is_awaited_when_the_quorum_needs_it() {
+    let servers = start::<3>().await;
+    let relay = Relay::to(servers[2].address()).await.unwrap();
+    relay.set(Direction::ToClient, Flow::Delay(Duration::from_millis(150)));
+    let backend = client([servers[0].address(), servers[1].address(), relay.address()]);
+    let mut held = claim();
+    held.ttl = Duration::from_secs(60);
+    lock_lab::acquires(&backend, &mut held).await;
+    // The release takes effect without a response, although the server has never seen its script.
+    relay.set(Direction::ToClient, Flow::Swallow);
+    backend.release(&held).await.unwrap();
+    timeout(held.ttl / 2, until(async || !ask::<bool>(&servers[2], "EXISTS lock:a").await)).await.unwrap();
 }
