@@ -11,20 +11,19 @@ use crate::answers::Answered;
 use crate::instance::{Answer, Instance, Vote};
 use crate::rules::{self, Action};
 
-/// How often one call asks for a lock that nobody has: with a better token, or after several clients have got some of
-/// the servers each.
+/// The maximum number of proposals in one call. A rejected token or a split vote causes a retry.
 const TRIES: u32 = 6;
 
-/// The longest pause after the first split vote; it doubles with each. It is a few round trips within a data centre.
-const SPLIT_PAUSE: Duration = Duration::from_millis(2);
-
-pub(crate) async fn acquire<I: Instance>(redlock: &RedlockBackend<I>, claim: &Claim) -> Result<Attempt> {
-    let attempt = redlock.try_to_acquire(claim).await;
-    redlock.lacks_servers.store(attempt.is_err(), Ordering::Relaxed);
-    attempt
-}
+/// The longest backoff after the first split vote; it doubles with each. It is a few round trips within a data centre.
+const SPLIT_BACKOFF: Duration = Duration::from_millis(2);
 
 impl<I: Instance> RedlockBackend<I> {
+    pub(crate) async fn acquire(&self, claim: &Claim) -> Result<Attempt> {
+        let attempt = self.try_to_acquire(claim).await;
+        self.lacks_servers.store(attempt.is_err(), Ordering::Relaxed);
+        attempt
+    }
+
     async fn try_to_acquire(&self, claim: &Claim) -> Result<Attempt> {
         let above = claim.above.map_or(0, FencingToken::as_u64);
         let next_token = |fence: u64| self.tokens.next(claim.owner, above.max(fence).max(self.token_floor()));
@@ -33,11 +32,11 @@ impl<I: Instance> RedlockBackend<I> {
         let mut token = granted.unwrap_or_else(|| next_token(0));
         let mut fence = 0;
         let mut failed = Vec::new();
-        let mut pause = SPLIT_PAUSE;
+        let mut backoff = SPLIT_BACKOFF;
         for tries_left in (0..TRIES).rev() {
             let proposal = rules::Grant { owner: claim.owner, token };
-            let answered = self.vote(claim, Action::Acquire(proposal)).await;
-            let poll = self.poll(&answered);
+            let votes = self.vote(claim, Action::Acquire(proposal)).await;
+            let poll = self.poll(&votes);
             // The floor of a restarted server is known only after its first vote.
             if poll.is_carried() && (granted == Some(token) || token > self.token_floor()) {
                 return Ok(Attempt::Granted(Grant::new(FencingToken::new(token)?, self.without_drift(poll.left()))));
@@ -47,18 +46,18 @@ impl<I: Instance> RedlockBackend<I> {
             }
             // Withdrawing a token that is outside the window would only raise the fence out of reach.
             if poll.servers_time().is_none() || poll.yes().yes > 0 {
-                failed.push((proposal, answered.clone()));
+                failed.push((proposal, votes.clone()));
             }
             // A fence that has led outside the window was that of a minority.
             fence = if poll.servers_time().is_some() { 0 } else { fence.max(poll.fence()) };
             if tries_left == 0 || !(poll.is_carried() || poll.wants_another_token()) {
                 join_all(failed.drain(..).map(|(proposal, votes)| self.withdraw(claim, proposal, votes))).await;
-                let contention = poll.contention().ok_or_else(|| self.unavailable(&answered))?;
+                let contention = poll.contention().ok_or_else(|| self.unavailable(&votes))?;
                 if tries_left == 0 || !poll.is_split() {
                     return Ok(Attempt::Contended(contention));
                 }
-                sleep(pause.mul_f64(fastrand::f64())).await;
-                pause *= 2;
+                sleep(backoff.mul_f64(fastrand::f64())).await;
+                backoff *= 2;
             }
             token = next_token(fence);
         }

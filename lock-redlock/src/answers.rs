@@ -39,7 +39,7 @@ where
         Self { answers: answers.collect(), background: background.clone() }
     }
 
-    /// Waits until there are enough answers, or until it makes no sense to wait for the others. The wait is
+    /// Waits until there are enough responses, or until it makes no sense to wait for the others. The wait is
     /// shortened to [`LATE`] only if the responses of a majority give a usable result.
     pub(crate) async fn gather<I>(
         mut self,

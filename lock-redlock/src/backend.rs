@@ -14,7 +14,7 @@ use crate::instance::Instance;
 use crate::member::Member;
 use crate::redis::Redis;
 use crate::tokens::Tokens;
-use crate::{RedlockConfig, acquire, inspect, preflight, protocol, watch};
+use crate::{RedlockConfig, inspect, preflight, protocol, watch};
 
 /// Locks that a majority of independent Redis or Valkey servers keeps.
 #[derive(Debug)]
@@ -86,7 +86,7 @@ impl<I: Instance> Backend for RedlockBackend<I> {
     }
 
     async fn try_acquire(&self, claim: &Claim) -> Result<Attempt> {
-        acquire::acquire(self, claim).await
+        self.acquire(claim).await
     }
 
     async fn extend(&self, claim: &Claim) -> Result<Extension> {

@@ -13,8 +13,8 @@ pub(crate) struct Tokens {
     newest: AtomicU64,
     /// By how much the servers' clocks are ahead of ours, once they have refused a token for it.
     behind: AtomicI64,
-    /// The withdrawn proposals that are ahead of the clock, and could therefore come up again.
-    withdrawn: Mutex<BTreeSet<(u64, OwnerId)>>,
+    /// The withdrawn proposals that the clock may not have passed yet.
+    withdrawn: Mutex<BTreeSet<(OwnerId, u64)>>,
 }
 
 impl Tokens {
@@ -22,8 +22,10 @@ impl Tokens {
     pub(crate) fn next(&self, owner: OwnerId, above: u64) -> u64 {
         let withdrawn = self.withdrawn();
         let mut token = self.time().max(above + 1);
-        while withdrawn.contains(&(token, owner)) {
-            token += 1;
+        // Servers reject a proposal that is even further ahead.
+        let within_reach = |token: u64| (owner, token)..=(owner, token.saturating_add(micros(FENCE_AHEAD)));
+        while let Some((_, earlier)) = withdrawn.range(within_reach(token)).next_back() {
+            token = earlier + 1;
         }
         self.newest.fetch_max(token, Ordering::Relaxed);
         token
@@ -43,13 +45,14 @@ impl Tokens {
         self.behind.store(servers_time.cast_signed() - now().cast_signed(), Ordering::Relaxed);
     }
 
-    /// Ensures that a proposal is not repeated, since its delayed withdrawal would delete the grant.
+    /// Keeps the owner's next tokens above a withdrawn proposal, whose delayed requests could delete a grant.
     pub(crate) fn retire(&self, proposal: Grant) {
         let time = self.time();
         let mut withdrawn = self.withdrawn();
-        withdrawn.insert((proposal.token, proposal.owner));
-        while withdrawn.first().is_some_and(|(token, _)| *token < time) {
-            withdrawn.pop_first();
+        withdrawn.insert((proposal.owner, proposal.token));
+        // Pruning at every call would take quadratic time.
+        if withdrawn.len().is_power_of_two() {
+            withdrawn.retain(|(_, token)| *token >= time);
         }
     }
 
@@ -57,7 +60,7 @@ impl Tokens {
         now().saturating_add_signed(self.behind.load(Ordering::Relaxed))
     }
 
-    fn withdrawn(&self) -> MutexGuard<'_, BTreeSet<(u64, OwnerId)>> {
+    fn withdrawn(&self) -> MutexGuard<'_, BTreeSet<(OwnerId, u64)>> {
         self.withdrawn.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

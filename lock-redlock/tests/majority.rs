@@ -299,20 +299,22 @@ async fn a_holder_survives_restarts_that_are_less_than_a_minute_apart() {
 /// The next proposal could be the same token or a lower one, since the first was ahead of the clock.
 #[tokio::test(start_paused = true)]
 async fn a_delayed_withdrawal_does_not_delete_the_next_grant() {
-    for is_lower in [false, true] {
+    for (ahead, is_lower) in [(9_000_000, false), (9_000_000, true), (60_000_000, true)] {
         let servers = servers::<3>().await;
         let client = client(&servers);
         let first = acquires(&client).await;
         client.release(&first).await.unwrap();
         sleep(AT_ONCE).await;
         let mut claim = claim();
-        claim.above = FencingToken::new(first.token.unwrap().as_u64() + 9_000_000).ok();
+        claim.above = FencingToken::new(first.token.unwrap().as_u64() + ahead).ok();
+        let proposal = Grant { owner: claim.owner, token: claim.above.unwrap().as_u64() + 1 };
         servers.iter().for_each(|server| server.delay(NEVER));
         client.try_acquire(&claim).await.unwrap_err();
         sleep(AT_ONCE).await;
         servers.iter().for_each(|server| server.delay(Duration::ZERO));
         claim.above.take_if(|_| is_lower);
         is_granted(&client, &claim).await;
+        Arc::new(servers[0].clone()).ask(Request::new(&claim, Action::Acquire(proposal))).await.unwrap();
         sleep(TTL / 2).await;
         assert_eq!(has(&claim, &servers), 3);
     }
