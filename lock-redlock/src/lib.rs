@@ -92,9 +92,9 @@
 //!
 //! | | all answer | one is stopped | two are stopped |
 //! | --- | --- | --- | --- |
-//! | five plain clients that send the same scripts | 1.72 ms (1.00) | 2.29 ms (1.00) | 1.54 ms (1.00) |
-//! | the backend | 1.77 ms (1.04) | 1.87 ms (0.91) | 1.22 ms (0.82) |
-//! | rslock | 1.67 ms (1.18) | 1003 ms (457) | 1003 ms (685) |
+//! | five plain clients that send the same scripts | 0.71 ms (1.00) | 0.63 ms (1.00) | 0.58 ms (1.00) |
+//! | the backend | 0.72 ms (1.03) | 0.67 ms (1.10) | 0.64 ms (1.07) |
+//! | rslock | 0.53 ms (0.75) | 1003 ms (1630) | 1003 ms (1785) |
 //!
 //! A server keeps about 150 bytes for each name that was locked within the last day.
 //!

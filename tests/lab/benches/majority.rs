@@ -33,6 +33,8 @@ fn main() {
     }
     Runtime::new().unwrap().block_on(async {
         let servers = Server::start_together(|ports: [_; SERVERS]| ports.map(redis)).await.unwrap();
+        // Until the clock has passed the token floor of new servers, an acquire can take two round trips.
+        tokio::time::sleep(lock_redlock::rules::TOKEN_WINDOW + Duration::from_secs(2)).await;
         let contestants = [plain(&servers).await, backend(&servers), rslock(&servers)];
         let mut rows = contestants.iter().map(|contestant| format!("| {} |", contestant.name)).collect::<Vec<_>>();
         for stopped in 0..=2 {
