@@ -33,11 +33,12 @@ pub(crate) fn classify_handshake(error: RedisError, secret: &Secret) -> Error {
             ErrorKind::Denied,
             "WRONGPASS: invalid credentials or a disabled user; check the user and the password",
         )
-    } else if ErrorResponse::parse(&error).is_some_and(|response| response.mentions(&["unknown command hello"])) {
+    } else if ErrorResponse::parse(&error).is_some_and(|response| response.starts_with(&["unknown command hello"])) {
         Error::new(ErrorKind::Unsupported, "the server does not support HELLO; Redis 6.0 or Valkey is needed")
     } else {
         // The source can contain echoed arguments that the message omits.
-        let error = ErrorResponse::parse(&error).map(ErrorResponse::to_error).unwrap_or_else(|| classify(error));
+        let error =
+            ErrorResponse::parse(&error).map(ErrorResponse::to_handshake_error).unwrap_or_else(|| classify(error));
         scrub(error, secret.expose())
     }
 }

@@ -2,6 +2,14 @@
 use lock_core::{Error, ErrorKind};
 use redis::RedisError;
 
+/// The kind of an error, and the remedy that its message ends with.
+type Rejection = (ErrorKind, &'static str);
+
+const CREDENTIALS: Rejection = (ErrorKind::Denied, "; check the user and the password");
+const PERMISSION: Rejection = (ErrorKind::Denied, "; grant the permission to the user");
+const CLUSTER: Rejection = (ErrorKind::Unsupported, "; Redis Cluster is not supported yet");
+const TRANSIENT: Rejection = (ErrorKind::Unavailable, "");
+
 /// An error response, without the wrapping that a server adds to the error of a script.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct ErrorResponse<'a> {
@@ -31,10 +39,26 @@ impl<'a> ErrorResponse<'a> {
         Some(Self { code, message, is_from_script })
     }
 
-    /// Returns whether the message contains one of these lower-case phrases, ignoring quotation marks.
-    pub(crate) fn mentions(self, phrases: &[&str]) -> bool {
+    /// Returns whether the message starts with one of these lower-case phrases, ignoring quotation marks.
+    pub(crate) fn starts_with(self, phrases: &[&str]) -> bool {
         let message = self.message.to_ascii_lowercase().replace(['\'', '`', '"'], "");
-        phrases.iter().any(|phrase| message.contains(phrase))
+        phrases.iter().any(|phrase| message.starts_with(phrase))
+    }
+
+    /// Converts a response to `HELLO` or `SELECT`.
+    pub(crate) fn to_handshake_error(self) -> Error {
+        let mentions = |phrases: &[&str]| phrases.iter().any(|phrase| self.message.contains(phrase));
+        let (kind, remedy) = match self.code {
+            // The client crate reports every error of a SELECT as ERR.
+            "ERR" if mentions(&["no permissions"]) => PERMISSION,
+            "ERR" if mentions(&["invalid password", "without any password", "no password is set"]) => CREDENTIALS,
+            "ERR" if mentions(&["not allowed in cluster mode"]) => CLUSTER,
+            "ERR" if mentions(&["DB index", "out of range"]) => {
+                (ErrorKind::InvalidConfig, "; the database does not exist on this server")
+            }
+            _ => return self.to_error(),
+        };
+        Error::new(kind, format!("{} {}{remedy}", self.code, self.message))
     }
 
     pub(crate) fn to_error(self) -> Error {
@@ -49,34 +73,25 @@ impl<'a> ErrorResponse<'a> {
     }
 
     /// Returns the kind of error and a remedy, if the response is known to reject the request.
-    fn rejection(self) -> Option<(ErrorKind, &'static str)> {
-        let credentials = (ErrorKind::Denied, "; check the user and the password");
-        let permission = (ErrorKind::Denied, "; grant the permission to the user");
-        let cluster = (ErrorKind::Unsupported, "; Redis Cluster is not supported yet");
-        let transient = (ErrorKind::Unavailable, "");
+    fn rejection(self) -> Option<Rejection> {
         Some(match self.code {
-            "NOAUTH" | "WRONGPASS" => credentials,
-            "NOPERM" => permission,
+            "NOAUTH" | "WRONGPASS" => CREDENTIALS,
+            "NOPERM" => PERMISSION,
             // Protected mode.
             "DENIED" => (ErrorKind::Denied, ""),
             "WRONGTYPE" => (ErrorKind::Denied, "; delete it, or choose another prefix"),
-            "CROSSSLOT" | "MOVED" | "ASK" => cluster,
+            "CROSSSLOT" | "MOVED" | "ASK" => CLUSTER,
             "NOPROTO" => (ErrorKind::Unsupported, "; the server must support RESP3"),
             "BUSY" | "CLUSTERDOWN" | "LOADING" | "MASTERDOWN" | "MISCONF" | "NOREPLICAS" | "NOSCRIPT" | "OOM"
-            | "READONLY" | "TRYAGAIN" => transient,
+            | "READONLY" | "TRYAGAIN" => TRANSIENT,
             // The codes of the lock scripts.
             "RELEASED" | "NOTOKEN" => (ErrorKind::Unexpected, ""),
             "TOOLONG" => (ErrorKind::InvalidConfig, ""),
-            "ERR" if self.mentions(&["max number of clients"]) => transient,
-            // The client crate also reports the NOPERM of a SELECT as ERR.
-            "ERR" if self.mentions(&["user executing the script", "acl failure", "no permissions"]) => permission,
-            "ERR" if self.mentions(&["invalid password", "without any password", "no password is set"]) => credentials,
-            "ERR" if self.mentions(&["unknown command", "unknown redis command"]) => (ErrorKind::Unsupported, ""),
-            "ERR" if self.mentions(&["not allowed in cluster mode"]) => cluster,
-            "ERR" if self.mentions(&["db index", "out of range"]) && !self.is_from_script => {
-                (ErrorKind::InvalidConfig, "; the database does not exist on this server")
-            }
-            "ERR" if self.mentions(&["protocol error"]) => (ErrorKind::Unexpected, ""),
+            // Only the start of a message identifies it: a proxy's own error can contain the same words.
+            "ERR" if self.starts_with(&["max number of clients"]) => TRANSIENT,
+            "ERR" if self.starts_with(&["the user executing the script", "acl failure"]) => PERMISSION,
+            "ERR" if self.starts_with(&["unknown command", "unknown redis command"]) => (ErrorKind::Unsupported, ""),
+            "ERR" if self.starts_with(&["protocol error:"]) => (ErrorKind::Unexpected, ""),
             _ => return None,
         })
     }
@@ -118,6 +133,9 @@ mod tests {
         for (line, kind) in [
             ("ERR Connection timed out", ErrorKind::Unavailable),
             ("upstream failure", ErrorKind::Unavailable),
+            ("ERR upstream protocol error", ErrorKind::Unavailable),
+            ("ERR backend slot out of range", ErrorKind::Unavailable),
+            ("ERR lost the backend, and reconnecting failed: invalid password", ErrorKind::Unavailable),
             ("ERR user_script:1: attempt to call a nil value script: on @user_script:1.", ErrorKind::Unexpected),
         ] {
             let error = classify(line);

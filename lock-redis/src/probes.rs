@@ -6,6 +6,8 @@ use lock_core::{Error, ErrorKind, Finding};
 
 use crate::connection::{Connection, PATIENCE, Unanswered};
 
+const NOT_CHECKED: &str = "not checked";
+
 /// The commands that have failed, grouped by cause.
 #[derive(Debug, Default)]
 pub(crate) struct Failures(Vec<(String, Vec<&'static str>)>);
@@ -18,7 +20,7 @@ impl Failures {
             let cause = match error.kind() {
                 ErrorKind::Denied => "denied".to_owned(),
                 ErrorKind::Unsupported => "missing".to_owned(),
-                _ => format!("not checked ({error})"),
+                _ => format!("{NOT_CHECKED} ({error})"),
             };
             match failures.0.iter_mut().find(|(other, _)| *other == cause) {
                 Some((_, commands)) => commands.push(command),
@@ -33,6 +35,12 @@ impl Failures {
         groups.reduce(|all, group| format!("{all}; {group}"))
     }
 
+    /// Returns `remedy` if a command is denied or missing. Other failures say nothing about permissions.
+    fn remedy<'a>(&self, remedy: &'a str) -> &'a str {
+        let is_rejected = self.0.iter().any(|(cause, _)| !cause.starts_with(NOT_CHECKED));
+        if is_rejected { remedy } else { "resolve the error, and run the check again" }
+    }
+
     pub(crate) fn add_to(self, error: Error) -> Error {
         match self.describe() {
             Some(failures) => error.in_context(failures),
@@ -45,7 +53,7 @@ impl Failures {
             return Finding::good("commands", "every key and script command that the backend sends is allowed");
         };
         let consequence = "operations that send these commands can fail, such as inspect, list or reloading a script";
-        Finding::warning("commands", found, consequence, "enable the commands, and grant them to the user")
+        Finding::warning("commands", found, consequence, self.remedy("enable the commands, and grant them to the user"))
     }
 }
 
@@ -77,13 +85,14 @@ pub(crate) async fn notification(connection: &Arc<Connection>, channel: &str, pr
     let message = [channel, ""];
     let (publish, unsubscribe) = tokio::join!(send(connection, "PUBLISH", &message), connection.unsubscribe(channel));
     let results = [("SUBSCRIBE", subscribe), ("PUBLISH", publish), ("UNSUBSCRIBE", unsubscribe)];
-    match Failures::new(results).describe() {
+    let failures = Failures::new(results);
+    match failures.describe() {
         None => Finding::good("notification", "releases can be published to waiters"),
         Some(found) => Finding::warning(
             "notification",
             found,
             "a waiter may notice a release only at its next retry, up to 2 s later",
-            format!("let the user publish and subscribe to the channels that begin with {prefix:?}"),
+            failures.remedy(&format!("let the user publish and subscribe to the channels that begin with {prefix:?}")),
         ),
     }
 }

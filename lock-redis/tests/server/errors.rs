@@ -18,6 +18,7 @@ pub(crate) async fn handshake_errors_are_classified() {
     let _: () = redis.ask("ACL SETUSER app on nopass ~* +@all -select").await;
     for (config, maxclients, kind) in [
         (redis.config().with_database(99), 100, ErrorKind::InvalidConfig),
+        (redis.config().with_database(u32::MAX), 100, ErrorKind::InvalidConfig),
         (redis.config().with_database(1).with_user("app"), 100, ErrorKind::Denied),
         (redis.config(), 1, ErrorKind::Unavailable),
         (redis.config().with_database(1), 1, ErrorKind::Unavailable),
@@ -104,4 +105,12 @@ pub(crate) async fn the_preflight_names_every_denied_or_missing_command() {
             assert_names(&RedisBackend::new(config(server.address())).preflight(USUAL_TTL).await, command);
         }
     }
+}
+
+pub(crate) async fn a_transient_error_is_not_reported_as_a_missing_permission() {
+    let redis = Redis::start().await;
+    let _: () = redis.ask("CONFIG SET maxmemory 1").await;
+    let findings = redis.backend().preflight(USUAL_TTL).await;
+    let commands = findings.iter().find(|finding| finding.check == "commands").unwrap();
+    assert!(commands.found.contains("not checked (OOM") && !commands.remedy.contains("grant"), "{commands:?}");
 }

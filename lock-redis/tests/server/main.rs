@@ -46,6 +46,7 @@ fn main() -> ExitCode {
         errors::the_acl_error_of_a_script_is_complete,
         errors::a_lock_is_released_after_a_proxy_reports_a_timeout,
         errors::the_preflight_names_every_denied_or_missing_command,
+        errors::a_transient_error_is_not_reported_as_a_missing_permission,
         latency::a_slow_server_keeps_its_connection,
         latency::a_list_times_out_only_without_progress,
     ];
