@@ -17,7 +17,7 @@ end
 local left = held and redis.call('PTTL', KEYS[1]) or 0
 if held and held:sub(1, #grant) == grant then
     if left < ttl then
-        redis.call('PEXPIRE', KEYS[2], retention + ttl)
+        redis.call('PEXPIRE', KEYS[2], held_retention + ttl)
         redis.call('PEXPIRE', KEYS[1], ttl)
     end
     return math.max(left, ttl)
@@ -39,7 +39,7 @@ end
 -- This grant may replace an earlier one of the same claim, and must not shorten it.
 ttl = math.max(left, ttl)
 -- The lock comes last, so that an error leaves nothing that excludes other clients.
-write_fence(math.max(fence, token), ended, 'PX', retention + ttl)
+write_fence(math.max(fence, token), ended, 'PX', held_retention + ttl)
 if held then
     redis.call('SET', KEYS[1], grant .. about, 'PX', ttl)
 elseif not redis.call('SET', KEYS[1], grant .. about, 'NX', 'PX', ttl) then

@@ -9,6 +9,7 @@ use tokio::time::sleep;
 use crate::RedlockBackend;
 use crate::answers::Answered;
 use crate::instance::{Answer, Instance, Vote};
+use crate::majority::Poll;
 use crate::rules::{self, Action};
 
 /// The maximum number of proposals in one call. A rejected token or a split vote causes a retry.
@@ -30,18 +31,21 @@ impl<I: Instance> RedlockBackend<I> {
         // A retry finds its earlier grant by the token.
         let granted = claim.token.map(FencingToken::as_u64);
         let mut token = granted.unwrap_or_else(|| next_token(0));
+        let is_usable = |poll: Poll<'_>| poll.is_carried() || poll.wants_another_token() || poll.contention().is_some();
         let mut fence = 0;
         let mut failed = Vec::new();
         let mut backoff = SPLIT_BACKOFF;
         for tries_left in (0..TRIES).rev() {
             let proposal = rules::Grant { owner: claim.owner, token };
-            let votes = self.vote(claim, Action::Acquire(proposal)).await;
+            let (votes, gate) = self.vote(claim, Action::Acquire(proposal), is_usable).await;
             let poll = self.poll(&votes);
             // The floor of a restarted server is known only after its first vote.
             if poll.is_carried() && (granted == Some(token) || token > self.token_floor()) {
+                self.restores.start(claim.owner, gate);
                 return Ok(Attempt::Granted(Grant::new(FencingToken::new(token)?, self.without_drift(poll.left()))));
             }
-            if let Some(time) = poll.servers_time().or_else(|| poll.compromise(token)) {
+            let better_time = poll.servers_time().or_else(|| poll.compromise(token));
+            if let Some(time) = better_time {
                 self.tokens.follow(time);
             }
             // Withdrawing a token that is outside the window would only raise the fence out of reach.
@@ -50,7 +54,7 @@ impl<I: Instance> RedlockBackend<I> {
             }
             // A fence that has led outside the window was that of a minority.
             fence = if poll.servers_time().is_some() { 0 } else { fence.max(poll.fence()) };
-            if tries_left == 0 || !(poll.is_carried() || poll.wants_another_token()) {
+            if tries_left == 0 || !(poll.is_carried() || poll.wants_another_token() || better_time.is_some()) {
                 join_all(failed.drain(..).map(|(proposal, votes)| self.withdraw(claim, proposal, votes))).await;
                 let contention = poll.contention().ok_or_else(|| self.unavailable(&votes))?;
                 if tries_left == 0 || !poll.is_split() {

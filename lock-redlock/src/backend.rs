@@ -13,6 +13,7 @@ use crate::distinct_servers::DistinctServers;
 use crate::instance::Instance;
 use crate::member::Member;
 use crate::redis::Redis;
+use crate::restore::Restores;
 use crate::tokens::Tokens;
 use crate::{RedlockConfig, inspect, preflight, protocol, watch};
 
@@ -25,6 +26,7 @@ pub struct RedlockBackend<I = Redis> {
     /// The longest lease of any client.
     pub(crate) longest_lease: Duration,
     pub(crate) tokens: Tokens,
+    pub(crate) restores: Restores,
     /// Whether too few servers had a vote when a lock was last asked for.
     pub(crate) lacks_servers: AtomicBool,
     pub(crate) background: TaskTracker,
@@ -57,6 +59,7 @@ impl<I: Instance> RedlockBackend<I> {
             drift,
             longest_lease,
             tokens: Tokens::default(),
+            restores: Restores::default(),
             lacks_servers: AtomicBool::new(false),
             background: TaskTracker::new(),
         }

@@ -73,7 +73,7 @@
 //! # What it sends
 //!
 //! On each server a lock is the same key as in [`lock_redis`], `<prefix><name>`. A second key holds the name's fence, and expires a day after the last
-//! grant. All servers are asked at once, and each call is one round trip. It takes a second one if another client's clock is ahead, so that its token has
+//! release. All servers are asked at once, and each call is one round trip. It takes a second one if another client's clock is ahead, so that its token has
 //! to be beaten. If several clients get some of the servers each, they all let go and try again after a random pause.
 //!
 //! | call | commands in the script |
@@ -121,6 +121,7 @@ mod member;
 mod preflight;
 mod protocol;
 mod redis;
+mod restore;
 pub mod rules;
 mod scripts;
 mod token_floor;

@@ -83,7 +83,8 @@ fn clock_finding(skew: i64) -> Finding {
     let direction = if skew > 0 { "ahead of" } else { "behind" };
     let found = format!("the clock is {:.0} s {direction} the other servers", distance.as_secs_f64());
     let remedy = "synchronize the servers' clocks";
-    if distance < TOKEN_WINDOW {
+    // Up to this distance, a client adapts its token if the quorum needs the server.
+    if distance < TOKEN_WINDOW + tolerance {
         return Finding::warning("clock", found, "the server may reject tokens that the others accept", remedy);
     }
     Finding::refused("clock", Error::new(ErrorKind::Unavailable, found), remedy)

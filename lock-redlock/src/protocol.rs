@@ -2,13 +2,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use lock_core::{Claim, Error, Extension, FencingToken, LockName, Release, Result};
-use tokio::sync::watch;
 use tokio::time::timeout;
 
 use crate::answers::{Answered, UnderWay};
 use crate::instance::{Answer, Instance, Request, Vote};
 use crate::majority::{Poll, majority};
 use crate::member::Member;
+use crate::restore::{Restore, RestoreGate};
 use crate::rules::{self, Action};
 use crate::{RedlockBackend, inspect};
 
@@ -17,27 +17,13 @@ const FAREWELL: Duration = Duration::from_millis(100);
 
 pub(crate) async fn extend<I: Instance>(redlock: &RedlockBackend<I>, claim: &Claim) -> Result<Extension> {
     let Some(token) = claim.token.map(FencingToken::as_u64) else { return Ok(Extension::Lost) };
-    let grant = rules::Grant { owner: claim.owner, token };
-    let [extend, restore] = [Action::Extend(grant), Action::Restore(grant)].map(|what| Request::new(claim, what));
-    let outcome = watch::Sender::new(false);
-    let ask = |member: Arc<Member<I>>| {
-        let (instance, background, outcome) =
-            (Arc::clone(&member.instance), redlock.background.clone(), outcome.subscribe());
-        let (extend, restore) = (Arc::clone(&extend), Arc::clone(&restore));
-        async move {
-            let vote = Arc::clone(&instance).ask(extend).await;
-            if matches!(vote, Ok(Vote { answer: Answer::No(None), .. })) {
-                background.spawn(restore_if_extended(instance, restore, outcome));
-            }
-            vote
-        }
-    };
-    let answered = redlock
-        .ask(ask, |answered| redlock.poll(answered).is_decided(), |votes| redlock.poll(votes).is_carried())
-        .await;
+    let action = Action::Extend(rules::Grant { owner: claim.owner, token });
+    let (answered, gate) = redlock.vote(claim, action, |poll| poll.is_carried()).await;
     let poll = redlock.poll(&answered);
     // Recently restarted servers count here. Once the grant is back on all servers, a retry succeeds unanimously.
-    outcome.send_replace(poll.yes().yes >= redlock.majority());
+    if poll.yes().yes >= redlock.majority() {
+        redlock.restores.start(claim.owner, gate);
+    }
     if poll.is_carried() {
         return Ok(Extension::extended(redlock.without_drift(poll.left())));
     }
@@ -45,6 +31,7 @@ pub(crate) async fn extend<I: Instance>(redlock: &RedlockBackend<I>, claim: &Cla
 }
 
 pub(crate) async fn release<I: Instance>(redlock: &RedlockBackend<I>, claim: &Claim) -> Result<Release> {
+    redlock.restores.stop(claim.owner);
     // If a call got no answer, its proposals may still be on their way.
     let proposed = if claim.unsure || claim.token.is_none() { redlock.tokens.newest() } else { 0 };
     let token = claim.token.map_or(0, FencingToken::as_u64);
@@ -72,6 +59,7 @@ pub(crate) async fn force_release<I: Instance>(
 
 /// Waits for requests that are under way, but not for silent servers.
 pub(crate) async fn close<I: Instance>(redlock: &RedlockBackend<I>) {
+    redlock.restores.stop_all();
     redlock.background.close();
     // At servers that are not told in time, grants end by their ttl.
     let _ = timeout(FAREWELL, redlock.background.wait()).await;
@@ -120,12 +108,28 @@ impl<I: Instance> RedlockBackend<I> {
         self.poll(answered).unavailable(&names)
     }
 
-    /// Sends a request that needs a majority.
-    pub(crate) async fn vote(&self, claim: &Claim, action: Action) -> Vec<Answered<Vote>> {
+    /// Sends an acquire or an extension. The servers that reject it get a restore if the caller opens the gate.
+    pub(crate) async fn vote(
+        &self,
+        claim: &Claim,
+        action: Action,
+        is_usable: impl Fn(Poll<'_>) -> bool,
+    ) -> (Vec<Answered<Vote>>, RestoreGate) {
         let request = Request::new(claim, action);
-        let ask = |member: Arc<Member<I>>| Arc::clone(&member.instance).ask(Arc::clone(&request));
-        let is_usable = |poll: Poll<'_>| poll.is_carried() || poll.wants_another_token() || poll.contention().is_some();
-        self.ask(ask, |answered| self.poll(answered).is_decided(), |votes| is_usable(self.poll(votes))).await
+        let (restore, gate) = Restore::new(Arc::clone(&request));
+        let ask = |member: Arc<Member<I>>| {
+            let vote = Arc::clone(&member.instance).ask(Arc::clone(&request));
+            let restore = restore.clone();
+            let background = self.background.clone();
+            async move {
+                let vote = vote.await?;
+                if !matches!(vote.answer, Answer::Yes(_)) {
+                    background.spawn(restore.run(Arc::clone(&member.instance), vote.answer.clone()));
+                }
+                Ok(vote)
+            }
+        };
+        (self.ask(ask, |votes| self.poll(votes).is_decided(), |votes| is_usable(self.poll(votes))).await, gate)
     }
 
     /// How much of a lease is certainly left, even if the servers' clocks run fast.
@@ -163,14 +167,5 @@ impl<I: Instance> RedlockBackend<I> {
         let has_ended = self.poll(answered).yes().yes >= self.majority();
         let released = if has_ended { Some(Release::Released) } else { self.released(answered) };
         released.ok_or_else(|| self.unavailable(answered))
-    }
-}
-
-/// Gives a grant back to a server that has forgotten it, so that its holder does not depend only on the others. But
-/// only if these have extended the grant: otherwise it would be in the way of the next one.
-async fn restore_if_extended<I: Instance>(instance: Arc<I>, restore: Arc<Request>, mut outcome: watch::Receiver<bool>) {
-    if outcome.wait_for(|is_extended| *is_extended).await.is_ok() {
-        // If it fails, the next extension tries again.
-        let _ = instance.ask(restore).await;
     }
 }

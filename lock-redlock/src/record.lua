@@ -1,11 +1,13 @@
 -- The start of both scripts: reads and writes the record of one name.
 --
 -- KEYS: the lock, its fence
--- ARGV[1]: how long the fence outlives the lock, in ms
+-- ARGV[1]: how long the fence is kept after a release, in ms
 --
 -- The fence key holds "<fence>.0<ended>", or "<fence>" if both are equal. A 064b90e client reads either as the fence,
 -- and drops the fraction when it raises the fence. That blocks restores, as it must: the client may have ended a grant.
 local retention = tonumber(ARGV[1])
+-- How long the fence outlives a lock that is not released. The gap keeps the two apart if the clock is set back.
+local held_retention = 2 * retention
 local held, stored = unpack(redis.call('MGET', KEYS[1], KEYS[2]))
 local fence = tonumber(stored) or 0
 fence = fence > 0 and math.floor(fence) or 0
@@ -21,7 +23,7 @@ end
 
 -- Whether the last grant here has time left, judging by the TTL of the fence.
 local function is_unexpired()
-    return redis.call('PTTL', KEYS[2]) > retention
+    return redis.call('PTTL', KEYS[2]) > held_retention
 end
 
 -- Returns the token up to which no grant can be restored.

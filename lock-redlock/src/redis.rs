@@ -13,7 +13,7 @@ use crate::rules::{Action, Grant};
 use crate::token_floor::TokenFloor;
 use crate::{scripts, tokens};
 
-/// How long a fence outlives its lock: longer than any clock is set back.
+/// How long a fence outlives a release: longer than any clock is set back.
 const RETENTION: Duration = Duration::from_secs(24 * 60 * 60);
 
 /// The same for a trial lock, whose name is never used again.

@@ -14,7 +14,7 @@ static ACQUIRE: LazyLock<Script> =
 static END: LazyLock<Script> =
     LazyLock::new(|| Script::eager(concat!(include_str!("record.lua"), include_str!("end.lua"))));
 
-/// Runs the script for `request`. The fence outlives the lock by `retention`. For `proposed`, see `Instance::end`.
+/// Runs the script for `request`. The fence outlives a release by `retention`. For `proposed`, see `Instance::end`.
 pub(crate) async fn run(
     connection: &Arc<Connection>,
     keys: &Keys,

@@ -1,9 +1,17 @@
 //! Clients and servers whose clocks are wrong.
+use std::sync::Arc;
+
 use lock_core::{Backend, Level, LockClient};
 use lock_lab::{Data, Server, USUAL_TTL, refusal, soon};
+use lock_redlock::Redis;
+use lock_redlock::instance::Answer;
+use lock_redlock::rules::{Action, Grant};
 use tokio::runtime::Handle;
 
-use crate::support::{acquires, ask, claim, client, grow_old, start, start_with_clocks, tries, until, with_fast_clock};
+use crate::support::{
+    acquires, ask, claim, client, config, decides, grow_old, now, start, start_with_clocks, tries, until,
+    with_fast_clock,
+};
 
 pub(crate) async fn a_refused_client_with_a_fast_clock_does_not_block_the_lock() {
     let servers = start::<3>().await;
@@ -62,7 +70,47 @@ pub(crate) async fn a_server_with_a_wrong_clock_is_reported_and_outvoted() {
     assert!(refusal(client(addresses).preflight(USUAL_TTL).await).is_some());
 }
 
+/// A time daemon often does this just after a reboot.
+pub(crate) async fn a_clock_that_is_set_back_does_not_block_a_restore() {
+    let (servers, clocks) = start_with_clocks().await;
+    let redis = Arc::new(Redis::new(config(servers[0].address())));
+    let holder = claim();
+    let grant = Grant { owner: holder.owner, token: now() };
+    for offset in [0, -5] {
+        clocks.set_offset(0, offset).unwrap();
+        let waiter = claim();
+        let proposal = Grant { owner: waiter.owner, token: now() };
+        for action in [Action::Acquire(proposal), Action::Withdraw(proposal)] {
+            assert!(matches!(decides(&redis, &waiter, action).await, Answer::Yes(_)));
+        }
+    }
+    assert!(matches!(decides(&redis, &holder, Action::Restore(grant)).await, Answer::Yes(_)));
+}
+
 /// The third server is dead, and the client's clock is within the window of only one of the others.
+pub(crate) async fn one_attempt_finds_a_token_that_two_different_clocks_accept() {
+    let (servers, clocks) = start_with_clocks().await;
+    // This also makes both servers old, so that they have votes and no token floors.
+    clocks.set_offset(0, 100).unwrap();
+    clocks.set_offset(1, 112).unwrap();
+    servers[2].kill().unwrap();
+    for server in &servers[..2] {
+        soon(until(async || {
+            let info: String = ask(server, "INFO server").await;
+            info.lines().any(|line| line.strip_prefix("uptime_in_seconds:").is_some_and(|uptime| uptime.len() > 2))
+        }))
+        .await;
+    }
+    let backend = client(servers.each_ref().map(Server::address));
+    with_fast_clock(100, async move {
+        let error = refusal(backend.preflight(USUAL_TTL).await);
+        assert!(error.is_none(), "{error:?}");
+        acquires(&backend).await;
+    })
+    .await;
+}
+
+/// The same, with a fast client.
 pub(crate) async fn a_fast_client_finds_a_token_that_two_different_clocks_accept() {
     let (servers, clocks) = start_with_clocks().await;
     let addresses = servers.each_ref().map(Server::address);

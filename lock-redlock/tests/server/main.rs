@@ -36,6 +36,8 @@ fn main() -> ExitCode {
         restores::whatever_064b90e_may_have_ended_is_not_restored,
         restores::release_064b90e_reads_a_fence_with_a_fraction_exactly,
         restores::a_server_that_is_out_of_memory_extends_and_releases,
+        clocks::a_clock_that_is_set_back_does_not_block_a_restore,
+        clocks::one_attempt_finds_a_token_that_two_different_clocks_accept,
         clocks::a_fast_client_finds_a_token_that_two_different_clocks_accept,
         clocks::a_refused_client_with_a_fast_clock_does_not_block_the_lock,
         clocks::tokens_increase_after_all_servers_restart,
