@@ -92,9 +92,9 @@
 //!
 //! | | all answer | one is stopped | two are stopped |
 //! | --- | --- | --- | --- |
-//! | five plain clients that send the same scripts | 0.71 ms (1.00) | 0.63 ms (1.00) | 0.58 ms (1.00) |
-//! | the backend | 0.72 ms (1.03) | 0.67 ms (1.10) | 0.64 ms (1.07) |
-//! | rslock | 0.53 ms (0.75) | 1003 ms (1630) | 1003 ms (1785) |
+//! | five plain clients that send the same scripts | 0.47 ms (1.00) | 0.47 ms (1.00) | 0.55 ms (1.00) |
+//! | the backend | 0.51 ms (1.12) | 0.50 ms (1.07) | 0.53 ms (0.99) |
+//! | rslock | 0.37 ms (0.81) | 1003 ms (2176) | 1003 ms (1848) |
 //!
 //! A server keeps about 150 bytes for each name that was locked within the last day.
 //!

@@ -216,7 +216,7 @@ impl Model for Redlock {
                 }
                 let held = server.record.state.held;
                 let sender = &state.clients[client];
-                // A real holder restores only after an extension, but safety does not depend on that.
+                // A real holder restores only after an acquire or an extension, but safety does not depend on that.
                 if sender.lease.is_some() && held.is_none() {
                     steps.push(Step::Restore { server: number, client });
                 }
@@ -286,7 +286,7 @@ impl Model for Redlock {
                 state.clients.iter().filter(|client| client.lease.is_some()).count() < 2
             }),
             Property::always("tokens rise", |_, state: &State| !state.have_fallen),
-            // Liveness: a holder sends a restore after each extension, so a server that always accepts it is repaired.
+            // Liveness: a holder retries its restore, so a server that accepts it whenever it is free is repaired.
             Property::always("every server accepts the holder's restore", |model: &Self, state: &State| {
                 let granted = (0..CLIENTS).filter(|client| state.clients[*client].was_granted);
                 let newest = granted.max_by_key(|client| state.clients[*client].proposal.map(|grant| grant.token));
