@@ -5,6 +5,9 @@ use std::sync::OnceLock;
 use lock_core::{Error, ErrorKind, Result};
 use nix::unistd::gethostname;
 
+/// The inode number of the initial time namespace, which the kernel fixes (`PROC_TIME_INIT_INO`).
+const INITIAL_TIME_NAMESPACE: u64 = 0xEFFF_FFFA;
+
 /// Identifies the clock that a record's deadline refers to. It can't be compared with any other clock.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct ClockId {
@@ -28,6 +31,21 @@ impl ClockId {
             Some(here) => Ok(here),
             None => Self::read().map(|read| HERE.get_or_init(|| read)),
         }
+    }
+
+    /// Returns whether this clock is from an earlier boot of the machine that `here` is on.
+    ///
+    /// A container without a machine-id has only its host name, which changes when it is recreated. Such a name
+    /// decides nothing on a file system that only one machine can mount.
+    pub(crate) fn is_earlier_boot_of(&self, here: &Self, is_local: bool) -> bool {
+        let is_machine_id = |host: &str| host.len() == 32 && host.bytes().all(|byte| byte.is_ascii_hexdigit());
+        let may_be_renamed = is_local && !(is_machine_id(&self.host) && is_machine_id(&here.host));
+        self.boot != here.boot && (self.host == here.host || may_be_renamed)
+    }
+
+    /// Returns whether this clock is the machine's own, without an offset.
+    pub(crate) fn is_initial(&self) -> bool {
+        matches!(self.time_namespace, 0 | INITIAL_TIME_NAMESPACE)
     }
 
     fn read() -> Result<Self> {

@@ -51,6 +51,26 @@ const UNFIT: &[(FsType, &str)] = &[
 
 const RAMFS_MAGIC: FsType = FsType(0x8584_58f6);
 
+/// File systems that only one machine can have mounted for writing. Unlike a type that is merely not [`UNFIT`], these
+/// cannot hold the record of another running machine.
+const LOCAL: &[FsType] = &[
+    fs::BTRFS_SUPER_MAGIC,
+    // Also ext2 and ext3.
+    fs::EXT4_SUPER_MAGIC,
+    fs::F2FS_SUPER_MAGIC,
+    fs::OVERLAYFS_SUPER_MAGIC,
+    fs::TMPFS_MAGIC,
+    fs::XFS_SUPER_MAGIC,
+    RAMFS_MAGIC,
+    // bcachefs and ZFS.
+    FsType(0xca45_1a4e),
+    FsType(0x2fc1_2fc1),
+];
+
+pub(crate) fn is_known_local(magic: FsType) -> bool {
+    LOCAL.contains(&magic)
+}
+
 impl From<FsType> for FileSystem {
     fn from(magic: FsType) -> Self {
         if [fs::TMPFS_MAGIC, RAMFS_MAGIC].contains(&magic) {
@@ -81,6 +101,9 @@ mod tests {
         assert_eq!(FileSystem::from(fs::TMPFS_MAGIC), FileSystem::Volatile);
         for local in [fs::EXT4_SUPER_MAGIC, fs::XFS_SUPER_MAGIC, fs::BTRFS_SUPER_MAGIC, fs::OVERLAYFS_SUPER_MAGIC] {
             assert_eq!(FileSystem::from(local), FileSystem::Lasting);
+            assert!(is_known_local(local));
         }
+        let unknown = FsType(0x1234_5678);
+        assert_eq!((FileSystem::from(unknown), is_known_local(unknown)), (FileSystem::Lasting, false));
     }
 }

@@ -39,8 +39,8 @@
 //!   after a reboot the rest of them is skipped. This relies on a file system that keeps the order of changes in a directory when the machine crashes, as
 //!   journaling file systems do. If the file system lives in memory, tokens start again after a reboot, and
 //!   [`preflight`](lock_core::Backend::preflight) warns of that.
-//! - A reboot frees all locks, since no holder survives it. A record that comes from another machine, or from a container with another boot-time clock, is
-//!   never taken for an expired one: it is refused until it is released by force.
+//! - A reboot frees all locks, since no holder survives it. A record that may come from another machine is refused
+//!   until it is force-released. `docs/connecting.md` covers containers with their own host names and time namespaces.
 //!
 //! # What it does with files
 //!
@@ -59,7 +59,8 @@
 //!
 //! What the kernel knows of a grant is a lock on one byte of a pipe in `.tmp`. Each process that holds locks has such a pipe open, and its children inherit
 //! it. The record names the pipe, and a range of 2^41 bytes that belongs to this grant. The position of the locked byte says in which millisecond since
-//! the boot the grant ends. `lockctl inspect` reads it, and `cat /proc/locks` shows it.
+//! the boot the grant ends. `lockctl inspect` reads it, and `cat /proc/locks` shows it. In a time namespace, the name of the
+//! pipe ends in `.offset` and the offset of the boot-time clock in nanoseconds.
 //!
 //! The first grant of a lock also fsyncs the directory above, so that the lock's own directory survives a crash. A refused acquire writes nothing.
 //!
@@ -107,6 +108,7 @@ mod queue;
 mod record;
 mod root;
 mod temporaries;
+mod time_offset;
 mod watch;
 
 pub use backend::FileBackend;

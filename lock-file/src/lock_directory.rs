@@ -118,13 +118,17 @@ impl<'a> LockDirectory<'a> {
     fn lost_in_a_crash(&self, generation: Generation) -> Option<Record> {
         let file = self.open_named(SYNCED, OFlag::O_RDONLY).ok()??;
         let (synced, here) = (self.read_any(&file).ok()?.ok()?, ClockId::here().ok()?);
-        let is_of_an_earlier_boot = synced.clock_id.host == here.host && synced.clock_id.boot != here.boot;
+        let is_of_an_earlier_boot = synced.clock_id.is_earlier_boot_of(here, self.root.is_local);
         is_of_an_earlier_boot.then(|| Record::lost(&synced.name, generation, &synced.clock_id))
     }
 }
 
 impl Directory for LockDirectory<'_> {
     type File = File;
+
+    fn is_local(&self) -> bool {
+        self.root.is_local
+    }
 
     async fn list(&self) -> Result<Vec<Generation>> {
         let mut entries = self.entries.borrow_mut();

@@ -3,6 +3,7 @@ use lock_core::BootTime;
 use crate::clock_id::ClockId;
 use crate::generation::Generation;
 use crate::record::{Damage, Record};
+use crate::time_offset::TimeOffset;
 
 /// The highest record, and the moment before it was read.
 pub(crate) struct Seen<F> {
@@ -11,6 +12,8 @@ pub(crate) struct Seen<F> {
     pub(crate) record: Result<Record, Damage>,
     /// Until when its grant lasts; `None` when there is none, or its processes are gone.
     pub(crate) until: Option<BootTime>,
+    /// Whether the file system is known to belong to this machine alone.
+    pub(crate) is_local: bool,
     pub(crate) file: F,
 }
 
@@ -34,16 +37,25 @@ impl<F> Seen<F> {
         let clock_id = &record.clock_id;
         if clock_id.boot != here.boot {
             // No process outlives the boot of its machine. Of another machine nothing is known.
-            return if clock_id.host == here.host {
+            // Some container runtimes fake the boot id, so a renamed holder must also be gone from the kernel.
+            let is_alive = grant.life.is_some() && self.until.is_some();
+            return if clock_id.is_earlier_boot_of(here, self.is_local && !is_alive) {
                 LockState::Free(record)
             } else {
                 let (there, host) = (&grant.about.host, &clock_id.host);
                 LockState::Unknown(format!("record {} is held on another machine, {there} ({host})", self.generation))
             };
         }
-        let Some(deadline) = self.until else { return LockState::Free(record) };
+        let Some(mut deadline) = self.until else { return LockState::Free(record) };
         if clock_id.time_namespace != here.time_namespace {
-            return LockState::Unknown(format!("record {} is held in another time namespace", self.generation));
+            let Some(life) = &grant.life else {
+                return LockState::Unknown(format!("record {} is held in another time namespace", self.generation));
+            };
+            deadline = match TimeOffset::of_holder(clock_id, &life.file).zip(TimeOffset::here(here)) {
+                Some((theirs, ours)) => theirs.convert(deadline, ours),
+                // The grant lasts for as long as its holder lives and does not release it.
+                None => return LockState::Held(record, self.now + grant.ttl),
+            };
         }
         if self.now < deadline { LockState::Held(record, deadline) } else { LockState::Free(record) }
     }
@@ -70,7 +82,14 @@ mod tests {
         let claim = Claim::new(LockName::new("a").unwrap(), Duration::from_secs(60));
         let record = Record::free(&claim.name, Generation(1), Generation(2), clock_id);
         let record = record.granted(&claim, at(100), "file 1".parse().unwrap());
-        Seen { generation: Generation(1), now: at(now), record: Ok(record), until: Some(at(160)), file: () }
+        Seen {
+            generation: Generation(1),
+            now: at(now),
+            record: Ok(record),
+            until: Some(at(160)),
+            is_local: false,
+            file: (),
+        }
     }
 
     #[test]
@@ -94,10 +113,45 @@ mod tests {
     }
 
     #[test]
+    fn a_renamed_host_is_reclaimed_only_on_a_local_file_system() {
+        let [one, other] = ["a", "b"].map(|digit| digit.repeat(32));
+        for (there, here, is_local, is_free) in [
+            ("old", "new", true, true),
+            ("old", &one, true, true),
+            (&one, "new", true, true),
+            ("old", "new", false, false),
+            (&one, &other, true, false),
+        ] {
+            let seen = Seen { until: None, is_local, ..seen(&clock_id(there, "earlier", 1), 120) };
+            let state = seen.state(&clock_id(here, "boot", 1));
+            assert_eq!(matches!(state, LockState::Free(_)), is_free, "{there} {here} {is_local}");
+        }
+    }
+
+    #[test]
+    fn a_live_holder_with_an_unknown_clock_offset_never_expires() {
+        let seen = seen(&clock_id("host", "boot", 2), 1_000_000);
+        assert!(matches!(seen.state(&clock_id("host", "boot", 0)), LockState::Held(..)));
+    }
+
+    #[test]
+    fn a_holder_s_deadline_is_converted_by_its_offset() {
+        let here = clock_id("host", "boot", 0);
+        for (offset, expected) in [("0", 160), ("30000000000", 130), ("-30000000000", 190)] {
+            let mut seen = seen(&clock_id("host", "boot", 2), 100);
+            let life = format!("file.offset{offset} 1").parse().ok();
+            seen.record.as_mut().unwrap().grant.as_mut().unwrap().life = life;
+            assert!(matches!(seen.state(&here), LockState::Held(_, deadline) if deadline == at(expected)), "{offset}");
+        }
+    }
+
+    #[test]
     fn another_machine_s_or_namespace_s_grant_never_ends() {
         let here = clock_id("host", "boot", 1);
         for there in [clock_id("other", "its boot", 1), clock_id("host", "boot", 2)] {
             let mut seen = seen(&there, 1_000_000);
+            // As in a record of the first format.
+            seen.record.as_mut().unwrap().grant.as_mut().unwrap().life = None;
             assert!(matches!(seen.state(&here), LockState::Unknown(_)));
             seen.record.as_mut().unwrap().grant.as_mut().unwrap().held = false;
             assert!(matches!(seen.state(&here), LockState::Free(_)));
@@ -124,6 +178,7 @@ mod tests {
             now: at(0),
             record: Err(Damage::Torn("it is torn")),
             until: None,
+            is_local: false,
             file: (),
         };
         assert!(matches!(seen.state(&here), LockState::Unknown(why) if why == "record 1 is damaged: it is torn"));

@@ -151,10 +151,12 @@ mod tests {
             let synced = Record::free(&first.name, Generation(1), Generation(2), clock_id);
             fs::write(directory.path().join("a/.synced"), synced.to_text()).unwrap();
         };
-        for there in [here, &elsewhere] {
-            synced(there);
-            assert_eq!(locks.acquire(&claim()).unwrap_err().kind(), ErrorKind::Denied);
-        }
+        synced(here);
+        assert_eq!(locks.acquire(&claim()).unwrap_err().kind(), ErrorKind::Denied);
+        // A host that is known only by another name counts as this one on a local file system.
+        synced(&elsewhere);
+        let is_local = Root::open(&locks.config).unwrap().unwrap().is_local;
+        assert_eq!(locks.inspect(&first.name).unwrap().is_none(), is_local);
         synced(&earlier);
         // A record in a newer format is not torn, and may be held.
         fs::write(directory.path().join("a/0000000000000002"), "lock-file 2\n").unwrap();

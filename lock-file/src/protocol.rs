@@ -39,6 +39,11 @@ pub(crate) trait Directory {
     /// An opened record. While it is open, no other file is given its inode number.
     type File;
 
+    /// Returns whether the file system is known to belong to this machine alone.
+    fn is_local(&self) -> bool {
+        false
+    }
+
     /// The generations that are there, in order.
     async fn list(&self) -> Result<Vec<Generation>>;
 
@@ -99,7 +104,7 @@ pub(crate) async fn look<D: Directory>(directory: &D) -> Result<Option<Seen<D::F
                 Some(grant) => directory.deadline(grant).await?,
                 None => None,
             };
-            return Ok(Some(Seen { generation, now, record, until, file }));
+            return Ok(Some(Seen { generation, now, record, until, is_local: directory.is_local(), file }));
         }
     }
     Err(restless())

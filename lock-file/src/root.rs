@@ -14,7 +14,7 @@ use nix::unistd::{Uid, UnlinkatFlags, fsync, geteuid, unlinkat};
 use crate::config::FileConfig;
 use crate::directory_name::Named;
 use crate::error::{another_directory, failed};
-use crate::file_system::FileSystem;
+use crate::file_system::{FileSystem, is_known_local};
 
 /// Opens only directories, and follows no symbolic link, which might lead to a place that others can write.
 pub(crate) const DIRECTORY: OFlag =
@@ -39,6 +39,8 @@ pub(crate) struct Root<'a> {
     fd: OwnedFd,
     mode: u32,
     pub(crate) file_system: FileSystem,
+    /// Whether no other machine can have the file system mounted.
+    pub(crate) is_local: bool,
 }
 
 impl<'a> Root<'a> {
@@ -88,7 +90,7 @@ impl<'a> Root<'a> {
             );
             return Err(Error::new(ErrorKind::InvalidConfig, message));
         }
-        Ok(Some(Self { config, fd, mode: found.st_mode, file_system }))
+        Ok(Some(Self { config, fd, mode: found.st_mode, file_system, is_local: is_known_local(kind) }))
     }
 
     pub(crate) fn path(&self) -> &Path {

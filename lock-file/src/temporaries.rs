@@ -15,6 +15,7 @@ use crate::clock_id::ClockId;
 use crate::error::failed;
 use crate::queue;
 use crate::root::{DIRECTORY, Root};
+use crate::time_offset::TimeOffset;
 
 /// The directory in which files are completed before they get their names. It is next to the locks' directories, so
 /// that these contain only generations. No lock's directory begins with a dot.
@@ -95,7 +96,7 @@ impl<'a> Temporaries<'a> {
 
     /// Makes a pipe for this process, which its children inherit: its name, its path, and its open end.
     pub(crate) fn life_file(&self) -> Result<(String, PathBuf, File)> {
-        let name = self.new_name();
+        let name = self.new_name() + &TimeOffset::suffix(ClockId::here()?);
         let path = self.path.join(&name);
         let file = self.pipe(&name, OFlag::empty()).map_err(|errno| failed("make", &path, errno))?;
         Ok((name, path, file))

@@ -1,0 +1,61 @@
+//! The offset of the boot-time clock in a time namespace.
+//!
+//! A record has no room for it that release 064b90e would accept, so a holder appends it to the name of its life file.
+use std::fs;
+use std::os::unix::fs::MetadataExt;
+use std::sync::LazyLock;
+use std::time::Duration;
+
+use lock_core::BootTime;
+
+use crate::clock_id::ClockId;
+
+/// Precedes the offset in the name of a life file.
+const MARKER: &str = ".offset";
+
+/// How far a clock is ahead of the one in the initial time namespace, in nanoseconds.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct TimeOffset(i64);
+
+impl TimeOffset {
+    /// Returns the offset of this process, whose clock is `here`, if the kernel reports it.
+    pub(crate) fn here(here: &ClockId) -> Option<Self> {
+        static OFFSET: LazyLock<Option<TimeOffset>> = LazyLock::new(read);
+        if here.is_initial() { Some(Self::default()) } else { *OFFSET }
+    }
+
+    /// Returns the offset of a holder, unless it is of a release that does not publish it.
+    pub(crate) fn of_holder(clock: &ClockId, life_file: &str) -> Option<Self> {
+        if clock.is_initial() {
+            return Some(Self::default());
+        }
+        life_file.rsplit_once(MARKER)?.1.parse().ok().map(Self)
+    }
+
+    /// Returns the end of the name of a life file of this process.
+    pub(crate) fn suffix(here: &ClockId) -> String {
+        Self::here(here)
+            .filter(|_| !here.is_initial())
+            .map(|offset| format!("{MARKER}{}", offset.0))
+            .unwrap_or_default()
+    }
+
+    /// Converts a time on the clock with this offset to the clock with offset `to`.
+    pub(crate) fn convert(self, time: BootTime, to: Self) -> BootTime {
+        let distance = Duration::from_nanos(self.0.abs_diff(to.0));
+        if to.0 >= self.0 { time + distance } else { BootTime::from_boot(time.since_boot().saturating_sub(distance)) }
+    }
+}
+
+fn read() -> Option<TimeOffset> {
+    // The file describes the namespace of future children, which differs after `unshare`.
+    let inode = |name: &str| fs::metadata(format!("/proc/self/ns/{name}")).ok().map(|namespace| namespace.ino());
+    if inode("time")? != inode("time_for_children")? {
+        return None;
+    }
+    let offsets = fs::read_to_string("/proc/self/timens_offsets").ok()?;
+    // The first kernels with time namespaces name the clock by its number.
+    let line = offsets.lines().find_map(|line| line.strip_prefix("boottime ").or_else(|| line.strip_prefix("7 ")))?;
+    let mut numbers = line.split_whitespace().map(|number| number.parse::<i64>().ok());
+    numbers.next()??.checked_mul(1_000_000_000)?.checked_add(numbers.next()??).map(TimeOffset)
+}
