@@ -7,8 +7,6 @@ fn main() {
     // Other C libraries are linked in other ways.
     let is_glibc = ["CARGO_CFG_TARGET_OS", "CARGO_CFG_TARGET_ENV"].map(|name| env::var(name).unwrap_or_default());
     if is_glibc == ["linux", "gnu"] {
-        // At a place that is not known before, the program would have 30,000 addresses to correct at each start. That takes a millisecond.
-        println!("cargo:rustc-link-arg-bins=-no-pie");
         // What a panic needs comes with each C compiler, also to be linked statically. So there is one library less to load.
         println!("cargo:rustc-link-lib=dylib=gcc_eh");
     }

@@ -7,6 +7,7 @@ use rustix::process::{self, Pid, kill_process_group};
 use rustix::termios::{tcgetpgrp, tcsetpgrp};
 
 use crate::watchdog::descendants::own_group;
+use crate::watchdog::init::is_init;
 
 /// How often to check whether this process has come to the foreground. Shells send no signal for that to a job that was
 /// running in the background.
@@ -75,8 +76,10 @@ impl Terminal {
 
     /// If this process is in the foreground, ends it by SIGINT itself: a shell ends its script only if it sees that.
     pub(crate) fn end_by_interrupt(&self) {
+        // The kernel discards that signal for process 1, which would then abort.
         if let Some((device, own)) = &self.found
             && tcgetpgrp(device) == Ok(*own)
+            && !is_init()
         {
             // If it fails, there is still the exit status.
             let _ = signal_hook::low_level::emulate_default_handler(process::Signal::INT.as_raw());

@@ -76,16 +76,27 @@ fn check(own: u32, shown: io::Result<PathBuf>) -> io::Result<()> {
 ///
 /// When `/proc` can't be read.
 pub(crate) fn descendants(reach: Reach, since: u64) -> io::Result<Vec<Process>> {
-    let mut others = Vec::new();
-    for entry in fs::read_dir("/proc")? {
-        // A process that can't be read has ended meanwhile.
-        if let Some(id) = entry?.file_name().to_str().and_then(|name| name.parse().ok()) {
-            others.extend(read(id));
-        }
-    }
+    let others = all()?;
     let own = i32::try_from(process::id()).ok().and_then(read);
     let own = own.ok_or_else(|| io::Error::other("/proc does not show this process"))?;
     Ok(below(&own, others, reach, since))
+}
+
+/// Returns the children of this process that have exited and are not reaped yet.
+pub(crate) fn zombie_children() -> impl Iterator<Item = Pid> {
+    let is_zombie_child = |child: &Process| child.has_ended && child.parent.cast_unsigned() == process::id();
+    all().unwrap_or_default().into_iter().filter(is_zombie_child).filter_map(|child| child.id())
+}
+
+fn all() -> io::Result<Vec<Process>> {
+    let mut processes = Vec::new();
+    for entry in fs::read_dir("/proc")? {
+        // A process that can't be read has ended meanwhile.
+        if let Some(id) = entry?.file_name().to_str().and_then(|name| name.parse().ok()) {
+            processes.extend(read(id));
+        }
+    }
+    Ok(processes)
 }
 
 /// Whether a shell with job control has started this process's group: nobody else would continue it after a stop.

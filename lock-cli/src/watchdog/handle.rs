@@ -11,6 +11,7 @@ use tokio::process::{Child, Command};
 
 use crate::run::acquire::owners_around;
 use crate::watchdog::descendants::started;
+use crate::watchdog::init::{is_init, reap_orphans};
 use crate::watchdog::messages::{FILES, FromWatchdog, Job, ToWatchdog};
 use crate::watchdog::process_tree::{self, adopt_orphans};
 
@@ -42,13 +43,11 @@ impl Watchdog {
         let process =
             Command::new("/proc/self/exe").arg0(NAME).stdin(OwnedFd::from(theirs)).process_group(0).spawn()?;
         let (reports, orders) = UnixStream::from_std(ours)?.into_split();
-        Ok(Self {
-            since: started(process.id().expect("nobody has waited for it")),
-            process,
-            orders,
-            reports: BufReader::new(reports).lines(),
-            is_ending: false,
-        })
+        let id = process.id().expect("nobody has waited for it");
+        if is_init() {
+            reap_orphans(id)?;
+        }
+        Ok(Self { since: started(id), process, orders, reports: BufReader::new(reports).lines(), is_ending: false })
     }
 
     /// Tells the watchdog what to run under the lock, and until when. All in one message, or it would fall asleep in

@@ -2,6 +2,7 @@
 
 pub(crate) mod descendants;
 pub(crate) mod handle;
+pub(crate) mod init;
 pub(crate) mod messages;
 pub(crate) mod process_tree;
 pub(crate) mod termination;
