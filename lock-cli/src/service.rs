@@ -97,13 +97,18 @@ impl Service {
         reaching_others(schemes.connect_with(&self.config, here).await?)
     }
 
-    /// The same for a caller that takes a lock at once. For locks in files the check is left out, since taking a lock
-    /// shows just as well what is wrong.
-    pub(crate) async fn connect_to_lock(&self, schemes: &Schemes) -> Result<LockClient, Failure> {
-        if self.config.url()?.scheme() != "file" {
-            return self.connect(schemes).await;
-        }
+    /// Like [`connect`](Self::connect), but leaves the check to [`check`](Self::check).
+    pub(crate) fn build(&self, schemes: &Schemes) -> Result<LockClient, Failure> {
         reaching_others(here(schemes.builder(&self.config)?).build())
+    }
+
+    /// Checks the service for a caller that acquires a lock next. File locks skip this, since acquiring one reports
+    /// the same errors.
+    pub(crate) async fn check(&self, locks: &LockClient) -> Result<(), Failure> {
+        if self.config.url()?.scheme() != "file" {
+            Schemes::check(&self.config, locks).await?;
+        }
+        Ok(())
     }
 
     /// A client without that check, which may need more rights than looking at a lock, and may create the place for

@@ -67,21 +67,25 @@ pub(crate) fn schemes() -> Vec<Scheme> {
             .with_example("file:/var/lib/lockctl"),
         #[cfg(feature = "redis")]
         Scheme::new("redis", redis)
+            .with_timeout_options()
             .with_aliases(["rediss", "redis+unix", "valkey", "valkeys"])
             .with_about("one Redis or Valkey: excludes all that reach it")
             .with_example("redis://localhost"),
         #[cfg(feature = "redlock")]
         Scheme::new("redlock", redlock)
+            .with_timeout_options()
             .with_aliases(["redlocks"])
             .with_about("independent Redis servers of which a majority decides: excludes all that reach them")
             .with_example("redlock://one,two,three"),
         #[cfg(feature = "etcd")]
         Scheme::new("etcd", etcd)
+            .with_timeout_options()
             .with_aliases(["etcds"])
             .with_about("an etcd cluster: excludes all that reach it, and serves them in order")
             .with_example("etcd://one,two,three"),
         #[cfg(feature = "zookeeper")]
         Scheme::new("zookeeper", zookeeper)
+            .with_timeout_options()
             .with_aliases(["zookeepers", "zk"])
             .with_about("a ZooKeeper ensemble: excludes all that reach it, and serves them in order")
             .with_example("zookeeper://one,two,three"),

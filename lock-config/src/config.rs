@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use lock_core::internal::{DurationError, excerpt, parse_duration};
-use lock_core::{Error, ErrorKind, FencingToken, LockClient, LockClientBuilder, LockUrl, Result};
+use lock_core::{CredentialsProvider, Error, ErrorKind, FencingToken, LockClient, LockClientBuilder, LockUrl, Result};
 use serde::{Deserialize, Deserializer};
 
 use crate::Schemes;
@@ -43,6 +43,7 @@ use crate::value::Value;
 /// | `ttl` | how long a lock outlives a holder that died, such as `30s`, `500ms`, or `30` for seconds | 30 s |
 /// | `wait` | how long to wait for a lock; `0s` asks once | without limit |
 /// | `op_timeout` | how long one call of the service may take | 5 s |
+/// | `connect_timeout` | how long opening a connection may take | `op_timeout` if that is set, or 10 s |
 /// | `label` | what people see who look at a lock | none |
 /// | `password_file` | the file with the service's password | none |
 /// | `token_offset` | is added to every fencing token: `lockctl token-offset` prints the one with which tokens go on rising when locks move here | 0 |
@@ -85,6 +86,7 @@ pub(crate) struct Fields {
     ttl: Option<Duration>,
     wait: Option<Duration>,
     op_timeout: Option<Duration>,
+    connect_timeout: Option<Duration>,
     label: Option<String>,
     token_offset: u64,
     pub(crate) require: Vec<Requirement>,
@@ -124,6 +126,24 @@ impl LockConfig {
         self.0.as_ref().map(|fields| &fields.url).map_err(Clone::clone)
     }
 
+    /// Authenticates with short-lived credentials, such as IAM tokens, in place of a password.
+    ///
+    /// ```no_run
+    /// use lock_config::LockConfig;
+    /// use lock_core::{Credentials, CredentialsProvider};
+    ///
+    /// # async fn fetch_token() -> std::io::Result<String> { Ok(String::new()) }
+    /// # async fn example() -> lock_core::Result<()> {
+    /// let provider = CredentialsProvider::new(|| async { fetch_token().await.map(Credentials::new) });
+    /// let locks = LockConfig::from("rediss://app@localhost").with_credentials(provider).connect().await?;
+    /// # Ok(())
+    /// # }
+    /// ```
+    #[must_use]
+    pub fn with_credentials(self, provider: CredentialsProvider) -> Self {
+        Self(self.0.map(|fields| Fields { url: fields.url.with_credentials(provider), ..fields }))
+    }
+
     pub(crate) fn into_fields(self) -> Result<Fields> {
         self.0
     }
@@ -131,8 +151,8 @@ impl LockConfig {
 
 impl Fields {
     fn at(url: LockUrl) -> Self {
-        let (ttl, wait, op_timeout, label) = Default::default();
-        Self { url, ttl, wait, op_timeout, label, token_offset: 0, require: Vec::new() }
+        let (ttl, wait, op_timeout, connect_timeout, label) = Default::default();
+        Self { url, ttl, wait, op_timeout, connect_timeout, label, token_offset: 0, require: Vec::new() }
     }
 
     /// Applies the settings of the client.
@@ -146,6 +166,9 @@ impl Fields {
         }
         if let Some(op_timeout) = self.op_timeout {
             client = client.op_timeout(op_timeout);
+        }
+        if let Some(connect_timeout) = self.connect_timeout {
+            client = client.connect_timeout(connect_timeout);
         }
         if let Some(label) = self.label {
             client = client.label(label);
@@ -194,7 +217,7 @@ impl<'de> Deserialize<'de> for LockConfig {
 }
 
 /// The names of the fields, as errors list them.
-const FIELDS: &str = "url, ttl, wait, op_timeout, label, password_file, token_offset, require";
+const FIELDS: &str = "url, ttl, wait, op_timeout, connect_timeout, label, password_file, token_offset, require";
 
 fn read(table: Vec<(String, Value)>) -> Result<Fields> {
     let url = match table.iter().find(|(field, _)| field == "url") {
@@ -215,13 +238,8 @@ fn read(table: Vec<(String, Value)>) -> Result<Fields> {
             (_, Value::Nothing) if FIELDS.split(", ").any(|known| known == field) => {}
             ("ttl", _) => fields.ttl = Some(duration("ttl", &value)?),
             ("wait", _) => fields.wait = Some(duration("wait", &value)?),
-            ("op_timeout", _) => {
-                let op_timeout = duration("op_timeout", &value)?;
-                if op_timeout.is_zero() {
-                    return Err(wrong("op_timeout", &value, "some time, or no call could succeed"));
-                }
-                fields.op_timeout = Some(op_timeout);
-            }
+            ("op_timeout", _) => fields.op_timeout = Some(timeout("op_timeout", &value)?),
+            ("connect_timeout", _) => fields.connect_timeout = Some(timeout("connect_timeout", &value)?),
             ("label", Value::Text(label)) => fields.label = Some(label.clone()),
             ("label", _) => return Err(wrong("label", &value, "text in quotes")),
             ("password_file", Value::Text(file)) => fields.url = fields.url.with_option("password_file", file)?,
@@ -241,6 +259,11 @@ fn duration(field: &str, value: &Value) -> Result<Duration> {
         _ => Err(DurationError::Invalid),
     }
     .map_err(|why| invalid(format!("{field} is {}; {why}", value.shown())))
+}
+
+fn timeout(field: &str, value: &Value) -> Result<Duration> {
+    let timeout = duration(field, value)?;
+    if timeout.is_zero() { Err(wrong(field, value, "some time, or no call could succeed")) } else { Ok(timeout) }
 }
 
 fn token_offset(value: &Value) -> Result<u64> {

@@ -3,6 +3,8 @@ use std::sync::Arc;
 
 use lock_core::{Backend, Capabilities, LockClient, LockClientBuilder, LockUrl, Result};
 
+use crate::url::timeout_option;
+
 /// The first word of a URL, and the backend that it stands for.
 #[derive(Clone)]
 pub struct Scheme {
@@ -27,6 +29,23 @@ impl Scheme {
         let example = format!("{name}:");
         let (about, aliases) = Default::default();
         Self { name, aliases, about, example, build: Arc::new(move |url| build(url).map(LockClient::builder)) }
+    }
+
+    /// Accepts the client's timeouts as URL options, and hides them from the backend.
+    #[allow(dead_code, reason = "only the network backends use it, and each is a feature")]
+    pub(crate) fn with_timeout_options(self) -> Self {
+        let inner = Arc::clone(&self.build);
+        let build = move |url: &LockUrl| {
+            let mut client = inner(&url.clone().without_option("op_timeout").without_option("connect_timeout"))?;
+            if let Some(timeout) = timeout_option(url, "op_timeout")? {
+                client = client.op_timeout(timeout);
+            }
+            if let Some(timeout) = timeout_option(url, "connect_timeout")? {
+                client = client.connect_timeout(timeout);
+            }
+            Ok(client)
+        };
+        Self { build: Arc::new(build), ..self }
     }
 
     /// The same scheme, whose URLs `other` turns into backends.

@@ -122,7 +122,7 @@ impl Schemes {
     ///
     /// # Errors
     ///
-    /// As for [`builder`](Self::builder); Unavailable when the service gives no answer within the client's time for one call;
+    /// As for [`builder`](Self::builder); Unavailable when the service gives no answer within the client's timeouts;
     /// the error of the first finding that makes locks impossible.
     ///
     /// # Cancel safety
@@ -149,6 +149,13 @@ impl Schemes {
     ) -> Result<LockClient> {
         let config = config.into();
         let locks = settings(self.builder(&config)?).build();
+        Self::check(&config, &locks).await?;
+        Ok(locks)
+    }
+
+    /// Runs the check of [`connect`](Self::connect) on a client that was built from `config`.
+    #[doc(hidden)]
+    pub async fn check(config: &LockConfig, locks: &LockClient) -> Result<()> {
         let url = truncate(&format!("{:#}", config.url()?), URL_LIMIT);
         for finding in locks.quick_preflight().await.map_err(|error| error.in_context(&url))? {
             let (check, found) = (finding.check, finding.found.as_str());
@@ -163,7 +170,7 @@ impl Schemes {
                 return Err(error.in_context(url));
             }
         }
-        Ok(locks)
+        Ok(())
     }
 }
 

@@ -1,4 +1,6 @@
 //! Parses a URL with knowledge of the built-in backends.
+use std::time::Duration;
+
 use lock_core::{Error, LockUrl, Result};
 
 use crate::builtin::PathKind;
@@ -9,6 +11,14 @@ pub(crate) fn parse_url(text: &str) -> Result<LockUrl> {
         let trimmed = text.trim_end().parse().ok().filter(ignores_trailing_space);
         trimmed.ok_or_else(|| with_equivalent(invalid_database(text).unwrap_or(error), text))
     })
+}
+
+pub(crate) fn timeout_option(url: &LockUrl, name: &'static str) -> Result<Option<Duration>> {
+    let mut settings = url.settings();
+    match settings.duration(name)? {
+        Some(Duration::ZERO) => Err(settings.invalid(format!("invalid {name} 0: expected a positive duration"))),
+        timeout => Ok(timeout),
+    }
 }
 
 /// Returns whether the URL ends in a part such as a database number, where no release reads a trailing space as a part

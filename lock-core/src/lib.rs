@@ -76,8 +76,8 @@ pub use async_trait::async_trait;
 pub use backend::Ceiling;
 pub use backend::{
     About, Attempt, Backend, Capabilities, Claim, Contention, ExpiryClock, Extension, Fencing, Finding, Grant, Holder,
-    Level, MemoryBackend, Mode, Notice, Order, Page, Place, Release, Restart, Scope, TtlChange, TtlPer, Watching,
-    contract,
+    Level, MemoryBackend, Mode, Notice, Order, Page, Place, Release, Restart, Scope, Timeouts, TtlChange, TtlPer,
+    Watching, contract,
 };
 pub use client::{Lease, LeaseState, Lock, LockClient, LockClientBuilder, LockGuard, LossReason, Lost};
 pub use clock::{BootTime, Clock};
@@ -87,4 +87,4 @@ pub use owner::OwnerId;
 #[cfg(feature = "test-util")]
 pub use test_locks::{Op, TestLocks};
 pub use token::FencingToken;
-pub use url::{Address, Host, LockUrl, Password, Secret, Settings, Tls, read_files};
+pub use url::{Address, Credentials, CredentialsProvider, Host, LockUrl, Password, Secret, Settings, Tls, read_files};

@@ -8,7 +8,7 @@ use tokio::sync::Notify;
 
 use crate::{
     Attempt, Backend, Capabilities, Claim, Clock, Error, ErrorKind, Extension, FencingToken, Finding, Holder,
-    LockClient, LockName, MemoryBackend, Page, Release, Result, Watching,
+    LockClient, LockName, MemoryBackend, Page, Release, Result, Timeouts, Watching,
 };
 
 /// In-memory locks with injected faults, for your own tests.
@@ -263,5 +263,13 @@ impl Backend for TestLocks {
 
     async fn close(&self) {
         self.memory.close().await;
+    }
+
+    fn set_timeouts(&self, timeouts: Timeouts) {
+        self.memory.set_timeouts(timeouts);
+    }
+
+    fn needs_connection(&self) -> bool {
+        self.memory.needs_connection()
     }
 }

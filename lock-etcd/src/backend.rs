@@ -3,7 +3,7 @@ use std::time::Duration;
 
 use lock_core::{
     Attempt, Backend, Capabilities, Claim, ExpiryClock, Extension, Fencing, FencingToken, Finding, Holder, LockName,
-    Notice, Order, Page, Release, Restart, Result, Scope, TtlChange, Watching, async_trait,
+    Notice, Order, Page, Release, Restart, Result, Scope, Timeouts, TtlChange, Watching, async_trait,
 };
 use tokio::sync::Mutex;
 use tokio_util::task::TaskTracker;
@@ -100,5 +100,13 @@ impl Backend for EtcdBackend {
 
     async fn close(&self) {
         lease_requests::close(self).await;
+    }
+
+    fn set_timeouts(&self, timeouts: Timeouts) {
+        self.members.dialer.timeouts.set(timeouts);
+    }
+
+    fn needs_connection(&self) -> bool {
+        self.members.needs_connection()
     }
 }

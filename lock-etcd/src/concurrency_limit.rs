@@ -12,9 +12,6 @@ const MOST: u32 = 64;
 /// A cluster that takes longer for a claim is overloaded.
 const SLOW: Duration = Duration::from_secs(2);
 
-/// How long a claim waits for its turn: less than a client waits for an answer, so that it knows that nothing was asked.
-const LIMIT: Duration = Duration::from_secs(4);
-
 /// Limits how many claims ask for a lock at once. The others wait here, where they cost the cluster nothing and don't
 /// hold up extensions.
 ///
@@ -39,11 +36,14 @@ impl ConcurrencyLimit {
         Self { room: Semaphore::new(MOST as usize), share: AtomicU32::new(1) }
     }
 
-    pub(crate) async fn take(&self) -> Result<Permit<'_>> {
-        let room = timeout(LIMIT, self.room.acquire_many(self.share.load(Ordering::Relaxed))).await.map_err(|_| {
-            let message = "the cluster is so slow that this claim could not ask yet";
-            Error::new(ErrorKind::Unavailable, message).without_effect()
-        })?;
+    /// Waits for less than `op_timeout`, so that the client learns that nothing was sent.
+    pub(crate) async fn take(&self, op_timeout: Duration) -> Result<Permit<'_>> {
+        let room = timeout(op_timeout * 4 / 5, self.room.acquire_many(self.share.load(Ordering::Relaxed)))
+            .await
+            .map_err(|_| {
+                let message = "the cluster is so slow that this claim could not ask yet";
+                Error::new(ErrorKind::Unavailable, message).without_effect()
+            })?;
         Ok(Permit { limit: self, begun: Instant::now(), _room: room.expect("it is never closed") })
     }
 }

@@ -1,6 +1,7 @@
 use std::sync::Arc;
 
 use lock_core::{Address, LockUrl, Password, Result, Tls};
+use lock_net::tls_settings;
 
 /// Which etcd keeps the locks, and how.
 #[derive(Clone, Debug)]
@@ -41,7 +42,7 @@ impl EtcdConfig {
         let mut settings = url.settings();
         let mut config = Self::new(settings.servers(Self::DEFAULT_PORT)?);
         if url.scheme() == "etcds" {
-            config = config.with_tls(settings.tls()?);
+            config = config.with_tls(tls_settings(&mut settings)?);
         }
         if let Some((user, password)) = settings.login()? {
             config = config.with_login(user, password);

@@ -1,7 +1,6 @@
-use std::io;
-
 use lock_core::internal::scrub;
 use lock_core::{Error, ErrorKind, Secret};
+use lock_net::is_tls_failure;
 use tonic::{Code, Status};
 
 const AUTH_DISABLED: &str = "authentication is not enabled";
@@ -54,13 +53,10 @@ pub(crate) fn explained(error: etcd_client::Error) -> Error {
         Code::ResourceExhausted if message.contains("space exceeded") => {
             (ErrorKind::Unavailable, "; compact and defragment it, then disarm the alarm")
         }
-        _ if is_of_tls(&status) => (ErrorKind::Denied, "; check the certificates"),
         // Nobody answered, or the server can't serve now: it has no leader, or is overloaded.
         _ => (ErrorKind::Unavailable, ""),
     };
-    let is_refused = is_refusal(&status);
-    let message = if is_refused { "connection refused" } else { message };
-    let had_no_effect = is_refused || WITHOUT_EFFECT.iter().any(|it| message.contains(it));
+    let had_no_effect = WITHOUT_EFFECT.iter().any(|it| message.contains(it));
     let explained = Error::new(kind, format!("{message}{remedy}")).with_source(status);
     if had_no_effect { explained.without_effect() } else { explained }
 }
@@ -90,14 +86,14 @@ pub(crate) fn is_of_lost_lease(error: &etcd_client::Error) -> bool {
     }
 }
 
-/// Whether nobody listens at the address, so that nothing was sent.
-pub(crate) fn is_refusal(error: &(dyn std::error::Error + 'static)) -> bool {
-    has_source(error, &|error| error.kind() == io::ErrorKind::ConnectionRefused)
-}
-
 /// Whether a connection broke, or could not be made.
 pub(crate) fn is_of_transport(error: &(dyn std::error::Error + 'static)) -> bool {
     error.is::<tonic::transport::Error>() || error.source().is_some_and(is_of_transport)
+}
+
+/// Returns whether no gRPC server responded, or one that has no leader.
+pub(crate) fn is_out_of_service(error: &etcd_client::Error) -> bool {
+    matches!(error, etcd_client::Error::GRpcStatus(status) if is_of_transport(status) || status.message().contains("no leader"))
 }
 
 /// Whether the server rejected the password or the auth token, or needs one that the request lacked.
@@ -113,7 +109,7 @@ pub(crate) fn is_auth_disabled(error: &etcd_client::Error) -> bool {
 /// Whether a retry on this member cannot help, although another member may work: its certificate is rejected, or it
 /// does not serve the API.
 pub(crate) fn is_unusable_member(error: &Error) -> bool {
-    error.kind() == ErrorKind::Unsupported || (error.kind() == ErrorKind::Denied && is_of_tls(error))
+    error.kind() == ErrorKind::Unsupported || is_tls_failure(error)
 }
 
 /// Whether the server found no user in the request.
@@ -127,13 +123,4 @@ pub(crate) fn is_from_learner(error: &Error) -> bool {
 
 fn code(status: &Status) -> Code {
     CODES.iter().find(|(message, _)| status.message().contains(message)).map_or(status.code(), |(_, code)| *code)
-}
-
-fn is_of_tls(error: &(dyn std::error::Error + 'static)) -> bool {
-    has_source(error, &|error| error.kind() == io::ErrorKind::InvalidData)
-}
-
-/// Whether there is a system error of this kind among the sources.
-fn has_source(error: &(dyn std::error::Error + 'static), is: &dyn Fn(&io::Error) -> bool) -> bool {
-    error.downcast_ref::<io::Error>().is_some_and(is) || error.source().is_some_and(|source| has_source(source, is))
 }

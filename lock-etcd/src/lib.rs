@@ -106,6 +106,8 @@
 //! | `prefix=text`, for keys that begin with just that, which may be nothing | [`with_prefix`](EtcdConfig::with_prefix) | |
 //! | `etcds://...` | [`with_tls`](EtcdConfig::with_tls) | |
 //! | `ca=/file`, `cert=/file`, `key=/file` | [`Tls`] | who the system trusts; no certificate |
+//! | `tls_server_name=name` | [`Tls::with_server_name`] | the host |
+//! | `tls_verify=false` | [`Tls::without_verification`] | the certificate is verified |
 //! | `user:password@`, or `user@` and `password_file=/file` | [`with_login`](EtcdConfig::with_login) | no login |
 //!
 //! Name all servers of the cluster: a client that knows only one can't do without it. The user needs the right to read and write the keys that begin
@@ -119,6 +121,7 @@ mod backend;
 mod concurrency_limit;
 mod config;
 mod connection;
+mod dial;
 mod error;
 mod inspect;
 mod key_order;

@@ -8,11 +8,8 @@ use tokio::sync::Semaphore;
 use tokio::time::{sleep, timeout};
 
 use crate::connection::{Auth, Connection};
-use crate::error::{explained, is_from_learner, is_unusable_member, message};
-use crate::members::{Member, Members, PATIENCE, combine};
-
-/// The timeout for checking one member.
-const LIMIT: Duration = Duration::from_secs(3);
+use crate::error::{explained, is_from_learner, message};
+use crate::members::{Member, Members, PATIENCE, cluster_error};
 
 /// What a reachable member reports.
 struct Report {
@@ -32,7 +29,7 @@ pub(crate) async fn check(members: &Members, key: &str) -> Vec<Finding> {
             sleep(PATIENCE).await;
         };
         let report = tokio::select! {
-            report = probe(member, key) => report,
+            report = probe(member, key, members.dialer.timeouts.request()) => report,
             // An unresponsive member must not delay every connect.
             () = others => Err(Error::new(ErrorKind::Unavailable, "no answer while most of the others gave one")),
         };
@@ -47,18 +44,19 @@ pub(crate) async fn check(members: &Members, key: &str) -> Vec<Finding> {
     findings(&reports)
 }
 
-async fn probe(member: &Member, key: &str) -> Result<Report> {
+async fn probe(member: &Member, key: &str, limit: Duration) -> Result<Report> {
+    let dialed = member.dialed();
+    let connection = dialed.clone().await?;
     let report = async {
-        let dialed = member.dialed();
-        if let Ok(report) = Report::read(&*dialed.clone().await?, key).await {
+        if let Ok(report) = Report::read(&connection, key).await {
             return Ok(report);
         }
         // The connection may predate a change of the password or of the auth setting.
         member.discard(&dialed);
         Report::read(&*member.dialed().await?, key).await
     };
-    let unresponsive = |_| Err(Error::new(ErrorKind::Unavailable, format!("no answer within {LIMIT:?}")));
-    timeout(LIMIT, report).await.unwrap_or_else(unresponsive)
+    let unresponsive = |_| Err(Error::new(ErrorKind::Unavailable, format!("no answer within {limit:?}")));
+    timeout(limit, report).await.unwrap_or_else(unresponsive)
 }
 
 impl Report {
@@ -86,13 +84,7 @@ fn findings(reports: &[(&Member, Result<Report>)]) -> Vec<Finding> {
         reports.iter().filter_map(|(member, report)| Some((member, report.as_ref().ok()?))).collect::<Vec<_>>();
     let missing = reports.iter().filter_map(|(member, report)| Some((member, report.as_ref().err()?)));
     let Some((first, report)) = reachable.first() else {
-        let errors =
-            missing.map(|(member, error)| error.clone().in_context(format_args!("etcd at {}", member.address)));
-        let (mut transient, mut permanent): (Vec<_>, Vec<_>) =
-            errors.partition(|error| error.kind() == ErrorKind::Unavailable);
-        // An error such as a wrong password applies to the whole cluster.
-        let decisive = permanent.iter().find(|error| !is_unusable_member(error)).cloned();
-        let error = decisive.unwrap_or_else(|| combine(transient.pop(), permanent.pop()));
+        let error = cluster_error(missing.map(|(member, error)| member.add_address(error.clone())).collect());
         return vec![Finding::refused("connection", error, "")];
     };
     if let Some((other, _)) = reachable.iter().find(|(_, other)| other.cluster_id != report.cluster_id) {

@@ -8,23 +8,21 @@ use futures_util::future::{BoxFuture, Shared};
 use futures_util::stream::FuturesUnordered;
 use futures_util::{FutureExt, StreamExt};
 use lock_core::{Address, Error, ErrorKind, Result, Tls};
+use lock_net::{RemoteHost, first_success, is_connection_refused};
 use tokio::time::{Instant, sleep, timeout_at};
 
 use crate::config::Access;
-use crate::connection::{AcceptedPassword, Connection};
-use crate::error::{is_of_transport, is_refusal, is_unusable_member, lacks_user};
+use crate::connection::Connection;
+use crate::dial::Dialer;
+use crate::error::{is_of_transport, is_unusable_member, lacks_user};
 
 /// How long a server may be silent before the next one is asked, unless the request sets a shorter time.
 pub(crate) const PATIENCE: Duration = Duration::from_millis(500);
 
-/// How long a server may be silent at most. The patience doubles with each server that gives no answer. During an
+/// How long a server may be silent at most, unless a fifth of `op_timeout` is longer. The patience doubles with each server that gives no answer. During an
 /// election all servers are silent for a second or two, and earlier requests are lost. On an overloaded cluster, more
 /// requests would make it worse.
 const LONG_PATIENCE: Duration = Duration::from_secs(1);
-
-/// How long to keep asking all servers: a little less than a client waits for an answer, so that it is told why there
-/// is none.
-const LIMIT: Duration = Duration::from_millis(4500);
 
 /// How long to wait after all servers have been asked and none could answer. It doubles up to [`PATIENCE`] if they are
 /// overloaded. If a connection broke, the next one may soon work, or may tell what is wrong: a server that wants
@@ -34,6 +32,7 @@ const PAUSE: Duration = Duration::from_millis(50);
 /// The servers of the cluster. Each of them can answer for all.
 pub(crate) struct Members {
     members: Vec<Member>,
+    pub(crate) dialer: Arc<Dialer>,
     /// The one that is asked first.
     preferred: AtomicUsize,
     /// How many microseconds the latest answer has taken, or has been missing for.
@@ -42,8 +41,8 @@ pub(crate) struct Members {
 
 pub(crate) struct Member {
     pub(crate) address: Address,
-    access: Arc<Access>,
-    accepted: Arc<AcceptedPassword>,
+    host: Arc<RemoteHost>,
+    dialer: Arc<Dialer>,
     dialed: Mutex<Option<Dialed>>,
 }
 
@@ -66,16 +65,16 @@ impl<T> Answer<Option<T>> {
 
 impl Members {
     pub(crate) fn new(addresses: &[Address], access: &Arc<Access>) -> Self {
-        let accepted = Arc::default();
+        let dialer = Arc::new(Dialer::new(Arc::clone(access)));
         let member = |address: &Address| Member {
             address: address.clone(),
-            access: Arc::clone(access),
-            accepted: Arc::clone(&accepted),
+            host: Arc::new(RemoteHost::new(address.clone())),
+            dialer: Arc::clone(&dialer),
             dialed: Mutex::new(None),
         };
         // So that not every client asks the same server.
         let preferred = AtomicUsize::new(fastrand::usize(..addresses.len().max(1)));
-        Self { members: addresses.iter().map(member).collect(), preferred, pace: AtomicU64::new(0) }
+        Self { members: addresses.iter().map(member).collect(), dialer, preferred, pace: AtomicU64::new(0) }
     }
 
     pub(crate) fn iter(&self) -> impl Iterator<Item = &Member> {
@@ -94,6 +93,22 @@ impl Members {
         self.members[self.preferred.load(Ordering::Relaxed)].dialed().await
     }
 
+    pub(crate) fn needs_connection(&self) -> bool {
+        !self.members.iter().any(Member::is_connected)
+    }
+
+    /// Waits until any member is connected, and prefers that one.
+    async fn connect(&self, patience: Duration) -> Result<()> {
+        if self.members.is_empty() {
+            return Err(Error::new(ErrorKind::InvalidConfig, "invalid server list: expected at least one server"));
+        }
+        let first = self.preferred.load(Ordering::Relaxed);
+        let attempts = self.members.iter().cycle().skip(first).take(self.members.len()).map(|member| async move {
+            member.dialed().await.map(|_| member).map_err(|error| member.add_address(error))
+        });
+        first_success(attempts.collect(), patience).await.map(|member| self.prefer(member)).map_err(cluster_error)
+    }
+
     /// Asks one server after the other until one of them has answered. Whatever is asked must do no harm when it is done twice.
     pub(crate) async fn ask<T, A>(
         &self,
@@ -103,10 +118,21 @@ impl Members {
     where
         A: Future<Output = Result<T, etcd_client::Error>>,
     {
-        let end = Instant::now() + LIMIT;
+        let timeouts = self.dialer.timeouts.get();
+        let limit = timeouts.request_timeout();
+        let mut end = Instant::now() + limit;
+        if self.needs_connection() {
+            // Boxed to keep the future of every request small.
+            match Box::pin(self.connect(patience)).await {
+                Ok(()) => end = Instant::now() + limit,
+                // A quick failure may be a restart or an election.
+                Err(error) if error.kind() == ErrorKind::Unavailable && Instant::now() < end => {}
+                Err(error) => return Err(error),
+            }
+        }
         let mut is_doubtful = false;
         let mut transient = None;
-        patience = patience.max(self.pace() * 2).min(LIMIT / 2);
+        patience = patience.max(self.pace() * 2).min(limit / 2);
         let (mut pause, mut next_pause) = (Duration::ZERO, PAUSE);
         let (mut under_way, mut silent) = (FuturesUnordered::new(), Vec::new());
         let mut refused = BTreeSet::new();
@@ -136,7 +162,7 @@ impl Members {
                     Err(_) => {
                         // It may only be slow: its answer still counts.
                         self.note_pace(patience);
-                        patience = patience.max(LONG_PATIENCE.min(patience * 2));
+                        patience = patience.max(LONG_PATIENCE.max(timeouts.op_timeout / 5).min(patience * 2));
                         silent.push(dialed.clone());
                         (number, dialed, Err(Error::new(ErrorKind::Unavailable, "it gave no answer")))
                     }
@@ -147,7 +173,7 @@ impl Members {
                     silent.iter().filter(|other| !other.ptr_eq(&dialed)).for_each(end_watches);
                     return Ok(Answer { value, is_repeated: is_doubtful || !under_way.is_empty() });
                 }
-                Err(error) => error.in_context(format_args!("etcd at {}", self.members[number].address)),
+                Err(error) => self.members[number].add_address(error),
             };
             let is_unusable = is_unusable_member(&error) || self.members[number].ignores_certificate(&error);
             if is_unusable {
@@ -155,12 +181,14 @@ impl Members {
             } else if error.kind() != ErrorKind::Unavailable {
                 return Err(if is_doubtful { error.with_possible_effect() } else { error });
             }
-            // The next request goes over a new connection.
-            self.members[number].discard(&dialed);
+            // The next request goes over a new connection. One that is still being opened has its own retries.
+            if dialed.peek().is_some() {
+                self.members[number].discard(&dialed);
+            }
             let next = (number + 1) % self.members.len();
             // Unless somebody else has found that out already.
             let _ = self.preferred.compare_exchange(number, next, Ordering::Relaxed, Ordering::Relaxed);
-            if is_unusable || is_refusal(&error) {
+            if is_unusable || is_connection_refused(&error) {
                 refused.insert(number);
             } else {
                 refused.clear();
@@ -217,26 +245,37 @@ impl Member {
     pub(crate) fn dialed(&self) -> Dialed {
         let is_of_use = |dialed: &&Dialed| match dialed.peek() {
             None => true,
-            Some(Ok(connection)) => !connection.watches.has_ended(),
+            Some(Ok(connection)) => connection.is_open(),
             Some(Err(_)) => false,
         };
         let mut kept = self.kept();
         if let Some(dialed) = kept.as_ref().filter(is_of_use) {
             return dialed.clone();
         }
-        let (address, access) = (self.address.clone(), Arc::clone(&self.access));
-        let accepted = Arc::clone(&self.accepted);
-        let dialing = tokio::spawn(async move { Connection::open(&address, access, &accepted).await });
+        let dialer = Arc::clone(&self.dialer);
+        let host = Arc::clone(&self.host);
+        let dialing = tokio::spawn(async move { dialer.dial(&host).await });
         let dialed = dialing.map(|dialed| {
             dialed
                 .unwrap_or_else(|stopped| Err(Error::new(ErrorKind::Unavailable, stopped.to_string()).without_effect()))
         });
-        kept.insert(dialed.boxed().shared()).clone()
+        let dialed = dialed.boxed().shared();
+        // `peek` sees the result only once a clone has been awaited, and all callers may be cancelled.
+        tokio::spawn(dialed.clone().map(drop));
+        kept.insert(dialed).clone()
+    }
+
+    fn is_connected(&self) -> bool {
+        matches!(self.kept().as_ref().and_then(Shared::peek), Some(Ok(connection)) if connection.is_open())
+    }
+
+    pub(crate) fn add_address(&self, error: Error) -> Error {
+        error.in_context(format_args!("etcd at {}", self.address))
     }
 
     /// Whether the error means that this member runs without `--client-cert-auth`.
     fn ignores_certificate(&self, error: &Error) -> bool {
-        self.access.login.is_none() && self.access.tls.as_ref().and_then(Tls::identity).is_some() && lacks_user(error)
+        self.dialer.access.login.is_none() && self.dialer.tls().and_then(Tls::identity).is_some() && lacks_user(error)
     }
 
     /// Stops using this connection for new requests. Its watches continue.
@@ -249,8 +288,17 @@ impl Member {
     }
 }
 
+/// Returns the error for a cluster whose members have all failed, each with one of `errors`.
+pub(crate) fn cluster_error(errors: Vec<Error>) -> Error {
+    let (mut transient, mut permanent): (Vec<_>, Vec<_>) =
+        errors.into_iter().partition(|error| error.kind() == ErrorKind::Unavailable);
+    // An error such as a wrong password applies to the whole cluster.
+    let decisive = permanent.iter().find(|error| !is_unusable_member(error)).cloned();
+    decisive.unwrap_or_else(|| combine(transient.pop(), permanent.pop()))
+}
+
 /// Returns the error of a request that no member served. It is transient if any member may recover.
-pub(crate) fn combine(transient: Option<Error>, permanent: Option<Error>) -> Error {
+fn combine(transient: Option<Error>, permanent: Option<Error>) -> Error {
     match (transient, permanent) {
         (Some(transient), Some(permanent)) => transient.in_context(format_args!("{permanent}; also")),
         (transient, permanent) => transient.or(permanent).expect("a member has failed"),

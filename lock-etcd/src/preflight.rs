@@ -1,7 +1,9 @@
 use std::time::Duration;
 
 use etcd_client::{AlarmAction, AlarmType, GetOptions};
+use lock_core::internal::report_progress;
 use lock_core::{Claim, Error, ErrorKind, Finding, Result};
+use lock_net::verification_warning;
 use tokio::time::timeout;
 
 use crate::connection::{Auth, Connection};
@@ -23,7 +25,10 @@ pub(crate) async fn preflight(etcd: &EtcdBackend) -> Vec<Finding> {
     if findings.iter().any(|finding| finding.error.is_some()) {
         return findings;
     }
+    findings.extend(verification_warning(etcd.members.dialer.tls()));
+    report_progress();
     let (alarms, history) = tokio::join!(etcd.alarms(), etcd.history());
+    report_progress();
     let can_read = history.error.is_none();
     findings.extend([alarms, history]);
     if can_read {
@@ -34,17 +39,21 @@ pub(crate) async fn preflight(etcd: &EtcdBackend) -> Vec<Finding> {
 
 /// Acquires, extends and releases a lock, and checks that a watch reports the release.
 async fn trial(etcd: &EtcdBackend) -> Vec<Finding> {
-    let claim = Claim::on_trial();
+    let mut claim = Claim::on_trial();
+    // The lock has to outlast several slow requests.
+    claim.ttl = (etcd.members.pace() * 8).max(claim.ttl);
     let connection = match etcd.members.connection().await {
         Ok(connection) => connection,
         Err(error) => return vec![Finding::refused("connection", error, "")],
     };
     let limit = WATCH_TIMEOUT + etcd.members.pace();
     let watched = timeout(limit, create_watch(&connection, &etcd.keys.claim(&claim))).await;
+    report_progress();
     if let Err(error) = claim.try_out(etcd).await {
         let may_be_proxy = connection.auth == Auth::Password && error.kind() == ErrorKind::Unavailable;
         return vec![Finding::refused("rights", error, if may_be_proxy { PROXY_REMEDY } else { "" })];
     }
+    report_progress();
 
     let warning = |found: &str| {
         Finding::warning(

@@ -16,7 +16,7 @@ use crate::transactions::{answers, unexpected};
 pub(crate) const TRIES: usize = 5;
 
 pub(crate) async fn acquire(etcd: &EtcdBackend, claim: &Claim) -> Result<Attempt> {
-    let _permit = etcd.concurrency_limit.take().await?;
+    let _permit = etcd.concurrency_limit.take(etcd.members.dialer.timeouts.get().op_timeout).await?;
     let mut may_have_put = false;
     let attempt = try_to_acquire(etcd, claim, &mut may_have_put).await;
     attempt.map_err(|error| if may_have_put { error.with_possible_effect() } else { error })

@@ -2,7 +2,7 @@ use std::time::Duration;
 
 use lock_core::{
     Attempt, Backend, Capabilities, Claim, Contention, ExpiryClock, Extension, Fencing, FencingToken, Finding, Grant,
-    Holder, LockName, Notice, Order, Page, Release, Restart, Result, Scope, TtlChange, Watching, async_trait,
+    Holder, LockName, Notice, Order, Page, Release, Restart, Result, Scope, Timeouts, TtlChange, Watching, async_trait,
 };
 
 use crate::RedisConfig;
@@ -90,5 +90,13 @@ impl Backend for RedisBackend {
 
     async fn close(&self) {
         self.server.close();
+    }
+
+    fn set_timeouts(&self, timeouts: Timeouts) {
+        self.server.set_timeouts(timeouts);
+    }
+
+    fn needs_connection(&self) -> bool {
+        self.server.needs_connection()
     }
 }

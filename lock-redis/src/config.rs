@@ -2,7 +2,8 @@ use std::fmt;
 use std::path::PathBuf;
 
 use lock_core::internal::{URL_LIMIT, excerpt, truncate};
-use lock_core::{Address, Host, LockUrl, Password, Result, Secret, Settings, Tls};
+use lock_core::{Address, CredentialsProvider, Host, LockUrl, Password, Result, Secret, Settings, Tls};
+use lock_net::tls_settings;
 
 /// Which Redis keeps the locks, and how.
 #[derive(Clone, Debug)]
@@ -82,7 +83,7 @@ impl RedisConfig {
     /// As for [`from_url`](Self::from_url).
     pub fn at_hosts(settings: &mut Settings<'_>, has_tls: bool) -> Result<Vec<Self>> {
         let database = database(settings)?;
-        let tls = if has_tls { Some(settings.tls()?) } else { None };
+        let tls = if has_tls { Some(tls(settings)?) } else { None };
         let common = Self::at(Endpoint::Unix(PathBuf::new())).with_database(database).with_options(settings)?;
         let at = |host: &Host| {
             let server = (host.name(), host.port().unwrap_or(Self::DEFAULT_PORT)).into();
@@ -108,6 +109,13 @@ impl RedisConfig {
             }
         };
         Ok(self)
+    }
+
+    pub(crate) fn tls(&self) -> Option<&Tls> {
+        match &self.endpoint {
+            Endpoint::Tcp { tls, .. } => tls.as_ref(),
+            Endpoint::Unix(_) => None,
+        }
     }
 
     pub(crate) fn at(endpoint: Endpoint) -> Self {
@@ -137,6 +145,13 @@ impl RedisConfig {
         self
     }
 
+    /// Authenticates each connection with credentials from `provider`, in place of a password.
+    #[must_use]
+    pub fn with_credentials(mut self, provider: CredentialsProvider) -> Self {
+        self.password = Some(Password::Provider(provider));
+        self
+    }
+
     /// Keeps the locks in this database of the server. By default it is 0.
     #[must_use]
     pub fn with_database(mut self, database: u32) -> Self {
@@ -159,6 +174,21 @@ impl RedisConfig {
     pub fn with_eviction_allowed(mut self, is_allowed: bool) -> Self {
         self.is_eviction_allowed = is_allowed;
         self
+    }
+}
+
+/// Reads the TLS options, and `ssl_cert_reqs` in the spellings of redis-py and Celery.
+fn tls(settings: &mut Settings<'_>) -> Result<Tls> {
+    let tls = tls_settings(settings)?;
+    let Some(value) = settings.text("ssl_cert_reqs") else { return Ok(tls) };
+    if settings.text("tls_verify").is_some() {
+        return Err(settings.invalid("ssl_cert_reqs and tls_verify set the same thing; keep one of them"));
+    }
+    match value.to_ascii_lowercase().trim_start_matches("cert_") {
+        "none" => Ok(tls.without_verification()),
+        // Python verifies the server's certificate in both modes.
+        "required" | "optional" => Ok(tls),
+        _ => Err(settings.invalid(format!("invalid ssl_cert_reqs \"{}\": expected none or required", excerpt(value)))),
     }
 }
 

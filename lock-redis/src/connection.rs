@@ -9,11 +9,10 @@ use lock_core::{Error, ErrorKind, Result};
 use redis::{Cmd, FromRedisValue, RedisResult, ServerErrorKind, Value};
 use tokio::runtime::Handle;
 use tokio::sync::{Mutex, OnceCell};
-use tokio::time::{Instant, timeout_at};
+use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 
-use crate::RedisConfig;
 use crate::config::Endpoint;
-use crate::dial::{Wire, dial};
+use crate::dial::{Dialer, Wire};
 use crate::error::{classify, wants_another_connection};
 use crate::info::Info;
 use crate::liveness::Liveness;
@@ -24,17 +23,20 @@ use crate::subscriptions::Subscriptions;
 /// How long a response may be overdue before the connection counts as stalled, unless the request sets a shorter time.
 pub(crate) const PATIENCE: Duration = Duration::from_millis(500);
 
-/// How long to wait for an answer. A server that takes longer is useless, and the core asks again.
-const LIMIT: Duration = Duration::from_secs(2);
+/// How long a connection is stalled before each check whether the server responds on a new one.
+const PROBE_DELAY: Duration = Duration::from_secs(1);
 
 /// One connection to the server, for commands and for messages that the server pushes.
 pub struct Connection {
     endpoint: Endpoint,
+    dialer: Arc<Dialer>,
     wire: Wire,
     pub(crate) subscriptions: Arc<Subscriptions>,
     /// Whether a check is under way that the server still answers.
     is_tried: AtomicBool,
     liveness: Liveness,
+    /// Set once the server has responded on a new connection while this one was stalled.
+    dead: OnceCell<()>,
     /// The hashes of the eager scripts that have run on this connection.
     loaded: RwLock<Vec<String>>,
     server_run: OnceCell<ServerRun>,
@@ -43,26 +45,25 @@ pub struct Connection {
 }
 
 impl Connection {
-    pub(crate) async fn open(config: &RedisConfig) -> Result<Arc<Self>> {
-        let subscriptions = Arc::new(Subscriptions::new());
-        let told = Arc::clone(&subscriptions);
-        let wire = dial(config, move |push| told.push(push)).await?;
-        let (endpoint, server_run) = (config.endpoint.clone(), OnceCell::new());
+    pub(crate) async fn open(dialer: Arc<Dialer>) -> Result<Arc<Self>> {
+        let wire = dialer.dial().await?;
         Ok(Arc::new(Self {
-            endpoint,
+            endpoint: dialer.config.endpoint.clone(),
+            dialer,
+            subscriptions: Arc::clone(&wire.subscriptions),
             wire,
-            subscriptions,
             is_tried: AtomicBool::new(false),
             liveness: Liveness::new(),
             loaded: RwLock::default(),
-            server_run,
+            dead: OnceCell::new(),
+            server_run: OnceCell::new(),
             settings: Mutex::default(),
         }))
     }
 
     /// Opens a new connection, unless this one has only stalled and responds first.
-    pub(crate) async fn recover_or_replace(self: Arc<Self>, config: &RedisConfig) -> Result<Arc<Self>> {
-        let mut open = pin!(Self::open(config));
+    pub(crate) async fn recover_or_replace(self: Arc<Self>) -> Result<Arc<Self>> {
+        let mut open = pin!(Self::open(Arc::clone(&self.dialer)));
         let opened = tokio::select! {
             biased;
             () = self.liveness.recovered() => if self.has_ended() { open.await } else { return Ok(self) },
@@ -180,33 +181,66 @@ impl Connection {
         let _request = Arc::clone(&self.wire.requests);
         let under_way = UnderWay(self);
         let sent = Instant::now();
-        let deadline = sent + LIMIT;
-        let overdue = || self.liveness.expected(sent) + patience.min(LIMIT);
-        let mut check_at = overdue();
-        let result = loop {
-            if let Ok(result) = timeout_at(check_at.min(deadline), &mut response).await {
-                if result.as_ref().is_err_and(wants_another_connection) {
-                    self.subscriptions.end();
-                }
-                self.liveness.record_response(sent);
-                break result.map_err(Unanswered::Error);
-            }
-            if check_at >= deadline {
-                if self.liveness.is_stalled() || !self.liveness.has_responded_since(sent) {
-                    self.subscriptions.end();
-                }
-                break Err(Unanswered::Silence);
-            }
-            // Responses to earlier requests may have arrived in the meantime.
-            check_at = overdue();
-            if check_at <= Instant::now() {
-                self.liveness.record_stall();
-                check_at = deadline;
-            }
+        let limit = self.dialer.timeouts.request();
+        let first_check = (self.liveness.expected(sent) + patience).min(sent + limit);
+        let result = match timeout_at(first_check, &mut response).await {
+            Ok(result) => Ok(result),
+            Err(_) => tokio::select! {
+                biased;
+                result = &mut response => Ok(result),
+                // Boxed to keep the future of every request small.
+                error = Box::pin(self.give_up(sent, patience, limit)) => Err(error),
+            },
         };
         // The request has ended, one way or another.
         std::mem::forget(under_way);
-        result
+        let result = result?;
+        if result.as_ref().is_err_and(wants_another_connection) {
+            self.subscriptions.end();
+        }
+        self.liveness.record_response(sent);
+        result.map_err(Unanswered::Error)
+    }
+
+    /// Returns when an overdue request has timed out, or the connection is dead.
+    async fn give_up(&self, sent: Instant, patience: Duration, limit: Duration) -> Unanswered {
+        if timeout_at(sent + limit, self.wait_until_dead(sent, patience)).await.is_ok() {
+            self.subscriptions.end();
+            return Unanswered::Disconnected;
+        }
+        if self.liveness.is_stalled() || !self.liveness.has_responded_since(sent) {
+            self.subscriptions.end();
+        }
+        Unanswered::Timeout(limit)
+    }
+
+    async fn wait_until_dead(&self, sent: Instant, patience: Duration) {
+        // Responses to earlier requests move this.
+        let overdue = || self.liveness.expected(sent) + patience;
+        loop {
+            while overdue() > Instant::now() {
+                sleep_until(overdue()).await;
+            }
+            self.liveness.record_stall();
+            tokio::select! {
+                biased;
+                () = self.liveness.recovered() => {}
+                _ = self.dead.get_or_init(|| self.probe_server()) => return,
+            }
+        }
+    }
+
+    /// Returns once the server has responded on a new connection, and this one has had time to do the same.
+    async fn probe_server(&self) {
+        loop {
+            sleep(PROBE_DELAY).await;
+            let Ok(mut wire) = self.dialer.dial().await else { continue };
+            // Unlike PING, a script waits during `CLIENT PAUSE WRITE`, as the stalled request does.
+            let response = redis::cmd("EVAL").arg("return 0").arg(0).exec_async(&mut wire.redis).await;
+            if !response.is_err_and(|error| error.is_io_error()) {
+                return sleep(PATIENCE).await;
+            }
+        }
     }
 
     /// Finds out whether the server still answers over this connection.
@@ -245,15 +279,18 @@ impl fmt::Debug for Connection {
 pub(crate) enum Unanswered {
     /// An error of the server or the system.
     Error(redis::RedisError),
-    /// Nobody said anything.
-    Silence,
+    /// There was no response for this long.
+    Timeout(Duration),
+    /// The connection has ended, or was found to be dead.
+    Disconnected,
 }
 
 impl From<Unanswered> for Error {
     fn from(unanswered: Unanswered) -> Self {
         match unanswered {
             Unanswered::Error(error) => classify(error),
-            Unanswered::Silence => Self::new(ErrorKind::Unavailable, format!("no answer within {LIMIT:?}")),
+            Unanswered::Timeout(limit) => Self::new(ErrorKind::Unavailable, format!("no answer within {limit:?}")),
+            Unanswered::Disconnected => Self::new(ErrorKind::Unavailable, "the connection was lost"),
         }
     }
 }

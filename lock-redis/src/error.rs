@@ -1,6 +1,3 @@
-use std::io;
-use std::sync::Arc;
-
 use lock_core::internal::scrub;
 use lock_core::{Error, ErrorKind, Secret};
 use redis::{ErrorKind as RedisKind, RedisError};
@@ -17,7 +14,6 @@ pub(crate) fn classify(error: RedisError) -> Error {
         RedisKind::RESP3NotSupported => (ErrorKind::Unsupported, "; Redis 6.0 or Valkey is needed"),
         RedisKind::InvalidClientConfig => (ErrorKind::InvalidConfig, ""),
         RedisKind::Parse | RedisKind::UnexpectedReturnType => (ErrorKind::Unexpected, ""),
-        _ if is_of_tls(&error) => (ErrorKind::Denied, ""),
         _ => (ErrorKind::Unavailable, ""),
     };
     Error::new(kind, format!("{error}{remedy}")).with_source(error)
@@ -50,15 +46,4 @@ pub(crate) fn wants_another_connection(error: &RedisError) -> bool {
     error.is_io_error()
         || error.is_unrecoverable_error()
         || ErrorResponse::parse(error).is_some_and(|response| demoted.contains(&response.code))
-}
-
-/// Whether TLS failed, because of the certificates or the protocol. This comes as a system error with a TLS error in
-/// it.
-pub(crate) fn is_of_tls(error: &(dyn std::error::Error + 'static)) -> bool {
-    // The client crate wraps its sources in an `Arc`.
-    if let Some(shared) = error.downcast_ref::<Arc<dyn std::error::Error + Send + Sync>>() {
-        return is_of_tls(&**shared);
-    }
-    let inner = error.downcast_ref::<io::Error>().and_then(io::Error::get_ref);
-    inner.is_some_and(|inner| inner.is::<rustls::Error>()) || error.source().is_some_and(is_of_tls)
 }

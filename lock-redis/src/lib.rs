@@ -84,6 +84,8 @@
 //! | `valkey://...`, `valkeys://...` | the same as `redis://` and `rediss://` | |
 //! | `db=1` | the same as the path `/1` | |
 //! | `ca=/file`, `cert=/file`, `key=/file` | [`Tls`] | the authorities that the system trusts; no certificate |
+//! | `tls_server_name=name` | [`Tls::with_server_name`] | the host |
+//! | `tls_verify=false` or `ssl_cert_reqs=none` | [`Tls::without_verification`] | the certificate is verified |
 //! | `redis+unix:///path/of/the.sock`, `db=1` | [`RedisConfig::at_socket`] | database 0 |
 //! | `user:password@` | [`with_user`](RedisConfig::with_user), [`with_password`](RedisConfig::with_password) | no login |
 //! | `password_file=/file` | [`with_password_file`](RedisConfig::with_password_file) | |

@@ -2,6 +2,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use lock_core::{Claim, ErrorKind, Finding, Result};
+use lock_net::verification_warning;
 use tokio::time::Instant;
 
 use crate::connection::Connection;
@@ -54,6 +55,7 @@ impl Server {
         });
         findings.extend(commands.map(probes::Failures::into_finding));
         findings.push(notification);
+        findings.extend(verification_warning(self.config().tls()));
         findings
     }
 

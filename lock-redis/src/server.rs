@@ -3,19 +3,20 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use std::time::Duration;
 
-use lock_core::{Error, ErrorKind, Result};
+use lock_core::{Error, ErrorKind, Result, Timeouts};
 use redis::Value;
 use tokio::sync::watch;
 
 use crate::RedisConfig;
 use crate::connection::Connection;
+use crate::dial::Dialer;
 use crate::keys::Keys;
 use crate::script::{Script, Word};
 
 /// The server as a backend sees it: one connection, which is opened for the first request, and again when it broke or
 /// fell silent.
 pub struct Server {
-    config: Arc<RedisConfig>,
+    dialer: Arc<Dialer>,
     keys: Keys,
     dialed: Mutex<Option<Dialed>>,
 }
@@ -26,16 +27,29 @@ type Dialed = watch::Receiver<Option<Result<Arc<Connection>>>>;
 impl Server {
     /// The server of `config`. Nothing is opened before the first request.
     pub fn new(config: RedisConfig) -> Self {
-        Self { keys: Keys::new(&config.prefix), config: Arc::new(config), dialed: Mutex::new(None) }
+        Self { keys: Keys::new(&config.prefix), dialer: Arc::new(Dialer::new(config)), dialed: Mutex::new(None) }
     }
 
     pub(crate) fn config(&self) -> &RedisConfig {
-        &self.config
+        &self.dialer.config
+    }
+
+    /// As [`Backend::set_timeouts`](lock_core::Backend::set_timeouts).
+    #[doc(hidden)]
+    pub fn set_timeouts(&self, timeouts: Timeouts) {
+        self.dialer.timeouts.set(timeouts);
+    }
+
+    /// As [`Backend::needs_connection`](lock_core::Backend::needs_connection).
+    #[doc(hidden)]
+    pub fn needs_connection(&self) -> bool {
+        let is_open = |dialed: &Dialed| matches!(&*dialed.borrow(), Some(Ok(connection)) if !connection.has_ended());
+        !self.kept().as_ref().is_some_and(is_open)
     }
 
     /// What messages call it.
     pub fn address(&self) -> impl fmt::Display + '_ {
-        &self.config.endpoint
+        &self.config().endpoint
     }
 
     /// The names of the keys.
@@ -94,13 +108,13 @@ impl Server {
             return dialed.clone();
         }
         let (sender, dialed) = watch::channel(None);
-        let config = Arc::clone(&self.config);
+        let dialer = Arc::clone(&self.dialer);
         let previous = kept.as_ref().and_then(|dialed| dialed.borrow().clone()?.ok());
         // In a task: the caller that needed it first may go away, and others wait for it too.
         tokio::spawn(async move {
             let connection = match previous {
-                Some(previous) => previous.recover_or_replace(&config).await,
-                None => Connection::open(&config).await,
+                Some(previous) => previous.recover_or_replace().await,
+                None => Connection::open(dialer).await,
             };
             sender.send_replace(Some(connection))
         });
@@ -119,7 +133,7 @@ impl Server {
 
 impl fmt::Debug for Server {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.config.fmt(f)
+        self.config().fmt(f)
     }
 }
 

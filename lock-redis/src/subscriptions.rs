@@ -103,7 +103,7 @@ struct Leaving {
 impl Subscription {
     /// Listens on a channel. All messages that are published from then on are received.
     pub(crate) async fn new(connection: &Arc<Connection>, name: &str) -> Result<Self, Unanswered> {
-        let (channel, messages) = connection.subscriptions.listen(name).ok_or(Unanswered::Silence)?;
+        let (channel, messages) = connection.subscriptions.listen(name).ok_or(Unanswered::Disconnected)?;
         // From here on, dropping it ends the subscription, whatever state that is in.
         let leaving = Leaving { channel: name.to_owned(), connection: Arc::downgrade(connection) };
         let subscription = Self { messages, _leaving: leaving };

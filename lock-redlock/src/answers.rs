@@ -12,9 +12,6 @@ use tokio_util::task::TaskTracker;
 use crate::majority::majority;
 use crate::member::Member;
 
-/// How long a request to all servers may take. A majority that takes longer is useless, and the core asks again.
-const LIMIT: Duration = Duration::from_secs(2);
-
 /// How long to wait for the other servers when a majority has answered without deciding. A server that has taken longer
 /// is not waited for again until it has answered something.
 const LATE: Duration = Duration::from_millis(500);
@@ -44,11 +41,12 @@ where
     pub(crate) async fn gather<I>(
         mut self,
         members: &[Arc<Member<I>>],
+        timeout: Duration,
         enough: impl Fn(&[Answered<T>]) -> bool,
         is_usable: impl Fn(&[Answered<T>]) -> bool,
     ) -> Vec<Answered<T>> {
         let mut answered: Vec<Answered<T>> = members.iter().map(|_| None).collect();
-        let mut patience = pin!(sleep(LIMIT));
+        let mut patience = pin!(sleep(timeout));
         while !enough(&answered) {
             let silent =
                 || members.iter().zip(&answered).filter(|(_, answer)| answer.is_none()).map(|(member, _)| member);

@@ -4,8 +4,9 @@ use std::time::Duration;
 
 use lock_core::{
     Attempt, Backend, Capabilities, Claim, ExpiryClock, Extension, Fencing, FencingToken, Finding, Holder, LockName,
-    Notice, Order, Page, Release, Restart, Result, Scope, TtlChange, Watching, async_trait,
+    Notice, Order, Page, Release, Restart, Result, Scope, Timeouts, TtlChange, Watching, async_trait,
 };
+use lock_net::SharedTimeouts;
 use tokio_util::task::TaskTracker;
 
 use crate::config::DRIFT;
@@ -30,6 +31,7 @@ pub struct RedlockBackend<I = Redis> {
     /// Whether too few servers had a vote when a lock was last asked for.
     pub(crate) lacks_servers: AtomicBool,
     pub(crate) background: TaskTracker,
+    pub(crate) timeouts: SharedTimeouts,
 }
 
 impl RedlockBackend {
@@ -62,6 +64,7 @@ impl<I: Instance> RedlockBackend<I> {
             restores: Restores::default(),
             lacks_servers: AtomicBool::new(false),
             background: TaskTracker::new(),
+            timeouts: SharedTimeouts::default(),
         }
     }
 }
@@ -127,5 +130,14 @@ impl<I: Instance> Backend for RedlockBackend<I> {
 
     async fn close(&self) {
         protocol::close(self).await;
+    }
+
+    fn set_timeouts(&self, timeouts: Timeouts) {
+        self.timeouts.set(timeouts);
+        self.members().for_each(|member| member.instance.set_timeouts(timeouts));
+    }
+
+    fn needs_connection(&self) -> bool {
+        self.lacks_connections()
     }
 }

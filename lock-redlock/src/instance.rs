@@ -3,7 +3,7 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
-use lock_core::{Claim, Finding, LockName, Result, Watching};
+use lock_core::{Claim, Finding, LockName, Result, Timeouts, Watching};
 use lock_redis::parts::StoredGrant;
 
 use crate::rules::{Action, Grant};
@@ -58,6 +58,16 @@ pub trait Instance: fmt::Debug + fmt::Display + Send + Sync + 'static {
     #[doc(hidden)]
     fn token_floor(&self) -> u64 {
         0
+    }
+
+    /// As [`Backend::set_timeouts`](lock_core::Backend::set_timeouts).
+    #[doc(hidden)]
+    fn set_timeouts(&self, _: Timeouts) {}
+
+    /// As [`Backend::needs_connection`](lock_core::Backend::needs_connection), for this server alone.
+    #[doc(hidden)]
+    fn needs_connection(&self) -> bool {
+        false
     }
 }
 

@@ -4,20 +4,36 @@ use std::time::Duration;
 use futures_util::StreamExt;
 use futures_util::future::join_all;
 use futures_util::stream::FuturesUnordered;
+use lock_core::internal::report_progress;
 use lock_core::{Error, ErrorKind, Finding, Level};
-use tokio::time::timeout;
+use tokio::sync::Semaphore;
+use tokio::time::{sleep, timeout};
 
 use crate::instance::Instance;
 use crate::rules::TOKEN_WINDOW;
 use crate::{RedlockBackend, tokens};
 
-/// How long to look at one server.
-const LIMIT: Duration = Duration::from_secs(3);
-
 /// Checks every server, and compares their clocks.
 pub(crate) async fn preflight<I: Instance>(redlock: &RedlockBackend<I>) -> Vec<Finding> {
-    let checks = redlock.members().map(|member| with_timeout(Arc::clone(&member.instance).preflight()));
+    let limit = redlock.request_timeout();
+    let passed = &Semaphore::new(0);
+    let checks = redlock.members().map(|member| async move {
+        // An unresponsive minority must not use up the client's timeout.
+        let grace = redlock.timeouts.request() * 2 / 3;
+        let is_late = async {
+            let _ = passed.acquire_many(redlock.majority() as u32).await;
+            report_progress();
+            sleep(grace).await;
+        };
+        let findings = tokio::select! {
+            findings = with_timeout(limit, Arc::clone(&member.instance).preflight()) => findings,
+            () = is_late => unresponsive(grace),
+        };
+        passed.add_permits(usize::from(refusal(&findings).is_none()));
+        findings
+    });
     let mut servers = join_all(checks).await;
+    report_progress();
     let offsets =
         redlock.members().zip(&mut servers).map(|(member, findings)| clock_offset(&*member.instance, findings));
     let offsets = join_all(offsets).await;
@@ -37,7 +53,7 @@ pub(crate) async fn preflight<I: Instance>(redlock: &RedlockBackend<I>) -> Vec<F
 pub(crate) async fn quick_preflight<I: Instance>(redlock: &RedlockBackend<I>) -> Vec<Finding> {
     let mut checks = FuturesUnordered::new();
     for (index, member) in redlock.members().enumerate() {
-        let check = with_timeout(Arc::clone(&member.instance).quick_preflight());
+        let check = with_timeout(redlock.request_timeout(), Arc::clone(&member.instance).quick_preflight());
         checks.push(async move { (index, check.await) });
     }
     let mut servers = vec![Vec::new(); checks.len()];
@@ -53,11 +69,13 @@ pub(crate) async fn quick_preflight<I: Instance>(redlock: &RedlockBackend<I>) ->
     redlock.summarize(servers)
 }
 
-async fn with_timeout(check: impl Future<Output = Vec<Finding>>) -> Vec<Finding> {
-    timeout(LIMIT, check).await.unwrap_or_else(|_| {
-        let error = Error::new(ErrorKind::Unavailable, format!("no response within {LIMIT:?}"));
-        vec![Finding::refused("connection", error, "")]
-    })
+async fn with_timeout(limit: Duration, check: impl Future<Output = Vec<Finding>>) -> Vec<Finding> {
+    timeout(limit, check).await.unwrap_or_else(|_| unresponsive(limit))
+}
+
+fn unresponsive(limit: Duration) -> Vec<Finding> {
+    let error = Error::new(ErrorKind::Unavailable, format!("no response within {limit:?}"));
+    vec![Finding::refused("connection", error, "")]
 }
 
 /// Returns how far the clock of a usable server is ahead of the local one, in microseconds.

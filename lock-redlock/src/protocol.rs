@@ -75,6 +75,18 @@ impl<I: Instance> RedlockBackend<I> {
         majority(self.members.len())
     }
 
+    /// Returns whether too few servers are connected for a majority.
+    pub(crate) fn lacks_connections(&self) -> bool {
+        self.members().filter(|member| !member.instance.needs_connection()).take(self.majority()).count()
+            < self.majority()
+    }
+
+    /// Returns the timeout for a request to all servers that starts now.
+    pub(crate) fn request_timeout(&self) -> Duration {
+        let timeouts = self.timeouts.get();
+        timeouts.request_timeout() + if self.lacks_connections() { timeouts.connect_timeout } else { Duration::ZERO }
+    }
+
     /// Asks all servers at once, until there are enough answers.
     pub(crate) async fn ask<T, F>(
         &self,
@@ -96,7 +108,7 @@ impl<I: Instance> RedlockBackend<I> {
                 (number, answer)
             }
         });
-        UnderWay::new(answers, &self.background).gather(&self.members, enough, is_usable).await
+        UnderWay::new(answers, &self.background).gather(&self.members, self.request_timeout(), enough, is_usable).await
     }
 
     pub(crate) fn poll<'a>(&self, answered: &'a [Answered<Vote>]) -> Poll<'a> {

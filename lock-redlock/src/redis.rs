@@ -3,7 +3,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::TryFutureExt;
-use lock_core::{Claim, Error, ErrorKind, Finding, LockName, Result, Watching};
+use lock_core::{Claim, Error, ErrorKind, Finding, LockName, Result, Timeouts, Watching};
 use lock_redis::RedisConfig;
 use lock_redis::parts::{Connection, Server, ServerRun, StoredGrant};
 
@@ -147,6 +147,14 @@ impl Instance for Redis {
 
     fn token_floor(&self) -> u64 {
         self.floor.get()
+    }
+
+    fn set_timeouts(&self, timeouts: Timeouts) {
+        self.server.set_timeouts(timeouts);
+    }
+
+    fn needs_connection(&self) -> bool {
+        self.server.needs_connection()
     }
 }
 

@@ -2,7 +2,7 @@ use std::time::Duration;
 
 use lock_core::{
     Attempt, Backend, Capabilities, Claim, ExpiryClock, Extension, Fencing, FencingToken, Finding, Holder, LockName,
-    Notice, Order, Page, Release, Restart, Result, Scope, TtlChange, TtlPer, Watching, async_trait,
+    Notice, Order, Page, Release, Restart, Result, Scope, Timeouts, TtlChange, TtlPer, Watching, async_trait,
 };
 use tokio::sync::Semaphore;
 use tokio::time::timeout;
@@ -102,5 +102,13 @@ impl Backend for ZooKeeperBackend {
             let _ = timeout(CLOSE_TIMEOUT, self.containers.sweep(&session, usize::MAX)).await;
         }
         self.sessions.close().await;
+    }
+
+    fn set_timeouts(&self, timeouts: Timeouts) {
+        self.sessions.ensemble.timeouts.set(timeouts);
+    }
+
+    fn needs_connection(&self) -> bool {
+        self.sessions.is_empty()
     }
 }

@@ -2,6 +2,9 @@ use std::sync::Arc;
 
 use lock_core::internal::excerpt;
 use lock_core::{Address, LockUrl, Password, Result, Tls};
+use lock_net::tls_settings;
+
+use crate::tls::check_supported;
 
 /// Which ZooKeeper ensemble keeps the locks, and how.
 #[derive(Clone, Debug)]
@@ -62,7 +65,9 @@ impl ZooKeeperConfig {
         let mut settings = url.settings();
         let mut config = Self::new(settings.servers(Self::DEFAULT_PORT)?);
         if url.scheme() == "zookeepers" {
-            config = config.with_tls(settings.tls()?);
+            let tls = tls_settings(&mut settings)?;
+            check_supported(&tls)?;
+            config = config.with_tls(tls);
         }
         config = match (settings.login()?, settings.text("sasl")) {
             (_, Some(other)) if !other.eq_ignore_ascii_case("digest-md5") => {
@@ -103,7 +108,8 @@ impl ZooKeeperConfig {
         Ok(config)
     }
 
-    /// Speaks TLS with the servers.
+    /// Speaks TLS with the servers. Connecting fails if `tls` has a server name or turns verification off, since the
+    /// client crate supports neither.
     #[must_use]
     pub fn with_tls(mut self, tls: Tls) -> Self {
         Arc::make_mut(&mut self.access).tls = Some(tls);

@@ -20,12 +20,22 @@ pub(crate) const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
 /// No znode has this path, and no lock name maps to it.
 const NOWHERE: &str = "/nothing\u{a0}/here";
 
+/// How to reach a server.
+#[derive(Clone, Debug)]
+pub(crate) struct Route {
+    /// The server's index in the configuration.
+    pub(crate) server: usize,
+    /// The client crate's connect string.
+    pub(crate) endpoint: String,
+    /// The client crate's connection timeout.
+    pub(crate) timeout: Duration,
+}
+
 /// Dropping it closes its session, unless it is disconnected by then.
 #[derive(Debug)]
 pub(crate) struct Connection {
     pub(crate) client: Client,
-    /// The server's index in the configuration.
-    pub(crate) server: usize,
+    pub(crate) route: Route,
     /// A time before the connect request was sent.
     pub(crate) requested_at: BootTime,
     disconnected: CancellationToken,
@@ -44,7 +54,7 @@ impl Spawn for Spawned {
 impl Connection {
     pub(crate) async fn establish(
         connect: impl Future<Output = Result<Client, Error>>,
-        server: usize,
+        route: Route,
         requested_at: BootTime,
     ) -> Result<Self, Error> {
         let mut connect = pin!(connect);
@@ -58,7 +68,7 @@ impl Connection {
         let disconnected = CancellationToken::new();
         let dropped = CancellationToken::new();
         tokio::spawn(drive(task, client.clone(), disconnected.clone(), dropped.clone()));
-        Ok(Self { client, server, requested_at, disconnected, _dropped: dropped.drop_guard() })
+        Ok(Self { client, route, requested_at, disconnected, _dropped: dropped.drop_guard() })
     }
 
     /// Returns the session timeout that the server granted.

@@ -1,30 +1,35 @@
 //! Connection settings, and a single attempt to connect to one server.
 use std::fmt;
-use std::io::ErrorKind::{BrokenPipe, ConnectionReset};
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use lock_core::internal::read_pem;
-use lock_core::{Address, BootTime, Error, ErrorKind, Result, Secret, Tls, read_files};
-use tokio::net::TcpStream;
+use lock_core::{Clock, Error, ErrorKind, Result, Secret, Timeouts, read_files};
+use lock_net::{Login, RemoteHost, first_success, is_connection_reset};
 use tokio::time::{Instant, timeout};
-use zookeeper_client::{Acls, Client, Connector, SaslOptions, SessionInfo, TlsOptions};
+use zookeeper_client::{Acls, Client, Connector, SaslOptions, SessionInfo};
 
 use crate::config::{Access, Acl};
-use crate::connection::Connection;
+use crate::connection::{Connection, Route};
 use crate::error::{classify, is_retryable};
+use crate::tls;
 
 /// The bounds on how long a server may be unresponsive before its connection is replaced. Between them it is a sixth of
-/// the session timeout, which leaves time to try several servers. A busy server can stall for 500 ms, and callers time
-/// out after 5 s by default.
+/// the session timeout, which leaves time to try several servers. A busy server can stall for 500 ms. The upper bound
+/// grows with `op_timeout`.
 const CONNECTION_TIMEOUT: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(3));
+
+/// A DNS lookup that takes longer does not fit into the connection timeout.
+const SLOW_LOOKUP: Duration = Duration::from_millis(500);
 
 /// The settings of one session's connections. Not `Debug`: the connector would print the SASL password.
 #[derive(Clone)]
 pub(crate) struct Dialer {
     connector: Connector,
-    access: Arc<Access>,
+    pub(crate) access: Arc<Access>,
     connection_timeout: Duration,
+    connect_timeout: Duration,
+    clock: Clock,
     pub(crate) acls: Acls<'static>,
     /// A probable cause to report if the server denies a request.
     pub(crate) password_hint: Option<&'static str>,
@@ -41,41 +46,37 @@ pub(crate) enum Failure {
 }
 
 impl Dialer {
-    /// Reads the current credentials and certificates, for a session with the `wanted` timeout.
-    pub(crate) async fn new(access: &Arc<Access>, wanted: Duration) -> Result<Self> {
-        let access = Arc::clone(access);
-        read_files(move || {
-            let connection_timeout = (wanted / 6).clamp(CONNECTION_TIMEOUT.0, CONNECTION_TIMEOUT.1);
-            let mut connector = Client::connector().with_connection_timeout(connection_timeout).with_fail_eagerly();
-            if let Some(tls) = &access.tls {
-                connector = connector.with_tls(options(tls)?);
-            }
-            let mut password_hint = None;
-            if let Some((user, password)) = &access.login {
-                let (password, hint) = password.read_with_hint()?;
-                password_hint = hint;
-                connector = if access.uses_sasl {
-                    connector.with_sasl(sasl(user, password.expose())?)
-                } else {
-                    let login = Secret::new(format!("{user}:{}", password.expose()));
-                    connector.with_auth("digest", login.expose().as_bytes())
-                };
-            }
-            let acls = if access.acl() == Acl::Digest { Acls::creator_all() } else { Acls::anyone_all() };
-            Ok(Self { connector, access, connection_timeout, acls, password_hint })
-        })
-        .await
-    }
-
-    /// Returns settings with the current SASL password, if it can be read. A session must keep its password in the
-    /// `digest` scheme, where that is a part of the identity that owns its znodes.
-    pub(crate) async fn refreshed(&self, wanted: Duration) -> Self {
-        if self.access.uses_sasl
-            && let Ok(refreshed) = Self::new(&self.access, wanted).await
-        {
-            return refreshed;
+    /// Reads the current certificates, for a session with the `wanted` timeout.
+    pub(crate) async fn new(
+        access: Arc<Access>,
+        login: Option<Login>,
+        timeouts: Timeouts,
+        clock: Clock,
+        wanted: Duration,
+    ) -> Result<Self> {
+        let mut connector = Client::connector().with_fail_eagerly();
+        if let Some(tls) = access.tls.clone() {
+            connector = connector.with_tls(read_files(move || tls::options(&tls)).await?);
         }
-        self.clone()
+        if let Some(login) = &login {
+            let user = login.required_user()?;
+            connector = if access.uses_sasl {
+                connector.with_sasl(sasl(user, login.password.expose())?)
+            } else {
+                let identity = Secret::new(format!("{user}:{}", login.password.expose()));
+                connector.with_auth("digest", identity.expose().as_bytes())
+            };
+        }
+        let longest = CONNECTION_TIMEOUT.1.max(timeouts.op_timeout * 3 / 5);
+        Ok(Self {
+            connector,
+            connection_timeout: (wanted / 6).clamp(CONNECTION_TIMEOUT.0, longest),
+            connect_timeout: timeouts.connect_timeout,
+            acls: if access.acl() == Acl::Digest { Acls::creator_all() } else { Acls::anyone_all() },
+            password_hint: login.and_then(|login| login.hint),
+            access,
+            clock,
+        })
     }
 
     /// Returns settings that also accept a server without a quorum.
@@ -88,47 +89,75 @@ impl Dialer {
         Self { connector: self.connector.clone().with_session(session.clone()), ..self.clone() }
     }
 
-    pub(crate) async fn connect(
-        &self,
-        servers: &[Address],
-        server: usize,
-        wanted: Duration,
-        now: BootTime,
-    ) -> Result<Connection, zookeeper_client::Error> {
-        let connector = self.connector.clone().with_session_timeout(wanted);
-        let address = format!("{}://{}", if self.access.tls.is_some() { "tcp+tls" } else { "tcp" }, servers[server]);
-        Connection::establish(Box::pin(connector.connect(&address)), server, now).await
+    pub(crate) async fn connect(&self, route: Route, wanted: Duration) -> Result<Connection, zookeeper_client::Error> {
+        let connector = self.connector.clone().with_connection_timeout(route.timeout).with_session_timeout(wanted);
+        let endpoint = route.endpoint.clone();
+        Connection::establish(Box::pin(connector.connect(&endpoint)), route, self.clock.now()).await
     }
 
-    /// Connects, and diagnoses a failure, since the client crate does not report its cause.
-    pub(crate) async fn open(
-        &self,
-        servers: &[Address],
-        server: usize,
-        wanted: Duration,
-        now: BootTime,
-    ) -> Result<Connection, Failure> {
-        let started = Instant::now();
-        match self.connect(servers, server, wanted, now).await {
-            Ok(connection) => return Ok(connection),
-            Err(error) if !is_retryable(&error) => {
-                return Err(Failure::Rejected(classify(error).with_rejection_hint(self.password_hint)));
-            }
-            Err(_) if started.elapsed() >= self.connection_timeout => return Err(Failure::Unresponsive),
-            Err(_) => {}
+    /// Connects to any address of a server.
+    pub(crate) async fn open(&self, host: &RemoteHost, server: usize, wanted: Duration) -> Result<Connection, Failure> {
+        if self.access.tls.is_some() {
+            return self.open_by_name(host, server, wanted).await;
         }
-        let Address { host, port } = &servers[server];
-        Err(match timeout(self.connection_timeout, TcpStream::connect((host.as_str(), *port))).await {
-            Ok(Err(error)) if !matches!(error.kind(), ConnectionReset | BrokenPipe) => {
-                Failure::Unreachable(error.to_string())
+        let addresses = host.resolve().await.map_err(|error| Failure::Unreachable(error.to_string()))?;
+        let attempts = addresses.into_iter().map(|address| async move {
+            let route = Route { server, endpoint: format!("tcp://{address}"), timeout: self.connection_timeout };
+            match self.try_route(route, wanted).await? {
+                Some(connection) => Ok(connection),
+                None => Err(self.diagnose(host, address).await),
             }
-            Ok(_) => Failure::Closed { is_secure: self.access.tls.is_some() },
+        });
+        first_success(attempts.collect(), RemoteHost::ATTEMPT_DELAY).await.map_err(Failure::most_informative)
+    }
+
+    /// The client crate verifies the certificate against the name that it connects to, so it has to resolve that name
+    /// itself, within its connection timeout.
+    async fn open_by_name(&self, host: &RemoteHost, server: usize, wanted: Duration) -> Result<Connection, Failure> {
+        let is_slow = timeout(SLOW_LOOKUP, host.resolve()).await.is_err() || host.lookup_time() > SLOW_LOOKUP;
+        let timeout = self.connection_timeout.max(if is_slow { self.connect_timeout } else { Duration::ZERO });
+        let route = Route { server, endpoint: format!("tcp+tls://{}", host.address()), timeout };
+        if let Some(connection) = self.try_route(route, wanted).await? {
+            return Ok(connection);
+        }
+        let mut failures = Vec::new();
+        for address in host.resolve().await.map_err(|error| Failure::Unreachable(error.to_string()))? {
+            failures.push(self.diagnose(host, address).await);
+        }
+        Err(Failure::most_informative(failures))
+    }
+
+    /// Returns `None` for a failure whose cause the client crate does not report.
+    async fn try_route(&self, route: Route, wanted: Duration) -> Result<Option<Connection>, Failure> {
+        let deadline = Instant::now() + route.timeout;
+        match self.connect(route, wanted).await {
+            Ok(connection) => Ok(Some(connection)),
+            Err(error) if !is_retryable(&error) => {
+                Err(Failure::Rejected(classify(error).with_rejection_hint(self.password_hint)))
+            }
+            Err(_) if Instant::now() >= deadline => Err(Failure::Unresponsive),
+            Err(_) => Ok(None),
+        }
+    }
+
+    async fn diagnose(&self, host: &RemoteHost, address: SocketAddr) -> Failure {
+        let tls = self.access.tls.as_ref();
+        match timeout(self.connection_timeout, tls::diagnose(address, &host.address().host, tls)).await {
+            Ok(Err(error)) if error.kind() != ErrorKind::Unavailable => Failure::Rejected(error),
+            Ok(Err(error)) if !is_connection_reset(&error) => Failure::Unreachable(error.to_string()),
+            Ok(_) => Failure::Closed { is_secure: tls.is_some() },
             Err(_) => Failure::Unresponsive,
-        })
+        }
     }
 }
 
 impl Failure {
+    /// Chooses among the failures of a server's addresses.
+    fn most_informative(failures: Vec<Self>) -> Self {
+        let rank = |failure: &Self| (!matches!(failure, Self::Rejected(_)), !failure.may_clear_soon());
+        failures.into_iter().min_by_key(rank).expect("a host has an address")
+    }
+
     /// Returns whether waiting can help, as it does when the server is paused or electing a leader.
     pub(crate) fn may_clear_soon(&self) -> bool {
         matches!(self, Self::Unresponsive | Self::Closed { .. } | Self::TimeoutTooShort)
@@ -144,7 +173,7 @@ impl fmt::Display for Failure {
                 f,
                 "connection closed (this host has reached the server's maxClientCnxns, 60 by default, or the server \
                  has no quorum, or {})",
-                if *is_secure { "the TLS handshake failed" } else { "it requires TLS" },
+                if *is_secure { "it does not use TLS, or rejects the client certificate" } else { "it requires TLS" },
             ),
             Self::TimeoutTooShort => f.write_str("its maxSessionTimeout is too low"),
             Self::Rejected(error) => error.fmt(f),
@@ -161,26 +190,4 @@ fn sasl(user: &str, password: &str) -> Result<SaslOptions> {
         return Err(Error::new(ErrorKind::InvalidConfig, message));
     }
     Ok(SaslOptions::digest_md5(user.to_owned(), password.to_owned()).into())
-}
-
-fn options(tls: &Tls) -> Result<TlsOptions> {
-    let trusted = match tls.ca() {
-        Some(file) => read_pem(file)?,
-        None => {
-            let certificates = rustls_native_certs::load_native_certs().certs;
-            certificates.into_iter().map(|it| pem::encode(&pem::Pem::new("CERTIFICATE", it.to_vec()))).collect()
-        }
-    };
-    // The parser's own error can quote a private key.
-    let invalid = |option: &str| {
-        let message = format!("invalid PEM file for {option}: expected certificates or an unencrypted key");
-        Error::new(ErrorKind::InvalidConfig, message)
-    };
-    let options = TlsOptions::new().with_pem_ca(&trusted).map_err(|_| invalid("ca"))?;
-    match tls.identity() {
-        None => Ok(options),
-        Some((certificate, key)) => {
-            options.with_pem_identity(&read_pem(certificate)?, &read_pem(key)?).map_err(|_| invalid("cert or key"))
-        }
-    }
 }

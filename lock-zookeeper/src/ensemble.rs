@@ -1,20 +1,18 @@
 //! The configured servers: which one to connect to, and the longest session that all of them grant.
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use futures_util::StreamExt;
 use futures_util::future::join_all;
 use futures_util::stream::FuturesUnordered;
-use lock_core::{Address, BootTime, Clock, Error, ErrorKind, Result};
+use lock_core::{Address, BootTime, Clock, Error, ErrorKind, Result, Secret};
+use lock_net::{Authenticator, RemoteHost, SharedTimeouts};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout_at};
 
+use crate::config::Access;
 use crate::connection::Connection;
 use crate::dial::{Dialer, Failure};
-
-/// The timeout for connecting and for one request. It is slightly below the client's default timeout, so that callers
-/// get the cause.
-pub(crate) const REQUEST_TIMEOUT: Duration = Duration::from_millis(4500);
 
 /// How long one server may take to respond before the client goes on with the others.
 const HEDGE_DELAY: Duration = Duration::from_millis(500);
@@ -32,6 +30,10 @@ const SURVEY_VALIDITY: Duration = Duration::from_secs(60);
 pub(crate) struct Ensemble {
     pub(crate) servers: Vec<Address>,
     pub(crate) clock: Clock,
+    pub(crate) timeouts: SharedTimeouts,
+    hosts: Vec<RemoteHost>,
+    access: Arc<Access>,
+    authenticator: Authenticator,
     observed: Mutex<Observed>,
 }
 
@@ -44,18 +46,37 @@ struct Observed {
 }
 
 impl Ensemble {
-    pub(crate) fn new(servers: Vec<Address>) -> Self {
+    pub(crate) fn new(servers: Vec<Address>, access: Arc<Access>) -> Self {
         let observed = Mutex::new(Observed { suspect: vec![false; servers.len()], limit: None });
-        Self { servers, clock: Clock::system(), observed }
+        let hosts = servers.iter().cloned().map(RemoteHost::new).collect();
+        let (user, password) = access.login.clone().unzip();
+        let authenticator = Authenticator::new(user.map(Secret::new), password);
+        let timeouts = SharedTimeouts::default();
+        Self { servers, clock: Clock::system(), timeouts, hosts, access, authenticator, observed }
+    }
+
+    /// Runs `connect` with the current credentials and certificates, for a session with the `wanted` timeout. Returns
+    /// the settings that worked, along with its result.
+    pub(crate) async fn with_dialer<T, F>(&self, wanted: Duration, connect: impl Fn(Dialer) -> F) -> Result<(Dialer, T)>
+    where
+        F: Future<Output = Result<T>>,
+    {
+        if self.servers.is_empty() {
+            return Err(Error::new(ErrorKind::InvalidConfig, "invalid server list: expected at least one server"));
+        }
+        let connect = &connect;
+        let attempt = |login| async move {
+            let dialer =
+                Dialer::new(Arc::clone(&self.access), login, self.timeouts.get(), self.clock.clone(), wanted).await?;
+            Ok((dialer.clone(), connect(dialer).await?))
+        };
+        self.authenticator.authenticate(self.timeouts.connect_deadline(), attempt).await
     }
 
     /// Opens a session with the `wanted` timeout, or with the longest one that every reachable server grants.
     pub(crate) async fn open(&self, dialer: &Dialer, wanted: Duration) -> Result<Connection> {
         if self.servers.len() > 1 && self.limit().is_none() {
-            let probes = self.survey(dialer).await;
-            if let Some(error) = survey_error(&probes) {
-                return Err(error);
-            }
+            let probes = self.survey(dialer).await?;
             join_all(probes.into_iter().flatten().map(Connection::close)).await;
         }
         self.connect(dialer, self.capped(wanted), Duration::ZERO).await
@@ -66,8 +87,9 @@ impl Ensemble {
         self.limit().map_or(wanted, |limit| limit.min(wanted))
     }
 
-    /// Opens the longest possible session on each server, and records the lowest limit.
-    pub(crate) async fn survey(&self, dialer: &Dialer) -> Vec<Result<Connection>> {
+    /// Opens the longest possible session on each server, and records the lowest limit. Fails if no server accepts
+    /// writes.
+    pub(crate) async fn survey(&self, dialer: &Dialer) -> Result<Vec<Result<Connection>>> {
         let dialer = &dialer.allowing_read_only();
         let probes =
             (0..self.servers.len()).map(|server| self.connect_to(vec![server], dialer, PROBE_TIMEOUT, Duration::ZERO));
@@ -76,7 +98,7 @@ impl Ensemble {
             let limit = if lowest < PROBE_TIMEOUT { lowest } else { Duration::MAX };
             self.observed().limit = Some((limit, self.clock.now()));
         }
-        probes
+        survey_error(&probes).map_or(Ok(probes), Err)
     }
 
     /// Opens a session on the first server that grants `at_least` of the `wanted` timeout.
@@ -107,11 +129,13 @@ impl Ensemble {
                     sleep(backoff).await;
                 }
                 self.suspect(server);
-                let result = dialer.open(&self.servers, server, wanted, self.clock.now()).await;
+                let result = dialer.open(&self.hosts[server], server, wanted).await;
                 (position, backoff, result)
             }
         };
-        let mut deadline = Instant::now() + REQUEST_TIMEOUT;
+        let timeouts = self.timeouts.get();
+        let started = Instant::now();
+        let mut deadline = started + timeouts.connect_timeout;
         let mut failures = vec![Failure::Unresponsive; order.len()];
         let mut untried = 0..order.len();
         let mut attempts = FuturesUnordered::new();
@@ -121,7 +145,7 @@ impl Ensemble {
             let Ok(Some((position, backoff, result))) = next else { continue };
             failures[position] = match result {
                 Ok(connection) if connection.timeout() >= at_least => {
-                    self.observed().suspect[connection.server] = false;
+                    self.observed().suspect[connection.route.server] = false;
                     return Ok(connection);
                 }
                 Ok(connection) => {
@@ -131,8 +155,13 @@ impl Ensemble {
                 }
                 Err(failure) => failure,
             };
+            // Only a slow connection is worth the whole `connect_timeout`.
+            let is_slow = failures.iter().any(|failure| matches!(failure, Failure::Unresponsive));
+            if !is_slow && started.elapsed() + HEDGE_DELAY >= timeouts.request_timeout() {
+                break;
+            }
             let backoff = match failures[position] {
-                Failure::TimeoutTooShort | Failure::Rejected(_) => REQUEST_TIMEOUT,
+                Failure::TimeoutTooShort | Failure::Rejected(_) => timeouts.request_timeout(),
                 _ => (backoff * 2).clamp(BACKOFF, HEDGE_DELAY),
             };
             attempts.push(attempt(position, backoff));
@@ -158,7 +187,7 @@ impl Ensemble {
 }
 
 /// Returns the cause if a survey found no server that accepts writes.
-pub(crate) fn survey_error(probes: &[Result<Connection>]) -> Option<Error> {
+fn survey_error(probes: &[Result<Connection>]) -> Option<Error> {
     if probes.iter().flatten().any(|probe| !probe.is_read_only()) {
         return None;
     }

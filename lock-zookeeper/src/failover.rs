@@ -25,7 +25,7 @@ const BACKOFF: (Duration, Duration) = (Duration::from_millis(20), Duration::from
 pub(crate) struct Failover {
     state: watch::Sender<State>,
     timeout: Mutex<SessionTimeout>,
-    ensemble: Arc<Ensemble>,
+    pub(crate) ensemble: Arc<Ensemble>,
     dialer: Dialer,
 }
 
@@ -75,7 +75,7 @@ impl Failover {
             };
             connection.disconnected().await;
             self.state.send_replace(State::Reconnecting);
-            self.ensemble.suspect(connection.server);
+            self.ensemble.suspect(connection.route.server);
             let session = connection.client.session().clone();
             drop(connection);
             // Longer than the session timeout, since a new leader restarts that.
@@ -102,10 +102,18 @@ impl Failover {
         let Ensemble { servers, clock, .. } = &*self.ensemble;
         let wanted = self.timeout().duration();
         let leased = self.timeout().leased(clock.now());
-        let dialer = self.dialer.refreshed(wanted).await;
+        let connect = |dialer: Dialer| async move { self.ensemble.connect(&dialer, wanted, leased).await };
+        // A session must keep its password in the `digest` scheme, where that is a part of the identity that owns its
+        // znodes.
+        let probed = if self.dialer.access.uses_sasl {
+            self.ensemble.with_dialer(wanted, connect).await
+        } else {
+            connect(self.dialer.clone()).await.map(|probe| (self.dialer.clone(), probe))
+        };
         // Rejected credentials are retried too, since they may be in the middle of a rotation.
-        let Ok(probe) = self.ensemble.connect(&dialer, wanted, leased).await else { return Ok(None) };
-        let server = probe.server;
+        let Ok((dialer, probe)) = probed else { return Ok(None) };
+        let route = probe.route.clone();
+        let server = route.server;
         let granted = probe.timeout().min(wanted);
         if is_first {
             // Not waiting saves a round trip, but needs a second connection, which `maxClientCnxns` may not allow.
@@ -116,7 +124,7 @@ impl Failover {
         if !self.timeout().try_shorten(granted, clock.now()) {
             return Ok(None);
         }
-        let connection = match dialer.resume(session).connect(servers, server, granted, clock.now()).await {
+        let connection = match dialer.resume(session).connect(route, granted).await {
             Err(error) if error != SessionExpired => {
                 self.ensemble.suspect(server);
                 return Ok(None);

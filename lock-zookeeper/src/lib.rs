@@ -131,6 +131,7 @@ mod requests;
 mod session;
 mod session_timeout;
 mod sessions;
+mod tls;
 mod watch;
 
 pub use backend::ZooKeeperBackend;

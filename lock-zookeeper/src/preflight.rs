@@ -2,18 +2,19 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::join_all;
+use lock_core::internal::report_progress;
 use lock_core::{Address, Attempt, Claim, Error, ErrorKind, Finding, Result};
 use tokio::time::Instant;
 
 use crate::ZooKeeperBackend;
 use crate::connection::Connection;
-use crate::ensemble::{REQUEST_TIMEOUT, gather, survey_error};
+use crate::ensemble::gather;
 use crate::nodes::Standing;
 use crate::session::Session;
 use crate::session_timeout::SessionTimeout;
 
 pub(crate) async fn preflight(zookeeper: &ZooKeeperBackend, ttl: Duration) -> Vec<Finding> {
-    let end = Instant::now() + REQUEST_TIMEOUT;
+    let end = Instant::now() + zookeeper.sessions.ensemble.timeouts.request();
     loop {
         let findings =
             zookeeper.look(ttl).await.unwrap_or_else(|error| vec![Finding::refused("connection", error, "")]);
@@ -34,23 +35,23 @@ impl ZooKeeperBackend {
     async fn look(&self, ttl: Duration) -> Result<Vec<Finding>> {
         let ensemble = &self.sessions.ensemble;
         let wanted = SessionTimeout::needed_for(ttl);
-        let dialer = self.sessions.dialer(wanted).await?;
-        let probes = ensemble.survey(&dialer).await;
-        if let Some(error) = survey_error(&probes) {
-            return Err(error);
-        }
+        let survey = |dialer| async move { ensemble.survey(&dialer).await };
+        let (dialer, probes) = ensemble.with_dialer(wanted, survey).await?;
+        report_progress();
         let mut findings = connections(&ensemble.servers, &probes);
         let limits = session_limits(&ensemble.servers, &probes, ttl);
 
         let writable = probes.into_iter().flatten().filter(|probe| !probe.is_read_only());
-        let mut sessions = Vec::from_iter(
-            writable.map(|probe| (&ensemble.servers[probe.server], Arc::new(Session::new(probe, ensemble, &dialer)))),
-        );
+        let mut sessions =
+            Vec::from_iter(writable.map(|probe| {
+                (&ensemble.servers[probe.route.server], Arc::new(Session::new(probe, ensemble, &dialer)))
+            }));
         // Spreads clients over the servers, since the first session may be kept.
         fastrand::shuffle(&mut sessions);
         findings.push(match self.try_out(&sessions).await {
             Ok(()) => {
                 join_all(sessions.into_iter().map(|(_, session)| self.sessions.adopt_or_close(session, wanted))).await;
+                report_progress();
                 // The next lock will need this session.
                 self.sessions.any_or_open(wanted).await?;
                 Finding::good("rights", "a lock was acquired, extended and released")
@@ -73,10 +74,12 @@ impl ZooKeeperBackend {
             Attempt::Contended(_) => None,
         };
         let standing = taken.ok_or_else(gone)?;
+        report_progress();
         let looks = gather(servers.iter().map(|(_, session)| self.find(session, &trial)).collect(), |_| true).await;
         let mut looks = servers.iter().zip(looks);
         let stranger = looks.find(|(_, found)| found.as_ref().is_ok_and(Vec::is_empty));
         let extended = self.renew(session, &trial, &standing).await;
+        report_progress();
         // Even if it could not be extended. Its directory would be there for a minute, and many clients may connect.
         let was_there = self.delete(session, &trial, &standing).await?;
         session.delete(&self.directory(&trial.name)).await?;
@@ -129,7 +132,8 @@ fn session_limits(servers: &[Address], probes: &[Result<Connection>], ttl: Durat
     let Some(lowest) = probes().map(Connection::timeout).min() else { return Vec::new() };
     let mut findings = vec![longest(SessionTimeout::ttl_for(lowest), ttl)];
     if probes().any(|probe| probe.timeout() != lowest) {
-        let limits = probes().map(|probe| format!("{} ms on {}", probe.timeout().as_millis(), servers[probe.server]));
+        let limits =
+            probes().map(|probe| format!("{} ms on {}", probe.timeout().as_millis(), servers[probe.route.server]));
         findings.push(Finding::warning(
             "sessions",
             format!("the servers differ in maxSessionTimeout: {}", Vec::from_iter(limits).join(", ")),

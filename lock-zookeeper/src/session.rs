@@ -12,7 +12,7 @@ use zookeeper_client::Acls;
 
 use crate::connection::{CLOSE_TIMEOUT, Connection};
 use crate::dial::Dialer;
-use crate::ensemble::{Ensemble, REQUEST_TIMEOUT};
+use crate::ensemble::Ensemble;
 use crate::error::{classify, is_retryable};
 use crate::failover::Failover;
 use crate::nodes::Standing;
@@ -113,7 +113,7 @@ impl Session {
         let sent = self.clock.now();
         if self.failover.timeout().is_due(sent, is_next)
             && let Some(Ok(connection)) = self.failover.current()
-            && let Ok(Ok(())) = timeout(REQUEST_TIMEOUT, connection.response(connection.barrier())).await
+            && let Ok(Ok(())) = timeout(self.request_timeout(), connection.response(connection.barrier())).await
         {
             self.acknowledged(sent);
         }
@@ -184,11 +184,12 @@ impl Session {
                 sleep(BACKOFF).await;
             }
         };
-        let response = timeout(REQUEST_TIMEOUT, response).await;
+        let limit = self.request_timeout();
+        let response = timeout(limit, response).await;
         self.touch();
         response.unwrap_or_else(|_| {
             let state = if self.is_connected() { "" } else { " while reconnecting" };
-            let message = format!("request timed out after {REQUEST_TIMEOUT:?}{state}{last_error}");
+            let message = format!("request timed out after {limit:?}{state}{last_error}");
             Err(Error::new(ErrorKind::Unavailable, message))
         })
     }
@@ -201,6 +202,10 @@ impl Session {
                 result => return result,
             }
         }
+    }
+
+    fn request_timeout(&self) -> Duration {
+        self.failover.ensemble.timeouts.request()
     }
 
     fn progress(&self) -> MutexGuard<'_, Progress> {

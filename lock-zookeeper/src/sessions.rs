@@ -13,8 +13,6 @@ use tokio::time::sleep;
 
 use crate::ZooKeeperConfig;
 use crate::budget::Budget;
-use crate::config::Access;
-use crate::dial::Dialer;
 use crate::ensemble::Ensemble;
 use crate::session::Session;
 use crate::session_timeout::SessionTimeout;
@@ -25,7 +23,6 @@ const USUAL: Duration = Duration::from_secs(30);
 #[derive(Clone, Debug)]
 pub(crate) struct Sessions {
     pub(crate) ensemble: Arc<Ensemble>,
-    access: Arc<Access>,
     pool: Arc<Mutex<Pool>>,
 }
 
@@ -73,16 +70,12 @@ impl Entry {
 
 impl Sessions {
     pub(crate) fn new(config: &ZooKeeperConfig) -> Self {
-        let ensemble = Arc::new(Ensemble::new(config.servers.clone()));
-        Self { ensemble, access: Arc::clone(&config.access), pool: Arc::default() }
+        let ensemble = Arc::new(Ensemble::new(config.servers.clone(), Arc::clone(&config.access)));
+        Self { ensemble, pool: Arc::default() }
     }
 
-    /// Returns the connection settings for a session with the `wanted` timeout.
-    pub(crate) async fn dialer(&self, wanted: Duration) -> Result<Dialer> {
-        if self.ensemble.servers.is_empty() {
-            return Err(Error::new(ErrorKind::InvalidConfig, "invalid server list: expected at least one server"));
-        }
-        Dialer::new(&self.access, wanted).await
+    pub(crate) fn is_empty(&self) -> bool {
+        lock(&self.pool).entries.iter().all(|entry| entry.session.has_ended())
     }
 
     /// The session with this id, if it has not ended.
@@ -195,8 +188,9 @@ impl Sessions {
     }
 
     async fn connect(&self, wanted: Duration) -> Result<Session> {
-        let dialer = self.dialer(wanted).await?;
-        Ok(Session::new(self.ensemble.open(&dialer, wanted).await?, &self.ensemble, &dialer))
+        let open = |dialer| async move { self.ensemble.open(&dialer, wanted).await };
+        let (dialer, connection) = self.ensemble.with_dialer(wanted, open).await?;
+        Ok(Session::new(connection, &self.ensemble, &dialer))
     }
 
     fn insert(&self, pool: &mut Pool, session: Arc<Session>, wanted: Duration, is_spare: bool) {

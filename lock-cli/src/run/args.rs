@@ -57,6 +57,7 @@ pub(crate) struct RunArgs {
 
     /// Give up after this many seconds, or 1m30s
     ///
+    /// The time includes connecting, so an unavailable service is retried. The first attempt always runs to its end.
     /// By default the configuration decides, and without that there is no limit. --timeout means the same.
     #[arg(short, long, alias = "timeout", value_name = "TIME", value_parser = parse_duration)]
     pub(crate) wait: Option<Duration>,

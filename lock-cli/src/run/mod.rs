@@ -3,6 +3,7 @@
 pub(crate) mod acquire;
 pub(crate) mod args;
 mod command;
+mod connect;
 pub(crate) mod signals;
 mod terminal;
 mod waiting;
@@ -22,6 +23,7 @@ use crate::nested::OWNER;
 use crate::run::acquire::{Acquired, OUTER_OWNERS, TOKEN, acquire, owners_around};
 use crate::run::args::RunArgs;
 use crate::run::command::{CommandRun, lost};
+use crate::run::connect::connect;
 use crate::run::signals::{HANDED_ON, Signals};
 use crate::run::terminal::Terminal;
 use crate::service::{CLOSE_WITHIN, Service};
@@ -63,12 +65,12 @@ async fn run_guarded(
     terminal: &mut Terminal,
 ) -> Result<Status, Failure> {
     let service = Service::find(&args.service)?;
-    let locks = tokio::select! {
+    let (locks, wait) = tokio::select! {
         biased;
-        locks = service.connect_to_lock(schemes) => locks?,
+        connected = connect(&service, schemes, args.wait) => connected?,
         signal = signals.next_ending() => return Ok(Status::of_signal(signal.as_raw())),
     };
-    let done = run_locked(args, (&service, &locks), command, signals, terminal).await;
+    let done = run_locked(args, (&service, &locks), wait, command, signals, terminal).await;
     if !locks.close(CLOSE_WITHIN).await.is_empty() {
         let name = quoted(&args.name);
         say(format_args!("the service may still keep something of lock {name}; it ends by itself with the ttl"));
@@ -79,15 +81,16 @@ async fn run_guarded(
 async fn run_locked(
     args: &RunArgs,
     (service, locks): (&Service, &LockClient),
+    wait: Option<Duration>,
     command: &mut Watchdog,
     signals: &mut Signals,
     terminal: &mut Terminal,
 ) -> Result<Status, Failure> {
-    let mut lock = locks.lock(args.name.as_str());
+    let mut lock = locks.lock(args.name.as_str()).finish_first_attempt();
     if let Some(ttl) = args.ttl {
         lock = lock.ttl(ttl);
     }
-    if let Some(wait) = args.wait {
+    if let Some(wait) = wait {
         lock = lock.wait(wait);
     }
     if let Some(label) = &args.label {

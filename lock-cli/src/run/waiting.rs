@@ -13,13 +13,13 @@ use crate::exit::{is_quiet, say};
 use crate::holder::describe;
 
 /// After how long the first notice about waiting comes. A short wait needs no explanation.
-const FIRST_NOTICE: Duration = Duration::from_secs(2);
+pub(super) const FIRST_NOTICE: Duration = Duration::from_secs(2);
 
 /// How often to check who has the lock, for a terminal. Each check is a request to the service.
 const LOOK: Duration = Duration::from_secs(5);
 
 /// How often trouble is reported without a terminal: often enough to see that it lasts, rarely enough for a log.
-const NEXT_NOTICE: Duration = Duration::from_secs(60);
+pub(super) const NEXT_NOTICE: Duration = Duration::from_secs(60);
 
 /// Shows on a terminal who has the lock. If nobody has it and it is still not granted, says why, on a terminal or not.
 /// Another try finds that out, or gets the lock.

@@ -4,6 +4,7 @@ use std::str::FromStr;
 use std::sync::{Arc, LazyLock};
 use std::time::{Duration, SystemTime};
 
+use crate::internal::report_progress;
 use crate::{Attempt, Backend, Clock, Error, ErrorKind, Extension, FencingToken, LockName, OwnerId, Release, Result};
 
 /// A request for a lock, sent with every call: who wants what for how long, and what is known so far.
@@ -76,6 +77,7 @@ impl Claim {
         if let Attempt::Granted(grant) = backend.try_acquire(&claim).await? {
             (granted, claim.token, claim.place) = (true, Some(grant.token), grant.place);
         }
+        report_progress();
         // To a longer ttl than it has, or there would be nothing to do.
         let mut longer = claim.clone();
         longer.ttl *= 2;
@@ -87,6 +89,9 @@ impl Claim {
             Ok(Extension::Lost) => Ok(false),
             Err(error) => Err(error),
         };
+        if extended.is_ok() {
+            report_progress();
+        }
         // Even if it could not be extended.
         let released = backend.release(&claim).await? == Release::Released;
         if granted && extended? && released {

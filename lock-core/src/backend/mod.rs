@@ -10,6 +10,7 @@ pub mod contract {
 mod finding;
 mod holder;
 mod memory;
+mod timeouts;
 mod token_offset;
 
 use std::fmt;
@@ -27,6 +28,7 @@ pub use self::claim::{About, Claim, Mode, Place};
 pub use self::finding::{Finding, Level};
 pub use self::holder::Holder;
 pub use self::memory::MemoryBackend;
+pub use self::timeouts::Timeouts;
 pub(crate) use self::token_offset::OffsetTokens;
 
 /// A lock service, as the core needs it: this trait is all that the crate of a service has to implement.
@@ -121,6 +123,17 @@ pub trait Backend: fmt::Debug + Send + Sync + 'static {
 
     /// Closes connections and sessions, after the clean-up that is still under way. By default there is nothing to close.
     async fn close(&self) {}
+
+    /// Receives the client's timeouts when the client is built. By default they are ignored.
+    fn set_timeouts(&self, timeouts: Timeouts) {
+        let _ = timeouts;
+    }
+
+    /// Returns whether the next call has to open a connection first. The client then allows that call
+    /// `connect_timeout` in addition to `op_timeout`. By default it returns `false`.
+    fn needs_connection(&self) -> bool {
+        false
+    }
 }
 
 /// So that a backend whose type is known only at run time can be used like any other.
@@ -169,6 +182,14 @@ impl<B: Backend + ?Sized> Backend for Arc<B> {
 
     async fn close(&self) {
         (**self).close().await;
+    }
+
+    fn set_timeouts(&self, timeouts: Timeouts) {
+        (**self).set_timeouts(timeouts);
+    }
+
+    fn needs_connection(&self) -> bool {
+        (**self).needs_connection()
     }
 }
 

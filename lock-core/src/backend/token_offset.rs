@@ -5,7 +5,7 @@ use async_trait::async_trait;
 
 use crate::{
     Attempt, Backend, Capabilities, Claim, Error, ErrorKind, Extension, FencingToken, Finding, Holder, LockName, Page,
-    Release, Result, Watching,
+    Release, Result, Timeouts, Watching,
 };
 
 /// Adds an offset to the fencing tokens of a backend.
@@ -116,6 +116,14 @@ impl Backend for OffsetTokens {
 
     async fn close(&self) {
         self.backend.close().await;
+    }
+
+    fn set_timeouts(&self, timeouts: Timeouts) {
+        self.backend.set_timeouts(timeouts);
+    }
+
+    fn needs_connection(&self) -> bool {
+        self.backend.needs_connection()
     }
 }
 

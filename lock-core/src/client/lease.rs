@@ -351,15 +351,15 @@ impl fmt::Debug for Lease {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::MemoryBackend;
     use crate::client::LockOptions;
+    use crate::{MemoryBackend, Timeouts};
 
     #[test]
     fn a_fork_has_a_copy_that_is_lost() {
         let (clock, ttl) = (Clock::system(), Duration::from_secs(30));
         let claim = Claim::new(LockName::new("a").unwrap(), ttl);
         let backend = Arc::new(MemoryBackend::with_clock(clock.clone()));
-        let shared = Shared::new(backend, clock.clone(), ttl, LockOptions::default());
+        let shared = Shared::new(backend, clock.clone(), Timeouts::default(), LockOptions::default());
         let (grant, commands) = (Grant::new(FencingToken::MAX, ttl), Commands::new(&Arc::default()));
         let mut lease = Lease::new(&shared, &claim, &grant, clock.now(), None, commands);
         assert!(lease.is_held() && lease.remaining() > Duration::ZERO);

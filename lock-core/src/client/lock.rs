@@ -46,6 +46,13 @@ impl Lock {
         self
     }
 
+    /// Lets the first request outlast the [`wait`](Self::wait), so that a short wait acquires whatever a zero wait does.
+    #[doc(hidden)]
+    pub fn finish_first_attempt(mut self) -> Self {
+        self.options.finishes_first_attempt = true;
+        self
+    }
+
     /// What is shown to people who inspect the lock: at most 256 bytes, no control characters. By default it is the
     /// client's label, if it has one.
     pub fn label(mut self, label: impl Into<String>) -> Self {
@@ -238,7 +245,8 @@ impl Lock {
         } else {
             (BootTime::from_boot(Duration::MAX), shared.queues.beside(name))
         };
-        let caller = Caller::new(name.clone(), Arc::clone(&shared), outcome, until);
+        let mut caller = Caller::new(name.clone(), Arc::clone(&shared), outcome, until);
+        caller.awaits_first_attempt = self.options.finishes_first_attempt;
         let mut claim = Claim::of(shared.new_owner(), About::of(shared.process), name.clone(), self.options.ttl());
         claim.may_queue = waits;
         claim.about.label.clone_from(&self.options.label);

@@ -18,7 +18,7 @@ use tokio::sync::{Notify, oneshot};
 use crate::backend::OffsetTokens;
 use crate::internal::PROGRESS;
 use crate::keeper::{Background, Shared, Timer, check_may_block};
-use crate::{Backend, Capabilities, Clock, Error, ErrorKind, Finding, Holder, LockName, Result};
+use crate::{Backend, Capabilities, Clock, Error, ErrorKind, Finding, Holder, LockName, Result, Timeouts};
 
 pub use self::guard::LockGuard;
 pub(crate) use self::lease::{End, deadline};
@@ -26,10 +26,6 @@ pub use self::lease::{Lease, LeaseState};
 pub use self::lock::Lock;
 pub use self::loss::{LossReason, Lost};
 pub(crate) use self::options::{HoldOptions, LockOptions};
-
-/// How long one call may take: longer than an election of etcd or ZooKeeper, and short enough for several tries within
-/// the default ttl.
-const OP_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// A client of one lock service. Cloning it is cheap, and all clones are the same client.
 ///
@@ -45,7 +41,8 @@ pub struct LockClient {
 pub struct LockClientBuilder {
     backend: Arc<dyn Backend>,
     clock: Clock,
-    op_timeout: Duration,
+    op_timeout: Option<Duration>,
+    connect_timeout: Option<Duration>,
     runtime: Option<Handle>,
     options: LockOptions,
 }
@@ -61,7 +58,8 @@ impl LockClient {
         LockClientBuilder {
             backend: Arc::new(backend),
             clock: Clock::system(),
-            op_timeout: OP_TIMEOUT,
+            op_timeout: None,
+            connect_timeout: None,
             runtime: None,
             options: LockOptions::default(),
         }
@@ -210,7 +208,7 @@ impl LockClient {
             let result = loop {
                 let mut timer = Timer::new(&shared.clock);
                 tokio::select! {
-                    result = shared.call(&mut timer, shared.op_timeout, &mut call) => break result,
+                    result = shared.call(&mut timer, shared.call_timeout(), &mut call) => break result,
                     () = progress.notified() => match shared.check_open() {
                         Err(error) => break Err(error),
                         Ok(()) if reply.is_closed() => return,
@@ -235,7 +233,17 @@ impl LockClientBuilder {
     /// short enough for several tries within the default ttl.
     #[must_use]
     pub fn op_timeout(mut self, op_timeout: Duration) -> Self {
-        self.op_timeout = op_timeout;
+        self.op_timeout = Some(op_timeout);
+        self
+    }
+
+    /// Sets how long opening a connection may take, including DNS, TLS and authentication. A call that has to connect
+    /// first gets this time in addition to [`op_timeout`](Self::op_timeout).
+    ///
+    /// The default is `op_timeout` if that is set, and 10 s otherwise.
+    #[must_use]
+    pub fn connect_timeout(mut self, connect_timeout: Duration) -> Self {
+        self.connect_timeout = Some(connect_timeout);
         self
     }
 
@@ -307,12 +315,15 @@ impl LockClientBuilder {
 
     /// The backend as the client would use it, with the [`token_offset`](Self::token_offset), for tests of a backend.
     pub fn into_backend(self) -> Arc<dyn Backend> {
+        self.backend.set_timeouts(Timeouts::new(self.op_timeout, self.connect_timeout));
         self.backend
     }
 
     /// Makes the client. Nothing is opened yet.
     pub fn build(self) -> LockClient {
-        let shared = Shared::new(self.backend, self.clock, self.op_timeout, self.options);
+        let timeouts = Timeouts::new(self.op_timeout, self.connect_timeout);
+        self.backend.set_timeouts(timeouts);
+        let shared = Shared::new(self.backend, self.clock, timeouts, self.options);
         LockClient { background: Arc::new(Background::new(Arc::new(shared), self.runtime)) }
     }
 }

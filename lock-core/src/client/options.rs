@@ -19,6 +19,7 @@ const LABEL_MAX: usize = 256;
 pub(crate) struct LockOptions {
     pub(crate) ttl: Option<Duration>,
     pub(crate) wait: Option<Duration>,
+    pub(crate) finishes_first_attempt: bool,
     pub(crate) label: Option<String>,
     pub(crate) hold: HoldOptions,
 }
@@ -34,7 +35,7 @@ pub(crate) struct HoldOptions {
 impl Default for LockOptions {
     fn default() -> Self {
         let hold = HoldOptions { auto_extend: true, min_hold: Duration::ZERO, max_hold: None };
-        Self { ttl: None, wait: None, label: None, hold }
+        Self { ttl: None, wait: None, finishes_first_attempt: false, label: None, hold }
     }
 }
 

@@ -8,7 +8,7 @@ tokio::task_local! {
     pub(crate) static PROGRESS: Arc<Notify>;
 }
 
-/// Restarts the client's timeout for the `list` call that this task is running.
+/// Restarts the client's timeout for the `list` or `preflight` call that this task is running.
 pub fn report_progress() {
     // A backend can also be called without a client.
     let _ = PROGRESS.try_with(|progress| progress.notify_one());

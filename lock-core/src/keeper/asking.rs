@@ -41,7 +41,8 @@ impl Keeper {
         self.claim.about.since = Clock::wall();
         let had_traces = std::mem::replace(&mut self.traces, true);
         let shared = Arc::clone(&self.shared);
-        let (overdue, limit) = (sent_at + shared.overdue(), sent_at + shared.op_timeout);
+        let timeout = shared.call_timeout();
+        let (overdue, limit) = (sent_at + shared.overdue(), sent_at + timeout);
         let answer = {
             let (mut call, mut slow) = (pin!(shared.backend.try_acquire(&self.claim)), None);
             loop {
@@ -53,7 +54,7 @@ impl Keeper {
                 }
                 let now = shared.clock.now();
                 if now >= limit {
-                    break Err(silent(shared.op_timeout));
+                    break Err(silent(timeout));
                 }
                 if now >= overdue && slow.is_none() {
                     slow = Some(shared.slow_call());

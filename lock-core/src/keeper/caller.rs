@@ -19,6 +19,8 @@ pub(crate) struct Caller {
     shared: Arc<Shared>,
     outcome: Option<oneshot::Sender<Outcome>>,
     until: BootTime,
+    /// While this is set, `until` does not apply.
+    pub(crate) awaits_first_attempt: bool,
     next_report: BootTime,
 }
 
@@ -36,7 +38,11 @@ pub(crate) enum GaveUp {
 impl Caller {
     pub(crate) fn new(name: LockName, shared: Arc<Shared>, outcome: oneshot::Sender<Outcome>, until: BootTime) -> Self {
         let next_report = shared.clock.now() + WAITING_REPORT;
-        Self { name, shared, outcome: Some(outcome), until, next_report }
+        Self { name, shared, outcome: Some(outcome), until, awaits_first_attempt: false, next_report }
+    }
+
+    fn deadline(&self) -> BootTime {
+        if self.awaits_first_attempt { NEVER } else { self.until }
     }
 
     /// Tells the caller. False if the caller has gone: then the outcome is dropped.
@@ -73,7 +79,7 @@ impl Caller {
         if self.shared.is_closing() {
             return Some(GaveUp::Closing);
         }
-        if now >= self.until {
+        if now >= self.deadline() {
             return Some(GaveUp::TimeIsUp);
         }
         if now >= self.next_report {
@@ -85,11 +91,12 @@ impl Caller {
 
     /// Resolves at `moment`, or earlier if the caller may have given up or somebody rang.
     pub(crate) async fn news(&mut self, alarm: &mut Alarm, moment: BootTime) {
+        let deadline = self.deadline();
         let Some(outcome) = &mut self.outcome else { return alarm.at(moment).await };
         tokio::select! {
             biased;
             () = outcome.closed() => {}
-            () = alarm.at(moment.min(self.until).min(self.next_report)) => {}
+            () = alarm.at(moment.min(deadline).min(self.next_report)) => {}
         }
     }
 

@@ -17,8 +17,9 @@ impl Keeper {
     /// It is repeated until the service has answered, or until the grant has ended by itself.
     pub(super) async fn release(&mut self, lease: Option<&Lease>) {
         let (shared, mut pause) = (Arc::clone(&self.shared), PAUSE);
-        let (clock, limit) = (&shared.clock, shared.op_timeout);
+        let clock = &shared.clock;
         loop {
+            let limit = shared.call_timeout();
             let released = shared.call(&mut self.alarm.timer, limit, shared.backend.release(&self.claim)).await;
             if lease.is_some() {
                 // Whatever the service said: the next one in the queue asks for itself.

@@ -11,7 +11,7 @@ use super::highest_tokens::HighestTokens;
 use super::local_queue::LocalQueues;
 use super::{Bell, Timer};
 use crate::client::LockOptions;
-use crate::{Backend, BootTime, Capabilities, Clock, Error, ErrorKind, LockName, OwnerId, Result};
+use crate::{Backend, BootTime, Capabilities, Clock, Error, ErrorKind, LockName, OwnerId, Result, Timeouts};
 
 /// What the keepers of one client share.
 pub(crate) struct Shared {
@@ -19,6 +19,7 @@ pub(crate) struct Shared {
     pub(crate) capabilities: Capabilities,
     pub(crate) clock: Clock,
     pub(crate) op_timeout: Duration,
+    connect_timeout: Duration,
     /// The options that a new lock begins with.
     pub(crate) options: LockOptions,
     pub(crate) queues: Arc<LocalQueues>,
@@ -51,12 +52,13 @@ pub(crate) struct Kept {
 pub(crate) struct Holding(Arc<Shared>);
 
 impl Shared {
-    pub(crate) fn new(backend: Arc<dyn Backend>, clock: Clock, op_timeout: Duration, options: LockOptions) -> Self {
+    pub(crate) fn new(backend: Arc<dyn Backend>, clock: Clock, timeouts: Timeouts, options: LockOptions) -> Self {
         Self {
             capabilities: backend.capabilities().normalized(),
             backend,
             clock,
-            op_timeout,
+            op_timeout: timeouts.op_timeout,
+            connect_timeout: timeouts.connect_timeout,
             options,
             queues: Arc::default(),
             highest_tokens: HighestTokens::default(),
@@ -113,6 +115,11 @@ impl Shared {
     /// there is none.
     pub(crate) fn overdue(&self) -> Duration {
         self.op_timeout / 10
+    }
+
+    /// Returns the timeout for a call that starts now.
+    pub(crate) fn call_timeout(&self) -> Duration {
+        if self.backend.needs_connection() { self.connect_timeout + self.op_timeout } else { self.op_timeout }
     }
 
     /// Limits the time of a backend's call. While the call is slow no watch runs, since a watch may hold what the call
@@ -276,7 +283,7 @@ mod tests {
     #[test]
     fn a_fork_is_not_at_home() {
         let options = LockOptions::default();
-        let mut shared = Shared::new(Arc::new(MemoryBackend::new()), Clock::system(), Duration::ZERO, options);
+        let mut shared = Shared::new(Arc::new(MemoryBackend::new()), Clock::system(), Timeouts::default(), options);
         assert!(shared.is_here());
         shared.process += 1;
         assert!(!shared.is_here());

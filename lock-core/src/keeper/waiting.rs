@@ -77,6 +77,7 @@ impl Keeper {
         loop {
             // At first, so that even the shortest wait asks once if nobody is ahead of it.
             while !self.ticket.is_head() {
+                caller.awaits_first_attempt = false;
                 if let Some(gave_up) = caller.gave_up() {
                     let trouble = self.ticket.trouble().or_else(|| self.heard.trouble().filter(|_| self.traces));
                     caller.tell_why(gave_up, trouble);
@@ -91,6 +92,7 @@ impl Keeper {
             }
             let sent_at = self.shared.clock.now();
             let answer = self.ask(sent_at, caller).await;
+            caller.awaits_first_attempt = false;
             if !matches!(answer, Ok(Attempt::Granted(_))) {
                 self.ticket.report(self.heard.trouble());
             }

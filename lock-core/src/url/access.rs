@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 use tokio::task::spawn_blocking;
 
 use crate::internal::{MASK, is_invisible, read_text, show_path};
-use crate::{Error, ErrorKind, Host, Result, Secret, Settings};
+use crate::{CredentialsProvider, Error, ErrorKind, Host, Result, Secret, Settings};
 
 /// Where a server listens. An IPv6 address is shown in brackets.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -34,6 +34,8 @@ impl fmt::Display for Address {
 pub struct Tls {
     ca: Option<PathBuf>,
     identity: Option<(PathBuf, PathBuf)>,
+    server_name: Option<String>,
+    skips_verification: bool,
 }
 
 impl Tls {
@@ -56,6 +58,30 @@ impl Tls {
         self
     }
 
+    /// Verifies the server's certificate against this name instead of the host, and sends it as the SNI.
+    #[must_use]
+    pub fn with_server_name(mut self, name: impl Into<String>) -> Self {
+        self.server_name = Some(name.into());
+        self
+    }
+
+    /// Accepts any server certificate. An attacker on the network can then read the credentials and grant any lock.
+    #[must_use]
+    pub fn without_verification(mut self) -> Self {
+        self.skips_verification = true;
+        self
+    }
+
+    /// Returns the name that replaces the host, if one is set.
+    pub fn server_name(&self) -> Option<&str> {
+        self.server_name.as_deref()
+    }
+
+    /// Returns whether the server's certificate is verified.
+    pub fn verifies_server(&self) -> bool {
+        !self.skips_verification
+    }
+
     /// The file with the certificates to trust, if not those of the system.
     pub fn ca(&self) -> Option<&Path> {
         self.ca.as_deref()
@@ -75,6 +101,8 @@ pub enum Password {
     Given(Secret),
     /// The file that it is in. A backend reads it again for each connection, so it may be changed.
     InFile(PathBuf),
+    /// A provider, which a backend calls for each connection.
+    Provider(CredentialsProvider),
 }
 
 impl Password {
@@ -83,10 +111,14 @@ impl Password {
     ///
     /// # Errors
     ///
-    /// [`ErrorKind::InvalidConfig`] when the file can't be read, or is larger than 1 MiB.
+    /// [`ErrorKind::InvalidConfig`] when the file can't be read or is larger than 1 MiB, and for a provider, which
+    /// needs [`CredentialsProvider::fetch`].
     pub fn read(&self) -> Result<Secret> {
         match self {
             Self::Given(password) => Ok(password.clone()),
+            Self::Provider(_) => {
+                Err(Error::new(ErrorKind::InvalidConfig, "this backend does not support a credentials provider"))
+            }
             Self::InFile(file) => match read_text(file) {
                 Ok(text) => Ok(Secret::new(text.trim_end_matches(['\r', '\n']))),
                 Err(error) => {
@@ -140,23 +172,27 @@ impl Settings<'_> {
             (None, None) => None,
             _ => return Err(self.invalid("one of the options \"cert\" and \"key\" is missing; they belong together")),
         };
-        Ok(Tls { ca: self.text("ca").map(Into::into), identity })
+        Ok(Tls { ca: self.text("ca").map(Into::into), identity, ..Tls::default() })
     }
 
-    /// The password before the hosts, or the option `password_file`.
+    /// The password before the hosts, the option `password_file`, or the URL's
+    /// [provider](crate::LockUrl::with_credentials).
     ///
     /// # Errors
     ///
-    /// [`ErrorKind::InvalidConfig`] when there are both.
+    /// [`ErrorKind::InvalidConfig`] when there are several.
     pub fn password_or_file(&mut self) -> Result<Option<Password>> {
-        match (self.password(), self.text("password_file")) {
-            (Some(_), Some(_)) => Err(self.invalid("there is a password and a password_file; keep one of them")),
-            (Some(password), None) => Ok(Some(Password::Given(password.clone()))),
-            (None, file) => Ok(file.map(|file| Password::InFile(file.into()))),
+        match (self.password(), self.text("password_file"), self.provider()) {
+            (None, None, provider) => Ok(provider.cloned().map(Password::Provider)),
+            (_, _, Some(_)) => Err(self.invalid("there is a password and a credentials provider; keep one of them")),
+            (Some(_), Some(_), _) => Err(self.invalid("there is a password and a password_file; keep one of them")),
+            (Some(password), None, _) => Ok(Some(Password::Given(password.clone()))),
+            (None, Some(file), _) => Ok(Some(Password::InFile(file.into()))),
         }
     }
 
-    /// The user and the password, for a service that needs both or neither.
+    /// The user and the password, for a service that needs both or neither. The user is empty if it is left to a
+    /// provider.
     ///
     /// # Errors
     ///
@@ -168,6 +204,7 @@ impl Settings<'_> {
             (Some(_), None) => {
                 Err(self.invalid("the user has no password; expected user:password@host or password_file"))
             }
+            (None, Some(provider @ Password::Provider(_))) => Ok(Some((String::new(), provider))),
             (None, Some(_)) => Err(self.invalid("there is a password and no user")),
         }
     }

@@ -2,6 +2,7 @@
 
 mod access;
 mod ambiguity;
+mod credentials;
 mod display;
 mod parse;
 mod secret;
@@ -10,6 +11,7 @@ mod settings;
 use crate::{Error, ErrorKind, Result};
 
 pub use self::access::{Address, Password, Tls, read_files};
+pub use self::credentials::{Credentials, CredentialsProvider};
 pub use self::secret::Secret;
 pub use self::settings::Settings;
 
@@ -44,6 +46,7 @@ pub struct LockUrl {
     scheme: String,
     user: Option<String>,
     password: Option<Secret>,
+    provider: Option<CredentialsProvider>,
     hosts: Vec<Host>,
     path: String,
     options: Vec<(String, String)>,
@@ -112,6 +115,21 @@ impl LockUrl {
         }
         self.options.push((name, value.into()));
         Ok(self)
+    }
+
+    /// Removes an option that the client reads instead of the backend.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn without_option(mut self, name: &str) -> Self {
+        self.options.retain(|(given, _)| given != name);
+        self
+    }
+
+    /// Sets a provider in place of a password or `password_file`. A backend that takes no password refuses it.
+    #[must_use]
+    pub fn with_credentials(mut self, provider: CredentialsProvider) -> Self {
+        self.provider = Some(provider);
+        self
     }
 
     /// Reads the URL into a typed configuration, and refuses what nobody asked for.

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use super::display::is_secret;
 use crate::internal::{MASK, excerpt, parse_duration};
-use crate::{Error, ErrorKind, Host, LockUrl, Result, Secret};
+use crate::{CredentialsProvider, Error, ErrorKind, Host, LockUrl, Result, Secret};
 
 /// Reads a [`LockUrl`] into a typed configuration: ask for every part that the backend uses, then [`finish`](Self::finish).
 ///
@@ -34,6 +34,7 @@ pub struct Settings<'a> {
 struct Asked {
     user: bool,
     password: bool,
+    provider: bool,
     hosts: bool,
     path: bool,
 }
@@ -53,6 +54,11 @@ impl<'a> Settings<'a> {
     pub fn password(&mut self) -> Option<&'a Secret> {
         self.asked.password = true;
         self.url.password()
+    }
+
+    pub(super) fn provider(&mut self) -> Option<&'a CredentialsProvider> {
+        self.asked.provider = true;
+        self.url.provider.as_ref()
     }
 
     /// The hosts, which may be none.
@@ -123,6 +129,9 @@ impl<'a> Settings<'a> {
         }
         if surplus(self.asked.password, self.url.password().is_some()) {
             return Err(self.invalid("it takes no password"));
+        }
+        if surplus(self.asked.provider, self.url.provider.is_some()) {
+            return Err(self.invalid("it takes no credentials provider"));
         }
         if let Some(host) = self.url.hosts().first().filter(|_| !self.asked.hosts) {
             return Err(self.invalid(format!("it takes no host, and here is {:?}", host.to_string())));

@@ -49,7 +49,7 @@ pub(crate) async fn a_holder_survives_a_password_rotation() {
         // While the file is out of date, extensions fail and the lease stays valid.
         etcd.root().await.user_change_password("app", "third").await.unwrap();
         let error = guard.extend(LONG).await.unwrap_err();
-        assert!(error.kind() == ErrorKind::Denied && !format!("{error:?}").contains("second"), "{error:?}");
+        assert!(error.kind() == ErrorKind::Unavailable && !format!("{error:?}").contains("second"), "{error:?}");
         fs::write(&file, "third").unwrap();
         // A background retry may have just read the old file.
         soon(async { while guard.extend(LONG).await.is_err() {} }).await;

@@ -118,8 +118,9 @@ pub(crate) async fn a_server_that_is_known_to_be_slow_is_given_time() {
     let made = connections(REQUESTS, slow).await;
     assert!(made < REQUESTS / 2, "{made} connections for {REQUESTS} requests");
     connections(REQUESTS, Flow::Pass).await;
-    let (first, then) = (connections(1, Flow::Swallow).await, connections(1, Flow::Swallow).await);
-    assert!(then < first, "{first} connections for a request without an answer, and {then} for the next one");
+    // A new connection is tried every 2 s, however often the request is retried.
+    let made = connections(1, Flow::Swallow).await;
+    assert!(made <= 3, "{made} connections for a request without a response");
 }
 
 /// Otherwise an overloaded cluster would be busy with requests that nobody waits for any more.
@@ -130,13 +131,17 @@ pub(crate) async fn the_slower_the_servers_are_the_fewer_claims_ask_them_at_once
     let claims = (0..200).map(|number| claim(&format!("a/{number}"))).collect::<Vec<_>>();
     let ask_all = async || {
         let leases = async || etcd.plain.lease_client().leases().await.unwrap().leases().len();
+        // Requests are sent only over a connection that has responded.
+        relay.heal();
+        relay.reset();
+        backend.inspect(&claims[0].name).await.unwrap();
+        relay.set(Direction::ToClient, Flow::Swallow);
         let before = leases().await;
         let refused = join_all(claims.iter().map(|claim| backend.try_acquire(claim))).await;
         assert!(refused.iter().all(Result::is_err), "{refused:?}");
         // Each request of each claim is for a lease.
         leases().await - before
     };
-    relay.set(Direction::ToClient, Flow::Swallow);
     let (first, then) = (ask_all().await, ask_all().await);
     assert!(then < first / 4, "{first} requests came first, and {then} when the servers were known to be slow");
     relay.heal();

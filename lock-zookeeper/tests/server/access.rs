@@ -125,8 +125,8 @@ pub(crate) async fn with_tls_both_sides_know_each_other() {
     is_refused(&plain, &mut claim("a")).await;
     // A server without a trusted certificate, a client without one, and files that contain none.
     for (options, kind) in [
-        (format!("cert={certificate}&key={key}"), ErrorKind::Unavailable),
-        (format!("ca={ca}"), ErrorKind::Unavailable),
+        (format!("cert={certificate}&key={key}"), ErrorKind::Denied),
+        (format!("ca={ca}"), ErrorKind::Denied),
         ("ca=/no/such".to_owned(), ErrorKind::InvalidConfig),
     ] {
         let error = at(&format!("zookeepers://{address}?{options}")).inspect(&ours.name).await.unwrap_err();

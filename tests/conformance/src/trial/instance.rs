@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use lock_core::{
     Attempt, Backend, Capabilities, Claim, Clock, Extension, FencingToken, Finding, Holder, LockName, Page, Release,
-    Result, Watching, async_trait,
+    Result, Timeouts, Watching, async_trait,
 };
 use tokio::sync::watch;
 
@@ -102,5 +102,13 @@ impl Backend for Instance {
 
     async fn close(&self) {
         self.there(self.backend.close()).await;
+    }
+
+    fn set_timeouts(&self, timeouts: Timeouts) {
+        self.backend.set_timeouts(timeouts);
+    }
+
+    fn needs_connection(&self) -> bool {
+        self.backend.needs_connection()
     }
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 use lock_conformance::{Outcome, Service, Suite, cases};
 use lock_core::{
     Attempt, Backend, Capabilities, Claim, Extension, FencingToken, Finding, Holder, LockName, Page, Release, Result,
-    Watching, async_trait,
+    Timeouts, Watching, async_trait,
 };
 
 use crate::remote::{Remote, remote};
@@ -189,6 +189,14 @@ impl<F: Flaw> Backend for Flawed<F> {
 
     async fn close(&self) {
         self.sound.close().await;
+    }
+
+    fn set_timeouts(&self, timeouts: Timeouts) {
+        self.sound.set_timeouts(timeouts);
+    }
+
+    fn needs_connection(&self) -> bool {
+        self.sound.needs_connection()
     }
 }
 

@@ -6,7 +6,7 @@ use std::time::Duration;
 use lock_conformance::{Entry, Network, Service};
 use lock_core::{
     Attempt, Backend, Capabilities, Claim, Clock, Error, ErrorKind, Extension, FencingToken, Finding, Holder, LockName,
-    MemoryBackend, Page, Release, Result, Scope, Watching, async_trait,
+    MemoryBackend, Page, Release, Result, Scope, Timeouts, Watching, async_trait,
 };
 use tokio::sync::{oneshot, watch};
 use tokio::time::{Instant, sleep};
@@ -280,6 +280,14 @@ impl Backend for Remote {
 
     async fn close(&self) {
         self.memory.close().await;
+    }
+
+    fn set_timeouts(&self, timeouts: Timeouts) {
+        self.memory.set_timeouts(timeouts);
+    }
+
+    fn needs_connection(&self) -> bool {
+        self.memory.needs_connection()
     }
 }
 

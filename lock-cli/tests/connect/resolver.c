@@ -1,0 +1,31 @@
+/* Preloaded into lockctl. Resolves "locks.test" by the file that TEST_DNS names: a delay in milliseconds, and then the
+ * addresses in order. */
+#define _GNU_SOURCE
+#include <dlfcn.h>
+#include <netdb.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+int getaddrinfo(const char *name, const char *service, const struct addrinfo *hints, struct addrinfo **result) {
+    __typeof__(getaddrinfo) *real = dlsym(RTLD_NEXT, "getaddrinfo");
+    FILE *file = strcmp(name, "locks.test") == 0 ? fopen(getenv("TEST_DNS"), "r") : NULL;
+    unsigned delay = 0;
+    char address[64];
+    struct addrinfo **tail = result;
+    *result = NULL;
+    if (file == NULL) {
+        return EAI_NONAME;
+    }
+    if (fscanf(file, "%u", &delay) == 1) {
+        usleep(delay * 1000);
+    }
+    while (fscanf(file, "%63s", address) == 1 && real(address, service, hints, tail) == 0) {
+        while (*tail != NULL) {
+            tail = &(*tail)->ai_next;
+        }
+    }
+    fclose(file);
+    return *result == NULL ? EAI_NONAME : 0;
+}

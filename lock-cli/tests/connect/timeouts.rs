@@ -1,0 +1,80 @@
+//! `op_timeout`, `connect_timeout`, and their defaults on a slow network.
+use std::time::Duration;
+
+use lock_core::Release;
+use lock_lab::Relay;
+use serde_json::json;
+use tokio::time::sleep;
+
+use crate::deployment::Kind;
+use crate::service::{Certificate, Service, assert_failed, assert_ran};
+use crate::support::{Locks, PATIENCE, done, within};
+
+/// Longer than the default `op_timeout`.
+const STALL: Duration = Duration::from_millis(5500);
+
+pub(crate) async fn a_long_op_timeout_outlasts_a_stall(kind: Kind) {
+    let service = Service::start(kind).await;
+    let locks = service.connect(json!({ "op_timeout": "30s" })).await;
+    locks.lock("warm").acquire().await.unwrap().release().await.unwrap();
+    let connecting = Locks::at("");
+    let mut connecting = connecting.run("b", &["-n"], "echo ran");
+    connecting
+        .env_remove("LOCK_URL")
+        .env("LOCK_CONFIG", json!({ "url": service.url(""), "op_timeout": 30 }).to_string());
+    let lock = locks.lock("a");
+    service.each_relay(Relay::black_hole);
+    let (guard, connected, ()) = tokio::join!(lock.try_acquire(), done(&mut connecting), async {
+        sleep(STALL).await;
+        service.each_relay(Relay::heal);
+    });
+    assert_ran(&connected);
+    assert!(guard.unwrap().is_some());
+}
+
+pub(crate) async fn connect_timeout_limits_connecting(kind: Kind) {
+    let service = Service::start(kind).await;
+    service.each_relay(Relay::black_hole);
+    assert_failed(&service.run("?op_timeout=1h&connect_timeout=1s", &[]).await, 69, "no response");
+}
+
+pub(crate) async fn a_dead_connection_is_replaced_despite_long_timeouts(kind: Kind) {
+    let service = Service::start(kind).await;
+    let locks = service.connect(json!({ "op_timeout": "1h", "ttl": "6s" })).await;
+    locks.lock("a").acquire().await.unwrap().release().await.unwrap();
+    service.each_relay(Relay::forget);
+    assert!(within(PATIENCE, locks.lock("b").acquire()).await.unwrap().is_held());
+}
+
+pub(crate) async fn a_write_pause_is_not_a_dead_connection() {
+    let service = Service::start(Kind::Redis).await;
+    let locks = service.connect(json!({ "op_timeout": "30s" })).await;
+    let admin = redis::Client::open(format!("redis://{}", service.servers[0].address())).unwrap();
+    redis::cmd("CLIENT").arg(("PAUSE", 4000, "WRITE")).exec(&mut admin.get_connection().unwrap()).unwrap();
+    assert!(locks.lock("a").try_acquire().await.unwrap().is_some());
+}
+
+pub(crate) async fn defaults_work_over_tls_at_300_ms(kind: Kind) {
+    let certificate = Certificate::for_names("IP:127.0.0.1").await;
+    let service = Service::with_tls(kind, &certificate).await;
+    // The relay does not delay the TCP handshake. An extra 50 ms per round trip makes up for that.
+    service.set_round_trip(Duration::from_millis(350));
+    let locks = lock_config::connect(&service.url(&format!("?ca={}", certificate.path()))).await.unwrap();
+    let guard = locks.lock("a").try_acquire().await.unwrap().unwrap();
+    for _ in 0..3 {
+        guard.extend(Duration::from_secs(30)).await.unwrap();
+    }
+    assert_eq!(guard.release().await.unwrap(), Release::Released);
+}
+
+pub(crate) async fn invalid_timeouts_are_refused() {
+    for (config, message) in [
+        (json!({ "url": "redis://unused", "connect_timeout": 0 }), "connect_timeout is 0"),
+        (json!("etcd://unused?connect_timeout=0"), "expected a positive duration"),
+        (json!("zookeeper://unused?op_timeout=soon"), "expected seconds"),
+        (json!("memory:?connect_timeout=1"), "no option"),
+    ] {
+        let error = serde_json::from_value::<lock_config::LockConfig>(config).unwrap().builder().unwrap_err();
+        assert!(error.to_string().contains(message), "{error}");
+    }
+}

@@ -1,0 +1,95 @@
+use std::fmt;
+use std::panic::AssertUnwindSafe;
+use std::pin::Pin;
+use std::sync::Arc;
+
+use crate::{Error, ErrorKind, Result, Secret};
+
+/// A password or token, and optionally the user that it belongs to.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Credentials {
+    /// The user, if it replaces the configured one.
+    pub user: Option<String>,
+    /// The password or token.
+    pub password: Secret,
+}
+
+impl Credentials {
+    /// Returns credentials for the configured user.
+    pub fn new(password: impl Into<String>) -> Self {
+        Self { user: None, password: Secret::new(password) }
+    }
+
+    /// Sets the user, for services that issue a new one with each password.
+    #[must_use]
+    pub fn with_user(mut self, user: impl Into<String>) -> Self {
+        self.user = Some(user.into());
+        self
+    }
+}
+
+type Fetch = dyn Fn() -> Pin<Box<dyn Future<Output = Result<Credentials>> + Send>> + Send + Sync;
+
+/// An async source of short-lived credentials, such as IAM tokens.
+///
+/// A backend calls it for each new connection, within `connect_timeout` and possibly concurrently. It runs on the
+/// client's runtime, so it must not block, and it should cache a token that is expensive to get.
+///
+/// ```
+/// use lock_core::{Credentials, CredentialsProvider};
+///
+/// # async fn fetch_token() -> std::io::Result<String> { Ok(String::new()) }
+/// let provider = CredentialsProvider::new(|| async { fetch_token().await.map(Credentials::new) });
+/// ```
+// The assertion keeps the configurations that contain a provider unwind safe.
+pub struct CredentialsProvider(AssertUnwindSafe<Arc<Fetch>>);
+
+impl CredentialsProvider {
+    /// Returns a provider that calls `fetch`. An error of `fetch` is reported and logged, so it must contain no secret.
+    pub fn new<F, E>(fetch: impl Fn() -> F + Send + Sync + 'static) -> Self
+    where
+        F: Future<Output = Result<Credentials, E>> + Send + 'static,
+        E: Into<Box<dyn std::error::Error + Send + Sync>>,
+    {
+        Self(AssertUnwindSafe(Arc::new(move || {
+            let fetched = fetch();
+            Box::pin(async move { fetched.await.map_err(|error| provider_error(error.into())) })
+        })))
+    }
+
+    /// Returns the current credentials.
+    ///
+    /// # Errors
+    ///
+    /// [`ErrorKind::Unavailable`] if the provider fails.
+    pub async fn fetch(&self) -> Result<Credentials> {
+        (self.0.0)().await
+    }
+}
+
+fn provider_error(error: Box<dyn std::error::Error + Send + Sync>) -> Error {
+    let message = format!("the credentials provider failed: {error}");
+    Error::new(ErrorKind::Unavailable, message).with_source(error).without_effect()
+}
+
+impl Clone for CredentialsProvider {
+    fn clone(&self) -> Self {
+        Self(AssertUnwindSafe(Arc::clone(&self.0)))
+    }
+}
+
+/// A provider equals its clones.
+impl PartialEq for CredentialsProvider {
+    fn eq(&self, other: &Self) -> bool {
+        Arc::ptr_eq(&self.0, &other.0)
+    }
+}
+
+impl Eq for CredentialsProvider {}
+
+impl fmt::Debug for CredentialsProvider {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("CredentialsProvider").finish_non_exhaustive()
+    }
+}

@@ -1,0 +1,154 @@
+//! Authentication that survives a rotation of the credentials.
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use lock_core::{Error, ErrorKind, Password, Result, Secret, read_files};
+use tokio::time::Instant;
+
+use crate::error::is_tls_failure;
+use crate::timeouts::Deadline;
+
+/// How long failures count as a rotation in progress.
+const ROTATION_GRACE: Duration = Duration::from_secs(30);
+
+/// The credentials for one connection.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Login {
+    /// The user, which is masked because it may be a misplaced password.
+    pub user: Option<Secret>,
+    /// The password or token.
+    pub password: Secret,
+    /// A probable cause to report if the server rejects them.
+    pub hint: Option<&'static str>,
+}
+
+/// Supplies the credentials for the connections of one backend.
+///
+/// A password file or provider and the server do not change at the same moment. If the source is ahead, the last
+/// accepted credentials still work. If it lags, a client that has authenticated before keeps retrying.
+#[derive(Debug)]
+pub struct Authenticator {
+    user: Option<Secret>,
+    password: Option<Password>,
+    state: Mutex<State>,
+}
+
+#[derive(Debug, Default)]
+struct State {
+    accepted: Option<Login>,
+    failing_since: Option<Instant>,
+}
+
+impl Authenticator {
+    /// Returns an authenticator for the configured user and password.
+    pub fn new(user: Option<Secret>, password: Option<Password>) -> Self {
+        Self { user: user.filter(|user| !user.expose().is_empty()), password, state: Mutex::default() }
+    }
+
+    /// Calls `connect` with the current credentials, or `None` if no password is configured. If it returns `Denied`,
+    /// calls it again with the last accepted ones.
+    ///
+    /// # Errors
+    ///
+    /// That of `connect` or of the source. During a rotation, it is `Unavailable`.
+    pub async fn authenticate<T, F>(&self, deadline: Deadline, connect: impl Fn(Option<Login>) -> F) -> Result<T>
+    where
+        F: Future<Output = Result<T>>,
+    {
+        let Some(password) = &self.password else { return connect(None).await };
+        if let Password::Given(_) = password {
+            return connect(Some(self.fetch(password).await?)).await;
+        }
+        let current = deadline.run("the source of the credentials", self.fetch(password)).await;
+        let previous = self.state().accepted.clone().filter(|previous| current.as_ref().ok() != Some(previous));
+        let mut failure = current.as_ref().err().cloned();
+        for login in current.into_iter().chain(previous) {
+            match connect(Some(login.clone())).await {
+                Ok(connection) => {
+                    *self.state() = State { accepted: Some(login), failing_since: None };
+                    return Ok(connection);
+                }
+                Err(error) if error.kind() != ErrorKind::Denied || is_tls_failure(&error) => return Err(error),
+                Err(error) => failure = failure.or(Some(error)),
+            }
+        }
+        let error = failure.expect("the source or the server has failed");
+        let mut state = self.state();
+        if state.accepted.is_some() && state.failing_since.get_or_insert_with(Instant::now).elapsed() < ROTATION_GRACE {
+            return Err(Error::new(ErrorKind::Unavailable, format!("{error}; a rotation may be in progress")));
+        }
+        Err(error)
+    }
+
+    async fn fetch(&self, password: &Password) -> Result<Login> {
+        let user = self.user.clone();
+        if let Password::Provider(provider) = password {
+            let credentials = provider.fetch().await?;
+            let user = credentials.user.map(Secret::new).or(user);
+            return Ok(Login { user, password: credentials.password, hint: None });
+        }
+        let source = password.clone();
+        let (password, hint) = read_files(move || source.read_with_hint()).await?;
+        Ok(Login { user, password, hint })
+    }
+
+    fn state(&self) -> MutexGuard<'_, State> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Login {
+    /// Returns the user, for a service that has no default one.
+    ///
+    /// # Errors
+    ///
+    /// `InvalidConfig` if there is none.
+    pub fn required_user(&self) -> Result<&str> {
+        let message = "missing user: expected one in the URL or from the credentials provider";
+        self.user.as_ref().map(Secret::expose).ok_or_else(|| Error::new(ErrorKind::InvalidConfig, message))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fs;
+
+    use tokio::time::advance;
+
+    use super::*;
+    use crate::SharedTimeouts;
+
+    /// Authenticates with a server that accepts only `password`.
+    async fn kind(authenticator: &Authenticator, password: &str) -> Result<(), ErrorKind> {
+        let connect = |login: Option<Login>| async move {
+            let is_right = login.unwrap().password.expose() == password;
+            if is_right { Ok(()) } else { Err(Error::new(ErrorKind::Denied, "wrong password")) }
+        };
+        let deadline = SharedTimeouts::default().connect_deadline();
+        authenticator.authenticate(deadline, connect).await.map_err(|error| error.kind())
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_rejection_is_transient_only_during_the_grace_period() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        fs::write(&file, "first").unwrap();
+        let authenticator = Authenticator::new(None, Some(Password::InFile(file.path().into())));
+        assert_eq!(kind(&authenticator, "second").await, Err(ErrorKind::Denied));
+        for _ in 0..2 {
+            assert_eq!(kind(&authenticator, "first").await, Ok(()));
+            assert_eq!(kind(&authenticator, "second").await, Err(ErrorKind::Unavailable));
+            advance(ROTATION_GRACE).await;
+            assert_eq!(kind(&authenticator, "second").await, Err(ErrorKind::Denied));
+        }
+        file.close().unwrap();
+        assert_eq!(kind(&authenticator, "first").await, Ok(()));
+        assert_eq!(kind(&authenticator, "second").await, Err(ErrorKind::Unavailable));
+    }
+
+    #[tokio::test]
+    async fn a_fixed_password_has_no_grace_period() {
+        let authenticator = Authenticator::new(None, Some(Password::Given(Secret::new("first"))));
+        assert_eq!(kind(&authenticator, "first").await, Ok(()));
+        assert_eq!(kind(&authenticator, "second").await, Err(ErrorKind::Denied));
+    }
+}

@@ -1,0 +1,34 @@
+use std::io;
+use std::sync::Arc;
+
+use lock_core::{Error, ErrorKind};
+
+type Source = dyn std::error::Error + Send + Sync;
+
+/// Converts the error of a socket.
+pub fn io_error(error: io::Error) -> Error {
+    let is_forbidden = error.kind() == io::ErrorKind::PermissionDenied;
+    let kind = if is_forbidden { ErrorKind::Denied } else { ErrorKind::Unavailable };
+    Error::new(kind, error.to_string()).with_source(error)
+}
+
+/// Returns whether nothing listens at the address.
+pub fn is_connection_refused(error: &Error) -> bool {
+    source::<io::Error>(error).is_some_and(|error| error.kind() == io::ErrorKind::ConnectionRefused)
+}
+
+/// Returns whether the server accepted the connection and then closed it.
+pub fn is_connection_reset(error: &Error) -> bool {
+    use io::ErrorKind::{BrokenPipe, ConnectionReset, UnexpectedEof};
+
+    source::<io::Error>(error).is_some_and(|error| matches!(error.kind(), BrokenPipe | ConnectionReset | UnexpectedEof))
+}
+
+/// Returns whether the error is about certificates or the TLS protocol.
+pub fn is_tls_failure(error: &Error) -> bool {
+    source::<rustls::Error>(error).is_some()
+}
+
+fn source<T: std::error::Error + 'static>(error: &Error) -> Option<&T> {
+    std::error::Error::source(error)?.downcast_ref::<Arc<Source>>()?.downcast_ref()
+}

@@ -1,0 +1,19 @@
+//! How the network backends open a connection: DNS, the choice of an address, TLS and authentication.
+//!
+//! This crate is an implementation detail of the backends. Its API may change in any release.
+mod auth;
+mod error;
+mod host;
+mod race;
+mod resolver;
+mod stream;
+mod timeouts;
+mod tls;
+
+pub use auth::{Authenticator, Login};
+pub use error::{io_error, is_connection_refused, is_connection_reset, is_tls_failure};
+pub use host::RemoteHost;
+pub use race::first_success;
+pub use stream::{Stream, StreamStatus};
+pub use timeouts::{Deadline, SharedTimeouts};
+pub use tls::{TlsClient, tls_settings, verification_warning};

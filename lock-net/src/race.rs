@@ -1,0 +1,29 @@
+use std::time::Duration;
+
+use futures_util::StreamExt;
+use futures_util::stream::FuturesUnordered;
+use tokio::time::timeout;
+
+/// Returns the first attempt that succeeds, and cancels the others. Each attempt starts `delay` after the previous
+/// one, or immediately when one fails.
+///
+/// # Errors
+///
+/// The errors of all attempts, in the order in which they failed.
+pub async fn first_success<T, E>(
+    attempts: Vec<impl Future<Output = Result<T, E>>>,
+    delay: Duration,
+) -> Result<T, Vec<E>> {
+    let mut waiting = attempts.into_iter();
+    let mut running = FuturesUnordered::new();
+    let mut errors = Vec::new();
+    loop {
+        running.extend(waiting.next());
+        match timeout(if waiting.len() > 0 { delay } else { Duration::MAX }, running.next()).await {
+            Ok(Some(Ok(value))) => return Ok(value),
+            Ok(Some(Err(error))) => errors.push(error),
+            Ok(None) => return Err(errors),
+            Err(_) => {}
+        }
+    }
+}

@@ -1,0 +1,69 @@
+//! DNS lookups through the system's resolver.
+use std::net::{IpAddr, SocketAddr};
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use futures_util::FutureExt;
+use futures_util::future::{BoxFuture, Shared};
+use lock_core::{Address, Error, ErrorKind, Result};
+use tokio::net::lookup_host;
+use tokio::time::Instant;
+
+/// Resolves one host name.
+///
+/// A lookup blocks a thread and cannot be cancelled, so concurrent callers share one. Its result is reused for twice
+/// as long as the lookup took: an ordinary lookup is repeated for each connection, and a slow one is paid only once
+/// by connections that follow each other closely. An older result is never used, since its address may belong to
+/// another server by then.
+#[derive(Debug, Default)]
+pub(crate) struct Resolver(Mutex<Option<Lookup>>);
+
+type Lookup = Shared<BoxFuture<'static, Resolved>>;
+
+#[derive(Clone, Debug)]
+struct Resolved {
+    addresses: Result<Vec<SocketAddr>>,
+    took: Duration,
+    expires_at: Instant,
+}
+
+impl Resolver {
+    /// Returns at least one address.
+    pub(crate) async fn resolve(&self, address: &Address) -> Result<Vec<SocketAddr>> {
+        match address.host.parse::<IpAddr>() {
+            Ok(ip) => Ok(vec![SocketAddr::new(ip, address.port)]),
+            Err(_) => self.lookup(address).await.addresses,
+        }
+    }
+
+    pub(crate) fn lookup_time(&self) -> Duration {
+        self.current().as_ref().and_then(Shared::peek).map_or(Duration::ZERO, |resolved| resolved.took)
+    }
+
+    fn current(&self) -> MutexGuard<'_, Option<Lookup>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn lookup(&self, address: &Address) -> Lookup {
+        let mut current = self.current();
+        let is_fresh = |resolved: &Resolved| resolved.addresses.is_ok() && Instant::now() < resolved.expires_at;
+        if let Some(lookup) = current.as_ref().filter(|lookup| lookup.peek().is_none_or(is_fresh)) {
+            return lookup.clone();
+        }
+        let lookup = look_up(address.clone()).boxed().shared();
+        // Completes it on time even if all callers are cancelled.
+        tokio::spawn(lookup.clone());
+        current.insert(lookup).clone()
+    }
+}
+
+async fn look_up(Address { host, port }: Address) -> Resolved {
+    let started = Instant::now();
+    let addresses = match lookup_host((host.as_str(), port)).await.map(Vec::from_iter) {
+        Ok(addresses) if addresses.is_empty() => Err(Error::new(ErrorKind::Unavailable, "the host has no address")),
+        Ok(addresses) => Ok(addresses),
+        Err(error) => Err(Error::new(ErrorKind::Unavailable, error.to_string()).with_source(error)),
+    };
+    let took = started.elapsed();
+    Resolved { addresses, took, expires_at: Instant::now() + took * 2 }
+}

@@ -1,0 +1,109 @@
+//! A TCP connection, with or without TLS.
+use std::net::SocketAddr;
+use std::pin::Pin;
+use std::sync::{Arc, OnceLock};
+use std::task::{Context, Poll, ready};
+use std::{fmt, io};
+
+use lock_core::{Error, Result};
+use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio::net::TcpStream;
+
+use crate::error::io_error;
+use crate::tls::{TlsClient, tls_failure};
+
+trait Io: AsyncRead + AsyncWrite + Send + Unpin {}
+
+impl<T: AsyncRead + AsyncWrite + Send + Unpin> Io for T {}
+
+/// An open connection, to be handed to a client crate.
+pub struct Stream {
+    io: Box<dyn Io>,
+    status: StreamStatus,
+}
+
+/// Reports how a [`Stream`] ended. Client crates hide TLS errors, and with TLS 1.3 the rejection of a client
+/// certificate arrives only after the handshake.
+#[derive(Clone, Debug, Default)]
+pub struct StreamStatus(Arc<OnceLock<Option<Error>>>);
+
+impl StreamStatus {
+    /// Returns whether the stream was dropped or TLS has failed.
+    pub fn is_closed(&self) -> bool {
+        self.0.get().is_some()
+    }
+
+    /// Returns the error if TLS has failed.
+    pub fn tls_failure(&self) -> Option<Error> {
+        self.0.get().cloned().flatten()
+    }
+}
+
+impl Stream {
+    /// Connects to one address.
+    ///
+    /// # Errors
+    ///
+    /// `Denied` if TLS fails or the system forbids the connection, and `Unavailable` otherwise.
+    pub async fn connect(address: SocketAddr, tls: Option<&TlsClient>) -> Result<Self> {
+        let tcp = TcpStream::connect(address).await.map_err(io_error)?;
+        // Nagle's algorithm would hold back a request until the previous one is acknowledged.
+        tcp.set_nodelay(true).map_err(io_error)?;
+        let io: Box<dyn Io> = match tls {
+            Some(tls) => Box::new(tls.handshake(tcp).await?),
+            None => Box::new(tcp),
+        };
+        Ok(Self { io, status: StreamStatus::default() })
+    }
+
+    /// Returns a handle that outlives the stream.
+    pub fn status(&self) -> StreamStatus {
+        self.status.clone()
+    }
+
+    /// Passes on the result of a write. If it has failed, the server may have sent an alert that says why.
+    fn written<T>(self: Pin<&mut Self>, cx: &mut Context<'_>, result: io::Result<T>) -> Poll<io::Result<T>> {
+        if result.is_err() {
+            let _ = ready!(self.poll_read(cx, &mut ReadBuf::new(&mut [])));
+        }
+        Poll::Ready(result)
+    }
+}
+
+impl Drop for Stream {
+    fn drop(&mut self) {
+        self.status.0.get_or_init(|| None);
+    }
+}
+
+impl AsyncRead for Stream {
+    fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
+        let polled = Pin::new(&mut self.io).poll_read(cx, buf);
+        if let Poll::Ready(Err(error)) = &polled {
+            self.status.0.get_or_init(|| tls_failure(error));
+        }
+        polled
+    }
+}
+
+impl AsyncWrite for Stream {
+    fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &[u8]) -> Poll<io::Result<usize>> {
+        let result = ready!(Pin::new(&mut self.io).poll_write(cx, buf));
+        self.written(cx, result)
+    }
+
+    fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        let result = ready!(Pin::new(&mut self.io).poll_flush(cx));
+        self.written(cx, result)
+    }
+
+    fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.io).poll_shutdown(cx)
+    }
+}
+
+impl fmt::Debug for Stream {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Stream").field("status", &self.status).finish_non_exhaustive()
+    }
+}

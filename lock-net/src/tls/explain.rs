@@ -1,0 +1,79 @@
+//! Turns the errors of rustls into sentences.
+use std::io;
+
+use lock_core::internal::{URL_LIMIT, truncate};
+use lock_core::{Error, ErrorKind};
+use rustls::{AlertDescription as Alert, CertificateError as Invalid};
+
+const INCOMPATIBLE: &str = "the server requires a client certificate (cert= and key=), or supports none of this \
+    client's ciphers in TLS 1.2 and 1.3";
+
+/// Returns the failure that an error of a TLS stream contains, if it is about TLS.
+pub(crate) fn tls_failure(error: &io::Error) -> Option<Error> {
+    let cause = error.get_ref()?.downcast_ref::<rustls::Error>()?;
+    let sentence = match cause {
+        rustls::Error::InvalidCertificate(invalid) => format!("the server's certificate {}", defect(invalid)),
+        rustls::Error::AlertReceived(Alert::CertificateRequired) => {
+            "the server requires a client certificate; set cert= and key=".to_owned()
+        }
+        rustls::Error::AlertReceived(
+            Alert::AccessDenied
+            | Alert::BadCertificate
+            | Alert::CertificateExpired
+            | Alert::CertificateRevoked
+            | Alert::CertificateUnknown
+            | Alert::DecryptError
+            | Alert::UnknownCA
+            | Alert::UnsupportedCertificate,
+        ) => "the server did not get a client certificate that it trusts; check cert= and key=".to_owned(),
+        rustls::Error::AlertReceived(Alert::UnrecognisedName) => {
+            "the server has no certificate for this host name".to_owned()
+        }
+        rustls::Error::AlertReceived(Alert::HandshakeFailure | Alert::InsufficientSecurity) => INCOMPATIBLE.to_owned(),
+        rustls::Error::AlertReceived(Alert::ProtocolVersion) | rustls::Error::PeerIncompatible(_) => {
+            "the server does not support TLS 1.2 or 1.3 with this client's ciphers".to_owned()
+        }
+        rustls::Error::InvalidMessage(_) => "the response is not TLS; check that the port uses TLS".to_owned(),
+        // Corrupted data or an internal error of the server, for example.
+        other => return Some(Error::new(ErrorKind::Unavailable, format!("TLS failed: {other}"))),
+    };
+    Some(Error::new(ErrorKind::Denied, format!("TLS failed: {sentence}")).with_source(cause.clone()))
+}
+
+/// Completes a sentence that starts with the certificate.
+fn defect(invalid: &Invalid) -> String {
+    // rustls passes on several errors of its certificate library without a variant.
+    let is = |name: &str| matches!(invalid, Invalid::Other(other) if other.to_string().contains(name));
+    let defect = match invalid {
+        Invalid::NotValidForNameContext { expected, presented } => return name_mismatch(&expected.to_str(), presented),
+        Invalid::UnknownIssuer | Invalid::BadSignature => {
+            "is not signed by a trusted authority; set ca= to the authority's certificate, or to the server's own if \
+             it is self-signed"
+        }
+        Invalid::Expired | Invalid::ExpiredContext { .. } => "has expired; renew it, or check this host's clock",
+        Invalid::NotValidYet | Invalid::NotValidYetContext { .. } => "is not valid yet; check this host's clock",
+        Invalid::InvalidPurpose | Invalid::InvalidPurposeContext { .. } => "is not issued for server authentication",
+        _ if is("CaUsedAsEndEntity") => {
+            "is marked as an authority, as self-signed ones often are; set ca= to that certificate (for ZooKeeper, \
+             reissue it with CA:FALSE)"
+        }
+        _ if is("UnsupportedCertVersion") => {
+            "has X.509 version 1; reissue it as version 3 with a subjectAltName, or add it to the ca= file (not for \
+             ZooKeeper)"
+        }
+        _ => "is malformed, or uses an unsupported algorithm or extension",
+    };
+    defect.to_owned()
+}
+
+/// `presented` has entries such as `DnsName("db")` and `IpAddress(10.0.0.1)`.
+fn name_mismatch(expected: &str, presented: &[String]) -> String {
+    let names = presented.iter().filter_map(|name| Some(name.split_once('(')?.1.trim_matches(['"', ')'])));
+    match truncate(&Vec::from_iter(names).join(", "), URL_LIMIT) {
+        names if names.is_empty() => format!("has no subjectAltName; reissue it with one for {expected}"),
+        names => format!(
+            "is valid for {names}, not for {expected}; use such a name as the host, or as tls_server_name= (not for \
+             ZooKeeper)"
+        ),
+    }
+}

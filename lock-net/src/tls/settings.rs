@@ -1,0 +1,33 @@
+//! The URL options for TLS.
+use lock_core::{Finding, Result, Settings, Tls};
+
+use super::server_name;
+
+/// Reads `ca`, `cert`, `key`, `tls_server_name` and `tls_verify`.
+///
+/// # Errors
+///
+/// `InvalidConfig` for an invalid value.
+pub fn tls_settings(settings: &mut Settings<'_>) -> Result<Tls> {
+    let mut tls = settings.tls()?;
+    if let Some(name) = settings.text("tls_server_name") {
+        server_name(name)?;
+        tls = tls.with_server_name(name);
+    }
+    if settings.flag("tls_verify")? == Some(false) {
+        tls = tls.without_verification();
+    }
+    Ok(tls)
+}
+
+/// Returns the preflight warning if verification is turned off.
+pub fn verification_warning(tls: Option<&Tls>) -> Option<Finding> {
+    tls.is_some_and(|tls| !tls.verifies_server()).then(|| {
+        Finding::warning(
+            "tls",
+            "the server's certificate is not verified",
+            "an attacker on the network can read the credentials and grant any lock",
+            "turn verification on, with ca= for a private or self-signed certificate and tls_server_name= for its name",
+        )
+    })
+}

@@ -1,0 +1,119 @@
+//! Decides whether to trust a server's certificate.
+use std::sync::Arc;
+
+use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
+use rustls::client::{verify_server_cert_signed_by_trust_anchor, verify_server_name};
+use rustls::crypto::{WebPkiSupportedAlgorithms, verify_tls12_signature, verify_tls13_signature};
+use rustls::pki_types::{CertificateDer, ServerName, SignatureVerificationAlgorithm, UnixTime};
+use rustls::server::ParsedCertificate;
+use rustls::{CertificateError, DigitallySignedStruct, Error, RootCertStore, SignatureScheme};
+use x509_cert::der::Decode;
+use x509_cert::ext::pkix::SubjectAltName;
+use x509_cert::{Certificate, Version};
+
+/// The verification of rustls, extended by pinning.
+///
+/// rustls rejects most self-signed certificates: `openssl req -x509` marks them as authorities, may write version 1,
+/// and adds no alternative names. A server that presents exactly a certificate of the `ca` file, and proves that it
+/// has the key, needs no chain.
+#[derive(Clone, Debug)]
+pub(super) struct Verifier {
+    /// `None` turns verification off.
+    pub(super) roots: Option<Arc<RootCertStore>>,
+    pub(super) pinned: Vec<CertificateDer<'static>>,
+    pub(super) algorithms: WebPkiSupportedAlgorithms,
+}
+
+impl Verifier {
+    fn pinned(&self, der: &CertificateDer<'_>) -> Option<Certificate> {
+        self.pinned.iter().find(|pinned| *pinned == der).and_then(|pinned| Certificate::from_der(pinned).ok())
+    }
+
+    /// Verifies a handshake signature with `standard`, unless rustls cannot parse the certificate.
+    fn verify_signature(
+        &self,
+        message: &[u8],
+        der: &CertificateDer<'_>,
+        signed: &DigitallySignedStruct,
+        standard: impl FnOnce() -> Result<HandshakeSignatureValid, Error>,
+    ) -> Result<HandshakeSignatureValid, Error> {
+        // A signature by an unverified key proves nothing.
+        if self.roots.is_none() {
+            return Ok(HandshakeSignatureValid::assertion());
+        }
+        let Some(certificate) = self.pinned(der).filter(|pinned| pinned.tbs_certificate().version() != Version::V3)
+        else {
+            return standard();
+        };
+        let key = certificate.tbs_certificate().subject_public_key_info().subject_public_key.raw_bytes();
+        let verifies = |algorithm: &&dyn SignatureVerificationAlgorithm| {
+            algorithm.verify_signature(key, message, signed.signature()).is_ok()
+        };
+        match self.algorithms.mapping.iter().find(|(scheme, _)| *scheme == signed.scheme) {
+            Some((_, algorithms)) if algorithms.iter().any(verifies) => Ok(HandshakeSignatureValid::assertion()),
+            _ => Err(CertificateError::BadSignature.into()),
+        }
+    }
+}
+
+/// Checks the validity period, and the name if the certificate has alternative names.
+fn verify_pinned(
+    certificate: &Certificate,
+    der: &CertificateDer<'_>,
+    name: &ServerName<'_>,
+    now: UnixTime,
+) -> Result<(), Error> {
+    let contents = certificate.tbs_certificate();
+    if now.as_secs() < contents.validity().not_before.to_unix_duration().as_secs() {
+        return Err(CertificateError::NotValidYet.into());
+    }
+    if now.as_secs() > contents.validity().not_after.to_unix_duration().as_secs() {
+        return Err(CertificateError::Expired.into());
+    }
+    match contents.get_extension::<SubjectAltName>() {
+        Ok(None) => Ok(()),
+        _ => verify_server_name(&ParsedCertificate::try_from(der)?, name),
+    }
+}
+
+impl ServerCertVerifier for Verifier {
+    fn verify_server_cert(
+        &self,
+        der: &CertificateDer<'_>,
+        intermediates: &[CertificateDer<'_>],
+        name: &ServerName<'_>,
+        _ocsp_response: &[u8],
+        now: UnixTime,
+    ) -> Result<ServerCertVerified, Error> {
+        if let Some(certificate) = self.pinned(der) {
+            verify_pinned(&certificate, der, name, now)?;
+        } else if let Some(roots) = &self.roots {
+            let certificate = ParsedCertificate::try_from(der)?;
+            verify_server_cert_signed_by_trust_anchor(&certificate, roots, intermediates, now, self.algorithms.all)?;
+            verify_server_name(&certificate, name)?;
+        }
+        Ok(ServerCertVerified::assertion())
+    }
+
+    fn verify_tls12_signature(
+        &self,
+        message: &[u8],
+        der: &CertificateDer<'_>,
+        signed: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, Error> {
+        self.verify_signature(message, der, signed, || verify_tls12_signature(message, der, signed, &self.algorithms))
+    }
+
+    fn verify_tls13_signature(
+        &self,
+        message: &[u8],
+        der: &CertificateDer<'_>,
+        signed: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, Error> {
+        self.verify_signature(message, der, signed, || verify_tls13_signature(message, der, signed, &self.algorithms))
+    }
+
+    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
+        self.algorithms.supported_schemes()
+    }
+}

@@ -1,0 +1,85 @@
+//! A pinned certificate needs no chain, but still needs its key and a current validity period.
+#![cfg(test)]
+
+use std::fs;
+use std::process::Command;
+use std::sync::Arc;
+
+use lock_core::{Result, Tls};
+use lock_net::{Stream, TlsClient};
+use rcgen::{BasicConstraints, CertificateParams, IsCa, KeyPair, date_time_ymd};
+use rustls::ServerConfig;
+use rustls::crypto::aws_lc_rs;
+use rustls::pki_types::pem::PemObject;
+use rustls::pki_types::{CertificateDer, PrivateKeyDer};
+use rustls::sign::{CertifiedKey, SingleCertAndKey};
+use rustls::version::{TLS12, TLS13};
+use tempfile::NamedTempFile;
+use tokio::net::TcpListener;
+use tokio_rustls::TlsAcceptor;
+
+fn file(text: &str) -> NamedTempFile {
+    let file = NamedTempFile::new().unwrap();
+    fs::write(&file, text).unwrap();
+    file
+}
+
+/// Connects with each TLS version to a server that presents the pinned `certificate` and signs with `key`.
+async fn connect(certificate: &str, key: &KeyPair) -> Vec<Result<Stream>> {
+    let provider = Arc::new(aws_lc_rs::default_provider());
+    let key = provider.key_provider.load_private_key(PrivateKeyDer::try_from(key.serialize_der()).unwrap()).unwrap();
+    let chain = vec![CertificateDer::from_pem_slice(certificate.as_bytes()).unwrap()];
+    let identity = Arc::new(SingleCertAndKey::from(CertifiedKey::new(chain, key)));
+    let ca = file(certificate);
+    let client = TlsClient::load(Some(&Tls::new().with_ca(ca.path())), "db.test").await.unwrap();
+    let mut results = Vec::new();
+    for version in [&TLS12, &TLS13] {
+        let config = ServerConfig::builder_with_provider(Arc::clone(&provider)).with_protocol_versions(&[version]);
+        let config = config.unwrap().with_no_client_auth().with_cert_resolver(identity.clone());
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let accept = async { TlsAcceptor::from(Arc::new(config)).accept(listener.accept().await.unwrap().0).await };
+        results.push(tokio::join!(Stream::connect(listener.local_addr().unwrap(), client.as_ref()), accept).0);
+    }
+    results
+}
+
+fn authority(key: &KeyPair, from: i32, until: i32) -> String {
+    let mut params = CertificateParams::new(["db.test".to_owned()]).unwrap();
+    params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
+    params.not_before = date_time_ymd(from, 1, 1);
+    params.not_after = date_time_ymd(until, 1, 1);
+    params.self_signed(key).unwrap().pem()
+}
+
+/// Before version 3.2, OpenSSL writes an X.509 version 1 certificate for this.
+fn signed_request(key: &KeyPair) -> String {
+    let key = file(&key.serialize_pem());
+    let script = r#"openssl req -new -key "$0" -subj /CN=other | openssl x509 -req -signkey "$0""#;
+    let output = Command::new("sh").args(["-c", script]).arg(key.path()).output().unwrap();
+    assert!(output.status.success(), "{output:?}");
+    String::from_utf8(output.stdout).unwrap()
+}
+
+#[tokio::test]
+async fn the_server_must_have_the_key() {
+    let key = KeyPair::generate().unwrap();
+    for certificate in [authority(&key, 2000, 4000), signed_request(&key)] {
+        for result in connect(&certificate, &key).await {
+            assert!(result.is_ok(), "{result:?}");
+        }
+        for result in connect(&certificate, &KeyPair::generate().unwrap()).await {
+            assert!(lock_net::is_tls_failure(&result.unwrap_err()));
+        }
+    }
+}
+
+#[tokio::test]
+async fn the_validity_period_applies() {
+    let key = KeyPair::generate().unwrap();
+    for (from, until, message) in [(2000, 2001, "has expired"), (3000, 4000, "is not valid yet")] {
+        for result in connect(&authority(&key, from, until), &key).await {
+            let error = result.unwrap_err();
+            assert!(error.to_string().contains(message), "{error}");
+        }
+    }
+}

@@ -1,0 +1,56 @@
+//! TLS, which zookeeper-client runs itself and whose errors it does not report.
+use std::net::SocketAddr;
+
+use lock_core::internal::read_pem;
+use lock_core::{Error, ErrorKind, Result, Tls};
+use lock_net::{Stream, TlsClient};
+use tokio::io::AsyncReadExt;
+use tokio::time::{Instant, timeout};
+use zookeeper_client::TlsOptions;
+
+pub(crate) fn check_supported(tls: &Tls) -> Result<()> {
+    let (option, remedy) = if tls.server_name().is_some() {
+        ("tls_server_name", "use a name from the certificate as the host")
+    } else if !tls.verifies_server() {
+        ("tls_verify=false", "set ca= to the certificate of the server or of its authority")
+    } else {
+        return Ok(());
+    };
+    let message = format!("{option} is not supported on ZooKeeper, whose client crate has no such setting; {remedy}");
+    Err(Error::new(ErrorKind::InvalidConfig, message))
+}
+
+pub(crate) fn options(tls: &Tls) -> Result<TlsOptions> {
+    check_supported(tls)?;
+    let trusted = match tls.ca() {
+        Some(file) => read_pem(file)?,
+        None => {
+            let certificates = rustls_native_certs::load_native_certs().certs;
+            certificates.into_iter().map(|it| pem::encode(&pem::Pem::new("CERTIFICATE", it.to_vec()))).collect()
+        }
+    };
+    // The parser's own error can quote a private key.
+    let invalid = |option: &str| {
+        let message = format!("invalid PEM file for {option}: expected certificates or an unencrypted key");
+        Error::new(ErrorKind::InvalidConfig, message)
+    };
+    let options = TlsOptions::new().with_pem_ca(&trusted).map_err(|_| invalid("ca"))?;
+    match tls.identity() {
+        None => Ok(options),
+        Some((certificate, key)) => {
+            options.with_pem_identity(&read_pem(certificate)?, &read_pem(key)?).map_err(|_| invalid("cert or key"))
+        }
+    }
+}
+
+/// Opens a connection as the client crate does, to find out why that failed.
+pub(crate) async fn diagnose(address: SocketAddr, host: &str, tls: Option<&Tls>) -> Result<()> {
+    let tls = TlsClient::load(tls, host).await?.map(TlsClient::without_pinning);
+    let started = Instant::now();
+    let mut stream = Stream::connect(address, tls.as_ref()).await?;
+    if tls.is_some() {
+        // With TLS 1.3, the server rejects a client certificate one round trip after the handshake.
+        let _ = timeout(started.elapsed() * 2, stream.read_u8()).await;
+    }
+    stream.status().tls_failure().map_or(Ok(()), Err)
+}
