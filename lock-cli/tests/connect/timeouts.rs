@@ -59,12 +59,17 @@ pub(crate) async fn defaults_work_over_tls_at_300_ms(kind: Kind) {
     let service = Service::with_tls(kind, &certificate).await;
     // The relay does not delay the TCP handshake. An extra 50 ms per round trip makes up for that.
     service.set_round_trip(Duration::from_millis(350));
-    let locks = lock_config::connect(&service.url(&format!("?ca={}", certificate.path()))).await.unwrap();
-    let guard = locks.lock("a").try_acquire().await.unwrap().unwrap();
-    for _ in 0..3 {
-        guard.extend(Duration::from_secs(30)).await.unwrap();
-    }
-    assert_eq!(guard.release().await.unwrap(), Release::Released);
+    let ca = format!("?ca={}", certificate.path());
+    let (done, ()) = tokio::join!(service.run(&ca, &["-n"]), async {
+        let locks = lock_config::connect(&service.url(&ca)).await.unwrap();
+        let guard = locks.lock("b").try_acquire().await.unwrap().unwrap();
+        for _ in 0..3 {
+            guard.extend(Duration::from_secs(30)).await.unwrap();
+        }
+        assert_eq!(guard.release().await.unwrap(), Release::Released);
+    });
+    assert_ran(&done);
+    assert_eq!(done.stderr, "");
 }
 
 pub(crate) async fn invalid_timeouts_are_refused() {
