@@ -59,8 +59,8 @@
 //!
 //! What the kernel knows of a grant is a lock on one byte of a pipe in `.tmp`. Each process that holds locks has such a pipe open, and its children inherit
 //! it. The record names the pipe, and a range of 2^41 bytes that belongs to this grant. The position of the locked byte says in which millisecond since
-//! the boot the grant ends. `lockctl inspect` reads it, and `cat /proc/locks` shows it. In a time namespace, the name of the
-//! pipe ends in `.offset` and the offset of the boot-time clock in nanoseconds.
+//! the boot the grant ends. `lockctl inspect` reads it, and `cat /proc/locks` shows it.
+//! In a time namespace, names in `.tmp` end in `.offset` and the offset of the boot-time clock in nanoseconds.
 //!
 //! The first grant of a lock also fsyncs the directory above, so that the lock's own directory survives a crash. A refused acquire writes nothing.
 //!

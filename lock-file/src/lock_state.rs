@@ -35,11 +35,11 @@ impl<F> Seen<F> {
         };
         let Some(grant) = record.grant.as_ref().filter(|grant| grant.held) else { return LockState::Free(record) };
         let clock_id = &record.clock_id;
-        if clock_id.boot != here.boot {
+        // A holder that the kernel knows is of this boot, even if its container fakes the boot id.
+        let is_alive = grant.life.is_some() && self.until.is_some();
+        if clock_id.boot != here.boot && !is_alive {
             // No process outlives the boot of its machine. Of another machine nothing is known.
-            // Some container runtimes fake the boot id, so a renamed holder must also be gone from the kernel.
-            let is_alive = grant.life.is_some() && self.until.is_some();
-            return if clock_id.is_earlier_boot_of(here, self.is_local && !is_alive) {
+            return if clock_id.is_earlier_boot_of(here, self.is_local) {
                 LockState::Free(record)
             } else {
                 let (there, host) = (&grant.about.host, &clock_id.host);
@@ -102,7 +102,8 @@ mod tests {
     #[test]
     fn a_grant_of_an_earlier_boot_is_free() {
         let here = clock_id("host", "boot", 1);
-        assert!(matches!(seen(&clock_id("host", "earlier", 2), 1).state(&here), LockState::Free(_)));
+        let seen = Seen { until: None, ..seen(&clock_id("host", "earlier", 2), 1) };
+        assert!(matches!(seen.state(&here), LockState::Free(_)));
     }
 
     #[test]

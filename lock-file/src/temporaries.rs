@@ -3,8 +3,9 @@ use std::io::{self, Read, Write};
 use std::os::fd::{AsFd, OwnedFd};
 use std::os::unix::fs::MetadataExt;
 use std::path::PathBuf;
+use std::time::Duration;
 
-use lock_core::{Clock, Result};
+use lock_core::{BootTime, Clock, Result};
 use nix::dir::Dir;
 use nix::errno::Errno;
 use nix::fcntl::{AtFlags, OFlag, openat, renameat};
@@ -39,6 +40,8 @@ pub(crate) struct Temporaries<'a> {
     path: PathBuf,
     prefix: String,
     now: u64,
+    /// The offset of the clock that `now` is from, if this process is in a time namespace.
+    offset: Option<TimeOffset>,
 }
 
 /// A file without its name yet. The one that it is made under is removed.
@@ -68,12 +71,15 @@ impl<'a> Temporaries<'a> {
             opened = openat(root, name, DIRECTORY, Mode::empty());
         }
         let fd = opened.map_err(|errno| failed("open", &path, errno))?;
-        let prefix = format!("{}.", ClockId::here()?.boot);
-        Ok(Self { root, fd, path, prefix, now: Clock::system().now().since_boot().as_secs() })
+        let here = ClockId::here()?;
+        let now = Clock::system().now().since_boot().as_secs();
+        let offset = TimeOffset::here(here).filter(|_| !here.is_initial());
+        Ok(Self { root, fd, path, prefix: format!("{}.", here.boot), now, offset })
     }
 
     fn new_name(&self) -> String {
-        format!("{}{}.{:016x}", self.prefix, self.now, fastrand::u64(..))
+        let suffix = self.offset.map(TimeOffset::suffix).unwrap_or_default();
+        format!("{}{}.{:016x}{suffix}", self.prefix, self.now, fastrand::u64(..))
     }
 
     /// Links a file with this content as `name` in `directory`, once it is on disk if it has to be; false when there is one.
@@ -96,7 +102,7 @@ impl<'a> Temporaries<'a> {
 
     /// Makes a pipe for this process, which its children inherit: its name, its path, and its open end.
     pub(crate) fn life_file(&self) -> Result<(String, PathBuf, File)> {
-        let name = self.new_name() + &TimeOffset::suffix(ClockId::here()?);
+        let name = self.new_name();
         let path = self.path.join(&name);
         let file = self.pipe(&name, OFlag::empty()).map_err(|errno| failed("make", &path, errno))?;
         Ok((name, path, file))
@@ -175,11 +181,19 @@ impl<'a> Temporaries<'a> {
         }
     }
 
+    /// Converts the seconds in a name. One without an offset is from the initial time namespace, or from release
+    /// 064b90e, perhaps in this one; the later of the two times counts.
+    fn on_own_clock(&self, name: &str, seconds: u64) -> u64 {
+        let time = BootTime::from_boot(Duration::from_secs(seconds));
+        let convert = |theirs: TimeOffset| theirs.convert(time, self.offset.unwrap_or_default()).since_boot().as_secs();
+        TimeOffset::in_name(name).map_or_else(|| seconds.max(convert(TimeOffset::default())), convert)
+    }
+
     fn is_left_behind(&self, name: &str) -> bool {
         let seconds = |text: &str| text.parse::<u64>().ok();
         match name.strip_prefix(&self.prefix).and_then(|rest| seconds(rest.split_once('.')?.0)) {
             // It may have been made after this look began.
-            Some(made) => self.now.saturating_sub(made) > OLDEST,
+            Some(made) => self.now.saturating_sub(self.on_own_clock(name, made)) > OLDEST,
             // A place in a queue tells no boot, and one that is in use stays in any case.
             None => queue::since(name).and_then(seconds).is_none_or(|made| made > self.now || self.now - made > OLDEST),
         }

@@ -1,6 +1,7 @@
 //! The offset of the boot-time clock in a time namespace.
 //!
-//! A record has no room for it that release 064b90e would accept, so a holder appends it to the name of its life file.
+//! A record has no room for it that release 064b90e would accept, so a process appends it to the names of its
+//! temporary files, including its life file.
 use std::fs;
 use std::os::unix::fs::MetadataExt;
 use std::sync::LazyLock;
@@ -10,7 +11,7 @@ use lock_core::BootTime;
 
 use crate::clock_id::ClockId;
 
-/// Precedes the offset in the name of a life file.
+/// Precedes the offset in the name of a file.
 const MARKER: &str = ".offset";
 
 /// How far a clock is ahead of the one in the initial time namespace, in nanoseconds.
@@ -26,18 +27,17 @@ impl TimeOffset {
 
     /// Returns the offset of a holder, unless it is of a release that does not publish it.
     pub(crate) fn of_holder(clock: &ClockId, life_file: &str) -> Option<Self> {
-        if clock.is_initial() {
-            return Some(Self::default());
-        }
-        life_file.rsplit_once(MARKER)?.1.parse().ok().map(Self)
+        if clock.is_initial() { Some(Self::default()) } else { Self::in_name(life_file) }
     }
 
-    /// Returns the end of the name of a life file of this process.
-    pub(crate) fn suffix(here: &ClockId) -> String {
-        Self::here(here)
-            .filter(|_| !here.is_initial())
-            .map(|offset| format!("{MARKER}{}", offset.0))
-            .unwrap_or_default()
+    /// Reads a [`suffix`](Self::suffix).
+    pub(crate) fn in_name(name: &str) -> Option<Self> {
+        name.rsplit_once(MARKER)?.1.parse().ok().map(Self)
+    }
+
+    /// Returns the offset as the end of a file name.
+    pub(crate) fn suffix(self) -> String {
+        format!("{MARKER}{}", self.0)
     }
 
     /// Converts a time on the clock with this offset to the clock with offset `to`.
