@@ -107,8 +107,8 @@ pub(crate) struct ServiceArgs {
 
     /// A file with the service and its settings
     ///
-    /// In TOML, JSON or YAML. It has a url, and optionally ttl, wait, op_timeout, connect_timeout, label, password_file, token_offset
-    /// and require. All of that may also be under `locks`, as in the settings of an application. LOCK_CONFIG names such
+    /// In TOML, JSON or YAML. It has a url, and optionally ttl, wait, op_timeout, connect_timeout, label, password_file,
+    /// token_offset and require. All of that may also be under `locks`, as in the settings of an application. LOCK_CONFIG names such
     /// a file, or is the JSON itself.
     #[arg(long, value_name = "FILE")]
     pub(crate) config: Option<String>,

@@ -7,7 +7,7 @@ use std::time::Duration;
 use etcd_client::{Channel, Client, ConnectOptions};
 use hyper_util::rt::TokioIo;
 use lock_core::{Error, ErrorKind, Result, Secret, Tls};
-use lock_net::{Authenticator, Deadline, Login, RemoteHost, SharedTimeouts, Stream, TlsClient};
+use lock_net::{Authenticator, Login, RemoteHost, SharedTimeouts, Stream, TlsClient};
 use tonic::transport::Endpoint;
 
 use crate::config::Access;
@@ -40,26 +40,25 @@ impl Dialer {
     }
 
     pub(crate) async fn dial(&self, host: &RemoteHost) -> Result<Arc<Connection>> {
-        let deadline = self.timeouts.connect_deadline();
-        match self.authenticator.authenticate(deadline, |login| self.open(host, login, deadline)).await {
+        match self.authenticator.authenticate(&self.timeouts, |login| self.open(host, login)).await {
             Ok(connection) => Ok(Arc::new(connection)),
             // No request about a lock was sent.
             Err(error) => Err(error.without_effect()),
         }
     }
 
-    async fn open(&self, host: &RemoteHost, login: Option<Login>, deadline: Deadline) -> Result<Connection> {
+    async fn open(&self, host: &RemoteHost, login: Option<Login>) -> Result<Connection> {
         let tls = &TlsClient::load(self.tls(), &host.address().host).await?.map(|tls| tls.with_alpn("h2"));
         let endpoint = &self.endpoint(host)?;
         let login = login.as_ref();
-        let attempt = |address| async move {
+        let attempt = |address, _| async move {
             let stream = Stream::connect(address, tls.as_ref()).await?;
             let status = stream.status();
             let (client, auth) =
-                handshake(endpoint, stream, login).await.map_err(|error| status.tls_failure().unwrap_or(error))?;
+                handshake(endpoint, stream, login).await.map_err(|error| status.failure().unwrap_or(error))?;
             Ok(Connection::new(client, auth, status))
         };
-        host.connect(deadline, attempt).await
+        host.connect(self.timeouts.connect_deadline(), attempt).await
     }
 
     fn endpoint(&self, host: &RemoteHost) -> Result<Endpoint> {

@@ -93,7 +93,8 @@ pub(crate) fn is_of_transport(error: &(dyn std::error::Error + 'static)) -> bool
 
 /// Returns whether no gRPC server responded, or one that has no leader.
 pub(crate) fn is_out_of_service(error: &etcd_client::Error) -> bool {
-    matches!(error, etcd_client::Error::GRpcStatus(status) if is_of_transport(status) || status.message().contains("no leader"))
+    let etcd_client::Error::GRpcStatus(status) = error else { return false };
+    is_of_transport(status) || status.message().contains("no leader")
 }
 
 /// Whether the server rejected the password or the auth token, or needs one that the request lacked.

@@ -19,9 +19,9 @@ use crate::error::{is_of_transport, is_unusable_member, lacks_user};
 /// How long a server may be silent before the next one is asked, unless the request sets a shorter time.
 pub(crate) const PATIENCE: Duration = Duration::from_millis(500);
 
-/// How long a server may be silent at most, unless a fifth of `op_timeout` is longer. The patience doubles with each server that gives no answer. During an
-/// election all servers are silent for a second or two, and earlier requests are lost. On an overloaded cluster, more
-/// requests would make it worse.
+/// How long a server may be silent at most, unless a fifth of `op_timeout` is longer. The patience doubles with each
+/// server that gives no answer. During an election all servers are silent for a second or two, and earlier requests
+/// are lost. On an overloaded cluster, more requests would make it worse.
 const LONG_PATIENCE: Duration = Duration::from_secs(1);
 
 /// How long to wait after all servers have been asked and none could answer. It doubles up to [`PATIENCE`] if they are

@@ -6,7 +6,7 @@ use lock_core::{Error, ErrorKind, Password, Result, Secret, read_files};
 use tokio::time::Instant;
 
 use crate::error::is_tls_failure;
-use crate::timeouts::Deadline;
+use crate::timeouts::SharedTimeouts;
 
 /// How long failures count as a rotation in progress.
 const ROTATION_GRACE: Duration = Duration::from_secs(30);
@@ -51,16 +51,13 @@ impl Authenticator {
     /// # Errors
     ///
     /// That of `connect` or of the source. During a rotation, it is `Unavailable`.
-    pub async fn authenticate<T, F>(&self, deadline: Deadline, connect: impl Fn(Option<Login>) -> F) -> Result<T>
+    pub async fn authenticate<T, F>(&self, timeouts: &SharedTimeouts, connect: impl Fn(Option<Login>) -> F) -> Result<T>
     where
         F: Future<Output = Result<T>>,
     {
         let Some(password) = &self.password else { return connect(None).await };
-        if let Password::Given(_) = password {
-            return connect(Some(self.fetch(password).await?)).await;
-        }
-        let current = deadline.run("the source of the credentials", self.fetch(password)).await;
-        let previous = self.state().accepted.clone().filter(|previous| current.as_ref().ok() != Some(previous));
+        let current = timeouts.connect_deadline().run("the source of the credentials", self.fetch(password)).await;
+        let previous = self.accepted().filter(|previous| current.as_ref().ok() != Some(previous));
         let mut failure = current.as_ref().err().cloned();
         for login in current.into_iter().chain(previous) {
             match connect(Some(login.clone())).await {
@@ -74,10 +71,16 @@ impl Authenticator {
         }
         let error = failure.expect("the source or the server has failed");
         let mut state = self.state();
-        if state.accepted.is_some() && state.failing_since.get_or_insert_with(Instant::now).elapsed() < ROTATION_GRACE {
+        let may_rotate = state.accepted.is_some() && !matches!(password, Password::Given(_));
+        if may_rotate && state.failing_since.get_or_insert_with(Instant::now).elapsed() < ROTATION_GRACE {
             return Err(Error::new(ErrorKind::Unavailable, format!("{error}; a rotation may be in progress")));
         }
         Err(error)
+    }
+
+    /// Returns the credentials that the server has last accepted.
+    pub fn accepted(&self) -> Option<Login> {
+        self.state().accepted.clone()
     }
 
     async fn fetch(&self, password: &Password) -> Result<Login> {
@@ -112,11 +115,13 @@ impl Login {
 #[cfg(test)]
 mod tests {
     use std::fs;
+    use std::sync::atomic::{AtomicBool, Ordering};
 
-    use tokio::time::advance;
+    use futures_util::FutureExt;
+    use lock_core::{Credentials, CredentialsProvider};
+    use tokio::time::{advance, sleep};
 
     use super::*;
-    use crate::SharedTimeouts;
 
     /// Authenticates with a server that accepts only `password`.
     async fn kind(authenticator: &Authenticator, password: &str) -> Result<(), ErrorKind> {
@@ -124,8 +129,7 @@ mod tests {
             let is_right = login.unwrap().password.expose() == password;
             if is_right { Ok(()) } else { Err(Error::new(ErrorKind::Denied, "wrong password")) }
         };
-        let deadline = SharedTimeouts::default().connect_deadline();
-        authenticator.authenticate(deadline, connect).await.map_err(|error| error.kind())
+        authenticator.authenticate(&SharedTimeouts::default(), connect).await.map_err(|error| error.kind())
     }
 
     #[tokio::test(start_paused = true)]
@@ -143,6 +147,19 @@ mod tests {
         file.close().unwrap();
         assert_eq!(kind(&authenticator, "first").await, Ok(()));
         assert_eq!(kind(&authenticator, "second").await, Err(ErrorKind::Unavailable));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn the_last_accepted_token_is_used_while_the_provider_hangs() {
+        let is_first = AtomicBool::new(true);
+        let provider = CredentialsProvider::new(move || {
+            let delay = if is_first.swap(false, Ordering::Relaxed) { 0 } else { 3600 };
+            sleep(Duration::from_secs(delay)).map(|()| Ok::<_, Error>(Credentials::new("token")))
+        });
+        let authenticator = Authenticator::new(None, Some(Password::Provider(provider)));
+        for _ in 0..2 {
+            assert_eq!(kind(&authenticator, "token").await, Ok(()));
+        }
     }
 
     #[tokio::test]

@@ -1,13 +1,13 @@
 //! Finds an address of a host that works.
 use std::net::SocketAddr;
-use std::sync::{Mutex, PoisonError};
+use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use futures_util::TryFutureExt;
+use futures_util::FutureExt;
 use lock_core::{Address, Error, ErrorKind, Result};
 use tokio::time::{Instant, sleep_until, timeout};
 
-use crate::error::is_connection_refused;
+use crate::error::{is_connection_refused, is_tls_failure};
 use crate::race::first_success;
 use crate::resolver::Resolver;
 use crate::timeouts::Deadline;
@@ -21,6 +21,9 @@ const RETRY_INTERVAL: Duration = Duration::from_secs(2);
 pub struct RemoteHost {
     address: Address,
     resolver: Resolver,
+    attempt_delay: Duration,
+    /// The address of the latest connection, which is tried first for as long as DNS returns it.
+    preferred: Mutex<Option<SocketAddr>>,
 }
 
 impl RemoteHost {
@@ -29,7 +32,14 @@ impl RemoteHost {
 
     /// Returns the host. Nothing is resolved yet.
     pub fn new(address: Address) -> Self {
-        Self { address, resolver: Resolver::default() }
+        Self { address, resolver: Resolver::default(), attempt_delay: Self::ATTEMPT_DELAY, preferred: Mutex::default() }
+    }
+
+    /// Replaces [`ATTEMPT_DELAY`](Self::ATTEMPT_DELAY). It is shortened if the deadline leaves too little time for all
+    /// addresses.
+    #[must_use]
+    pub fn with_attempt_delay(self, attempt_delay: Duration) -> Self {
+        Self { attempt_delay, ..self }
     }
 
     /// Returns the host and port as configured.
@@ -43,30 +53,45 @@ impl RemoteHost {
     ///
     /// `Unavailable` if the name cannot be resolved.
     pub async fn resolve(&self) -> Result<Vec<SocketAddr>> {
-        self.resolver.resolve(&self.address).await
-    }
-
-    /// Returns how long the latest DNS lookup took, or zero if it is pending or there was none.
-    pub fn lookup_time(&self) -> Duration {
-        self.resolver.lookup_time()
+        let mut addresses = self.resolver.resolve(&self.address).await?;
+        let preferred = *lock(&self.preferred);
+        addresses.sort_by_key(|address| Some(*address) != preferred);
+        Ok(addresses)
     }
 
     /// Returns the result of the first address on which `attempt` succeeds. An attempt must include a response from
-    /// the server, since a dead one may still accept TCP connections.
+    /// the server, since a dead one may still accept TCP connections. Its second argument tells whether there are
+    /// other addresses.
     ///
     /// # Errors
     ///
     /// The most informative error of any address, or `Unavailable` at the deadline.
-    pub async fn connect<T, F>(&self, deadline: Deadline, attempt: impl Fn(SocketAddr) -> F) -> Result<T>
+    pub async fn connect<T, F>(&self, deadline: Deadline, attempt: impl Fn(SocketAddr, bool) -> F) -> Result<T>
     where
         F: Future<Output = Result<T>>,
     {
         let addresses = deadline.run("DNS", self.resolve()).await?;
-        let errors = Mutex::new(Vec::new());
-        let record = |error: Error| errors.lock().unwrap_or_else(PoisonError::into_inner).push(error);
+        let errors = &Mutex::new(Vec::new());
+        // Only the preferred address is known to be the right server, so only its rejection is final.
+        let attempt = |address: SocketAddr, has_others: bool| {
+            attempt(address, has_others).map(move |result| match result {
+                Ok(connection) => {
+                    *lock(&self.preferred) = Some(address);
+                    Ok(Ok(connection))
+                }
+                Err(error) => {
+                    let was_preferred = lock(&self.preferred).take_if(|preferred| *preferred == address).is_some();
+                    if was_preferred && error.kind() == ErrorKind::Denied && !is_tls_failure(&error) {
+                        return Ok(Err(error));
+                    }
+                    lock(errors).push(error);
+                    Err(())
+                }
+            })
+        };
         let round = |addresses: Vec<SocketAddr>| {
-            let attempts = addresses.into_iter().map(|address| attempt(address).map_err(record));
-            first_success(attempts.collect(), Self::ATTEMPT_DELAY)
+            let delay = self.attempt_delay.min(deadline.timeout.div_f32(addresses.len() as f32 + 1.0));
+            first_success(addresses.iter().map(|address| attempt(*address, addresses.len() > 1)).collect(), delay)
         };
         let retries = async {
             let mut started = Instant::now();
@@ -74,29 +99,32 @@ impl RemoteHost {
                 sleep_until(started + RETRY_INTERVAL).await;
                 started = Instant::now();
                 if let Ok(addresses) = self.resolve().await
-                    && let Ok(Ok(connection)) = timeout(RETRY_INTERVAL, round(addresses)).await
+                    && let Ok(Ok(result)) = timeout(RETRY_INTERVAL, round(addresses)).await
                 {
-                    return connection;
+                    return result;
                 }
             }
         };
         let connected = deadline.run("the server", async {
             tokio::select! {
                 biased;
-                connection = round(addresses) => Ok(connection.ok()),
-                connection = retries => Ok(Some(connection)),
+                result = round(addresses) => Ok(result.ok()),
+                result = retries => Ok(Some(result)),
             }
         });
         match connected.await {
-            Ok(Some(connection)) => return Ok(connection),
+            Ok(Some(result)) => return result,
             Ok(None) => {}
-            Err(error) => record(error),
+            Err(error) => lock(errors).push(error),
         }
-        let errors = errors.into_inner().unwrap_or_else(PoisonError::into_inner);
         // A refusal is usually that of an address family on which the server does not listen.
         let rank = |error: &Error| (error.kind() == ErrorKind::Unavailable, is_connection_refused(error));
-        Err(errors.into_iter().min_by_key(rank).expect("an attempt has failed or timed out"))
+        Err(lock(errors).drain(..).min_by_key(rank).expect("an attempt has failed or timed out"))
     }
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 #[cfg(test)]
@@ -111,7 +139,7 @@ mod tests {
     /// Returns the number of the attempt that succeeds, when each takes the seconds that `duration` gives for it.
     async fn winner(duration: impl Fn(u32) -> u64) -> Result<u32> {
         let attempts = Cell::new(0);
-        let attempt = |_| {
+        let attempt = |_, _| {
             let number = attempts.replace(attempts.get() + 1);
             let delay = sleep(Duration::from_secs(duration(number)));
             async move {

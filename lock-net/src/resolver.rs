@@ -1,7 +1,6 @@
 //! DNS lookups through the system's resolver.
 use std::net::{IpAddr, SocketAddr};
-use std::sync::{Mutex, MutexGuard, PoisonError};
-use std::time::Duration;
+use std::sync::{Mutex, PoisonError};
 
 use futures_util::FutureExt;
 use futures_util::future::{BoxFuture, Shared};
@@ -23,7 +22,6 @@ type Lookup = Shared<BoxFuture<'static, Resolved>>;
 #[derive(Clone, Debug)]
 struct Resolved {
     addresses: Result<Vec<SocketAddr>>,
-    took: Duration,
     expires_at: Instant,
 }
 
@@ -36,16 +34,8 @@ impl Resolver {
         }
     }
 
-    pub(crate) fn lookup_time(&self) -> Duration {
-        self.current().as_ref().and_then(Shared::peek).map_or(Duration::ZERO, |resolved| resolved.took)
-    }
-
-    fn current(&self) -> MutexGuard<'_, Option<Lookup>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     fn lookup(&self, address: &Address) -> Lookup {
-        let mut current = self.current();
+        let mut current = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let is_fresh = |resolved: &Resolved| resolved.addresses.is_ok() && Instant::now() < resolved.expires_at;
         if let Some(lookup) = current.as_ref().filter(|lookup| lookup.peek().is_none_or(is_fresh)) {
             return lookup.clone();
@@ -64,6 +54,5 @@ async fn look_up(Address { host, port }: Address) -> Resolved {
         Ok(addresses) => Ok(addresses),
         Err(error) => Err(Error::new(ErrorKind::Unavailable, error.to_string()).with_source(error)),
     };
-    let took = started.elapsed();
-    Resolved { addresses, took, expires_at: Instant::now() + took * 2 }
+    Resolved { addresses, expires_at: Instant::now() + started.elapsed() * 2 }
 }

@@ -5,7 +5,7 @@ use std::sync::{Arc, OnceLock};
 use std::task::{Context, Poll, ready};
 use std::{fmt, io};
 
-use lock_core::{Error, Result};
+use lock_core::{Error, ErrorKind, Result};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
 
@@ -20,6 +20,8 @@ impl<T: AsyncRead + AsyncWrite + Send + Unpin> Io for T {}
 pub struct Stream {
     io: Box<dyn Io>,
     status: StreamStatus,
+    /// Whether it has no TLS and has received nothing yet.
+    may_need_tls: bool,
 }
 
 /// Reports how a [`Stream`] ended. Client crates hide TLS errors, and with TLS 1.3 the rejection of a client
@@ -28,13 +30,13 @@ pub struct Stream {
 pub struct StreamStatus(Arc<OnceLock<Option<Error>>>);
 
 impl StreamStatus {
-    /// Returns whether the stream was dropped or TLS has failed.
+    /// Returns whether the stream was dropped or has failed.
     pub fn is_closed(&self) -> bool {
         self.0.get().is_some()
     }
 
-    /// Returns the error if TLS has failed.
-    pub fn tls_failure(&self) -> Option<Error> {
+    /// Returns the error if TLS has failed, or may be missing.
+    pub fn failure(&self) -> Option<Error> {
         self.0.get().cloned().flatten()
     }
 }
@@ -53,7 +55,7 @@ impl Stream {
             Some(tls) => Box::new(tls.handshake(tcp).await?),
             None => Box::new(tcp),
         };
-        Ok(Self { io, status: StreamStatus::default() })
+        Ok(Self { io, status: StreamStatus::default(), may_need_tls: tls.is_none() })
     }
 
     /// Returns a handle that outlives the stream.
@@ -78,11 +80,17 @@ impl Drop for Stream {
 
 impl AsyncRead for Stream {
     fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
-        let polled = Pin::new(&mut self.io).poll_read(cx, buf);
-        if let Poll::Ready(Err(error)) = &polled {
+        let filled = buf.filled().len();
+        let result = ready!(Pin::new(&mut self.io).poll_read(cx, buf));
+        if buf.filled().len() > filled {
+            self.may_need_tls = false;
+        } else if self.may_need_tls {
+            let message = "the server closed the connection without a response; check whether the port requires TLS";
+            self.status.0.get_or_init(|| Some(Error::new(ErrorKind::Unavailable, message)));
+        } else if let Err(error) = &result {
             self.status.0.get_or_init(|| tls_failure(error));
         }
-        polled
+        Poll::Ready(result)
     }
 }
 

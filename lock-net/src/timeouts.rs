@@ -31,11 +31,11 @@ impl SharedTimeouts {
     }
 }
 
-/// The end of `connect_timeout`, which all steps of opening one connection share.
+/// The end of `connect_timeout`, which the steps of one attempt to connect share.
 #[derive(Clone, Copy, Debug)]
 pub struct Deadline {
     at: Instant,
-    timeout: Duration,
+    pub(crate) timeout: Duration,
 }
 
 impl Deadline {

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use lock_core::{Result, Tls};
 use lock_net::{Stream, TlsClient};
-use rcgen::{BasicConstraints, CertificateParams, IsCa, KeyPair, date_time_ymd};
+use rcgen::{BasicConstraints, CertificateParams, ExtendedKeyUsagePurpose, IsCa, KeyPair, date_time_ymd};
 use rustls::ServerConfig;
 use rustls::crypto::aws_lc_rs;
 use rustls::pki_types::pem::PemObject;
@@ -48,6 +48,8 @@ fn authority(key: &KeyPair, from: i32, until: i32) -> String {
     params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
     params.not_before = date_time_ymd(from, 1, 1);
     params.not_after = date_time_ymd(until, 1, 1);
+    // Longer than RFC 5280 allows.
+    params.serial_number = Some(vec![1; 24].into());
     params.self_signed(key).unwrap().pem()
 }
 
@@ -81,5 +83,16 @@ async fn the_validity_period_applies() {
             let error = result.unwrap_err();
             assert!(error.to_string().contains(message), "{error}");
         }
+    }
+}
+
+#[tokio::test]
+async fn a_client_certificate_cannot_serve() {
+    let key = KeyPair::generate().unwrap();
+    let mut params = CertificateParams::new(["db.test".to_owned()]).unwrap();
+    params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ClientAuth];
+    for result in connect(&params.self_signed(&key).unwrap().pem(), &key).await {
+        let error = result.unwrap_err();
+        assert!(error.to_string().contains("is not issued for server authentication"), "{error}");
     }
 }

@@ -1,22 +1,32 @@
+use std::collections::BTreeMap;
 use std::future::poll_fn;
+use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::pin::pin;
-use std::sync::{Arc, Weak};
+use std::sync::{Arc, Mutex, PoisonError, Weak};
 use std::task::Poll;
+use std::time::Duration;
 
-use lock_core::{Result, Secret, Tls};
-use lock_net::{Authenticator, Deadline, Login, RemoteHost, SharedTimeouts, Stream, TlsClient, io_error};
+use futures_util::future::join_all;
+use lock_core::{Error, ErrorKind, Result, Secret, Tls};
+use lock_net::{Authenticator, Login, RemoteHost, SharedTimeouts, Stream, TlsClient, io_error};
 use redis::aio::MultiplexedConnection;
 use redis::{AsyncConnectionConfig, ProtocolVersion, RedisConnectionInfo};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::UnixStream;
 use tokio::runtime::{Handle, RuntimeFlavor};
 use tokio::task::{AbortHandle, coop};
+use tokio::time::timeout;
 
 use crate::RedisConfig;
 use crate::config::Endpoint;
 use crate::error::classify_handshake;
+use crate::info::Info;
 use crate::subscriptions::Subscriptions;
+
+/// How long one address is tried before the next one starts beside it. It outlasts the pause of a fork, since another
+/// address may by mistake be another server, with other locks.
+const ATTEMPT_DELAY: Duration = Duration::from_secs(1);
 
 /// How many commands may wait to be written. Any more would only wait elsewhere.
 const QUEUE: usize = 1024;
@@ -28,6 +38,13 @@ pub(crate) struct Wire {
     pub(crate) requests: Arc<()>,
     pub(crate) subscriptions: Arc<Subscriptions>,
     driver: AbortHandle,
+}
+
+impl Wire {
+    /// Returns `None` if `INFO` is denied or fails.
+    async fn info(&mut self) -> Option<Info> {
+        redis::cmd("INFO").query_async(&mut self.redis).await.ok().map(Info)
+    }
 }
 
 impl Drop for Wire {
@@ -52,7 +69,9 @@ enum Target {
 impl Dialer {
     pub(crate) fn new(config: RedisConfig) -> Self {
         let target = match config.endpoint.clone() {
-            Endpoint::Tcp { server, tls } => Target::Tcp(RemoteHost::new(server), tls),
+            Endpoint::Tcp { server, tls } => {
+                Target::Tcp(RemoteHost::new(server).with_attempt_delay(ATTEMPT_DELAY), tls)
+            }
             Endpoint::Unix(path) => Target::Unix(path),
         };
         let authenticator = Authenticator::new(config.user.clone(), config.password.clone());
@@ -60,30 +79,59 @@ impl Dialer {
     }
 
     pub(crate) async fn dial(&self) -> Result<Wire> {
-        let deadline = self.timeouts.connect_deadline();
-        let wire = self.authenticator.authenticate(deadline, |login| self.open(login, deadline)).await;
+        let wire = self.authenticator.authenticate(&self.timeouts, |login| self.open(login)).await;
         // No command about a lock was sent.
         wire.map_err(|error| error.without_effect().in_context(format_args!("connecting to {}", self.config.endpoint)))
     }
 
-    async fn open(&self, login: Option<Login>, deadline: Deadline) -> Result<Wire> {
+    /// Returns one address for each distinct primary that the host name leads to, if it has several addresses.
+    pub(crate) async fn primaries(&self) -> Result<Vec<SocketAddr>> {
+        let Target::Tcp(host, tls) = &self.target else { return Ok(Vec::new()) };
+        let addresses = &host.resolve().await?;
+        if addresses.len() == 1 {
+            return Ok(Vec::new());
+        }
+        let tls = TlsClient::load(tls.as_ref(), &host.address().host).await?;
+        let login = self.authenticator.accepted().or_else(|| self.login_without_password());
+        let identify = async |address: SocketAddr| {
+            let info = self.connect(address, tls.as_ref(), login.as_ref()).await.ok()?.info().await?;
+            Some((info.get("run_id").filter(|_| info.get("role") == Some("master"))?.to_owned(), address))
+        };
+        let limit = self.timeouts.request() / 3;
+        let servers = join_all(addresses.iter().map(|address| timeout(limit, identify(*address)))).await;
+        Ok(BTreeMap::from_iter(servers.into_iter().flatten().flatten()).into_values().collect())
+    }
+
+    async fn open(&self, login: Option<Login>) -> Result<Wire> {
+        let deadline = self.timeouts.connect_deadline();
         let login = login.or_else(|| self.login_without_password());
         let login = login.as_ref();
-        match &self.target {
+        let (host, tls) = match &self.target {
+            Target::Tcp(host, tls) => (host, &TlsClient::load(tls.as_ref(), &host.address().host).await?),
             Target::Unix(path) => {
                 let connect = async { self.handshake(UnixStream::connect(path).await.map_err(io_error)?, login).await };
-                deadline.run("the server", connect).await
+                return deadline.run("the server", connect).await;
             }
-            Target::Tcp(host, tls) => {
-                let tls = &TlsClient::load(tls.as_ref(), &host.address().host).await?;
-                let attempt = |address| async move {
-                    let stream = Stream::connect(address, tls.as_ref()).await?;
-                    let status = stream.status();
-                    self.handshake(stream, login).await.map_err(|error| status.tls_failure().unwrap_or(error))
-                };
-                host.connect(deadline, attempt).await
+        };
+        // A server that cannot grant locks is the last resort. It can still be inspected, and reports why it cannot.
+        let last_resort = &Mutex::new(None);
+        let attempt = |address, has_others| async move {
+            let mut wire = self.connect(address, tls.as_ref(), login).await?;
+            let is_unfit = |info: Info| info.get("role") == Some("slave") || info.get("loading") == Some("1");
+            if has_others && wire.info().await.is_some_and(is_unfit) {
+                last_resort.lock().unwrap_or_else(PoisonError::into_inner).replace(wire);
+                return Err(Error::new(ErrorKind::Unavailable, "the server is a replica, or is loading its data"));
             }
-        }
+            Ok(wire)
+        };
+        let wire = host.connect(deadline, attempt).await;
+        wire.or_else(|error| last_resort.lock().unwrap_or_else(PoisonError::into_inner).take().ok_or(error))
+    }
+
+    async fn connect(&self, address: SocketAddr, tls: Option<&TlsClient>, login: Option<&Login>) -> Result<Wire> {
+        let stream = Stream::connect(address, tls).await?;
+        let status = stream.status();
+        self.handshake(stream, login).await.map_err(|error| status.failure().unwrap_or(error))
     }
 
     /// Without a password, the client crate would skip authentication and ignore the user.

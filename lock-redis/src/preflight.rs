@@ -3,7 +3,7 @@ use std::time::Duration;
 
 use lock_core::{Claim, ErrorKind, Finding, Result};
 use lock_net::verification_warning;
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout};
 
 use crate::connection::Connection;
 use crate::server::Server;
@@ -29,11 +29,12 @@ impl Server {
         let claim = Claim::on_trial();
         let unused_key = self.keys().lock(&Claim::on_trial().name).to_string();
         let probe_commands = || probes::commands(&connection, &unused_key);
-        let (info, trial, notification, mut commands) = tokio::join!(
+        let (info, trial, notification, mut commands, addresses) = tokio::join!(
             connection.info(None),
             try_out(&claim),
             probes::notification(&connection, &unused_key, &self.config().prefix),
             async { if is_quick { None } else { Some(probe_commands().await) } },
+            async { if is_quick { None } else { self.check_addresses().await } },
         );
         let mut findings = match info {
             Ok(info) => settings::findings(&info, self.config().is_eviction_allowed),
@@ -56,7 +57,22 @@ impl Server {
         findings.extend(commands.map(probes::Failures::into_finding));
         findings.push(notification);
         findings.extend(verification_warning(self.config().tls()));
+        findings.extend(addresses);
         findings
+    }
+
+    /// Warns if the host name leads to several primaries.
+    async fn check_addresses(&self) -> Option<Finding> {
+        let primaries = timeout(self.dialer.timeouts.request() / 2, self.dialer.primaries()).await.ok()?.ok()?;
+        let addresses = Vec::from_iter(primaries.iter().map(ToString::to_string)).join(", ");
+        (primaries.len() > 1).then(|| {
+            Finding::warning(
+                "addresses",
+                format!("the host name leads to different primaries: {addresses}"),
+                "clients that connect to different ones can hold the same lock concurrently",
+                "use a name or an address of one server",
+            )
+        })
     }
 
     /// Fails if the preflight would refuse the server's current settings, such as its role or its eviction policy.

@@ -16,7 +16,7 @@ use crate::script::{Script, Word};
 /// The server as a backend sees it: one connection, which is opened for the first request, and again when it broke or
 /// fell silent.
 pub struct Server {
-    dialer: Arc<Dialer>,
+    pub(crate) dialer: Arc<Dialer>,
     keys: Keys,
     dialed: Mutex<Option<Dialed>>,
 }

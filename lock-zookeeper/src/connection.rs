@@ -6,11 +6,12 @@
 use std::cell::Cell;
 use std::future::{pending, poll_fn};
 use std::pin::pin;
+use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use lock_core::BootTime;
 use spawns_core::{Spawn, Task};
-use tokio::time::timeout;
+use tokio::time::{Instant, sleep_until, timeout};
 use tokio_util::sync::{CancellationToken, DropGuard};
 use zookeeper_client::{Client, Error, SessionState};
 
@@ -29,6 +30,8 @@ pub(crate) struct Route {
     pub(crate) endpoint: String,
     /// The client crate's connection timeout.
     pub(crate) timeout: Duration,
+    /// How long requests may go without any response, if `timeout` is too long to detect a dead connection.
+    pub(crate) stall_timeout: Option<Duration>,
 }
 
 /// Dropping it closes its session, unless it is disconnected by then.
@@ -38,6 +41,7 @@ pub(crate) struct Connection {
     pub(crate) route: Route,
     /// A time before the connect request was sent.
     pub(crate) requested_at: BootTime,
+    last_response: Mutex<Instant>,
     disconnected: CancellationToken,
     _dropped: DropGuard,
 }
@@ -68,7 +72,8 @@ impl Connection {
         let disconnected = CancellationToken::new();
         let dropped = CancellationToken::new();
         tokio::spawn(drive(task, client.clone(), disconnected.clone(), dropped.clone()));
-        Ok(Self { client, route, requested_at, disconnected, _dropped: dropped.drop_guard() })
+        let last_response = Mutex::new(Instant::now());
+        Ok(Self { client, route, requested_at, last_response, disconnected, _dropped: dropped.drop_guard() })
     }
 
     /// Returns the session timeout that the server granted.
@@ -99,9 +104,30 @@ impl Connection {
     pub(crate) async fn response<T>(&self, request: impl Future<Output = Result<T, Error>>) -> Result<T, Error> {
         tokio::select! {
             biased;
-            response = request => response,
+            response = request => {
+                *self.last_response() = Instant::now();
+                response
+            }
             () = self.disconnected.cancelled() => Err(Error::ConnectionLoss),
+            () = self.stalled() => {
+                self.disconnected.cancel();
+                Err(Error::ConnectionLoss)
+            }
         }
+    }
+
+    /// Resolves when nothing has been received for the route's stall timeout, counted from now at the earliest.
+    async fn stalled(&self) {
+        let Some(limit) = self.route.stall_timeout else { return pending().await };
+        let mut since = Instant::now();
+        while since.elapsed() < limit {
+            sleep_until(since + limit).await;
+            since = since.max(*self.last_response());
+        }
+    }
+
+    fn last_response(&self) -> MutexGuard<'_, Instant> {
+        self.last_response.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Immediately sends a write that changes nothing. If it succeeds, later reads see every write that completed

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use lock_core::{Clock, Error, ErrorKind, Result, Secret, Timeouts, read_files};
 use lock_net::{Login, RemoteHost, first_success, is_connection_reset};
-use tokio::time::{Instant, timeout};
+use tokio::time::{Instant, sleep, timeout};
 use zookeeper_client::{Acls, Client, Connector, SaslOptions, SessionInfo};
 
 use crate::config::{Access, Acl};
@@ -19,8 +19,8 @@ use crate::tls;
 /// grows with `op_timeout`.
 const CONNECTION_TIMEOUT: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(3));
 
-/// A DNS lookup that takes longer does not fit into the connection timeout.
-const SLOW_LOOKUP: Duration = Duration::from_millis(500);
+/// When a pending connect is joined by one that may take the whole `connect_timeout`.
+const LONG_ATTEMPT_DELAY: Duration = Duration::from_secs(1);
 
 /// The settings of one session's connections. Not `Debug`: the connector would print the SASL password.
 #[derive(Clone)]
@@ -95,36 +95,55 @@ impl Dialer {
         Connection::establish(Box::pin(connector.connect(&endpoint)), route, self.clock.now()).await
     }
 
-    /// Connects to any address of a server.
+    /// Connects to any address of a server, and retries for as long as it is unresponsive.
+    ///
+    /// The client crate has one timeout for connecting and for detecting a dead connection. Short attempts recover
+    /// quickly from a stuck one, and a long attempt beside them gets through slow DNS or a slow handshake.
     pub(crate) async fn open(&self, host: &RemoteHost, server: usize, wanted: Duration) -> Result<Connection, Failure> {
-        if self.access.tls.is_some() {
-            return self.open_by_name(host, server, wanted).await;
+        let short = async {
+            loop {
+                match self.attempt(host, server, wanted, self.connection_timeout).await {
+                    Err(Failure::Unresponsive) => {}
+                    result => return result,
+                }
+            }
+        };
+        let long = async {
+            sleep(LONG_ATTEMPT_DELAY).await;
+            // The client crate ignores a longer timeout than this.
+            self.attempt(host, server, wanted, self.connect_timeout.min(wanted * 3 / 5)).await
+        };
+        tokio::select! {
+            biased;
+            result = short => result,
+            Ok(connection) = long, if self.connect_timeout > self.connection_timeout => Ok(connection),
+        }
+    }
+
+    async fn attempt(
+        &self,
+        host: &RemoteHost,
+        server: usize,
+        wanted: Duration,
+        timeout: Duration,
+    ) -> Result<Connection, Failure> {
+        let stall_timeout = (timeout > self.connection_timeout).then_some(self.connection_timeout);
+        let route = |endpoint: String| Route { server, endpoint, timeout, stall_timeout };
+        let has_tls = self.access.tls.is_some();
+        // The client crate verifies the certificate against the name that it connects to, so it has to resolve it.
+        if has_tls
+            && let Some(connection) = self.try_route(route(format!("tcp+tls://{}", host.address())), wanted).await?
+        {
+            return Ok(connection);
         }
         let addresses = host.resolve().await.map_err(|error| Failure::Unreachable(error.to_string()))?;
         let attempts = addresses.into_iter().map(|address| async move {
-            let route = Route { server, endpoint: format!("tcp://{address}"), timeout: self.connection_timeout };
-            match self.try_route(route, wanted).await? {
-                Some(connection) => Ok(connection),
-                None => Err(self.diagnose(host, address).await),
+            if !has_tls && let Some(connection) = self.try_route(route(format!("tcp://{address}")), wanted).await? {
+                return Ok(connection);
             }
+            Err(self.diagnose(host, address).await)
         });
         first_success(attempts.collect(), RemoteHost::ATTEMPT_DELAY).await.map_err(Failure::most_informative)
-    }
-
-    /// The client crate verifies the certificate against the name that it connects to, so it has to resolve that name
-    /// itself, within its connection timeout.
-    async fn open_by_name(&self, host: &RemoteHost, server: usize, wanted: Duration) -> Result<Connection, Failure> {
-        let is_slow = timeout(SLOW_LOOKUP, host.resolve()).await.is_err() || host.lookup_time() > SLOW_LOOKUP;
-        let timeout = self.connection_timeout.max(if is_slow { self.connect_timeout } else { Duration::ZERO });
-        let route = Route { server, endpoint: format!("tcp+tls://{}", host.address()), timeout };
-        if let Some(connection) = self.try_route(route, wanted).await? {
-            return Ok(connection);
-        }
-        let mut failures = Vec::new();
-        for address in host.resolve().await.map_err(|error| Failure::Unreachable(error.to_string()))? {
-            failures.push(self.diagnose(host, address).await);
-        }
-        Err(Failure::most_informative(failures))
     }
 
     /// Returns `None` for a failure whose cause the client crate does not report.

@@ -70,7 +70,7 @@ impl Ensemble {
                 Dialer::new(Arc::clone(&self.access), login, self.timeouts.get(), self.clock.clone(), wanted).await?;
             Ok((dialer.clone(), connect(dialer).await?))
         };
-        self.authenticator.authenticate(self.timeouts.connect_deadline(), attempt).await
+        self.authenticator.authenticate(&self.timeouts, attempt).await
     }
 
     /// Opens a session with the `wanted` timeout, or with the longest one that every reachable server grants.

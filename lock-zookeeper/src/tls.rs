@@ -52,5 +52,5 @@ pub(crate) async fn diagnose(address: SocketAddr, host: &str, tls: Option<&Tls>)
         // With TLS 1.3, the server rejects a client certificate one round trip after the handshake.
         let _ = timeout(started.elapsed() * 2, stream.read_u8()).await;
     }
-    stream.status().tls_failure().map_or(Ok(()), Err)
+    stream.status().failure().map_or(Ok(()), Err)
 }

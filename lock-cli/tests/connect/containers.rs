@@ -2,6 +2,7 @@
 use std::process::Stdio;
 use std::{env, fs};
 
+use lock_core::Clock;
 use rustix::process::Signal;
 use tokio::process::{Child, Command};
 
@@ -71,6 +72,20 @@ pub(crate) async fn a_paused_holder_expires_on_time_in_any_time_namespace() {
     }
 }
 
+pub(crate) async fn a_sweep_spares_fresh_files_of_other_time_namespaces() {
+    let locks = Locks::new();
+    assert_ran(&done(&mut locks.run("first", &[], "echo ran")).await);
+    let boot = fs::read_to_string("/proc/sys/kernel/random/boot_id").unwrap();
+    let now = Clock::system().now().since_boot().as_secs();
+    let files = [(now, ""), (now + 9000, ".offset9000000000000"), (now, ".offset9000000000000")]
+        .map(|(seconds, suffix)| locks.path(&format!("locks/.tmp/{}.{seconds}.0{suffix}", boot.trim())));
+    files.iter().for_each(|file| fs::write(file, "").unwrap());
+    // The release of a lock's first token starts a sweep.
+    let mut sweeper = container(&locks, Current, "--time --boottime 100000", ":", &["run", "a", "echo", "ran"]);
+    assert_ran(&done(&mut sweeper).await);
+    assert_eq!(files.map(|file| file.exists()), [true, true, false]);
+}
+
 pub(crate) async fn a_release_reads_the_record_of_a_time_namespace(version: Version) {
     let locks = Locks::new();
     let mut holder = hold(&locks, Current, "--time --boottime 5000", ":").await;
@@ -93,7 +108,7 @@ pub(crate) async fn a_reboot_frees_the_lock_of_a_renamed_container() {
     let holder = hold(&locks, Current, NAMESPACES, &format!("{}; {earlier_boot}", named("old"))).await;
     let next = || container(&locks, Current, NAMESPACES, &named("new"), &["run", "-n", "a", "echo", "ran"]);
     // A live holder with a faked boot id keeps its lock.
-    assert_failed(&done(&mut next()).await, 77, "another machine");
+    assert_failed(&done(&mut next()).await, 75, "is held by");
     send(Signal::KILL, below(pid(&holder))[0]);
     finished(holder).await;
     assert_ran(&done(&mut next()).await);

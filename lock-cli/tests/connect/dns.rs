@@ -5,14 +5,13 @@ use std::time::Duration;
 
 use lock_lab::Relay;
 use tempfile::TempDir;
-use tokio::io::copy_bidirectional;
-use tokio::net::{TcpListener, TcpStream};
-use tokio::process::Command;
+use tokio::net::TcpListener;
+use tokio::process::{Child, Command};
 use tokio::task::JoinSet;
 use tokio::time::sleep;
 
 use crate::deployment::Kind;
-use crate::service::{Certificate, Service, assert_ran};
+use crate::service::{self, Certificate, Service, assert_ran};
 use crate::support::{Locks, Output, done, finished};
 
 const NAME: &str = "locks.test";
@@ -59,14 +58,7 @@ async fn listen(service: &Service, ip: &str) -> Vec<TcpListener> {
 async fn forward(service: &Service, ip: &str, targets: &Service) -> JoinSet<()> {
     let mut tasks = JoinSet::new();
     for (listener, target) in listen(service, ip).await.into_iter().zip(targets.relays.iter().map(Relay::address)) {
-        tasks.spawn(async move {
-            let mut connections = JoinSet::new();
-            while let Ok((mut client, _)) = listener.accept().await {
-                connections.spawn(async move {
-                    copy_bidirectional(&mut client, &mut TcpStream::connect(target).await?).await
-                });
-            }
-        });
+        tasks.spawn(service::forward(listener, target, Duration::ZERO));
     }
     tasks
 }
@@ -104,13 +96,59 @@ pub(crate) async fn a_holder_follows_a_change_of_address(kind: Kind) {
     let service = Service::start(kind).await;
     let old_address = forward(&service, "127.0.0.2", &service).await;
     let dns = Dns::new(0, "127.0.0.2").await;
-    let mut holder = dns.lockctl(&service, "", &["run", "--ttl", "5s", "a", "-c", "echo held; cat"]);
-    let mut holder = holder.stdin(Stdio::piped()).spawn().unwrap();
-    Output::of(&mut holder).line().await;
+    let holder = hold(&dns, &service, "").await;
     dns.set(0, "127.0.0.1");
     drop(old_address);
+    assert_outlives_its_ttl(holder).await;
+}
+
+async fn hold(dns: &Dns, service: &Service, options: &str) -> Child {
+    let mut holder = dns.lockctl(service, options, &["run", "--ttl", "5s", "a", "-c", "echo held; cat"]);
+    let mut holder = holder.stdin(Stdio::piped()).spawn().unwrap();
+    Output::of(&mut holder).line().await;
+    holder
+}
+
+async fn assert_outlives_its_ttl(mut holder: Child) {
     sleep(Duration::from_secs(5)).await;
     drop(holder.stdin.take());
     let done = finished(holder).await;
     assert_eq!((done.status, done.stderr.as_str()), (Some(0), ""));
+}
+
+fn send(service: &Service, command: &str) {
+    let mut redis = redis::Client::open(format!("redis://{}", service.servers[0].address())).unwrap();
+    redis::Cmd::new().arg(Vec::from_iter(command.split(' '))).exec(&mut redis).unwrap();
+}
+
+pub(crate) async fn a_replica_is_skipped_and_a_second_primary_reported() {
+    let (service, other) = tokio::join!(Service::start(Kind::Redis), Service::start(Kind::Redis));
+    let _other = forward(&service, "127.0.0.2", &other).await;
+    let _same = forward(&service, "127.0.0.3", &service).await;
+    let dns = Dns::new(0, "127.0.0.2 127.0.0.1 127.0.0.3").await;
+    let doctor = async || done(&mut dns.lockctl(&service, "", &["doctor"])).await;
+    let found = doctor().await;
+    assert!(found.status == Some(1) && found.stdout.contains("different primaries"), "{found:?}");
+
+    send(&other, &format!("REPLICAOF 127.0.0.1 {}", service.servers[0].address().port()));
+    dns.assert_runs(&service, "").await;
+    assert_eq!(doctor().await.status, Some(0));
+    // Without a primary, the replica can still be read.
+    dns.set(0, "127.0.0.2 127.0.0.4");
+    let inspected = done(&mut dns.lockctl(&service, "", &["inspect", "a"])).await;
+    assert!(inspected.status == Some(0) || inspected.stderr.contains("LOADING"), "{inspected:?}");
+}
+
+pub(crate) async fn a_rotation_does_not_wait_for_a_bad_address() {
+    let service = Service::start(Kind::Redis).await;
+    let file = service.servers[0].directory().join("password");
+    fs::write(&file, "first").unwrap();
+    send(&service, "CONFIG SET requirepass first");
+    let _unresponsive = listen(&service, "127.0.0.2").await;
+    let dns = Dns::new(0, "127.0.0.2 127.0.0.1").await;
+    let options = format!("?password_file={}", file.display());
+    let holder = hold(&dns, &service, &options).await;
+    fs::write(&file, "second").unwrap();
+    service.each_relay(Relay::reset);
+    assert_outlives_its_ttl(holder).await;
 }

@@ -35,6 +35,8 @@ fn main() -> ExitCode {
         tls::invalid_options_are_refused,
     ];
     let on_redis = tests![
+        dns::a_replica_is_skipped_and_a_second_primary_reported,
+        dns::a_rotation_does_not_wait_for_a_bad_address,
         timeouts::a_write_pause_is_not_a_dead_connection,
         tls::ssl_cert_reqs_has_the_spellings_of_redis_py,
         wait::a_permanent_error_is_not_retried,
@@ -49,6 +51,7 @@ fn main() -> ExitCode {
         let current = tests![
             containers::a_paused_holder_expires_on_time_in_any_time_namespace,
             containers::a_reboot_frees_the_lock_of_a_renamed_container,
+            containers::a_sweep_spares_fresh_files_of_other_time_namespaces,
             containers::process_1_reaps_orphans,
         ];
         groups.push(needing(None, current, []));
@@ -72,6 +75,7 @@ fn main() -> ExitCode {
     on_backends!(Redis, Redlock, Etcd => tls::a_self_signed_certificate_is_trusted);
     on_backends!(Redis, Redlock, Etcd => tls::the_name_can_be_overridden_or_ignored);
     on_backends!(Redis, Redlock, Etcd => dns::a_bad_address_is_skipped_with_tls);
+    on_backends!(Redis, Etcd => tls::a_plain_url_for_a_tls_port_gets_a_hint);
     on_backends![
         credentials::a_provider_is_called_for_each_connection,
         credentials::a_waiter_survives_a_lagging_password_file,
@@ -80,6 +84,7 @@ fn main() -> ExitCode {
         dns::a_slow_lookup_fits_the_default_timeouts,
         timeouts::a_dead_connection_is_replaced_despite_long_timeouts,
         timeouts::a_long_op_timeout_outlasts_a_stall,
+        timeouts::a_slow_handshake_may_take_the_connect_timeout,
         timeouts::connect_timeout_limits_connecting,
         timeouts::defaults_work_over_tls_at_300_ms,
         tls::errors_are_sentences,

@@ -1,5 +1,6 @@
 //! A lock service of any network backend, behind relays.
 use std::fs;
+use std::net::SocketAddr;
 use std::time::Duration;
 
 use lock_config::LockConfig;
@@ -7,7 +8,11 @@ use lock_core::LockClient;
 use lock_lab::{Direction, Flow, Port, Relay, Server, Setup, etcd, redis, zookeeper};
 use serde_json::Value;
 use tempfile::TempDir;
+use tokio::io::copy_bidirectional;
+use tokio::net::{TcpListener, TcpStream};
 use tokio::process::Command;
+use tokio::task::JoinSet;
+use tokio::time::sleep;
 
 use crate::deployment::Kind;
 use crate::support::{Done, Locks, done};
@@ -110,6 +115,17 @@ impl Service {
         for direction in [Direction::ToServer, Direction::ToClient] {
             self.each_relay(|relay| relay.set(direction, Flow::Delay(time / 2)));
         }
+    }
+}
+
+/// Forwards each connection to `target`, after holding it for `delay`.
+pub(crate) async fn forward(listener: TcpListener, target: SocketAddr, delay: Duration) {
+    let mut connections = JoinSet::new();
+    while let Ok((mut client, _)) = listener.accept().await {
+        connections.spawn(async move {
+            sleep(delay).await;
+            copy_bidirectional(&mut client, &mut TcpStream::connect(target).await?).await
+        });
     }
 }
 

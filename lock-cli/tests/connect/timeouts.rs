@@ -4,10 +4,12 @@ use std::time::Duration;
 use lock_core::Release;
 use lock_lab::Relay;
 use serde_json::json;
+use tokio::net::TcpListener;
+use tokio::task::JoinSet;
 use tokio::time::sleep;
 
 use crate::deployment::Kind;
-use crate::service::{Certificate, Service, assert_failed, assert_ran};
+use crate::service::{Certificate, Service, assert_failed, assert_ran, forward};
 use crate::support::{Locks, PATIENCE, done, within};
 
 /// Longer than the default `op_timeout`.
@@ -30,6 +32,23 @@ pub(crate) async fn a_long_op_timeout_outlasts_a_stall(kind: Kind) {
     });
     assert_ran(&connected);
     assert!(guard.unwrap().is_some());
+}
+
+/// Each connection needs longer than ZooKeeper's limit for a dead connection, which still applies afterwards.
+pub(crate) async fn a_slow_handshake_may_take_the_connect_timeout(kind: Kind) {
+    let service = Service::start(kind).await;
+    let mut gates = JoinSet::new();
+    let mut hosts = Vec::new();
+    for target in service.relays.iter().map(Relay::address) {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        hosts.push(listener.local_addr().unwrap().to_string());
+        gates.spawn(forward(listener, target, Duration::from_secs(2)));
+    }
+    let url = format!("{}://{}?connect_timeout=1h", kind.scheme(), hosts.join(","));
+    let locks = lock_config::LockConfig::from(&url).builder().unwrap().ttl(Duration::from_secs(6)).build();
+    within(PATIENCE, locks.lock("a").acquire()).await.unwrap().release().await.unwrap();
+    service.each_relay(Relay::forget);
+    assert!(within(PATIENCE, locks.lock("b").acquire()).await.unwrap().is_held());
 }
 
 pub(crate) async fn connect_timeout_limits_connecting(kind: Kind) {

@@ -4,7 +4,7 @@ use lock_core::ErrorKind;
 
 use crate::deployment::Kind;
 use crate::service::{Certificate, Security, Service, assert_failed, assert_ran};
-use crate::support::Locks;
+use crate::support::{Locks, done};
 
 pub(crate) async fn a_self_signed_certificate_is_trusted(kind: Kind) {
     for extensions in [&["subjectAltName=IP:127.0.0.1"][..], &[]] {
@@ -65,6 +65,13 @@ pub(crate) async fn errors_are_sentences(kind: Kind) {
         assert_failed(&done, status, message);
         assert!(!done.stderr.contains("Error(") && !done.stderr.contains("BadCertificate"), "{done:?}");
     }
+}
+
+pub(crate) async fn a_plain_url_for_a_tls_port_gets_a_hint(kind: Kind) {
+    let certificate = Certificate::self_signed(&[]).await;
+    let service = Service::with_tls(kind, &certificate).await;
+    let locks = Locks::at(service.url("").replace("s://", "://"));
+    assert_failed(&done(&mut locks.run("a", &[], "true")).await, 69, "requires TLS");
 }
 
 pub(crate) async fn zookeeper_explains_what_its_client_cannot_do() {

@@ -46,7 +46,7 @@ impl Lock {
         self
     }
 
-    /// Lets the first request outlast the [`wait`](Self::wait), so that a short wait acquires whatever a zero wait does.
+    /// Lets the first request outlast the [`wait`](Self::wait), so that a short wait is never worse than none.
     #[doc(hidden)]
     pub fn finish_first_attempt(mut self) -> Self {
         self.options.finishes_first_attempt = true;

@@ -5,9 +5,6 @@ use lock_core::internal::{URL_LIMIT, truncate};
 use lock_core::{Error, ErrorKind};
 use rustls::{AlertDescription as Alert, CertificateError as Invalid};
 
-const INCOMPATIBLE: &str = "the server requires a client certificate (cert= and key=), or supports none of this \
-    client's ciphers in TLS 1.2 and 1.3";
-
 /// Returns the failure that an error of a TLS stream contains, if it is about TLS.
 pub(crate) fn tls_failure(error: &io::Error) -> Option<Error> {
     let cause = error.get_ref()?.downcast_ref::<rustls::Error>()?;
@@ -29,7 +26,9 @@ pub(crate) fn tls_failure(error: &io::Error) -> Option<Error> {
         rustls::Error::AlertReceived(Alert::UnrecognisedName) => {
             "the server has no certificate for this host name".to_owned()
         }
-        rustls::Error::AlertReceived(Alert::HandshakeFailure | Alert::InsufficientSecurity) => INCOMPATIBLE.to_owned(),
+        rustls::Error::AlertReceived(Alert::HandshakeFailure | Alert::InsufficientSecurity) => {
+            "the server supports none of this client's algorithms, or requires a client certificate".to_owned()
+        }
         rustls::Error::AlertReceived(Alert::ProtocolVersion) | rustls::Error::PeerIncompatible(_) => {
             "the server does not support TLS 1.2 or 1.3 with this client's ciphers".to_owned()
         }
@@ -68,9 +67,10 @@ fn defect(invalid: &Invalid) -> String {
 
 /// `presented` has entries such as `DnsName("db")` and `IpAddress(10.0.0.1)`.
 fn name_mismatch(expected: &str, presented: &[String]) -> String {
-    let names = presented.iter().filter_map(|name| Some(name.split_once('(')?.1.trim_matches(['"', ')'])));
+    let hosts = presented.iter().filter(|name| name.starts_with("DnsName") || name.starts_with("IpAddress"));
+    let names = hosts.filter_map(|name| Some(name.split_once('(')?.1.trim_matches(['"', ')'])));
     match truncate(&Vec::from_iter(names).join(", "), URL_LIMIT) {
-        names if names.is_empty() => format!("has no subjectAltName; reissue it with one for {expected}"),
+        names if names.is_empty() => format!("names no host; reissue it with a subjectAltName for {expected}"),
         names => format!(
             "is valid for {names}, not for {expected}; use such a name as the host, or as tls_server_name= (not for \
              ZooKeeper)"

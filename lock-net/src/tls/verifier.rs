@@ -7,9 +7,14 @@ use rustls::crypto::{WebPkiSupportedAlgorithms, verify_tls12_signature, verify_t
 use rustls::pki_types::{CertificateDer, ServerName, SignatureVerificationAlgorithm, UnixTime};
 use rustls::server::ParsedCertificate;
 use rustls::{CertificateError, DigitallySignedStruct, Error, RootCertStore, SignatureScheme};
+use x509_cert::Version;
+use x509_cert::certificate::{CertificateInner, Raw};
 use x509_cert::der::Decode;
-use x509_cert::ext::pkix::SubjectAltName;
-use x509_cert::{Certificate, Version};
+use x509_cert::der::oid::db::rfc5280::ID_KP_SERVER_AUTH;
+use x509_cert::ext::pkix::{ExtendedKeyUsage, SubjectAltName};
+
+/// The lenient profile accepts what OpenSSL does, such as a serial number of more than 20 bytes.
+type Certificate = CertificateInner<Raw>;
 
 /// The verification of rustls, extended by pinning.
 ///
@@ -56,7 +61,7 @@ impl Verifier {
     }
 }
 
-/// Checks the validity period, and the name if the certificate has alternative names.
+/// Checks the validity period, and the purpose and the name if the certificate restricts them.
 fn verify_pinned(
     certificate: &Certificate,
     der: &CertificateDer<'_>,
@@ -69,6 +74,10 @@ fn verify_pinned(
     }
     if now.as_secs() > contents.validity().not_after.to_unix_duration().as_secs() {
         return Err(CertificateError::Expired.into());
+    }
+    let usage = contents.get_extension::<ExtendedKeyUsage>().map_err(|_| CertificateError::BadEncoding)?;
+    if usage.is_some_and(|(_, usage)| !usage.0.contains(&ID_KP_SERVER_AUTH)) {
+        return Err(CertificateError::InvalidPurpose.into());
     }
     match contents.get_extension::<SubjectAltName>() {
         Ok(None) => Ok(()),
