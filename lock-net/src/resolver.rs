@@ -1,12 +1,16 @@
 //! DNS lookups through the system's resolver.
 use std::net::{IpAddr, SocketAddr};
 use std::sync::{Mutex, PoisonError};
+use std::time::Duration;
 
 use futures_util::FutureExt;
-use futures_util::future::{BoxFuture, Shared};
+use futures_util::future::{BoxFuture, Shared, select_all};
 use lock_core::{Address, Error, ErrorKind, Result};
 use tokio::net::lookup_host;
-use tokio::time::Instant;
+use tokio::time::{Instant, sleep};
+
+/// When a pending query is repeated, in seconds. The system's resolver waits for 5 s before it resends a lost packet.
+const RETRIES: [u64; 4] = [1, 2, 3, 4];
 
 /// Resolves one host name.
 ///
@@ -49,7 +53,10 @@ impl Resolver {
 
 async fn look_up(Address { host, port }: Address) -> Resolved {
     let started = Instant::now();
-    let addresses = match lookup_host((host.as_str(), port)).await.map(Vec::from_iter) {
+    let query = || lookup_host((host.as_str(), port));
+    let retries = RETRIES.map(|delay| sleep(Duration::from_secs(delay)).then(|()| query()).boxed());
+    let (result, ..) = select_all([query().boxed()].into_iter().chain(retries)).await;
+    let addresses = match result.map(Vec::from_iter) {
         Ok(addresses) if addresses.is_empty() => Err(Error::new(ErrorKind::Unavailable, "the host has no address")),
         Ok(addresses) => Ok(addresses),
         Err(error) => Err(Error::new(ErrorKind::Unavailable, error.to_string()).with_source(error)),

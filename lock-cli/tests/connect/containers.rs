@@ -32,7 +32,7 @@ fn container(locks: &Locks, version: Version, namespaces: &str, first: &str, arg
 
 /// Starts a holder of lock "a", which ends when its standard input is closed.
 async fn hold(locks: &Locks, version: Version, namespaces: &str, first: &str) -> Child {
-    let args = ["run", "--ttl", "3s", "a", "sh", "-c", "echo held; cat"];
+    let args = ["run", "--ttl", "3s", "a", "sh", "-c", "echo held; exec cat"];
     let mut holder = container(locks, version, namespaces, first, &args).spawn().unwrap();
     Output::of(&mut holder).line().await;
     holder

@@ -74,6 +74,12 @@ pub(crate) async fn a_slow_lookup_fits_the_default_timeouts(kind: Kind) {
     assert_eq!(listed.status, Some(0), "{listed:?}");
 }
 
+pub(crate) async fn a_lost_query_is_repeated(kind: Kind) {
+    let service = Service::start(kind).await;
+    let dns = Dns::new(0, "127.0.0.1").await;
+    assert_ran(&done(dns.lockctl(&service, "", &["run", "-n", "a", "echo", "ran"]).env("TEST_DNS_LOSS", "")).await);
+}
+
 pub(crate) async fn a_bad_address_is_skipped(kind: Kind) {
     let service = Service::start(kind).await;
     let _unresponsive = listen(&service, "127.0.0.2").await;

@@ -81,6 +81,7 @@ fn main() -> ExitCode {
         credentials::a_waiter_survives_a_lagging_password_file,
         dns::a_bad_address_is_skipped,
         dns::a_holder_follows_a_change_of_address,
+        dns::a_lost_query_is_repeated,
         dns::a_slow_lookup_fits_the_default_timeouts,
         timeouts::a_dead_connection_is_replaced_despite_long_timeouts,
         timeouts::a_long_op_timeout_outlasts_a_stall,

@@ -1,8 +1,9 @@
 /* Preloaded into lockctl. Resolves "locks.test" by the file that TEST_DNS names: a delay in milliseconds, and then the
- * addresses in order. */
+ * addresses in order. With TEST_DNS_LOSS set, the first lookup never returns. */
 #define _GNU_SOURCE
 #include <dlfcn.h>
 #include <netdb.h>
+#include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -17,6 +18,10 @@ int getaddrinfo(const char *name, const char *service, const struct addrinfo *hi
     *result = NULL;
     if (file == NULL) {
         return EAI_NONAME;
+    }
+    static atomic_flag has_lost = ATOMIC_FLAG_INIT;
+    if (getenv("TEST_DNS_LOSS") != NULL && !atomic_flag_test_and_set(&has_lost)) {
+        sleep(3600);
     }
     if (fscanf(file, "%u", &delay) == 1) {
         usleep(delay * 1000);
