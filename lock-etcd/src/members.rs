@@ -25,8 +25,7 @@ pub(crate) const PATIENCE: Duration = Duration::from_millis(500);
 const LONG_PATIENCE: Duration = Duration::from_secs(1);
 
 /// How long to wait after all servers have been asked and none could answer. It doubles up to [`PATIENCE`] if they are
-/// overloaded. If a connection broke, the next one may soon work, or may tell what is wrong: a server that wants
-/// another certificate rarely gets to say so.
+/// overloaded. If a connection broke, the next one may soon work.
 const PAUSE: Duration = Duration::from_millis(50);
 
 /// The servers of the cluster. Each of them can answer for all.

@@ -1,4 +1,4 @@
-//! Connection settings, and a single attempt to connect to one server.
+//! Connection settings, and how to connect to one server.
 use std::fmt;
 use std::net::SocketAddr;
 use std::sync::Arc;
