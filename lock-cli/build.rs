@@ -1,13 +1,14 @@
-//! Lets lockctl start faster: a run takes two starts, and flock(1) is done in two milliseconds.
+//! Rejects unsupported platforms, and links lockctl so that it starts faster.
 
 use std::env;
 
 fn main() {
     println!("cargo:rerun-if-changed=build.rs");
-    // Other C libraries are linked in other ways.
-    let is_glibc = ["CARGO_CFG_TARGET_OS", "CARGO_CFG_TARGET_ENV"].map(|name| env::var(name).unwrap_or_default());
-    if is_glibc == ["linux", "gnu"] {
-        // What a panic needs comes with each C compiler, also to be linked statically. So there is one library less to load.
+    let target = |name: &str| env::var(format!("CARGO_CFG_TARGET_{name}")).unwrap_or_default();
+    if target("OS") != "linux" || target("POINTER_WIDTH") != "64" {
+        println!("cargo::error=lockctl requires 64-bit Linux; on other platforms, use the fencelock library");
+    } else if target("ENV") == "gnu" {
+        // Linking the unwinder statically saves loading libgcc_s, twice in each `lockctl run`.
         println!("cargo:rustc-link-lib=dylib=gcc_eh");
     }
 }

@@ -29,9 +29,6 @@
 //! through a socket, and ends the command with all that it has started before the deadline comes, when the lock is lost, and when
 //! the first process is gone. So the command ends in time even if the first process is stopped, killed or starved.
 
-#[cfg(not(target_os = "linux"))]
-compile_error!("lockctl needs Linux: its watchdog relies on /proc and on a clock that counts the time asleep");
-
 mod args;
 mod commands;
 mod config_file;

@@ -4,35 +4,21 @@ use lock_core::{LockUrl, MemoryBackend, Result};
 
 use crate::Scheme;
 
-/// The schemes of this crate whose feature is off, with the feature.
-pub(crate) const LEFT_OUT: &[(&str, &str)] = &[
-    #[cfg(not(feature = "etcd"))]
-    ("etcd", "etcd"),
-    #[cfg(not(feature = "etcd"))]
-    ("etcds", "etcd"),
-    #[cfg(not(feature = "file"))]
-    ("file", "file"),
-    #[cfg(not(feature = "redis"))]
-    ("redis", "redis"),
-    #[cfg(not(feature = "redis"))]
-    ("rediss", "redis"),
-    #[cfg(not(feature = "redis"))]
-    ("redis+unix", "redis"),
-    #[cfg(not(feature = "redis"))]
-    ("valkey", "redis"),
-    #[cfg(not(feature = "redis"))]
-    ("valkeys", "redis"),
-    #[cfg(not(feature = "redlock"))]
-    ("redlock", "redlock"),
-    #[cfg(not(feature = "redlock"))]
-    ("redlocks", "redlock"),
-    #[cfg(not(feature = "zookeeper"))]
-    ("zookeeper", "zookeeper"),
-    #[cfg(not(feature = "zookeeper"))]
-    ("zookeepers", "zookeeper"),
-    #[cfg(not(feature = "zookeeper"))]
-    ("zk", "zookeeper"),
-];
+/// Returns why a scheme of this crate is not in the build.
+pub(crate) fn reason_for_absence(scheme: &str) -> Option<String> {
+    let (feature, is_enabled) = match scheme {
+        "file" if !cfg!(all(target_os = "linux", target_pointer_width = "64")) => {
+            return Some("file locks require 64-bit Linux".to_owned());
+        }
+        "file" => ("file", cfg!(feature = "file")),
+        "redis" | "rediss" | "redis+unix" | "valkey" | "valkeys" => ("redis", cfg!(feature = "redis-base")),
+        "redlock" | "redlocks" => ("redlock", cfg!(feature = "redlock-base")),
+        "etcd" | "etcds" => ("etcd", cfg!(feature = "etcd-base")),
+        "zookeeper" | "zookeepers" | "zk" => ("zookeeper", cfg!(feature = "zookeeper-base")),
+        _ => return None,
+    };
+    (!is_enabled).then(|| format!("enable the Cargo feature \"{feature}\""))
+}
 
 /// The aliases that yield to an alias of an added scheme, since released programs were free to use them.
 pub(crate) const WEAK_ALIASES: [&str; 3] = ["valkey", "valkeys", "zk"];
@@ -60,30 +46,30 @@ impl PathKind {
 /// The schemes of this crate whose feature is on.
 pub(crate) fn schemes() -> Vec<Scheme> {
     vec![
-        #[cfg(feature = "file")]
+        #[cfg(all(feature = "file", target_os = "linux", target_pointer_width = "64"))]
         Scheme::new("file", file)
             .with_about("a directory of this host: excludes its processes")
             // A user without a home has no default directory, and can still be told what it promises.
             .with_example("file:/var/lib/lockctl"),
-        #[cfg(feature = "redis")]
+        #[cfg(feature = "redis-base")]
         Scheme::new("redis", redis)
             .with_timeout_options()
             .with_aliases(["rediss", "redis+unix", "valkey", "valkeys"])
             .with_about("one Redis or Valkey: excludes all that reach it")
             .with_example("redis://localhost"),
-        #[cfg(feature = "redlock")]
+        #[cfg(feature = "redlock-base")]
         Scheme::new("redlock", redlock)
             .with_timeout_options()
             .with_aliases(["redlocks"])
             .with_about("independent Redis servers of which a majority decides: excludes all that reach them")
             .with_example("redlock://one,two,three"),
-        #[cfg(feature = "etcd")]
+        #[cfg(feature = "etcd-base")]
         Scheme::new("etcd", etcd)
             .with_timeout_options()
             .with_aliases(["etcds"])
             .with_about("an etcd cluster: excludes all that reach it, and serves them in order")
             .with_example("etcd://one,two,three"),
-        #[cfg(feature = "zookeeper")]
+        #[cfg(feature = "zookeeper-base")]
         Scheme::new("zookeeper", zookeeper)
             .with_timeout_options()
             .with_aliases(["zookeepers", "zk"])
@@ -93,27 +79,27 @@ pub(crate) fn schemes() -> Vec<Scheme> {
     ]
 }
 
-#[cfg(feature = "file")]
+#[cfg(all(feature = "file", target_os = "linux", target_pointer_width = "64"))]
 fn file(url: &LockUrl) -> Result<lock_file::FileBackend> {
     Ok(lock_file::FileBackend::new(lock_file::FileConfig::from_url(url)?))
 }
 
-#[cfg(feature = "redis")]
+#[cfg(feature = "redis-base")]
 fn redis(url: &LockUrl) -> Result<lock_redis::RedisBackend> {
     Ok(lock_redis::RedisBackend::new(lock_redis::RedisConfig::from_url(url)?))
 }
 
-#[cfg(feature = "redlock")]
+#[cfg(feature = "redlock-base")]
 fn redlock(url: &LockUrl) -> Result<lock_redlock::RedlockBackend> {
     Ok(lock_redlock::RedlockBackend::new(lock_redlock::RedlockConfig::from_url(url)?))
 }
 
-#[cfg(feature = "etcd")]
+#[cfg(feature = "etcd-base")]
 fn etcd(url: &LockUrl) -> Result<lock_etcd::EtcdBackend> {
     Ok(lock_etcd::EtcdBackend::new(lock_etcd::EtcdConfig::from_url(url)?))
 }
 
-#[cfg(feature = "zookeeper")]
+#[cfg(feature = "zookeeper-base")]
 fn zookeeper(url: &LockUrl) -> Result<lock_zookeeper::ZooKeeperBackend> {
     Ok(lock_zookeeper::ZooKeeperBackend::new(lock_zookeeper::ZooKeeperConfig::from_url(url)?))
 }

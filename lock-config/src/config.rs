@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use lock_core::internal::{DurationError, excerpt, parse_duration};
 use lock_core::{CredentialsProvider, Error, ErrorKind, FencingToken, LockClient, LockClientBuilder, LockUrl, Result};
-use serde::{Deserialize, Deserializer};
+use serde_core::{Deserialize, Deserializer};
 
 use crate::Schemes;
 use crate::requirement::Requirement;

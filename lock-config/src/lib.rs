@@ -24,7 +24,9 @@
 //! | `zookeeper:`, `zookeepers:`, `zk:` | `zookeeper`, on by default | all that reach one ZooKeeper ensemble |
 //! | `memory:` | none | the tasks of one process: for tests |
 //!
-//! To build the feature `etcd` takes protoc, on Debian the packages `protobuf-compiler` and `libprotobuf-dev`.
+//! Building `etcd` requires `protoc`, and `file:` requires 64-bit Linux. The features of the network backends include
+//! TLS on aws-lc-rs. `redis-base`, `redlock-base`, `etcd-base` and `zookeeper-base` omit it, and can be combined with
+//! `tls-ring` or `tls-aws-lc-rs`.
 //!
 //! A program with a backend of its own adds it to a [`Schemes`] and connects through that. There is no global registry: what
 //! a URL can mean is a value that the program passes on.

@@ -106,9 +106,7 @@ impl Schemes {
 
     fn unknown(&self, scheme: &str) -> Error {
         let known = self.iter().flat_map(Scheme::names).collect::<Vec<_>>().join(", ");
-        let left_out = builtin::LEFT_OUT.iter().find(|(left_out, _)| *left_out == scheme);
-        let left_out = left_out.map(|(_, feature)| format!(" (feature {feature:?} of lock-config is off)"));
-        let left_out = left_out.unwrap_or_default();
+        let left_out = builtin::reason_for_absence(scheme).map(|reason| format!(" ({reason})")).unwrap_or_default();
         Error::new(
             ErrorKind::InvalidConfig,
             format!("lock URL: there is no scheme \"{}\"{left_out}; the schemes are {known}", excerpt(scheme)),

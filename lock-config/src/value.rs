@@ -1,7 +1,7 @@
 use std::fmt;
 
 use lock_core::internal::excerpt;
-use serde::de::{Deserialize, Deserializer, Error, MapAccess, SeqAccess, Visitor};
+use serde_core::de::{Deserialize, Deserializer, Error, MapAccess, SeqAccess, Visitor};
 
 /// Whatever a file format has in the place of a lock configuration. It accepts everything; errors are reported later.
 #[derive(Clone)]

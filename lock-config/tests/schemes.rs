@@ -92,12 +92,12 @@ fn what_a_backend_does_not_take_is_refused() {
     assert_eq!(error.to_string(), "memory URL: it takes no path, and here is \"/path\"");
 }
 
-#[cfg(not(any(feature = "file", feature = "redis", feature = "redlock")))]
+#[cfg(not(any(feature = "file", feature = "redis-base", feature = "redlock-base")))]
 #[test]
 fn a_scheme_whose_feature_is_off_is_named_with_the_feature() {
     for (url, feature) in [("file:", "file"), ("rediss://host", "redis"), ("redlocks://a,b,c", "redlock")] {
         let error = Schemes::builtin().builder(url).unwrap_err();
-        assert!(error.to_string().contains(&format!("feature {feature:?} of lock-config is off")), "{error}");
+        assert!(error.to_string().contains(&format!("enable the Cargo feature {feature:?}")), "{error}");
     }
 }
 

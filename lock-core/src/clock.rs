@@ -15,6 +15,9 @@ const JUMP: Duration = Duration::from_millis(20);
 
 /// A moment on the machine's boot-time clock: it goes on while the machine sleeps, and does not depend on the wall
 /// clock.
+///
+/// On Windows it counts from the first use of a [`Clock`] in the process, not from the machine's start. There, the
+/// values of two processes cannot be compared, serialized or not.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct BootTime(Duration);
 
@@ -70,9 +73,15 @@ impl Sub<Duration> for BootTime {
 
 /// The one place where time is read.
 ///
-/// Leases are counted on `CLOCK_BOOTTIME`: [`std::time::Instant`] and tokio's timers stand still while a machine is
-/// suspended (<https://github.com/rust-lang/rust/issues/87906>), but the service's ttl goes on. Only Linux has this
-/// clock. On other systems the monotonic clock is used, and a holder that was suspended learns of its loss late.
+/// Leases are measured on a clock that counts the time in which the machine is suspended, as the service's TTL does.
+/// [`std::time::Instant`] and tokio's timers may stop then (<https://github.com/rust-lang/rust/issues/87906>).
+///
+/// | platform | clock | counts suspend |
+/// | --- | --- | --- |
+/// | Linux, Android, OpenBSD | `CLOCK_BOOTTIME` | yes |
+/// | macOS | `CLOCK_MONOTONIC_RAW` | yes |
+/// | Windows | `QueryPerformanceCounter`, from its first use in the process | yes |
+/// | others | `CLOCK_MONOTONIC` | not guaranteed: after a resume, a holder may notice its loss late |
 ///
 /// If a virtual machine is paused from outside, even this clock may stand still. Then only the fencing token protects.
 #[derive(Clone)]
@@ -86,11 +95,11 @@ pub struct Clock {
 #[derive(Clone, Copy)]
 enum Source {
     System,
-    #[cfg(feature = "test-util")]
+    #[cfg(feature = "_clock-hooks")]
     Tokio(tokio::time::Instant),
 }
 
-#[cfg(feature = "test-util")]
+#[cfg(feature = "_clock-hooks")]
 thread_local! {
     /// By how much clocks that are made or read on this thread are ahead.
     static AHEAD: std::cell::Cell<Duration> = const { std::cell::Cell::new(Duration::ZERO) };
@@ -103,22 +112,22 @@ impl Clock {
     }
 
     /// Tokio's clock, so that a test's paused time is the time of its leases.
-    #[cfg(feature = "test-util")]
+    #[cfg(feature = "_clock-hooks")]
     pub fn tokio() -> Self {
         Self::from_source(Source::Tokio(tokio::time::Instant::now()))
     }
 
     fn from_source(source: Source) -> Self {
-        #[cfg(feature = "test-util")]
+        #[cfg(feature = "_clock-hooks")]
         let ahead = AHEAD.get().as_nanos().try_into().unwrap_or(u64::MAX);
-        #[cfg(not(feature = "test-util"))]
+        #[cfg(not(feature = "_clock-hooks"))]
         let ahead = 0;
         Self { source, jumped: Arc::new(AtomicU64::new(ahead)), woken: Arc::default() }
     }
 
     /// Runs `work` as if on another machine whose clocks are ahead: each clock that it makes, and the [wall
     /// clock](Self::wall).
-    #[cfg(feature = "test-util")]
+    #[cfg(feature = "_clock-hooks")]
     pub fn ahead_by<T>(ahead: Duration, work: impl FnOnce() -> T) -> T {
         struct Before(Duration);
 
@@ -136,14 +145,14 @@ impl Clock {
     pub fn now(&self) -> BootTime {
         let read = match self.source {
             Source::System => system_now(),
-            #[cfg(feature = "test-util")]
+            #[cfg(feature = "_clock-hooks")]
             Source::Tokio(start) => start.elapsed(),
         };
         BootTime(read) + Duration::from_nanos(self.jumped.load(Ordering::Relaxed))
     }
 
     /// Lets this clock jump forward, but not the timers, as if the machine had been suspended for this long.
-    #[cfg(feature = "test-util")]
+    #[cfg(feature = "_clock-hooks")]
     pub fn jump(&self, by: Duration) {
         self.jumped.fetch_add(by.as_nanos().try_into().unwrap_or(u64::MAX), Ordering::Relaxed);
     }
@@ -197,7 +206,7 @@ impl Clock {
     #[expect(clippy::disallowed_methods, reason = "this is the place to ask")]
     pub fn wall() -> SystemTime {
         let now = SystemTime::now();
-        #[cfg(feature = "test-util")]
+        #[cfg(feature = "_clock-hooks")]
         let now = now + AHEAD.get();
         now
     }
@@ -207,19 +216,30 @@ impl fmt::Debug for Clock {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let source = match self.source {
             Source::System => "system",
-            #[cfg(feature = "test-util")]
+            #[cfg(feature = "_clock-hooks")]
             Source::Tokio(_) => "tokio",
         };
         f.debug_tuple("Clock").field(&source).finish()
     }
 }
 
+#[cfg(unix)]
 fn system_now() -> Duration {
-    #[cfg(target_os = "linux")]
-    let id = nix::time::ClockId::CLOCK_BOOTTIME;
-    #[cfg(not(target_os = "linux"))]
-    let id = nix::time::ClockId::CLOCK_MONOTONIC;
-    id.now().expect("the kernel has this clock").into()
+    #[cfg(any(target_os = "linux", target_os = "android", target_os = "openbsd"))]
+    let id = nix::libc::CLOCK_BOOTTIME;
+    // Apple's `CLOCK_MONOTONIC` counts suspend too, but it is derived from the wall clock.
+    #[cfg(target_vendor = "apple")]
+    let id = nix::libc::CLOCK_MONOTONIC_RAW;
+    #[cfg(not(any(target_os = "linux", target_os = "android", target_os = "openbsd", target_vendor = "apple")))]
+    let id = nix::libc::CLOCK_MONOTONIC;
+    nix::time::ClockId::from_raw(id).now().expect("the kernel has this clock").into()
+}
+
+#[cfg(not(unix))]
+#[expect(clippy::disallowed_methods, reason = "on Windows, `Instant` counts suspend")]
+fn system_now() -> Duration {
+    static START: std::sync::LazyLock<std::time::Instant> = std::sync::LazyLock::new(std::time::Instant::now);
+    START.elapsed()
 }
 
 #[cfg(test)]

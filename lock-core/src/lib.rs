@@ -45,9 +45,6 @@
 //! - `test-util`: `TestLocks`, in-memory locks with injected faults on tokio's paused clock, and `Clock::tokio`; the page
 //!   `docs/test-your-own-code.md` has examples.
 //! - `serde`: (de)serialization of [`BootTime`], [`FencingToken`] and [`LockName`], and serialization of [`Capabilities`].
-//!
-//! Linux is the supported platform. Elsewhere there is no clock that counts a suspended machine's sleep, and a holder learns
-//! late that it lost its lock while the machine slept.
 
 // The way into the code:
 //

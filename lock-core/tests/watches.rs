@@ -61,7 +61,8 @@ impl Backend for OneConnection {
 
     async fn extend(&self, claim: &Claim) -> Result<Extension> {
         let _mine = self.connection.lock().await;
-        if self.hanging.try_update(Ordering::Relaxed, Ordering::Relaxed, |hanging| hanging.checked_sub(1)).is_ok() {
+        #[allow(deprecated, reason = "`try_update` requires Rust 1.95")]
+        if self.hanging.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |hanging| hanging.checked_sub(1)).is_ok() {
             pending().await
         }
         self.memory.extend(claim).await

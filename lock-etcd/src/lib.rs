@@ -115,8 +115,8 @@
 //!
 //! # How it is built
 //!
-//! The build of the client crate runs `protoc`. This project brings its own. A program elsewhere that depends on this crate has to install it: on
-//! Debian, the packages `protobuf-compiler` and `libprotobuf-dev`.
+//! Building the client crate requires `protoc`. With only cargo, run `cargo install --locked protox --features bin` and
+//! build with `PROTOC=protox`. On Debian, the packages are `protobuf-compiler` and `libprotobuf-dev`.
 mod backend;
 mod concurrency_limit;
 mod config;

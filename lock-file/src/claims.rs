@@ -3,6 +3,7 @@ use std::collections::{HashMap, VecDeque};
 use std::sync::{Arc, LazyLock, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use lock_core::internal::pop_front_if;
 use lock_core::{BootTime, Clock, OwnerId};
 use tokio::sync::OwnedMutexGuard;
 
@@ -70,7 +71,7 @@ pub(crate) fn is_busy(owner: OwnerId) -> bool {
 pub(crate) fn mark_released(owner: OwnerId) {
     let now = Clock::system().now();
     let mut claims = claims();
-    while let Some((_, old)) = claims.marks.pop_front_if(|(end, _)| *end <= now) {
+    while let Some((_, old)) = pop_front_if(&mut claims.marks, |(end, _)| *end <= now) {
         claims.released.remove(&old);
     }
     if let Entry::Vacant(vacant) = claims.released.entry(owner) {

@@ -306,7 +306,7 @@ fn escaped(text: &str) -> String {
 }
 
 fn cut(text: &str) -> &str {
-    &text[..text.floor_char_boundary(LONGEST_TEXT)]
+    (0..=text.len().min(LONGEST_TEXT)).rev().find_map(|end| text.get(..end)).unwrap_or_default()
 }
 
 fn nanoseconds(duration: Duration) -> u64 {

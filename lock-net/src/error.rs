@@ -25,8 +25,15 @@ pub fn is_connection_reset(error: &Error) -> bool {
 }
 
 /// Returns whether the error is about certificates or the TLS protocol.
+#[cfg(feature = "_tls")]
 pub fn is_tls_failure(error: &Error) -> bool {
     source::<rustls::Error>(error).is_some()
+}
+
+/// Returns `false`, since this build has no TLS.
+#[cfg(not(feature = "_tls"))]
+pub fn is_tls_failure(_error: &Error) -> bool {
+    false
 }
 
 fn source<T: std::error::Error + 'static>(error: &Error) -> Option<&T> {

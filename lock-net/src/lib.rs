@@ -16,4 +16,6 @@ pub use host::RemoteHost;
 pub use race::first_success;
 pub use stream::{Stream, StreamStatus};
 pub use timeouts::{Deadline, SharedTimeouts};
+#[cfg(feature = "_tls")]
+pub use tls::ensure_default_provider;
 pub use tls::{TlsClient, tls_settings, verification_warning};

@@ -1,7 +1,7 @@
 use std::collections::BTreeMap;
 use std::future::poll_fn;
 use std::net::SocketAddr;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::pin::pin;
 use std::sync::{Arc, Mutex, PoisonError, Weak};
 use std::task::Poll;
@@ -9,11 +9,10 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use lock_core::{Error, ErrorKind, Result, Secret, Tls};
-use lock_net::{Authenticator, Login, RemoteHost, SharedTimeouts, Stream, TlsClient, io_error};
+use lock_net::{Authenticator, Login, RemoteHost, SharedTimeouts, Stream, TlsClient};
 use redis::aio::MultiplexedConnection;
 use redis::{AsyncConnectionConfig, ProtocolVersion, RedisConnectionInfo};
 use tokio::io::{AsyncRead, AsyncWrite};
-use tokio::net::UnixStream;
 use tokio::runtime::{Handle, RuntimeFlavor};
 use tokio::task::{AbortHandle, coop};
 use tokio::time::timeout;
@@ -62,7 +61,7 @@ pub(crate) struct Dialer {
 }
 
 enum Target {
-    Tcp(RemoteHost, Option<Tls>),
+    Tcp(Box<RemoteHost>, Option<Tls>),
     Unix(PathBuf),
 }
 
@@ -70,7 +69,7 @@ impl Dialer {
     pub(crate) fn new(config: RedisConfig) -> Self {
         let target = match config.endpoint.clone() {
             Endpoint::Tcp { server, tls } => {
-                Target::Tcp(RemoteHost::new(server).with_attempt_delay(ATTEMPT_DELAY), tls)
+                Target::Tcp(Box::new(RemoteHost::new(server).with_attempt_delay(ATTEMPT_DELAY)), tls)
             }
             Endpoint::Unix(path) => Target::Unix(path),
         };
@@ -109,7 +108,7 @@ impl Dialer {
         let (host, tls) = match &self.target {
             Target::Tcp(host, tls) => (host, &TlsClient::load(tls.as_ref(), &host.address().host).await?),
             Target::Unix(path) => {
-                let connect = async { self.handshake(UnixStream::connect(path).await.map_err(io_error)?, login).await };
+                let connect = async { self.handshake(connect_unix(path).await?, login).await };
                 return deadline.run("the server", connect).await;
             }
         };
@@ -206,4 +205,14 @@ async fn drive(driver: impl Future<Output = ()>, requests: Weak<()>) {
         ended
     })
     .await;
+}
+
+#[cfg(unix)]
+async fn connect_unix(path: &Path) -> Result<tokio::net::UnixStream> {
+    tokio::net::UnixStream::connect(path).await.map_err(lock_net::io_error)
+}
+
+#[cfg(not(unix))]
+async fn connect_unix(_path: &Path) -> Result<Stream> {
+    Err(Error::new(ErrorKind::InvalidConfig, "Unix sockets are not supported on this platform; use redis://host"))
 }

@@ -1,5 +1,6 @@
-use std::fmt::{Display, from_fn};
+use std::fmt::Display;
 
+use lock_core::internal::display_fn;
 use lock_core::{LockName, OwnerId};
 
 /// The names of the keys.
@@ -18,22 +19,22 @@ impl Keys {
 
     /// The key of a lock, which is also the channel on which its release is published.
     pub fn lock<'a>(&'a self, name: &'a LockName) -> impl Display + Sync + 'a {
-        from_fn(move |f| write!(f, "{}{name}", self.prefix))
+        display_fn(move |f| write!(f, "{}{name}", self.prefix))
     }
 
     /// The highest token that was given out.
     pub(crate) fn highest_token(&self) -> impl Display + Sync + '_ {
-        from_fn(|f| write!(f, "{}\thighest token", self.prefix))
+        display_fn(|f| write!(f, "{}\thighest token", self.prefix))
     }
 
     /// The mark that a claim has been released.
     pub(crate) fn released(&self, owner: OwnerId) -> impl Display + Sync + '_ {
-        from_fn(move |f| write!(f, "{}\treleased {owner}", self.prefix))
+        display_fn(move |f| write!(f, "{}\treleased {owner}", self.prefix))
     }
 
     /// Another key for the same lock, named by this word.
     pub fn beside<'a>(&'a self, name: &'a LockName, word: &'a str) -> impl Display + Sync + 'a {
-        from_fn(move |f| write!(f, "{}\t{word} {name}", self.prefix))
+        display_fn(move |f| write!(f, "{}\t{word} {name}", self.prefix))
     }
 
     /// The pattern for the keys of all locks whose names begin with `beginning`.

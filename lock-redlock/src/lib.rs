@@ -130,4 +130,5 @@ mod watch;
 
 pub use backend::RedlockBackend;
 pub use config::RedlockConfig;
+pub use lock_redis::RedisConfig;
 pub use redis::Redis;

@@ -5,11 +5,13 @@
 //! the first disconnect.
 use std::cell::Cell;
 use std::future::{pending, poll_fn};
+use std::net::SocketAddr;
 use std::pin::pin;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use lock_core::BootTime;
+use lock_net::TlsClient;
 use spawns_core::{Spawn, Task};
 use tokio::time::{Instant, sleep_until, timeout};
 use tokio_util::sync::{CancellationToken, DropGuard};
@@ -26,12 +28,19 @@ const NOWHERE: &str = "/nothing\u{a0}/here";
 pub(crate) struct Route {
     /// The server's index in the configuration.
     pub(crate) server: usize,
-    /// The client crate's connect string.
-    pub(crate) endpoint: String,
+    pub(crate) endpoint: Endpoint,
     /// The client crate's connection timeout.
     pub(crate) timeout: Duration,
     /// How long requests may go without any response, if `timeout` is too long to detect a dead connection.
     pub(crate) stall_timeout: Option<Duration>,
+}
+
+#[derive(Clone, Debug)]
+pub(crate) enum Endpoint {
+    /// The client crate's connect string.
+    Direct(String),
+    /// An address to reach through a [`tunnel`](crate::tunnel).
+    Tunnel(SocketAddr, Arc<TlsClient>),
 }
 
 /// Dropping it closes its session, unless it is disconnected by then.
@@ -56,8 +65,10 @@ impl Spawn for Spawned {
 }
 
 impl Connection {
+    /// `transport` is kept for as long as the client crate uses its socket.
     pub(crate) async fn establish(
         connect: impl Future<Output = Result<Client, Error>>,
+        transport: impl Send + 'static,
         route: Route,
         requested_at: BootTime,
     ) -> Result<Self, Error> {
@@ -71,7 +82,7 @@ impl Connection {
         let task = task.ok_or_else(|| Error::UnexpectedError("zookeeper-client spawned no I/O task".to_owned()))?;
         let disconnected = CancellationToken::new();
         let dropped = CancellationToken::new();
-        tokio::spawn(drive(task, client.clone(), disconnected.clone(), dropped.clone()));
+        tokio::spawn(drive(task, transport, client.clone(), disconnected.clone(), dropped.clone()));
         let last_response = Mutex::new(Instant::now());
         Ok(Self { client, route, requested_at, last_response, disconnected, _dropped: dropped.drop_guard() })
     }
@@ -145,7 +156,13 @@ impl Connection {
     }
 }
 
-async fn drive(task: Task, client: Client, disconnected: CancellationToken, dropped: CancellationToken) {
+async fn drive(
+    task: Task,
+    _transport: impl Send,
+    client: Client,
+    disconnected: CancellationToken,
+    dropped: CancellationToken,
+) {
     let mut task = Box::into_pin(task.future);
     let stopped = disconnected.clone().drop_guard();
     let mut states = client.state_watcher();

@@ -4,15 +4,16 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use lock_core::{Clock, Error, ErrorKind, Result, Secret, Timeouts, read_files};
-use lock_net::{Login, RemoteHost, first_success, is_connection_reset};
+use lock_core::{Clock, Error, ErrorKind, Result, Secret, Timeouts};
+use lock_net::{Login, RemoteHost, Stream, TlsClient, first_success, is_connection_reset};
 use tokio::time::{Instant, sleep, timeout};
 use zookeeper_client::{Acls, Client, Connector, SaslOptions, SessionInfo};
 
 use crate::config::{Access, Acl};
-use crate::connection::{Connection, Route};
+use crate::connection::{Connection, Endpoint, Route};
 use crate::error::{classify, is_retryable};
 use crate::tls;
+use crate::tunnel::{self, Tunnel};
 
 /// The bounds on how long a server may be unresponsive before its connection is replaced. Between them it is a sixth of
 /// the session timeout, which leaves time to try several servers. A busy server can stall for 500 ms. The upper bound
@@ -55,8 +56,12 @@ impl Dialer {
         wanted: Duration,
     ) -> Result<Self> {
         let mut connector = Client::connector().with_fail_eagerly();
-        if let Some(tls) = access.tls.clone() {
-            connector = connector.with_tls(read_files(move || tls::options(&tls)).await?);
+        if let Some(tls) = &access.tls {
+            tls::check_supported(tls)?;
+            #[cfg(feature = "tls-aws-lc-rs")]
+            {
+                connector = connector.with_tls(tls::options(tls.clone()).await?);
+            }
         }
         if let Some(login) = &login {
             let user = login.required_user()?;
@@ -90,9 +95,23 @@ impl Dialer {
     }
 
     pub(crate) async fn connect(&self, route: Route, wanted: Duration) -> Result<Connection, zookeeper_client::Error> {
-        let connector = self.connector.clone().with_connection_timeout(route.timeout).with_session_timeout(wanted);
-        let endpoint = route.endpoint.clone();
-        Connection::establish(Box::pin(connector.connect(&endpoint)), route, self.clock.now()).await
+        let connector = self.connector.clone().with_connection_timeout(route.timeout);
+        let (address, tls) = match route.endpoint.clone() {
+            Endpoint::Direct(endpoint) => {
+                let connect = Box::pin(connector.with_session_timeout(wanted).connect(&endpoint));
+                return Connection::establish(connect, (), route, self.clock.now()).await;
+            }
+            Endpoint::Tunnel(address, tls) => (address, tls),
+        };
+        let server = timeout(route.timeout, Stream::connect(address, Some(&tls))).await;
+        let Ok(Ok(server)) = server else { return Err(zookeeper_client::Error::ConnectionLoss) };
+        let tunnel = Arc::new(Tunnel::open(server, wanted).await.map_err(tunnel::failure)?);
+        let endpoint = format!("tcp://{}", tunnel.address);
+        let connect = Box::pin(connector.with_session_timeout(tunnel.secret_timeout).connect(&endpoint));
+        match Connection::establish(connect, Arc::clone(&tunnel), route, self.clock.now()).await {
+            Err(_) if !tunnel.has_client() => Err(tunnel::failure("the client crate could not connect to it")),
+            result => result,
+        }
     }
 
     /// Connects to any address of a server, and retries for as long as it is unresponsive.
@@ -128,20 +147,27 @@ impl Dialer {
         timeout: Duration,
     ) -> Result<Connection, Failure> {
         let stall_timeout = (timeout > self.connection_timeout).then_some(self.connection_timeout);
-        let route = |endpoint: String| Route { server, endpoint, timeout, stall_timeout };
-        let has_tls = self.access.tls.is_some();
-        // The client crate verifies the certificate against the name that it connects to, so it has to resolve it.
-        if has_tls
-            && let Some(connection) = self.try_route(route(format!("tcp+tls://{}", host.address())), wanted).await?
-        {
-            return Ok(connection);
-        }
-        let addresses = host.resolve().await.map_err(|error| Failure::Unreachable(error.to_string()))?;
-        let attempts = addresses.into_iter().map(|address| async move {
-            if !has_tls && let Some(connection) = self.try_route(route(format!("tcp://{address}")), wanted).await? {
+        let route = |endpoint: Endpoint| Route { server, endpoint, timeout, stall_timeout };
+        let crate_runs_tls = cfg!(feature = "tls-aws-lc-rs") && self.access.tls.is_some();
+        if crate_runs_tls {
+            // The client crate verifies the certificate against the name that it connects to, so it has to resolve it.
+            let endpoint = Endpoint::Direct(format!("tcp+tls://{}", host.address()));
+            if let Some(connection) = self.try_route(route(endpoint), wanted).await? {
                 return Ok(connection);
             }
-            Err(self.diagnose(host, address).await)
+        }
+        let tls = TlsClient::load_standard(self.access.tls.as_ref(), &host.address().host).await;
+        let tls = &tls.map_err(Failure::Rejected)?.map(Arc::new);
+        let addresses = host.resolve().await.map_err(|error| Failure::Unreachable(error.to_string()))?;
+        let attempts = addresses.into_iter().map(|address| async move {
+            let endpoint = match tls {
+                Some(tls) => Endpoint::Tunnel(address, Arc::clone(tls)),
+                None => Endpoint::Direct(format!("tcp://{address}")),
+            };
+            if !crate_runs_tls && let Some(connection) = self.try_route(route(endpoint), wanted).await? {
+                return Ok(connection);
+            }
+            Err(self.diagnose(address, tls.as_deref()).await)
         });
         first_success(attempts.collect(), RemoteHost::ATTEMPT_DELAY).await.map_err(Failure::most_informative)
     }
@@ -151,6 +177,9 @@ impl Dialer {
         let deadline = Instant::now() + route.timeout;
         match self.connect(route, wanted).await {
             Ok(connection) => Ok(Some(connection)),
+            Err(zookeeper_client::Error::UnexpectedError(cause)) if cause.starts_with(tunnel::FAILURE) => {
+                Err(Failure::Unreachable(cause))
+            }
             Err(error) if !is_retryable(&error) => {
                 Err(Failure::Rejected(classify(error).with_rejection_hint(self.password_hint)))
             }
@@ -159,9 +188,8 @@ impl Dialer {
         }
     }
 
-    async fn diagnose(&self, host: &RemoteHost, address: SocketAddr) -> Failure {
-        let tls = self.access.tls.as_ref();
-        match timeout(self.connection_timeout, tls::diagnose(address, &host.address().host, tls)).await {
+    async fn diagnose(&self, address: SocketAddr, tls: Option<&TlsClient>) -> Failure {
+        match timeout(self.connection_timeout, tls::diagnose(address, tls)).await {
             Ok(Err(error)) if error.kind() != ErrorKind::Unavailable => Failure::Rejected(error),
             Ok(Err(error)) if !is_connection_reset(&error) => Failure::Unreachable(error.to_string()),
             Ok(_) => Failure::Closed { is_secure: tls.is_some() },

@@ -132,6 +132,7 @@ mod session;
 mod session_timeout;
 mod sessions;
 mod tls;
+mod tunnel;
 mod watch;
 
 pub use backend::ZooKeeperBackend;

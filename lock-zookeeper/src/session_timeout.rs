@@ -2,6 +2,7 @@ use std::collections::VecDeque;
 use std::time::Duration;
 
 use lock_core::BootTime;
+use lock_core::internal::pop_front_if;
 
 /// The largest part of the session's timeout that a grant is said to have. The session is made longer than the ttl by
 /// the same ratio, so that an extension after a third of the ttl can give the whole ttl again.
@@ -91,7 +92,7 @@ impl SessionTimeout {
     /// Notes a write that has just been acknowledged.
     pub(crate) fn acknowledged(&mut self, sent: BootTime, now: BootTime) {
         let is_proof = |(_, acknowledged): &(BootTime, BootTime)| sent.since(*acknowledged) >= self.timeout / 4;
-        while let Some((write, _)) = self.writes.pop_front_if(|write| is_proof(write)) {
+        while let Some((write, _)) = pop_front_if(&mut self.writes, is_proof) {
             self.since = self.since.max(write);
         }
         // However many writes there are, this many are enough.

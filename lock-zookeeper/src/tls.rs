@@ -1,12 +1,11 @@
-//! TLS, which zookeeper-client runs itself and whose errors it does not report.
+//! TLS. With `tls-aws-lc-rs` zookeeper-client runs it, and otherwise a [`tunnel`](crate::tunnel) does. Neither reports
+//! why it failed.
 use std::net::SocketAddr;
 
-use lock_core::internal::read_pem;
 use lock_core::{Error, ErrorKind, Result, Tls};
 use lock_net::{Stream, TlsClient};
 use tokio::io::AsyncReadExt;
 use tokio::time::{Instant, timeout};
-use zookeeper_client::TlsOptions;
 
 pub(crate) fn check_supported(tls: &Tls) -> Result<()> {
     let (option, remedy) = if tls.server_name().is_some() {
@@ -20,8 +19,17 @@ pub(crate) fn check_supported(tls: &Tls) -> Result<()> {
     Err(Error::new(ErrorKind::InvalidConfig, message))
 }
 
-pub(crate) fn options(tls: &Tls) -> Result<TlsOptions> {
-    check_supported(tls)?;
+/// Reads the certificates into the client crate's settings.
+#[cfg(feature = "tls-aws-lc-rs")]
+pub(crate) async fn options(tls: Tls) -> Result<zookeeper_client::TlsOptions> {
+    lock_net::ensure_default_provider();
+    lock_core::read_files(move || read_options(&tls)).await
+}
+
+#[cfg(feature = "tls-aws-lc-rs")]
+fn read_options(tls: &Tls) -> Result<zookeeper_client::TlsOptions> {
+    use lock_core::internal::read_pem;
+
     let trusted = match tls.ca() {
         Some(file) => read_pem(file)?,
         None => {
@@ -34,7 +42,7 @@ pub(crate) fn options(tls: &Tls) -> Result<TlsOptions> {
         let message = format!("invalid PEM file for {option}: expected certificates or an unencrypted key");
         Error::new(ErrorKind::InvalidConfig, message)
     };
-    let options = TlsOptions::new().with_pem_ca(&trusted).map_err(|_| invalid("ca"))?;
+    let options = zookeeper_client::TlsOptions::new().with_pem_ca(&trusted).map_err(|_| invalid("ca"))?;
     match tls.identity() {
         None => Ok(options),
         Some((certificate, key)) => {
@@ -44,10 +52,9 @@ pub(crate) fn options(tls: &Tls) -> Result<TlsOptions> {
 }
 
 /// Opens a connection as the client crate does, to find out why that failed.
-pub(crate) async fn diagnose(address: SocketAddr, host: &str, tls: Option<&Tls>) -> Result<()> {
-    let tls = TlsClient::load(tls, host).await?.map(TlsClient::without_pinning);
+pub(crate) async fn diagnose(address: SocketAddr, tls: Option<&TlsClient>) -> Result<()> {
     let started = Instant::now();
-    let mut stream = Stream::connect(address, tls.as_ref()).await?;
+    let mut stream = Stream::connect(address, tls).await?;
     if tls.is_some() {
         // With TLS 1.3, the server rejects a client certificate one round trip after the handshake.
         let _ = timeout(started.elapsed() * 2, stream.read_u8()).await;

@@ -14,7 +14,8 @@ fn main() -> Result<(), Box<dyn Error>> {
     // A new directory for each run, so that no run depends on the records of an earlier one.
     let expression = format!(r#"&format!("{url}-{{}}", fastrand::u64(..))"#);
     fs::create_dir_all(out.join("docs"))?;
-    for page in fs::read_dir("../../docs")? {
+    // `cargo package` builds this crate without the pages. If they are missing otherwise, the doc tests fail.
+    for page in fs::read_dir("../../docs").into_iter().flatten() {
         let page = page?;
         if page.path().extension().is_some_and(|extension| extension == "md") {
             let text = fs::read_to_string(page.path())?.replace(r#""file:""#, &expression);

@@ -65,13 +65,17 @@ impl Deployment {
         self.temporary.path().join("locks")
     }
 
-    /// Returns a lockctl of `version` that uses this service.
-    pub(crate) fn lockctl(&self, version: Version) -> Locks {
+    pub(crate) fn url(&self) -> String {
         let hosts: Vec<_> = self.addresses().iter().map(ToString::to_string).collect();
         let url = match self.kind {
             Kind::File => format!("file:{}", self.directory().display()),
             kind => format!("{}://{}", kind.scheme(), hosts.join(",")),
         };
-        Locks::at(url + &self.url_suffix).by(version.binary())
+        url + &self.url_suffix
+    }
+
+    /// Returns a lockctl of `version` that uses this service.
+    pub(crate) fn lockctl(&self, version: Version) -> Locks {
+        Locks::at(self.url()).by(version.binary())
     }
 }

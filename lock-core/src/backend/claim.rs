@@ -134,7 +134,11 @@ impl About {
     pub(crate) fn of(pid: u32) -> Self {
         static HOST: LazyLock<String> = LazyLock::new(|| {
             // If it has none, there are still pid and label.
-            nix::unistd::gethostname().map(|host| host.to_string_lossy().into_owned()).unwrap_or_default()
+            #[cfg(unix)]
+            let host = nix::unistd::gethostname().ok();
+            #[cfg(not(unix))]
+            let host = std::env::var_os("COMPUTERNAME");
+            host.map(|host| host.to_string_lossy().into_owned()).unwrap_or_default()
         });
         Self { label: None, host: Cow::Borrowed(&HOST), pid, since: Clock::wall() }
     }

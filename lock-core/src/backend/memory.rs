@@ -7,6 +7,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use tokio::sync::Notify;
 
+use crate::internal::pop_front_if;
 use crate::{
     Attempt, Backend, BootTime, Capabilities, Claim, Clock, Contention, Error, ErrorKind, ExpiryClock, Extension,
     Fencing, FencingToken, Grant, Holder, LockName, Notice, Order, OwnerId, Page, Place, Release, Result, Scope,
@@ -71,7 +72,7 @@ impl MemoryBackend {
     fn locks(&self) -> (MutexGuard<'_, Locks>, BootTime) {
         let mut locks = self.locks.lock().unwrap_or_else(PoisonError::into_inner);
         let now = self.clock.now();
-        while let Some((_, owner)) = locks.dead_until.pop_front_if(|(until, _)| *until <= now) {
+        while let Some((_, owner)) = pop_front_if(&mut locks.dead_until, |(until, _)| *until <= now) {
             locks.dead.remove(&owner);
         }
         (locks, now)

@@ -33,7 +33,7 @@ pub fn show_path(path: &Path) -> String {
     let text = path.to_string_lossy();
     let may_be_base64 = text.len() > 16 && text.contains(char::is_uppercase) && !text.contains('.');
     match text.as_ref() {
-        text if path.exists() || (path.is_absolute() && !text.contains(['=', ':'])) => {
+        text if path.exists() || (path.is_absolute() && !after_drive(text).contains(['=', ':'])) => {
             quoted(&truncate(text, EXCERPT_LIMIT))
         }
         _ if may_be_base64 => quoted(MASK),
@@ -41,12 +41,17 @@ pub fn show_path(path: &Path) -> String {
     }
 }
 
+/// Strips the drive of an absolute path on Windows, whose colon does not make it a URL.
+fn after_drive(path: &str) -> &str {
+    path.split_once(':').filter(|(drive, _)| cfg!(windows) && drive.len() == 1).map_or(path, |(_, rest)| rest)
+}
+
 /// Masks `secret` in the error of a request that carried it. If it occurs, the error also loses its source.
 pub fn scrub(error: Error, secret: &str) -> Error {
     // `Error::new` has made the same replacement in the message.
     let secret = secret.replace(char::is_control, " ");
     let secret = secret.trim();
-    let prefix = &secret[..secret.ceil_char_boundary(SIGNIFICANT_PREFIX)];
+    let prefix = (SIGNIFICANT_PREFIX..secret.len()).find_map(|end| secret.get(..end)).unwrap_or(secret);
     let message = error.to_string();
     let mut scrubbed = String::new();
     let mut rest = message.as_str();

@@ -5,6 +5,7 @@ use std::time::Duration;
 use tokio::sync::oneshot;
 
 use super::Bell;
+use crate::internal::pop_front_if;
 use crate::{Release, Result};
 
 /// An order for a keeper. If it is dropped, whoever waits for the reply learns that there will be none.
@@ -51,7 +52,7 @@ impl Commands {
     /// The next order. A release is never returned: it comes last, and [`released`](Self::released) answers it.
     pub(crate) fn next(&self) -> Option<Command> {
         let mut waiting = self.waiting.lock().unwrap_or_else(PoisonError::into_inner);
-        waiting.as_mut()?.pop_front_if(|command| !matches!(command, Command::Release { .. }))
+        pop_front_if(waiting.as_mut()?, |command| !matches!(command, Command::Release { .. }))
     }
 
     pub(crate) fn are_waiting(&self) -> bool {

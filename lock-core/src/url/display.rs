@@ -27,7 +27,9 @@ fn is_harmless(option: &str, value: &str) -> bool {
             value.trim().chars().all(|c| c.is_ascii_alphanumeric() || "-._".contains(c))
         }
         // Any other value could be the contents of the file, or include credentials.
-        "ca" | "cert" | "key" | "password_file" => value.starts_with('/') && !value.contains(['=', '@']),
+        "ca" | "cert" | "key" | "password_file" => {
+            std::path::Path::new(value).is_absolute() && !value.contains(['=', '@'])
+        }
         _ => false,
     }
 }

@@ -50,6 +50,8 @@ fn defect(invalid: &Invalid) -> String {
              it is self-signed"
         }
         Invalid::Expired | Invalid::ExpiredContext { .. } => "has expired; renew it, or check this host's clock",
+        Invalid::Revoked => "is revoked",
+        Invalid::UnknownRevocationStatus => "is not covered by the revocation lists in the ca= file",
         Invalid::NotValidYet | Invalid::NotValidYetContext { .. } => "is not valid yet; check this host's clock",
         Invalid::InvalidPurpose | Invalid::InvalidPurposeContext { .. } => "is not issued for server authentication",
         _ if is("CaUsedAsEndEntity") => {

@@ -1,22 +1,22 @@
 //! The URL options for TLS.
 use lock_core::{Finding, Result, Settings, Tls};
 
-use super::server_name;
+use super::TlsClient;
 
 /// Reads `ca`, `cert`, `key`, `tls_server_name` and `tls_verify`.
 ///
 /// # Errors
 ///
-/// `InvalidConfig` for an invalid value.
+/// `InvalidConfig` for an invalid value, or in a build without TLS.
 pub fn tls_settings(settings: &mut Settings<'_>) -> Result<Tls> {
     let mut tls = settings.tls()?;
     if let Some(name) = settings.text("tls_server_name") {
-        server_name(name)?;
         tls = tls.with_server_name(name);
     }
     if settings.flag("tls_verify")? == Some(false) {
         tls = tls.without_verification();
     }
+    TlsClient::check(&tls)?;
     Ok(tls)
 }
 

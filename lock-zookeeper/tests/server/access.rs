@@ -1,8 +1,10 @@
 //! Logins and TLS, and which ensembles are unfit for locks.
+use std::net::SocketAddr;
+use std::path::Path;
 use std::time::Duration;
 
 use lock_core::{Backend, ErrorKind, Extension, Level};
-use lock_lab::{Relay, Server, USUAL_TTL, acquires, is_refused, refusal, soon, write_certificates, zookeeper};
+use lock_lab::{Port, Relay, Server, USUAL_TTL, acquires, is_refused, refusal, soon, write_certificates, zookeeper};
 
 use crate::support::{Ensemble, at, backend, claim};
 
@@ -95,30 +97,112 @@ pub(crate) async fn sasl_digest_md5_authenticates_on_every_connection() {
     }
 }
 
-pub(crate) async fn with_tls_both_sides_know_each_other() {
-    let files = tempfile::TempDir::new().unwrap();
-    write_certificates(files.path()).unwrap();
-    let path = |file: &str| files.path().join(file).to_str().unwrap().to_owned();
-    let read = |file: &str| std::fs::read_to_string(path(file)).unwrap();
-    let tls = std::sync::Mutex::new(String::new());
-    let server = Server::start_together(|[client, peer, election, secret]| {
-        *tls.lock().unwrap() = secret.address().to_string();
-        let lines = format!(
-            "serverCnxnFactory=org.apache.zookeeper.server.NettyServerCnxnFactory\nsecureClientPort={}\n\
-             secureClientPortAddress=127.0.0.1\nssl.keyStore.location=store.pem\nssl.trustStore.location=ca.pem\n",
-            secret.number()
-        );
+/// Starts a server that requires a client certificate from `files`, and offers SASL. Also returns its TLS address.
+async fn tls_server(files: &Path) -> (Server, SocketAddr) {
+    let read = |file: &str| std::fs::read_to_string(files.join(file)).unwrap();
+    let users = r#"Server { org.apache.zookeeper.server.auth.DigestLoginModule required user_app="s3cret"; };"#;
+    let secure = Port::reserve().unwrap();
+    let lines = format!(
+        "serverCnxnFactory=org.apache.zookeeper.server.NettyServerCnxnFactory\nsecureClientPort={}\n\
+         secureClientPortAddress=127.0.0.1\nssl.keyStore.location=store.pem\nssl.trustStore.location=ca.pem\n\
+         authProvider.1=org.apache.zookeeper.server.auth.SASLAuthenticationProvider\n",
+        secure.number()
+    );
+    let server = Server::start_together(|[client, peer, election]| {
         zookeeper([client], [peer], [election]).map(|setup| {
             setup
-                .with_port(secret.clone())
+                .with_port(secure.clone())
                 .with_file("zoo.cfg", lines.as_str())
                 .with_file("store.pem", read("key.pem") + &read("cert.pem"))
                 .with_file("ca.pem", read("ca.pem"))
+                .with_file("jaas.conf", users)
+                .with_env("JVMFLAGS", "-Djava.security.auth.login.config=jaas.conf")
         })
     });
     let [server] = server.await.unwrap();
-    let (address, ca, certificate, key) =
-        (tls.into_inner().unwrap(), path("ca.pem"), path("cert.pem"), path("key.pem"));
+    // The server opens this port after the plain one, which is the one that shows it to be ready.
+    soon(async {
+        while tokio::net::TcpStream::connect(secure.address()).await.is_err() {
+            tokio::time::sleep(Duration::from_millis(20)).await;
+        }
+    })
+    .await;
+    (server, secure.address())
+}
+
+pub(crate) async fn with_tls_an_authenticated_session_survives_reconnects() {
+    let files = tempfile::TempDir::new().unwrap();
+    write_certificates(files.path()).unwrap();
+    let (_server, address) = tls_server(files.path()).await;
+    let relay = Relay::to(address).await.unwrap();
+    let tls = format!("ca={0}/ca.pem&cert={0}/cert.pem&key={0}/key.pem", files.path().display());
+    for options in ["/digest?", "/sasl?sasl=digest-md5&"] {
+        let connect = |login: &str| at(&format!("zookeepers://{login}@{}{options}{tls}", relay.address()));
+        let ours = connect("app:s3cret");
+        let mut held = claim("a");
+        acquires(&ours, &mut held).await;
+        for _ in 0..3 {
+            relay.reset();
+            assert_ne!(ours.extend(&held).await.unwrap(), Extension::Lost, "{options}");
+        }
+        is_refused(&connect("app:s3cret"), &mut claim("a")).await;
+    }
+    // Only SASL rejects a password. In the digest scheme, the client certificate alone satisfies the ACL.
+    let wrong = at(&format!("zookeepers://app:wrong@{}?sasl=digest-md5&{tls}", relay.address()));
+    assert_eq!(wrong.try_acquire(&claim("a")).await.unwrap_err().kind(), ErrorKind::Denied);
+}
+
+pub(crate) async fn with_tls_a_revoked_server_certificate_is_rejected() {
+    use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, KeyPair, date_time_ymd};
+
+    let mut params = CertificateParams::default();
+    params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
+    params.distinguished_name.push(DnType::CommonName, "authority");
+    let ca = CertifiedIssuer::self_signed(params, KeyPair::generate().unwrap()).unwrap();
+    let key = KeyPair::generate().unwrap();
+    let mut params = CertificateParams::new(["127.0.0.1".to_owned()]).unwrap();
+    params.serial_number = Some(7.into());
+    let revoking = |serial: u64| {
+        let list = rcgen::CertificateRevocationListParams {
+            this_update: date_time_ymd(2000, 1, 1),
+            next_update: date_time_ymd(4000, 1, 1),
+            crl_number: 1.into(),
+            issuing_distribution_point: None,
+            revoked_certs: vec![rcgen::RevokedCertParams {
+                serial_number: serial.into(),
+                revocation_time: date_time_ymd(2000, 1, 1),
+                reason_code: None,
+                invalidity_date: None,
+            }],
+            key_identifier_method: rcgen::KeyIdMethod::Sha256,
+        };
+        ca.pem() + &list.signed_by(&ca).unwrap().pem().unwrap()
+    };
+    let files = tempfile::TempDir::new().unwrap();
+    for (file, text) in [
+        ("ca.pem", ca.pem()),
+        ("cert.pem", params.signed_by(&key, &ca).unwrap().pem()),
+        ("key.pem", key.serialize_pem()),
+        ("revoked.pem", revoking(7)),
+        ("other.pem", revoking(8)),
+    ] {
+        std::fs::write(files.path().join(file), text).unwrap();
+    }
+    let (_server, address) = tls_server(files.path()).await;
+    let trusting = |ca: &str| {
+        at(&format!("zookeepers://{address}?ca={0}/{ca}&cert={0}/cert.pem&key={0}/key.pem", files.path().display()))
+    };
+    acquires(&trusting("other.pem"), &mut claim("a")).await;
+    let error = trusting("revoked.pem").try_acquire(&claim("b")).await.unwrap_err();
+    assert!(error.kind() == ErrorKind::Denied && error.to_string().contains("is revoked"), "{error}");
+}
+
+pub(crate) async fn with_tls_both_sides_know_each_other() {
+    let files = tempfile::TempDir::new().unwrap();
+    write_certificates(files.path()).unwrap();
+    let (server, address) = tls_server(files.path()).await;
+    let [ca, certificate, key] =
+        ["ca.pem", "cert.pem", "key.pem"].map(|file| files.path().join(file).display().to_string());
     let (plain, mut ours) = (backend([server.address()]), claim("a"));
     let secret = at(&format!("zookeepers://{address}?ca={ca}&cert={certificate}&key={key}"));
     acquires(&secret, &mut ours).await;

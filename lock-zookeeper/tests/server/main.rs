@@ -48,6 +48,8 @@ fn main() -> ExitCode {
         access::clients_with_the_same_login_share_locks,
         access::sasl_digest_md5_authenticates_on_every_connection,
         access::a_holder_survives_a_rotation_of_its_sasl_password,
+        access::with_tls_a_revoked_server_certificate_is_rejected,
+        access::with_tls_an_authenticated_session_survives_reconnects,
         access::with_tls_both_sides_know_each_other,
         access::a_look_at_the_ensemble_finds_what_is_wrong_with_it,
         access::a_ttl_that_is_too_long_for_the_servers_is_shortened_and_the_holder_told,

@@ -86,6 +86,9 @@
 //!   `with_ttl(t.ttl())` is asked for, so that nothing but what the case is about can end.
 //! - Nothing sleeps to wait for an event; `falls_silent` waits for a lease to end, `soon` for what has to come.
 //! - If it can't fail, it is no case: a flaw in `tests/mutants` shows that it can.
+#[cfg(not(unix))]
+compile_error!("the conformance suite requires Linux or macOS: it stops and resumes processes with signals");
+
 mod cases;
 mod history;
 mod process;

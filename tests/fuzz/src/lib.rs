@@ -1,12 +1,10 @@
 //! Properties that the parsers keep for any input. Each target panics if its input violates one.
 
-#[path = "../../../lock-cli/src/config_file.rs"]
+// These are symbolic links to private modules of other crates. Unlike a `#[path]`, they survive `cargo package`.
 mod config_file;
 #[allow(dead_code, reason = "only the parser is used")]
-#[path = "../../../lock-etcd/src/keys.rs"]
 mod etcd_keys;
 #[allow(dead_code, reason = "only the parsers are used")]
-#[path = "../../../lock-zookeeper/src/nodes.rs"]
 mod zookeeper_nodes;
 
 mod configuration;

@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use lock_core::{Clock, Error, ErrorKind, LeaseState, Lock, LockClient, LockGuard, LockName, Release, Result};
-use rustix::process::{Signal, getpid, kill_process, set_parent_process_death_signal};
+use rustix::process::{Signal, getpid, kill_process};
 use tokio::runtime::Builder;
 use tokio::sync::{mpsc, watch};
 
@@ -31,10 +31,12 @@ struct Serving {
     end_of_crowd: watch::Sender<bool>,
 }
 
-/// Follows the orders on the standard input, until it ends. This process never outlives the one that has started it.
+/// Follows the orders on the standard input, until it ends. This process exits with its parent, except that
+/// outside Linux it survives if it is stopped when the parent is killed.
 pub(crate) fn serve(backend: Instance) -> ExitCode {
     // The end of the input comes as well when the other process is killed, but a process that is stopped would not see it.
-    if let Err(error) = set_parent_process_death_signal(Some(Signal::KILL)) {
+    #[cfg(target_os = "linux")]
+    if let Err(error) = rustix::process::set_parent_process_death_signal(Some(Signal::KILL)) {
         eprintln!("error: this process can't be made to end with the one that started it: {error}");
         return ExitCode::FAILURE;
     }

@@ -160,7 +160,9 @@ impl Suite {
     /// This is for backends that only compute and use tokio's time (`Clock::tokio`), not for one that waits for a
     /// network, a disk or a thread.
     ///
-    /// `start` is called for each case, within the case's runtime: use [`Suite::starting`].
+    /// `start` is called for each case, within the case's runtime: use [`Suite::starting`]. Requires the default
+    /// feature `paused-time`.
+    #[cfg(feature = "paused-time")]
     #[must_use]
     pub fn with_paused_time(mut self) -> Self {
         self.paused_time = true;
@@ -294,7 +296,10 @@ impl Suite {
     }
 
     fn runtime(&self) -> Runtime {
-        let runtime = Builder::new_current_thread().enable_all().start_paused(self.paused_time).build();
+        let mut builder = Builder::new_current_thread();
+        #[cfg(feature = "paused-time")]
+        builder.start_paused(self.paused_time);
+        let runtime = builder.enable_all().build();
         runtime.expect("the operating system gives what a runtime needs")
     }
 }

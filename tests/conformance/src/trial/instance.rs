@@ -39,8 +39,9 @@ impl Instance {
     }
 
     /// Whether a call may be without an answer because an earlier one was given up: once for each.
+    #[allow(deprecated, reason = "`try_update` requires Rust 1.95")]
     pub(crate) fn has_an_excuse(&self) -> bool {
-        self.given_up.try_update(Ordering::Relaxed, Ordering::Relaxed, |given_up| given_up.checked_sub(1)).is_ok()
+        self.given_up.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |given_up| given_up.checked_sub(1)).is_ok()
     }
 
     /// Ends when the next ask for a lock has been answered: only then is its claim known to the service.

@@ -9,7 +9,7 @@ use crate::late_writes::tokens;
 /// Changes a file. False if somebody with a newer token was here.
 fn replace(path: &Path, token: FencingToken, change: impl Fn(&str) -> String) -> io::Result<bool> {
     let token = token.to_padded();
-    let fence = path.with_added_extension("token");
+    let fence = format!("{}.token", path.display());
     let mut fence = File::options().read(true).write(true).create(true).truncate(false).open(fence)?;
     fence.lock()?;
     let mut newest = String::new();
@@ -19,7 +19,7 @@ fn replace(path: &Path, token: FencingToken, change: impl Fn(&str) -> String) ->
     }
     fence.rewind()?;
     fence.write_all(token.as_bytes())?;
-    let new = path.with_added_extension("new");
+    let new = format!("{}.new", path.display());
     fs::write(&new, change(&fs::read_to_string(path)?))?;
     fs::rename(new, path)?;
     Ok(true)

@@ -137,7 +137,7 @@ struct CutsNames;
 
 impl Flaw for CutsNames {
     fn reads(&self, name: &str) -> String {
-        name[..name.floor_char_boundary(64)].to_owned()
+        (0..=64).rev().find_map(|end| name.get(..end)).unwrap_or_default().to_owned()
     }
 }
 

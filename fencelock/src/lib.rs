@@ -1,0 +1,46 @@
+#![doc = include_str!("../README.md")]
+#![cfg_attr(docsrs, feature(doc_cfg))]
+
+#[doc(inline)]
+pub use lock_config::{LockConfig, Schemes, connect};
+#[doc(inline)]
+pub use lock_core::{
+    About, Address, BootTime, Capabilities, Clock, Credentials, CredentialsProvider, Error, ErrorKind, ExpiryClock,
+    Fencing, FencingToken, Finding, Holder, Lease, LeaseState, Level, Lock, LockClient, LockClientBuilder, LockGuard,
+    LockName, LockUrl, LossReason, Lost, MemoryBackend, Order, OwnerId, Password, Release, Restart, Result, Scope,
+    Secret, Tls, TtlChange, TtlPer, Watching,
+};
+#[cfg(feature = "test-util")]
+#[doc(inline)]
+pub use lock_core::{Op, TestLocks};
+#[cfg(feature = "etcd")]
+#[doc(inline)]
+pub use lock_etcd as etcd;
+#[cfg(all(feature = "file", target_os = "linux", target_pointer_width = "64"))]
+#[doc(inline)]
+pub use lock_file as file;
+#[cfg(feature = "redis")]
+#[doc(inline)]
+pub use lock_redis as redis;
+#[cfg(feature = "redlock")]
+#[doc(inline)]
+pub use lock_redlock as redlock;
+#[cfg(feature = "zookeeper")]
+#[doc(inline)]
+pub use lock_zookeeper as zookeeper;
+
+/// Types for implementing a backend.
+///
+/// Implement [`Backend`](backend::Backend) according to the [`contract`](backend::contract), register it with
+/// [`Schemes::with`], and test it with the `lock-conformance` crate.
+pub mod backend {
+    #[doc(inline)]
+    pub use lock_config::Scheme;
+    #[doc(no_inline)]
+    pub use lock_core::async_trait;
+    #[doc(inline)]
+    pub use lock_core::{
+        Attempt, Backend, Claim, Contention, Extension, Grant, Host, Mode, Notice, Page, Place, Settings, Timeouts,
+        contract, read_files,
+    };
+}

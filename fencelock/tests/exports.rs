@@ -1,0 +1,16 @@
+//! An application or a backend that depends only on `fencelock` can name every public item.
+use std::collections::BTreeSet;
+
+/// Returns the words of the `pub use` statements in `source`.
+fn exports(source: &str) -> BTreeSet<&str> {
+    let paths = source.split("pub use ").skip(1).filter_map(|rest| Some(rest.split_once(';')?.0.split_once("::")?.1));
+    paths.flat_map(|path| path.split(['{', '}', ',', ' ', '\n'])).filter(|word| !word.is_empty()).collect()
+}
+
+#[test]
+fn everything_in_the_core_and_config_crates_is_re_exported_unless_deprecated() {
+    let core = exports(include_str!("../../lock-core/src/lib.rs"));
+    let config = exports(include_str!("../../lock-config/src/lib.rs"));
+    let facade = exports(include_str!("../src/lib.rs"));
+    assert_eq!(Vec::from_iter(core.union(&config).filter(|name| !facade.contains(*name))), [&"Ceiling"]);
+}

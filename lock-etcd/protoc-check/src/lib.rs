@@ -1,0 +1,1 @@
+//! This crate has no API. Its build script checks for the `protoc` that building etcd-client requires.

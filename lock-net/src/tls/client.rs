@@ -1,0 +1,148 @@
+//! TLS for a client, with rustls.
+use std::io;
+use std::path::Path;
+use std::sync::Arc;
+
+use lock_core::internal::{excerpt, read_pem, show_path};
+use lock_core::{Error, ErrorKind, Result, Tls, read_files};
+use rustls::client::WebPkiServerVerifier;
+use rustls::client::danger::ServerCertVerifier;
+use rustls::pki_types::pem::PemObject;
+use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
+use rustls::{ClientConfig, RootCertStore};
+use tokio::net::TcpStream;
+use tokio_rustls::TlsConnector;
+use tokio_rustls::client::TlsStream;
+
+use super::explain::tls_failure;
+use super::provider::provider;
+use super::verifier::Verifier;
+use crate::error::io_error;
+
+type AnyVerifier = Arc<dyn ServerCertVerifier>;
+
+/// The TLS configuration for one host, with the current contents of its files.
+#[derive(Clone, Debug)]
+pub struct TlsClient {
+    config: ClientConfig,
+    name: ServerName<'static>,
+}
+
+impl TlsClient {
+    /// Reads the certificates and the key, if TLS is configured.
+    ///
+    /// # Errors
+    ///
+    /// `InvalidConfig` if a file or the name is invalid.
+    pub async fn load(tls: Option<&Tls>, host: &str) -> Result<Option<Self>> {
+        Self::load_with(tls, host, pinning_verifier).await
+    }
+
+    /// Like [`load`](Self::load), but verifies as a crate does that runs rustls itself: without pinning, and with the
+    /// revocation lists in the `ca` file.
+    ///
+    /// # Errors
+    ///
+    /// `InvalidConfig` if a file or the name is invalid.
+    pub async fn load_standard(tls: Option<&Tls>, host: &str) -> Result<Option<Self>> {
+        Self::load_with(tls, host, standard_verifier).await
+    }
+
+    async fn load_with(
+        tls: Option<&Tls>,
+        host: &str,
+        verifier: fn(&Tls) -> Result<AnyVerifier>,
+    ) -> Result<Option<Self>> {
+        let Some(tls) = tls.cloned() else { return Ok(None) };
+        let name = server_name(tls.server_name().unwrap_or(host))?;
+        read_files(move || Ok(Some(Self { config: config(&tls, verifier(&tls)?)?, name }))).await
+    }
+
+    /// Checks what can be checked without reading a file.
+    pub(super) fn check(tls: &Tls) -> Result<()> {
+        tls.server_name().map(server_name).transpose().map(drop)
+    }
+
+    /// Offers an application protocol, such as `h2`.
+    #[must_use]
+    pub fn with_alpn(mut self, protocol: &str) -> Self {
+        self.config.alpn_protocols.push(protocol.into());
+        self
+    }
+
+    pub(crate) async fn handshake(&self, tcp: TcpStream) -> Result<TlsStream<TcpStream>> {
+        let connector = TlsConnector::from(Arc::new(self.config.clone()));
+        connector.connect(self.name.clone(), tcp).await.map_err(|error| match tls_failure(&error) {
+            Some(failure) => failure,
+            None if matches!(error.kind(), io::ErrorKind::UnexpectedEof | io::ErrorKind::ConnectionReset) => {
+                let message = "the server closed the connection during the TLS handshake; check that the port uses TLS";
+                Error::new(ErrorKind::Unavailable, message).with_source(error)
+            }
+            None => io_error(error),
+        })
+    }
+}
+
+fn server_name(name: &str) -> Result<ServerName<'static>> {
+    ServerName::try_from(name.to_owned()).map_err(|_| {
+        invalid(format!("invalid TLS server name \"{}\": expected a DNS name or an IP address", excerpt(name)))
+    })
+}
+
+fn pinning_verifier(tls: &Tls) -> Result<AnyVerifier> {
+    let algorithms = provider().signature_verification_algorithms;
+    if !tls.verifies_server() {
+        return Ok(Arc::new(Verifier { roots: None, pinned: Vec::new(), algorithms }));
+    }
+    let pinned = tls.ca().map(read_all).transpose()?.unwrap_or_default();
+    Ok(Arc::new(Verifier { roots: Some(roots(tls, pinned.clone())?), pinned, algorithms }))
+}
+
+fn standard_verifier(tls: &Tls) -> Result<AnyVerifier> {
+    let roots = roots(tls, tls.ca().map(read_all).transpose()?.unwrap_or_default())?;
+    let revoked = tls.ca().map(read_all).transpose()?.unwrap_or_default();
+    let verifier = WebPkiServerVerifier::builder_with_provider(roots, provider()).with_crls(revoked).build();
+    Ok(verifier.map_err(|error| invalid(format!("invalid revocation list in the \"ca\" file: {error}")))?)
+}
+
+/// Returns the certificates of the `ca` file if there is one, and otherwise those of the system.
+fn roots(tls: &Tls, in_file: Vec<CertificateDer<'static>>) -> Result<Arc<RootCertStore>> {
+    let mut roots = RootCertStore::empty();
+    // Certificates that cannot be parsed are skipped.
+    roots.add_parsable_certificates(match tls.ca() {
+        Some(_) => in_file,
+        None => rustls_native_certs::load_native_certs().certs,
+    });
+    match tls.ca() {
+        _ if !roots.is_empty() => Ok(Arc::new(roots)),
+        Some(file) => Err(invalid_pem(file)),
+        None => Err(invalid("the system has no trusted certificates; name a file with the option \"ca\"")),
+    }
+}
+
+fn config(tls: &Tls, verifier: AnyVerifier) -> Result<ClientConfig> {
+    let builder = ClientConfig::builder_with_provider(provider())
+        .with_safe_default_protocol_versions()
+        .map_err(|error| invalid(format!("the installed rustls crypto provider is unusable: {error}")))?
+        .dangerous()
+        .with_custom_certificate_verifier(verifier);
+    let Some((certificate, key)) = tls.identity() else { return Ok(builder.with_no_client_auth()) };
+    let private = PrivateKeyDer::from_pem_slice(read_pem(key)?.as_bytes()).map_err(|_| invalid_pem(key))?;
+    builder.with_client_auth_cert(read_all(certificate)?, private).map_err(|_| {
+        let files = format!("{} with key {}", show_path(certificate), show_path(key));
+        invalid(format!("invalid client certificate {files}: expected an X.509 v3 certificate and its private key"))
+    })
+}
+
+fn read_all<T: PemObject>(file: &Path) -> Result<Vec<T>> {
+    T::pem_slice_iter(read_pem(file)?.as_bytes()).collect::<Result<_, _>>().map_err(|_| invalid_pem(file))
+}
+
+/// Replaces the parser's error, which can quote a private key.
+fn invalid_pem(file: &Path) -> Error {
+    invalid(format!("invalid PEM file {}: expected certificates or an unencrypted key", show_path(file)))
+}
+
+fn invalid(message: impl Into<String>) -> Error {
+    Error::new(ErrorKind::InvalidConfig, message)
+}

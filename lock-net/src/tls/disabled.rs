@@ -1,0 +1,48 @@
+//! The interface of `client` for a build without TLS, in which any use of TLS is an error.
+use std::io;
+
+use lock_core::{Error, ErrorKind, Result, Tls};
+use tokio::net::TcpStream;
+
+/// A TLS configuration, which cannot exist in this build.
+#[derive(Clone, Debug)]
+pub enum TlsClient {}
+
+impl TlsClient {
+    /// Returns `None`.
+    ///
+    /// # Errors
+    ///
+    /// `InvalidConfig` if TLS is configured.
+    pub async fn load(tls: Option<&Tls>, _host: &str) -> Result<Option<Self>> {
+        tls.map(Self::check).transpose().map(|_| None)
+    }
+
+    /// The same as [`load`](Self::load).
+    ///
+    /// # Errors
+    ///
+    /// `InvalidConfig` if TLS is configured.
+    pub async fn load_standard(tls: Option<&Tls>, host: &str) -> Result<Option<Self>> {
+        Self::load(tls, host).await
+    }
+
+    pub(super) fn check(_tls: &Tls) -> Result<()> {
+        let message = "this build has no TLS support; enable the Cargo feature \"tls-ring\" or \"tls-aws-lc-rs\"";
+        Err(Error::new(ErrorKind::InvalidConfig, message))
+    }
+
+    /// Cannot be called.
+    #[must_use]
+    pub fn with_alpn(self, _protocol: &str) -> Self {
+        self
+    }
+
+    pub(crate) async fn handshake(&self, _tcp: TcpStream) -> Result<TcpStream> {
+        match *self {}
+    }
+}
+
+pub(crate) fn tls_failure(_error: &io::Error) -> Option<Error> {
+    None
+}

@@ -1,0 +1,1 @@
+../../../lock-etcd/src/keys.rs

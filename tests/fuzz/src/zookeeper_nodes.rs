@@ -1,0 +1,1 @@
+../../../lock-zookeeper/src/nodes.rs
