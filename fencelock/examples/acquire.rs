@@ -15,6 +15,6 @@ async fn acquire(url: &str) -> fencelock::Result<()> {
     let locks = fencelock::connect(url).await?;
     let guard = locks.lock("example").acquire().await?;
     println!("token {}", guard.token());
-    guard.release().await?;
+    guard.finish().await?;
     Ok(())
 }

@@ -18,7 +18,7 @@ async fn main() -> Result<(), Box<dyn Error>> {
     for url in urls {
         let guard = fencelock::connect(url).await?.lock("example").acquire().await?;
         println!("token {}", guard.token());
-        guard.release().await?;
+        guard.finish().await?;
     }
     ping(ca, address.parse()?)
 }

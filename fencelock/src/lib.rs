@@ -2,7 +2,7 @@
 #![cfg_attr(docsrs, feature(doc_cfg))]
 
 #[doc(inline)]
-pub use lock_config::{LockConfig, Schemes, connect};
+pub use lock_config::{LockConfig, Schemes, connect, connect_blocking};
 #[doc(inline)]
 pub use lock_core::{
     About, Address, BootTime, Capabilities, Clock, Credentials, CredentialsProvider, Error, ErrorKind, ExpiryClock,

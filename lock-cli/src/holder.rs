@@ -10,16 +10,7 @@ use serde_json::{Value, json};
 
 /// A holder as JSON, with the names of its fields. What the service can't tell is null.
 pub(crate) fn to_json(holder: &Holder) -> Value {
-    json!({
-        "name": holder.name.as_str(),
-        "owner": holder.owner,
-        "token": holder.token.map(|token| token.as_u64()),
-        "label": holder.label,
-        "host": holder.host,
-        "pid": holder.pid,
-        "since": since(holder),
-        "remaining_ms": holder.remaining.map(to_millis),
-    })
+    json!(holder)
 }
 
 /// Who it is and for how long: `pid 15037 on app-3 ("reindex orders") for 2m13s`.

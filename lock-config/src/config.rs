@@ -1,5 +1,6 @@
 use std::borrow::Cow;
 use std::rc::Rc;
+use std::str::FromStr;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -107,6 +108,15 @@ impl LockConfig {
         Schemes::builtin().connect(self).await
     }
 
+    /// Blocks until [`connect`](Self::connect) completes.
+    ///
+    /// # Errors
+    ///
+    /// As for [`Schemes::connect_blocking`].
+    pub fn connect_blocking(&self) -> Result<LockClient> {
+        Schemes::builtin().connect_blocking(self)
+    }
+
     /// A client of the service that can still be configured. This finds out whether the configuration is valid, and
     /// opens nothing.
     ///
@@ -180,6 +190,16 @@ impl Fields {
 impl From<&str> for LockConfig {
     fn from(url: &str) -> Self {
         Self(parse_url(url).map(Fields::at))
+    }
+}
+
+/// Parses a URL. Unlike `From<&str>`, it reports a syntax error immediately. The scheme and its options are checked
+/// when a client is built.
+impl FromStr for LockConfig {
+    type Err = Error;
+
+    fn from_str(url: &str) -> Result<Self> {
+        parse_url(url).map(|url| Self(Ok(Fields::at(url))))
     }
 }
 

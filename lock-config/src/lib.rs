@@ -6,7 +6,7 @@
 //! let locks = lock_config::connect("memory:").await?;
 //! let guard = locks.lock("orders/4711").acquire().await?;
 //! println!("mine, with token {}", guard.token());
-//! guard.release().await?;
+//! guard.finish().await?;
 //! # Ok(())
 //! # }
 //! ```
@@ -41,4 +41,4 @@ mod value;
 
 pub use config::LockConfig;
 pub use scheme::Scheme;
-pub use schemes::{Schemes, connect};
+pub use schemes::{Schemes, connect, connect_blocking};

@@ -1,4 +1,4 @@
-use lock_core::internal::{URL_LIMIT, excerpt, truncate};
+use lock_core::internal::{URL_LIMIT, block_on, excerpt, truncate};
 use lock_core::{Backend, Capabilities, Error, ErrorKind, Level, LockClient, LockClientBuilder, LockUrl, Result};
 
 use crate::config::invalid;
@@ -130,8 +130,18 @@ impl Schemes {
         self.connect_with(config, |client| client).await
     }
 
-    /// The same, with settings that can't be in a configuration: `connect_with(url, |client|
-    /// client.on_runtime(Handle::current()))`.
+    /// Blocks until [`connect`](Self::connect) completes. It works outside a tokio runtime, in `spawn_blocking` and in
+    /// `block_in_place`.
+    ///
+    /// # Errors
+    ///
+    /// As for [`connect`](Self::connect), and [`ErrorKind::Unsupported`] in async code.
+    pub fn connect_blocking(&self, config: impl Into<LockConfig>) -> Result<LockClient> {
+        block_on(self.connect(config))?
+    }
+
+    /// Like [`connect`](Self::connect), with settings that can't be in a configuration:
+    /// `connect_with(url, |client| client.on_runtime(Handle::current()))`.
     ///
     /// # Errors
     ///
@@ -183,4 +193,21 @@ impl Schemes {
 /// As for [`Schemes::connect`].
 pub async fn connect(url: &str) -> Result<LockClient> {
     Schemes::builtin().connect(url).await
+}
+
+/// Blocks until [`connect`] completes.
+///
+/// # Errors
+///
+/// As for [`Schemes::connect_blocking`].
+///
+/// # Examples
+///
+/// ```
+/// let locks = lock_config::connect_blocking("memory:")?;
+/// locks.lock("report").run_blocking(|lease| println!("fencing token {}", lease.token()))?;
+/// # Ok::<(), lock_core::Error>(())
+/// ```
+pub fn connect_blocking(url: &str) -> Result<LockClient> {
+    Schemes::builtin().connect_blocking(url)
 }

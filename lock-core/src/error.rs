@@ -1,4 +1,5 @@
 use std::fmt;
+use std::ops::Deref;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -15,13 +16,26 @@ pub struct Error {
     kind: ErrorKind,
     message: String,
     retry_after: Option<Duration>,
+    /// Whether a retry may also succeed before `retry_after`.
+    may_recover_earlier: bool,
     without_effect: bool,
     #[source]
     source: Option<Source>,
 }
 
-/// Shared, because several waiters may be told the same error.
-type Source = Arc<dyn std::error::Error + Send + Sync>;
+/// The cause of an error, shared by its clones.
+///
+/// Unlike `Arc`, it does not implement `Error`. So `source()` returns the cause itself, which callers can downcast.
+#[derive(Clone, Debug)]
+struct Source(Arc<dyn std::error::Error + Send + Sync>);
+
+impl Deref for Source {
+    type Target = dyn std::error::Error + Send + Sync;
+
+    fn deref(&self) -> &Self::Target {
+        &*self.0
+    }
+}
 
 /// The kind of an [`Error`]: what a program can decide by.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -69,21 +83,31 @@ impl Error {
         let message = message.into();
         // Each error is one line: whatever a service has put into its answer must not break up a log.
         let message = if message.contains(char::is_control) { message.replace(char::is_control, " ") } else { message };
-        Self { kind, message, retry_after: None, without_effect: kind.is_an_answer(), source: None }
+        let without_effect = kind.is_an_answer();
+        Self { kind, message, retry_after: None, may_recover_earlier: false, without_effect, source: None }
     }
 
-    /// Adds the cause.
+    /// Adds the cause. [`source`](std::error::Error::source) returns it, and it can be downcast to its type.
     #[must_use]
     pub fn with_source(mut self, source: impl Into<Box<dyn std::error::Error + Send + Sync>>) -> Self {
-        self.source = Some(Arc::from(source.into()));
+        self.source = Some(Source(Arc::from(source.into())));
         self
     }
 
-    /// Adds when a repetition may succeed.
+    /// Sets the delay before a retry. The client waits that long, unless a lease or a place in a queue would expire.
     #[must_use]
     pub fn with_retry_after(mut self, retry_after: Duration) -> Self {
         self.retry_after = Some(retry_after);
+        self.may_recover_earlier = false;
         self
+    }
+
+    /// Like [`with_retry_after`](Self::with_retry_after), for a service that may also recover earlier. The client does
+    /// not lengthen its backoff for it.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_retry_within(self, limit: Duration) -> Self {
+        Self { retry_after: Some(limit), may_recover_earlier: true, ..self }
     }
 
     /// Says that the call certainly did nothing at the service and may simply be repeated: it was never sent, because the
@@ -138,6 +162,15 @@ impl Error {
         self.kind
     }
 
+    /// Returns whether the same call may succeed later without any change: `true` for
+    /// [`Timeout`](ErrorKind::Timeout) and [`Unavailable`](ErrorKind::Unavailable).
+    ///
+    /// [`Lost`](ErrorKind::Lost) is not retryable. The work may be partly done, and only the application knows whether
+    /// it can run again.
+    pub fn is_retryable(&self) -> bool {
+        matches!(self.kind, ErrorKind::Timeout | ErrorKind::Unavailable)
+    }
+
     /// Whether the call certainly did nothing at the service.
     pub fn had_no_effect(&self) -> bool {
         self.without_effect
@@ -146,6 +179,16 @@ impl Error {
     /// When a repetition may succeed, if the service said so.
     pub fn retry_after(&self) -> Option<Duration> {
         self.retry_after
+    }
+
+    /// Returns the delay before a retry, for a caller whose own backoff is `backoff`.
+    #[doc(hidden)]
+    pub fn retry_delay(&self, backoff: Duration) -> Duration {
+        match self.retry_after {
+            Some(limit) if self.may_recover_earlier => limit.min(backoff),
+            Some(delay) => delay,
+            None => backoff,
+        }
     }
 }
 
@@ -178,6 +221,25 @@ mod tests {
         assert_eq!(error.to_string(), "lock \"a\": no way");
         assert_eq!(error.source().unwrap().to_string(), "because");
         assert_eq!(error.kind(), ErrorKind::Denied);
+    }
+
+    #[test]
+    fn the_source_can_be_downcast_from_a_clone() {
+        let error = Error::new(ErrorKind::Denied, "denied").with_source(std::io::Error::from_raw_os_error(13));
+        let clone = error.clone().in_context("lock");
+        assert_eq!(clone.source().unwrap().downcast_ref::<std::io::Error>().unwrap().raw_os_error(), Some(13));
+    }
+
+    #[test]
+    fn only_timeouts_and_outages_are_retryable() {
+        use ErrorKind::*;
+
+        for kind in [Timeout, Unavailable] {
+            assert!(Error::new(kind, "").is_retryable(), "{kind}");
+        }
+        for kind in [Lost, Denied, Unsupported, InvalidName, InvalidConfig, Closed, TokenRegression, Unexpected] {
+            assert!(!Error::new(kind, "").is_retryable(), "{kind}");
+        }
     }
 
     #[test]

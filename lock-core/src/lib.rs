@@ -29,7 +29,7 @@
 //! let locks = LockClient::new(MemoryBackend::new());
 //! let guard = locks.lock("orders/4711").ttl(Duration::from_secs(30)).wait(Duration::from_secs(5)).acquire().await?;
 //! write_with(guard.token()).await; // the resource refuses an older token
-//! guard.release().await?;
+//! guard.finish().await?;
 //! # Ok(())
 //! # }
 //! ```

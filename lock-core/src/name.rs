@@ -29,7 +29,10 @@ impl LockName {
     ///
     /// [`ErrorKind::InvalidName`] when it is empty, too long, or holds a control character.
     pub fn new(name: impl Into<String>) -> Result<Self> {
-        let name = name.into();
+        Self::from_ref(&name.into())
+    }
+
+    pub(crate) fn from_ref(name: &str) -> Result<Self> {
         if name.is_empty() {
             return Err(invalid("a lock name must not be empty".to_owned()));
         }

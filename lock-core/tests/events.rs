@@ -87,7 +87,7 @@ async fn a_lock_that_was_not_acquired_is_told_with_the_reason() {
     locks.client().lock("a").wait(TTL).acquire().await.unwrap_err();
     let waited = told();
     assert!(waited[0].starts_with("lock.not_acquired "), "{waited:#?}");
-    assert!(waited[0].contains(" name=a ") && waited[0].ends_with("somebody else has it"), "{waited:#?}");
+    assert!(waited[0].contains(" name=a ") && waited[0].ends_with("another client holds it"), "{waited:#?}");
     locks.fail_next(Op::TryAcquire, ErrorKind::Denied);
     locks.client().lock("b").acquire().await.unwrap_err();
     let refused = told();

@@ -189,3 +189,29 @@ async fn an_extension_that_hangs_leaves_time_for_another_one() {
         assert_eq!(hanging.load(Ordering::Relaxed), 0);
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn slow_listings_do_not_delay_a_loss_notice() {
+    for tenths in 1..45 {
+        let service = lock_core::TestLocks::new();
+        let client = service.client();
+        let guard = client.lock("a").ttl(TTL * 100).await.unwrap();
+        service.hang(lock_core::Op::List);
+        for _ in 0..tenths * 10 {
+            tokio::spawn(client.list(""));
+            sleep(Duration::from_millis(10)).await;
+        }
+        service.evict("a").await;
+        assert!(timeout(Duration::from_millis(50), guard.lost()).await.is_ok(), "after {tenths}00 ms");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_inspection_gets_the_connection_that_a_watch_holds() {
+    let lock = OneConnection::new(&MemoryBackend::new(), Watch::Listens).client().lock("a").ttl(TTL * 1000);
+    let guard = lock.acquire().await.unwrap();
+    sleep(TTL).await;
+    for _ in 0..5 {
+        assert_eq!(lock.inspect().await.unwrap().unwrap().token, Some(guard.token()));
+    }
+}

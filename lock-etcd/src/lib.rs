@@ -22,7 +22,7 @@
 //! let locks = LockClient::new(EtcdBackend::new(EtcdConfig::new(servers)));
 //! let guard = locks.lock("orders/4711").ttl(Duration::from_secs(30)).acquire().await?;
 //! println!("fencing token {}", guard.token());
-//! guard.release().await?;
+//! guard.finish().await?;
 //! # Ok(())
 //! # }
 //! ```

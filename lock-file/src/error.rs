@@ -1,7 +1,6 @@
 use std::error::Error as _;
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
-use std::sync::Arc;
 use std::{fs, io};
 
 use lock_core::internal::{URL_LIMIT, truncate};
@@ -37,8 +36,7 @@ pub(crate) fn failed(doing: &str, path: &Path, errno: impl Into<io::Error>) -> E
 
 /// Adds to an error about missing rights what to do about it.
 pub(crate) fn on_rights(config: &FileConfig, error: Error) -> Error {
-    let cause = error.source().and_then(|cause| cause.downcast_ref::<Arc<dyn std::error::Error + Send + Sync>>());
-    let cause = cause.and_then(|cause| cause.downcast_ref::<io::Error>());
+    let cause = error.source().and_then(|cause| cause.downcast_ref::<io::Error>());
     if cause.and_then(io::Error::raw_os_error) != Some(Errno::EACCES as i32) {
         return error;
     }

@@ -21,7 +21,7 @@
 //! let locks = LockClient::new(FileBackend::new(FileConfig::new(directory)));
 //! let guard = locks.lock("orders/4711").ttl(Duration::from_secs(30)).acquire().await?;
 //! println!("fencing token {}", guard.token());
-//! guard.release().await?;
+//! guard.finish().await?;
 //! # Ok(())
 //! # }
 //! ```

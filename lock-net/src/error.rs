@@ -1,9 +1,6 @@
 use std::io;
-use std::sync::Arc;
 
 use lock_core::{Error, ErrorKind};
-
-type Source = dyn std::error::Error + Send + Sync;
 
 /// Converts the error of a socket.
 pub fn io_error(error: io::Error) -> Error {
@@ -37,5 +34,5 @@ pub fn is_tls_failure(_error: &Error) -> bool {
 }
 
 fn source<T: std::error::Error + 'static>(error: &Error) -> Option<&T> {
-    std::error::Error::source(error)?.downcast_ref::<Arc<Source>>()?.downcast_ref()
+    std::error::Error::source(error)?.downcast_ref()
 }

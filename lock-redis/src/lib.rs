@@ -20,7 +20,7 @@
 //! let locks = LockClient::new(RedisBackend::new(RedisConfig::new("localhost", RedisConfig::DEFAULT_PORT)));
 //! let guard = locks.lock("orders/4711").ttl(Duration::from_secs(30)).acquire().await?;
 //! println!("fencing token {}", guard.token());
-//! guard.release().await?;
+//! guard.finish().await?;
 //! # Ok(())
 //! # }
 //! ```

@@ -45,7 +45,8 @@ impl<'a> Poll<'a> {
                     self.longest_lease,
                     wait.as_secs_f64().ceil(),
                 );
-                Error::new(ErrorKind::Unavailable, message).with_retry_after(wait)
+                // The missing servers may return at any time.
+                Error::new(ErrorKind::Unavailable, message).with_retry_within(wait)
             }
             _ => Error::new(
                 ErrorKind::Unavailable,

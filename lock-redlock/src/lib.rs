@@ -20,7 +20,7 @@
 //! let locks = LockClient::new(RedlockBackend::new(RedlockConfig::new(servers)?));
 //! let guard = locks.lock("orders/4711").acquire().await?;
 //! println!("fencing token {}", guard.token());
-//! guard.release().await?;
+//! guard.finish().await?;
 //! # Ok(())
 //! # }
 //! ```

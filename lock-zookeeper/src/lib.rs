@@ -24,7 +24,7 @@
 //! let locks = LockClient::new(ZooKeeperBackend::new(ZooKeeperConfig::new(servers)));
 //! let guard = locks.lock("orders/4711").ttl(Duration::from_secs(20)).acquire().await?;
 //! println!("fencing token {}", guard.token());
-//! guard.release().await?;
+//! guard.finish().await?;
 //! # Ok(())
 //! # }
 //! ```

@@ -59,3 +59,26 @@ impl Holder {
         self
     }
 }
+
+/// Has the fields of `lockctl inspect --json`: `since` is in RFC 3339, and `remaining` is `remaining_ms`. Unknown values
+/// are null.
+#[cfg(feature = "serde")]
+impl serde::Serialize for Holder {
+    fn serialize<S: serde::Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        use serde::ser::SerializeStruct;
+
+        let calendar = SystemTime::UNIX_EPOCH..SystemTime::UNIX_EPOCH + END_OF_CALENDAR;
+        let since = self.since.filter(|since| calendar.contains(since));
+        let millis = |duration: Duration| u64::try_from(duration.as_millis()).unwrap_or(u64::MAX);
+        let mut fields = serializer.serialize_struct("Holder", 8)?;
+        fields.serialize_field("name", &self.name)?;
+        fields.serialize_field("owner", &self.owner)?;
+        fields.serialize_field("token", &self.token.map(FencingToken::as_u64))?;
+        fields.serialize_field("label", &self.label)?;
+        fields.serialize_field("host", &self.host)?;
+        fields.serialize_field("pid", &self.pid)?;
+        fields.serialize_field("since", &since.map(|since| humantime::format_rfc3339_seconds(since).to_string()))?;
+        fields.serialize_field("remaining_ms", &self.remaining.map(millis))?;
+        fields.end()
+    }
+}

@@ -7,10 +7,10 @@ use tokio::sync::oneshot;
 
 use super::lease::End;
 use super::options::check_ttl;
-use crate::keeper::{Command, Shared, check_may_block};
+use crate::keeper::{Command, Shared};
 use crate::{Error, ErrorKind, FencingToken, Lease, LeaseState, LockName, Lost, OwnerId, Release, Result, TtlChange};
 
-/// A held lock. Dropping it gives the lock back, in the background.
+/// A held lock. [`finish`](Self::finish) releases it and reports a loss. Dropping it releases it in the background.
 ///
 /// It has all methods of its [`Lease`]: the fencing [token](Lease::token), whether the lock [is held](Lease::is_held),
 /// and how much time certainly [remains](Lease::remaining).
@@ -22,6 +22,25 @@ use crate::{Error, ErrorKind, FencingToken, Lease, LeaseState, LockName, Lost, O
 ///
 /// A guard may be dropped anywhere: outside a runtime, while panicking, on another thread. A guard that is leaked is held
 /// until the process ends, or until [`max_hold`](crate::Lock::max_hold).
+///
+/// On Linux with glibc, a process whose main thread has used locks waits up to 1 s at exit for the releases of dropped
+/// guards. That does not cover a client [on your runtime](crate::LockClientBuilder::on_runtime). To be sure on every
+/// platform, call [`LockClient::close`](crate::LockClient::close).
+///
+/// # Examples
+///
+/// ```
+/// # #[tokio::main(flavor = "current_thread")]
+/// # async fn main() -> lock_core::Result<()> {
+/// # let locks = lock_core::LockClient::new(lock_core::MemoryBackend::new());
+/// let guard = locks.lock("orders/4711").await?;
+/// if guard.is_held() {
+///     println!("writing with fencing token {}", guard.token());
+/// }
+/// guard.finish().await?;
+/// # Ok(())
+/// # }
+/// ```
 #[must_use = "dropping the guard gives the lock back"]
 pub struct LockGuard {
     lease: Arc<Lease>,
@@ -76,6 +95,22 @@ impl LockGuard {
     }
 
     /// Resolves when the lock is lost, at once if it already is, and never after a release.
+    ///
+    /// # Examples
+    ///
+    /// ```
+    /// # #[tokio::main(flavor = "current_thread")]
+    /// # async fn main() -> lock_core::Result<()> {
+    /// # let locks = lock_core::LockClient::new(lock_core::MemoryBackend::new());
+    /// # async fn work() {}
+    /// let guard = locks.lock("leader").await?;
+    /// tokio::select! {
+    ///     () = work() => guard.finish().await?,
+    ///     reason = guard.lost() => println!("stopped: {reason}"),
+    /// }
+    /// # Ok(())
+    /// # }
+    /// ```
     pub fn lost(&self) -> Lost {
         self.lease.lost()
     }
@@ -97,6 +132,21 @@ impl LockGuard {
     /// # Cancel safety
     ///
     /// When the future is dropped the lock stays as it was, or is extended if the service had been asked.
+    ///
+    /// # Examples
+    ///
+    /// ```
+    /// use std::time::Duration;
+    ///
+    /// # #[tokio::main(flavor = "current_thread")]
+    /// # async fn main() -> lock_core::Result<()> {
+    /// # let locks = lock_core::LockClient::new(lock_core::MemoryBackend::new());
+    /// let guard = locks.lock("report").auto_extend(false).await?;
+    /// guard.extend(Duration::from_secs(600)).await?;
+    /// assert_eq!(guard.ttl(), Duration::from_secs(600));
+    /// # Ok(())
+    /// # }
+    /// ```
     pub async fn extend(&self, ttl: Duration) -> Result<()> {
         self.shared.check_here()?;
         let (lease, capabilities, left) = (&self.lease, &self.shared.capabilities, self.remaining());
@@ -123,7 +173,47 @@ impl LockGuard {
         }
     }
 
-    /// Gives the lock back, and waits until the service has confirmed that or failed to.
+    /// Releases the lock, and checks that the lease lasted until then. Use it at the end of the protected work.
+    ///
+    /// With [`min_hold`](crate::Lock::min_hold) it waits for that time, and a loss during the wait also counts.
+    ///
+    /// # Errors
+    ///
+    /// - [`Lost`](ErrorKind::Lost) if the lease ended early, or the service no longer had the grant. Another client may
+    ///   have held the lock during the work.
+    /// - Otherwise as for [`release`](Self::release). The lease then lasted by the local clock, so the work need not be
+    ///   repeated.
+    ///
+    /// # Cancel safety
+    ///
+    /// Dropping the future drops the guard.
+    ///
+    /// # Examples
+    ///
+    /// ```
+    /// # #[tokio::main(flavor = "current_thread")]
+    /// # async fn main() -> lock_core::Result<()> {
+    /// # let locks = lock_core::LockClient::new(lock_core::MemoryBackend::new());
+    /// # use lock_core::ErrorKind;
+    /// let guard = locks.lock("report").await?;
+    /// guard.finish().await?;
+    ///
+    /// let guard = locks.lock("report").await?;
+    /// locks.lock("report").force_release(None).await?;
+    /// assert_eq!(guard.finish().await.unwrap_err().kind(), ErrorKind::Lost);
+    /// # Ok(())
+    /// # }
+    /// ```
+    pub async fn finish(self) -> Result<()> {
+        let released = self.release().await;
+        if self.lease.loss().is_some() || self.lease.was_gone_at_release() {
+            return Err(self.lease.ended_error());
+        }
+        released.map(drop)
+    }
+
+    /// Releases the lock, and waits for the service's response. **It also succeeds if the lock was lost**: to detect
+    /// that, use [`finish`](Self::finish).
     ///
     /// From the first poll on, the lock no longer counts as held, whatever happens next. If the service gives no
     /// answer, the client goes on trying in the background until the grant, or the session that it belongs to, has
@@ -140,23 +230,23 @@ impl LockGuard {
     /// # Cancel safety
     ///
     /// The lock is given back even if the future is dropped after its first poll.
+    ///
+    /// # Examples
+    ///
+    /// ```
+    /// # #[tokio::main(flavor = "current_thread")]
+    /// # async fn main() -> lock_core::Result<()> {
+    /// # let locks = lock_core::LockClient::new(lock_core::MemoryBackend::new());
+    /// # use lock_core::Release;
+    /// let guard = locks.lock("report").await?;
+    /// assert_eq!(guard.release().await?, Release::Released);
+    /// assert_eq!(guard.release().await?, Release::NotHeld);
+    /// # Ok(())
+    /// # }
+    /// ```
     pub async fn release(&self) -> Result<Release> {
         match self.begin_release()? {
             Some(answer) => answer.await.unwrap_or_else(|_| self.lease.release()),
-            None => Ok(Release::NotHeld),
-        }
-    }
-
-    /// [`release`](Self::release) for threads without a runtime.
-    ///
-    /// # Errors
-    ///
-    /// As [`release`](Self::release), and Unsupported inside a runtime, where blocking would stop other tasks. The lock is
-    /// still held then.
-    pub fn release_blocking(&self) -> Result<Release> {
-        check_may_block()?;
-        match self.begin_release()? {
-            Some(answer) => answer.blocking_recv().unwrap_or_else(|_| self.lease.release()),
             None => Ok(Release::NotHeld),
         }
     }

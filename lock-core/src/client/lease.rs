@@ -58,6 +58,8 @@ struct Progress {
     end: Option<End>,
     /// The outcome of giving the grant back.
     release: Option<Result<Release>>,
+    /// Whether the holder's release found that the service had lost the grant.
+    was_gone: bool,
 }
 
 /// The state of a lease.
@@ -202,6 +204,7 @@ impl Lease {
             taken: false,
             end: None,
             release: None,
+            was_gone: false,
         });
         Self {
             name: claim.name.clone(),
@@ -278,10 +281,28 @@ impl Lease {
         self.changed.notify_waiters();
         self.commands.ring();
         if let Some(reason) = loss {
-            let (name, token) = (&self.name, self.token.as_u64());
-            tracing::event!(name: "lock.lost", tracing::Level::WARN, %name, owner = %self.owner, token, %reason, "lock lost");
+            self.log_loss(reason);
         }
         loss
+    }
+
+    /// Records that the first release request found no grant. Before the deadline, that reveals a loss.
+    pub(crate) fn record_missing_grant(&self) {
+        let mut progress = self.progress();
+        if progress.taken && progress.end == Some(End::Released) && self.clock.now() < progress.deadline {
+            progress.was_gone = true;
+            drop(progress);
+            self.log_loss(LossReason::Gone);
+        }
+    }
+
+    pub(crate) fn was_gone_at_release(&self) -> bool {
+        self.progress().was_gone
+    }
+
+    fn log_loss(&self, reason: LossReason) {
+        let (name, token) = (&self.name, self.token.as_u64());
+        tracing::event!(name: "lock.lost", tracing::Level::WARN, %name, owner = %self.owner, token, %reason, "lock lost");
     }
 
     /// Whether somebody has noticed that the lease has ended, in whatever way.
@@ -291,7 +312,8 @@ impl Lease {
 
     /// The error for a holder who asks for something after the end.
     pub(crate) fn ended_error(&self) -> Error {
-        let why = self.loss().map_or_else(|| "it has been released".to_owned(), |reason| reason.to_string());
+        let loss = self.loss().or_else(|| self.was_gone_at_release().then_some(LossReason::Gone));
+        let why = loss.map_or_else(|| "it has been released".to_owned(), |reason| reason.to_string());
         Error::new(ErrorKind::Lost, format!("lock {:?} is not held any more: {why}", self.name))
     }
 

@@ -1,10 +1,14 @@
 //! What an application uses: the client of a service, a lock, the guard of a held lock, and its lease.
 
+mod acquire;
+mod blocking;
+mod builder;
 mod guard;
 mod lease;
 mod lock;
 mod loss;
 mod options;
+mod run;
 
 use std::fmt;
 use std::future::Future;
@@ -12,14 +16,13 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use tokio::runtime::Handle;
 use tokio::sync::{Notify, oneshot};
 
-use crate::backend::OffsetTokens;
 use crate::internal::PROGRESS;
-use crate::keeper::{Background, Shared, Timer, check_may_block};
-use crate::{Backend, Capabilities, Clock, Error, ErrorKind, Finding, Holder, LockName, Result, Timeouts};
+use crate::keeper::{Background, Shared, Timer};
+use crate::{Backend, Capabilities, Error, ErrorKind, Finding, Holder, LockName, Result};
 
+pub use self::builder::LockClientBuilder;
 pub use self::guard::LockGuard;
 pub(crate) use self::lease::{End, deadline};
 pub use self::lease::{Lease, LeaseState};
@@ -29,22 +32,25 @@ pub(crate) use self::options::{HoldOptions, LockOptions};
 
 /// A client of one lock service. Cloning it is cheap, and all clones are the same client.
 ///
-/// Guards keep working after their client was dropped. Whatever is still under way by then is given back in the
-/// background. If your program exits right after that, only [`close`](Self::close) guarantees that it happens.
+/// Guards keep working after their client is dropped. Call [`close`](Self::close) before the program exits, to release
+/// all locks and to learn which releases failed.
+///
+/// # Examples
+///
+/// ```
+/// # use lock_core::{LockClient, MemoryBackend};
+/// # #[tokio::main(flavor = "current_thread")]
+/// # async fn main() -> lock_core::Result<()> {
+/// let locks = LockClient::new(MemoryBackend::new());
+/// let guard = locks.lock("orders/4711").await?;
+/// println!("fencing token {}", guard.token());
+/// guard.finish().await?;
+/// # Ok(())
+/// # }
+/// ```
 #[derive(Clone)]
 pub struct LockClient {
     background: Arc<Background>,
-}
-
-/// The settings of a [`LockClient`] that is to be made.
-#[derive(Debug)]
-pub struct LockClientBuilder {
-    backend: Arc<dyn Backend>,
-    clock: Clock,
-    op_timeout: Option<Duration>,
-    connect_timeout: Option<Duration>,
-    runtime: Option<Handle>,
-    options: LockOptions,
 }
 
 impl LockClient {
@@ -54,21 +60,46 @@ impl LockClient {
     }
 
     /// A client with other settings.
+    ///
+    /// # Examples
+    ///
+    /// ```
+    /// use std::time::Duration;
+    ///
+    /// # #[tokio::main(flavor = "current_thread")]
+    /// # async fn main() -> lock_core::Result<()> {
+    /// # use lock_core::{LockClient, MemoryBackend};
+    /// let locks = LockClient::builder(MemoryBackend::new()).ttl(Duration::from_secs(10)).build();
+    /// let guard = locks.lock("report").await?;
+    /// assert_eq!(guard.ttl(), Duration::from_secs(10));
+    /// # Ok(())
+    /// # }
+    /// ```
     pub fn builder(backend: impl Backend) -> LockClientBuilder {
-        LockClientBuilder {
-            backend: Arc::new(backend),
-            clock: Clock::system(),
-            op_timeout: None,
-            connect_timeout: None,
-            runtime: None,
-            options: LockOptions::default(),
-        }
+        LockClientBuilder::new(Arc::new(backend))
     }
 
-    /// The lock of this name, to be configured and acquired. This opens and asks nothing yet. If the name is invalid,
-    /// the first call fails.
+    /// Returns the lock with this name, to be configured and acquired. This sends no request. An invalid name fails the
+    /// first call on the lock.
+    ///
+    /// # Examples
+    ///
+    /// ```
+    /// use std::time::Duration;
+    ///
+    /// # #[tokio::main(flavor = "current_thread")]
+    /// # async fn main() -> lock_core::Result<()> {
+    /// # let locks = lock_core::LockClient::new(lock_core::MemoryBackend::new());
+    /// let lock = locks.lock("report").wait(Duration::from_secs(5));
+    /// for _ in 0..3 {
+    ///     lock.acquire().await?.finish().await?;
+    /// }
+    /// # Ok(())
+    /// # }
+    /// ```
     pub fn lock(&self, name: impl Into<String>) -> Lock {
-        Lock::new(self.clone(), LockName::new(name))
+        self.background.flush_at_exit();
+        Lock::new(self.clone(), name.into())
     }
 
     /// What the backend promises.
@@ -89,10 +120,27 @@ impl LockClient {
     /// # Cancel safety
     ///
     /// Dropping it has no effect.
-    pub async fn list(&self, prefix: &str) -> Result<Vec<Holder>> {
+    ///
+    /// # Examples
+    ///
+    /// ```
+    /// # #[tokio::main(flavor = "current_thread")]
+    /// # async fn main() -> lock_core::Result<()> {
+    /// # let locks = lock_core::LockClient::new(lock_core::MemoryBackend::new());
+    /// let _guard = locks.lock("orders/4711").await?;
+    /// let holders = locks.list("orders/").await?;
+    /// assert_eq!(holders[0].name.as_str(), "orders/4711");
+    /// # Ok(())
+    /// # }
+    /// ```
+    pub fn list(&self, prefix: &str) -> impl Future<Output = Result<Vec<Holder>>> + Send + use<> {
+        self.clone().list_pages(prefix.to_owned())
+    }
+
+    async fn list_pages(self, prefix: String) -> Result<Vec<Holder>> {
         let (mut found, mut after) = (Vec::new(), None);
         loop {
-            let (prefix, from) = (prefix.to_owned(), after.clone());
+            let (prefix, from) = (prefix.clone(), after.clone());
             let page = self.ask(async move |backend| backend.list(&prefix, from.as_ref()).await).await?;
             found.extend(page.items);
             match page.next {
@@ -116,17 +164,17 @@ impl LockClient {
     /// # Cancel safety
     ///
     /// Dropping it has no effect.
-    pub async fn preflight(&self) -> Result<Vec<Finding>> {
-        self.run_preflight(false).await
+    pub fn preflight(&self) -> impl Future<Output = Result<Vec<Finding>>> + Send + use<> {
+        self.clone().run_preflight(false)
     }
 
     /// Like [`preflight`](Self::preflight), with [`Backend::quick_preflight`].
     #[doc(hidden)]
     pub async fn quick_preflight(&self) -> Result<Vec<Finding>> {
-        self.run_preflight(true).await
+        self.clone().run_preflight(true).await
     }
 
-    async fn run_preflight(&self, is_quick: bool) -> Result<Vec<Finding>> {
+    async fn run_preflight(self, is_quick: bool) -> Result<Vec<Finding>> {
         let ttl = self.shared().options.ttl();
         self.ask(async move |backend| {
             let findings = if is_quick { backend.quick_preflight(ttl).await } else { backend.preflight(ttl).await };
@@ -151,41 +199,37 @@ impl LockClient {
     /// # Cancel safety
     ///
     /// The client closes even if the future is dropped after its first poll.
-    pub async fn close(&self, deadline: Duration) -> Vec<LockName> {
-        if let Some(ended) = self.begin_close(deadline) {
-            // Without an answer the runtime has ended, and everything with it.
-            let _ = ended.await;
-        }
-        self.left()
-    }
-
-    /// [`close`](Self::close) for threads without a runtime.
     ///
-    /// # Errors
+    /// # Examples
     ///
-    /// Unsupported inside a runtime, where blocking would stop other tasks. Nothing has been closed then.
-    pub fn close_blocking(&self, deadline: Duration) -> Result<Vec<LockName>> {
-        check_may_block()?;
-        if let Some(ended) = self.begin_close(deadline) {
-            let _ = ended.blocking_recv();
+    /// ```
+    /// use std::time::Duration;
+    ///
+    /// # #[tokio::main(flavor = "current_thread")]
+    /// # async fn main() -> lock_core::Result<()> {
+    /// # let locks = lock_core::LockClient::new(lock_core::MemoryBackend::new());
+    /// let guard = locks.lock("report").await?;
+    /// for name in locks.close(Duration::from_secs(5)).await {
+    ///     eprintln!("{name} stays locked until its TTL expires");
+    /// }
+    /// assert!(!guard.is_held());
+    /// # Ok(())
+    /// # }
+    /// ```
+    pub fn close(&self, deadline: Duration) -> impl Future<Output = Vec<LockName>> + Send + use<> {
+        let client = self.clone();
+        async move {
+            let shared = client.shared();
+            if !shared.is_here() {
+                return Vec::new();
+            }
+            shared.close();
+            if let Some(ended) = client.background.leave(deadline) {
+                // An error means that the runtime has shut down.
+                let _ = ended.await;
+            }
+            shared.left()
         }
-        Ok(self.left())
-    }
-
-    fn begin_close(&self, deadline: Duration) -> Option<oneshot::Receiver<()>> {
-        if !self.shared().is_here() {
-            return None;
-        }
-        self.shared().close();
-        self.background.leave(deadline)
-    }
-
-    /// What has not been given back.
-    fn left(&self) -> Vec<LockName> {
-        if !self.shared().is_here() {
-            return Vec::new();
-        }
-        self.shared().left()
     }
 
     pub(crate) fn shared(&self) -> &Arc<Shared> {
@@ -208,7 +252,7 @@ impl LockClient {
             let result = loop {
                 let mut timer = Timer::new(&shared.clock);
                 tokio::select! {
-                    result = shared.call(&mut timer, shared.call_timeout(), &mut call) => break result,
+                    result = shared.admin_call(&mut timer, &mut call) => break result,
                     () = progress.notified() => match shared.check_open() {
                         Err(error) => break Err(error),
                         Ok(()) if reply.is_closed() => return,
@@ -226,106 +270,6 @@ impl LockClient {
 /// The error of a call whose task in the background has ended without an answer.
 pub(crate) fn gone() -> Error {
     Error::new(ErrorKind::Closed, "the client's runtime was shut down, or its backend panicked")
-}
-
-impl LockClientBuilder {
-    /// How long one call of the service may take. By default 5 s: longer than an election of etcd or ZooKeeper takes, and
-    /// short enough for several tries within the default ttl.
-    #[must_use]
-    pub fn op_timeout(mut self, op_timeout: Duration) -> Self {
-        self.op_timeout = Some(op_timeout);
-        self
-    }
-
-    /// Sets how long opening a connection may take, including DNS, TLS and authentication. A call that has to connect
-    /// first gets this time in addition to [`op_timeout`](Self::op_timeout).
-    ///
-    /// The default is `op_timeout` if that is set, and 10 s otherwise.
-    #[must_use]
-    pub fn connect_timeout(mut self, connect_timeout: Duration) -> Self {
-        self.connect_timeout = Some(connect_timeout);
-        self
-    }
-
-    /// The [`Lock::ttl`] of locks that are given none. By default it is 30 s.
-    #[must_use]
-    pub fn ttl(mut self, ttl: Duration) -> Self {
-        self.options.ttl = Some(ttl);
-        self
-    }
-
-    /// The [`Lock::wait`] of locks that are given none. By default they wait without limit.
-    #[must_use]
-    pub fn wait(mut self, wait: Duration) -> Self {
-        self.options.wait = Some(wait);
-        self
-    }
-
-    /// The [`Lock::label`] of locks that are given none. By default there is none.
-    #[must_use]
-    pub fn label(mut self, label: impl Into<String>) -> Self {
-        self.options.label = Some(label.into());
-        self
-    }
-
-    /// Adds this number to every fencing token of the service. With it, tokens go on rising when locks move here from a
-    /// service whose tokens were higher. By default nothing is added.
-    ///
-    /// All clients of the service need the same offset. Otherwise their tokens can't be compared.
-    #[must_use]
-    pub fn token_offset(mut self, token_offset: u64) -> Self {
-        if token_offset > 0 {
-            self.backend = Arc::new(OffsetTokens::new(self.backend, token_offset));
-        }
-        self
-    }
-
-    /// Uses another clock than the machine's, for tests.
-    #[must_use]
-    pub fn clock(mut self, clock: Clock) -> Self {
-        self.clock = clock;
-        self
-    }
-
-    /// Runs on `runtime` instead of a thread of its own.
-    ///
-    /// The runtime needs tokio's timers, and for most backends its I/O too (`enable_all`).
-    ///
-    /// This saves two changes of thread per call. The price: whatever blocks the runtime also holds up extensions, the
-    /// ends of waits and the news of a loss. When the runtime is shut down, held locks are lost, and end by their ttl.
-    #[must_use]
-    pub fn on_runtime(mut self, runtime: Handle) -> Self {
-        self.runtime = Some(runtime);
-        self
-    }
-
-    /// What the backend promises.
-    pub fn capabilities(&self) -> Capabilities {
-        self.backend.capabilities().normalized()
-    }
-
-    /// Checks whether the backend allows the ttl and the label. Otherwise the first lock will find out.
-    ///
-    /// # Errors
-    ///
-    /// [`ErrorKind::InvalidConfig`], naming what is wrong and what is allowed.
-    pub fn check(&self) -> Result<()> {
-        self.options.check(&self.capabilities())
-    }
-
-    /// The backend as the client would use it, with the [`token_offset`](Self::token_offset), for tests of a backend.
-    pub fn into_backend(self) -> Arc<dyn Backend> {
-        self.backend.set_timeouts(Timeouts::new(self.op_timeout, self.connect_timeout));
-        self.backend
-    }
-
-    /// Makes the client. Nothing is opened yet.
-    pub fn build(self) -> LockClient {
-        let timeouts = Timeouts::new(self.op_timeout, self.connect_timeout);
-        self.backend.set_timeouts(timeouts);
-        let shared = Shared::new(self.backend, self.clock, timeouts, self.options);
-        LockClient { background: Arc::new(Background::new(Arc::new(shared), self.runtime)) }
-    }
 }
 
 impl fmt::Debug for LockClient {

@@ -1,6 +1,7 @@
 //! Helpers that the crates of this workspace share. It is not a public API, and may change in any release.
 
 mod backports;
+mod blocking;
 mod duration;
 mod file;
 mod progress;
@@ -8,6 +9,7 @@ mod redact;
 mod text;
 
 pub use self::backports::{display_fn, pop_front_if};
+pub use self::blocking::block_on;
 pub use self::duration::{DurationError, parse_duration};
 pub use self::file::{read_pem, read_text};
 pub(crate) use self::progress::PROGRESS;

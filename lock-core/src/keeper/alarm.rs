@@ -57,6 +57,12 @@ impl Timer {
         poll_fn(|cx| self.poll(cx, moment)).await;
     }
 
+    pub(crate) async fn sleep_until(&mut self, moment: BootTime) {
+        while self.clock.now() < moment {
+            self.at(moment).await;
+        }
+    }
+
     fn poll(&mut self, cx: &mut Context<'_>, moment: BootTime) -> Poll<()> {
         if moment == NEVER {
             return Poll::Pending;

@@ -66,6 +66,7 @@ impl Keeper {
                 }
                 if let Some(gave_up) = caller.gave_up() {
                     caller.tell_why(gave_up, self.heard.trouble());
+                    self.kept.begin_cleanup();
                 }
             }
         };
@@ -127,6 +128,7 @@ impl Keeper {
             lease: Arc::clone(&lease),
             granted_at,
             asked: None,
+            longest_pending: Duration::ZERO,
             confirmed_at: sent_at,
             extend_at,
             is_over: false,

@@ -6,7 +6,7 @@ use std::time::Duration;
 use tokio::runtime::{Builder, Handle};
 use tokio::sync::{oneshot, watch};
 
-use super::Shared;
+use super::{Shared, exit};
 use crate::{Error, ErrorKind, Result};
 
 /// Where the keepers of a client and the connections of its backend run.
@@ -36,7 +36,14 @@ impl Background {
     pub(crate) fn new(shared: Arc<Shared>, given: Option<Handle>) -> Self {
         let runtime = Mutex::new(given.map_or(Runtime::NotStarted, Runtime::Given));
         let (leaving, left) = (watch::Sender::new(false), watch::Sender::new(false));
-        Self { shared, runtime, leaving, left }
+        let background = Self { shared, runtime, leaving, left };
+        background.flush_at_exit();
+        background
+    }
+
+    /// Makes the process wait for pending releases when it exits, if this is its main thread.
+    pub(crate) fn flush_at_exit(&self) {
+        exit::install_hook(self.shared.process);
     }
 
     /// Runs a task there.
@@ -67,6 +74,7 @@ impl Background {
                 .with_source(error)
         }
         let (attendant, (started, start)) = (self.attendant(), mpsc::channel());
+        let shared = Arc::clone(&self.shared);
         let thread = std::thread::Builder::new().name("lock-client".to_owned());
         let thread = thread.spawn(move || {
             let mut runtime = Builder::new_current_thread();
@@ -82,8 +90,10 @@ impl Background {
                     return;
                 }
             };
+            let registration = exit::register(shared, runtime.handle().clone());
             let _ = started.send(Ok(runtime.handle().clone()));
             runtime.block_on(attendant);
+            drop(registration);
             // A blocking call that hangs in a backend must not keep this thread.
             runtime.shutdown_background();
         });
@@ -152,18 +162,6 @@ impl Background {
             }
         }
     }
-}
-
-/// # Errors
-///
-/// Unsupported inside a runtime.
-pub(crate) fn check_may_block() -> Result<()> {
-    if Handle::try_current().is_err() {
-        return Ok(());
-    }
-    let message = "a blocking call inside a runtime would stop its other tasks: await the method without _blocking, in \
-                   spawn_blocking with Handle::current().block_on(...)";
-    Err(Error::new(ErrorKind::Unsupported, message))
 }
 
 /// Says that the attendant has ended, whatever ended it.

@@ -118,8 +118,8 @@ impl Caller {
             (GaveUp::Closing, _) => Error::new(ErrorKind::Closed, format!("lock {name:?}: the client was closed")),
             (GaveUp::TimeIsUp, Some(trouble)) => trouble.in_context(format_args!("lock {name:?} not granted in time")),
             (GaveUp::TimeIsUp, None) => {
-                let message = format!("lock {name:?} not granted in time: somebody else has it");
-                Error::new(ErrorKind::Timeout, message)
+                let holder = self.shared.queues.describe_holder(name);
+                Error::new(ErrorKind::Timeout, format!("lock {name:?} not granted in time: {holder}"))
             }
         };
         self.tell(Err(error));

@@ -30,6 +30,7 @@ const NEXT_EXTENSION: Range<f32> = 0.9..1.1;
 /// An extension that was answered or has failed.
 pub(super) struct Answered {
     pub(super) sent_at: BootTime,
+    pub(super) requested: Duration,
     /// Whether a yes moves the deadline.
     pub(super) extends: bool,
     pub(super) answer: Result<Extension>,
@@ -56,7 +57,10 @@ impl Keeper {
             Err(error) => {
                 held.is_silent = true;
                 let now = self.shared.clock.now();
-                let again = now + (lease.ttl() / 20).clamp(self.min_interval(), PAUSE_MAX);
+                let backoff = (lease.ttl() / 20).clamp(self.min_interval(), PAUSE_MAX);
+                // A requested delay must leave time for a retry before the lease expires.
+                let longest = backoff.max(lease.remaining() / 4 * 3);
+                let again = now + error.retry_delay(backoff).clamp(self.min_interval(), longest);
                 if held.extend_at != NEVER {
                     held.extend_at = if held.extend_at > now { held.extend_at.min(again) } else { again };
                 }
@@ -76,14 +80,16 @@ impl Keeper {
         let (shared, lease) = (Arc::clone(&self.shared), Arc::clone(&held.lease));
         let (sent_at, mut claim) = (shared.clock.now(), self.claim.clone());
         claim.ttl = ttl;
-        held.asked.get_or_insert_default().spawn({
+        let asked = held.asked.get_or_insert_default();
+        held.longest_pending = if asked.is_empty() { ttl } else { ttl.max(held.longest_pending) };
+        asked.spawn({
             let shared = Arc::clone(&shared);
             async move {
                 // A call that hangs may hold what the next one needs, such as a connection or a mutex. There must be
                 // time left for the next one.
                 let (mut timer, extend) = (Timer::new(&shared.clock), shared.backend.extend(&claim));
                 let answer = shared.call(&mut timer, ttl / 2, extend).await;
-                Answered { sent_at, extends, answer }
+                Answered { sent_at, requested: ttl, extends, answer }
             }
         });
         let limit = sent_at + shared.op_timeout.min(lease.ttl() / 4).max(self.min_interval());
@@ -108,7 +114,8 @@ impl Keeper {
     }
 
     /// Handles an answer, whenever it comes.
-    pub(super) fn hear(&mut self, held: &mut KeptLease, Answered { sent_at, extends, answer }: Answered) -> Result<()> {
+    pub(super) fn hear(&mut self, held: &mut KeptLease, answered: Answered) -> Result<()> {
+        let Answered { sent_at, requested, extends, answer } = answered;
         let lease = Arc::clone(&held.lease);
         match answer {
             Ok(Extension::Extended { ttl, place }) => {
@@ -133,7 +140,7 @@ impl Keeper {
                 Err(lease.ended_error())
             }
             Err(error) => {
-                self.note_call(Duration::ZERO);
+                self.note_call(if error.had_no_effect() { Duration::ZERO } else { requested });
                 self.note_error(&error);
                 Err(error)
             }
@@ -153,7 +160,7 @@ impl Keeper {
                 answered = next_answer(&mut held.asked) => drop(self.hear(held, answered)),
                 () = self.alarm.timer.at(until) => {
                     if self.shared.clock.now() >= until {
-                        self.note_call(Duration::ZERO);
+                        self.note_call(held.longest_pending);
                         self.note_error(&no_answer());
                         return;
                     }

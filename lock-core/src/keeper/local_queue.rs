@@ -91,6 +91,15 @@ impl LocalQueues {
         self.by_name().get(name).and_then(|queue| queue.holder.as_ref()).is_some_and(|holder| holder.lease.is_held())
     }
 
+    /// Says who holds a lock that could not be acquired.
+    pub(crate) fn describe_holder(&self, name: &LockName) -> &'static str {
+        if self.is_held(name) {
+            "this same client holds it, and locks are not re-entrant"
+        } else {
+            "another client holds it"
+        }
+    }
+
     /// Lets this client's holder of a name, if there is one, check with the service that it still is the holder.
     pub(crate) fn verify(&self, name: &LockName) {
         if let Some(holder) = self.by_name().get(name).and_then(|queue| queue.holder.as_ref()) {

@@ -10,6 +10,7 @@ mod asking;
 mod background;
 mod caller;
 mod commands;
+mod exit;
 mod extending;
 mod highest_tokens;
 mod holding;
@@ -29,7 +30,7 @@ use crate::client::HoldOptions;
 use crate::{Attempt, BootTime, Claim, TtlPer};
 
 pub(crate) use self::alarm::Timer;
-pub(crate) use self::background::{Background, check_may_block};
+pub(crate) use self::background::Background;
 pub(crate) use self::caller::{Caller, Outcome};
 pub(crate) use self::commands::{Command, Commands};
 pub(crate) use self::shared::Shared;
@@ -48,7 +49,7 @@ pub(crate) struct Keeper {
     /// By when the grant will certainly have ended by itself.
     free_by: BootTime,
     heard: Heard,
-    _kept: Kept,
+    kept: Kept,
 }
 
 impl Keeper {
@@ -56,7 +57,7 @@ impl Keeper {
         let kept = shared.keeping(ticket.number(), &claim.name, &ticket.bell);
         let alarm = Alarm { bell: Arc::clone(&ticket.bell), timer: Timer::new(&shared.clock) };
         let free_by = BootTime::from_boot(std::time::Duration::ZERO);
-        Self { shared, claim, ticket, options, alarm, traces: false, free_by, heard: Heard::Nothing, _kept: kept }
+        Self { shared, claim, ticket, options, alarm, traces: false, free_by, heard: Heard::Nothing, kept }
     }
 
     /// The claim's whole life.

@@ -18,6 +18,7 @@ impl Keeper {
     pub(super) async fn release(&mut self, lease: Option<&Lease>) {
         let (shared, mut pause) = (Arc::clone(&self.shared), PAUSE);
         let clock = &shared.clock;
+        self.kept.begin_cleanup();
         loop {
             let limit = shared.call_timeout();
             let released = shared.call(&mut self.alarm.timer, limit, shared.backend.release(&self.claim)).await;
@@ -42,6 +43,10 @@ impl Keeper {
             let released =
                 released.map_err(|error| error.in_context(format_args!("release of lock {:?}", self.claim.name)));
             if let Some(lease) = lease {
+                // A retry may find no grant because an earlier request has released it.
+                if pause == PAUSE && matches!(released, Ok(Release::NotHeld)) {
+                    lease.record_missing_grant();
+                }
                 lease.note_release(&released);
                 lease.commands.released(&released);
             }
@@ -49,7 +54,9 @@ impl Keeper {
                 self.traces = released.is_err();
                 return;
             }
-            let again = clock.now() + jittered(pause);
+            let backoff = jittered(pause);
+            let delay = released.err().map_or(backoff, |error| error.retry_delay(backoff));
+            let again = clock.now() + delay.clamp(PAUSE / 2, self.claim.ttl.max(PAUSE_MAX));
             pause = PAUSE_MAX.min(pause * 2);
             // Somebody may be waiting for it now.
             while clock.now() < again && !lease.is_some_and(|lease| lease.commands.are_waiting()) {

@@ -13,6 +13,9 @@ use super::{Bell, Timer};
 use crate::client::LockOptions;
 use crate::{Backend, BootTime, Capabilities, Clock, Error, ErrorKind, LockName, OwnerId, Result, Timeouts};
 
+/// Long enough for every watch task to be polled, and so to drop its watch.
+const WATCH_INTERRUPTION: Duration = Duration::from_millis(20);
+
 /// What the keepers of one client share.
 pub(crate) struct Shared {
     pub(crate) backend: Arc<dyn Backend>,
@@ -31,6 +34,10 @@ pub(crate) struct Shared {
     is_closing: AtomicBool,
     /// How many calls of the backend are slow at this moment.
     slow_calls: watch::Sender<usize>,
+    /// The earliest time at which [`admin_call`](Self::admin_call) may interrupt the watches again.
+    next_interruption: Mutex<BootTime>,
+    /// How many keepers have only their claim's release left to do.
+    cleanups: AtomicUsize,
     /// How many locks are held.
     holds: AtomicUsize,
     /// For the client's attendant, which sleeps while no lock is held.
@@ -46,6 +53,16 @@ pub(crate) struct Shared {
 pub(crate) struct Kept {
     shared: Arc<Shared>,
     ticket: u64,
+    is_cleaning_up: bool,
+}
+
+impl Kept {
+    /// Records that the application no longer needs the claim.
+    pub(crate) fn begin_cleanup(&mut self) {
+        if !std::mem::replace(&mut self.is_cleaning_up, true) {
+            self.shared.cleanups.fetch_add(1, Ordering::Relaxed);
+        }
+    }
 }
 
 /// Counts a held lock, until this is dropped.
@@ -66,6 +83,8 @@ impl Shared {
             owners: Mutex::default(),
             is_closing: AtomicBool::new(false),
             slow_calls: watch::Sender::new(0),
+            next_interruption: Mutex::new(BootTime::from_boot(Duration::ZERO)),
+            cleanups: AtomicUsize::new(0),
             holds: AtomicUsize::new(0),
             first_hold: Notify::new(),
             kept: Mutex::default(),
@@ -149,6 +168,39 @@ impl Shared {
         }
     }
 
+    /// Limits the time of a call that no lease depends on, such as `list`. While it is slow, the watches are only
+    /// interrupted a few times, which lets it have a connection that they hold.
+    pub(crate) async fn admin_call<T>(&self, timer: &mut Timer, call: impl Future<Output = Result<T>>) -> Result<T> {
+        let limit = self.call_timeout();
+        let started = self.clock.now();
+        let timeout = async {
+            for tenths in [1, 2, 4, 8] {
+                timer.sleep_until(started + limit / 10 * tenths).await;
+                if self.may_interrupt_watches() {
+                    let _interruption = self.slow_call();
+                    timer.sleep_until(self.clock.now() + WATCH_INTERRUPTION.min(limit / 20)).await;
+                }
+            }
+            timer.sleep_until(started + limit).await;
+        };
+        tokio::select! {
+            biased;
+            result = call => result,
+            () = timeout => Err(silent(limit)),
+        }
+    }
+
+    /// Keeps many concurrent calls from adding up to one long interruption.
+    fn may_interrupt_watches(&self) -> bool {
+        let now = self.clock.now();
+        let mut next = self.next_interruption.lock().unwrap_or_else(PoisonError::into_inner);
+        let is_due = now >= *next;
+        if is_due {
+            *next = now + self.overdue() / 2;
+        }
+        is_due
+    }
+
     /// Stops all watches until it is dropped.
     pub(crate) fn slow_call(&self) -> SlowCall<'_> {
         self.slow_calls.send_modify(|calls| *calls += 1);
@@ -194,7 +246,11 @@ impl Shared {
             // The client may have been closed before the bell was registered.
             bell.ring();
         }
-        Kept { shared: Arc::clone(self), ticket }
+        Kept { shared: Arc::clone(self), ticket, is_cleaning_up: false }
+    }
+
+    pub(crate) fn has_pending_cleanups(&self) -> bool {
+        self.cleanups.load(Ordering::Relaxed) > 0
     }
 
     /// Resolves when no claim is under way.
@@ -262,6 +318,9 @@ impl Drop for Holding {
 
 impl Drop for Kept {
     fn drop(&mut self) {
+        if self.is_cleaning_up {
+            self.shared.cleanups.fetch_sub(1, Ordering::Relaxed);
+        }
         let mut kept = self.shared.kept();
         kept.remove(&self.ticket);
         if kept.is_empty() {

@@ -10,7 +10,7 @@ use super::asking::{Heard, too_late};
 use super::caller::{Caller, GaveUp};
 use super::holding::KeptLease;
 use super::shared::{Shared, jittered};
-use crate::{Attempt, Claim, Contention, FencingToken, Notice, Place, Watching};
+use crate::{Attempt, Claim, Contention, Error, FencingToken, Notice, Place, Watching};
 
 /// The longest time between two requests: the most that a missed wake-up can cost.
 const PAUSE_MAX: Duration = Duration::from_secs(2);
@@ -103,7 +103,7 @@ impl Keeper {
                     Ok(None) => {
                         self.heard = Heard::Trouble(too_late(&grant));
                         self.start_anew();
-                        waiting.unanswered();
+                        waiting.unanswered(None);
                     }
                     Err(error) => {
                         caller.tell(Err(error));
@@ -111,7 +111,7 @@ impl Keeper {
                     }
                 },
                 Ok(Attempt::Contended(contention)) => waiting.contended(&contention),
-                Err(error) if error.kind().is_transient() => waiting.unanswered(),
+                Err(error) if error.kind().is_transient() => waiting.unanswered(Some(error)),
                 Err(error) => {
                     caller.tell(Err(error));
                     return None;
@@ -153,6 +153,8 @@ struct Waiting {
     hint_was_empty: bool,
     pause: Duration,
     retry_after: Option<Duration>,
+    /// The error of the last request, which may set the delay before the next one.
+    error: Option<Error>,
     last: Option<(Option<Place>, Option<FencingToken>)>,
 }
 
@@ -170,6 +172,7 @@ impl Waiting {
             hint_was_empty: false,
             pause,
             retry_after: None,
+            error: None,
             last: None,
         }
     }
@@ -179,6 +182,12 @@ impl Waiting {
         let clock = &shared.clock;
         let asked_at = clock.now();
         let pause = self.next_pause().min(PAUSE_MAX).min(claim.ttl / 3).max(PAUSE_MIN);
+        if let Some(delay) = self.error.take().map(|error| error.retry_delay(pause)).filter(|delay| *delay != pause) {
+            // A place in the service's queue expires unless a request renews it.
+            let delay = if claim.place.is_some() { delay.min(claim.ttl / 3) } else { delay };
+            self.hinted = false;
+            return clock.sleep_until(asked_at + delay.max(PAUSE_MIN)).await;
+        }
         if !self.watch.as_ref().is_some_and(|watch| watch.is_for(claim.place.as_ref())) {
             self.watch = Some(Watched::begin(shared, claim, Watching::Turn));
         }
@@ -215,7 +224,8 @@ impl Waiting {
         self.retry_after = contention.retry_after;
     }
 
-    fn unanswered(&mut self) {
+    fn unanswered(&mut self, error: Option<Error>) {
+        self.error = error;
         (self.watch, self.was_silent) = (None, true);
         (self.hint_was_empty, self.retry_after) = (true, None);
     }

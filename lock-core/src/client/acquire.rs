@@ -1,0 +1,184 @@
+//! The methods of [`Lock`] that return a guard.
+use std::pin::Pin;
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::sync::oneshot;
+
+use super::gone;
+use super::options::check_ttl;
+use crate::keeper::{Caller, Keeper, Outcome};
+use crate::{About, BootTime, Claim, Error, ErrorKind, Lock, LockGuard, LockName, Result};
+
+impl Lock {
+    /// Acquires the lock, waiting for at most [`wait`](Self::wait).
+    ///
+    /// Locks are not re-entrant. If the holder acquires the same name again, the second call waits until the first
+    /// guard is released, and by default that wait has no limit.
+    ///
+    /// Tasks of one client acquire a name in the order in which their futures were first polled. The order between
+    /// clients depends on the backend: see [`Capabilities::order`](crate::Capabilities::order).
+    ///
+    /// # Errors
+    ///
+    /// - [`Timeout`](ErrorKind::Timeout) if the lock is still held at the end of the wait.
+    /// - [`Unavailable`](ErrorKind::Unavailable) if the service is unavailable at the end of the wait.
+    /// - [`Denied`](ErrorKind::Denied) or [`Unsupported`](ErrorKind::Unsupported) if the service rejects the request.
+    /// - [`InvalidName`](ErrorKind::InvalidName), or [`InvalidConfig`](ErrorKind::InvalidConfig) for an invalid TTL or
+    ///   label, or a `min_hold` above `max_hold`.
+    /// - [`Lost`](ErrorKind::Lost) if the lease ended before this future was polled again.
+    /// - [`TokenRegression`](ErrorKind::TokenRegression), [`Unexpected`](ErrorKind::Unexpected) or
+    ///   [`Closed`](ErrorKind::Closed).
+    ///
+    /// # Cancel safety
+    ///
+    /// Dropping the future cancels the wait. A grant that has arrived, or arrives later, is released in the background.
+    ///
+    /// # Examples
+    ///
+    /// ```
+    /// use std::time::Duration;
+    ///
+    /// # #[tokio::main(flavor = "current_thread")]
+    /// # async fn main() -> lock_core::Result<()> {
+    /// # let locks = lock_core::LockClient::new(lock_core::MemoryBackend::new());
+    /// let guard = locks.lock("orders/4711").wait(Duration::from_secs(5)).acquire().await?;
+    /// println!("fencing token {}", guard.token());
+    /// guard.finish().await?;
+    /// # Ok(())
+    /// # }
+    /// ```
+    pub fn acquire(&self) -> impl Future<Output = Result<LockGuard>> + Send + use<> {
+        self.clone().into_guard()
+    }
+
+    /// Acquires the lock if it is free, with a single request. Returns `None` if it is held.
+    ///
+    /// It does not queue behind the waiting tasks of this client, and sends no request while this client holds the
+    /// lock.
+    ///
+    /// # Errors
+    ///
+    /// As for [`acquire`](Self::acquire), but never [`Timeout`](ErrorKind::Timeout).
+    ///
+    /// # Cancel safety
+    ///
+    /// As for [`acquire`](Self::acquire).
+    ///
+    /// # Examples
+    ///
+    /// ```
+    /// # #[tokio::main(flavor = "current_thread")]
+    /// # async fn main() -> lock_core::Result<()> {
+    /// # let locks = lock_core::LockClient::new(lock_core::MemoryBackend::new());
+    /// let guard = locks.lock("report").try_acquire().await?;
+    /// assert!(guard.is_some());
+    /// assert!(locks.lock("report").try_acquire().await?.is_none());
+    /// # Ok(())
+    /// # }
+    /// ```
+    pub fn try_acquire(&self) -> impl Future<Output = Result<Option<LockGuard>>> + Send + use<> {
+        let lock = self.clone();
+        async move { lock.request(Attempts::UnlessHeldLocally).await }
+    }
+
+    /// Acquires the lock, waiting for at most `wait`. Returns `None` if it is still held by then.
+    ///
+    /// # Errors
+    ///
+    /// As for [`acquire`](Self::acquire), but never [`Timeout`](ErrorKind::Timeout). An outage is an error, not `None`.
+    ///
+    /// # Cancel safety
+    ///
+    /// As for [`acquire`](Self::acquire).
+    ///
+    /// # Examples
+    ///
+    /// ```
+    /// use std::time::Duration;
+    ///
+    /// # #[tokio::main(flavor = "current_thread")]
+    /// # async fn main() -> lock_core::Result<()> {
+    /// # let locks = lock_core::LockClient::new(lock_core::MemoryBackend::new());
+    /// match locks.lock("report").try_acquire_for(Duration::from_secs(5)).await? {
+    ///     Some(guard) => guard.finish().await?,
+    ///     None => println!("another worker has the report"),
+    /// }
+    /// # Ok(())
+    /// # }
+    /// ```
+    pub fn try_acquire_for(&self, wait: Duration) -> impl Future<Output = Result<Option<LockGuard>>> + Send + use<> {
+        let lock = self.clone().wait(wait);
+        async move {
+            match lock.into_guard().await {
+                Err(error) if error.kind() == ErrorKind::Timeout => Ok(None),
+                acquired => acquired.map(Some),
+            }
+        }
+    }
+
+    async fn into_guard(self) -> Result<LockGuard> {
+        let attempts = if self.options.wait == Some(Duration::ZERO) { Attempts::One } else { Attempts::UntilTimeout };
+        if let Some(guard) = self.request(attempts).await? {
+            return Ok(guard);
+        }
+        let name = self.valid_name()?;
+        let holder = self.client.shared().queues.describe_holder(&name);
+        Err(Error::new(ErrorKind::Timeout, format!("lock {name:?} not granted, with a wait of zero: {holder}")))
+    }
+
+    async fn request(&self, attempts: Attempts) -> Outcome {
+        let name = self.valid_name()?;
+        let shared = self.client.shared();
+        shared.check_open()?;
+        if attempts == Attempts::UnlessHeldLocally && shared.queues.is_held(&name) {
+            return Ok(None);
+        }
+        let outcome = self.spawn_keeper(name, attempts == Attempts::UntilTimeout)?.await;
+        match outcome.unwrap_or_else(|_| Err(gone()))? {
+            // The lock was granted in time, but this future was polled too late.
+            Some(guard) if !guard.take() => Err(guard.ended_error()),
+            guard => Ok(guard),
+        }
+    }
+
+    fn spawn_keeper(&self, name: LockName, waits: bool) -> Result<oneshot::Receiver<Outcome>> {
+        let shared = Arc::clone(self.client.shared());
+        check_ttl(self.options.ttl(), &shared.capabilities)?;
+        self.options.check(&shared.capabilities)?;
+        let (outcome, receiver) = oneshot::channel();
+        let (until, ticket) = if waits {
+            (shared.clock.now() + self.options.wait.unwrap_or(Duration::MAX), shared.queues.join(&name))
+        } else {
+            (BootTime::from_boot(Duration::MAX), shared.queues.beside(&name))
+        };
+        let mut caller = Caller::new(name.clone(), Arc::clone(&shared), outcome, until);
+        caller.awaits_first_attempt = self.options.finishes_first_attempt;
+        let mut claim = Claim::of(shared.new_owner(), About::of(shared.process), name, self.options.ttl());
+        claim.may_queue = waits;
+        claim.about.label.clone_from(&self.options.label);
+        let keeper = Keeper::new(shared, claim, ticket, self.options.hold);
+        // Boxed, since tokio moves a task several times, and all of this with it.
+        self.client.background.spawn(Box::pin(keeper.keep(caller)))?;
+        Ok(receiver)
+    }
+}
+
+/// How many acquire requests a call may send.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Attempts {
+    One,
+    /// One, or none if this client holds the lock.
+    UnlessHeldLocally,
+    UntilTimeout,
+}
+
+impl IntoFuture for Lock {
+    type Output = Result<LockGuard>;
+    type IntoFuture = Pin<Box<dyn Future<Output = Self::Output> + Send>>;
+
+    /// Acquires the lock, as [`Lock::acquire`] does.
+    fn into_future(self) -> Self::IntoFuture {
+        Box::pin(self.into_guard())
+    }
+}

@@ -1,0 +1,109 @@
+//! The blocking forms of the async methods.
+use std::sync::Arc;
+use std::time::Duration;
+
+use crate::internal::block_on;
+use crate::{Lease, Lock, LockClient, LockGuard, LockName, Release, Result};
+
+/// These methods block the thread. They work outside a tokio runtime, in `spawn_blocking` and in `block_in_place`.
+impl Lock {
+    /// Blocks until [`acquire`](Self::acquire) completes.
+    ///
+    /// # Errors
+    ///
+    /// As for [`acquire`](Self::acquire), and [`Unsupported`](crate::ErrorKind::Unsupported) in async code.
+    ///
+    /// # Examples
+    ///
+    /// ```
+    /// # #[tokio::main(flavor = "current_thread")]
+    /// # async fn main() -> lock_core::Result<()> {
+    /// # let locks = lock_core::LockClient::new(lock_core::MemoryBackend::new());
+    /// let job = tokio::task::spawn_blocking(move || {
+    ///     let guard = locks.lock("report").acquire_blocking()?;
+    ///     println!("fencing token {}", guard.token());
+    ///     guard.finish_blocking()
+    /// });
+    /// job.await.expect("the job does not panic")?;
+    /// # Ok(())
+    /// # }
+    /// ```
+    pub fn acquire_blocking(&self) -> Result<LockGuard> {
+        block_on(self.acquire())?
+    }
+
+    /// Blocks until [`try_acquire`](Self::try_acquire) completes.
+    ///
+    /// # Errors
+    ///
+    /// As for [`try_acquire`](Self::try_acquire), and [`Unsupported`](crate::ErrorKind::Unsupported) in async code.
+    pub fn try_acquire_blocking(&self) -> Result<Option<LockGuard>> {
+        block_on(self.try_acquire())?
+    }
+
+    /// Blocks until [`try_acquire_for`](Self::try_acquire_for) completes.
+    ///
+    /// # Errors
+    ///
+    /// As for [`try_acquire_for`](Self::try_acquire_for), and [`Unsupported`](crate::ErrorKind::Unsupported) in
+    /// async code.
+    pub fn try_acquire_for_blocking(&self, wait: Duration) -> Result<Option<LockGuard>> {
+        block_on(self.try_acquire_for(wait))?
+    }
+
+    /// Acquires the lock, calls `body`, and releases the lock, as [`run`](Self::run) does.
+    ///
+    /// A loss cannot interrupt a blocking body, and is reported when the body returns. A long body should check
+    /// [`Lease::is_held`] between its steps.
+    ///
+    /// # Errors
+    ///
+    /// As for [`run`](Self::run), and [`Unsupported`](crate::ErrorKind::Unsupported) in async code.
+    ///
+    /// # Examples
+    ///
+    /// ```
+    /// # let locks = lock_core::LockClient::new(lock_core::MemoryBackend::new());
+    /// let token = locks.lock("report").run_blocking(|lease| lease.token())?;
+    /// println!("the report ran with fencing token {token}");
+    /// # Ok::<(), lock_core::Error>(())
+    /// ```
+    pub fn run_blocking<T>(&self, body: impl FnOnce(Arc<Lease>) -> T) -> Result<T> {
+        block_on(self.run(|lease| async { body(lease) }))?
+    }
+}
+
+/// These methods block the thread. They work outside a tokio runtime, in `spawn_blocking` and in `block_in_place`.
+impl LockGuard {
+    /// Blocks until [`finish`](Self::finish) completes.
+    ///
+    /// # Errors
+    ///
+    /// As for [`finish`](Self::finish), and [`Unsupported`](crate::ErrorKind::Unsupported) in async code. The
+    /// guard is then dropped, which releases the lock in the background.
+    pub fn finish_blocking(self) -> Result<()> {
+        block_on(self.finish())?
+    }
+
+    /// Blocks until [`release`](Self::release) completes.
+    ///
+    /// # Errors
+    ///
+    /// As for [`release`](Self::release), and [`Unsupported`](crate::ErrorKind::Unsupported) in async code. The
+    /// lock is then still held.
+    pub fn release_blocking(&self) -> Result<Release> {
+        block_on(self.release())?
+    }
+}
+
+impl LockClient {
+    /// Blocks until [`close`](Self::close) completes. It works outside a tokio runtime, in `spawn_blocking` and in
+    /// `block_in_place`.
+    ///
+    /// # Errors
+    ///
+    /// [`Unsupported`](crate::ErrorKind::Unsupported) in async code. The client is then still open.
+    pub fn close_blocking(&self, deadline: Duration) -> Result<Vec<LockName>> {
+        block_on(self.close(deadline))
+    }
+}

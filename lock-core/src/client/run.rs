@@ -1,0 +1,73 @@
+//! Runs a closure under a lock.
+use std::future::poll_fn;
+use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
+use std::pin::pin;
+use std::sync::Arc;
+use std::task::Poll;
+
+use crate::{Lease, Lock, Result};
+
+impl Lock {
+    /// Acquires the lock, runs `body`, and releases the lock. If the lock is lost, the body's future is dropped.
+    ///
+    /// If the body finishes under a valid lease, its value is returned even if the release fails. If it panics, the
+    /// lock is released and the panic resumes. With [`min_hold`](Self::min_hold), both happen after that time. A loss
+    /// does not stop tasks that the body has spawned.
+    ///
+    /// # Errors
+    ///
+    /// [`Lost`](crate::ErrorKind::Lost) if the lease ended before the body finished. Without `min_hold`, that includes
+    /// a loss that only the release reveals. Otherwise as for [`acquire`](Self::acquire).
+    ///
+    /// # Cancel safety
+    ///
+    /// Dropping the future drops the body and releases the lock in the background.
+    ///
+    /// # Examples
+    ///
+    /// ```
+    /// # #[tokio::main(flavor = "current_thread")]
+    /// # async fn main() -> lock_core::Result<()> {
+    /// # let locks = lock_core::LockClient::new(lock_core::MemoryBackend::new());
+    /// let token = locks.lock("report").run(|lease| async move { lease.token() }).await?;
+    /// println!("the report ran with fencing token {token}");
+    /// # Ok(())
+    /// # }
+    /// ```
+    pub fn run<F, B, T>(&self, body: F) -> impl Future<Output = Result<T>> + use<F, B, T>
+    where
+        F: FnOnce(Arc<Lease>) -> B,
+        B: Future<Output = T>,
+    {
+        let acquire = self.acquire();
+        let delays_release = !self.options.hold.min_hold.is_zero();
+        async move {
+            let guard = acquire.await?;
+            let lease = guard.lease();
+            let finished = {
+                let mut body = pin!(body(Arc::clone(&lease)));
+                let mut lost = pin!(lease.lost());
+                poll_fn(|cx| {
+                    if lost.as_mut().poll(cx).is_ready() {
+                        return Poll::Ready(None);
+                    }
+                    match catch_unwind(AssertUnwindSafe(|| body.as_mut().poll(cx))) {
+                        Ok(Poll::Pending) => Poll::Pending,
+                        Ok(Poll::Ready(value)) => Poll::Ready(lease.is_held().then_some(Ok(value))),
+                        Err(panic) => Poll::Ready(Some(Err(panic))),
+                    }
+                })
+                .await
+            };
+            let Some(finished) = finished else { return Err(lease.ended_error()) };
+            // The work is done, and a failed release is logged and retried in the background.
+            let _ = guard.release().await;
+            let value = finished.unwrap_or_else(|panic| resume_unwind(panic));
+            // A delayed release cannot tell whether the loss came before or after the end of the body.
+            if !delays_release && lease.was_gone_at_release() {
+                return Err(lease.ended_error());
+            }
+            Ok(value)
+        }
+    }
+}

@@ -1,0 +1,90 @@
+//! Lets pending releases finish when the process exits.
+//!
+//! A guard that is dropped at the end of `main` only notifies its client's thread, which the exit would kill. glibc
+//! runs the main thread's thread-local destructors in `exit`, when `main` has returned and its runtime is gone but
+//! other threads still run. So waiting there blocks no runtime. Held locks are not released, since other threads may
+//! still be working under them.
+use std::cell::Cell;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::thread;
+use std::time::Duration;
+
+use tokio::runtime::Handle;
+use tokio::task::yield_now;
+use tokio::time::sleep;
+
+use super::Shared;
+use crate::Clock;
+
+/// The longest delay of an exit, which is reached when a service is unavailable.
+const TIMEOUT: Duration = Duration::from_secs(1);
+
+const POLL_INTERVAL: Duration = Duration::from_micros(500);
+
+/// The clients that have a dedicated thread, with its runtime.
+static CLIENTS: Mutex<Vec<(Arc<Shared>, Handle)>> = Mutex::new(Vec::new());
+
+thread_local! {
+    static HOOK: Hook = Hook { is_main_thread: thread::current().name() == Some("main"), process: Cell::new(0) };
+}
+
+struct Hook {
+    is_main_thread: bool,
+    /// A fork inherits the hook and the list of clients, but not their threads.
+    process: Cell<u32>,
+}
+
+/// Keeps a client in the list until it is dropped.
+pub(super) struct Registration(Arc<Shared>);
+
+/// Installs the hook for the current thread. It has an effect only on the main thread of `process`.
+pub(super) fn install_hook(process: u32) {
+    // Windows kills the other threads before it runs the destructors.
+    if cfg!(unix) {
+        let _ = HOOK.try_with(|hook| hook.process.set(process));
+    }
+}
+
+pub(super) fn register(shared: Arc<Shared>, runtime: Handle) -> Registration {
+    clients().push((Arc::clone(&shared), runtime));
+    Registration(shared)
+}
+
+fn clients() -> MutexGuard<'static, Vec<(Arc<Shared>, Handle)>> {
+    CLIENTS.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+async fn flush(shared: Arc<Shared>) {
+    // The keepers of dropped guards and futures are already scheduled. This lets them start their cleanup.
+    yield_now().await;
+    while shared.has_pending_cleanups() {
+        sleep(POLL_INTERVAL).await;
+    }
+}
+
+impl Drop for Registration {
+    fn drop(&mut self) {
+        clients().retain(|(shared, _)| !Arc::ptr_eq(shared, &self.0));
+    }
+}
+
+impl Drop for Hook {
+    fn drop(&mut self) {
+        if !self.is_main_thread || self.process.get() != std::process::id() {
+            return;
+        }
+        let mut clients = clients().clone();
+        // `close` has had its own deadline.
+        clients.retain(|(shared, _)| shared.is_here() && !shared.is_closing());
+        let flushes = Vec::from_iter(clients.into_iter().map(|(shared, runtime)| runtime.spawn(flush(shared))));
+        let clock = Clock::system();
+        let deadline = clock.now() + TIMEOUT;
+        while clock.now() < deadline && !flushes.iter().all(|flush| flush.is_finished()) {
+            #[expect(
+                clippy::disallowed_methods,
+                reason = "parking needs thread-locals, which may be destroyed by now"
+            )]
+            thread::sleep(POLL_INTERVAL);
+        }
+    }
+}
