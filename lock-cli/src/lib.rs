@@ -34,6 +34,7 @@ mod commands;
 mod config_file;
 mod exit;
 mod holder;
+mod metrics;
 mod nested;
 mod output;
 mod program;

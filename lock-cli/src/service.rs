@@ -99,7 +99,8 @@ impl Service {
 
     /// Like [`connect`](Self::connect), but leaves the check to [`check`](Self::check).
     pub(crate) fn build(&self, schemes: &Schemes) -> Result<LockClient, Failure> {
-        reaching_others(here(schemes.builder(&self.config)?).build())
+        // node_exporter rejects a series that occurs in several files, so each job's have its lock's name.
+        reaching_others(here(schemes.builder(&self.config)?).lock_name_labels(true).build())
     }
 
     /// Checks the service for a caller that acquires a lock next. File locks skip this, since acquiring one reports

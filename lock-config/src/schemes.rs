@@ -170,8 +170,8 @@ impl Schemes {
             let (consequence, remedy) = (finding.consequence.as_str(), finding.remedy.as_str());
             if finding.level == Level::Warning {
                 tracing::event!(
-                    name: "lock.finding", tracing::Level::WARN, %url, check, found, consequence, remedy,
-                    "locks promise less than one would expect"
+                    name: "lock.finding", tracing::Level::WARN, event = "lock.finding", %url, check, found, consequence,
+                    remedy, "locks promise less than one would expect"
                 );
             }
             if let Some(error) = finding.into_error() {

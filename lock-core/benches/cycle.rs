@@ -14,7 +14,10 @@ use tokio::time::sleep;
 const PAGE: &str = include_str!("../../docs/cost.md");
 
 /// Where the client runs.
+#[cfg(not(feature = "metrics"))]
 const PLACES: [&str; 2] = ["on the caller's runtime", "on a thread of its own"];
+#[cfg(feature = "metrics")]
+const PLACES: [&str; 2] = ["with metrics, on the caller's runtime", "with metrics, on a dedicated thread"];
 
 /// The numbers of locks in two runs. Everything else costs the same in both.
 const LOCKS: [usize; 2] = [1000, 3000];
@@ -86,6 +89,8 @@ fn number_after(text: &str, words: &str) -> f64 {
 
 /// This many cycles, or this many locks that are held at the end.
 fn run(in_cycles: bool, on_callers_runtime: bool, locks: usize) {
+    #[cfg(feature = "metrics")]
+    metrics_exporter_prometheus::PrometheusBuilder::new().install_recorder().unwrap();
     let runtime = Builder::new_current_thread().enable_all().build().unwrap();
     // In a task, as in most programs.
     runtime

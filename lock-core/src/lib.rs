@@ -34,23 +34,25 @@
 //! # }
 //! ```
 //!
-//! # Events
+//! # Logs and metrics
 //!
-//! Through `tracing`: `lock.waiting` (once a minute while waiting), `lock.acquired`, `lock.not_acquired` with its `error`, `lock.at_risk`,
-//! `lock.lost` with its `reason`, `lock.released`. They carry `name`, and where there is one `owner` and `token`. The page
-//! `docs/alerts.md` tells which of them should wake somebody.
+//! Clients log through `tracing`. Each event has an `event` field such as `lock.lost`. With the `metrics` feature they
+//! also record metrics, whose names start with `lock_`. The page `docs/alerts.md` lists both, and has alert rules.
 //!
 //! # Features
 //!
 //! - `test-util`: `TestLocks`, in-memory locks with injected faults on tokio's paused clock, and `Clock::tokio`; the page
 //!   `docs/test-your-own-code.md` has examples.
-//! - `serde`: (de)serialization of [`BootTime`], [`FencingToken`] and [`LockName`], and serialization of [`Capabilities`].
+//! - `metrics`: metrics through the `metrics` crate. Install the recorder before you build a client.
+//! - `serde`: (de)serialization of [`BootTime`], [`FencingToken`] and [`LockName`], and serialization of
+//!   [`Capabilities`] and [`Holder`].
 
 // The way into the code:
 //
 // - `client` has what an application holds, a file for each type: the client, a lock, the guard of a held lock, its lease.
 // - `keeper` is what happens behind that: one task keeps one lock, and asks, waits, extends and releases.
 // - `backend` has what a service's crate implements, and the contract for it.
+// - `telemetry` has the log events and the metrics.
 // - `url` reads where a service is and how to use it.
 //
 // Beside them is what all of these speak of.
@@ -63,6 +65,7 @@ pub mod internal;
 mod keeper;
 mod name;
 mod owner;
+mod telemetry;
 #[cfg(feature = "test-util")]
 mod test_locks;
 mod token;

@@ -70,7 +70,8 @@ async fn a_locks_life_is_told() {
     locks.hang(Op::Extend);
     guard.lost().await;
     sleep(TTL).await;
-    let told = std::mem::take(&mut *lines.0.lock().unwrap());
+    let mut told = std::mem::take(&mut *lines.0.lock().unwrap());
+    told.retain(|line| !line.starts_with("lock.extension_failed "));
     let names: Vec<_> = told.iter().map(|line| line.split(' ').next().unwrap_or_default()).collect();
     assert_eq!(names[..2], ["lock.at_risk", "lock.lost"], "{told:#?}");
     assert!(told[1].contains("reason=it could not be extended"), "{}", told[1]);

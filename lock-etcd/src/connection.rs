@@ -1,3 +1,5 @@
+use std::sync::Once;
+
 use etcd_client::Client;
 use lock_core::{Error, ErrorKind};
 use lock_net::StreamStatus;
@@ -10,6 +12,8 @@ pub(crate) struct Connection {
     pub(crate) client: Client,
     pub(crate) watches: Watches,
     pub(crate) auth: Auth,
+    /// Logs the first response. Preflight checks also open connections that serve no requests.
+    pub(crate) first_response: Once,
     status: StreamStatus,
 }
 
@@ -24,7 +28,7 @@ pub(crate) enum Auth {
 
 impl Connection {
     pub(crate) fn new(client: Client, auth: Auth, status: StreamStatus) -> Self {
-        Self { watches: Watches::new(client.watch_client()), client, auth, status }
+        Self { watches: Watches::new(client.watch_client()), client, auth, first_response: Once::new(), status }
     }
 
     pub(crate) fn is_open(&self) -> bool {

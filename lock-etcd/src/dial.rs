@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use etcd_client::{Channel, Client, ConnectOptions};
 use hyper_util::rt::TokioIo;
+use lock_core::internal::ConnectionLog;
 use lock_core::{Error, ErrorKind, Result, Secret, Tls};
 use lock_net::{Authenticator, Login, RemoteHost, SharedTimeouts, Stream, TlsClient};
 use tonic::transport::Endpoint;
@@ -25,6 +26,7 @@ const MIN_PING_TIMEOUT: Duration = Duration::from_secs(3);
 pub(crate) struct Dialer {
     pub(crate) access: Arc<Access>,
     pub(crate) timeouts: SharedTimeouts,
+    pub(crate) log: ConnectionLog,
     authenticator: Authenticator,
 }
 
@@ -32,7 +34,7 @@ impl Dialer {
     pub(crate) fn new(access: Arc<Access>) -> Self {
         let (user, password) = access.login.clone().unzip();
         let authenticator = Authenticator::new(user.map(Secret::new), password);
-        Self { access, timeouts: SharedTimeouts::default(), authenticator }
+        Self { access, timeouts: SharedTimeouts::default(), log: ConnectionLog::default(), authenticator }
     }
 
     pub(crate) fn tls(&self) -> Option<&Tls> {
@@ -42,8 +44,11 @@ impl Dialer {
     pub(crate) async fn dial(&self, host: &RemoteHost) -> Result<Arc<Connection>> {
         match self.authenticator.authenticate(&self.timeouts, |login| self.open(host, login)).await {
             Ok(connection) => Ok(Arc::new(connection)),
-            // No request about a lock was sent.
-            Err(error) => Err(error.without_effect()),
+            Err(error) => {
+                self.log.failed(&error.clone().in_context(format_args!("etcd at {}", host.address())));
+                // No request about a lock was sent.
+                Err(error.without_effect())
+            }
         }
     }
 

@@ -148,6 +148,7 @@ impl Members {
                     }
                     let (connection, asked_at) = (dialed.await?, Instant::now());
                     let answer = ask(Arc::clone(&connection)).await.map_err(|error| connection.classify(error))?;
+                    connection.first_response.call_once(|| self.dialer.log.connected(&self.members[number].address));
                     Ok((answer, asked_at.elapsed()))
                 }
             };

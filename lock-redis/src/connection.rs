@@ -46,7 +46,9 @@ pub struct Connection {
 
 impl Connection {
     pub(crate) async fn open(dialer: Arc<Dialer>) -> Result<Arc<Self>> {
-        let wire = dialer.dial().await?;
+        let wire = dialer.dial().await.inspect_err(|error| dialer.log.failed(error))?;
+        // With the address, the log shows a failover behind one host name.
+        dialer.log.connected(wire.address.map_or_else(|| dialer.config.endpoint.to_string(), |it| it.to_string()));
         Ok(Arc::new(Self {
             endpoint: dialer.config.endpoint.clone(),
             dialer,

@@ -8,6 +8,7 @@ use std::task::Poll;
 use std::time::Duration;
 
 use futures_util::future::join_all;
+use lock_core::internal::ConnectionLog;
 use lock_core::{Error, ErrorKind, Result, Secret, Tls};
 use lock_net::{Authenticator, Login, RemoteHost, SharedTimeouts, Stream, TlsClient};
 use redis::aio::MultiplexedConnection;
@@ -36,6 +37,8 @@ pub(crate) struct Wire {
     /// Each request that is under way has a clone.
     pub(crate) requests: Arc<()>,
     pub(crate) subscriptions: Arc<Subscriptions>,
+    /// `None` for a Unix socket.
+    pub(crate) address: Option<SocketAddr>,
     driver: AbortHandle,
 }
 
@@ -56,6 +59,7 @@ impl Drop for Wire {
 pub(crate) struct Dialer {
     pub(crate) config: RedisConfig,
     pub(crate) timeouts: SharedTimeouts,
+    pub(crate) log: ConnectionLog,
     target: Target,
     authenticator: Authenticator,
 }
@@ -74,7 +78,7 @@ impl Dialer {
             Endpoint::Unix(path) => Target::Unix(path),
         };
         let authenticator = Authenticator::new(config.user.clone(), config.password.clone());
-        Self { config, timeouts: SharedTimeouts::default(), target, authenticator }
+        Self { config, timeouts: SharedTimeouts::default(), log: ConnectionLog::default(), target, authenticator }
     }
 
     pub(crate) async fn dial(&self) -> Result<Wire> {
@@ -130,7 +134,9 @@ impl Dialer {
     async fn connect(&self, address: SocketAddr, tls: Option<&TlsClient>, login: Option<&Login>) -> Result<Wire> {
         let stream = Stream::connect(address, tls).await?;
         let status = stream.status();
-        self.handshake(stream, login).await.map_err(|error| status.failure().unwrap_or(error))
+        let mut wire = self.handshake(stream, login).await.map_err(|error| status.failure().unwrap_or(error))?;
+        wire.address = Some(address);
+        Ok(wire)
     }
 
     /// Without a password, the client crate would skip authentication and ignore the user.
@@ -171,7 +177,7 @@ impl Dialer {
         let (redis, driver) = dialed.map_err(|error| classify_handshake(error, secret).with_rejection_hint(hint))?;
         let requests = Arc::new(());
         let driver = tokio::spawn(drive(driver, Arc::downgrade(&requests))).abort_handle();
-        Ok(Wire { redis, requests, subscriptions, driver })
+        Ok(Wire { redis, requests, subscriptions, address: None, driver })
     }
 }
 

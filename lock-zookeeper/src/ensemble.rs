@@ -5,6 +5,7 @@ use std::time::Duration;
 use futures_util::StreamExt;
 use futures_util::future::join_all;
 use futures_util::stream::FuturesUnordered;
+use lock_core::internal::ConnectionLog;
 use lock_core::{Address, BootTime, Clock, Error, ErrorKind, Result, Secret};
 use lock_net::{Authenticator, RemoteHost, SharedTimeouts};
 use tokio::sync::watch;
@@ -31,6 +32,7 @@ pub(crate) struct Ensemble {
     pub(crate) servers: Vec<Address>,
     pub(crate) clock: Clock,
     pub(crate) timeouts: SharedTimeouts,
+    pub(crate) log: ConnectionLog,
     hosts: Vec<RemoteHost>,
     access: Arc<Access>,
     authenticator: Authenticator,
@@ -52,7 +54,16 @@ impl Ensemble {
         let (user, password) = access.login.clone().unzip();
         let authenticator = Authenticator::new(user.map(Secret::new), password);
         let timeouts = SharedTimeouts::default();
-        Self { servers, clock: Clock::system(), timeouts, hosts, access, authenticator, observed }
+        Self {
+            servers,
+            clock: Clock::system(),
+            timeouts,
+            log: ConnectionLog::default(),
+            hosts,
+            access,
+            authenticator,
+            observed,
+        }
     }
 
     /// Runs `connect` with the current credentials and certificates, for a session with the `wanted` timeout. Returns

@@ -76,12 +76,18 @@ impl Failover {
             connection.disconnected().await;
             self.state.send_replace(State::Reconnecting);
             self.ensemble.suspect(connection.route.server);
+            let previous = self.ensemble.servers[connection.route.server].to_string();
             let session = connection.client.session().clone();
             drop(connection);
             // Longer than the session timeout, since a new leader restarts that.
             let limit = self.timeout().duration() * 7 / 5;
             let expired = |_| Err(classify(SessionExpired));
             let resumed = timeout(limit, self.reconnect(&session)).await.unwrap_or_else(expired);
+            let Ensemble { servers, log, .. } = &*self.ensemble;
+            match &resumed {
+                Ok(connection) => log.reconnected(&previous, &servers[connection.route.server].to_string()),
+                Err(error) => log.session_lost(&previous, error),
+            }
             self.state.send_replace(resumed.map(Arc::new).map_or_else(State::Ended, State::Connected));
         }
     }
@@ -111,7 +117,7 @@ impl Failover {
             connect(self.dialer.clone()).await.map(|probe| (self.dialer.clone(), probe))
         };
         // Rejected credentials are retried too, since they may be in the middle of a rotation.
-        let Ok((dialer, probe)) = probed else { return Ok(None) };
+        let Ok((dialer, probe)) = probed.inspect_err(|error| self.ensemble.log.failed(error)) else { return Ok(None) };
         let route = probe.route.clone();
         let server = route.server;
         let granted = probe.timeout().min(wanted);

@@ -189,7 +189,8 @@ impl Sessions {
 
     async fn connect(&self, wanted: Duration) -> Result<Session> {
         let open = |dialer| async move { self.ensemble.open(&dialer, wanted).await };
-        let (dialer, connection) = self.ensemble.with_dialer(wanted, open).await?;
+        let opened = self.ensemble.with_dialer(wanted, open).await;
+        let (dialer, connection) = opened.inspect_err(|error| self.ensemble.log.failed(error))?;
         Ok(Session::new(connection, &self.ensemble, &dialer))
     }
 

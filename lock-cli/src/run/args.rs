@@ -1,5 +1,6 @@
 use std::env;
 use std::ffi::OsString;
+use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::Args;
@@ -87,6 +88,14 @@ pub(crate) struct RunArgs {
     /// At most 256 bytes. It is shown together with host and process id.
     #[arg(long, value_name = "TEXT")]
     pub(crate) label: Option<String>,
+
+    /// Write Prometheus metrics to this file
+    ///
+    /// For node_exporter's textfile collector. The file is replaced atomically every 5 s and at the end, and counters
+    /// continue from the previous run. Use one file for each lock name. A write error is reported, and does not stop
+    /// the command.
+    #[arg(long, value_name = "FILE")]
+    pub(crate) metrics_file: Option<PathBuf>,
 
     #[command(flatten)]
     pub(crate) service: ServiceArgs,

@@ -1,7 +1,6 @@
 //! Connects to the service, within the time that `--wait` allows.
 use std::time::Duration;
 
-use lock_config::Schemes;
 use lock_core::{Clock, LockClient};
 use tokio::time::{sleep, timeout};
 
@@ -12,25 +11,23 @@ use crate::service::Service;
 /// The first and the longest backoff between attempts.
 const BACKOFF: (Duration, Duration) = (Duration::from_millis(50), Duration::from_secs(1));
 
-/// Returns the client and what is left of `wait`. An unavailable service is retried only if there is a `wait`.
+/// Returns what is left of `wait`. An unavailable service is retried only if there is a `wait`.
 ///
 /// The first attempt is never cut short, so that a short wait succeeds wherever no wait does.
 pub(crate) async fn connect(
     service: &Service,
-    schemes: &Schemes,
+    locks: &LockClient,
     wait: Option<Duration>,
-) -> Result<(LockClient, Option<Duration>), Failure> {
+) -> Result<Option<Duration>, Failure> {
     let clock = Clock::system();
     let started = clock.now();
     let left = || wait.map(|wait| wait.saturating_sub(clock.now().since(started)));
     let mut next_notice = started + FIRST_NOTICE;
     let mut backoff = BACKOFF.0;
-    // One client for all attempts, so that each benefits from a slow DNS lookup of the one before.
-    let locks = service.build(schemes)?;
-    let mut result = service.check(&locks).await;
+    let mut result = service.check(locks).await;
     loop {
         let (failure, left) = match (result, left()) {
-            (Ok(()), left) => return Ok((locks, left)),
+            (Ok(()), left) => return Ok(left),
             (Err(failure), Some(left)) if failure.status == Status::UNAVAILABLE && !left.is_zero() => (failure, left),
             (Err(failure), _) => return Err(failure),
         };
@@ -40,7 +37,7 @@ pub(crate) async fn connect(
         }
         let retry = async {
             sleep(backoff).await;
-            service.check(&locks).await
+            service.check(locks).await
         };
         result = timeout(left, retry).await.map_err(|_| failure)?;
         backoff = BACKOFF.1.min(backoff * 2);

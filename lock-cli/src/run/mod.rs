@@ -13,12 +13,13 @@ use std::time::Duration;
 
 use lock_config::Schemes;
 use lock_core::internal::quoted;
-use lock_core::{Clock, Lock, LockClient, LossReason, Release};
+use lock_core::{Clock, Lock, LossReason, Release};
 use rustix::process::Signal;
 use tokio::time::timeout;
 
 use crate::exit::{Failure, Status, be_quiet, say};
 use crate::holder::describe;
+use crate::metrics;
 use crate::nested::OWNER;
 use crate::run::acquire::{Acquired, OUTER_OWNERS, TOKEN, acquire, owners_around};
 use crate::run::args::RunArgs;
@@ -40,7 +41,13 @@ pub(crate) async fn run(args: &RunArgs, schemes: &Schemes, command: io::Result<W
     let mut command = command.map_err(|error| Failure::system("can't start the watchdog", &error))?;
     let mut terminal = Terminal::open();
     let done = match Signals::catch(&HANDED_ON) {
-        Ok(mut signals) => run_guarded(args, schemes, &mut command, &mut signals, &mut terminal).await,
+        Ok(mut signals) => {
+            let run = run_guarded(args, schemes, &mut command, &mut signals, &mut terminal);
+            match &args.metrics_file {
+                Some(path) => metrics::record(path, run).await,
+                None => run.await,
+            }
+        }
         Err(error) => Err(Failure::system("can't catch signals", &error)),
     };
     command.dismiss().await;
@@ -65,12 +72,18 @@ async fn run_guarded(
     terminal: &mut Terminal,
 ) -> Result<Status, Failure> {
     let service = Service::find(&args.service)?;
-    let (locks, wait) = tokio::select! {
+    // One client for all attempts to connect, so that each benefits from a slow DNS lookup of the one before.
+    let locks = service.build(schemes)?;
+    // Before connecting, so that the metrics file is complete even if that fails.
+    let lock = locks.lock(args.name.as_str()).finish_first_attempt();
+    let wait = tokio::select! {
         biased;
-        connected = connect(&service, schemes, args.wait) => connected?,
+        connected = connect(&service, &locks, args.wait) => {
+            connected.inspect_err(|failure| metrics::count_connect_failure(&args.name, failure))?
+        }
         signal = signals.next_ending() => return Ok(Status::of_signal(signal.as_raw())),
     };
-    let done = run_locked(args, (&service, &locks), wait, command, signals, terminal).await;
+    let done = run_locked(args, (&service, lock), wait, command, signals, terminal).await;
     if !locks.close(CLOSE_WITHIN).await.is_empty() {
         let name = quoted(&args.name);
         say(format_args!("the service may still keep something of lock {name}; it ends by itself with the ttl"));
@@ -80,13 +93,12 @@ async fn run_guarded(
 
 async fn run_locked(
     args: &RunArgs,
-    (service, locks): (&Service, &LockClient),
+    (service, mut lock): (&Service, Lock),
     wait: Option<Duration>,
     command: &mut Watchdog,
     signals: &mut Signals,
     terminal: &mut Terminal,
 ) -> Result<Status, Failure> {
-    let mut lock = locks.lock(args.name.as_str()).finish_first_attempt();
     if let Some(ttl) = args.ttl {
         lock = lock.ttl(ttl);
     }

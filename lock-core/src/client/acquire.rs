@@ -128,6 +128,13 @@ impl Lock {
     }
 
     async fn request(&self, attempts: Attempts) -> Outcome {
+        let wait = self.metrics.begin_wait();
+        let outcome = self.request_unmeasured(attempts).await;
+        wait.finish(&outcome);
+        outcome
+    }
+
+    async fn request_unmeasured(&self, attempts: Attempts) -> Outcome {
         let name = self.valid_name()?;
         let shared = self.client.shared();
         shared.check_open()?;
@@ -157,7 +164,7 @@ impl Lock {
         let mut claim = Claim::of(shared.new_owner(), About::of(shared.process), name, self.options.ttl());
         claim.may_queue = waits;
         claim.about.label.clone_from(&self.options.label);
-        let keeper = Keeper::new(shared, claim, ticket, self.options.hold);
+        let keeper = Keeper::new(shared, claim, ticket, self.options.hold, self.metrics.clone());
         // Boxed, since tokio moves a task several times, and all of this with it.
         self.client.background.spawn(Box::pin(keeper.keep(caller)))?;
         Ok(receiver)

@@ -17,6 +17,7 @@ pub struct LockClientBuilder {
     connect_timeout: Option<Duration>,
     runtime: Option<Handle>,
     options: LockOptions,
+    has_name_labels: bool,
 }
 
 impl LockClientBuilder {
@@ -28,6 +29,7 @@ impl LockClientBuilder {
             connect_timeout: None,
             runtime: None,
             options: LockOptions::default(),
+            has_name_labels: false,
         }
     }
 
@@ -82,6 +84,17 @@ impl LockClientBuilder {
         self
     }
 
+    /// Sets whether metrics have the lock's name as the label `lock`. By default they do not.
+    ///
+    /// Each name adds about 25 series and the buckets of five histograms, so enable it only for a small, fixed set of
+    /// names. The series of a name are registered by each [`LockClient::lock`] call.
+    #[cfg(feature = "metrics")]
+    #[must_use]
+    pub fn lock_name_labels(mut self, enabled: bool) -> Self {
+        self.has_name_labels = enabled;
+        self
+    }
+
     /// Uses another clock than the machine's, for tests.
     #[must_use]
     pub fn clock(mut self, clock: Clock) -> Self {
@@ -129,11 +142,12 @@ impl LockClientBuilder {
         self.backend
     }
 
-    /// Makes the client. Nothing is opened yet.
+    /// Builds the client, without connecting. With the `metrics` feature, it records to the recorder that is installed
+    /// now.
     pub fn build(self) -> LockClient {
         let timeouts = Timeouts::new(self.op_timeout, self.connect_timeout);
         self.backend.set_timeouts(timeouts);
-        let shared = Shared::new(self.backend, self.clock, timeouts, self.options);
+        let shared = Shared::new(self.backend, self.clock, timeouts, self.options, self.has_name_labels);
         LockClient { background: Arc::new(Background::new(Arc::new(shared), self.runtime)) }
     }
 }

@@ -6,6 +6,7 @@ use std::time::Duration;
 use tokio::sync::Notify;
 
 use crate::keeper::{Commands, Shared};
+use crate::telemetry::{Hold, Metrics, log_event};
 use crate::{
     BootTime, Claim, Clock, Error, ErrorKind, FencingToken, Grant, LockName, LossReason, Lost, OwnerId, Release, Result,
 };
@@ -41,6 +42,7 @@ pub struct Lease {
     changed: Notify,
     /// What holder and client ask of the keeper.
     pub(crate) commands: Commands,
+    metrics: Metrics,
 }
 
 /// What changes while a lock is held.
@@ -55,6 +57,8 @@ struct Progress {
     risk_was_told: bool,
     /// Whether somebody was given the guard.
     taken: bool,
+    /// Set from the moment that the guard is taken until the lease ends.
+    hold: Option<Hold>,
     end: Option<End>,
     /// The outcome of giving the grant back.
     release: Option<Result<Release>>,
@@ -192,6 +196,7 @@ impl Lease {
         sent_at: BootTime,
         max_until: Option<BootTime>,
         commands: Commands,
+        metrics: Metrics,
     ) -> Self {
         let until = deadline(sent_at, grant.ttl);
         let progress = Mutex::new(Progress {
@@ -202,6 +207,7 @@ impl Lease {
             extension_failed: false,
             risk_was_told: false,
             taken: false,
+            hold: None,
             end: None,
             release: None,
             was_gone: false,
@@ -215,6 +221,7 @@ impl Lease {
             progress,
             changed: Notify::new(),
             commands,
+            metrics,
         }
     }
 
@@ -252,7 +259,14 @@ impl Lease {
     pub(crate) fn take(&self) -> bool {
         let mut progress = self.progress();
         progress.taken = progress.loss(self.clock.now()).is_none();
+        progress.hold = progress.taken.then(|| self.metrics.begin_hold());
         progress.taken
+    }
+
+    /// Returns whether the application had the guard, and ended the lease before it was lost.
+    pub(crate) fn was_released_by_holder(&self) -> bool {
+        let progress = self.progress();
+        progress.taken && progress.end == Some(End::Released)
     }
 
     /// When the grant is to be given back: when the lease is over, or as soon as its holder has ended it, but not before `kept_until`.
@@ -276,6 +290,9 @@ impl Lease {
             // told so.
             let end = progress.loss(self.clock.now()).map_or(end, End::Lost);
             progress.end = Some(end);
+            if let (Some(_hold), End::Lost(reason)) = (progress.hold.take(), end) {
+                self.metrics.count_loss(reason);
+            }
             end.loss()
         };
         self.changed.notify_waiters();
@@ -288,10 +305,9 @@ impl Lease {
 
     /// Records that the first release request found no grant. Before the deadline, that reveals a loss.
     pub(crate) fn record_missing_grant(&self) {
-        let mut progress = self.progress();
-        if progress.taken && progress.end == Some(End::Released) && self.clock.now() < progress.deadline {
-            progress.was_gone = true;
-            drop(progress);
+        if self.was_released_by_holder() && self.clock.now() < self.deadline() {
+            self.progress().was_gone = true;
+            self.metrics.count_loss(LossReason::Gone);
             self.log_loss(LossReason::Gone);
         }
     }
@@ -301,8 +317,8 @@ impl Lease {
     }
 
     fn log_loss(&self, reason: LossReason) {
-        let (name, token) = (&self.name, self.token.as_u64());
-        tracing::event!(name: "lock.lost", tracing::Level::WARN, %name, owner = %self.owner, token, %reason, "lock lost");
+        let Self { name, owner, token, .. } = self;
+        log_event!(WARN, "lock.lost", %name, %owner, token = token.as_u64(), %reason, "lock lost");
     }
 
     /// Whether somebody has noticed that the lease has ended, in whatever way.
@@ -381,9 +397,9 @@ mod tests {
         let (clock, ttl) = (Clock::system(), Duration::from_secs(30));
         let claim = Claim::new(LockName::new("a").unwrap(), ttl);
         let backend = Arc::new(MemoryBackend::with_clock(clock.clone()));
-        let shared = Shared::new(backend, clock.clone(), Timeouts::default(), LockOptions::default());
+        let shared = Shared::new(backend, clock.clone(), Timeouts::default(), LockOptions::default(), false);
         let (grant, commands) = (Grant::new(FencingToken::MAX, ttl), Commands::new(&Arc::default()));
-        let mut lease = Lease::new(&shared, &claim, &grant, clock.now(), None, commands);
+        let mut lease = Lease::new(&shared, &claim, &grant, clock.now(), None, commands, shared.metrics.for_lock(None));
         assert!(lease.is_held() && lease.remaining() > Duration::ZERO);
         lease.process += 1;
         assert!(!lease.is_held() && lease.remaining().is_zero());

@@ -2,6 +2,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::options::LockOptions;
+use crate::telemetry::Metrics;
 use crate::{FencingToken, Holder, LockClient, LockName, Release, Result};
 
 /// A lock's name and settings, from [`LockClient::lock`]. It has no state, and can be acquired any number of times.
@@ -31,12 +32,15 @@ pub struct Lock {
     /// The error is the invalid name.
     name: Result<LockName, String>,
     pub(super) options: LockOptions,
+    pub(super) metrics: Metrics,
 }
 
 impl Lock {
     pub(crate) fn new(client: LockClient, name: String) -> Self {
         let options = client.shared().options.clone();
-        Self { client, name: LockName::from_ref(&name).map_err(|_| name), options }
+        let name = LockName::from_ref(&name).map_err(|_| name);
+        let metrics = client.shared().metrics.for_lock(name.as_ref().ok());
+        Self { client, name, options, metrics }
     }
 
     /// Returns the name that was passed to [`LockClient::lock`], even if it is invalid.

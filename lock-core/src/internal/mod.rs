@@ -16,3 +16,4 @@ pub(crate) use self::progress::PROGRESS;
 pub use self::progress::report_progress;
 pub use self::redact::{MASK, URL_LIMIT, excerpt, scrub, show_path};
 pub use self::text::{is_invisible, printable, quoted, truncate};
+pub use crate::telemetry::ConnectionLog;

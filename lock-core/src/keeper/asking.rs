@@ -7,6 +7,7 @@ use super::holding::KeptLease;
 use super::shared::silent;
 use super::{Caller, Commands, Keeper};
 use crate::client::deadline;
+use crate::telemetry::{Operation, log_event};
 use crate::{Attempt, BootTime, Clock, Error, ErrorKind, FencingToken, Grant, Lease, LockGuard, Order, Result};
 
 /// What the service said last.
@@ -43,6 +44,7 @@ impl Keeper {
         let shared = Arc::clone(&self.shared);
         let timeout = shared.call_timeout();
         let (overdue, limit) = (sent_at + shared.overdue(), sent_at + timeout);
+        let request = self.metrics.begin_request(Operation::Acquire);
         let answer = {
             let (mut call, mut slow) = (pin!(shared.backend.try_acquire(&self.claim)), None);
             loop {
@@ -70,6 +72,10 @@ impl Keeper {
                 }
             }
         };
+        request.finish(&answer);
+        if answer.is_ok() {
+            shared.log.request_succeeded();
+        }
         let granted = match &answer {
             Ok(Attempt::Granted(grant)) => grant.ttl,
             _ => Duration::ZERO,
@@ -121,7 +127,8 @@ impl Keeper {
         }
         let max_until = self.options.max_hold.map(|max| granted_at + max);
         let commands = Commands::new(&self.ticket.bell);
-        let lease = Arc::new(Lease::new(&self.shared, &self.claim, grant, sent_at, max_until, commands));
+        let lease =
+            Arc::new(Lease::new(&self.shared, &self.claim, grant, sent_at, max_until, commands, self.metrics.clone()));
         self.ticket.hold(Arc::clone(&lease));
         let extend_at = self.extension_after(sent_at, grant.ttl, FIRST_EXTENSION);
         let held = KeptLease {
@@ -141,7 +148,7 @@ impl Keeper {
     pub(super) fn hand_over(&self, held: KeptLease, guard: LockGuard, caller: &mut Caller) -> KeptLease {
         if caller.tell(Ok(Some(guard))) {
             let (name, owner, token) = (&self.claim.name, self.claim.owner, self.claim.token.map(FencingToken::as_u64));
-            tracing::event!(name: "lock.acquired", tracing::Level::DEBUG, %name, %owner, token, "lock acquired");
+            log_event!(DEBUG, "lock.acquired", %name, %owner, token, "lock acquired");
         }
         held
     }

@@ -117,6 +117,7 @@ impl Background {
                     // are short.
                     while shared.is_holding() {
                         shared.notice_jump().await;
+                        shared.metrics.refresh();
                     }
                 }
             };
@@ -129,6 +130,7 @@ impl Background {
             let stay = async {
                 loop {
                     shared.notice_jump().await;
+                    shared.metrics.refresh();
                 }
             };
             tokio::select! {

@@ -5,6 +5,7 @@ use tokio::sync::oneshot;
 
 use super::Shared;
 use super::alarm::{Alarm, NEVER};
+use crate::telemetry::log_event;
 use crate::{BootTime, Error, ErrorKind, LockGuard, LockName, Result};
 
 /// How often a waiting claim is logged.
@@ -54,12 +55,8 @@ impl Caller {
                 // The program has ended its client, and expects that.
                 ErrorKind::Closed => {}
                 // Many a program waits for a moment only, and has something else to do then.
-                ErrorKind::Timeout => {
-                    tracing::event!(name: "lock.not_acquired", tracing::Level::INFO, %name, %error, "lock not acquired");
-                }
-                _ => {
-                    tracing::event!(name: "lock.not_acquired", tracing::Level::WARN, %name, %error, "lock not acquired");
-                }
+                ErrorKind::Timeout => log_event!(INFO, "lock.not_acquired", %name, %error, "lock not acquired"),
+                _ => log_event!(WARN, "lock.not_acquired", %name, %error, "lock not acquired"),
             }
         }
         caller.send(outcome).is_ok()
@@ -84,9 +81,19 @@ impl Caller {
         }
         if now >= self.next_report {
             self.next_report = now + WAITING_REPORT;
-            tracing::event!(name: "lock.waiting", tracing::Level::INFO, name = %self.name, "waiting for a lock");
+            self.log_waiting();
         }
         None
+    }
+
+    fn log_waiting(&self) {
+        let name = &self.name;
+        if let Some(error) = self.shared.queues.trouble(name) {
+            log_event!(INFO, "lock.waiting", %name, %error, "waiting for the lock service");
+        } else {
+            let reason = self.shared.queues.describe_holder(name);
+            log_event!(INFO, "lock.waiting", %name, reason, "waiting for a lock");
+        }
     }
 
     /// Resolves at `moment`, or earlier if the caller may have given up or somebody rang.

@@ -10,6 +10,7 @@ use super::Keeper;
 use super::alarm::{NEVER, Timer};
 use super::asking::no_answer;
 use super::holding::KeptLease;
+use crate::telemetry::{Operation, log_event};
 use crate::{BootTime, Extension, LossReason, Result};
 
 /// The shortest time for one extension, and between two of them: a service that grants almost nothing must not cause a
@@ -51,11 +52,18 @@ impl Keeper {
     /// Extends the lease to `ttl` from now.
     pub(super) async fn extend(&mut self, held: &mut KeptLease, ttl: Duration) -> Result<()> {
         let lease = Arc::clone(&held.lease);
-        match self.ask_to_extend(held, ttl, true).await {
+        let extended = self.ask_to_extend(held, ttl, true).await;
+        let loss = lease.loss();
+        // A release, `max_hold` or `close` may end the lease first, which says nothing about the extension.
+        if !held.is_over || matches!(loss, Some(LossReason::Gone | LossReason::Expired)) {
+            self.metrics.count_extension(extended.is_ok(), loss);
+        }
+        match extended {
             Ok(()) => self.claim.ttl = ttl,
             Err(_) if held.is_over => return Err(lease.ended_error()),
             Err(error) => {
                 held.is_silent = true;
+                self.shared.log.extension_failed(&self.claim, &error);
                 let now = self.shared.clock.now();
                 let backoff = (lease.ttl() / 20).clamp(self.min_interval(), PAUSE_MAX);
                 // A requested delay must leave time for a retry before the lease expires.
@@ -66,7 +74,7 @@ impl Keeper {
                 }
                 if lease.extension_failed() {
                     let (name, owner) = (&self.claim.name, self.claim.owner);
-                    tracing::event!(name: "lock.at_risk", tracing::Level::WARN, %name, %owner, %error, "lock at risk");
+                    log_event!(WARN, "lock.at_risk", %name, %owner, %error, "lock at risk");
                 }
                 return Err(error.in_context(format_args!("extension of lock {:?}", self.claim.name)));
             }
@@ -84,11 +92,17 @@ impl Keeper {
         held.longest_pending = if asked.is_empty() { ttl } else { ttl.max(held.longest_pending) };
         asked.spawn({
             let shared = Arc::clone(&shared);
+            let metrics = self.metrics.clone();
             async move {
                 // A call that hangs may hold what the next one needs, such as a connection or a mutex. There must be
                 // time left for the next one.
                 let (mut timer, extend) = (Timer::new(&shared.clock), shared.backend.extend(&claim));
+                let request = metrics.begin_request(Operation::Extend);
                 let answer = shared.call(&mut timer, ttl / 2, extend).await;
+                request.finish(&answer);
+                if answer.is_ok() {
+                    shared.log.request_succeeded();
+                }
                 Answered { sent_at, requested: ttl, extends, answer }
             }
         });

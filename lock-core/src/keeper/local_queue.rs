@@ -91,6 +91,11 @@ impl LocalQueues {
         self.by_name().get(name).and_then(|queue| queue.holder.as_ref()).is_some_and(|holder| holder.lease.is_held())
     }
 
+    /// Returns the error of the last request of the queue's head, if that failed.
+    pub(crate) fn trouble(&self, name: &LockName) -> Option<Error> {
+        self.by_name().get(name).and_then(|queue| queue.trouble.clone())
+    }
+
     /// Says who holds a lock that could not be acquired.
     pub(crate) fn describe_holder(&self, name: &LockName) -> &'static str {
         if self.is_held(name) {
@@ -154,7 +159,7 @@ impl Ticket {
 
     /// The last error that the head got instead of an answer.
     pub(crate) fn trouble(&self) -> Option<Error> {
-        self.queues.by_name().get(&self.name).and_then(|queue| queue.trouble.clone())
+        self.queues.trouble(&self.name)
     }
 }
 

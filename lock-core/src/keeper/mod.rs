@@ -27,6 +27,7 @@ use self::holding::KeptLease;
 use self::local_queue::Ticket;
 use self::shared::Kept;
 use crate::client::HoldOptions;
+use crate::telemetry::Metrics;
 use crate::{Attempt, BootTime, Claim, TtlPer};
 
 pub(crate) use self::alarm::Timer;
@@ -49,15 +50,22 @@ pub(crate) struct Keeper {
     /// By when the grant will certainly have ended by itself.
     free_by: BootTime,
     heard: Heard,
+    metrics: Metrics,
     kept: Kept,
 }
 
 impl Keeper {
-    pub(crate) fn new(shared: Arc<Shared>, claim: Claim, ticket: Ticket, options: HoldOptions) -> Self {
+    pub(crate) fn new(
+        shared: Arc<Shared>,
+        claim: Claim,
+        ticket: Ticket,
+        options: HoldOptions,
+        metrics: Metrics,
+    ) -> Self {
         let kept = shared.keeping(ticket.number(), &claim.name, &ticket.bell);
         let alarm = Alarm { bell: Arc::clone(&ticket.bell), timer: Timer::new(&shared.clock) };
         let free_by = BootTime::from_boot(std::time::Duration::ZERO);
-        Self { shared, claim, ticket, options, alarm, traces: false, free_by, heard: Heard::Nothing, kept }
+        Self { shared, claim, ticket, options, alarm, traces: false, free_by, heard: Heard::Nothing, metrics, kept }
     }
 
     /// The claim's whole life.

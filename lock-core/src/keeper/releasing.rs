@@ -3,7 +3,8 @@ use std::time::Duration;
 
 use super::Keeper;
 use super::shared::jittered;
-use crate::{FencingToken, Lease, Release, TtlPer};
+use crate::telemetry::{Operation, log_event};
+use crate::{Claim, FencingToken, Lease, Release, Result, TtlPer};
 
 /// The first pause between two tries to release, doubled up to [`PAUSE_MAX`].
 const PAUSE: Duration = Duration::from_millis(50);
@@ -16,12 +17,15 @@ impl Keeper {
     ///
     /// It is repeated until the service has answered, or until the grant has ended by itself.
     pub(super) async fn release(&mut self, lease: Option<&Lease>) {
-        let (shared, mut pause) = (Arc::clone(&self.shared), PAUSE);
+        let shared = Arc::clone(&self.shared);
         let clock = &shared.clock;
+        let mut pause = PAUSE;
         self.kept.begin_cleanup();
-        loop {
+        for attempt in 1_u64.. {
+            let request = self.metrics.begin_request(Operation::Release);
             let limit = shared.call_timeout();
             let released = shared.call(&mut self.alarm.timer, limit, shared.backend.release(&self.claim)).await;
+            request.finish(&released);
             if lease.is_some() {
                 // Whatever the service said: the next one in the queue asks for itself.
                 self.ticket.leave();
@@ -35,17 +39,16 @@ impl Keeper {
                     error.kind().is_an_answer() || is_over
                 }
             };
-            if let Ok(Release::Released) = released {
-                let (name, owner, token) =
-                    (&self.claim.name, self.claim.owner, self.claim.token.map(FencingToken::as_u64));
-                tracing::event!(name: "lock.released", tracing::Level::DEBUG, %name, %owner, token, "lock released");
-            }
+            self.log_release(&released, is_done);
             let released =
                 released.map_err(|error| error.in_context(format_args!("release of lock {:?}", self.claim.name)));
             if let Some(lease) = lease {
                 // A retry may find no grant because an earlier request has released it.
-                if pause == PAUSE && matches!(released, Ok(Release::NotHeld)) {
+                if attempt == 1 && matches!(released, Ok(Release::NotHeld)) {
                     lease.record_missing_grant();
+                }
+                if is_done && lease.was_released_by_holder() {
+                    self.metrics.count_release(&released);
                 }
                 lease.note_release(&released);
                 lease.commands.released(&released);
@@ -62,6 +65,17 @@ impl Keeper {
             while clock.now() < again && !lease.is_some_and(|lease| lease.commands.are_waiting()) {
                 self.alarm.at(again).await;
             }
+        }
+    }
+
+    fn log_release(&self, response: &Result<Release>, is_final: bool) {
+        let Claim { name, owner, token, .. } = &self.claim;
+        match response {
+            Ok(_) => self.shared.log.request_succeeded(),
+            Err(error) => self.shared.log.release_failed(&self.claim, error, !is_final),
+        }
+        if let Ok(Release::Released) = response {
+            log_event!(DEBUG, "lock.released", %name, %owner, token = token.map(FencingToken::as_u64), "lock released");
         }
     }
 }

@@ -11,6 +11,7 @@ use super::highest_tokens::HighestTokens;
 use super::local_queue::LocalQueues;
 use super::{Bell, Timer};
 use crate::client::LockOptions;
+use crate::telemetry::{ClientMetrics, FailureLog};
 use crate::{Backend, BootTime, Capabilities, Clock, Error, ErrorKind, LockName, OwnerId, Result, Timeouts};
 
 /// Long enough for every watch task to be polled, and so to drop its watch.
@@ -27,6 +28,8 @@ pub(crate) struct Shared {
     pub(crate) options: LockOptions,
     pub(crate) queues: Arc<LocalQueues>,
     pub(crate) highest_tokens: HighestTokens,
+    pub(crate) metrics: ClientMetrics,
+    pub(crate) log: FailureLog,
     /// The process that the client belongs to. A fork has a copy of it, and no keepers.
     pub(crate) process: u32,
     /// Fresh owner ids.
@@ -69,10 +72,18 @@ impl Kept {
 pub(crate) struct Holding(Arc<Shared>);
 
 impl Shared {
-    pub(crate) fn new(backend: Arc<dyn Backend>, clock: Clock, timeouts: Timeouts, options: LockOptions) -> Self {
+    pub(crate) fn new(
+        backend: Arc<dyn Backend>,
+        clock: Clock,
+        timeouts: Timeouts,
+        options: LockOptions,
+        has_name_labels: bool,
+    ) -> Self {
         Self {
             capabilities: backend.capabilities().normalized(),
             backend,
+            metrics: ClientMetrics::new(&clock, has_name_labels),
+            log: FailureLog::new(&clock),
             clock,
             op_timeout: timeouts.op_timeout,
             connect_timeout: timeouts.connect_timeout,
@@ -342,7 +353,8 @@ mod tests {
     #[test]
     fn a_fork_is_not_at_home() {
         let options = LockOptions::default();
-        let mut shared = Shared::new(Arc::new(MemoryBackend::new()), Clock::system(), Timeouts::default(), options);
+        let mut shared =
+            Shared::new(Arc::new(MemoryBackend::new()), Clock::system(), Timeouts::default(), options, false);
         assert!(shared.is_here());
         shared.process += 1;
         assert!(!shared.is_here());

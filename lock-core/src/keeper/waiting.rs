@@ -101,7 +101,9 @@ impl Keeper {
                 Ok(Attempt::Granted(grant)) => match self.granted(sent_at, &grant) {
                     Ok(Some((held, guard))) => return Some(self.hand_over(held, guard, caller)),
                     Ok(None) => {
-                        self.heard = Heard::Trouble(too_late(&grant));
+                        let error = too_late(&grant);
+                        self.shared.log.acquire_failed(&self.claim, &error);
+                        self.heard = Heard::Trouble(error);
                         self.start_anew();
                         waiting.unanswered(None);
                     }
@@ -111,7 +113,10 @@ impl Keeper {
                     }
                 },
                 Ok(Attempt::Contended(contention)) => waiting.contended(&contention),
-                Err(error) if error.kind().is_transient() => waiting.unanswered(Some(error)),
+                Err(error) if error.kind().is_transient() => {
+                    self.shared.log.acquire_failed(&self.claim, &error);
+                    waiting.unanswered(Some(error));
+                }
                 Err(error) => {
                     caller.tell(Err(error));
                     return None;
@@ -131,7 +136,8 @@ impl Keeper {
     /// Goes on with a new claim, and releases the old one meanwhile: a release is a claim's last word.
     fn start_anew(&mut self) {
         let beside = self.shared.queues.beside(&self.claim.name);
-        let mut old = Self::new(Arc::clone(&self.shared), self.claim.clone(), beside, self.options);
+        let mut old =
+            Self::new(Arc::clone(&self.shared), self.claim.clone(), beside, self.options, self.metrics.clone());
         (old.traces, old.free_by) = (true, self.free_by);
         tokio::spawn(async move { old.release(None).await });
         self.claim.owner = self.shared.new_owner();

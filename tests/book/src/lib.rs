@@ -3,6 +3,7 @@
 #![cfg_attr(doctest, doc = include_str!(concat!(env!("OUT_DIR"), "/docs/alerts.md")))]
 #![cfg_attr(doctest, doc = include_str!(concat!(env!("OUT_DIR"), "/docs/first-lock.md")))]
 #![cfg_attr(doctest, doc = include_str!(concat!(env!("OUT_DIR"), "/docs/leader.md")))]
+#![cfg_attr(doctest, doc = include_str!(concat!(env!("OUT_DIR"), "/docs/metrics.md")))]
 #![cfg_attr(doctest, doc = include_str!(concat!(env!("OUT_DIR"), "/docs/paused.md")))]
 #![cfg_attr(doctest, doc = include_str!(concat!(env!("OUT_DIR"), "/docs/shutdown.md")))]
 #![cfg_attr(doctest, doc = include_str!(concat!(env!("OUT_DIR"), "/docs/test-your-own-code.md")))]

@@ -1,0 +1,129 @@
+//! A file in the Prometheus text format, whose counters continue over many runs.
+//!
+//! If each run started at zero, a job that fails every time would show a constant 1, which no `increase()` detects.
+use std::collections::HashMap;
+use std::ffi::OsString;
+use std::fs::{self, File};
+use std::io::{self, Read, Write};
+use std::path::{Path, PathBuf};
+
+/// Far more than the metrics of one lock take.
+const SIZE_LIMIT: u64 = 1 << 20;
+
+pub(super) struct MetricsFile {
+    path: PathBuf,
+    /// This run's metrics at the last update, which the file already includes.
+    included: String,
+}
+
+impl MetricsFile {
+    pub(super) fn new(path: &Path) -> Self {
+        Self { path: path.to_owned(), included: String::new() }
+    }
+
+    pub(super) fn path(&self) -> &Path {
+        &self.path
+    }
+
+    /// Replaces the file atomically. `current` has the metrics of this run.
+    pub(super) fn update(&mut self, current: &str) -> io::Result<()> {
+        if current.is_empty() {
+            return Ok(());
+        }
+        let directory = self.path.parent().filter(|parent| *parent != Path::new("")).unwrap_or(Path::new("."));
+        // Overlapping runs of a job take turns. The file itself cannot be locked, since it is replaced.
+        let directory = File::open(directory)?;
+        directory.lock()?;
+        let merged = merge(&self.read()?, &self.included, current);
+        self.replace(&merged)?;
+        current.clone_into(&mut self.included);
+        Ok(())
+    }
+
+    /// Returns an error for a file that lockctl has not written, so that a wrong path destroys nothing.
+    fn read(&self) -> io::Result<String> {
+        match fs::symlink_metadata(&self.path) {
+            Ok(metadata) if metadata.is_file() => {}
+            Ok(_) => return Err(io::Error::other("expected a regular file, not a link, directory or device")),
+            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(String::new()),
+            Err(error) => return Err(error),
+        }
+        let mut bytes = Vec::new();
+        File::open(&self.path)?.take(SIZE_LIMIT).read_to_end(&mut bytes)?;
+        let is_own = |line: &str| {
+            ["lock_", "# HELP lock_", "# TYPE lock_"].iter().any(|start| line.starts_with(start)) || line.is_empty()
+        };
+        let text = String::from_utf8(bytes).ok().filter(|text| text.lines().all(is_own));
+        text.ok_or_else(|| io::Error::other("it has other contents; name a file for lockctl alone"))
+    }
+
+    fn replace(&self, text: &str) -> io::Result<()> {
+        // node_exporter reads only names that end in `.prom`. The directory's lock makes a fixed name safe.
+        let mut temporary = OsString::from(&self.path);
+        temporary.push(".lockctl-tmp");
+        let _ = fs::remove_file(&temporary);
+        let written = File::create_new(&temporary).and_then(|mut file| {
+            file.write_all(text.as_bytes())?;
+            fs::rename(&temporary, &self.path)
+        });
+        written.inspect_err(|_| drop(fs::remove_file(&temporary)))
+    }
+}
+
+/// Returns `current`, with each counter and histogram increased by what other runs have added to `stored`. A gauge that
+/// stays at zero in this run is left to the others, so that a waiter does not hide the holder.
+fn merge(stored: &str, included: &str, current: &str) -> String {
+    let stored = HashMap::<_, _>::from_iter(stored.lines().filter_map(sample));
+    let included = HashMap::<_, _>::from_iter(included.lines().filter_map(sample));
+    let mut is_gauge = false;
+    let lines = current.lines().map(|line| {
+        if line.starts_with("# TYPE ") {
+            is_gauge = line.ends_with(" gauge");
+        }
+        let Some((series, value)) = sample(line) else { return format!("{line}\n") };
+        let stored = stored.get(series).copied().unwrap_or(0.0);
+        let merged = match included.get(series).copied() {
+            Some(0.0) if is_gauge && value == 0.0 => stored,
+            _ if is_gauge => value,
+            included => value + (stored - included.unwrap_or(0.0)).max(0.0),
+        };
+        format!("{series} {merged}\n")
+    });
+    lines.collect()
+}
+
+/// Splits a line into its series and its value.
+fn sample(line: &str) -> Option<(&str, f64)> {
+    let (series, value) = line.rsplit_once(' ').filter(|_| !line.starts_with('#'))?;
+    Some((series, value.parse().ok().filter(|value: &f64| value.is_finite())?))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn text(total: u32, held: u32) -> String {
+        format!(
+            "# TYPE lock_a_total counter\nlock_a_total{{lock=\"a b\"}} {total}\n\n# TYPE lock_b gauge\nlock_b {held}\n"
+        )
+    }
+
+    #[test]
+    fn overlapping_runs_add_their_counters_and_show_the_holders_gauges() {
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join("job.prom");
+        let mut runs = [MetricsFile::new(&path), MetricsFile::new(&path)];
+        for (run, own, expected) in [
+            (0, text(1, 1), text(1, 1)),
+            (1, text(2, 0), text(3, 0)),
+            (0, text(5, 1), text(7, 1)),
+            (1, text(3, 0), text(8, 1)),
+        ] {
+            runs[run].update(&own).unwrap();
+            assert_eq!(fs::read_to_string(&path).unwrap(), expected);
+        }
+        fs::remove_file(&path).unwrap();
+        runs[0].update(&text(6, 0)).unwrap();
+        assert_eq!(fs::read_to_string(&path).unwrap(), text(6, 0));
+    }
+}

@@ -1,0 +1,66 @@
+//! A program that exits without closing its client. With a variable set, this test program is that program.
+use std::process::ExitCode;
+use std::time::Duration;
+
+use lock_config::{LockConfig, connect};
+use tokio::process::Command;
+
+use crate::deployment::{Deployment, Kind};
+use crate::service::Service;
+use crate::support::{Output, done, finished};
+
+pub(crate) const SCENARIO: &str = "EXIT_TEST_SCENARIO";
+
+#[tokio::main]
+pub(crate) async fn child(scenario: &str) -> ExitCode {
+    let locks = connect(&std::env::var("LOCK_URL").unwrap()).await.unwrap();
+    let guard = locks.lock("a").await.unwrap();
+    match scenario {
+        "drop" => {}
+        // As in a `static`.
+        "leak the client" => std::mem::forget(locks),
+        "keep in a task" => drop(tokio::spawn(async move { guard.lost().await })),
+        "leak the guard" => std::mem::forget(guard),
+        _ => {
+            println!("held");
+            tokio::task::block_in_place(|| std::io::stdin().read_line(&mut String::new())).unwrap();
+        }
+    }
+    ExitCode::SUCCESS
+}
+
+fn program(url: &str, scenario: &str) -> Command {
+    let mut command = Command::new(std::env::current_exe().unwrap());
+    let piped = std::process::Stdio::piped;
+    command.env(SCENARIO, scenario).env("LOCK_URL", url).stdin(piped()).stdout(piped()).stderr(piped());
+    command.kill_on_drop(true);
+    command
+}
+
+pub(crate) async fn a_guard_dropped_at_the_end_of_main_is_released(kind: Kind) {
+    let deployment = Deployment::start(kind).await;
+    let url = deployment.url();
+    let lock = LockConfig::from(&url).connect().await.unwrap().lock("a");
+    let runs = if matches!(kind, Kind::Redis) { 30 } else { 3 };
+    for scenario in ["drop", "leak the client", "keep in a task"].into_iter().cycle().take(runs) {
+        let done = done(&mut program(&url, scenario)).await;
+        assert_eq!((done.status, done.stderr.as_str()), (Some(0), ""));
+        // A third of the TTL, in case a slow server is still processing the release.
+        let guard = lock.try_acquire_for(Duration::from_secs(10)).await.unwrap();
+        guard.expect(scenario).finish().await.unwrap();
+    }
+}
+
+pub(crate) async fn a_held_lock_stays_and_an_outage_does_not_prevent_the_exit() {
+    let service = Service::start(Kind::Redis).await;
+    let lock = connect(&service.url("")).await.unwrap().lock("a");
+    assert_eq!(done(&mut program(&service.url(""), "leak the guard")).await.status, Some(0));
+    assert_eq!(lock.force_release(None).await.unwrap(), lock_core::Release::Released);
+
+    // The release would wait for an hour.
+    let mut child = program(&service.url("?op_timeout=1h"), "wait for input").spawn().unwrap();
+    assert_eq!(Output::of(&mut child).line().await, "held");
+    service.relays[0].black_hole();
+    drop(child.stdin.take());
+    assert_eq!(finished(child).await.status, Some(0));
+}

@@ -1,0 +1,58 @@
+//! Metrics and logs during real outages, `--metrics-file`, and releases at the end of `main`.
+#![cfg(test)]
+#![allow(dead_code, reason = "the modules with a path are shared with other test programs")]
+
+#[path = "../../../lock-core/tests/captured/mod.rs"]
+mod captured;
+#[path = "../compat/deployment.rs"]
+mod deployment;
+#[path = "../compat/registry.rs"]
+mod registry;
+#[path = "../../../lock-core/tests/metrics/scrape.rs"]
+mod scrape;
+#[path = "../connect/service.rs"]
+mod service;
+#[path = "../lockctl/support.rs"]
+mod support;
+#[path = "../compat/version.rs"]
+mod version;
+
+mod exit;
+mod logs;
+mod metrics_file;
+mod outage;
+
+use std::process::ExitCode;
+
+use lock_lab::{REDIS, run_tests_with, tests};
+
+use crate::deployment::Kind::{Etcd, File, Redis, Redlock, ZooKeeper};
+use crate::registry::{calls, needing};
+
+fn main() -> ExitCode {
+    if let Ok(scenario) = std::env::var(exit::SCENARIO) {
+        return exit::child(&scenario);
+    }
+    tracing::subscriber::set_global_default(logs::LOG.subscriber()).unwrap();
+    let local = tests![
+        metrics_file::a_bad_path_is_reported_and_destroys_nothing,
+        metrics_file::counters_continue_over_runs,
+        metrics_file::the_file_is_updated_atomically_while_the_command_runs,
+    ];
+    let on_redis = tests![
+        exit::a_held_lock_stays_and_an_outage_does_not_prevent_the_exit,
+        logs::redlock_logs_a_server_that_is_down,
+        metrics_file::an_unreachable_service_counts_as_a_failed_acquisition,
+    ];
+    let mut groups = vec![needing(None, local, []), needing(Some(REDIS), on_redis, [])];
+    macro_rules! on_backends {
+        ($($kind:ident),+ => $call:path) => {
+            groups.extend([$(needing($kind.program(), calls![$call($kind)], [])),+])
+        };
+    }
+    on_backends!(File, Redis, Redlock, Etcd, ZooKeeper => exit::a_guard_dropped_at_the_end_of_main_is_released);
+    on_backends!(Redis, Redlock, Etcd, ZooKeeper => logs::a_reconnect_is_logged);
+    on_backends!(Etcd, ZooKeeper => logs::a_failover_is_logged);
+    on_backends!(Redis, Redlock, Etcd, ZooKeeper => outage::scraped_metrics_match_the_history);
+    run_tests_with(groups.concat())
+}

@@ -1,0 +1,52 @@
+//! Logs the failures that the client handles in the background, which no caller may ever see.
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use super::log_event;
+use super::rate_limit::RateLimit;
+use crate::{Claim, Clock, Error, ErrorKind};
+
+/// The rate-limited failure events of one client.
+pub(crate) struct FailureLog {
+    acquisitions: RateLimit,
+    extensions: RateLimit,
+    releases: RateLimit,
+    /// Whether an outage was logged, and its end was not.
+    is_in_outage: AtomicBool,
+}
+
+impl FailureLog {
+    pub(crate) fn new(clock: &Clock) -> Self {
+        let [acquisitions, extensions, releases] = std::array::from_fn(|_| RateLimit::new(clock));
+        Self { acquisitions, extensions, releases, is_in_outage: AtomicBool::new(false) }
+    }
+
+    pub(crate) fn acquire_failed(&self, Claim { name, .. }: &Claim, error: &Error) {
+        if let Some(suppressed) = self.admit(&self.acquisitions, error) {
+            log_event!(WARN, "lock.unavailable", %name, %error, suppressed, "lock service unavailable, retrying");
+        }
+    }
+
+    pub(crate) fn extension_failed(&self, Claim { name, owner, .. }: &Claim, error: &Error) {
+        if let Some(suppressed) = self.admit(&self.extensions, error) {
+            log_event!(WARN, "lock.extension_failed", %name, %owner, %error, suppressed, "lock extension failed");
+        }
+    }
+
+    pub(crate) fn release_failed(&self, Claim { name, owner, .. }: &Claim, error: &Error, will_retry: bool) {
+        if let Some(suppressed) = self.admit(&self.releases, error) {
+            log_event!(WARN, "lock.release_failed", %name, %owner, %error, will_retry, suppressed, "lock release failed");
+        }
+    }
+
+    pub(crate) fn request_succeeded(&self) {
+        if self.is_in_outage.load(Ordering::Relaxed) && self.is_in_outage.swap(false, Ordering::Relaxed) {
+            log_event!(INFO, "lock.recovered", "lock service available again");
+        }
+    }
+
+    fn admit(&self, limit: &RateLimit, error: &Error) -> Option<u64> {
+        let suppressed = limit.admit()?;
+        self.is_in_outage.fetch_or(error.kind() == ErrorKind::Unavailable, Ordering::Relaxed);
+        Some(suppressed)
+    }
+}

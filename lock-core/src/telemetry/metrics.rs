@@ -1,0 +1,276 @@
+//! The metrics of a client. `no_metrics.rs` has the same interface, for builds without the feature.
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use metrics::{Counter, Gauge, Histogram, Label, Level, Metadata, NoopRecorder, Recorder, Unit, with_recorder};
+
+use super::Operation;
+use super::oldest_hold::{AgeGauge, Entry, refresh_ages};
+use crate::{BootTime, Clock, ErrorKind, LockName, LossReason, Release, Result};
+
+const ACQUISITIONS: &str = "lock_acquisitions_total";
+const EXTENSIONS: &str = "lock_extensions_total";
+const RELEASES: &str = "lock_releases_total";
+const LOSSES: &str = "lock_losses_total";
+const BACKEND_ERRORS: &str = "lock_backend_errors_total";
+const WAIT_DURATION: &str = "lock_wait_duration_seconds";
+const HOLD_DURATION: &str = "lock_hold_duration_seconds";
+const BACKEND_DURATION: &str = "lock_backend_request_duration_seconds";
+const HELD: &str = "lock_held";
+const WAITERS: &str = "lock_waiters";
+const OLDEST_AGE: &str = "lock_oldest_held_age_seconds";
+
+/// In the order of [`Operation`].
+const OPERATIONS: [&str; 3] = ["acquire", "extend", "release"];
+
+static METADATA: Metadata<'_> = Metadata::new("lock_core", Level::INFO, Some(module_path!()));
+
+/// Provides the [`Metrics`] for each lock of a client.
+pub(crate) struct ClientMetrics {
+    id: u64,
+    clock: Clock,
+    /// `None` if each lock name has its own series.
+    common: Option<Metrics>,
+}
+
+/// The series that a lock records to.
+#[derive(Clone)]
+pub(crate) struct Metrics(Arc<Series>);
+
+/// Every series is registered up front, so that it starts at zero: `increase()` misses the first sample of a counter.
+struct Series {
+    clock: Clock,
+    acquisitions: Acquisitions,
+    extensions: Extensions,
+    releases: Releases,
+    losses: Losses,
+    backend_errors: [Counter; 3],
+    backend_duration: [Histogram; 3],
+    wait_duration: Histogram,
+    hold_duration: Histogram,
+    held: Gauge,
+    waiters: Gauge,
+    oldest_age: AgeGauge,
+}
+
+/// Defines a struct with one counter for each value of a label. The fields' names are the values.
+macro_rules! counters {
+    ($name:ident { $($value:ident),+ }) => {
+        struct $name {
+            $($value: Counter),+
+        }
+
+        impl $name {
+            fn new(register: impl Fn(&'static str) -> Counter) -> Self {
+                Self { $($value: register(stringify!($value))),+ }
+            }
+        }
+    };
+}
+
+counters!(Acquisitions { acquired, contended, timeout, cancelled, unavailable, error });
+counters!(Extensions { extended, lost, failed });
+counters!(Releases { released, not_held, failed });
+counters!(Losses { expired, gone, max_hold, closed, abandoned });
+
+/// An acquisition in progress. Dropping it records its outcome.
+pub(crate) struct Wait<'a> {
+    series: &'a Series,
+    started: BootTime,
+    outcome: &'a Counter,
+}
+
+/// A lock that the application holds, until this is dropped.
+pub(crate) struct Hold {
+    metrics: Metrics,
+    started: BootTime,
+    _entry: Entry,
+}
+
+/// A request to the backend. Dropping it records its duration, and an error unless it has succeeded.
+pub(crate) struct Request<'a> {
+    series: &'a Series,
+    operation: Operation,
+    started: BootTime,
+    has_succeeded: bool,
+}
+
+impl ClientMetrics {
+    pub(crate) fn new(clock: &Clock, has_name_labels: bool) -> Self {
+        static NEXT_ID: AtomicU64 = AtomicU64::new(0);
+        let mut client = Self { id: NEXT_ID.fetch_add(1, Ordering::Relaxed), clock: clock.clone(), common: None };
+        with_recorder(|recorder| {
+            describe(recorder);
+            client.common = (!has_name_labels).then(|| client.register(recorder, None));
+        });
+        client
+    }
+
+    /// `name` is `None` if it is invalid.
+    pub(crate) fn for_lock(&self, name: Option<&LockName>) -> Metrics {
+        match (&self.common, name) {
+            (Some(common), _) => common.clone(),
+            (None, Some(_)) => with_recorder(|recorder| self.register(recorder, name)),
+            (None, None) => self.register(&NoopRecorder, None),
+        }
+    }
+
+    /// Updates the age of the oldest held lock. The `metrics` crate has no gauges that are computed on a scrape.
+    pub(crate) fn refresh(&self) {
+        refresh_ages(self.id);
+    }
+
+    fn register(&self, recorder: &dyn Recorder, name: Option<&LockName>) -> Metrics {
+        let name_label = name.map(|name| Label::new("lock", Arc::<str>::from(name.as_str())));
+        let key = |metric: &'static str, label: Option<(&'static str, &'static str)>| {
+            let labels = name_label.clone().into_iter().chain(label.map(|(key, value)| Label::new(key, value)));
+            metrics::Key::from_parts(metric, Vec::from_iter(labels))
+        };
+        let counter = |metric, label, value| recorder.register_counter(&key(metric, Some((label, value))), &METADATA);
+        let histogram = |metric, label| recorder.register_histogram(&key(metric, label), &METADATA);
+        let gauge = |metric| recorder.register_gauge(&key(metric, None), &METADATA);
+        Metrics(Arc::new(Series {
+            clock: self.clock.clone(),
+            acquisitions: Acquisitions::new(|outcome| counter(ACQUISITIONS, "outcome", outcome)),
+            extensions: Extensions::new(|outcome| counter(EXTENSIONS, "outcome", outcome)),
+            releases: Releases::new(|outcome| counter(RELEASES, "outcome", outcome)),
+            losses: Losses::new(|reason| counter(LOSSES, "reason", reason)),
+            backend_errors: OPERATIONS.map(|operation| counter(BACKEND_ERRORS, "operation", operation)),
+            backend_duration: OPERATIONS.map(|operation| histogram(BACKEND_DURATION, Some(("operation", operation)))),
+            wait_duration: histogram(WAIT_DURATION, None),
+            hold_duration: histogram(HOLD_DURATION, None),
+            held: gauge(HELD),
+            waiters: gauge(WAITERS),
+            oldest_age: AgeGauge::new(gauge(OLDEST_AGE), recorder, name, self.id, &self.clock),
+        }))
+    }
+}
+
+fn describe(recorder: &dyn Recorder) {
+    for (metric, help) in [
+        (ACQUISITIONS, "Calls that acquire a lock, by outcome."),
+        (EXTENSIONS, "Attempts to extend a lease, by outcome."),
+        (RELEASES, "Locks that their holder released or dropped, by final outcome."),
+        (LOSSES, "Leases that ended before their holder released them, by reason."),
+        (BACKEND_ERRORS, "Requests to the lock service that failed or timed out."),
+    ] {
+        recorder.describe_counter(metric.into(), None, help.into());
+    }
+    for (metric, help) in [
+        (WAIT_DURATION, "Duration of calls that acquire a lock, with any outcome."),
+        (HOLD_DURATION, "Time from an acquisition to its release or loss."),
+        (BACKEND_DURATION, "Duration of requests to the lock service."),
+    ] {
+        recorder.describe_histogram(metric.into(), Some(Unit::Seconds), help.into());
+    }
+    for (metric, unit, help) in [
+        (HELD, None, "Locks that are held."),
+        (WAITERS, None, "Calls that are acquiring a lock."),
+        (OLDEST_AGE, Some(Unit::Seconds), "Age of the oldest held lock, or 0 if none is held."),
+    ] {
+        recorder.describe_gauge(metric.into(), unit, help.into());
+    }
+}
+
+impl Metrics {
+    pub(crate) fn begin_wait(&self) -> Wait<'_> {
+        let series = &*self.0;
+        series.waiters.increment(1.0);
+        Wait { series, started: series.clock.now(), outcome: &series.acquisitions.cancelled }
+    }
+
+    pub(crate) fn begin_hold(&self) -> Hold {
+        let started = self.0.clock.now();
+        self.0.held.increment(1.0);
+        Hold { metrics: self.clone(), started, _entry: self.0.oldest_age.insert(started) }
+    }
+
+    pub(crate) fn begin_request(&self, operation: Operation) -> Request<'_> {
+        Request { series: &self.0, operation, started: self.0.clock.now(), has_succeeded: false }
+    }
+
+    /// Counts an attempt to extend a lease. `loss` is the lease's state after it.
+    pub(crate) fn count_extension(&self, has_succeeded: bool, loss: Option<LossReason>) {
+        let Extensions { extended, lost, failed } = &self.0.extensions;
+        let counter = match loss {
+            _ if has_succeeded => extended,
+            Some(LossReason::Gone) => lost,
+            _ => failed,
+        };
+        counter.increment(1);
+    }
+
+    pub(crate) fn count_release(&self, outcome: &Result<Release>) {
+        let Releases { released, not_held, failed } = &self.0.releases;
+        let counter = match outcome {
+            Ok(Release::Released) => released,
+            Ok(Release::NotHeld) => not_held,
+            Err(_) => failed,
+        };
+        counter.increment(1);
+    }
+
+    pub(crate) fn count_loss(&self, reason: LossReason) {
+        let Losses { expired, gone, max_hold, closed, abandoned } = &self.0.losses;
+        let counter = match reason {
+            LossReason::Expired => expired,
+            LossReason::Gone => gone,
+            LossReason::MaxHold => max_hold,
+            LossReason::Closed => closed,
+            LossReason::Abandoned => abandoned,
+        };
+        counter.increment(1);
+    }
+}
+
+impl Wait<'_> {
+    pub(crate) fn finish<T>(mut self, outcome: &Result<Option<T>>) {
+        let Acquisitions { acquired, contended, timeout, cancelled, unavailable, error } = &self.series.acquisitions;
+        self.outcome = match outcome.as_ref().map_err(|error| error.kind()) {
+            Ok(Some(_)) => acquired,
+            Ok(None) => contended,
+            Err(ErrorKind::Timeout) => timeout,
+            Err(ErrorKind::Closed) => cancelled,
+            Err(ErrorKind::Unavailable) => unavailable,
+            Err(_) => error,
+        };
+    }
+}
+
+impl Request<'_> {
+    pub(crate) fn finish<T>(mut self, response: &Result<T>) {
+        self.has_succeeded = response.is_ok();
+    }
+}
+
+impl Drop for Wait<'_> {
+    fn drop(&mut self) {
+        self.outcome.increment(1);
+        self.series.waiters.decrement(1.0);
+        self.series.wait_duration.record(self.series.clock.now().since(self.started));
+    }
+}
+
+impl Drop for Hold {
+    fn drop(&mut self) {
+        let series = &self.metrics.0;
+        series.held.decrement(1.0);
+        series.hold_duration.record(series.clock.now().since(self.started));
+    }
+}
+
+impl Drop for Request<'_> {
+    fn drop(&mut self) {
+        let operation = self.operation as usize;
+        self.series.backend_duration[operation].record(self.series.clock.now().since(self.started));
+        if !self.has_succeeded {
+            self.series.backend_errors[operation].increment(1);
+        }
+    }
+}
+
+impl std::fmt::Debug for Metrics {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("Metrics")
+    }
+}

@@ -1,0 +1,31 @@
+//! Log events and metrics. `docs/alerts.md` lists them for users.
+mod connections;
+mod failures;
+#[cfg(feature = "metrics")]
+mod metrics;
+#[cfg(not(feature = "metrics"))]
+#[path = "no_metrics.rs"]
+mod metrics;
+#[cfg(feature = "metrics")]
+mod oldest_hold;
+mod rate_limit;
+
+pub use self::connections::ConnectionLog;
+pub(crate) use self::failures::FailureLog;
+pub(crate) use self::metrics::{ClientMetrics, Hold, Metrics};
+
+/// A kind of request for a claim.
+#[derive(Clone, Copy)]
+pub(crate) enum Operation {
+    Acquire,
+    Extend,
+    Release,
+}
+
+/// Logs a named event. The name is also a field, since subscribers do not print the name in the metadata.
+macro_rules! log_event {
+    ($level:ident, $name:literal, $($fields:tt)+) => {
+        tracing::event!(name: $name, tracing::Level::$level, event = $name, $($fields)+)
+    };
+}
+pub(crate) use log_event;

@@ -1,0 +1,49 @@
+//! The interface of `metrics.rs` for builds without the feature. It compiles to nothing.
+use super::Operation;
+use crate::{Clock, LockName, LossReason, Release, Result};
+
+pub(crate) struct ClientMetrics;
+
+#[derive(Clone, Debug)]
+pub(crate) struct Metrics;
+
+pub(crate) struct Hold;
+
+/// An acquisition or a request.
+pub(crate) struct Pending;
+
+impl ClientMetrics {
+    pub(crate) fn new(_: &Clock, _: bool) -> Self {
+        Self
+    }
+
+    pub(crate) fn for_lock(&self, _: Option<&LockName>) -> Metrics {
+        Metrics
+    }
+
+    pub(crate) fn refresh(&self) {}
+}
+
+impl Metrics {
+    pub(crate) fn begin_wait(&self) -> Pending {
+        Pending
+    }
+
+    pub(crate) fn begin_hold(&self) -> Hold {
+        Hold
+    }
+
+    pub(crate) fn begin_request(&self, _: Operation) -> Pending {
+        Pending
+    }
+
+    pub(crate) fn count_extension(&self, _: bool, _: Option<LossReason>) {}
+
+    pub(crate) fn count_release(&self, _: &Result<Release>) {}
+
+    pub(crate) fn count_loss(&self, _: LossReason) {}
+}
+
+impl Pending {
+    pub(crate) fn finish<T>(self, _: &Result<T>) {}
+}

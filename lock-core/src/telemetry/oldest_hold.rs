@@ -1,0 +1,88 @@
+//! The age of the oldest held lock.
+//!
+//! All clients of a process record to the same series. Counts add up by themselves, but a maximum needs a common list.
+use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use metrics::{Gauge, Recorder};
+
+use crate::{BootTime, Clock, LockName};
+
+/// Identifies a series by the address of its recorder and by its `lock` label.
+type SeriesId = (usize, Option<LockName>);
+
+/// The start of each hold of a series, oldest first.
+type Holds = BTreeMap<u64, (BootTime, AgeGauge)>;
+
+static HOLDS: Mutex<BTreeMap<SeriesId, Holds>> = Mutex::new(BTreeMap::new());
+
+/// One client's handle of the gauge.
+#[derive(Clone)]
+pub(super) struct AgeGauge(Arc<Inner>);
+
+struct Inner {
+    gauge: Gauge,
+    series: SeriesId,
+    client: u64,
+    clock: Clock,
+}
+
+/// Keeps a hold in the list until it is dropped.
+pub(super) struct Entry {
+    gauge: AgeGauge,
+    number: u64,
+}
+
+impl AgeGauge {
+    pub(super) fn new(
+        gauge: Gauge,
+        recorder: &dyn Recorder,
+        name: Option<&LockName>,
+        client: u64,
+        clock: &Clock,
+    ) -> Self {
+        let series = (std::ptr::from_ref(recorder).addr(), name.cloned());
+        Self(Arc::new(Inner { gauge, series, client, clock: clock.clone() }))
+    }
+
+    pub(super) fn insert(&self, started: BootTime) -> Entry {
+        static NEXT_NUMBER: AtomicU64 = AtomicU64::new(0);
+        let number = NEXT_NUMBER.fetch_add(1, Ordering::Relaxed);
+        all_holds().entry(self.0.series.clone()).or_default().insert(number, (started, self.clone()));
+        Entry { gauge: self.clone(), number }
+    }
+
+    fn set_since(&self, started: BootTime) {
+        self.0.gauge.set(self.0.clock.now().since(started));
+    }
+}
+
+/// Updates the series whose oldest hold belongs to `client`.
+pub(super) fn refresh_ages(client: u64) {
+    for (started, gauge) in all_holds().values().filter_map(|holds| holds.values().next()) {
+        if gauge.0.client == client {
+            gauge.set_since(*started);
+        }
+    }
+}
+
+impl Drop for Entry {
+    fn drop(&mut self) {
+        let Inner { gauge, series, .. } = &*self.gauge.0;
+        let mut all = all_holds();
+        let Some(holds) = all.get_mut(series) else { return };
+        holds.remove(&self.number);
+        match holds.values().next() {
+            Some((started, oldest)) => oldest.set_since(*started),
+            None => {
+                gauge.set(0.0);
+                all.remove(series);
+            }
+        }
+    }
+}
+
+fn all_holds() -> MutexGuard<'static, BTreeMap<SeriesId, Holds>> {
+    HOLDS.lock().unwrap_or_else(PoisonError::into_inner)
+}

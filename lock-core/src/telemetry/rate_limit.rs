@@ -1,0 +1,44 @@
+//! Keeps a lasting failure from flooding the log.
+use std::sync::{Mutex, PoisonError};
+use std::time::Duration;
+
+use crate::{BootTime, Clock};
+
+/// How many events may be logged in quick succession.
+const BURST: u32 = 3;
+
+/// The time between events after the burst.
+const INTERVAL: Duration = Duration::from_secs(30);
+
+/// A token bucket for one kind of event.
+#[derive(Debug)]
+pub(super) struct RateLimit {
+    clock: Clock,
+    state: Mutex<State>,
+}
+
+#[derive(Debug)]
+struct State {
+    /// When the bucket is full again.
+    full_at: BootTime,
+    suppressed: u64,
+}
+
+impl RateLimit {
+    pub(super) fn new(clock: &Clock) -> Self {
+        let state = State { full_at: BootTime::from_boot(Duration::ZERO), suppressed: 0 };
+        Self { clock: clock.clone(), state: Mutex::new(state) }
+    }
+
+    /// If an event may be logged now, returns how many were suppressed since the last one.
+    pub(super) fn admit(&self) -> Option<u64> {
+        let now = self.clock.now();
+        let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
+        if state.full_at > now + INTERVAL * (BURST - 1) {
+            state.suppressed += 1;
+            return None;
+        }
+        state.full_at = state.full_at.max(now) + INTERVAL;
+        Some(std::mem::take(&mut state.suppressed))
+    }
+}
