@@ -56,7 +56,13 @@ fn compare() {
 
 /// Instructions, allocations and system calls for this many cycles, and the memory for this many held locks.
 fn count(place: &str, locks: usize) -> [f64; 4] {
-    let instructions = valgrind("cycles", place, locks, &["--tool=callgrind", "--callgrind-out-file=/dev/null"]);
+    let callgrind = [
+        "--tool=callgrind",
+        "--callgrind-out-file=/dev/null",
+        "--toggle-collect=*install_recorder",
+        "--collect-atstart=yes",
+    ];
+    let instructions = valgrind("cycles", place, locks, &callgrind);
     let cycles = valgrind("cycles", place, locks, &["--trace-syscalls=yes"]);
     // Each call is in a line of its own, and one that waits in a second one when it is over. Outside of valgrind the kernel is not asked for
     // the time.
@@ -87,10 +93,17 @@ fn number_after(text: &str, words: &str) -> f64 {
     digits.filter(char::is_ascii_digit).collect::<String>().parse().unwrap()
 }
 
+/// Its instructions are not counted, since it calibrates a clock for a varying time.
+#[cfg(feature = "metrics")]
+#[inline(never)]
+fn install_recorder() {
+    metrics::set_global_recorder(metrics_exporter_prometheus::PrometheusBuilder::new().build_recorder()).unwrap();
+}
+
 /// This many cycles, or this many locks that are held at the end.
 fn run(in_cycles: bool, on_callers_runtime: bool, locks: usize) {
     #[cfg(feature = "metrics")]
-    metrics_exporter_prometheus::PrometheusBuilder::new().install_recorder().unwrap();
+    install_recorder();
     let runtime = Builder::new_current_thread().enable_all().build().unwrap();
     // In a task, as in most programs.
     runtime

@@ -166,7 +166,8 @@ impl Error {
     /// [`Timeout`](ErrorKind::Timeout) and [`Unavailable`](ErrorKind::Unavailable).
     ///
     /// [`Lost`](ErrorKind::Lost) is not retryable. The work may be partly done, and only the application knows whether
-    /// it can run again.
+    /// it can run again. And after a retryable error from [`finish`](crate::LockGuard::finish), do not repeat the work:
+    /// only the release has failed, and the client retries that itself.
     pub fn is_retryable(&self) -> bool {
         matches!(self.kind, ErrorKind::Timeout | ErrorKind::Unavailable)
     }
@@ -182,8 +183,7 @@ impl Error {
     }
 
     /// Returns the delay before a retry, for a caller whose own backoff is `backoff`.
-    #[doc(hidden)]
-    pub fn retry_delay(&self, backoff: Duration) -> Duration {
+    pub(crate) fn retry_delay(&self, backoff: Duration) -> Duration {
         match self.retry_after {
             Some(limit) if self.may_recover_earlier => limit.min(backoff),
             Some(delay) => delay,

@@ -1,7 +1,8 @@
 //! Where the blocking methods may be called. In real time.
+use std::sync::mpsc;
 use std::time::Duration;
 
-use lock_core::{ErrorKind, LockClient, MemoryBackend, Release};
+use lock_core::{ErrorKind, LockClient, LockGuard, MemoryBackend, Release};
 use tokio::runtime::{Builder, Handle, Runtime};
 use tokio::task::{LocalSet, block_in_place, coop, spawn_blocking};
 
@@ -61,7 +62,7 @@ async fn blocking_works_in_block_in_place_and_is_refused_after_it() {
     let test = || async {
         let locks = LockClient::builder(MemoryBackend::new()).on_runtime(Handle::current()).build();
         block_in_place(|| use_every_blocking_method(&locks)).unwrap();
-        assert_refused().await;
+        assert_eq!(client().lock("a").acquire_blocking().unwrap_err().kind(), ErrorKind::Unsupported);
     };
     test().await;
     tokio::spawn(test()).await.unwrap();
@@ -72,12 +73,21 @@ fn blocking_is_refused_in_async_code() {
     for runtime in runtimes() {
         runtime.block_on(async {
             assert_refused().await;
+            coop::unconstrained(assert_refused()).await;
             tokio::spawn(assert_refused()).await.unwrap();
             tokio::spawn(coop::unconstrained(assert_refused())).await.unwrap();
             LocalSet::new().run_until(async { tokio::task::spawn_local(assert_refused()).await }).await.unwrap();
             spawn_blocking(|| Handle::current().block_on(assert_refused())).await.unwrap();
         });
     }
+}
+
+#[test]
+fn blocking_is_refused_on_a_thread_that_has_entered_the_runtime_it_must_drive() {
+    let [runtime, _] = runtimes();
+    let _entered = runtime.enter();
+    let lock = LockClient::builder(MemoryBackend::new()).on_runtime(Handle::current()).build().lock("a");
+    assert_eq!(lock.try_acquire_blocking().unwrap_err().kind(), ErrorKind::Unsupported);
 }
 
 #[tokio::test]
@@ -87,6 +97,32 @@ async fn a_refused_call_leaves_the_task_its_budget() {
         lock.acquire_blocking().unwrap_err();
     }
     assert!(coop::has_budget_remaining());
+}
+
+#[test]
+fn a_destructor_that_releases_does_not_hang_the_shutdown_of_the_clients_runtime() {
+    struct Job(LockGuard, mpsc::Sender<()>);
+
+    impl Drop for Job {
+        fn drop(&mut self) {
+            let _ = self.0.release_blocking();
+            self.1.send(()).expect("the test is waiting");
+        }
+    }
+
+    // With many tasks, some are dropped before their keepers.
+    let [_, runtime] = runtimes();
+    let locks = LockClient::builder(MemoryBackend::new()).on_runtime(runtime.handle().clone()).build();
+    let (sender, dropped) = mpsc::channel();
+    for number in 0..20 {
+        let job = Job(runtime.block_on(locks.lock(number.to_string()).acquire()).unwrap(), sender.clone());
+        runtime.spawn(async move {
+            let _job = job;
+            std::future::pending::<()>().await;
+        });
+    }
+    runtime.shutdown_background();
+    (0..20).for_each(|_| dropped.recv_timeout(WAIT).unwrap());
 }
 
 #[test]

@@ -82,6 +82,9 @@ async fn a_timeout_says_whether_this_client_holds_the_lock() {
         let other = service.client().lock("a").wait(wait).await.unwrap_err();
         assert!(other.to_string().ends_with("another client holds it"), "{other}");
     }
+    drop(locks.lock("b").min_hold(WAIT * 2).await.unwrap());
+    let kept = locks.lock("b").wait(WAIT).await.unwrap_err();
+    assert!(kept.to_string().ends_with("this same client has yet to release it"), "{kept}");
 }
 
 #[tokio::test(start_paused = true)]

@@ -37,6 +37,19 @@ async fn an_outage_is_logged_unlike_contention_and_at_a_limited_rate() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn polling_during_an_outage_does_not_flood_the_log() {
+    let log = CapturedLog::default();
+    let _logging = tracing::subscriber::set_default(log.subscriber());
+    let service = TestLocks::new();
+    let lock = service.client().lock("a");
+    for _ in 0..100 {
+        service.fail_next(Op::TryAcquire, ErrorKind::Unavailable);
+        lock.try_acquire().await.unwrap_err();
+    }
+    assert_eq!(log.events("lock.not_acquired", "").len(), 3);
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_wait_for_this_clients_own_lock_is_logged_as_such() {
     let log = CapturedLog::default();
     let _logging = tracing::subscriber::set_default(log.subscriber());

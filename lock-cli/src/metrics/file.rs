@@ -63,6 +63,9 @@ impl MetricsFile {
         temporary.push(".lockctl-tmp");
         let _ = fs::remove_file(&temporary);
         let written = File::create_new(&temporary).and_then(|mut file| {
+            if let Ok(existing) = fs::metadata(&self.path) {
+                file.set_permissions(existing.permissions())?;
+            }
             file.write_all(text.as_bytes())?;
             fs::rename(&temporary, &self.path)
         });
@@ -70,22 +73,28 @@ impl MetricsFile {
     }
 }
 
-/// Returns `current`, with each counter and histogram increased by what other runs have added to `stored`. A gauge that
-/// stays at zero in this run is left to the others, so that a waiter does not hide the holder.
+/// Returns `current`, with each counter and histogram increased by what other runs have added to `stored`. Until this
+/// run has acquired the lock, it leaves alone the gauges that it has not raised, so that it does not hide the holder.
 fn merge(stored: &str, included: &str, current: &str) -> String {
     let stored = HashMap::<_, _>::from_iter(stored.lines().filter_map(sample));
     let included = HashMap::<_, _>::from_iter(included.lines().filter_map(sample));
+    let has_acquired = current
+        .lines()
+        .filter_map(sample)
+        .any(|(series, count)| series.contains("outcome=\"acquired\"") && count > 0.0);
     let mut is_gauge = false;
     let lines = current.lines().map(|line| {
         if line.starts_with("# TYPE ") {
             is_gauge = line.ends_with(" gauge");
         }
         let Some((series, value)) = sample(line) else { return format!("{line}\n") };
-        let stored = stored.get(series).copied().unwrap_or(0.0);
-        let merged = match included.get(series).copied() {
-            Some(0.0) if is_gauge && value == 0.0 => stored,
-            _ if is_gauge => value,
-            included => value + (stored - included.unwrap_or(0.0)).max(0.0),
+        let [stored, included] = [&stored, &included].map(|samples| samples.get(series).copied().unwrap_or(0.0));
+        let merged = if !is_gauge {
+            value + (stored - included).max(0.0)
+        } else if has_acquired || value != 0.0 || included != 0.0 {
+            value
+        } else {
+            stored
         };
         format!("{series} {merged}\n")
     });
@@ -102,9 +111,10 @@ fn sample(line: &str) -> Option<(&str, f64)> {
 mod tests {
     use super::*;
 
-    fn text(total: u32, held: u32) -> String {
+    fn text(acquired: u32, contended: u32, held: u32) -> String {
         format!(
-            "# TYPE lock_a_total counter\nlock_a_total{{lock=\"a b\"}} {total}\n\n# TYPE lock_b gauge\nlock_b {held}\n"
+            "# TYPE lock_total counter\nlock_total{{lock=\"a b\",outcome=\"acquired\"}} {acquired}\n\
+             lock_total{{outcome=\"contended\"}} {contended}\n\n# TYPE lock_held gauge\nlock_held {held}\n"
         )
     }
 
@@ -112,18 +122,20 @@ mod tests {
     fn overlapping_runs_add_their_counters_and_show_the_holders_gauges() {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("job.prom");
-        let mut runs = [MetricsFile::new(&path), MetricsFile::new(&path)];
+        let mut runs: [_; 3] = std::array::from_fn(|_| MetricsFile::new(&path));
+        let [killed_holder, waiter, next_holder] = [0, 1, 2];
         for (run, own, expected) in [
-            (0, text(1, 1), text(1, 1)),
-            (1, text(2, 0), text(3, 0)),
-            (0, text(5, 1), text(7, 1)),
-            (1, text(3, 0), text(8, 1)),
+            (killed_holder, text(1, 0, 1), text(1, 0, 1)),
+            (waiter, text(0, 1, 0), text(1, 1, 1)),
+            (killed_holder, text(1, 0, 1), text(1, 1, 1)),
+            (waiter, text(0, 2, 0), text(1, 2, 1)),
+            (next_holder, text(1, 0, 0), text(2, 2, 0)),
         ] {
             runs[run].update(&own).unwrap();
             assert_eq!(fs::read_to_string(&path).unwrap(), expected);
         }
         fs::remove_file(&path).unwrap();
-        runs[0].update(&text(6, 0)).unwrap();
-        assert_eq!(fs::read_to_string(&path).unwrap(), text(6, 0));
+        runs[waiter].update(&text(0, 3, 0)).unwrap();
+        assert_eq!(fs::read_to_string(&path).unwrap(), text(0, 3, 0));
     }
 }

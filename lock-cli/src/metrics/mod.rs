@@ -1,4 +1,5 @@
 //! `lockctl run --metrics-file`: records the client's metrics, and writes them periodically.
+mod connecting;
 mod file;
 
 use std::path::Path;
@@ -11,8 +12,9 @@ use metrics_exporter_prometheus::{PrometheusBuilder, PrometheusHandle, Prometheu
 use tokio::sync::oneshot;
 use tokio::time::timeout;
 
+pub(crate) use self::connecting::Connecting;
 use self::file::MetricsFile;
-use crate::exit::{Failure, Status, say};
+use crate::exit::{Failure, say};
 
 const WRITE_INTERVAL: Duration = Duration::from_secs(5);
 
@@ -47,12 +49,6 @@ pub(crate) async fn record<T>(path: &Path, work: impl Future<Output = Result<T, 
         say(format_args!("cannot write the metrics file {}: timed out after {FINISH_TIMEOUT:?}", show_path(path)));
     }
     result
-}
-
-/// Counts a run that failed before it could request its lock, which the client does not see.
-pub(crate) fn count_connect_failure(name: &str, failure: &Failure) {
-    let outcome = if failure.status == Status::UNAVAILABLE { "unavailable" } else { "error" };
-    metrics::counter!("lock_acquisitions_total", "lock" => name.to_owned(), "outcome" => outcome).increment(1);
 }
 
 fn recorder() -> PrometheusRecorder {

@@ -11,7 +11,6 @@ use crate::args::{STATUSES, ServiceArgs};
 const RUN_EXAMPLES: &str = "\
 Examples:
   lockctl run -n -E 0 backup -- ./backup.sh  From cron: skip it while one runs
-  lockctl run -n backup -- ./backup.sh       Give up at once
   lockctl run -w 10 backup -- ./backup.sh    Wait for 10 seconds at most
 A script that locks itself begins with:
   [ \"$LOCK_NAME\" = backup ] || exec lockctl run -n backup -- \"$0\" \"$@\"

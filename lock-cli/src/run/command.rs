@@ -136,6 +136,11 @@ impl CommandRun {
         }
     }
 
+    /// Returns the reason to record if the run counts as a loss while its lease is still valid.
+    pub(crate) fn loss_reason(&self) -> LossReason {
+        if self.cut_short { LossReason::Expired } else { LossReason::Abandoned }
+    }
+
     /// The exit status of the command, or the reason why it can't be used.
     pub(crate) fn verdict(self, command: &[OsString], lock: &str) -> Result<Status, Failure> {
         if let Some(error) = self.not_started {

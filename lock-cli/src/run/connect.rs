@@ -5,6 +5,7 @@ use lock_core::{Clock, LockClient};
 use tokio::time::{sleep, timeout};
 
 use crate::exit::{Failure, Status, say};
+use crate::metrics::Connecting;
 use crate::run::waiting::{FIRST_NOTICE, NEXT_NOTICE};
 use crate::service::Service;
 
@@ -18,13 +19,18 @@ pub(crate) async fn connect(
     service: &Service,
     locks: &LockClient,
     wait: Option<Duration>,
+    metrics: &Connecting,
 ) -> Result<Option<Duration>, Failure> {
     let clock = Clock::system();
     let started = clock.now();
     let left = || wait.map(|wait| wait.saturating_sub(clock.now().since(started)));
     let mut next_notice = started + FIRST_NOTICE;
     let mut backoff = BACKOFF.0;
-    let mut result = service.check(locks).await;
+    let check = async || {
+        let started = clock.now();
+        service.check(locks).await.inspect_err(|_| metrics.attempt_failed(clock.now().since(started)))
+    };
+    let mut result = check().await;
     loop {
         let (failure, left) = match (result, left()) {
             (Ok(()), left) => return Ok(left),
@@ -37,7 +43,7 @@ pub(crate) async fn connect(
         }
         let retry = async {
             sleep(backoff).await;
-            service.check(locks).await
+            check().await
         };
         result = timeout(left, retry).await.map_err(|_| failure)?;
         backoff = BACKOFF.1.min(backoff * 2);

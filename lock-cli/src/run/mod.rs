@@ -19,7 +19,7 @@ use tokio::time::timeout;
 
 use crate::exit::{Failure, Status, be_quiet, say};
 use crate::holder::describe;
-use crate::metrics;
+use crate::metrics::{self, Connecting};
 use crate::nested::OWNER;
 use crate::run::acquire::{Acquired, OUTER_OWNERS, TOKEN, acquire, owners_around};
 use crate::run::args::RunArgs;
@@ -76,13 +76,14 @@ async fn run_guarded(
     let locks = service.build(schemes)?;
     // Before connecting, so that the metrics file is complete even if that fails.
     let lock = locks.lock(args.name.as_str()).finish_first_attempt();
-    let wait = tokio::select! {
+    let connecting = Connecting::begin(&args.name);
+    let connected = tokio::select! {
         biased;
-        connected = connect(&service, &locks, args.wait) => {
-            connected.inspect_err(|failure| metrics::count_connect_failure(&args.name, failure))?
-        }
+        connected = connect(&service, &locks, args.wait, &connecting) => connected,
         signal = signals.next_ending() => return Ok(Status::of_signal(signal.as_raw())),
     };
+    connecting.finish(connected.as_ref().err());
+    let wait = connected?;
     let done = run_locked(args, (&service, lock), wait, command, signals, terminal).await;
     if !locks.close(CLOSE_WITHIN).await.is_empty() {
         let name = quoted(&args.name);
@@ -122,6 +123,7 @@ async fn run_locked(
     let job = Job { command: args.command(), variables: variables.collect() };
     let run_of_command = CommandRun::follow((command, &job), &guard, signals, terminal).await;
     run_of_command.tell_of_the_rest();
+    let loss_reason = run_of_command.loss_reason();
     let verdict = run_of_command.verdict(&job.command, &args.name);
     let (deadline, owner) = (guard.lease().deadline(), guard.owner().to_string());
     let done = match verdict {
@@ -135,7 +137,11 @@ async fn run_locked(
         },
     };
     match done {
-        Err(failure) if failure.status == Status::LOST => Err(with_next_holder(failure, &lock, &owner).await),
+        Err(failure) if failure.status == Status::LOST => {
+            let failure = with_next_holder(failure, &lock, &owner).await;
+            guard.drop_as_lost(loss_reason);
+            Err(failure)
+        }
         done => done,
     }
 }

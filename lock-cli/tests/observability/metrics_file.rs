@@ -1,12 +1,16 @@
 //! `lockctl run --metrics-file`.
 use std::fs;
-use std::os::unix::fs::{MetadataExt, symlink};
+use std::os::unix::fs::{MetadataExt, PermissionsExt, symlink};
 use std::path::Path;
 
 use lock_lab::Port;
+use rustix::process::Signal;
 
+use crate::deployment::Kind;
+use crate::logs::take_down;
 use crate::scrape::Scrape;
-use crate::support::{Done, Locks, done, finished, until};
+use crate::service::Service;
+use crate::support::{Done, Locks, done, finished, pid, send, until};
 
 fn read(path: &Path) -> Scrape {
     Scrape::parse(&fs::read_to_string(path).unwrap())
@@ -23,8 +27,10 @@ pub(crate) async fn counters_continue_over_runs() {
         let done = run(&locks, &path, "exit 3").await;
         assert_eq!((done.status, done.stderr.as_str()), (Some(3), ""));
     }
+    fs::set_permissions(&path, fs::Permissions::from_mode(0o604)).unwrap();
     let (_holder, _) = locks.holder("a", &[]).await;
     assert_eq!(run(&locks, &path, "true").await.status, Some(75));
+    assert_eq!(path.metadata().unwrap().mode() & 0o777, 0o604);
 
     let scraped = read(&path);
     assert!(
@@ -64,6 +70,29 @@ pub(crate) async fn an_unreachable_service_counts_as_a_failed_acquisition() {
         assert_eq!(["unavailable", ""].map(|outcome| scraped.get("lock_acquisitions_total", outcome)), [count; 2]);
         assert_eq!(scraped.get("lock_losses_total", ""), 0.0);
     }
+
+    let waiter = locks.run("a", &["-w", "1h", "--metrics-file", path.to_str().unwrap()], "true").spawn().unwrap();
+    until(|| read(&path).get("lock_backend_errors_total", "acquire") >= 5.0).await;
+    assert_eq!(read(&path).get("lock_waiters", ""), 1.0);
+    send(Signal::TERM, pid(&waiter));
+    finished(waiter).await;
+    assert_eq!(
+        [read(&path).get("lock_acquisitions_total", "cancelled"), read(&path).get("lock_waiters", "")],
+        [1.0, 0.0]
+    );
+}
+
+pub(crate) async fn a_command_that_an_outage_ends_counts_as_one_loss() {
+    let service = Service::start(Kind::Redis).await;
+    let locks = Locks::at(service.url(""));
+    let path = locks.path("job.prom");
+    let (holder, _) = locks.holder("a", &["--ttl", "3s", "--metrics-file", path.to_str().unwrap()]).await;
+    service.each_relay(take_down);
+    assert_eq!(finished(holder).await.status, Some(70));
+    let scraped = read(&path);
+    assert_eq!(["expired", ""].map(|reason| scraped.get("lock_losses_total", reason)), [1.0; 2]);
+    assert_eq!(scraped.get("lock_releases_total", ""), 0.0);
+    assert!(scraped.get("lock_extensions_total", "failed") > 0.0);
 }
 
 pub(crate) async fn a_bad_path_is_reported_and_destroys_nothing() {

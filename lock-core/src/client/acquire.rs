@@ -8,7 +8,7 @@ use tokio::sync::oneshot;
 use super::gone;
 use super::options::check_ttl;
 use crate::keeper::{Caller, Keeper, Outcome};
-use crate::{About, BootTime, Claim, Error, ErrorKind, Lock, LockGuard, LockName, Result};
+use crate::{About, BootTime, Claim, Error, ErrorKind, Lock, LockGuard, Result};
 
 impl Lock {
     /// Acquires the lock, waiting for at most [`wait`](Self::wait).
@@ -129,28 +129,28 @@ impl Lock {
 
     async fn request(&self, attempts: Attempts) -> Outcome {
         let wait = self.metrics.begin_wait();
-        let outcome = self.request_unmeasured(attempts).await;
+        let outcome = match self.spawn_keeper(attempts) {
+            Ok(Some(outcome)) => match outcome.await {
+                // The lock was granted in time, but this future was polled too late.
+                Ok(Ok(Some(guard))) if !guard.take() => Err(guard.ended_error()),
+                outcome => outcome.unwrap_or_else(|_| Err(gone())),
+            },
+            Ok(None) => Ok(None),
+            Err(error) => Err(error),
+        };
         wait.finish(&outcome);
         outcome
     }
 
-    async fn request_unmeasured(&self, attempts: Attempts) -> Outcome {
+    /// Returns `None` if no request is needed to know that the lock is held.
+    fn spawn_keeper(&self, attempts: Attempts) -> Result<Option<oneshot::Receiver<Outcome>>> {
         let name = self.valid_name()?;
-        let shared = self.client.shared();
+        let shared = Arc::clone(self.client.shared());
         shared.check_open()?;
         if attempts == Attempts::UnlessHeldLocally && shared.queues.is_held(&name) {
             return Ok(None);
         }
-        let outcome = self.spawn_keeper(name, attempts == Attempts::UntilTimeout)?.await;
-        match outcome.unwrap_or_else(|_| Err(gone()))? {
-            // The lock was granted in time, but this future was polled too late.
-            Some(guard) if !guard.take() => Err(guard.ended_error()),
-            guard => Ok(guard),
-        }
-    }
-
-    fn spawn_keeper(&self, name: LockName, waits: bool) -> Result<oneshot::Receiver<Outcome>> {
-        let shared = Arc::clone(self.client.shared());
+        let waits = attempts == Attempts::UntilTimeout;
         check_ttl(self.options.ttl(), &shared.capabilities)?;
         self.options.check(&shared.capabilities)?;
         let (outcome, receiver) = oneshot::channel();
@@ -167,7 +167,7 @@ impl Lock {
         let keeper = Keeper::new(shared, claim, ticket, self.options.hold, self.metrics.clone());
         // Boxed, since tokio moves a task several times, and all of this with it.
         self.client.background.spawn(Box::pin(keeper.keep(caller)))?;
-        Ok(receiver)
+        Ok(Some(receiver))
     }
 }
 

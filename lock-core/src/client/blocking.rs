@@ -1,9 +1,13 @@
 //! The blocking forms of the async methods.
+use std::pin::pin;
 use std::sync::Arc;
+use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
+use tokio::runtime::Handle;
+
 use crate::internal::block_on;
-use crate::{Lease, Lock, LockClient, LockGuard, LockName, Release, Result};
+use crate::{Error, ErrorKind, Lease, Lock, LockClient, LockGuard, LockName, Release, Result};
 
 /// These methods block the thread. They work outside a tokio runtime, in `spawn_blocking` and in `block_in_place`.
 impl Lock {
@@ -11,7 +15,7 @@ impl Lock {
     ///
     /// # Errors
     ///
-    /// As for [`acquire`](Self::acquire), and [`Unsupported`](crate::ErrorKind::Unsupported) in async code.
+    /// As for [`acquire`](Self::acquire), and [`Unsupported`](ErrorKind::Unsupported) in async code.
     ///
     /// # Examples
     ///
@@ -36,7 +40,7 @@ impl Lock {
     ///
     /// # Errors
     ///
-    /// As for [`try_acquire`](Self::try_acquire), and [`Unsupported`](crate::ErrorKind::Unsupported) in async code.
+    /// As for [`try_acquire`](Self::try_acquire), and [`Unsupported`](ErrorKind::Unsupported) in async code.
     pub fn try_acquire_blocking(&self) -> Result<Option<LockGuard>> {
         block_on(self.try_acquire())?
     }
@@ -45,7 +49,7 @@ impl Lock {
     ///
     /// # Errors
     ///
-    /// As for [`try_acquire_for`](Self::try_acquire_for), and [`Unsupported`](crate::ErrorKind::Unsupported) in
+    /// As for [`try_acquire_for`](Self::try_acquire_for), and [`Unsupported`](ErrorKind::Unsupported) in
     /// async code.
     pub fn try_acquire_for_blocking(&self, wait: Duration) -> Result<Option<LockGuard>> {
         block_on(self.try_acquire_for(wait))?
@@ -58,7 +62,7 @@ impl Lock {
     ///
     /// # Errors
     ///
-    /// As for [`run`](Self::run), and [`Unsupported`](crate::ErrorKind::Unsupported) in async code.
+    /// As for [`run`](Self::run), and [`Unsupported`](ErrorKind::Unsupported) in async code.
     ///
     /// # Examples
     ///
@@ -79,9 +83,10 @@ impl LockGuard {
     ///
     /// # Errors
     ///
-    /// As for [`finish`](Self::finish), and [`Unsupported`](crate::ErrorKind::Unsupported) in async code. The
+    /// As for [`finish`](Self::finish), and [`Unsupported`](ErrorKind::Unsupported) in async code. The
     /// guard is then dropped, which releases the lock in the background.
     pub fn finish_blocking(self) -> Result<()> {
+        self.check_runtime()?;
         block_on(self.finish())?
     }
 
@@ -89,10 +94,23 @@ impl LockGuard {
     ///
     /// # Errors
     ///
-    /// As for [`release`](Self::release), and [`Unsupported`](crate::ErrorKind::Unsupported) in async code. The
+    /// As for [`release`](Self::release), and [`Unsupported`](ErrorKind::Unsupported) in async code. The
     /// lock is then still held.
     pub fn release_blocking(&self) -> Result<Release> {
+        self.check_runtime()?;
         block_on(self.release())?
+    }
+
+    /// A worker that drops its tasks at shutdown does not look like async code. But if a task's destructor blocked on
+    /// a keeper in the same runtime, the worker would never get to cancel that keeper.
+    fn check_runtime(&self) -> Result<()> {
+        let Some(runtime) = Handle::try_current().ok().filter(|_| self.shared.is_on_given_runtime) else {
+            return Ok(());
+        };
+        if let Poll::Ready(Err(_)) = pin!(runtime.spawn(async {})).poll(&mut Context::from_waker(Waker::noop())) {
+            return Err(Error::new(ErrorKind::Unsupported, "cannot block in a runtime that is shutting down"));
+        }
+        Ok(())
     }
 }
 
@@ -102,7 +120,7 @@ impl LockClient {
     ///
     /// # Errors
     ///
-    /// [`Unsupported`](crate::ErrorKind::Unsupported) in async code. The client is then still open.
+    /// [`Unsupported`](ErrorKind::Unsupported) in async code. The client is then still open.
     pub fn close_blocking(&self, deadline: Duration) -> Result<Vec<LockName>> {
         block_on(self.close(deadline))
     }

@@ -87,7 +87,7 @@ impl LockClientBuilder {
     /// Sets whether metrics have the lock's name as the label `lock`. By default they do not.
     ///
     /// Each name adds about 25 series and the buckets of five histograms, so enable it only for a small, fixed set of
-    /// names. The series of a name are registered by each [`LockClient::lock`] call.
+    /// names. Each [`LockClient::lock`] call registers the series of its name, with the recorder that is installed then.
     #[cfg(feature = "metrics")]
     #[must_use]
     pub fn lock_name_labels(mut self, enabled: bool) -> Self {
@@ -143,11 +143,12 @@ impl LockClientBuilder {
     }
 
     /// Builds the client, without connecting. With the `metrics` feature, it records to the recorder that is installed
-    /// now.
+    /// now, unless it has lock names as labels.
     pub fn build(self) -> LockClient {
         let timeouts = Timeouts::new(self.op_timeout, self.connect_timeout);
         self.backend.set_timeouts(timeouts);
-        let shared = Shared::new(self.backend, self.clock, timeouts, self.options, self.has_name_labels);
+        let mut shared = Shared::new(self.backend, self.clock, timeouts, self.options, self.has_name_labels);
+        shared.is_on_given_runtime = self.runtime.is_some();
         LockClient { background: Arc::new(Background::new(Arc::new(shared), self.runtime)) }
     }
 }

@@ -8,7 +8,9 @@ use tokio::sync::oneshot;
 use super::lease::End;
 use super::options::check_ttl;
 use crate::keeper::{Command, Shared};
-use crate::{Error, ErrorKind, FencingToken, Lease, LeaseState, LockName, Lost, OwnerId, Release, Result, TtlChange};
+use crate::{
+    Error, ErrorKind, FencingToken, Lease, LeaseState, LockName, LossReason, Lost, OwnerId, Release, Result, TtlChange,
+};
 
 /// A held lock. [`finish`](Self::finish) releases it and reports a loss. Dropping it releases it in the background.
 ///
@@ -24,8 +26,8 @@ use crate::{Error, ErrorKind, FencingToken, Lease, LeaseState, LockName, Lost, O
 /// until the process ends, or until [`max_hold`](crate::Lock::max_hold).
 ///
 /// On Linux with glibc, a process whose main thread has used locks waits up to 1 s at exit for the releases of dropped
-/// guards. That does not cover a client [on your runtime](crate::LockClientBuilder::on_runtime). To be sure on every
-/// platform, call [`LockClient::close`](crate::LockClient::close).
+/// guards. That covers neither `min_hold` nor a client [on your runtime](crate::LockClientBuilder::on_runtime). To be
+/// sure on every platform, call [`LockClient::close`](crate::LockClient::close).
 ///
 /// # Examples
 ///
@@ -44,7 +46,7 @@ use crate::{Error, ErrorKind, FencingToken, Lease, LeaseState, LockName, Lost, O
 #[must_use = "dropping the guard gives the lock back"]
 pub struct LockGuard {
     lease: Arc<Lease>,
-    shared: Arc<Shared>,
+    pub(super) shared: Arc<Shared>,
 }
 
 impl LockGuard {
@@ -175,7 +177,8 @@ impl LockGuard {
 
     /// Releases the lock, and checks that the lease lasted until then. Use it at the end of the protected work.
     ///
-    /// With [`min_hold`](crate::Lock::min_hold) it waits for that time, and a loss during the wait also counts.
+    /// With [`min_hold`](crate::Lock::min_hold) it waits for that time. If the lease expires during that wait, that is
+    /// not an error. A grant that is gone is one, since it may have gone during the work.
     ///
     /// # Errors
     ///
@@ -249,6 +252,13 @@ impl LockGuard {
             Some(answer) => answer.await.unwrap_or_else(|_| self.lease.release()),
             None => Ok(Release::NotHeld),
         }
+    }
+
+    /// Drops the guard, and records a loss unless the lease has already ended. For a holder that stops its work before
+    /// the deadline.
+    #[doc(hidden)]
+    pub fn drop_as_lost(self, reason: LossReason) {
+        self.lease.end(End::Lost(reason));
     }
 
     /// Ends the lease and asks the keeper to give the grant back; `None` when it was lost.

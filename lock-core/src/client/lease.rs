@@ -263,12 +263,6 @@ impl Lease {
         progress.taken
     }
 
-    /// Returns whether the application had the guard, and ended the lease before it was lost.
-    pub(crate) fn was_released_by_holder(&self) -> bool {
-        let progress = self.progress();
-        progress.taken && progress.end == Some(End::Released)
-    }
-
     /// When the grant is to be given back: when the lease is over, or as soon as its holder has ended it, but not before `kept_until`.
     pub(crate) fn give_back_at(&self, kept_until: BootTime) -> BootTime {
         let progress = self.progress();
@@ -303,15 +297,6 @@ impl Lease {
         loss
     }
 
-    /// Records that the first release request found no grant. Before the deadline, that reveals a loss.
-    pub(crate) fn record_missing_grant(&self) {
-        if self.was_released_by_holder() && self.clock.now() < self.deadline() {
-            self.progress().was_gone = true;
-            self.metrics.count_loss(LossReason::Gone);
-            self.log_loss(LossReason::Gone);
-        }
-    }
-
     pub(crate) fn was_gone_at_release(&self) -> bool {
         self.progress().was_gone
     }
@@ -333,9 +318,21 @@ impl Lease {
         Error::new(ErrorKind::Lost, format!("lock {:?} is not held any more: {why}", self.name))
     }
 
-    /// Notes what came of giving the grant back.
+    /// Records the response to a release request.
     pub(crate) fn note_release(&self, release: &Result<Release>) {
-        self.progress().release = Some(release.clone());
+        let mut progress = self.progress();
+        let is_first = progress.release.replace(release.clone()).is_none();
+        if !(is_first && progress.taken && progress.end == Some(End::Released)) {
+            return;
+        }
+        self.metrics.count_release(release);
+        // No grant is also what a retry may find, or a request that arrives after the deadline.
+        if matches!(release, Ok(Release::NotHeld)) && self.clock.now() < progress.deadline {
+            progress.was_gone = true;
+            drop(progress);
+            self.metrics.count_loss(LossReason::Gone);
+            self.log_loss(LossReason::Gone);
+        }
     }
 
     /// The outcome of giving the grant back. Only known once the keeper has ended.

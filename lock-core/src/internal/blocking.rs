@@ -1,24 +1,24 @@
 //! Blocks a thread on a future that needs no runtime.
+use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::{Context, Poll, Wake, Waker};
 use std::thread::{self, Thread};
 
-use tokio::runtime::Handle;
-use tokio::task::{coop, yield_now};
+use tokio::runtime::{Handle, RuntimeFlavor};
+use tokio::sync::oneshot;
+use tokio::task::{self, coop, yield_now};
 
 use crate::{Error, ErrorKind, Result};
 
-/// Polls `future` on this thread until it completes. Unlike tokio's `block_on`, it never panics.
+/// Polls `future` on this thread until it completes.
 ///
 /// # Errors
 ///
 /// `Unsupported` in async code, without polling the future.
 pub fn block_on<T>(future: impl Future<Output = T>) -> Result<T> {
-    // tokio has no query for this. `spawn_blocking` and `block_in_place` lift the budget and leave the scheduler, and
-    // `coop::unconstrained` does only the former. The main thread of a multi-thread runtime has only a budget.
-    if Handle::try_current().is_ok() && (has_task_budget() || is_on_scheduler()) {
+    if !may_block() {
         let message = "cannot block in async code: await the async method, or use spawn_blocking or block_in_place";
         return Err(Error::new(ErrorKind::Unsupported, message));
     }
@@ -33,6 +33,23 @@ pub fn block_on<T>(future: impl Future<Output = T>) -> Result<T> {
             thread::park();
         }
     }
+}
+
+/// Returns whether this is outside a runtime, in `spawn_blocking` or in `block_in_place`. tokio has no query for that.
+fn may_block() -> bool {
+    let Ok(runtime) = Handle::try_current() else { return true };
+    // Under `Runtime::enter`, this may be the only thread that could drive the runtime.
+    if runtime.runtime_flavor() == RuntimeFlavor::CurrentThread && task::try_id().is_none() {
+        return false;
+    }
+    !has_task_budget() && !is_on_scheduler() && tokio_permits_blocking()
+}
+
+/// Applies tokio's own check, which is exact but panics. It comes last, for async code that has neither a budget nor a
+/// scheduler: the `block_on` of a multi-thread runtime, in `unconstrained` or in the same poll as a `block_in_place`.
+fn tokio_permits_blocking() -> bool {
+    let (_, closed) = oneshot::channel::<()>();
+    cfg!(panic = "abort") || catch_unwind(AssertUnwindSafe(|| closed.blocking_recv())).is_ok()
 }
 
 /// Returns whether the cooperative scheduling budget, a `u8`, can be used up. It leaves the budget unchanged.

@@ -56,6 +56,7 @@ impl Caller {
                 ErrorKind::Closed => {}
                 // Many a program waits for a moment only, and has something else to do then.
                 ErrorKind::Timeout => log_event!(INFO, "lock.not_acquired", %name, %error, "lock not acquired"),
+                ErrorKind::Unavailable => self.shared.log.not_acquired(name, error),
                 _ => log_event!(WARN, "lock.not_acquired", %name, %error, "lock not acquired"),
             }
         }

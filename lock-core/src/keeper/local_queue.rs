@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use hashbrown::HashMap;
 
 use super::{Bell, Command};
-use crate::{Error, Lease, LockName};
+use crate::{Error, Lease, LeaseState, LockName};
 
 /// The claims of one client, in a queue for each name: one may hold the lock, the others wait, and only the first of them asks the service.
 ///
@@ -98,10 +98,10 @@ impl LocalQueues {
 
     /// Says who holds a lock that could not be acquired.
     pub(crate) fn describe_holder(&self, name: &LockName) -> &'static str {
-        if self.is_held(name) {
-            "this same client holds it, and locks are not re-entrant"
-        } else {
-            "another client holds it"
+        match self.by_name().get(name).and_then(|queue| queue.holder.as_ref()).map(|holder| holder.lease.state()) {
+            None | Some(LeaseState::Lost) => "another client holds it",
+            Some(LeaseState::Released) => "this same client has yet to release it",
+            Some(_) => "this same client holds it, and locks are not re-entrant",
         }
     }
 

@@ -21,7 +21,7 @@ impl Keeper {
         let clock = &shared.clock;
         let mut pause = PAUSE;
         self.kept.begin_cleanup();
-        for attempt in 1_u64.. {
+        loop {
             let request = self.metrics.begin_request(Operation::Release);
             let limit = shared.call_timeout();
             let released = shared.call(&mut self.alarm.timer, limit, shared.backend.release(&self.claim)).await;
@@ -43,13 +43,6 @@ impl Keeper {
             let released =
                 released.map_err(|error| error.in_context(format_args!("release of lock {:?}", self.claim.name)));
             if let Some(lease) = lease {
-                // A retry may find no grant because an earlier request has released it.
-                if attempt == 1 && matches!(released, Ok(Release::NotHeld)) {
-                    lease.record_missing_grant();
-                }
-                if is_done && lease.was_released_by_holder() {
-                    self.metrics.count_release(&released);
-                }
                 lease.note_release(&released);
                 lease.commands.released(&released);
             }

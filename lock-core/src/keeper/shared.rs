@@ -32,6 +32,8 @@ pub(crate) struct Shared {
     pub(crate) log: FailureLog,
     /// The process that the client belongs to. A fork has a copy of it, and no keepers.
     pub(crate) process: u32,
+    /// Whether the keepers run on a runtime of the application.
+    pub(crate) is_on_given_runtime: bool,
     /// Fresh owner ids.
     owners: Mutex<Vec<OwnerId>>,
     is_closing: AtomicBool,
@@ -91,6 +93,7 @@ impl Shared {
             queues: Arc::default(),
             highest_tokens: HighestTokens::default(),
             process: std::process::id(),
+            is_on_given_runtime: false,
             owners: Mutex::default(),
             is_closing: AtomicBool::new(false),
             slow_calls: watch::Sender::new(0),

@@ -1,13 +1,14 @@
-//! Logs the failures that the client handles in the background, which no caller may ever see.
+//! Logs the failures that an outage repeats.
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use super::log_event;
 use super::rate_limit::RateLimit;
-use crate::{Claim, Clock, Error, ErrorKind};
+use crate::{Claim, Clock, Error, ErrorKind, LockName};
 
 /// The rate-limited failure events of one client.
 pub(crate) struct FailureLog {
     acquisitions: RateLimit,
+    acquire_requests: RateLimit,
     extensions: RateLimit,
     releases: RateLimit,
     /// Whether an outage was logged, and its end was not.
@@ -16,12 +17,18 @@ pub(crate) struct FailureLog {
 
 impl FailureLog {
     pub(crate) fn new(clock: &Clock) -> Self {
-        let [acquisitions, extensions, releases] = std::array::from_fn(|_| RateLimit::new(clock));
-        Self { acquisitions, extensions, releases, is_in_outage: AtomicBool::new(false) }
+        let [acquisitions, acquire_requests, extensions, releases] = std::array::from_fn(|_| RateLimit::new(clock));
+        Self { acquisitions, acquire_requests, extensions, releases, is_in_outage: AtomicBool::new(false) }
+    }
+
+    pub(crate) fn not_acquired(&self, name: &LockName, error: &Error) {
+        if let Some(suppressed) = self.admit(&self.acquisitions, error) {
+            log_event!(WARN, "lock.not_acquired", %name, %error, suppressed, "lock not acquired");
+        }
     }
 
     pub(crate) fn acquire_failed(&self, Claim { name, .. }: &Claim, error: &Error) {
-        if let Some(suppressed) = self.admit(&self.acquisitions, error) {
+        if let Some(suppressed) = self.admit(&self.acquire_requests, error) {
             log_event!(WARN, "lock.unavailable", %name, %error, suppressed, "lock service unavailable, retrying");
         }
     }

@@ -150,7 +150,7 @@ fn describe(recorder: &dyn Recorder) {
     for (metric, help) in [
         (ACQUISITIONS, "Calls that acquire a lock, by outcome."),
         (EXTENSIONS, "Attempts to extend a lease, by outcome."),
-        (RELEASES, "Locks that their holder released or dropped, by final outcome."),
+        (RELEASES, "Locks that their holder released or dropped, by outcome of the first request."),
         (LOSSES, "Leases that ended before their holder released them, by reason."),
         (BACKEND_ERRORS, "Requests to the lock service that failed or timed out."),
     ] {

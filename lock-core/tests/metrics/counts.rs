@@ -73,7 +73,7 @@ async fn extensions_releases_and_their_latency_are_counted() {
     guard.extend(guard.ttl()).await.unwrap();
     service.lose_reply(Op::Extend);
     guard.extend(guard.ttl()).await.unwrap_err();
-    // The retry determines the outcome.
+    // The retry is not counted again.
     service.fail_next(Op::Release, ErrorKind::Unavailable);
     drop(guard);
     sleep(SECOND).await;
@@ -84,14 +84,13 @@ async fn extensions_releases_and_their_latency_are_counted() {
     let guard = lock.acquire().await.unwrap();
     service.evict("a").await;
     guard.finish().await.unwrap_err();
-    service.fail_next(Op::Release, ErrorKind::Denied);
     lock.run(|_| async {}).await.unwrap();
 
     let scraped = scrape(&recorder);
     assert_eq!(["extended", "lost", "failed"].map(|outcome| scraped.get("lock_extensions_total", outcome)), [1.0; 3]);
     assert_eq!(["released", "not_held", "failed"].map(|outcome| scraped.get("lock_releases_total", outcome)), [1.0; 3]);
     assert_eq!(scraped.get("lock_losses_total", "gone"), 2.0);
-    assert_eq!(["extend", "release"].map(|operation| scraped.get("lock_backend_errors_total", operation)), [1.0, 2.0]);
+    assert_eq!(["extend", "release"].map(|operation| scraped.get("lock_backend_errors_total", operation)), [1.0; 2]);
     assert_eq!(scraped.get("lock_backend_request_duration_seconds_sum", "extend"), 2.0);
     assert_eq!(scraped.get("lock_hold_duration_seconds_count", ""), 4.0);
     assert_eq!(scraped.get("lock_hold_duration_seconds_sum", ""), 2.0);
