@@ -17,7 +17,7 @@ groups:
           severity: critical
         annotations:
           summary: "{{ $labels.instance }} cannot acquire locks"
-          description: The lock service is unavailable, or the requests are rejected. Run lockctl doctor, and read the log.
+          description: The service is unavailable, or the requests are rejected. Run lockctl doctor, and read the log.
 
       - alert: LockExtensionsFailing
         expr: |

@@ -60,8 +60,8 @@ impl Holder {
     }
 }
 
-/// Has the fields of `lockctl inspect --json`: `since` is in RFC 3339, and `remaining` is `remaining_ms`. Unknown values
-/// are null.
+/// Has the fields of `lockctl inspect --json`: `since` is in RFC 3339, and `remaining` is `remaining_ms`. Unknown
+/// values are null.
 #[cfg(feature = "serde")]
 impl serde::Serialize for Holder {
     fn serialize<S: serde::Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {

@@ -33,8 +33,8 @@ impl LockClientBuilder {
         }
     }
 
-    /// How long one call of the service may take. By default 5 s: longer than an election of etcd or ZooKeeper takes, and
-    /// short enough for several tries within the default ttl.
+    /// How long one call of the service may take. By default 5 s: longer than an election of etcd or ZooKeeper takes,
+    /// and short enough for several tries within the default ttl.
     #[must_use]
     pub fn op_timeout(mut self, op_timeout: Duration) -> Self {
         self.op_timeout = Some(op_timeout);
@@ -87,7 +87,7 @@ impl LockClientBuilder {
     /// Sets whether metrics have the lock's name as the label `lock`. By default they do not.
     ///
     /// Each name adds about 25 series and the buckets of five histograms, so enable it only for a small, fixed set of
-    /// names. Each [`LockClient::lock`] call registers the series of its name, with the recorder that is installed then.
+    /// names. Each [`LockClient::lock`] call registers the series of its name, with the current recorder.
     #[cfg(feature = "metrics")]
     #[must_use]
     pub fn lock_name_labels(mut self, enabled: bool) -> Self {

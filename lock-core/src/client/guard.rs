@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use tokio::sync::oneshot;
 
-use super::lease::End;
+use super::End;
 use super::options::check_ttl;
 use crate::keeper::{Command, Shared};
 use crate::{

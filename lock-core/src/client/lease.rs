@@ -5,8 +5,9 @@ use std::time::Duration;
 
 use tokio::sync::Notify;
 
+use super::lease_state::{End, LeaseState, Progress};
 use crate::keeper::{Commands, Shared};
-use crate::telemetry::{Hold, Metrics, log_event};
+use crate::telemetry::{Metrics, log_event};
 use crate::{
     BootTime, Claim, Clock, Error, ErrorKind, FencingToken, Grant, LockName, LossReason, Lost, OwnerId, Release, Result,
 };
@@ -43,57 +44,6 @@ pub struct Lease {
     /// What holder and client ask of the keeper.
     pub(crate) commands: Commands,
     metrics: Metrics,
-}
-
-/// What changes while a lock is held.
-struct Progress {
-    deadline: BootTime,
-    ttl: Duration,
-    /// The ttl that was asked for at first, or a longer one that the service has granted since.
-    longest_ttl: Duration,
-    /// When the holder's own time limit is over.
-    max_until: Option<BootTime>,
-    extension_failed: bool,
-    risk_was_told: bool,
-    /// Whether somebody was given the guard.
-    taken: bool,
-    /// Set from the moment that the guard is taken until the lease ends.
-    hold: Option<Hold>,
-    end: Option<End>,
-    /// The outcome of giving the grant back.
-    release: Option<Result<Release>>,
-    /// Whether the holder's release found that the service had lost the grant.
-    was_gone: bool,
-}
-
-/// The state of a lease.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-#[non_exhaustive]
-pub enum LeaseState {
-    /// The lock is held.
-    Held,
-    /// The lock is held, but an extension has failed and less than half of the ttl is left: it is time to finish.
-    AtRisk,
-    /// The lease ended before its holder ended it. It stays so.
-    Lost,
-    /// The holder has given the lock back, or is about to.
-    Released,
-}
-
-/// How a lease ended. The first end is the end.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum End {
-    Released,
-    Lost(LossReason),
-}
-
-impl End {
-    fn loss(self) -> Option<LossReason> {
-        match self {
-            Self::Released => None,
-            Self::Lost(reason) => Some(reason),
-        }
-    }
 }
 
 impl Lease {
@@ -347,27 +297,6 @@ impl Lease {
                 );
                 Err(Error::new(ErrorKind::Closed, message))
             }
-        }
-    }
-}
-
-impl Progress {
-    /// Time alone decides, whether or not anybody has noticed.
-    fn loss(&self, now: BootTime) -> Option<LossReason> {
-        match self.end {
-            Some(end) => end.loss(),
-            None if now < self.deadline => None,
-            None if self.max_until == Some(self.deadline) => Some(LossReason::MaxHold),
-            None => Some(LossReason::Expired),
-        }
-    }
-
-    fn state(&self, now: BootTime) -> LeaseState {
-        match self.end {
-            _ if self.loss(now).is_some() => LeaseState::Lost,
-            Some(_) => LeaseState::Released,
-            None if self.extension_failed && self.deadline.since(now) < self.ttl / 2 => LeaseState::AtRisk,
-            None => LeaseState::Held,
         }
     }
 }

@@ -83,7 +83,8 @@ impl Lock {
     }
 
     /// Whether the lease is extended for as long as the guard lives. By default it is, since nobody wants a lock to end
-    /// while they hold it. Without it, the lock ends one ttl after it was granted, or after [`extend`](crate::LockGuard::extend).
+    /// while they hold it. Without it, the lock ends one ttl after it was granted, or after
+    /// [`extend`](crate::LockGuard::extend).
     pub fn auto_extend(mut self, auto_extend: bool) -> Self {
         self.options.hold.auto_extend = auto_extend;
         self

@@ -5,6 +5,7 @@ mod blocking;
 mod builder;
 mod guard;
 mod lease;
+mod lease_state;
 mod lock;
 mod loss;
 mod options;
@@ -24,8 +25,10 @@ use crate::{Backend, Capabilities, Error, ErrorKind, Finding, Holder, LockName, 
 
 pub use self::builder::LockClientBuilder;
 pub use self::guard::LockGuard;
-pub(crate) use self::lease::{End, deadline};
-pub use self::lease::{Lease, LeaseState};
+pub use self::lease::Lease;
+pub(crate) use self::lease::deadline;
+pub(crate) use self::lease_state::End;
+pub use self::lease_state::LeaseState;
 pub use self::lock::Lock;
 pub use self::loss::{LossReason, Lost};
 pub(crate) use self::options::{HoldOptions, LockOptions};

@@ -2,9 +2,9 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
+use super::calls::silent;
 use super::extending::FIRST_EXTENSION;
 use super::holding::KeptLease;
-use super::shared::silent;
 use super::{Caller, Commands, Keeper};
 use crate::client::deadline;
 use crate::telemetry::{Operation, log_event};

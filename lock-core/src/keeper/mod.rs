@@ -9,6 +9,7 @@ mod alarm;
 mod asking;
 mod background;
 mod caller;
+mod calls;
 mod commands;
 mod exit;
 mod extending;

@@ -1,5 +1,4 @@
 use std::collections::{BTreeMap, BTreeSet};
-use std::pin::pin;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -7,15 +6,12 @@ use std::time::Duration;
 use hashbrown::HashMap;
 use tokio::sync::{Notify, watch};
 
+use super::Bell;
 use super::highest_tokens::HighestTokens;
 use super::local_queue::LocalQueues;
-use super::{Bell, Timer};
 use crate::client::LockOptions;
 use crate::telemetry::{ClientMetrics, FailureLog};
 use crate::{Backend, BootTime, Capabilities, Clock, Error, ErrorKind, LockName, OwnerId, Result, Timeouts};
-
-/// Long enough for every watch task to be polled, and so to drop its watch.
-const WATCH_INTERRUPTION: Duration = Duration::from_millis(20);
 
 /// What the keepers of one client share.
 pub(crate) struct Shared {
@@ -23,7 +19,7 @@ pub(crate) struct Shared {
     pub(crate) capabilities: Capabilities,
     pub(crate) clock: Clock,
     pub(crate) op_timeout: Duration,
-    connect_timeout: Duration,
+    pub(super) connect_timeout: Duration,
     /// The options that a new lock begins with.
     pub(crate) options: LockOptions,
     pub(crate) queues: Arc<LocalQueues>,
@@ -38,9 +34,9 @@ pub(crate) struct Shared {
     owners: Mutex<Vec<OwnerId>>,
     is_closing: AtomicBool,
     /// How many calls of the backend are slow at this moment.
-    slow_calls: watch::Sender<usize>,
+    pub(super) slow_calls: watch::Sender<usize>,
     /// The earliest time at which [`admin_call`](Self::admin_call) may interrupt the watches again.
-    next_interruption: Mutex<BootTime>,
+    pub(super) next_interruption: Mutex<BootTime>,
     /// How many keepers have only their claim's release left to do.
     cleanups: AtomicUsize,
     /// How many locks are held.
@@ -144,89 +140,6 @@ impl Shared {
         })
     }
 
-    /// An answer that takes longer than this is late. It is still waited for, but callers that can't wait are told that
-    /// there is none.
-    pub(crate) fn overdue(&self) -> Duration {
-        self.op_timeout / 10
-    }
-
-    /// Returns the timeout for a call that starts now.
-    pub(crate) fn call_timeout(&self) -> Duration {
-        if self.backend.needs_connection() { self.connect_timeout + self.op_timeout } else { self.op_timeout }
-    }
-
-    /// Limits the time of a backend's call. While the call is slow no watch runs, since a watch may hold what the call
-    /// waits for, such as the last connection of a pool or a mutex.
-    pub(crate) async fn call<T>(
-        &self,
-        timer: &mut Timer,
-        limit: Duration,
-        call: impl Future<Output = Result<T>>,
-    ) -> Result<T> {
-        let (mut call, begun) = (pin!(call), self.clock.now());
-        let mut slow = None;
-        loop {
-            let next = if slow.is_none() { limit / 10 } else { limit };
-            tokio::select! {
-                biased;
-                answer = &mut call => return answer,
-                () = timer.at(begun + next) => {}
-            }
-            let took = self.clock.now().since(begun);
-            if took >= limit {
-                return Err(silent(limit));
-            }
-            if took >= next {
-                slow = Some(self.slow_call());
-            }
-        }
-    }
-
-    /// Limits the time of a call that no lease depends on, such as `list`. While it is slow, the watches are only
-    /// interrupted a few times, which lets it have a connection that they hold.
-    pub(crate) async fn admin_call<T>(&self, timer: &mut Timer, call: impl Future<Output = Result<T>>) -> Result<T> {
-        let limit = self.call_timeout();
-        let started = self.clock.now();
-        let timeout = async {
-            for tenths in [1, 2, 4, 8] {
-                timer.sleep_until(started + limit / 10 * tenths).await;
-                if self.may_interrupt_watches() {
-                    let _interruption = self.slow_call();
-                    timer.sleep_until(self.clock.now() + WATCH_INTERRUPTION.min(limit / 20)).await;
-                }
-            }
-            timer.sleep_until(started + limit).await;
-        };
-        tokio::select! {
-            biased;
-            result = call => result,
-            () = timeout => Err(silent(limit)),
-        }
-    }
-
-    /// Keeps many concurrent calls from adding up to one long interruption.
-    fn may_interrupt_watches(&self) -> bool {
-        let now = self.clock.now();
-        let mut next = self.next_interruption.lock().unwrap_or_else(PoisonError::into_inner);
-        let is_due = now >= *next;
-        if is_due {
-            *next = now + self.overdue() / 2;
-        }
-        is_due
-    }
-
-    /// Stops all watches until it is dropped.
-    pub(crate) fn slow_call(&self) -> SlowCall<'_> {
-        self.slow_calls.send_modify(|calls| *calls += 1);
-        SlowCall(&self.slow_calls)
-    }
-
-    /// Resolves when some call is slow, or when none is.
-    pub(crate) async fn calls_are(&self, slow: bool) {
-        // This can't fail: the sender lives in `self`.
-        let _ = self.slow_calls.subscribe().wait_for(|calls| (*calls > 0) == slow).await;
-    }
-
     /// Refuses new work, and lets everything that is under way end.
     pub(crate) fn close(&self) {
         self.is_closing.store(true, Ordering::SeqCst);
@@ -307,20 +220,6 @@ impl Shared {
         let mut left = self.left.lock().unwrap_or_else(PoisonError::into_inner);
         left.retain(|_, ended| *ended > now);
         left.insert(name.clone(), ended);
-    }
-}
-
-/// The error for a call that has used up its time.
-pub(crate) fn silent(limit: Duration) -> Error {
-    Error::new(ErrorKind::Unavailable, format!("the service gave no answer within {limit:?}"))
-}
-
-/// Counts a slow call of the backend, until this is dropped.
-pub(crate) struct SlowCall<'a>(&'a watch::Sender<usize>);
-
-impl Drop for SlowCall<'_> {
-    fn drop(&mut self) {
-        self.0.send_modify(|calls| *calls -= 1);
     }
 }
 

@@ -41,7 +41,9 @@ impl FailureLog {
 
     pub(crate) fn release_failed(&self, Claim { name, owner, .. }: &Claim, error: &Error, will_retry: bool) {
         if let Some(suppressed) = self.admit(&self.releases, error) {
-            log_event!(WARN, "lock.release_failed", %name, %owner, %error, will_retry, suppressed, "lock release failed");
+            log_event!(
+                WARN, "lock.release_failed", %name, %owner, %error, will_retry, suppressed, "lock release failed"
+            );
         }
     }
 

@@ -41,7 +41,9 @@ async fn assert_fires(expected: &[&str], minutes: u32, scenario: impl AsyncFnOnc
     let test = json!({ "rule_files": [RULES], "evaluation_interval": "15s", "tests": [{
         "interval": "15s",
         "input_series": Vec::from_iter(inputs),
-        "promql_expr_test": [{ "expr": fired, "eval_time": format!("{minutes}m"), "exp_samples": Vec::from_iter(samples) }],
+        "promql_expr_test": [
+            { "expr": fired, "eval_time": format!("{minutes}m"), "exp_samples": Vec::from_iter(samples) },
+        ],
     }] });
     let file = tempfile::NamedTempFile::new().unwrap();
     std::fs::write(&file, test.to_string()).unwrap();

@@ -1,0 +1,77 @@
+//! The mutable part of a lease, and the state that follows from it at a given time.
+use std::time::Duration;
+
+use crate::telemetry::Hold;
+use crate::{BootTime, LossReason, Release, Result};
+
+/// What changes while a lock is held.
+pub(super) struct Progress {
+    pub(super) deadline: BootTime,
+    pub(super) ttl: Duration,
+    /// The ttl that was asked for at first, or a longer one that the service has granted since.
+    pub(super) longest_ttl: Duration,
+    /// When the holder's own time limit is over.
+    pub(super) max_until: Option<BootTime>,
+    pub(super) extension_failed: bool,
+    pub(super) risk_was_told: bool,
+    /// Whether somebody was given the guard.
+    pub(super) taken: bool,
+    /// Set from the moment that the guard is taken until the lease ends.
+    pub(super) hold: Option<Hold>,
+    pub(super) end: Option<End>,
+    /// The outcome of giving the grant back.
+    pub(super) release: Option<Result<Release>>,
+    /// Whether the holder's release found that the service had lost the grant.
+    pub(super) was_gone: bool,
+}
+
+/// The state of a lease.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[non_exhaustive]
+pub enum LeaseState {
+    /// The lock is held.
+    Held,
+    /// The lock is held, but an extension has failed and less than half of the ttl is left: it is time to finish.
+    AtRisk,
+    /// The lease ended before its holder ended it. It stays so.
+    Lost,
+    /// The holder has given the lock back, or is about to.
+    Released,
+}
+
+/// How a lease ended. The first end is the end.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum End {
+    Released,
+    Lost(LossReason),
+}
+
+impl End {
+    pub(super) fn loss(self) -> Option<LossReason> {
+        match self {
+            Self::Released => None,
+            Self::Lost(reason) => Some(reason),
+        }
+    }
+}
+
+impl Progress {
+    /// Time alone decides, whether or not anybody has noticed.
+    pub(super) fn loss(&self, now: BootTime) -> Option<LossReason> {
+        match self.end {
+            Some(end) => end.loss(),
+            None if now < self.deadline => None,
+            None if self.max_until == Some(self.deadline) => Some(LossReason::MaxHold),
+            None => Some(LossReason::Expired),
+        }
+    }
+
+    pub(super) fn state(&self, now: BootTime) -> LeaseState {
+        match self.end {
+            _ if self.loss(now).is_some() => LeaseState::Lost,
+            Some(_) => LeaseState::Released,
+            None if self.extension_failed && self.deadline.since(now) < self.ttl / 2 => LeaseState::AtRisk,
+            None => LeaseState::Held,
+        }
+    }
+}
