@@ -1,9 +1,8 @@
 //! How a holder is shown.
 
-use std::fmt::Write;
-use std::time::{Duration, UNIX_EPOCH};
+use std::time::Duration;
 
-use humantime::{format_duration, format_rfc3339_seconds};
+use humantime::format_duration;
 use lock_core::internal::{printable, truncate};
 use lock_core::{Clock, Holder};
 use serde_json::{Value, json};
@@ -34,12 +33,9 @@ pub(crate) fn in_short(time: Duration) -> String {
     seconds.split(' ').take(2).collect()
 }
 
-/// Returns `since` in RFC 3339, if it is in the years 1970 to 9999. The formatter fails outside of them.
+/// Returns `since` as it is in JSON.
 pub(crate) fn since(holder: &Holder) -> Option<String> {
-    let since = holder.since.filter(|since| *since >= UNIX_EPOCH)?;
-    let mut text = String::new();
-    write!(text, "{}", format_rfc3339_seconds(since)).ok()?;
-    Some(text)
+    to_json(holder)["since"].as_str().map(str::to_owned)
 }
 
 /// Formats stored text for a terminal. Only another program can have stored more than a label's 256 bytes.
@@ -58,6 +54,8 @@ pub(crate) fn rounded(duration: Duration) -> Duration {
 
 #[cfg(test)]
 mod tests {
+    use std::time::UNIX_EPOCH;
+
     use lock_core::{FencingToken, LockName};
 
     use super::*;

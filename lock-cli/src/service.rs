@@ -99,7 +99,7 @@ impl Service {
 
     /// Like [`connect`](Self::connect), but leaves the check to [`check`](Self::check).
     pub(crate) fn build(&self, schemes: &Schemes) -> Result<LockClient, Failure> {
-        // node_exporter rejects a series that occurs in several files, so each job's have its lock's name.
+        // node_exporter rejects a series that occurs in several files, so the lock's name has to be a label.
         reaching_others(here(schemes.builder(&self.config)?).lock_name_labels(true).build())
     }
 

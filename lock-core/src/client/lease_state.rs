@@ -8,18 +8,18 @@ use crate::{BootTime, LossReason, Release, Result};
 pub(super) struct Progress {
     pub(super) deadline: BootTime,
     pub(super) ttl: Duration,
-    /// The ttl that was asked for at first, or a longer one that the service has granted since.
+    /// The TTL that was requested first, or a longer one that the service has granted since.
     pub(super) longest_ttl: Duration,
-    /// When the holder's own time limit is over.
+    /// When `max_hold` expires.
     pub(super) max_until: Option<BootTime>,
     pub(super) extension_failed: bool,
     pub(super) risk_was_told: bool,
-    /// Whether somebody was given the guard.
+    /// Whether the caller has received the guard.
     pub(super) taken: bool,
     /// Set from the moment that the guard is taken until the lease ends.
     pub(super) hold: Option<Hold>,
     pub(super) end: Option<End>,
-    /// The outcome of giving the grant back.
+    /// The response to the last release request.
     pub(super) release: Option<Result<Release>>,
     /// Whether the holder's release found that the service had lost the grant.
     pub(super) was_gone: bool,
@@ -31,11 +31,11 @@ pub(super) struct Progress {
 pub enum LeaseState {
     /// The lock is held.
     Held,
-    /// The lock is held, but an extension has failed and less than half of the ttl is left: it is time to finish.
+    /// The lock is held, but an extension has failed and less than half of the TTL is left: it is time to finish.
     AtRisk,
     /// The lease ended before its holder ended it. It stays so.
     Lost,
-    /// The holder has given the lock back, or is about to.
+    /// The holder has released the lock, or the release is in progress.
     Released,
 }
 
@@ -56,7 +56,7 @@ impl End {
 }
 
 impl Progress {
-    /// Time alone decides, whether or not anybody has noticed.
+    /// A lease expires at its deadline, even if no end has been recorded yet.
     pub(super) fn loss(&self, now: BootTime) -> Option<LossReason> {
         match self.end {
             Some(end) => end.loss(),

@@ -12,8 +12,8 @@ use crate::{Error, ErrorKind, Result};
 const WATCH_INTERRUPTION: Duration = Duration::from_millis(20);
 
 impl Shared {
-    /// An answer that takes longer than this is late. It is still waited for, but callers that can't wait are told that
-    /// there is none.
+    /// Returns the time after which a response is overdue. The client keeps waiting for it, but a caller whose wait
+    /// ends meanwhile gets `Unavailable`.
     pub(crate) fn overdue(&self) -> Duration {
         self.op_timeout / 10
     }
