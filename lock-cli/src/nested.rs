@@ -17,6 +17,9 @@ pub(crate) const OWNER: &str = "LOCK_OWNER";
 /// The fingerprint of the exported configuration, which distinguishes it from one that the command has set itself.
 const FINGERPRINT: &str = "LOCK_OUTER_CONFIG";
 
+/// The URL options whose value is a path.
+const FILE_OPTIONS: [&str; 5] = ["password_file", "sentinel_password_file", "ca", "cert", "key"];
+
 /// The characters that are encoded in a path within a URL.
 const IN_PATH: &AsciiSet = &NON_ALPHANUMERIC.remove(b'/').remove(b'-').remove(b'.').remove(b'_');
 
@@ -66,7 +69,7 @@ fn with_absolute_paths(mut config: Value) -> Value {
 }
 
 fn absolute_option(option: &str) -> Option<String> {
-    let (name @ ("password_file" | "ca" | "cert" | "key"), value) = option.split_once('=')? else { return None };
+    let (name, value) = option.split_once('=').filter(|(name, _)| FILE_OPTIONS.contains(name))?;
     let file = absolute(&percent_decode_str(value).decode_utf8().ok()?)?;
     Some(format!("{name}={}", utf8_percent_encode(&file, IN_PATH)))
 }

@@ -12,6 +12,7 @@ pub(crate) fn reason_for_absence(scheme: &str) -> Option<String> {
         }
         "file" => ("file", cfg!(feature = "file")),
         "redis" | "rediss" | "redis+unix" | "valkey" | "valkeys" => ("redis", cfg!(feature = "redis-base")),
+        _ if SENTINEL_ALIASES.contains(&scheme) => ("redis", cfg!(feature = "redis-base")),
         "redlock" | "redlocks" => ("redlock", cfg!(feature = "redlock-base")),
         "etcd" | "etcds" => ("etcd", cfg!(feature = "etcd-base")),
         "zookeeper" | "zookeepers" | "zk" => ("zookeeper", cfg!(feature = "zookeeper-base")),
@@ -20,14 +21,19 @@ pub(crate) fn reason_for_absence(scheme: &str) -> Option<String> {
     (!is_enabled).then(|| format!("enable the Cargo feature \"{feature}\""))
 }
 
-/// The aliases that yield to an alias of an added scheme, since released programs were free to use them.
-pub(crate) const WEAK_ALIASES: [&str; 3] = ["valkey", "valkeys", "zk"];
+const SENTINEL_ALIASES: [&str; 4] = ["redis+sentinel", "rediss+sentinel", "valkey+sentinel", "valkeys+sentinel"];
+
+/// Returns whether an alias yields to an alias of an added scheme, since released programs were free to use it.
+pub(crate) fn is_weak_alias(scheme: &str) -> bool {
+    matches!(scheme, "valkey" | "valkeys" | "zk") || SENTINEL_ALIASES.contains(&scheme)
+}
 
 /// What the path means in a URL of a built-in scheme.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum PathKind {
     Database,
     Socket,
+    Service,
     Namespace,
 }
 
@@ -37,6 +43,7 @@ impl PathKind {
         match scheme {
             "redis" | "rediss" | "valkey" | "valkeys" | "redlock" | "redlocks" => Some(Self::Database),
             "redis+unix" => Some(Self::Socket),
+            _ if SENTINEL_ALIASES.contains(&scheme) => Some(Self::Service),
             "file" | "etcd" | "etcds" | "zookeeper" | "zookeepers" | "zk" => Some(Self::Namespace),
             _ => None,
         }
@@ -54,8 +61,8 @@ pub(crate) fn schemes() -> Vec<Scheme> {
         #[cfg(feature = "redis-base")]
         Scheme::new("redis", redis)
             .with_timeout_options()
-            .with_aliases(["rediss", "redis+unix", "valkey", "valkeys"])
-            .with_about("one Redis or Valkey server, shared by all its clients")
+            .with_aliases(["rediss", "redis+unix", "valkey", "valkeys"].into_iter().chain(SENTINEL_ALIASES))
+            .with_about("one Redis or Valkey primary, with or without Sentinel, shared by all its clients")
             .with_example("redis://localhost"),
         #[cfg(feature = "redlock-base")]
         Scheme::new("redlock", redlock)

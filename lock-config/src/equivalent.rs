@@ -13,8 +13,16 @@ const PASSWORD: &str = ":PASSWORD@";
 const USER_AND_PASSWORD: &str = "USER:PASSWORD@";
 
 /// The common options of StackExchange.Redis, by which its strings are recognized.
-const REDIS_OPTIONS: [&str; 7] =
-    ["abortConnect", "allowAdmin", "connectTimeout", "defaultDatabase", "password", "ssl", "syncTimeout"];
+const REDIS_OPTIONS: [&str; 8] = [
+    "abortConnect",
+    "allowAdmin",
+    "connectTimeout",
+    "defaultDatabase",
+    "password",
+    "serviceName",
+    "ssl",
+    "syncTimeout",
+];
 
 /// Appends the equivalent of `text` to the error that refuses it, if `text` has a known form.
 pub(crate) fn with_equivalent(error: Error, text: &str) -> Error {
@@ -88,8 +96,7 @@ impl ConnectionString {
         };
         let is_recognized =
             self.scheme.as_deref().is_none_or(is_redis) && REDIS_OPTIONS.iter().any(|name| value(name).is_some());
-        // With a service name, the hosts are Sentinels.
-        if !is_recognized || value("serviceName").is_some() {
+        if !is_recognized {
             return None;
         }
         if value("ssl").is_some_and(|ssl| ssl.eq_ignore_ascii_case("true")) {
@@ -103,6 +110,15 @@ impl ConnectionString {
         }
         if let Some(database) = value("defaultDatabase") {
             self.path = format!("/{}", database.parse::<u32>().ok()?);
+        }
+        // With a service name, the hosts are sentinels.
+        if let Some(service) = value("serviceName") {
+            if service.is_empty() || !service.chars().all(|c| c.is_alphanumeric() || "-._".contains(c)) {
+                return None;
+            }
+            self.scheme.as_mut()?.push_str("+sentinel");
+            self.default_port = None;
+            self.path = format!("/{service}{}", self.path);
         }
         Some(())
     }

@@ -88,7 +88,7 @@ impl Schemes {
         // A scheme that a program has added takes precedence over an alias of another one.
         let by_name = self.iter().find(|scheme| scheme.name() == url.scheme());
         let mut by_alias = self.iter().filter(|scheme| scheme.names().any(|name| name == url.scheme()));
-        let by_alias = if builtin::WEAK_ALIASES.contains(&url.scheme()) { by_alias.last() } else { by_alias.next() };
+        let by_alias = if builtin::is_weak_alias(url.scheme()) { by_alias.last() } else { by_alias.next() };
         by_name.or(by_alias).ok_or_else(|| with_equivalent(self.unknown(url.scheme()), &url.to_string()))
     }
 

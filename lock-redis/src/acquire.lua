@@ -8,9 +8,10 @@ local held, highest, is_released = found[1], found[2], found[3]
 local ttl = tonumber(ARGV[2])
 if held then
     local left = redis.call('PTTL', KEYS[1])
-    if held:sub(1, 33) == ARGV[1] .. ' ' and left < ttl then
-        redis.call('PEXPIRE', KEYS[1], ttl)
-        left = ttl
+    if held:sub(1, 33) == ARGV[1] .. ' ' then
+        -- This writes even if the expiry is unchanged: WAIT confirms only what this connection has written.
+        left = math.max(left, ttl)
+        redis.call('PEXPIRE', KEYS[1], string.format('%.0f', left))
     end
     return {held:sub(1, 65536), left}
 end

@@ -1,11 +1,14 @@
 use std::fmt;
 use std::path::PathBuf;
+use std::time::Duration;
 
 use lock_core::internal::{URL_LIMIT, excerpt, truncate};
-use lock_core::{Address, CredentialsProvider, Host, LockUrl, Password, Result, Secret, Settings, Tls};
-use lock_net::tls_settings;
+use lock_core::{Address, CredentialsProvider, Password, Secret, Tls};
 
-/// Configuration for one Redis or Valkey server: its address, TLS, credentials, database and key prefix.
+use crate::sentinel_config::SentinelConfig;
+
+/// Configuration for one Redis or Valkey primary: its address or its sentinels, TLS, credentials, database, key prefix
+/// and replicas.
 ///
 /// See `docs/redis.md` for the URL options, the required ACL permissions and the stored format.
 #[derive(Clone, Debug)]
@@ -17,13 +20,25 @@ pub struct RedisConfig {
     pub(crate) database: u32,
     pub(crate) prefix: String,
     pub(crate) is_eviction_allowed: bool,
+    pub(crate) replicas: u32,
+    pub(crate) replica_timeout: Duration,
 }
 
 /// Where the server listens.
 #[derive(Clone, Debug)]
 pub(crate) enum Endpoint {
-    Tcp { server: Address, tls: Option<Tls> },
+    Tcp { server: Address, tls: Option<Tls>, role: Role },
     Unix(PathBuf),
+    Sentinel(Box<SentinelConfig>),
+}
+
+/// What a server is expected to be.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Role {
+    Any,
+    /// The primary that the sentinels have named.
+    Primary,
+    Sentinel,
 }
 
 impl RedisConfig {
@@ -32,7 +47,7 @@ impl RedisConfig {
 
     /// Creates a configuration that connects over TCP, without TLS. URL: `redis://host:port` or `valkey://host:port`.
     pub fn new(host: impl Into<String>, port: u16) -> Self {
-        Self::at(Endpoint::Tcp { server: (host, port).into(), tls: None })
+        Self::at(Endpoint::Tcp { server: (host, port).into(), tls: None, role: Role::Any })
     }
 
     /// Creates a configuration that connects over TLS. URL: `rediss://host:port` or `valkeys://host:port`.
@@ -40,7 +55,7 @@ impl RedisConfig {
     /// `tls` corresponds to the URL options `ca`, `cert`, `key`, `tls_server_name`, and `tls_verify` or
     /// `ssl_cert_reqs`.
     pub fn over_tls(host: impl Into<String>, port: u16, tls: Tls) -> Self {
-        Self::at(Endpoint::Tcp { server: (host, port).into(), tls: Some(tls) })
+        Self::at(Endpoint::Tcp { server: (host, port).into(), tls: Some(tls), role: Role::Any })
     }
 
     /// Creates a configuration that connects to a Unix socket. URL: `redis+unix:///path/to/redis.sock`.
@@ -48,91 +63,46 @@ impl RedisConfig {
         Self::at(Endpoint::Unix(path.into()))
     }
 
+    /// Creates a configuration that connects to the primary which the sentinels name, and follows each failover. URL:
+    /// `redis+sentinel://host1,host2,host3/service`.
+    ///
+    /// A failover can lose locks unless [`with_replicas`](Self::with_replicas) is set. Redlock does not accept this
+    /// configuration.
+    pub fn via_sentinel(sentinels: SentinelConfig) -> Self {
+        Self::at(Endpoint::Sentinel(Box::new(sentinels)))
+    }
+
     /// Returns the server's address as it appears in messages, such as `redis at localhost:6379`.
     pub fn address(&self) -> impl fmt::Display + '_ {
         &self.endpoint
     }
 
-    /// Creates a configuration from a URL in one of these forms:
-    ///
-    /// - `redis://[user[:password]@]host[:port][/database]`, or `valkey://...`
-    /// - `rediss://...` or `valkeys://...`, for TLS
-    /// - `redis+unix:///path/to/redis.sock`
-    ///
-    /// See `docs/redis.md` for the options.
-    ///
-    /// # Errors
-    ///
-    /// Returns [`InvalidConfig`](lock_core::ErrorKind::InvalidConfig) if the URL does not specify exactly one server,
-    /// or has an unsupported component, an unknown option or an invalid value.
-    pub fn from_url(url: &LockUrl) -> Result<Self> {
-        let mut settings = url.settings();
-        let config = match url.scheme() {
-            "redis+unix" => at_socket(&mut settings)?,
-            scheme => {
-                let mut servers = Self::at_hosts(&mut settings, matches!(scheme, "rediss" | "valkeys"))?;
-                match servers.len() {
-                    0 => return Err(settings.invalid("missing host: expected a URL such as redis://localhost")),
-                    1 => servers.remove(0),
-                    several => {
-                        return Err(settings.invalid(format!(
-                            "expected one host, got {several}; Sentinel, Cluster and replicas are not supported yet"
-                        )));
-                    }
-                }
-            }
-        };
-        settings.finish()?;
-        Ok(config)
-    }
-
-    /// Creates one configuration for each host of a URL. All of them share the URL's credentials, database and options.
-    ///
-    /// The TLS options are read only if `has_tls` is `true`. Call [`Settings::finish`] afterwards to reject unknown
-    /// options.
-    ///
-    /// # Errors
-    ///
-    /// Returns [`InvalidConfig`](lock_core::ErrorKind::InvalidConfig) if the database or an option has an invalid
-    /// value, or if two settings conflict.
-    pub fn at_hosts(settings: &mut Settings<'_>, has_tls: bool) -> Result<Vec<Self>> {
-        let database = database(settings)?;
-        let tls = if has_tls { Some(tls(settings)?) } else { None };
-        let common = Self::at(Endpoint::Unix(PathBuf::new())).with_database(database).with_options(settings)?;
-        let at = |host: &Host| {
-            let server = (host.name(), host.port().unwrap_or(Self::DEFAULT_PORT)).into();
-            Self { endpoint: Endpoint::Tcp { server, tls: tls.clone() }, ..common.clone() }
-        };
-        Ok(settings.hosts().iter().map(at).collect())
-    }
-
-    /// Reads the options that do not depend on the kind of address.
-    fn with_options(mut self, settings: &mut Settings<'_>) -> Result<Self> {
-        self.user = settings.user().map(Secret::new);
-        self.password = settings.password_or_file()?;
-        if let Some(prefix) = settings.text("prefix") {
-            self.prefix = prefix.to_owned();
-        }
-        self.is_eviction_allowed = match settings.text("eviction") {
-            None => false,
-            Some("allowed") => true,
-            Some(other) => {
-                return Err(settings.invalid(format!("invalid eviction \"{}\": expected allowed", excerpt(other))));
-            }
-        };
-        Ok(self)
-    }
-
     pub(crate) fn tls(&self) -> Option<&Tls> {
         match &self.endpoint {
             Endpoint::Tcp { tls, .. } => tls.as_ref(),
+            Endpoint::Sentinel(sentinels) => sentinels.tls.as_ref(),
             Endpoint::Unix(_) => None,
         }
     }
 
+    pub(crate) fn role(&self) -> Role {
+        match self.endpoint {
+            Endpoint::Tcp { role, .. } => role,
+            Endpoint::Unix(_) | Endpoint::Sentinel(_) => Role::Any,
+        }
+    }
+
     pub(crate) fn at(endpoint: Endpoint) -> Self {
-        let prefix = "lock:".to_owned();
-        Self { endpoint, user: None, password: None, database: 0, prefix, is_eviction_allowed: false }
+        Self {
+            endpoint,
+            user: None,
+            password: None,
+            database: 0,
+            prefix: "lock:".to_owned(),
+            is_eviction_allowed: false,
+            replicas: 0,
+            replica_timeout: Duration::from_secs(1),
+        }
     }
 
     /// Sets the ACL user to authenticate as. URL: `redis://user@host`.
@@ -197,110 +167,36 @@ impl RedisConfig {
         self.is_eviction_allowed = is_allowed;
         self
     }
-}
 
-/// Reads the TLS options, and `ssl_cert_reqs` in the spellings of redis-py and Celery.
-fn tls(settings: &mut Settings<'_>) -> Result<Tls> {
-    let tls = tls_settings(settings)?;
-    let Some(value) = settings.text("ssl_cert_reqs") else { return Ok(tls) };
-    if settings.text("tls_verify").is_some() {
-        return Err(settings.invalid("ssl_cert_reqs and tls_verify both control verification; keep one of them"));
+    /// Sets how many replicas must confirm each grant and extension. URL option: `replicas`.
+    ///
+    /// The default is 0. With fewer confirmations, the operation fails with
+    /// [`Unavailable`](lock_core::ErrorKind::Unavailable). A lock survives a failover if the promoted replica has
+    /// confirmed it. Redlock does not accept this setting.
+    #[must_use]
+    pub fn with_replicas(mut self, replicas: u32) -> Self {
+        self.replicas = replicas;
+        self
     }
-    match value.to_ascii_lowercase().trim_start_matches("cert_") {
-        "none" => Ok(tls.without_verification()),
-        // Python verifies the server's certificate in both modes.
-        "required" | "optional" => Ok(tls),
-        _ => Err(settings.invalid(format!("invalid ssl_cert_reqs \"{}\": expected none or required", excerpt(value)))),
-    }
-}
 
-/// Reads the database number from the path or from the option `db`.
-fn database(settings: &mut Settings<'_>) -> Result<u32> {
-    let option = settings.parse("db", "a database number")?;
-    let path = settings.path().trim_start_matches('/');
-    match path.parse() {
-        _ if path.is_empty() => Ok(option.unwrap_or(0)),
-        Ok(number) if option.is_none_or(|option| option == number) => Ok(number),
-        Ok(_) => Err(settings.invalid("the path and the option \"db\" select different databases; keep one of them")),
-        Err(_) => Err(settings.invalid("invalid path: expected a database number, as in redis://localhost/0")),
+    /// Sets how long to wait for the [replicas](Self::with_replicas). URL option: `replica_timeout`.
+    ///
+    /// The default is 1 s. The wait is at least 1 ms, and is cut to just under half of the client's `op_timeout`.
+    #[must_use]
+    pub fn with_replica_timeout(mut self, timeout: Duration) -> Self {
+        self.replica_timeout = timeout;
+        self
     }
-}
-
-fn at_socket(settings: &mut Settings<'_>) -> Result<RedisConfig> {
-    let path = settings.path();
-    if path.is_empty() {
-        return Err(settings.invalid("missing socket path: expected a URL such as redis+unix:///run/redis/redis.sock"));
-    }
-    let database = settings.parse("db", "a database number")?.unwrap_or(0);
-    RedisConfig::at_socket(path).with_database(database).with_options(settings)
 }
 
 /// As messages show the server.
 impl fmt::Display for Endpoint {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
+            Self::Sentinel(sentinels) => write!(f, "redis service \"{}\"", excerpt(&sentinels.service)),
+            Self::Tcp { server, role: Role::Sentinel, .. } => write!(f, "sentinel at {server}"),
             Self::Tcp { server, .. } => write!(f, "redis at {server}"),
             Self::Unix(path) => write!(f, "redis at {}", truncate(&path.to_string_lossy(), URL_LIMIT)),
-        }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use lock_core::ErrorKind;
-
-    use super::*;
-
-    fn read(url: &str) -> Result<RedisConfig> {
-        RedisConfig::from_url(&url.parse().unwrap())
-    }
-
-    #[test]
-    fn the_plainest_url_is_a_host() {
-        let config = read("redis://db").unwrap();
-        assert_eq!(config.address().to_string(), "redis at db:6379");
-        assert_eq!((config.database, config.prefix.as_str(), config.is_eviction_allowed), (0, "lock:", false));
-    }
-
-    #[test]
-    fn every_part_and_option_is_read_and_no_secret_is_shown() {
-        let config = read("rediss://ann:s3cret@[::1]:7/3?prefix=&eviction=allowed&ca=/ca&cert=/cert&key=/key").unwrap();
-        assert_eq!(config.address().to_string(), "redis at [::1]:7");
-        assert_eq!((config.database, config.prefix.as_str(), config.is_eviction_allowed), (3, "", true));
-        let shown = format!("{config:?}");
-        assert_eq!(config.user, Some(Secret::new("ann")));
-        for part in ["/ca", "/cert", "/key"] {
-            assert!(shown.contains(part), "{shown}");
-        }
-        assert!(!shown.contains("s3cret"), "{shown}");
-    }
-
-    #[test]
-    fn a_socket_has_its_database_as_an_option() {
-        let config = read("redis+unix://ann:x@/run/redis.sock?db=2&password_file=/p");
-        assert!(config.unwrap_err().to_string().contains("password_file"));
-        let config = read("redis+unix:///run/redis.sock?db=2&password_file=/p").unwrap();
-        assert_eq!((config.address().to_string().as_str(), config.database), ("redis at /run/redis.sock", 2));
-        assert!(matches!(config.password, Some(Password::InFile(_))));
-    }
-
-    #[test]
-    fn what_is_not_supported_is_an_error_that_says_so() {
-        for (url, part) in [
-            ("redis:", "missing host"),
-            ("redis://a,b", "Sentinel"),
-            ("redis://a/x", "a database number"),
-            ("redis://a/-1", "a database number"),
-            ("redis://a?ca=/ca", "\"ca\""),
-            ("rediss://a?cert=/cert", "must be set together"),
-            ("redis://a?eviction=yes", "allowed"),
-            ("redis://a?prefx=b", "\"prefx\""),
-            ("redis+unix:", "socket"),
-            ("redis+unix://host/path", "host"),
-        ] {
-            let error = read(url).expect_err(url);
-            assert_eq!(error.kind(), ErrorKind::InvalidConfig, "{url}");
-            assert!(error.to_string().contains(part), "{url}: {error}");
         }
     }
 }

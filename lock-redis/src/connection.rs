@@ -1,17 +1,19 @@
+use std::collections::HashMap;
 use std::fmt;
 use std::pin::pin;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, PoisonError, RwLock};
 use std::time::Duration;
 
+use futures_util::future::join_all;
 use lock_core::internal::{URL_LIMIT, quoted, truncate};
 use lock_core::{Error, ErrorKind, Result};
 use redis::{Cmd, FromRedisValue, RedisResult, ServerErrorKind, Value};
 use tokio::runtime::Handle;
-use tokio::sync::{Mutex, OnceCell};
+use tokio::sync::{Mutex, OnceCell, oneshot};
 use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 
-use crate::config::Endpoint;
+use crate::config::{Endpoint, RedisConfig, Role};
 use crate::dial::{Dialer, Wire};
 use crate::error::{classify, wants_another_connection};
 use crate::info::Info;
@@ -42,14 +44,44 @@ pub struct Connection {
     server_run: OnceCell<ServerRun>,
     /// When the server's settings were last read, and whether they were safe for locks.
     pub(crate) settings: Mutex<Option<(Instant, Result<()>)>>,
+    /// With `replicas`, the connection for grants and extensions. Both are replaced together, so that they never lead to
+    /// different servers after a failover behind one host name.
+    pub(crate) for_grants: Option<Arc<Self>>,
+    /// Shared by the scripts that need confirmation, and exclusive to `WAIT`.
+    pub(crate) turns: tokio::sync::RwLock<()>,
+    /// The callers whose scripts the next `WAIT` confirms.
+    pub(crate) unconfirmed: std::sync::Mutex<Vec<oneshot::Sender<Result<()>>>>,
 }
 
 impl Connection {
     pub(crate) async fn open(dialer: Arc<Dialer>) -> Result<Arc<Self>> {
-        let wire = dialer.dial().await.inspect_err(|error| dialer.log.failed(error))?;
+        let connection = Self::connect(&dialer).await.inspect_err(|error| dialer.log.failed(error))?;
         // With the address, the log shows a failover behind one host name.
-        dialer.log.connected(wire.address.map_or_else(|| dialer.config.endpoint.to_string(), |it| it.to_string()));
-        Ok(Arc::new(Self {
+        let address = connection.wire.address;
+        dialer.log.connected(address.map_or_else(|| dialer.config.endpoint.to_string(), |it| it.to_string()));
+        Ok(connection)
+    }
+
+    async fn connect(dialer: &Arc<Dialer>) -> Result<Arc<Self>> {
+        let config = &dialer.config;
+        let wire = dialer.dial().await?;
+        let for_grants = match config.replicas {
+            0 => None,
+            _ => Some(Self::new(Arc::clone(dialer), dialer.dial().await?, None)),
+        };
+        let connection = Self::new(Arc::clone(dialer), wire, for_grants);
+        if config.role() == Role::Primary {
+            let unusable = |error: Error| error.without_effect().in_context(&config.endpoint);
+            if connection.hello("role").await.map_err(unusable)? != "master" {
+                let message = "the sentinels name this server, but it is not a primary; a failover may be in progress";
+                return Err(unusable(Error::new(ErrorKind::Unavailable, message)));
+            }
+        }
+        Ok(connection)
+    }
+
+    fn new(dialer: Arc<Dialer>, wire: Wire, for_grants: Option<Arc<Self>>) -> Arc<Self> {
+        Arc::new(Self {
             endpoint: dialer.config.endpoint.clone(),
             dialer,
             subscriptions: Arc::clone(&wire.subscriptions),
@@ -60,33 +92,50 @@ impl Connection {
             dead: OnceCell::new(),
             server_run: OnceCell::new(),
             settings: Mutex::default(),
-        }))
+            for_grants,
+            turns: tokio::sync::RwLock::default(),
+            unconfirmed: std::sync::Mutex::default(),
+        })
+    }
+
+    pub(crate) fn config(&self) -> &RedisConfig {
+        &self.dialer.config
+    }
+
+    pub(crate) fn request_timeout(&self) -> Duration {
+        self.dialer.timeouts.request()
     }
 
     /// Opens a new connection, unless this one has only stalled and responds first.
     pub(crate) async fn recover_or_replace(self: Arc<Self>) -> Result<Arc<Self>> {
         let mut open = pin!(Self::open(Arc::clone(&self.dialer)));
+        let recovered = join_all(self.both().map(|connection| connection.liveness.recovered()));
         let opened = tokio::select! {
             biased;
-            () = self.liveness.recovered() => if self.has_ended() { open.await } else { return Ok(self) },
+            _ = recovered => if self.has_ended() { open.await } else { return Ok(self) },
             opened = &mut open => opened,
         };
         // An overloaded server may refuse new connections, and still serve this one.
         if opened.is_err() && !self.has_ended() {
             return Ok(self);
         }
-        self.subscriptions.end();
+        self.both().for_each(|connection| connection.subscriptions.end());
         opened
     }
 
     /// Returns whether a new request should use this connection.
     pub(crate) fn is_healthy(&self) -> bool {
-        !self.has_ended() && !self.liveness.is_stalled()
+        !self.has_ended() && !self.both().any(|connection| connection.liveness.is_stalled())
     }
 
     /// Whether it broke or was given up. Requests over it may still be answered.
     pub(crate) fn has_ended(&self) -> bool {
-        self.subscriptions.have_ended()
+        self.both().any(|connection| connection.subscriptions.have_ended())
+    }
+
+    /// Returns this connection, and the one for grants if there is one.
+    fn both(&self) -> impl Iterator<Item = &Self> {
+        [self].into_iter().chain(self.for_grants.as_deref())
     }
 
     /// Runs a script with `EVALSHA`, or with `EVAL` if the server has not cached it. `keys` must not be empty.
@@ -147,7 +196,19 @@ impl Connection {
         Ok(u64::from(seconds) * 1_000_000 + u64::from(micros))
     }
 
-    async fn query<T: FromRedisValue>(self: &Arc<Self>, command: &Cmd) -> Result<T> {
+    /// Reads a field of the response to `HELLO`, which every authenticated user may send.
+    pub(crate) async fn hello(self: &Arc<Self>, field: &str) -> Result<String> {
+        let mut fields: HashMap<String, Value> = self.query(redis::cmd("HELLO").arg(3)).await?;
+        Ok(fields.remove(field).and_then(|value| redis::from_redis_value(value).ok()).unwrap_or_default())
+    }
+
+    /// Reads the names of the services that a sentinel monitors.
+    pub(crate) async fn sentinel_services(self: &Arc<Self>) -> Result<Vec<String>> {
+        let services: Vec<HashMap<String, String>> = self.query(redis::cmd("SENTINEL").arg("MASTERS")).await?;
+        Ok(services.into_iter().filter_map(|mut service| service.remove("name")).collect())
+    }
+
+    pub(crate) async fn query<T: FromRedisValue>(self: &Arc<Self>, command: &Cmd) -> Result<T> {
         redis::from_redis_value(self.send(command, PATIENCE).await?).map_err(|error| classify(error.into()))
     }
 

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use lock_core::internal::ConnectionLog;
-use lock_core::{Error, ErrorKind, Result, Secret, Tls};
+use lock_core::{Address, Error, ErrorKind, Result, Secret, Tls};
 use lock_net::{Authenticator, Login, RemoteHost, SharedTimeouts, Stream, TlsClient};
 use redis::aio::MultiplexedConnection;
 use redis::{AsyncConnectionConfig, ProtocolVersion, RedisConnectionInfo};
@@ -19,7 +19,7 @@ use tokio::task::{AbortHandle, coop};
 use tokio::time::timeout;
 
 use crate::RedisConfig;
-use crate::config::Endpoint;
+use crate::config::{Endpoint, Role};
 use crate::error::classify_handshake;
 use crate::info::Info;
 use crate::subscriptions::Subscriptions;
@@ -59,26 +59,46 @@ impl Drop for Wire {
 pub(crate) struct Dialer {
     pub(crate) config: RedisConfig,
     pub(crate) timeouts: SharedTimeouts,
-    pub(crate) log: ConnectionLog,
+    pub(crate) log: Arc<ConnectionLog>,
     target: Target,
-    authenticator: Authenticator,
+    authenticator: Arc<Authenticator>,
 }
 
 enum Target {
     Tcp(Box<RemoteHost>, Option<Tls>),
     Unix(PathBuf),
+    /// A configuration that only the router can serve.
+    NotStandalone,
 }
 
 impl Dialer {
     pub(crate) fn new(config: RedisConfig) -> Self {
         let target = match config.endpoint.clone() {
-            Endpoint::Tcp { server, tls } => {
+            Endpoint::Tcp { server, tls, .. } => {
                 Target::Tcp(Box::new(RemoteHost::new(server).with_attempt_delay(ATTEMPT_DELAY)), tls)
             }
             Endpoint::Unix(path) => Target::Unix(path),
+            Endpoint::Sentinel(_) => Target::NotStandalone,
         };
-        let authenticator = Authenticator::new(config.user.clone(), config.password.clone());
-        Self { config, timeouts: SharedTimeouts::default(), log: ConnectionLog::default(), target, authenticator }
+        let authenticator = Arc::new(Authenticator::new(config.user.clone(), config.password.clone()));
+        Self { config, timeouts: SharedTimeouts::default(), log: Arc::default(), target, authenticator }
+    }
+
+    /// Returns a dialer that refuses to connect if `config` has sentinels or replicas.
+    pub(crate) fn standalone(config: RedisConfig) -> Self {
+        let dialer = Self::new(config);
+        if dialer.config.replicas == 0 { dialer } else { Self { target: Target::NotStandalone, ..dialer } }
+    }
+
+    /// Returns a dialer for the primary at `server`, which shares this one's timeouts, log and accepted credentials.
+    pub(crate) fn for_primary(&self, server: Address) -> Self {
+        let endpoint = Endpoint::Tcp { server, tls: self.config.tls().cloned(), role: Role::Primary };
+        Self {
+            timeouts: self.timeouts.clone(),
+            log: Arc::clone(&self.log),
+            authenticator: Arc::clone(&self.authenticator),
+            ..Self::new(RedisConfig { endpoint, ..self.config.clone() })
+        }
     }
 
     pub(crate) async fn dial(&self) -> Result<Wire> {
@@ -115,6 +135,10 @@ impl Dialer {
                 let connect = async { self.handshake(connect_unix(path).await?, login).await };
                 return deadline.run("the server", connect).await;
             }
+            Target::NotStandalone => {
+                let message = "Redlock needs independent servers; use the Redis backend for Sentinel and replicas";
+                return Err(Error::new(ErrorKind::InvalidConfig, message));
+            }
         };
         // A server that cannot grant locks is the last resort. It can still be inspected, and reports why it cannot.
         let last_resort = &Mutex::new(None);
@@ -141,7 +165,10 @@ impl Dialer {
 
     /// Without a password, the client crate would skip authentication and ignore the user.
     fn login_without_password(&self) -> Option<Login> {
-        let hint = "a user was given without a password; for a password alone, use redis://:password@host";
+        let hint = match self.config.role() {
+            Role::Sentinel => "sentinel_username was given without a password",
+            _ => "a user was given without a password; for a password alone, use redis://:password@host",
+        };
         self.config.user.clone().map(|user| Login { user: Some(user), password: Secret::new(""), hint: Some(hint) })
     }
 
@@ -172,7 +199,8 @@ impl Dialer {
             .set_connection_timeout(None)
             .set_pipeline_buffer_size(QUEUE)
             .set_push_sender(move |push| receiver.push(push));
-        let hint = login.and_then(|login| login.hint);
+        let options = "sentinels use sentinel_username, and sentinel_password or sentinel_password_file";
+        let hint = login.and_then(|login| login.hint).or((self.config.role() == Role::Sentinel).then_some(options));
         let dialed = MultiplexedConnection::new_with_config(&info, stream, settings).await;
         let (redis, driver) = dialed.map_err(|error| classify_handshake(error, secret).with_rejection_hint(hint))?;
         let requests = Arc::new(());

@@ -1,4 +1,4 @@
-//! The backend for locks on one Redis or Valkey server.
+//! The backend for locks on a Redis or Valkey primary, with or without Sentinel.
 //!
 //! ```no_run
 //! use std::time::Duration;
@@ -36,20 +36,27 @@ mod info;
 mod inspect;
 mod keys;
 mod liveness;
+mod misplaced_sentinel;
 mod preflight;
 mod probes;
 mod protocol;
+mod replication;
+mod router;
 mod script;
+mod sentinel;
+mod sentinel_config;
 mod server;
 mod server_run;
 mod settings;
 mod stored_grant;
 mod subscriptions;
+mod url;
 mod watch;
 
 pub use backend::RedisBackend;
 pub use config::RedisConfig;
 pub use lock_core::Tls;
+pub use sentinel_config::SentinelConfig;
 
 /// Building blocks for backends that use several Redis servers: connections, scripts, key names and stored values.
 pub mod parts {

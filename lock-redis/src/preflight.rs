@@ -1,13 +1,16 @@
+use std::error::Error as _;
 use std::sync::Arc;
 use std::time::Duration;
 
-use lock_core::{Claim, ErrorKind, Finding, Result};
+use lock_core::{Claim, ErrorKind, Finding, Level, Result};
 use lock_net::verification_warning;
 use tokio::time::{Instant, timeout};
 
+use crate::config::Role;
 use crate::connection::Connection;
+use crate::replication::{self, Unconfirmed};
 use crate::server::Server;
-use crate::{probes, settings};
+use crate::{misplaced_sentinel, probes, settings};
 
 /// How long [`Server::check_settings`] reuses a result.
 const SETTINGS_TTL: Duration = Duration::from_secs(5);
@@ -22,6 +25,18 @@ impl Server {
     /// Runs [`preflight`](Self::preflight). A quick one probes single commands only to explain a failure of `try_out`.
     #[doc(hidden)]
     pub async fn run_preflight(&self, is_quick: bool, try_out: impl AsyncFnOnce(&Claim) -> Result<()>) -> Vec<Finding> {
+        let findings = self.check_server(is_quick, try_out).await;
+        // To a sentinel, SELECT and EVAL are unknown commands.
+        let is_unsupported = |it: &Finding| it.error.as_ref().is_some_and(|it| it.kind() == ErrorKind::Unsupported);
+        if findings.iter().any(is_unsupported)
+            && let Some(refusal) = Box::pin(misplaced_sentinel::check(self)).await
+        {
+            return vec![refusal];
+        }
+        findings
+    }
+
+    async fn check_server(&self, is_quick: bool, try_out: impl AsyncFnOnce(&Claim) -> Result<()>) -> Vec<Finding> {
         let connection = match self.connection().await {
             Ok(connection) => connection,
             Err(error) => return vec![Finding::refused("connection", error, "")],
@@ -36,12 +51,27 @@ impl Server {
             async { if is_quick { None } else { Some(probe_commands().await) } },
             async { if is_quick { None } else { self.check_addresses().await } },
         );
-        let mut findings = match info {
-            Ok(info) => settings::findings(&info, self.config().is_eviction_allowed),
-            Err(error) => vec![settings::unreadable(&error)],
+        let mut findings = match &info {
+            Ok(info) => settings::findings(info, self.config().is_eviction_allowed),
+            Err(error) => vec![settings::unreadable(error)],
         };
+        if self.config().replicas > 0 || self.config().role() == Role::Primary {
+            // The finding about the replicas states the risk of a failover.
+            for role in findings.iter_mut().filter(|finding| finding.check == "role" && finding.level == Level::Note) {
+                *role = Finding::good("role", role.found.clone());
+            }
+            findings.extend(trial.is_ok().then(|| replication::coverage(self.config().replicas, info.as_ref().ok())));
+        }
         findings.push(match trial {
             Ok(()) => Finding::good("rights", "a lock was acquired, extended and released"),
+            Err(error) if error.source().is_some_and(<dyn std::error::Error>::is::<Unconfirmed>) => {
+                // Otherwise the test lock stays until it expires.
+                let _ = self.release(&claim).await;
+                let is_transient = error.kind() == ErrorKind::Unavailable;
+                let remedy =
+                    if is_transient { "check the replicas, or lower replicas=" } else { "replicas= needs WAIT" };
+                Finding::refused("replicas", error, remedy)
+            }
             Err(mut error) => {
                 // The error of a script names the first rejected command at best.
                 if matches!(error.kind(), ErrorKind::Denied | ErrorKind::Unsupported) {

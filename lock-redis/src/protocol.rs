@@ -24,15 +24,28 @@ impl Server {
         let keys: [Word<'_>; 3] = [&lock, &self.keys().highest_token(), &released];
         let above = claim.above.map_or(0, FencingToken::as_u64);
         let args: [Word<'_>; 4] = [&claim.owner, &millis(claim.ttl), &above, &claim.about];
-        let stored = StoredGrant::from_answer(self.run(&ACQUIRE, &keys, &args, patience(claim.ttl)).await?)?;
-        stored.ok_or_else(|| unexpected(&"nothing"))
+        self.grant(claim, &keys, &args).await?.ok_or_else(|| unexpected(&"nothing"))
     }
 
     /// Who has the lock after the claim has extended what it has.
     pub(crate) async fn extend(&self, claim: &Claim) -> Result<Option<StoredGrant>> {
         let keys: [Word<'_>; 1] = [&self.keys().lock(&claim.name)];
         let args: [Word<'_>; 2] = [&claim.owner, &millis(claim.ttl)];
-        StoredGrant::from_answer(self.run(&ACQUIRE, &keys, &args, patience(claim.ttl)).await?)
+        self.grant(claim, &keys, &args).await
+    }
+
+    /// Runs the acquire script. With `replicas`, a lock of this claim is returned only once they have confirmed it.
+    async fn grant(&self, claim: &Claim, keys: &[Word<'_>], args: &[Word<'_>]) -> Result<Option<StoredGrant>> {
+        let patience = patience(claim.ttl);
+        let shared = self.connection().await?;
+        let connection = shared.for_grants.as_ref().unwrap_or(&shared);
+        let script = async { StoredGrant::from_answer(connection.run(&ACQUIRE, keys, args, patience).await?) };
+        if shared.for_grants.is_none() {
+            return script.await;
+        }
+        let is_own = |stored: &Option<StoredGrant>| stored.as_ref().is_some_and(|it| it.belongs_to(claim.owner));
+        // Boxed to keep the future of an unconfirmed request small.
+        Box::pin(connection.run_confirmed(script, is_own, patience)).await
     }
 
     pub(crate) async fn release(&self, claim: &Claim) -> Result<Release> {

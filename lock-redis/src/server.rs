@@ -27,8 +27,14 @@ type Dialed = watch::Receiver<Option<Result<Arc<Connection>>>>;
 
 impl Server {
     /// Creates a client for the server in `config`. It does not connect until the first request.
+    ///
+    /// If `config` has sentinels or replicas, every request fails with [`ErrorKind::InvalidConfig`].
     pub fn new(config: RedisConfig) -> Self {
-        Self { keys: Keys::new(&config.prefix), dialer: Arc::new(Dialer::new(config)), dialed: Mutex::new(None) }
+        Self::with_dialer(Dialer::standalone(config))
+    }
+
+    pub(crate) fn with_dialer(dialer: Dialer) -> Self {
+        Self { keys: Keys::new(&dialer.config.prefix), dialer: Arc::new(dialer), dialed: Mutex::new(None) }
     }
 
     pub(crate) fn config(&self) -> &RedisConfig {

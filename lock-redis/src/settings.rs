@@ -5,7 +5,8 @@ use crate::info::Info;
 
 const EVICTION_RISK: &str = "a held lock may be evicted, which allows two concurrent holders";
 const RESTART_RISK: &str = "a restart may lose locks, which allows two concurrent holders with different tokens";
-const FAILOVER_RISK: &str = "a failover may lose locks, which allows two concurrent holders with different tokens";
+pub(crate) const FAILOVER_RISK: &str =
+    "a failover may lose locks, which allows two concurrent holders with different tokens";
 
 pub(crate) fn findings(info: &Info, is_eviction_allowed: bool) -> Vec<Finding> {
     vec![version(info), role(info), eviction(info, is_eviction_allowed), persistence(info)]

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use lock_conformance::{Entry, Service, Suite};
-use lock_lab::{Data, REDIS, Server, link};
+use lock_lab::{Data, Extra, REDIS, SentinelGroup, Server, link, soon};
 use lock_redis::{RedisBackend, RedisConfig};
 use tokio::runtime::Runtime;
 
@@ -26,27 +26,67 @@ const EXPECTED_SKIPS: [&str; 13] = [
 ];
 
 fn main() -> ExitCode {
-    Suite::starting("redis", start)
-        .with_processes(|address| backend(address.parse().expect("the address is one")))
-        .with_expected_skips(EXPECTED_SKIPS)
-        .with_version(Suite::VERSION)
-        .run()
+    let mut suites = vec![suite("redis", start)];
+    if Extra::enabled() {
+        for (name, options) in [("sentinel", ""), ("sentinel with replicas", "?replicas=2")] {
+            suites.push(suite(&Extra::TOPOLOGIES.tag(name), move || start_with_sentinel(options)).with_parallelism(8));
+        }
+    }
+    Suite::run_together(suites)
 }
 
-fn backend(address: SocketAddr) -> RedisBackend {
-    RedisBackend::new(RedisConfig::new(address.ip().to_string(), address.port()))
+fn suite(name: &str, start: impl Fn() -> Result<Service, String> + Send + Sync + 'static) -> Suite {
+    Suite::starting(name, move || REDIS.reason_to_skip().map_or_else(&start, Err))
+        .with_processes(backend)
+        .with_expected_skips(EXPECTED_SKIPS)
+        .with_version(Suite::VERSION)
+}
+
+fn backend(url: &str) -> RedisBackend {
+    RedisBackend::new(RedisConfig::from_url(&url.parse().expect("the URL is valid")).expect("the options are valid"))
 }
 
 /// A server of its own, with what an operator can do to it.
 fn start() -> Result<Service, String> {
-    if let Some(reason) = REDIS.reason_to_skip() {
-        return Err(reason);
-    }
     let runtime = Runtime::new().expect("the system gives threads");
     let server = Arc::new(runtime.block_on(Server::start(lock_lab::redis)).map_err(|error| error.to_string())?);
     let address = server.address();
-    Ok(Service::new(move || backend(address))
-        .with_address(address.to_string())
+    Ok(service(format!("redis://{address}"), address)
+        .with_link(move || {
+            let (address, set) = link(address);
+            (backend(&format!("redis://{address}")), set)
+        })
+        .with_restart(move || {
+            let server = Arc::clone(&server);
+            async move { server.restart(Data::Lost).await.expect("it starts again") }
+        }))
+}
+
+/// Starts a primary, two replicas and three sentinels, which do not fail over during the suite.
+fn start_with_sentinel(options: &'static str) -> Result<Service, String> {
+    let runtime = Runtime::new().expect("failed to build a tokio runtime");
+    let group = runtime.block_on(soon(SentinelGroup::start(Duration::from_secs(600), |setup, _| setup)));
+    let group = Arc::new(group.map_err(|error| error.to_string())?);
+    let linked = Arc::clone(&group);
+    Ok(service(group.url() + options, group.servers()[0].address())
+        .with_link(move || {
+            let (addresses, links): (Vec<_>, Vec<_>) = linked.servers().iter().map(Server::address).map(link).unzip();
+            (backend(&(linked.url_via(&addresses) + options)), move |network| links.iter().for_each(|set| set(network)))
+        })
+        .with_restart(move || {
+            let group = Arc::clone(&group);
+            async move {
+                group.servers()[0].restart(Data::Lost).await.expect("failed to restart the primary");
+                soon(group.wait_for_replicas(0, 2)).await;
+            }
+        }))
+}
+
+/// Returns the service at `url`, whose keys are on the server at `address`.
+fn service(url: String, address: SocketAddr) -> Service {
+    let opened = url.clone();
+    Service::new(move || backend(&opened))
+        .with_address(url)
         .with_evict(move |name| async move {
             let _: () = ask(address, redis::cmd("DEL").arg(key(&name))).await;
         })
@@ -57,14 +97,6 @@ fn start() -> Result<Service, String> {
                 .into_iter()
                 .collect()
         })
-        .with_link(move || {
-            let (address, set) = link(address);
-            (backend(address), set)
-        })
-        .with_restart(move || {
-            let server = Arc::clone(&server);
-            async move { server.restart(Data::Lost).await.expect("it starts again") }
-        }))
 }
 
 fn key(name: &lock_core::LockName) -> String {

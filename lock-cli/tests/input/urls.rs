@@ -113,6 +113,7 @@ pub(crate) async fn other_connection_strings_get_an_equivalent_url() {
         ("etcd://me:x@a,etcd://me:x@b", "etcd://USER:PASSWORD@a,b"),
         ("a,password=x=,ssl=True,abortConnect=False", "rediss://:PASSWORD@a:6380"),
         ("redis://a,user=me,password=x,defaultDatabase=2", "redis://USER:PASSWORD@a/2"),
+        ("a,b:7,serviceName=main,ssl=true,password=x,defaultDatabase=2", "rediss+sentinel://:PASSWORD@a,b:7/main/2"),
         ("a:6379,b:6379,ssl=false", "redis://a:6379 (name only the primary; independent servers use redlock://)"),
     ] {
         shell.acquire(pasted, 78, &format!("the equivalent URL is {equivalent}\n")).await;
@@ -123,7 +124,7 @@ pub(crate) async fn other_connection_strings_get_an_equivalent_url() {
         "http://a,https://b",
         "http://a/v3",
         "tcp://a,tcp://b",
-        "a,serviceName=main,ssl=true",
+        "a,serviceName=,ssl=true",
     ] {
         assert!(!shell.acquire(pasted, 78, "lock URL").await.contains("equivalent"), "{pasted}");
     }

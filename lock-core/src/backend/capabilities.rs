@@ -45,6 +45,10 @@ pub struct Capabilities {
     pub can_list: bool,
     /// Whether locks can be force-released.
     pub can_force_release: bool,
+    /// Whether an extension can block on a service that still serves releases. A release then does not wait for the
+    /// claim's pending extension.
+    #[doc(hidden)]
+    pub extension_may_block: bool,
 }
 
 impl Capabilities {
@@ -70,6 +74,7 @@ impl Capabilities {
             restart: Restart::Nothing,
             can_list: false,
             can_force_release: false,
+            extension_may_block: false,
         }
     }
 

@@ -167,7 +167,8 @@ impl Keeper {
         if held.asked.is_none() {
             return;
         }
-        let until = self.shared.clock.now() + self.shared.overdue();
+        let limit = if self.shared.capabilities.extension_may_block { Duration::ZERO } else { self.shared.overdue() };
+        let until = self.shared.clock.now() + limit;
         while held.asked.as_ref().is_some_and(|asked| !asked.is_empty()) {
             tokio::select! {
                 biased;

@@ -150,7 +150,9 @@ impl<'a> Settings<'a> {
         let Some((name, _)) = self.url.options().find(|(given, _)| !self.options.contains(given)) else {
             return Ok(());
         };
-        let remedy = if self.asked.password && is_secret(name) {
+        // Where an option takes a password, this may be a misspelling of it.
+        let has_secret_option = self.options.iter().any(|option| is_secret(option));
+        let remedy = if self.asked.password && is_secret(name) && !has_secret_option {
             format!("put the password before the host, as in {}://user:password@host", self.url.scheme())
         } else if self.asked.hosts && TLS_OPTIONS.contains(&name) && !self.options.contains(&"ca") {
             "it requires a scheme with TLS, such as rediss:// or etcds://".to_owned()

@@ -1,16 +1,12 @@
 //! Logins and TLS, and which servers are unfit for locks.
 use std::fs;
 
-use lock_core::{Backend, ErrorKind, Finding, Level, LockClient, LockUrl};
+use lock_core::{Backend, ErrorKind, Finding, Level, LockClient};
 use lock_lab::{Server, redis, refusal, write_certificates};
-use lock_redis::{RedisBackend, RedisConfig};
+use lock_redis::RedisBackend;
 use tempfile::TempDir;
 
-use crate::support::{Redis, acquires, claim, is_refused, plain};
-
-fn backend(url: &str) -> RedisBackend {
-    RedisBackend::new(RedisConfig::from_url(&url.parse::<LockUrl>().unwrap()).unwrap())
-}
+use crate::support::{Redis, acquires, backend_at as backend, claim, is_refused, plain};
 
 /// The same lock is seen over all these URLs.
 async fn lead_to_the_same_locks(urls: &[String]) {

@@ -3,8 +3,11 @@
 
 mod access;
 mod errors;
+mod failover;
 mod latency;
 mod outages;
+mod replicas;
+mod sentinel;
 mod suite_sensitivity;
 mod support;
 mod waiting;
@@ -49,6 +52,24 @@ fn main() -> ExitCode {
         errors::a_transient_error_is_not_reported_as_a_missing_permission,
         latency::a_slow_server_keeps_its_connection,
         latency::a_list_times_out_only_without_progress,
+        failover::a_replicated_lock_survives_a_killed_primary,
+        failover::a_replicated_lock_survives_a_planned_failover,
+        failover::clients_leave_an_old_primary_that_still_accepts_writes,
+        failover::a_request_to_an_unresponsive_primary_ends_with_the_failover,
+        failover::a_sentinel_that_missed_a_failover_is_ignored,
+        replicas::a_grant_or_extension_counts_only_after_its_confirmation,
+        replicas::a_client_releases_a_grant_that_was_not_confirmed,
+        replicas::a_blocked_wait_does_not_delay_releases_or_inspection,
+        replicas::concurrent_grants_share_a_wait,
+        replicas::a_denied_wait_is_refused_and_leaves_no_lock,
+        replicas::both_connections_follow_a_failover_behind_one_address,
+        sentinel::any_one_sentinel_is_enough_and_the_keys_are_unchanged,
+        sentinel::a_client_recovers_when_its_sentinel_starts_and_disconnects_on_close,
+        sentinel::the_sentinels_have_their_own_credentials,
+        sentinel::tls_covers_the_sentinels_and_the_primary,
+        sentinel::a_wrong_service_or_server_is_explained,
+        sentinel::a_sentinel_in_a_plain_url_gets_the_correct_url,
+        sentinel::the_preflight_reports_the_topology_the_failover_time_and_the_coverage,
     ];
     run_tests(REDIS, tests)
 }

@@ -3,7 +3,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use lock_core::{Attempt, Backend, Claim, FencingToken, LockClient};
-use lock_lab::{Port, Server, redis};
+use lock_lab::{Port, SentinelGroup, Server, redis, soon};
 use lock_redis::{RedisBackend, RedisConfig};
 use redis::aio::MultiplexedConnection;
 use redis::{AsyncConnectionConfig, Cmd, FromRedisValue};
@@ -77,6 +77,15 @@ pub(crate) async fn plain(address: SocketAddr) -> MultiplexedConnection {
 
 pub(crate) fn config(address: SocketAddr) -> RedisConfig {
     RedisConfig::new(address.ip().to_string(), address.port())
+}
+
+pub(crate) fn backend_at(url: &str) -> RedisBackend {
+    RedisBackend::new(RedisConfig::from_url(&url.parse().unwrap()).unwrap())
+}
+
+/// Starts a group that does not fail over by itself.
+pub(crate) async fn sentinel_group() -> SentinelGroup {
+    soon(SentinelGroup::start(LONG, |setup, _| setup)).await.unwrap()
 }
 
 pub(crate) fn claim(name: &str) -> Claim {

@@ -2,6 +2,7 @@
 //!
 //! - [`Server`] runs a server process on a free port in a temporary directory. It can be stopped, killed and restarted,
 //!   and is terminated however the test ends. A [`Setup`], such as [`redis()`], describes what to run.
+//! - [`SentinelGroup`] runs a Redis primary with two replicas and three sentinels.
 //! - [`Relay`] is a TCP proxy that delays, holds or drops traffic, resets or refuses connections, and counts bytes.
 //!   [`link()`] adapts it to the conformance suite's network hook.
 //! - [`WallClocks`] changes the wall clock of running servers.
@@ -13,6 +14,7 @@
 //! Servers and relays listen only on 127.0.0.1. The crate requires Linux, because it relies on `/proc`, `setpriv` and
 //! Linux's port binding rules.
 mod asking;
+mod background;
 mod certificates;
 mod connection;
 mod counts;
@@ -23,11 +25,13 @@ mod lifeline;
 mod link;
 mod listener;
 mod port;
+mod port_translator;
 mod probe;
 mod program;
 mod python_package;
 mod redis;
 mod relay;
+mod sentinel;
 mod server;
 mod server_directory;
 mod server_error;
@@ -50,6 +54,7 @@ pub use program::Program;
 pub use python_package::python_package;
 pub use redis::{REDIS, REDIS_DURABLE, redis};
 pub use relay::Relay;
+pub use sentinel::{SentinelGroup, redis_sentinel};
 pub use server::{Data, Server};
 pub use server_error::{Said, ServerError};
 pub use setup::Setup;

@@ -1,10 +1,9 @@
 use std::net::SocketAddr;
-use std::sync::{LazyLock, Mutex, PoisonError, mpsc};
+use std::sync::{Mutex, PoisonError, mpsc};
 
 use lock_conformance::Network;
-use tokio::runtime::Runtime;
 
-use crate::{Direction, Flow, Relay, Settings};
+use crate::{Direction, Flow, Relay, Settings, background};
 
 /// Creates a dedicated relay to the server at `target`, for the conformance suite's `Service::with_link` hook.
 ///
@@ -16,10 +15,8 @@ use crate::{Direction, Flow, Relay, Settings};
 ///
 /// Panics if no port is available.
 pub fn link(target: SocketAddr) -> (SocketAddr, impl Fn(Network) + Send + Sync + 'static) {
-    static RUNTIME: LazyLock<Runtime> = LazyLock::new(|| Runtime::new().expect("failed to build a tokio runtime"));
-
     let (sender, made) = mpsc::channel();
-    RUNTIME.spawn(async move { sender.send(Relay::to(target).await) });
+    background::runtime().spawn(async move { sender.send(Relay::to(target).await) });
     let relay = made.recv().expect("the relay task panicked").expect("failed to start the relay");
     let (address, before) = (relay.address(), Mutex::new(Network::Healthy));
     let set = move |network| {

@@ -1,0 +1,56 @@
+//! Recognizes a sentinel in the place of a server, and suggests the URL for its service.
+use std::collections::HashMap;
+use std::sync::Arc;
+
+use lock_core::internal::{URL_LIMIT, truncate};
+use lock_core::{Address, Error, ErrorKind, Finding};
+
+use crate::config::{Endpoint, RedisConfig};
+use crate::connection::Connection;
+use crate::dial::Dialer;
+use crate::server::Server;
+
+/// Returns a refusal if `server` is a sentinel.
+pub(crate) async fn check(server: &Server) -> Option<Finding> {
+    let config = server.config();
+    // A sentinel rejects SELECT.
+    let mut dialer = Dialer::new(config.clone().with_database(0).with_replicas(0));
+    dialer.timeouts = server.dialer.timeouts.clone();
+    let connection = Connection::open(Arc::new(dialer)).await.ok()?;
+    if connection.hello("mode").await.ok()? != "sentinel" {
+        return None;
+    }
+    let services = connection.sentinel_services().await.unwrap_or_default();
+    let (service, peers, choices) = match services.as_slice() {
+        [] => ("SERVICE", Vec::new(), String::new()),
+        [service] => (service.as_str(), peers(&connection, service).await, String::new()),
+        several => ("SERVICE", Vec::new(), format!("; SERVICE is one of {}", several.join(", "))),
+    };
+    let remedy = format!("use {} with the same options{choices}", url(config, &peers, service));
+    let error = Error::new(ErrorKind::InvalidConfig, "the server is a sentinel, which stores no locks");
+    Some(Finding::refused("role", error, truncate(&remedy, URL_LIMIT)))
+}
+
+/// Returns the other sentinels that monitor `service`.
+async fn peers(connection: &Arc<Connection>, service: &str) -> Vec<Address> {
+    let listed = connection.query(redis::cmd("SENTINEL").arg("SENTINELS").arg(service)).await;
+    let listed: Vec<HashMap<String, String>> = listed.unwrap_or_default();
+    listed.iter().filter_map(|peer| Some((peer.get("ip")?, peer.get("port")?.parse().ok()?).into())).collect()
+}
+
+fn url(config: &RedisConfig, peers: &[Address], service: &str) -> String {
+    let scheme = if config.tls().is_some() { "rediss+sentinel" } else { "redis+sentinel" };
+    let userinfo = match (&config.user, &config.password) {
+        (Some(_), Some(lock_core::Password::Given(_))) => "USER:PASSWORD@",
+        (None, Some(lock_core::Password::Given(_))) => ":PASSWORD@",
+        (Some(_), _) => "USER@",
+        (None, _) => "",
+    };
+    let first = match &config.endpoint {
+        Endpoint::Tcp { server, .. } => server.to_string(),
+        _ => "HOST".to_owned(),
+    };
+    let hosts = [first].into_iter().chain(peers.iter().map(ToString::to_string)).collect::<Vec<_>>().join(",");
+    let database = if config.database == 0 { String::new() } else { format!("/{}", config.database) };
+    format!("{scheme}://{userinfo}{hosts}/{service}{database}")
+}

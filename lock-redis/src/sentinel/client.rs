@@ -1,0 +1,146 @@
+//! The requests to one sentinel.
+use std::collections::HashMap;
+use std::future::pending;
+use std::sync::Arc;
+use std::time::Duration;
+
+use lock_core::internal::{URL_LIMIT, excerpt, truncate};
+use lock_core::{Address, Error, ErrorKind, Result};
+use lock_net::SharedTimeouts;
+use redis::FromRedisValue;
+use tokio::time::sleep;
+
+use crate::config::{Endpoint, RedisConfig, Role};
+use crate::connection::Connection;
+use crate::dial::Dialer;
+use crate::sentinel_config::SentinelConfig;
+use crate::server::Server;
+use crate::subscriptions::Subscription;
+
+/// The time between two requests for the primary, and between two attempts to connect.
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
+
+/// The events after which a sentinel names another primary. The sentinel that leads a failover publishes the first one
+/// only when it has reconfigured all replicas.
+const EVENTS: [&str; 2] = ["+switch-master", "+promoted-slave"];
+
+/// What a sentinel reports about a primary, a replica or another sentinel.
+pub(super) type Fields = HashMap<String, String>;
+
+/// The server that a sentinel names as the primary.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct Primary {
+    pub(super) address: Address,
+    /// The sentinel's `config-epoch`.
+    pub(super) epoch: u64,
+}
+
+pub(super) struct Sentinel {
+    server: Server,
+    service: String,
+}
+
+/// Everything that the preflight reads from one sentinel.
+pub(super) struct View {
+    pub(super) primary: Primary,
+    pub(super) service: Fields,
+    pub(super) replicas: Result<Vec<Fields>>,
+    pub(super) can_subscribe: bool,
+}
+
+impl Sentinel {
+    pub(super) fn new(config: &SentinelConfig, address: &Address, timeouts: &SharedTimeouts) -> Self {
+        let endpoint = Endpoint::Tcp { server: address.clone(), tls: config.tls.clone(), role: Role::Sentinel };
+        let login =
+            RedisConfig { user: config.user.clone(), password: config.password.clone(), ..RedisConfig::at(endpoint) };
+        let mut dialer = Dialer::new(login);
+        dialer.timeouts = timeouts.clone();
+        Self { server: Server::with_dialer(dialer), service: config.service.clone() }
+    }
+
+    pub(super) fn address(&self) -> &Endpoint {
+        &self.server.config().endpoint
+    }
+
+    pub(super) fn close(&self) {
+        self.server.close();
+    }
+
+    /// Reports the primary after each failover event and at intervals, and reports each failure. It never returns.
+    pub(super) async fn follow(&self, report: impl Fn(Result<Primary>)) {
+        loop {
+            if let Err(error) = self.follow_connection(&report).await {
+                report(Err(error));
+            }
+            sleep(POLL_INTERVAL).await;
+        }
+    }
+
+    async fn follow_connection(&self, report: impl Fn(Result<Primary>)) -> Result<()> {
+        let connection = self.server.connection().await?;
+        let [mut switch, mut promotion] = subscribe(&connection).await;
+        while !connection.has_ended() {
+            let found = self.primary(&connection).await.inspect_err(|error| self.server.dialer.log.failed(error));
+            report(Ok(found?.0));
+            tokio::select! {
+                () = sleep(POLL_INTERVAL) => {}
+                () = next_event(&mut switch) => {}
+                () = next_event(&mut promotion) => {}
+            }
+        }
+        Ok(())
+    }
+
+    pub(super) async fn view(&self) -> Result<View> {
+        let connection = self.server.connection().await?;
+        let (found, replicas, subscriptions) =
+            tokio::join!(self.primary(&connection), self.query(&connection, "REPLICAS"), subscribe(&connection));
+        let (primary, service) = found?;
+        Ok(View { primary, service, replicas, can_subscribe: subscriptions.iter().all(Option::is_some) })
+    }
+
+    async fn primary(&self, connection: &Arc<Connection>) -> Result<(Primary, Fields)> {
+        // The epoch is read first, so that it is never newer than the address. During a failover, this response can
+        // have the new epoch and the old address.
+        let service: Result<Fields> = self.query(connection, "MASTER").await;
+        let address: Option<(String, u16)> = self.query(connection, "GET-MASTER-ADDR-BY-NAME").await?;
+        let Some(address) = address else { return Err(self.unknown_service(connection).await) };
+        let service = service?;
+        let epoch = service.get("config-epoch").and_then(|epoch| epoch.parse().ok()).unwrap_or(0);
+        Ok((Primary { address: address.into(), epoch }, service))
+    }
+
+    async fn query<T: FromRedisValue>(&self, connection: &Arc<Connection>, subcommand: &str) -> Result<T> {
+        let response = connection.query(redis::cmd("SENTINEL").arg(subcommand).arg(&self.service)).await;
+        response.map_err(|error| match error.kind() {
+            ErrorKind::Unsupported => {
+                let message = "the server is not a sentinel; list the sentinels, or use redis:// for a single server";
+                Error::new(ErrorKind::InvalidConfig, message).in_context(self.address())
+            }
+            _ => error.in_context(self.address()),
+        })
+    }
+
+    async fn unknown_service(&self, connection: &Arc<Connection>) -> Error {
+        let expected = match connection.sentinel_services().await.as_deref() {
+            Ok([]) | Err(_) => "the name in its \"sentinel monitor\" directive".to_owned(),
+            Ok(services) => format!("one of {}", truncate(&services.join(", "), URL_LIMIT)),
+        };
+        let message = format!("unknown service \"{}\": expected {expected}", excerpt(&self.service));
+        Error::new(ErrorKind::InvalidConfig, message).in_context(self.address())
+    }
+}
+
+/// A subscription that the ACL denies is `None`. Polling then detects a failover.
+async fn subscribe(connection: &Arc<Connection>) -> [Option<Subscription>; 2] {
+    let [switch, promotion] = EVENTS.map(|event| Subscription::new(connection, event));
+    let (switch, promotion) = tokio::join!(switch, promotion);
+    [switch.ok(), promotion.ok()]
+}
+
+async fn next_event(subscription: &mut Option<Subscription>) {
+    match subscription {
+        Some(subscription) => _ = subscription.message().await,
+        None => pending().await,
+    }
+}

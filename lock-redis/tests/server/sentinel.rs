@@ -1,0 +1,169 @@
+//! Finding the primary through sentinels, and the preflight checks of that topology.
+use std::fs;
+use std::time::Duration;
+
+use lock_core::{Backend, ErrorKind, Finding, Level};
+use lock_lab::{Port, Server, redis, redis_sentinel, refusal, soon, write_certificates};
+use lock_redis::{RedisBackend, RedisConfig, SentinelConfig, parts};
+use tempfile::TempDir;
+
+use crate::support::{LONG, Redis, acquires, backend_at, claim, is_refused, plain, sentinel_group};
+
+async fn sentinel_of(primary: &Redis, directives: &str) -> Server {
+    let setup = |port| redis_sentinel(port, primary.server.address()).with_file("sentinel.conf", directives);
+    Server::start(setup).await.unwrap()
+}
+
+async fn assert_fails(url: &str, kind: ErrorKind, message: &str) {
+    let error = backend_at(url).try_acquire(&claim("a")).await.unwrap_err();
+    assert_eq!((error.kind(), error.had_no_effect()), (kind, true), "{url}: {error}");
+    assert!(error.to_string().contains(message) && !format!("{error:?}").contains("s3cret"), "{url}: {error:?}");
+}
+
+fn find<'a>(findings: &'a [Finding], check: &str) -> &'a Finding {
+    findings.iter().find(|finding| finding.check == check).unwrap_or_else(|| panic!("{check}: {findings:#?}"))
+}
+
+pub(crate) async fn any_one_sentinel_is_enough_and_the_keys_are_unchanged() {
+    let primary = Redis::start().await;
+    let working = sentinel_of(&primary, "").await;
+    let paused = sentinel_of(&primary, "").await;
+    paused.stop().unwrap();
+    let closed = Port::reserve().unwrap();
+    let hosts = [paused.address(), closed.address(), working.address()].map(|it| it.to_string()).join(",");
+    let backend = backend_at(&format!("redis+sentinel://{hosts}/main/2"));
+    let direct = RedisBackend::new(primary.config().with_database(2));
+    acquires(&backend, &claim("a")).await;
+    is_refused(&direct, &claim("a")).await;
+
+    // A client that has found the primary does not depend on the sentinels.
+    working.kill().unwrap();
+    acquires(&direct, &claim("b")).await;
+    is_refused(&backend, &claim("b")).await;
+    assert_eq!(backend.list("", None).await.unwrap().items.len(), 2);
+}
+
+pub(crate) async fn a_client_recovers_when_its_sentinel_starts_and_disconnects_on_close() {
+    let primary = Redis::start().await;
+    let port = Port::reserve().unwrap();
+    let url = format!("redis+sentinel://{}/main", port.address());
+    assert_fails(&url, ErrorKind::Unavailable, &format!("sentinel at {}", port.address())).await;
+    let backend = backend_at(&url);
+    backend.inspect(&claim("a").name).await.unwrap_err();
+    let sentinel = Server::start(|_| redis_sentinel(port.clone(), primary.server.address())).await.unwrap();
+    acquires(&backend, &claim("a")).await;
+
+    let mut operator = plain(sentinel.address()).await;
+    let mut has_clients = async |count: usize| {
+        let info: String = redis::cmd("INFO").query_async(&mut operator).await.unwrap();
+        info.contains(&format!("connected_clients:{count}\r"))
+    };
+    soon(async { while !has_clients(2).await {} }).await;
+    backend.close().await;
+    soon(async { while !has_clients(1).await {} }).await;
+}
+
+pub(crate) async fn the_sentinels_have_their_own_credentials() {
+    let primary = Redis::start().await;
+    let _: () = primary.ask("ACL SETUSER app on >s3cret-app ~* &* +@all").await;
+    let _: () = primary.ask("ACL SETUSER default resetpass >s3cret-default").await;
+    let directives = "requirepass s3cret-sentinel\nsentinel auth-pass main s3cret-default\n\
+                      user watcher on >s3cret-watcher -@all +hello +sentinel\n";
+    let sentinel = sentinel_of(&primary, directives).await;
+    let file = sentinel.directory().join("password");
+    fs::write(&file, "s3cret-watcher\n").unwrap();
+    let url =
+        |password: &str, options: &str| format!("redis+sentinel://app:{password}@{}/main{options}", sentinel.address());
+
+    acquires(&backend_at(&url("s3cret-app", "?sentinel_password=s3cret-sentinel")), &claim("a")).await;
+    let options = format!("?sentinel_username=watcher&sentinel_password_file={}", file.display());
+    let restricted = backend_at(&url("s3cret-app", &options));
+    is_refused(&restricted, &claim("a")).await;
+    assert_eq!(find(&restricted.preflight(LONG).await, "events").level, Level::Warning);
+
+    // The sentinel would accept this password, if it were sent there.
+    assert_fails(&url("s3cret-sentinel", "").replace("app:", ":"), ErrorKind::Denied, "sentinel_password").await;
+    assert_fails(&url("s3cret-app", "?sentinel_password=s3cret-wrong"), ErrorKind::Denied, "sentinel at").await;
+    assert_fails(&url("s3cret-wrong", "?sentinel_password=s3cret-sentinel"), ErrorKind::Denied, "redis at").await;
+}
+
+pub(crate) async fn tls_covers_the_sentinels_and_the_primary() {
+    let files = TempDir::new().unwrap();
+    write_certificates(files.path()).unwrap();
+    let [ca, cert, key] = ["ca.pem", "cert.pem", "key.pem"].map(|name| files.path().join(name).display().to_string());
+    let [primary_port, sentinel_port] = [(); 2].map(|()| Port::reserve().unwrap());
+    let tls = |port: &Port| {
+        let port = port.number().to_string();
+        ["--tls-port", &port, "--tls-ca-cert-file", &ca, "--tls-cert-file", &cert, "--tls-key-file", &key]
+            .map(String::from)
+    };
+    let [primary, _sentinel] = Server::start_together(|[first, second]| {
+        let sentinel = redis_sentinel(second, primary_port.address()).with_args(["--tls-replication", "yes"]);
+        [redis(first).with_args(tls(&primary_port)), sentinel.with_args(tls(&sentinel_port))]
+    })
+    .await
+    .unwrap();
+    let url = format!("rediss+sentinel://{}/main?cert={cert}&key={key}", sentinel_port.address());
+    acquires(&backend_at(&format!("{url}&ca={ca}")), &claim("a")).await;
+    is_refused(&backend_at(&format!("redis://{}", primary.address())), &claim("a")).await;
+    assert_fails(&url, ErrorKind::Denied, "certificate").await;
+}
+
+pub(crate) async fn a_wrong_service_or_server_is_explained() {
+    let primary = Redis::start().await;
+    let sentinel = sentinel_of(&primary, "").await;
+    let url = format!("redis+sentinel://{}/main", sentinel.address());
+    let expected = "unknown service \"mainn\": expected one of main";
+    assert_fails(&format!("{url}n"), ErrorKind::InvalidConfig, expected).await;
+    let direct = format!("redis+sentinel://{}/main", primary.server.address());
+    assert_fails(&direct, ErrorKind::InvalidConfig, "not a sentinel").await;
+    let _: () = primary.ask(&format!("REPLICAOF 127.0.0.1 {}", Port::reserve().unwrap().number())).await;
+    assert_fails(&url, ErrorKind::Unavailable, "it is not a primary").await;
+
+    let none = RedisConfig::via_sentinel(SentinelConfig::new([("", 0); 0], "main"));
+    let error = RedisBackend::new(none.clone()).try_acquire(&claim("a")).await.unwrap_err();
+    assert_eq!(error.kind(), ErrorKind::InvalidConfig, "{error}");
+    // Redlock would otherwise ignore these settings.
+    for config in [none, primary.config().with_replicas(1)] {
+        let error = parts::Server::new(config).connection().await.unwrap_err();
+        assert!(error.to_string().contains("Redlock needs independent servers"), "{error}");
+    }
+}
+
+pub(crate) async fn a_sentinel_in_a_plain_url_gets_the_correct_url() {
+    let group = sentinel_group().await;
+    let sentinel = group.servers()[3].address();
+    for (path, options) in [("", ""), ("/2", "?replicas=1")] {
+        let findings = backend_at(&format!("redis://{sentinel}{path}{options}")).quick_preflight(LONG).await;
+        let url = find(&findings, "role").remedy.split(' ').nth(1).unwrap().to_owned();
+        assert!(url.ends_with(&format!("/main{path}")), "{url}");
+        assert!(group.servers()[3..].iter().all(|server| url.contains(&server.address().to_string())), "{url}");
+        assert_eq!(refusal(findings).unwrap().kind(), ErrorKind::InvalidConfig);
+        acquires(&backend_at(&url), &claim("a")).await;
+    }
+}
+
+pub(crate) async fn the_preflight_reports_the_topology_the_failover_time_and_the_coverage() {
+    let group = sentinel_group().await;
+    let check =
+        async |options: &str, ttl: Duration| backend_at(&format!("{}{options}", group.url())).preflight(ttl).await;
+    let findings = check("", LONG * 2).await;
+    assert!(findings.iter().all(|finding| finding.level <= Level::Note), "{findings:#?}");
+    let topology = &find(&findings, "topology").found;
+    for (server, role) in group.servers().iter().zip(["primary", "replica", "replica"]) {
+        assert!(topology.contains(&format!("{role} {}", server.address())), "{topology}");
+    }
+    assert_eq!(find(&findings, "sentinels").found, "3 responded, of 3 that monitor the service with a quorum of 2");
+    assert_eq!(find(&findings, "replicas").found, "grants are not confirmed by replicas");
+
+    let findings = check("?replicas=1&replica_timeout=2s", LONG).await;
+    assert_eq!(find(&findings, "failover").remedy, "use a TTL of at least 1005s, or lower down-after-milliseconds");
+    assert_eq!(find(&findings, "replicas").level, Level::Warning);
+
+    group.servers()[5].kill().unwrap();
+    let findings = check("?replicas=2&replica_timeout=2s", LONG * 2).await;
+    assert_eq!(find(&findings, "replicas").found, "replicas=2 covers every connected replica");
+    let sentinels = find(&findings, "sentinels");
+    assert!(sentinels.found.contains(&format!("sentinel at {}", group.servers()[5].address())), "{sentinels:?}");
+    assert_eq!(sentinels.level, Level::Warning);
+}

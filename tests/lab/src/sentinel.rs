@@ -1,0 +1,183 @@
+use std::io;
+use std::net::SocketAddr;
+use std::sync::{Mutex, PoisonError};
+use std::time::Duration;
+
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::TcpStream;
+use tokio::task::JoinSet;
+use tokio::time::sleep;
+
+use crate::{Port, Probe, REDIS, Server, ServerError, Setup, background, port_translator, redis};
+
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
+
+/// Returns the setup for a sentinel that monitors the service `main` at `primary`, with a quorum of 2.
+///
+/// Add directives with [`Setup::with_file`] and the path `sentinel.conf`. A restart resets that file.
+pub fn redis_sentinel(port: Port, primary: SocketAddr) -> Setup {
+    let config = format!(
+        "bind 127.0.0.1\nport {}\nsentinel monitor main {} {} 2\n",
+        port.number(),
+        primary.ip(),
+        primary.port()
+    );
+    Setup::new(REDIS, port)
+        .with_file("sentinel.conf", config)
+        .with_args(["sentinel.conf", "--sentinel"])
+        .with_probe(Probe::new("PING\r\n", "\r\n"))
+}
+
+/// A Redis primary with two replicas and three sentinels, which monitor the service `main`.
+///
+/// Servers 0 to 2 store data, and 0 is the first primary. Servers 3 to 5 are the sentinels. The methods that wait have
+/// no timeout.
+#[derive(Debug)]
+#[non_exhaustive]
+pub struct SentinelGroup {
+    servers: Vec<Server>,
+    translators: Mutex<JoinSet<()>>,
+}
+
+impl SentinelGroup {
+    /// Starts the servers, and waits until a failover is possible. The sentinels consider a server down after it has
+    /// been unresponsive for `down_after`. `customize` receives the setup and the index of each data server.
+    ///
+    /// # Errors
+    ///
+    /// Returns the same errors as [`Server::start`].
+    pub async fn start(down_after: Duration, customize: impl Fn(Setup, usize) -> Setup) -> Result<Self, ServerError> {
+        let data = Server::start_together(|ports: [Port; 3]| {
+            let primary = ports[0].number().to_string();
+            std::array::from_fn::<_, 3, _>(|index| {
+                let setup = redis(ports[index].clone()).with_args(["--repl-diskless-sync-delay", "0"]);
+                customize(
+                    if index == 0 { setup } else { setup.with_args(["--replicaof", "127.0.0.1", &primary]) },
+                    index,
+                )
+            })
+        });
+        let mut group = Self { servers: data.await?.into(), translators: Mutex::default() };
+        group.wait_for_replicas(0, 2).await;
+        let primary = group.servers[0].address();
+        let sentinels = Server::start_together(|ports: [Port; 3]| {
+            std::array::from_fn::<_, 3, _>(|index| {
+                redis_sentinel(ports[index].clone(), primary)
+                    .with_file("sentinel.conf", config(&ports, index, down_after))
+            })
+        });
+        group.servers.extend(sentinels.await?);
+        for sentinel in 3..6 {
+            group
+                .wait_until(sentinel, "SENTINEL REPLICAS main", |replicas| replicas.matches("\nok\r").count() == 2)
+                .await;
+        }
+        Ok(group)
+    }
+
+    /// Returns the data servers, followed by the sentinels.
+    pub fn servers(&self) -> &[Server] {
+        &self.servers
+    }
+
+    /// Returns the lock URL of the service.
+    pub fn url(&self) -> String {
+        url(self.servers[3..].iter().map(Server::address))
+    }
+
+    /// Returns the lock URL for a client that reaches the six servers only at `addresses`, such as those of relays. In
+    /// the sentinels' responses, the ports of the data servers are replaced accordingly.
+    ///
+    /// # Panics
+    ///
+    /// Panics if no port is available, or if there are fewer than six addresses.
+    pub fn url_via(&self, addresses: &[SocketAddr]) -> String {
+        let ports: Vec<_> =
+            (0..3).map(|index| (self.servers[index].address().port(), addresses[index].port())).collect();
+        let mut translators = self.translators.lock().unwrap_or_else(PoisonError::into_inner);
+        let _runtime = background::runtime().enter();
+        url(addresses[3..6].iter().map(|sentinel| {
+            let port = Port::reserve().expect("failed to reserve a port");
+            let listener = port.listen().expect("failed to listen on a reserved port");
+            translators.spawn(port_translator::serve(listener, *sentinel, ports.clone()));
+            port.address()
+        }))
+    }
+
+    /// Sends an inline command to a server, and returns the raw RESP2 response.
+    ///
+    /// # Errors
+    ///
+    /// Returns the OS error if the connection fails.
+    pub async fn command(&self, server: usize, command: &str) -> io::Result<String> {
+        let mut stream = TcpStream::connect(self.servers[server].address()).await?;
+        stream.write_all(format!("{command}\r\nPING end-of-response\r\n").as_bytes()).await?;
+        let mut response = Vec::new();
+        loop {
+            if let Some(response) = response.strip_suffix(b"$15\r\nend-of-response\r\n") {
+                return Ok(String::from_utf8_lossy(response).into_owned());
+            }
+            if stream.read_buf(&mut response).await? == 0 {
+                return Err(io::ErrorKind::UnexpectedEof.into());
+            }
+        }
+    }
+
+    /// Repeats a [command](Self::command) until its response `is_expected`.
+    pub async fn wait_until(&self, server: usize, command: &str, is_expected: impl Fn(&str) -> bool) {
+        while !self.command(server, command).await.is_ok_and(|response| is_expected(&response)) {
+            sleep(POLL_INTERVAL).await;
+        }
+    }
+
+    /// Waits until `count` replicas of the server `primary` have synchronized and acknowledged it.
+    pub async fn wait_for_replicas(&self, primary: usize, count: usize) {
+        self.wait_until(primary, "INFO replication", |info| info.matches("state=online").count() >= count).await;
+        // After a diskless synchronization, a replica receives writes only once it has sent an acknowledgement.
+        self.command(primary, "PUBLISH replication test").await.ok();
+        let is_acknowledged = |line: &&str| line.contains("state=online") && !line.contains("offset=0,");
+        self.wait_until(primary, "INFO replication", |info| info.lines().filter(is_acknowledged).count() >= count)
+            .await;
+    }
+
+    /// Starts a planned failover with `SENTINEL FAILOVER` on the first sentinel, and waits until a replica of the
+    /// server `old` has been promoted. The sentinels take up to a second longer to name it.
+    pub async fn begin_failover(&self, old: usize) {
+        self.wait_until(3, "SENTINEL FAILOVER main", |response| response.starts_with("+OK")).await;
+        for server in (0..3).filter(|server| *server != old).cycle() {
+            if self.command(server, "ROLE").await.is_ok_and(|role| role.contains("master")) {
+                return;
+            }
+            sleep(POLL_INTERVAL / 4).await;
+        }
+    }
+
+    /// Waits until the first sentinel names a primary other than the server `old`, and returns its index.
+    pub async fn wait_for_failover(&self, old: usize) -> usize {
+        loop {
+            let address = self.command(3, "SENTINEL GET-MASTER-ADDR-BY-NAME main").await.unwrap_or_default();
+            let is_named =
+                |server: &usize| address.contains(&format!("\n{}\r", self.servers[*server].address().port()));
+            if let Some(primary) = (0..3).find(is_named).filter(|primary| *primary != old) {
+                return primary;
+            }
+            sleep(POLL_INTERVAL).await;
+        }
+    }
+}
+
+/// Returns the directives of the sentinel at `ports[index]`. Listing the others saves seconds of discovery.
+fn config(ports: &[Port], index: usize, down_after: Duration) -> String {
+    let mut config = format!(
+        "sentinel myid {index:040}\nsentinel down-after-milliseconds main {}\nsentinel failover-timeout main 5000\n",
+        down_after.as_millis()
+    );
+    for (other, port) in ports.iter().enumerate().filter(|(other, _)| *other != index) {
+        config += &format!("sentinel known-sentinel main 127.0.0.1 {} {other:040}\n", port.number());
+    }
+    config
+}
+
+fn url(sentinels: impl Iterator<Item = SocketAddr>) -> String {
+    format!("redis+sentinel://{}/main", sentinels.map(|address| address.to_string()).collect::<Vec<_>>().join(","))
+}
