@@ -21,6 +21,19 @@ pub trait Servers: Debug + Send + Sync {
         self.all().iter().map(Server::address).collect()
     }
 
+    /// Returns how many servers take part in granting a lock. Defaults to all that clients connect to.
+    fn granting_servers(&self) -> usize {
+        self.addresses().len()
+    }
+
+    /// Returns a TTL that outlasts the recovery from a crash or a failover, if the usual one does not.
+    ///
+    /// Those scenarios then use it, and partition the holder. Otherwise a lost lock would go unnoticed, because the
+    /// holder's lease would end before the next grant.
+    fn recovery_ttl(&self) -> Option<Duration> {
+        None
+    }
+
     /// Returns a probe that succeeds only on the leader, or `None` if the deployment has no elected leader.
     fn leader_says(&self) -> Option<Probe> {
         None
@@ -46,6 +59,12 @@ pub trait Servers: Debug + Send + Sync {
         }
         self.kill(self.leader().await?)?;
         Ok(None)
+    }
+
+    /// Promotes another server while the leader keeps running. Returns the addresses that clients must use from now on,
+    /// if they changed.
+    async fn hand_over(&self) -> Played<Option<Vec<SocketAddr>>> {
+        Err(Trouble::NotApplicable("it has no planned failover"))
     }
 
     /// Returns the index of the leader, waiting for an election to finish. Returns 0 if the deployment has no elected

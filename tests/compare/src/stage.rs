@@ -22,6 +22,9 @@ use crate::{TTL, Trial};
 /// How often the service is asked who holds the lock.
 const LOOKS_EVERY: Duration = Duration::from_millis(50);
 
+/// The scenarios that use a deployment's [`recovery_ttl`](Servers::recovery_ttl).
+const RECOVERIES: [&str; 3] = ["S9", "S10", "S11"];
+
 /// How long the workers may take to give everything back at the end.
 const CLOSING: Duration = Duration::from_secs(5);
 
@@ -30,6 +33,7 @@ const CLOSING: Duration = Duration::from_secs(5);
 pub struct Stage {
     servers: Box<dyn Servers>,
     names: Vec<LockName>,
+    ttl: Duration,
     log: TrialLog,
     rng: Mutex<Rng>,
     resource: (Child, SocketAddr),
@@ -59,16 +63,17 @@ impl Stage {
             .collect();
         let observer = Network::new("the observer's network".to_owned(), &servers.addresses(), &log).await?;
         let locks = (trial.client)(&servers.url(&observer.addresses())).map_err(std::io::Error::other)?;
+        let ttl = servers.recovery_ttl().filter(|_| RECOVERIES.contains(&trial.scenario.id)).unwrap_or(TTL);
         log.tell(Line::Trial(Setting {
             scenario: trial.scenario.id.to_owned(),
             backend: trial.deployment.name.to_owned(),
             seed: trial.seed,
-            longest_life_ms: locks.capabilities().longest_life(TTL).as_millis().try_into().unwrap_or(u64::MAX),
+            longest_life_ms: locks.capabilities().longest_life(ttl).as_millis().try_into().unwrap_or(u64::MAX),
         }));
         let observing = tokio::spawn(observe(locks, names[0].clone(), log.clone())).abort_handle();
         let (rng, workers) = (Mutex::new(Rng::with_seed(trial.seed)), Mutex::default());
         let resource = (resource, address);
-        Ok(Self { servers, names, log, rng, resource, workers, observer, observing })
+        Ok(Self { servers, names, ttl, log, rng, resource, workers, observer, observing })
     }
 
     /// Starts `COUNT` worker processes and waits until they are ready to acquire locks.
@@ -81,7 +86,7 @@ impl Stage {
             let network = Network::new(of, &self.servers.addresses(), &self.log).await?;
             let way_to_resource = Relay::to(self.resource.1).await?;
             let (url, resource) = (self.servers.url(&network.addresses()), way_to_resource.address());
-            let part = Part::Worker { number, url, resource, ttl: TTL };
+            let part = Part::Worker { number, url, resource, ttl: self.ttl };
             let worker = Worker::new(number, &part, self.names.clone(), (network, way_to_resource), &self.log)?;
             workers.push(Arc::new(worker));
         }
@@ -92,7 +97,7 @@ impl Stage {
 
     /// Returns the TTL that workers request for their leases.
     pub fn ttl(&self) -> Duration {
-        TTL
+        self.ttl
     }
 
     /// Returns the name of the lock, or of the first lock if the scenario uses several.
@@ -111,9 +116,9 @@ impl Stage {
         sleep(longest.mul_f64(part)).await;
     }
 
-    /// Returns the number of servers that clients connect to.
+    /// Returns the number of servers that take part in granting a lock.
     pub fn server_count(&self) -> usize {
-        self.servers.addresses().len()
+        self.servers.granting_servers()
     }
 
     /// Returns the index of the leader, or 0 if the deployment has no elected leader.
@@ -159,6 +164,21 @@ impl Stage {
         }
         self.log.fault("the leader", "fails over to another server");
         Ok(())
+    }
+
+    /// Promotes another server while the leader keeps running. If the address changes, redirects only `follower`.
+    pub async fn hands_over(&self, follower: &Worker) -> Played {
+        if let Some(elsewhere) = self.servers.hand_over().await? {
+            follower.network().leads_to(&elsewhere);
+            self.observer.leads_to(&elsewhere);
+        }
+        self.log.fault("the leader", "fails over to another server");
+        Ok(())
+    }
+
+    /// Partitions `holder` if the deployment has a [`recovery_ttl`](Servers::recovery_ttl).
+    pub fn partitions_during_recovery(&self, holder: &Worker) -> Played {
+        self.servers.recovery_ttl().map_or(Ok(()), |_| holder.network().breaks())
     }
 
     /// Lets everybody give back what they have, and returns everything that has happened.

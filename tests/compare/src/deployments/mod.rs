@@ -12,6 +12,7 @@ mod redis_counter;
 mod redis_replica;
 mod redlock;
 mod redlock_classic;
+mod sentinel;
 mod zookeeper;
 
 /// All deployments, in the order of the matrix columns.
@@ -21,6 +22,9 @@ pub const DEPLOYMENTS: &[Deployment] = &[
     file::DEPLOYMENT,
     redis::DEPLOYMENT,
     redis_replica::DEPLOYMENT,
+    sentinel::UNCONFIRMED,
+    sentinel::ONE_REPLICA,
+    sentinel::BOTH_REPLICAS,
     redlock::DEPLOYMENT,
     etcd::DEPLOYMENT,
     zookeeper::DEPLOYMENT,

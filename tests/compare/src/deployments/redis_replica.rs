@@ -65,6 +65,10 @@ impl Servers for Replicated {
 
     async fn fail_over(&self) -> Played<Option<Vec<SocketAddr>>> {
         self.kill(0)?;
+        self.hand_over().await
+    }
+
+    async fn hand_over(&self) -> Played<Option<Vec<SocketAddr>>> {
         let replica = self.servers[1].address();
         let mut connection =
             redis::Client::open(format!("redis://{replica}"))?.get_multiplexed_async_connection().await?;

@@ -17,6 +17,7 @@ async fn play(s: &Stage) -> Played {
     let between = hang_on_one_server(s, &holder, &next).await?;
     holder.acquires().await?;
     holder.reads().await?;
+    s.partitions_during_recovery(&holder)?;
     s.kills_server(between)?;
     s.restarts_servers(&[between]).await?;
 

@@ -1,4 +1,4 @@
-use super::{Scenario, another_one_asks};
+use super::{Scenario, acquires_if_confirmed, another_one_asks};
 use crate::stage::Stage;
 use crate::trouble::Played;
 
@@ -15,8 +15,9 @@ pub(super) const SCENARIO: Scenario = Scenario {
 async fn play(s: &Stage) -> Played {
     let [holder, next] = s.workers().await?;
     s.stops_replication().await?;
-    holder.acquires().await?;
+    acquires_if_confirmed(s, &holder).await?;
     holder.reads().await?;
+    s.partitions_during_recovery(&holder)?;
     s.fails_over().await?;
 
     another_one_asks(s, &holder, &next).await

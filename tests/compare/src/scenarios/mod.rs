@@ -18,6 +18,7 @@ mod outage;
 mod overtaken;
 mod pause;
 mod pause_while_asking;
+mod planned_failover;
 mod read_then_write;
 
 /// All scenarios, in the order of the matrix rows.
@@ -32,6 +33,7 @@ pub const SCENARIOS: &[Scenario] = &[
     overtaken::SCENARIO,
     crash::SCENARIO,
     failover::SCENARIO,
+    planned_failover::SCENARIO,
     clock::SCENARIO,
     outage::SCENARIO,
     read_then_write::SCENARIO,
@@ -78,6 +80,11 @@ async fn hang_on_one_server(s: &Stage, holder: &Worker, next: &Worker) -> Played
     holder.acquires().await?;
     holder.releases().await?;
     Ok(between)
+}
+
+/// Requests the lock, and continues without it if the service cannot confirm a grant.
+async fn acquires_if_confirmed(s: &Stage, worker: &Worker) -> Played {
+    worker.begins_to_acquire().await?.is_done_within(s.ttl() / 2).await.map(drop)
 }
 
 /// Another worker asks for the lock, and both work for as long as they believe that they hold it.
