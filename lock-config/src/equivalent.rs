@@ -26,6 +26,11 @@ const REDIS_OPTIONS: [&str; 8] = [
 
 /// Appends the equivalent of `text` to the error that refuses it, if `text` has a known form.
 pub(crate) fn with_equivalent(error: Error, text: &str) -> Error {
+    // The forms of Lettuce and Celery do not parse, and the latter has no service name.
+    if ["redis-sentinel://", "rediss-sentinel://", "sentinel://"].iter().any(|form| text.trim().starts_with(form)) {
+        let url = "redis+sentinel://[:PASSWORD@]HOST:PORT,HOST:PORT/SERVICE[/DATABASE]";
+        return Error::new(error.kind(), format!("{error}; for Redis Sentinel, write {url}"));
+    }
     let urls = ConnectionString::parse(text.trim()).and_then(|parsed| parsed.urls());
     let Some(urls) = urls.filter(|urls| urls.len() <= URL_LIMIT) else { return error };
     Error::new(error.kind(), format!("{error}; the equivalent URL is {urls}"))
@@ -118,7 +123,13 @@ impl ConnectionString {
             }
             self.scheme.as_mut()?.push_str("+sentinel");
             self.default_port = None;
-            self.path = format!("/{service}{}", self.path);
+            // StackExchange.Redis sends the same credentials to the sentinels.
+            let options = match self.userinfo {
+                PASSWORD => "?sentinel_password=PASSWORD",
+                USER_AND_PASSWORD => "?sentinel_username=USER&sentinel_password=PASSWORD",
+                _ => "",
+            };
+            self.path = format!("/{service}{}{options}", self.path);
         }
         Some(())
     }

@@ -44,8 +44,8 @@ pub struct Connection {
     server_run: OnceCell<ServerRun>,
     /// When the server's settings were last read, and whether they were safe for locks.
     pub(crate) settings: Mutex<Option<(Instant, Result<()>)>>,
-    /// With `replicas`, the connection for grants and extensions. Both are replaced together, so that they never lead to
-    /// different servers after a failover behind one host name.
+    /// With `replicas`, the connection for grants and extensions. Both are replaced together, so that neither stays on
+    /// a demoted server after a failover behind one host name.
     pub(crate) for_grants: Option<Arc<Self>>,
     /// Shared by the scripts that need confirmation, and exclusive to `WAIT`.
     pub(crate) turns: tokio::sync::RwLock<()>,

@@ -90,6 +90,9 @@ impl<'a> ErrorResponse<'a> {
             // Only the start of a message identifies it: a proxy's own error can contain the same words.
             "ERR" if self.starts_with(&["max number of clients"]) => TRANSIENT,
             "ERR" if self.starts_with(&["the user executing the script", "acl failure"]) => PERMISSION,
+            "ERR" if self.starts_with(&["unknown command eval", "unknown command scan"]) => {
+                (ErrorKind::Unsupported, "; if the server is a sentinel, use redis+sentinel://host/SERVICE")
+            }
             "ERR" if self.starts_with(&["unknown command", "unknown redis command"]) => (ErrorKind::Unsupported, ""),
             "ERR" if self.starts_with(&["protocol error:"]) => (ErrorKind::Unexpected, ""),
             _ => return None,

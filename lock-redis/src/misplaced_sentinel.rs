@@ -3,7 +3,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 
 use lock_core::internal::{URL_LIMIT, truncate};
-use lock_core::{Address, Error, ErrorKind, Finding};
+use lock_core::{Address, Error, ErrorKind, Finding, Password};
 
 use crate::config::{Endpoint, RedisConfig};
 use crate::connection::Connection;
@@ -26,7 +26,7 @@ pub(crate) async fn check(server: &Server) -> Option<Finding> {
         [service] => (service.as_str(), peers(&connection, service).await, String::new()),
         several => ("SERVICE", Vec::new(), format!("; SERVICE is one of {}", several.join(", "))),
     };
-    let remedy = format!("use {} with the same options{choices}", url(config, &peers, service));
+    let remedy = format!("use {} and keep the other options{choices}", url(config, &peers, service));
     let error = Error::new(ErrorKind::InvalidConfig, "the server is a sentinel, which stores no locks");
     Some(Finding::refused("role", error, truncate(&remedy, URL_LIMIT)))
 }
@@ -40,11 +40,17 @@ async fn peers(connection: &Arc<Connection>, service: &str) -> Vec<Address> {
 
 fn url(config: &RedisConfig, peers: &[Address], service: &str) -> String {
     let scheme = if config.tls().is_some() { "rediss+sentinel" } else { "redis+sentinel" };
-    let userinfo = match (&config.user, &config.password) {
-        (Some(_), Some(lock_core::Password::Given(_))) => "USER:PASSWORD@",
-        (None, Some(lock_core::Password::Given(_))) => ":PASSWORD@",
-        (Some(_), _) => "USER@",
-        (None, _) => "",
+    // These credentials have worked on the sentinel, which may or may not require them.
+    let has_user = config.user.is_some();
+    let (userinfo, options) = match &config.password {
+        Some(Password::Given(_)) if has_user => {
+            ("USER:PASSWORD@", "?sentinel_username=USER&sentinel_password=PASSWORD")
+        }
+        Some(Password::Given(_)) => (":PASSWORD@", "?sentinel_password=PASSWORD"),
+        Some(Password::InFile(_)) if has_user => ("USER@", "?sentinel_username=USER&sentinel_password_file=FILE"),
+        Some(Password::InFile(_)) => ("", "?sentinel_password_file=FILE"),
+        _ if has_user => ("USER@", "?sentinel_username=USER"),
+        _ => ("", ""),
     };
     let first = match &config.endpoint {
         Endpoint::Tcp { server, .. } => server.to_string(),
@@ -52,5 +58,5 @@ fn url(config: &RedisConfig, peers: &[Address], service: &str) -> String {
     };
     let hosts = [first].into_iter().chain(peers.iter().map(ToString::to_string)).collect::<Vec<_>>().join(",");
     let database = if config.database == 0 { String::new() } else { format!("/{}", config.database) };
-    format!("{scheme}://{userinfo}{hosts}/{service}{database}")
+    format!("{scheme}://{userinfo}{hosts}/{service}{database}{options}")
 }

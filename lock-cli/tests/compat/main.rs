@@ -58,7 +58,8 @@ fn main() -> ExitCode {
         ],
     );
     let restored = needing(None, tests![backends_report_ceiling_beside_ttl_per], []);
-    run_tests_with([interface, restored, on_backends!(File, Redis, Redlock, Etcd, ZooKeeper)].concat())
+    let sentinel = needing(Some(REDIS), [], calls![mixed::hand_over_with_sentinel(Kind::Redis, Released("064b90e"))]);
+    run_tests_with([interface, restored, sentinel, on_backends!(File, Redis, Redlock, Etcd, ZooKeeper)].concat())
 }
 
 async fn backends_report_ceiling_beside_ttl_per() {

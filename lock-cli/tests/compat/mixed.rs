@@ -1,5 +1,8 @@
 //! A released lockctl and the current one share a service.
 use std::fs;
+use std::time::Duration;
+
+use lock_lab::SentinelGroup;
 
 use crate::deployment::{Deployment, Kind};
 use crate::job::{Job, assert_holders};
@@ -16,8 +19,19 @@ async fn start(kind: Kind, release: Version) -> (Deployment, Locks, Locks) {
 /// Each version excludes the other, which then acquires the lock with a higher token.
 pub(crate) async fn hand_over(kind: Kind, release: Version) {
     let (_deployment, old, new) = start(kind, release).await;
-    let mut holder = Job::start(&old, "a").await;
-    for waiter in [&new, &old, &new] {
+    hand_over_between(&old, &new).await;
+}
+
+/// The release connects to the primary, and the current version through the sentinels.
+pub(crate) async fn hand_over_with_sentinel(kind: Kind, release: Version) {
+    let group = SentinelGroup::start(Duration::from_secs(600), |setup, _| setup).await.unwrap();
+    let old = Locks::at(format!("{}://{}", kind.scheme(), group.servers()[0].address())).by(release.binary());
+    hand_over_between(&old, &Locks::at(format!("{}?replicas=1", group.url()))).await;
+}
+
+async fn hand_over_between(old: &Locks, new: &Locks) {
+    let mut holder = Job::start(old, "a").await;
+    for waiter in [new, old, new] {
         let token = holder.token;
         let release = async {
             let refused = done(&mut waiter.run("a", &["-n"], "echo ran")).await;

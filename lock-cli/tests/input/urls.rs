@@ -113,10 +113,14 @@ pub(crate) async fn other_connection_strings_get_an_equivalent_url() {
         ("etcd://me:x@a,etcd://me:x@b", "etcd://USER:PASSWORD@a,b"),
         ("a,password=x=,ssl=True,abortConnect=False", "rediss://:PASSWORD@a:6380"),
         ("redis://a,user=me,password=x,defaultDatabase=2", "redis://USER:PASSWORD@a/2"),
-        ("a,b:7,serviceName=main,ssl=true,password=x,defaultDatabase=2", "rediss+sentinel://:PASSWORD@a,b:7/main/2"),
+        ("a,b:7,serviceName=main,ssl=true,defaultDatabase=2", "rediss+sentinel://a,b:7/main/2"),
+        ("a,serviceName=main,password=x", "redis+sentinel://:PASSWORD@a/main?sentinel_password=PASSWORD"),
         ("a:6379,b:6379,ssl=false", "redis://a:6379 (name only the primary; independent servers use redlock://)"),
     ] {
         shell.acquire(pasted, 78, &format!("the equivalent URL is {equivalent}\n")).await;
+    }
+    for pasted in ["redis-sentinel://x@a,b/0#main", "sentinel://:x@a;sentinel://:x@b", "sentinel://a"] {
+        shell.acquire(pasted, 78, "for Redis Sentinel, write redis+sentinel://").await;
     }
     for pasted in [
         "localhost",

@@ -1,4 +1,5 @@
 //! The preflight checks of the sentinels and of the topology that they report.
+use std::str::FromStr;
 use std::time::Duration;
 
 use futures_util::future::join_all;
@@ -11,11 +12,15 @@ use super::client::{Fields, Sentinel, View};
 /// of their 1 s periods.
 const ELECTION: Duration = Duration::from_secs(3);
 
+/// How long a replica may need before it confirms writes of the new primary. A full resynchronization starts only after
+/// `repl-diskless-sync-delay`, which is 5 s by default.
+const RESYNCHRONIZATION: Duration = Duration::from_secs(6);
+
 /// The percentage of its TTL that a lease has left, at least, when an extension is due.
 const REMAINING_PERCENT: u32 = 60;
 
 /// Returns no findings if no sentinel responds within `limit`. The connection's finding reports that.
-pub(super) async fn findings(sentinels: &[Sentinel], ttl: Duration, limit: Duration) -> Vec<Finding> {
+pub(super) async fn findings(sentinels: &[Sentinel], ttl: Duration, replicas: u32, limit: Duration) -> Vec<Finding> {
     let view = async |sentinel: &Sentinel| {
         let unresponsive = || Error::new(ErrorKind::Unavailable, format!("no response within {limit:?}"));
         timeout(limit, sentinel.view()).await.map_err(|_| unresponsive().in_context(sentinel.address()))?
@@ -34,7 +39,7 @@ pub(super) async fn findings(sentinels: &[Sentinel], ttl: Duration, limit: Durat
     }
     let down_after = views.iter().filter_map(|(_, view)| number(&view.service, "down-after-milliseconds")).max();
     let mut findings =
-        vec![agreement(views.len(), &problems, &newest.service), topology(newest), failover(down_after, ttl)];
+        vec![agreement(views.len(), &problems, newest), topology(newest), failover(down_after, ttl, replicas, newest)];
     if views.iter().any(|(_, view)| !view.can_subscribe) {
         findings.push(Finding::warning(
             "events",
@@ -46,18 +51,22 @@ pub(super) async fn findings(sentinels: &[Sentinel], ttl: Duration, limit: Durat
     findings
 }
 
-fn agreement(responding: usize, problems: &[String], service: &Fields) -> Finding {
-    let known = number(service, "num-other-sentinels").unwrap_or(0) + 1;
-    let quorum = number(service, "quorum").unwrap_or(1);
+fn agreement(responding: usize, problems: &[String], view: &View) -> Finding {
+    let known = number(&view.service, "num-other-sentinels").unwrap_or(0_usize) + 1;
+    let quorum: usize = number(&view.service, "quorum").unwrap_or(1);
+    let down = view.peers.iter().flatten().filter(|peer| is_down(peer)).count();
     let found = format!("{responding} responded, of {known} that monitor the service with a quorum of {quorum}");
-    if !problems.is_empty() {
+    // The leader of a failover needs the votes of both a majority and the quorum.
+    if known.saturating_sub(down) < quorum.max(known / 2 + 1) {
+        let found =
+            [format!("{found}; {down} are down")].iter().chain(problems).cloned().collect::<Vec<_>>().join("; ");
+        Finding::warning("sentinels", found, "there is no automatic failover", "restore or add sentinels")
+    } else if problems.is_empty() {
+        Finding::good("sentinels", found)
+    } else {
         let found = format!("{found}; {}", problems.join("; "));
         let consequence = "a failover needs a majority of the sentinels, and a client needs one that is up to date";
         Finding::warning("sentinels", found, consequence, "fix these sentinels, or their addresses")
-    } else if known < quorum {
-        Finding::warning("sentinels", found, "there is no automatic failover", "add sentinels, or lower the quorum")
-    } else {
-        Finding::good("sentinels", found)
     }
 }
 
@@ -70,30 +79,43 @@ enum ReplicaState {
 }
 
 fn topology(view: &View) -> Finding {
-    let primary = format!("primary {}", view.primary.address);
+    let mut found = format!("primary {}", view.primary.address);
+    if is_down(&view.service) {
+        let remedy = "check the primary, and the sentinels' auth-user and auth-pass";
+        return Finding::warning("topology", found + " (down)", "the sentinels cannot monitor the primary", remedy);
+    }
     let replicas = match &view.replicas {
         Ok(replicas) => replicas,
         Err(error) => {
-            let found = format!("{primary}; the replicas were not checked: {error}");
+            let found = format!("{found}; the replicas were not checked: {error}");
             return Finding::note("topology", found, "there may be no replica to promote");
         }
     };
-    let found = [primary].into_iter().chain(replicas.iter().map(describe)).collect::<Vec<_>>().join(", ");
+    found.extend(replicas.iter().map(|replica| format!(", {}", describe(replica))));
+    // Those with `replica-announced no` are not listed, and can still be promoted.
+    let unlisted = number(&view.service, "num-slaves").unwrap_or(0_usize).saturating_sub(replicas.len());
+    if unlisted > 0 {
+        found += &format!(", {unlisted} unannounced");
+    }
     let has = |wanted| replicas.iter().any(|replica| state(replica) == wanted);
-    if has(ReplicaState::Disconnected) {
-        let consequence = "a disconnected replica may be promoted without the latest grants";
-        Finding::warning("topology", found, consequence, "restore its replication, or set its replica-priority to 0")
-    } else if has(ReplicaState::Ready) {
+    if has(ReplicaState::Disconnected) || has(ReplicaState::Down) {
+        let consequence = "a replica that is not replicating may be promoted without the latest grants";
+        Finding::warning("topology", found, consequence, "restore it, or run SENTINEL RESET if it was removed")
+    } else if has(ReplicaState::Ready) || unlisted > 0 {
         Finding::good("topology", found)
     } else {
         Finding::warning("topology", found, "no replica can be promoted, so there is no failover", "add a replica")
     }
 }
 
+fn is_down(instance: &Fields) -> bool {
+    text(instance, "flags").split(',').any(|flag| matches!(flag, "s_down" | "disconnected"))
+}
+
 fn state(replica: &Fields) -> ReplicaState {
-    if text(replica, "flags").split(',').any(|flag| matches!(flag, "s_down" | "disconnected")) {
+    if is_down(replica) {
         ReplicaState::Down
-    } else if number(replica, "slave-priority").or_else(|| number(replica, "replica-priority")) == Some(0) {
+    } else if ["slave-priority", "replica-priority"].iter().any(|name| text(replica, name) == "0") {
         ReplicaState::NeverPromoted
     } else if text(replica, "master-link-status") == "ok" {
         ReplicaState::Ready
@@ -103,7 +125,7 @@ fn state(replica: &Fields) -> ReplicaState {
 }
 
 fn describe(replica: &Fields) -> String {
-    let address = Address::from((text(replica, "ip"), text(replica, "port").parse().unwrap_or(0)));
+    let address = Address::from((text(replica, "ip"), number(replica, "port").unwrap_or(0)));
     let remark = match state(replica) {
         ReplicaState::Ready => "",
         ReplicaState::Down => " (down)",
@@ -113,27 +135,33 @@ fn describe(replica: &Fields) -> String {
     format!("replica {address}{remark}")
 }
 
-fn failover(down_after_ms: Option<u32>, ttl: Duration) -> Finding {
+/// `required` is the number of replicas that have to confirm an extension.
+fn failover(down_after_ms: Option<u32>, ttl: Duration, required: u32, view: &View) -> Finding {
     let consequence = "a holder may lose its lock when the primary fails";
     let Some(down_after_ms) = down_after_ms else {
         return Finding::note("failover", "not checked: the sentinels omit down-after-milliseconds", consequence);
     };
-    let duration = Duration::from_millis(down_after_ms.into()) + ELECTION;
+    let resynchronization = if required > 0 { RESYNCHRONIZATION } else { Duration::ZERO };
+    let duration = Duration::from_millis(down_after_ms.into()) + ELECTION + resynchronization;
     let needed = Duration::from_secs((duration * 100 / REMAINING_PERCENT).as_secs_f64().ceil() as u64);
-    let found = format!("takes about {duration:?} (down-after-milliseconds is {down_after_ms})");
-    if ttl >= needed {
-        return Finding::good("failover", format!("{found}, which fits in the TTL of {ttl:?}"));
+    let found = format!("takes up to about {duration:?} (down-after-milliseconds is {down_after_ms})");
+    if ttl < needed {
+        let found = format!("{found}, which is too long for the TTL of {ttl:?}");
+        let remedy = format!("use a TTL of at least {needed:?}, or lower down-after-milliseconds");
+        Finding::warning("failover", found, consequence, remedy)
+    } else if required > 0 && number(&view.service, "num-slaves").is_some_and(|replicas: u32| replicas <= required) {
+        let found = format!("{found}, and leaves too few replicas for replicas={required}");
+        Finding::note("failover", found, "holders lose their locks unless the old primary rejoins within the TTL")
+    } else {
+        Finding::good("failover", format!("{found}, which fits in the TTL of {ttl:?}"))
     }
-    let found = format!("{found}, which is too long for the TTL of {ttl:?}");
-    let remedy = format!("use a TTL of at least {needed:?}, or lower down-after-milliseconds");
-    Finding::warning("failover", found, consequence, remedy)
 }
 
 fn text<'a>(fields: &'a Fields, name: &str) -> &'a str {
     fields.get(name).map_or("", String::as_str)
 }
 
-fn number(fields: &Fields, name: &str) -> Option<u32> {
+fn number<T: FromStr>(fields: &Fields, name: &str) -> Option<T> {
     text(fields, name).parse().ok()
 }
 
@@ -148,34 +176,52 @@ mod tests {
         text.split(' ').filter_map(|pair| pair.split_once('=')).map(|(a, b)| (a.into(), b.into())).collect()
     }
 
-    #[test]
-    fn a_failover_has_to_fit_in_what_is_left_of_the_ttl() {
-        let finding = failover(Some(30_000), Duration::from_secs(54));
-        assert_eq!(finding.level, Level::Warning);
-        assert!(finding.remedy.starts_with("use a TTL of at least 55s"), "{finding:?}");
-        assert_eq!(failover(Some(30_000), Duration::from_secs(55)).level, Level::Good);
-        assert_eq!(failover(None, Duration::MAX).level, Level::Note);
+    /// `others` are both the replicas and the other sentinels.
+    fn view(service: &str, others: &[&str]) -> View {
+        let listed = || Ok(others.iter().copied().map(fields).collect());
+        let primary = Primary { address: ("a", 1).into(), epoch: 0 };
+        View { primary, service: fields(service), replicas: listed(), peers: listed(), can_subscribe: true }
     }
 
     #[test]
-    fn the_topology_needs_a_promotable_replica_and_no_disconnected_one() {
-        let ready = "master-link-status=ok slave-priority=100";
-        for (replicas, level) in [
-            (&[ready, "flags=s_down,slave", "slave-priority=0"][..], Level::Good),
-            (&[ready, "master-link-status=err"], Level::Warning),
-            (&["master-link-status=ok slave-priority=0", "master-link-status=ok flags=s_down"], Level::Warning),
-            (&[], Level::Warning),
+    fn a_failover_has_to_fit_in_what_is_left_of_the_ttl() {
+        let view = view("num-slaves=2", &[]);
+        for (ttl, required, level) in [
+            (54, 0, Level::Warning),
+            (55, 0, Level::Good),
+            (64, 1, Level::Warning),
+            (65, 1, Level::Good),
+            (65, 2, Level::Note),
         ] {
-            let primary = Primary { address: ("a", 1).into(), epoch: 0 };
-            let listed = Ok(replicas.iter().copied().map(fields).collect());
-            let view = View { primary, service: Fields::new(), replicas: listed, can_subscribe: true };
-            assert_eq!(topology(&view).level, level, "{replicas:?}");
+            assert_eq!(failover(Some(30_000), Duration::from_secs(ttl), required, &view).level, level, "{ttl}");
+        }
+        assert_eq!(failover(None, Duration::MAX, 0, &view).level, Level::Note);
+    }
+
+    #[test]
+    fn the_topology_needs_a_promotable_replica_and_no_lagging_one() {
+        let ready = "master-link-status=ok slave-priority=100";
+        for (service, replicas, level) in [
+            ("", &[ready, "slave-priority=0"][..], Level::Good),
+            ("num-slaves=1", &[], Level::Good),
+            ("flags=s_down,master", &[ready], Level::Warning),
+            ("", &[ready, "master-link-status=err"], Level::Warning),
+            ("", &[ready, "master-link-status=ok flags=s_down,slave"], Level::Warning),
+            ("", &["master-link-status=ok slave-priority=0"], Level::Warning),
+            ("", &[], Level::Warning),
+        ] {
+            assert_eq!(topology(&view(service, replicas)).level, level, "{service} {replicas:?}");
         }
     }
 
     #[test]
-    fn too_few_sentinels_for_the_quorum_are_a_warning() {
-        assert_eq!(agreement(1, &[], &fields("num-other-sentinels=0 quorum=2")).level, Level::Warning);
-        assert_eq!(agreement(1, &[], &fields("num-other-sentinels=1 quorum=2")).level, Level::Good);
+    fn a_failover_needs_a_majority_and_the_quorum_of_the_sentinels() {
+        for (service, peers, level) in [
+            ("num-other-sentinels=0 quorum=2", &[][..], Level::Warning),
+            ("num-other-sentinels=2 quorum=2", &["flags=s_down", ""], Level::Good),
+            ("num-other-sentinels=2 quorum=1", &["flags=s_down", "flags=sentinel,disconnected"], Level::Warning),
+        ] {
+            assert_eq!(agreement(1, &[], &view(service, peers)).level, level, "{service}");
+        }
     }
 }

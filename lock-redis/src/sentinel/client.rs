@@ -45,6 +45,7 @@ pub(super) struct View {
     pub(super) primary: Primary,
     pub(super) service: Fields,
     pub(super) replicas: Result<Vec<Fields>>,
+    pub(super) peers: Result<Vec<Fields>>,
     pub(super) can_subscribe: bool,
 }
 
@@ -93,10 +94,14 @@ impl Sentinel {
 
     pub(super) async fn view(&self) -> Result<View> {
         let connection = self.server.connection().await?;
-        let (found, replicas, subscriptions) =
-            tokio::join!(self.primary(&connection), self.query(&connection, "REPLICAS"), subscribe(&connection));
+        let (found, replicas, peers, subscriptions) = tokio::join!(
+            self.primary(&connection),
+            self.query(&connection, "REPLICAS"),
+            self.query(&connection, "SENTINELS"),
+            subscribe(&connection)
+        );
         let (primary, service) = found?;
-        Ok(View { primary, service, replicas, can_subscribe: subscriptions.iter().all(Option::is_some) })
+        Ok(View { primary, service, replicas, peers, can_subscribe: subscriptions.iter().all(Option::is_some) })
     }
 
     async fn primary(&self, connection: &Arc<Connection>) -> Result<(Primary, Fields)> {

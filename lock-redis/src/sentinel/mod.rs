@@ -1,7 +1,7 @@
 //! Follows the primary of a service that Redis Sentinel monitors.
 //!
 //! The old primary cannot be relied on to report a failover: after `SENTINEL FAILOVER` it calls itself the primary and
-//! accepts writes for about 10 s. So a task stays connected to every sentinel, and replaces the server on their word.
+//! accepts writes for about 10 s. So a task stays connected to every sentinel, and switches when they name another.
 mod checks;
 mod choice;
 mod client;
@@ -58,7 +58,7 @@ impl Sentinels {
     }
 
     pub(crate) async fn check(&self, ttl: Duration) -> Vec<Finding> {
-        checks::findings(&self.sentinels, ttl, self.dialer.timeouts.request() / 2).await
+        checks::findings(&self.sentinels, ttl, self.dialer.config.replicas, self.dialer.timeouts.request() / 2).await
     }
 
     pub(crate) fn needs_connection(&self) -> bool {

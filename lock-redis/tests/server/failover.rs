@@ -16,8 +16,8 @@ async fn a_replicated_lock_survives(fail_over: impl AsyncFnOnce(&SentinelGroup) 
     let group = sentinel_group().await;
     let url = format!("{}?replicas=1", group.url());
     let guard = soon(client(&url).lock("a").ttl(LONG).acquire()).await.unwrap();
-    // A planned failover may promote the replica that has not confirmed it.
     for replica in [1, 2] {
+        // A planned failover may promote the replica that has not confirmed it.
         soon(group.wait_until(replica, "EXISTS lock:a", |exists| exists == ":1\r\n")).await;
     }
     let waiter = tokio::spawn(client(&url).lock("a").ttl(LONG).acquire());

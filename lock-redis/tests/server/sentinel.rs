@@ -6,6 +6,7 @@ use lock_core::{Backend, ErrorKind, Finding, Level};
 use lock_lab::{Port, Server, redis, redis_sentinel, refusal, soon, write_certificates};
 use lock_redis::{RedisBackend, RedisConfig, SentinelConfig, parts};
 use tempfile::TempDir;
+use tokio::time::sleep;
 
 use crate::support::{LONG, Redis, acquires, backend_at, claim, is_refused, plain, sentinel_group};
 
@@ -81,6 +82,10 @@ pub(crate) async fn the_sentinels_have_their_own_credentials() {
     is_refused(&restricted, &claim("a")).await;
     assert_eq!(find(&restricted.preflight(LONG).await, "events").level, Level::Warning);
 
+    let misplaced = backend_at(&format!("redis://:s3cret-sentinel@{}", sentinel.address())).preflight(LONG).await;
+    let advice = format!("use redis+sentinel://:PASSWORD@{}/main?sentinel_password=PASSWORD ", sentinel.address());
+    assert!(find(&misplaced, "role").remedy.starts_with(&advice), "{misplaced:?}");
+
     // The sentinel would accept this password, if it were sent there.
     assert_fails(&url("s3cret-sentinel", "").replace("app:", ":"), ErrorKind::Denied, "sentinel_password").await;
     assert_fails(&url("s3cret-app", "?sentinel_password=s3cret-wrong"), ErrorKind::Denied, "sentinel at").await;
@@ -109,15 +114,38 @@ pub(crate) async fn tls_covers_the_sentinels_and_the_primary() {
     assert_fails(&url, ErrorKind::Denied, "certificate").await;
 }
 
+pub(crate) async fn a_client_follows_a_sentinel_that_starts_over_at_epoch_0() {
+    let old = Redis::start().await;
+    let new = Redis::start().await;
+    let sentinel = sentinel_of(&old, "sentinel current-epoch 5\nsentinel config-epoch main 5\n").await;
+    let closed = Port::reserve().unwrap();
+    let backend = backend_at(&format!("redis+sentinel://{},{}/main", sentinel.address(), closed.address()));
+    acquires(&backend, &claim("a")).await;
+    let mut reconfigure = redis::pipe();
+    reconfigure.cmd("SENTINEL").arg(&["REMOVE", "main"]);
+    reconfigure.cmd("SENTINEL").arg(&["MONITOR", "main", "127.0.0.1"]).arg(new.server.address().port()).arg(1);
+    reconfigure.exec_async(&mut plain(sentinel.address()).await).await.unwrap();
+    soon(async {
+        while !matches!(backend.inspect(&claim("a").name).await, Ok(None)) {
+            sleep(Duration::from_millis(20)).await;
+        }
+    })
+    .await;
+    acquires(&backend, &claim("b")).await;
+    assert!(new.ask::<bool>("EXISTS lock:b").await);
+}
+
 pub(crate) async fn a_wrong_service_or_server_is_explained() {
     let primary = Redis::start().await;
     let sentinel = sentinel_of(&primary, "").await;
     let url = format!("redis+sentinel://{}/main", sentinel.address());
     let expected = "unknown service \"mainn\": expected one of main";
     assert_fails(&format!("{url}n"), ErrorKind::InvalidConfig, expected).await;
+    assert_fails(&format!("redis://{}", sentinel.address()), ErrorKind::Unsupported, "use redis+sentinel://").await;
     let direct = format!("redis+sentinel://{}/main", primary.server.address());
     assert_fails(&direct, ErrorKind::InvalidConfig, "not a sentinel").await;
-    let _: () = primary.ask(&format!("REPLICAOF 127.0.0.1 {}", Port::reserve().unwrap().number())).await;
+    let closed = Port::reserve().unwrap();
+    let _: () = primary.ask(&format!("REPLICAOF 127.0.0.1 {}", closed.number())).await;
     assert_fails(&url, ErrorKind::Unavailable, "it is not a primary").await;
 
     let none = RedisConfig::via_sentinel(SentinelConfig::new([("", 0); 0], "main"));
@@ -157,7 +185,7 @@ pub(crate) async fn the_preflight_reports_the_topology_the_failover_time_and_the
     assert_eq!(find(&findings, "replicas").found, "grants are not confirmed by replicas");
 
     let findings = check("?replicas=1&replica_timeout=2s", LONG).await;
-    assert_eq!(find(&findings, "failover").remedy, "use a TTL of at least 1005s, or lower down-after-milliseconds");
+    assert_eq!(find(&findings, "failover").remedy, "use a TTL of at least 1015s, or lower down-after-milliseconds");
     assert_eq!(find(&findings, "replicas").level, Level::Warning);
 
     group.servers()[5].kill().unwrap();

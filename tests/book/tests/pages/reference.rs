@@ -43,7 +43,11 @@ fn options_of(scheme: &Scheme) -> Names {
     let schemes = Schemes::builtin();
     let mut options = Names::new();
     for name in names_of(scheme) {
-        let rest = if name.ends_with("+unix") { ":///socket" } else { &scheme.example()[scheme.name().len()..] };
+        let rest = match name.split_once('+') {
+            Some((_, "unix")) => ":///socket",
+            Some((_, "sentinel")) => "://host/service",
+            _ => &scheme.example()[scheme.name().len()..],
+        };
         options.extend(expected_by(&schemes, json!(format!("{name}{rest}?unknown=1"))));
     }
     options
@@ -126,4 +130,6 @@ pub(crate) async fn the_documented_guarantees_are_the_declared_ones() {
         let row = [name, scope, restart, order, &wait];
         assert!(rows.iter().any(|documented| documented[..row.len()] == row), "concepts.md lacks {row:?}");
     }
+    let replicated = Schemes::builtin().builder("redis://host?replicas=1").unwrap().capabilities().assumption;
+    assert!(read("docs/redis-sentinel.md").replace('\n', " ").contains(replicated), "{replicated}");
 }

@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 use std::path::Path;
 use std::time::Duration;
 
-use lock_lab::{Port, Server, Setup, etcd, redis, write_certificates, zookeeper};
+use lock_lab::{Port, SentinelGroup, Server, Setup, etcd, redis, write_certificates, zookeeper};
 use tokio::net::TcpStream;
 use tokio::time::sleep;
 
@@ -27,7 +27,13 @@ async fn terminal() -> Terminal {
     for ca in ["/etc/redis/ca.pem", "/etc/etcd/ca.pem", "/etc/zookeeper/ca.pem"] {
         terminal.substitute(ca, file(&directory, "ca.pem"));
     }
-    for password in ["/run/secrets/redis", "/run/secrets/etcd-root", "/run/secrets/etcd", "/run/secrets/zk"] {
+    for password in [
+        "/run/secrets/redis",
+        "/run/secrets/etcd-root",
+        "/run/secrets/etcd",
+        "/run/secrets/zk",
+        "/run/secrets/sentinel",
+    ] {
         terminal.substitute(password, file(&directory, "password"));
     }
     terminal
@@ -95,6 +101,29 @@ pub(crate) async fn the_redis_examples_work_with_tls_and_the_documented_acl() {
     assert_eq!(terminal.noted("runs"), ["reindex"]);
 
     assert_example_works(&terminal, "redis.md").await;
+}
+
+pub(crate) async fn the_sentinel_example_works_with_the_documented_acls() {
+    let terminal = terminal().await;
+    let group = SentinelGroup::start(Duration::from_secs(600), |setup, _| setup).await.unwrap();
+    let addresses = Vec::from_iter(group.servers().iter().map(Server::address));
+    let grant =
+        only("redis.md", PERMISSIONS, "sh").replace("redis-cli", &format!("redis-cli -p {}", addresses[0].port()));
+    assert_eq!(terminal.run("sh", &grant).await.well(), "OK\n");
+    for sentinel in &addresses[3..] {
+        let grant = only("redis-sentinel.md", PERMISSIONS, "sh").replace("26379", &sentinel.port().to_string());
+        assert_eq!(terminal.run("sh", &grant).await.well(), "OK\n");
+    }
+    let example = only("redis-sentinel.md", "Connect through Sentinel", "sh")
+        .replace("s1,s2,s3", &format!("app@{},{},{}", addresses[3], addresses[4], addresses[5]))
+        .replace('?', "?sentinel_username=watcher&password_file=/run/secrets/redis&");
+    terminal.run("sh", &example).await.well();
+    assert_eq!(terminal.noted("runs"), ["reindex"]);
+
+    let done = terminal.run("sh", &format!("{}\nlockctl doctor", example.lines().next().unwrap())).await;
+    let warnings = done.stdout.lines().filter_map(|line| line.strip_prefix("warning")?.split_whitespace().next());
+    assert_eq!(Vec::from_iter(warnings), ["failover", "replicas"], "{done:#?}");
+    assert!(done.stdout.contains(&format!("replica {}", addresses[1])), "{done:#?}");
 }
 
 pub(crate) async fn the_redlock_example_works_with_tls_and_the_documented_acl() {

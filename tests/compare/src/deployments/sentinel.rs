@@ -32,7 +32,7 @@ pub(super) const BOTH_REPLICAS: Deployment = Deployment {
 
 const DOWN_AFTER: Duration = Duration::from_millis(500);
 
-/// The shortest TTL that `lockctl doctor` accepts for [`DOWN_AFTER`].
+/// Outlasts a failover after [`DOWN_AFTER`], and a resynchronization of the replicas.
 const RECOVERY_TTL: Duration = Duration::from_secs(6);
 
 #[derive(Debug)]
