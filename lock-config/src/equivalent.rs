@@ -123,7 +123,7 @@ impl ConnectionString {
             }
             self.scheme.as_mut()?.push_str("+sentinel");
             self.default_port = None;
-            // StackExchange.Redis sends the same credentials to the sentinels.
+            // By default, StackExchange.Redis sends the same credentials to the sentinels.
             let options = match self.userinfo {
                 PASSWORD => "?sentinel_password=PASSWORD",
                 USER_AND_PASSWORD => "?sentinel_username=USER&sentinel_password=PASSWORD",

@@ -41,8 +41,8 @@ impl Backend for RedisBackend {
     fn capabilities(&self) -> Capabilities {
         let has_replicas = self.router.config().replicas > 0;
         let assumption = if has_replicas {
-            "a failover promotes a replica that has confirmed the grant, the servers keep their data (no restart, flush \
-             or eviction), and no server's clock is set forward or is ahead of the primary's"
+            "a failover promotes a replica that has confirmed the grant, the servers keep their data (no restart, \
+             flush or eviction), and no server's clock is set forward or is ahead of the primary's"
         } else {
             "the server keeps its data (no restart, failover, flush or eviction), and its clock is not set forward"
         };

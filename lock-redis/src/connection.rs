@@ -202,12 +202,6 @@ impl Connection {
         Ok(fields.remove(field).and_then(|value| redis::from_redis_value(value).ok()).unwrap_or_default())
     }
 
-    /// Reads the names of the services that a sentinel monitors.
-    pub(crate) async fn sentinel_services(self: &Arc<Self>) -> Result<Vec<String>> {
-        let services: Vec<HashMap<String, String>> = self.query(redis::cmd("SENTINEL").arg("MASTERS")).await?;
-        Ok(services.into_iter().filter_map(|mut service| service.remove("name")).collect())
-    }
-
     pub(crate) async fn query<T: FromRedisValue>(self: &Arc<Self>, command: &Cmd) -> Result<T> {
         redis::from_redis_value(self.send(command, PATIENCE).await?).map_err(|error| classify(error.into()))
     }

@@ -36,7 +36,6 @@ mod info;
 mod inspect;
 mod keys;
 mod liveness;
-mod misplaced_sentinel;
 mod preflight;
 mod probes;
 mod protocol;

@@ -9,8 +9,9 @@ use tokio::time::{Instant, timeout};
 use crate::config::Role;
 use crate::connection::Connection;
 use crate::replication::{self, Unconfirmed};
+use crate::sentinel::misplaced;
 use crate::server::Server;
-use crate::{misplaced_sentinel, probes, settings};
+use crate::{probes, settings};
 
 /// How long [`Server::check_settings`] reuses a result.
 const SETTINGS_TTL: Duration = Duration::from_secs(5);
@@ -29,7 +30,7 @@ impl Server {
         // To a sentinel, SELECT and EVAL are unknown commands.
         let is_unsupported = |it: &Finding| it.error.as_ref().is_some_and(|it| it.kind() == ErrorKind::Unsupported);
         if findings.iter().any(is_unsupported)
-            && let Some(refusal) = Box::pin(misplaced_sentinel::check(self)).await
+            && let Some(refusal) = Box::pin(misplaced::check(self)).await
         {
             return vec![refusal];
         }

@@ -29,7 +29,7 @@ impl std::error::Error for Unconfirmed {}
 impl Connection {
     /// Runs `script` on this connection. If its result `is_grant`, also waits until the replicas have confirmed it.
     ///
-    /// The script must write whenever it grants. Otherwise `WAIT` may succeed on the strength of an older write.
+    /// The script must write whenever it grants. Otherwise `WAIT` can succeed although the grant is not replicated.
     pub(crate) async fn run_confirmed<T>(
         self: &Arc<Self>,
         script: impl Future<Output = Result<T>>,
@@ -75,7 +75,7 @@ impl Connection {
 
     async fn wait(self: &Arc<Self>, patience: Duration) -> Result<()> {
         let needed = self.config().replicas;
-        // A request may have to sit out the previous WAIT too. A timeout of 0 would mean forever.
+        // A request can also be queued behind the previous WAIT. A timeout of 0 would mean forever.
         let limit = self.config().replica_timeout.min(self.request_timeout() / 2).max(Duration::from_millis(1));
         let response = self.send(redis::cmd("WAIT").arg(needed).arg(limit.as_millis()), patience + limit).await;
         match response.map_err(|error| Error::from(error).in_context("WAIT"))? {

@@ -15,7 +15,8 @@ impl RedisConfig {
     /// - `redis://[user[:password]@]host[:port][/database]`, or `valkey://...`
     /// - `rediss://...` or `valkeys://...`, for TLS
     /// - `redis+unix:///path/to/redis.sock`
-    /// - `redis+sentinel://[user[:password]@]host[:port][,host[:port]...]/service[/database]`, or `rediss+sentinel://...`
+    /// - `redis+sentinel://[user[:password]@]host[:port][,host[:port]...]/service[/database]`
+    /// - `rediss+sentinel://...`, for TLS
     ///
     /// See `docs/redis.md` for the options.
     ///

@@ -127,13 +127,19 @@ impl Sentinel {
     }
 
     async fn unknown_service(&self, connection: &Arc<Connection>) -> Error {
-        let expected = match connection.sentinel_services().await.as_deref() {
-            Ok([]) | Err(_) => "the name in its \"sentinel monitor\" directive".to_owned(),
-            Ok(services) => format!("one of {}", truncate(&services.join(", "), URL_LIMIT)),
+        let expected = match services(connection).await.as_slice() {
+            [] => "the name in its \"sentinel monitor\" directive".to_owned(),
+            services => format!("one of {}", truncate(&services.join(", "), URL_LIMIT)),
         };
         let message = format!("unknown service \"{}\": expected {expected}", excerpt(&self.service));
         Error::new(ErrorKind::InvalidConfig, message).in_context(self.address())
     }
+}
+
+/// Returns the names of the services that a sentinel monitors, or none if the request fails.
+pub(super) async fn services(connection: &Arc<Connection>) -> Vec<String> {
+    let services: Vec<Fields> = connection.query(redis::cmd("SENTINEL").arg("MASTERS")).await.unwrap_or_default();
+    services.into_iter().filter_map(|mut service| service.remove("name")).collect()
 }
 
 /// A subscription that the ACL denies is `None`. Polling then detects a failover.

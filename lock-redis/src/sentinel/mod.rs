@@ -5,6 +5,7 @@
 mod checks;
 mod choice;
 mod client;
+pub(crate) mod misplaced;
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;

@@ -70,7 +70,8 @@ impl Report {
             p {
                 "These results come from "
                 code { "lock-compare run --trials " (self.trials) " --seed " (self.seed) } ", with a TTL of "
-                (self.ttl_ms / 1000) " s, or 6 s for Sentinel in S9 to S11. Recovery times grow with the TTL. Each timeline shows the trial that "
+                (self.ttl_ms / 1000) " s, or 6 s for Sentinel in S9 to S11. "
+                "Recovery times grow with the TTL. Each timeline shows the trial that "
                 "violated the most rules."
             }
             ul {

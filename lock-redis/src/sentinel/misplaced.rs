@@ -1,10 +1,10 @@
 //! Recognizes a sentinel in the place of a server, and suggests the URL for its service.
-use std::collections::HashMap;
 use std::sync::Arc;
 
 use lock_core::internal::{URL_LIMIT, truncate};
 use lock_core::{Address, Error, ErrorKind, Finding, Password};
 
+use super::client::{Fields, services};
 use crate::config::{Endpoint, RedisConfig};
 use crate::connection::Connection;
 use crate::dial::Dialer;
@@ -20,7 +20,7 @@ pub(crate) async fn check(server: &Server) -> Option<Finding> {
     if connection.hello("mode").await.ok()? != "sentinel" {
         return None;
     }
-    let services = connection.sentinel_services().await.unwrap_or_default();
+    let services = services(&connection).await;
     let (service, peers, choices) = match services.as_slice() {
         [] => ("SERVICE", Vec::new(), String::new()),
         [service] => (service.as_str(), peers(&connection, service).await, String::new()),
@@ -34,7 +34,7 @@ pub(crate) async fn check(server: &Server) -> Option<Finding> {
 /// Returns the other sentinels that monitor `service`.
 async fn peers(connection: &Arc<Connection>, service: &str) -> Vec<Address> {
     let listed = connection.query(redis::cmd("SENTINEL").arg("SENTINELS").arg(service)).await;
-    let listed: Vec<HashMap<String, String>> = listed.unwrap_or_default();
+    let listed: Vec<Fields> = listed.unwrap_or_default();
     listed.iter().filter_map(|peer| Some((peer.get("ip")?, peer.get("port")?.parse().ok()?).into())).collect()
 }
 
