@@ -17,7 +17,7 @@ const FIRST_LANE: f64 = 47.0;
 
 /// The average width of a letter, in the widest common font.
 const LETTER: f64 = 6.2;
-const BOLD_LETTER: f64 = 7.0;
+const BOLD_LETTER: f64 = 7.6;
 
 /// How much longer a gap gets when ten times as much time passes.
 const DECADE: f64 = 7.0;
