@@ -67,10 +67,12 @@ impl SentinelGroup {
             })
         });
         group.servers.extend(sentinels.await?);
+        let is_connected = |response: &str| !response.contains("disconnected");
+        let are_replicating = |replicas: &str| is_connected(replicas) && replicas.matches("\nok\r").count() == 2;
         for sentinel in 3..6 {
-            group
-                .wait_until(sentinel, "SENTINEL REPLICAS main", |replicas| replicas.matches("\nok\r").count() == 2)
-                .await;
+            group.wait_until(sentinel, "SENTINEL REPLICAS main", are_replicating).await;
+            group.wait_until(sentinel, "SENTINEL SENTINELS main", is_connected).await;
+            group.wait_until(sentinel, "SENTINEL MASTER main", is_connected).await;
         }
         Ok(group)
     }
