@@ -106,17 +106,17 @@ impl SentinelGroup {
         }))
     }
 
-    /// Sends an inline command to a server, and returns the raw RESP2 response.
+    /// Sends an inline command other than `PING` to a server, and returns the raw RESP2 response.
     ///
     /// # Errors
     ///
     /// Returns the OS error if the connection fails.
     pub async fn command(&self, server: usize, command: &str) -> io::Result<String> {
         let mut stream = TcpStream::connect(self.servers[server].address()).await?;
-        stream.write_all(format!("{command}\r\nPING end-of-response\r\n").as_bytes()).await?;
+        stream.write_all(format!("{command}\r\nPING\r\n").as_bytes()).await?;
         let mut response = Vec::new();
         loop {
-            if let Some(response) = response.strip_suffix(b"$15\r\nend-of-response\r\n") {
+            if let Some(response) = response.strip_suffix(b"+PONG\r\n") {
                 return Ok(String::from_utf8_lossy(response).into_owned());
             }
             if stream.read_buf(&mut response).await? == 0 {
