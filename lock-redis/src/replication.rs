@@ -34,7 +34,7 @@ impl Connection {
         self: &Arc<Self>,
         script: impl Future<Output = Result<T>>,
         is_grant: impl FnOnce(&T) -> bool,
-        patience: Duration,
+        stall_timeout: Duration,
     ) -> Result<T> {
         let turn = self.turns.read().await;
         if self.has_ended() {
@@ -44,27 +44,27 @@ impl Connection {
         if !is_grant(&result) {
             return Ok(result);
         }
-        let confirmation = self.join_next_wait(patience);
+        let confirmation = self.join_next_wait(stall_timeout);
         drop(turn);
         let stopped = |_| Error::new(ErrorKind::Unavailable, "the runtime has shut down");
         confirmation.await.map_err(stopped)?.map(|()| result)
     }
 
-    fn join_next_wait(self: &Arc<Self>, patience: Duration) -> oneshot::Receiver<Result<()>> {
+    fn join_next_wait(self: &Arc<Self>, stall_timeout: Duration) -> oneshot::Receiver<Result<()>> {
         let (sender, confirmation) = oneshot::channel();
         let mut unconfirmed = self.unconfirmed.lock().unwrap_or_else(PoisonError::into_inner);
         if unconfirmed.is_empty() {
             // In a task, since others depend on it even if this caller is cancelled.
-            tokio::spawn(Arc::clone(self).confirm_batch(patience));
+            tokio::spawn(Arc::clone(self).confirm_batch(stall_timeout));
         }
         unconfirmed.push(sender);
         confirmation
     }
 
-    async fn confirm_batch(self: Arc<Self>, patience: Duration) {
+    async fn confirm_batch(self: Arc<Self>, stall_timeout: Duration) {
         let _turn = self.turns.write().await;
         let batch = mem::take(&mut *self.unconfirmed.lock().unwrap_or_else(PoisonError::into_inner));
-        let result = self.wait(patience).await.map_err(|error| {
+        let result = self.wait(stall_timeout).await.map_err(|error| {
             // The scripts have run, whatever has happened to WAIT.
             error.with_possible_effect().with_source(Unconfirmed).in_context(&self.config().endpoint)
         });
@@ -73,11 +73,11 @@ impl Connection {
         }
     }
 
-    async fn wait(self: &Arc<Self>, patience: Duration) -> Result<()> {
+    async fn wait(self: &Arc<Self>, stall_timeout: Duration) -> Result<()> {
         let needed = self.config().replicas;
         // A request can also be queued behind the previous WAIT. A timeout of 0 would mean forever.
         let limit = self.config().replica_timeout.min(self.request_timeout() / 2).max(Duration::from_millis(1));
-        let response = self.send(redis::cmd("WAIT").arg(needed).arg(limit.as_millis()), patience + limit).await;
+        let response = self.send(redis::cmd("WAIT").arg(needed).arg(limit.as_millis()), stall_timeout + limit).await;
         match response.map_err(|error| Error::from(error).in_context("WAIT"))? {
             Value::Int(confirmed) if confirmed >= needed.into() => Ok(()),
             Value::Int(confirmed) => Err(Error::new(
@@ -102,7 +102,7 @@ pub(crate) fn coverage(required: u32, info: Option<&Info>) -> Finding {
             "replicas",
             format!("replicas={required} does not cover all {connected} connected replicas"),
             "a failover may promote a replica that lacks a confirmed grant, which allows two concurrent holders",
-            format!("set replicas={connected}, if locks may be unavailable while any server is down"),
+            format!("set replicas={connected}, which makes locks unavailable while any server is down"),
         ),
         Some(_) => Finding::note(
             "replicas",

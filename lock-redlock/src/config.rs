@@ -56,8 +56,8 @@ impl RedlockConfig {
     /// - `redlock://[user[:password]@]host[:port],host[:port],host[:port][/database]`
     /// - `redlocks://...`, for TLS
     ///
-    /// The options are [`drift`](Self::with_drift) and those of [`RedisConfig`], which apply to every server. See
-    /// `docs/redlock.md`.
+    /// The options are [`drift`](Self::with_drift) and those of [`RedisConfig`], which apply to every server, except
+    /// for Sentinel and replicas. See `docs/redlock.md`.
     ///
     /// # Errors
     ///

@@ -52,9 +52,9 @@ pub(super) struct View {
 impl Sentinel {
     pub(super) fn new(config: &SentinelConfig, address: &Address, timeouts: &SharedTimeouts) -> Self {
         let endpoint = Endpoint::Tcp { server: address.clone(), tls: config.tls.clone(), role: Role::Sentinel };
-        let login =
+        let redis =
             RedisConfig { user: config.user.clone(), password: config.password.clone(), ..RedisConfig::at(endpoint) };
-        let mut dialer = Dialer::new(login);
+        let mut dialer = Dialer::new(redis);
         dialer.timeouts = timeouts.clone();
         Self { server: Server::with_dialer(dialer), service: config.service.clone() }
     }

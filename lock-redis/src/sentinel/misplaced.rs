@@ -27,7 +27,7 @@ pub(crate) async fn check(server: &Server) -> Option<Finding> {
         several => ("SERVICE", Vec::new(), format!("; SERVICE is one of {}", several.join(", "))),
     };
     let remedy = format!("use {} and keep the other options{choices}", url(config, &peers, service));
-    let error = Error::new(ErrorKind::InvalidConfig, "the server is a sentinel, which stores no locks");
+    let error = Error::new(ErrorKind::Unsupported, "the server is a sentinel, which stores no locks");
     Some(Finding::refused("role", error, truncate(&remedy, URL_LIMIT)))
 }
 

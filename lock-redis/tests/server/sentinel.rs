@@ -166,7 +166,7 @@ pub(crate) async fn a_sentinel_in_a_plain_url_gets_the_correct_url() {
         let url = find(&findings, "role").remedy.split(' ').nth(1).unwrap().to_owned();
         assert!(url.ends_with(&format!("/main{path}")), "{url}");
         assert!(group.servers()[3..].iter().all(|server| url.contains(&server.address().to_string())), "{url}");
-        assert_eq!(refusal(findings).unwrap().kind(), ErrorKind::InvalidConfig);
+        assert_eq!(refusal(findings).unwrap().kind(), ErrorKind::Unsupported);
         acquires(&backend_at(&url), &claim("a")).await;
     }
 }
