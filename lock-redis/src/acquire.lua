@@ -1,25 +1,34 @@
--- Grants the lock if it is free, and renews the grant that the claim has.
--- Answers with the lock's value and with what is left of its life in ms, or with nothing if it is free.
+-- Grants the lock if it is free, or extends the claim's grant. Follows queue.lua.
 --
--- KEYS: the lock, and where a free one shall be granted: the highest token, the mark of a released claim
--- ARGV: the owner, the ttl in ms, and where a free one shall be granted: a token that the new one has to be above, and what is to be said of the holder
-local found = redis.call('MGET', unpack(KEYS))
-local held, highest, is_released = found[1], found[2], found[3]
+-- Returns the lock's value and its remaining time in ms, or nothing if an extension finds it free. For a lock that is
+-- reserved for another waiter, these are nil and the time until a check. A refusal by the queue also has the claim's
+-- ticket, and whether to watch the lock's channel.
+--
+-- KEYS: the lock; to acquire, the highest token and the claim's tombstone; with a queue, the turn and the queue
+-- ARGV: the owner, the TTL in ms; to acquire, a token to exceed and the holder's description; with a queue, the claim's
+--     ticket, and the client's ID if the claim may queue
+local held, highest, is_released, turn = unpack(redis.call('MGET', unpack(KEYS)))
 local ttl = tonumber(ARGV[2])
-if held then
-    local left = redis.call('PTTL', KEYS[1])
-    if held:sub(1, 33) == ARGV[1] .. ' ' then
-        -- This writes even if the expiry is unchanged: WAIT confirms only what this connection has written.
-        left = math.max(left, ttl)
-        redis.call('PEXPIRE', KEYS[1], string.format('%.0f', left))
-    end
-    return {held:sub(1, 65536), left}
-end
-if #KEYS == 1 then
+local left = held and redis.call('PTTL', KEYS[1])
+local is_own = held and held:sub(1, 33) == ARGV[1] .. ' '
+if is_own then
+    -- This writes even if the expiry is unchanged: WAIT confirms only what this connection has written.
+    left = math.max(left, ttl)
+    redis.call('PEXPIRE', KEYS[1], string.format('%.0f', left))
+elseif #KEYS == 1 and not held then
     return {}
-end
-if is_released then
+elseif is_released and not held then
     return redis.error_reply('RELEASED the claim was already released; a new attempt needs a new owner')
+elseif KEYS[5] and not is_released and ((held and ARGV[6] ~= '') or (turn and not held)) then
+    local is_usable, ticket, check_after, listens = pcall(function()
+        return open_queue(KEYS[4], KEYS[5], turn).request(held, ARGV[1], ARGV[5], ttl, ARGV[6])
+    end)
+    if is_usable and ticket then
+        return {held and held:sub(1, 65536), left or check_after, ticket, listens}
+    end
+end
+if held then
+    return {held:sub(1, 65536), left}
 end
 local time = redis.call('TIME')
 local token = math.max(time[1] * 1000000 + time[2], (tonumber(highest) or 0) + 1, ARGV[3] + 1)
@@ -29,10 +38,10 @@ end
 -- All its digits: Lua itself would write 1.7959506998847e+15.
 token = string.format('%.0f', token)
 held = ARGV[1] .. ' ' .. token .. ' ' .. ARGV[4]
--- The lock comes last: an error before it leaves nothing that excludes anybody.
+-- The lock comes last, so that an error leaves nothing that excludes other clients.
 redis.call('SET', KEYS[2], token)
-if redis.call('SET', KEYS[1], held, 'NX', 'PX', ttl) then
+if redis.call('SET', KEYS[1], held, 'NX', 'PX', ARGV[2]) then
     return {held, ttl}
 end
--- MGET takes a key of another type for a free one. This says that it is none.
+-- MGET returns nil for a key of another type, whereas GET fails with WRONGTYPE.
 return redis.call('GET', KEYS[1])

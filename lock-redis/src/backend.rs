@@ -3,12 +3,12 @@ use std::future::pending;
 use std::time::Duration;
 
 use lock_core::{
-    Attempt, Backend, Capabilities, Claim, Contention, Error, ErrorKind, ExpiryClock, Extension, Fencing, FencingToken,
-    Finding, Grant, Holder, LockName, Notice, Order, Page, Release, Restart, Result, Scope, Timeouts, TtlChange,
-    Watching, async_trait,
+    Attempt, Backend, Capabilities, Claim, Error, ErrorKind, ExpiryClock, Extension, Fencing, FencingToken, Finding,
+    Holder, LockName, Notice, Order, Page, Release, Restart, Result, Scope, Timeouts, TtlChange, Watching, async_trait,
 };
 
 use crate::config::{Endpoint, RedisConfig};
+use crate::protocol::Grants;
 use crate::router::Router;
 
 /// A backend that stores locks on Redis or Valkey: one server, Sentinel, Redis Cluster or a proxy.
@@ -51,22 +51,11 @@ impl Backend for RedisBackend {
     }
 
     async fn try_acquire(&self, claim: &Claim) -> Result<Attempt> {
-        let stored = self.router.on_server_of(&claim.name, async |server| server.acquire(claim).await).await?;
-        if let Some(left) = stored.left
-            && stored.belongs_to(claim.owner)
-            && let Some(token) = stored.token()
-        {
-            return Ok(Attempt::Granted(Grant::new(token, left)));
-        }
-        let mut contention = Contention::new();
-        (contention.retry_after, contention.token) = (stored.left, stored.token());
-        Ok(Attempt::Contended(contention))
+        self.router.on_server_of(&claim.name, async |server| server.acquire(claim).await).await
     }
 
     async fn extend(&self, claim: &Claim) -> Result<Extension> {
-        let stored = self.router.on_server_of(&claim.name, async |server| server.extend(claim).await).await?;
-        let own = stored.filter(|stored| stored.belongs_to(claim.owner));
-        Ok(own.and_then(|stored| stored.left).map_or(Extension::Lost, Extension::extended))
+        self.router.on_server_of(&claim.name, async |server| server.extend(claim).await).await
     }
 
     async fn release(&self, claim: &Claim) -> Result<Release> {
@@ -86,7 +75,7 @@ impl Backend for RedisBackend {
     }
 
     async fn force_release(&self, name: &LockName, only: Option<FencingToken>) -> Result<Release> {
-        self.router.on_server_of(name, async |server| server.force_release(name, only).await).await
+        self.router.force_release(name, only.map_or(Grants::Any, Grants::With)).await
     }
 
     async fn list(&self, prefix: &str, after: Option<&LockName>) -> Result<Page<Holder>> {

@@ -18,7 +18,7 @@ use crate::dial::Dialer;
 use crate::error::{Unanswered, classify, unexpected_cluster, wants_another_connection};
 use crate::handshake::Wire;
 use crate::liveness::Liveness;
-use crate::script::{Script, Word};
+use crate::script::{Script, Word, Words};
 use crate::server_run::ServerRun;
 use crate::subscriber::Subscriber;
 use crate::subscriptions::Subscriptions;
@@ -28,6 +28,14 @@ pub(crate) const PATIENCE: Duration = Duration::from_millis(500);
 
 /// How long a connection is stalled before each check whether the server responds on a new one.
 const PROBE_DELAY: Duration = Duration::from_secs(1);
+
+/// Returns how long a response may be overdue before the connection counts as stalled: a fifth of `ttl`, and at most
+/// 500 ms.
+///
+/// The client sends another request after a quarter of the TTL, and that request must be able to use a new connection.
+pub fn patience(ttl: Duration) -> Duration {
+    PATIENCE.min(ttl / 5)
+}
 
 /// A multiplexed connection to one server, and its Pub/Sub subscriptions.
 pub struct Connection {
@@ -132,6 +140,11 @@ impl Connection {
         !self.has_ended() && !self.both().any(|connection| connection.liveness.is_stalled())
     }
 
+    /// Returns whether no request is in flight.
+    pub(crate) fn is_idle(&self) -> bool {
+        Arc::strong_count(&self.wire.requests) == 1
+    }
+
     /// Whether it broke or was given up. Requests over it may still be answered.
     pub(crate) fn has_ended(&self) -> bool {
         self.both().any(|connection| connection.subscriptions.have_ended())
@@ -156,21 +169,33 @@ impl Connection {
         args: &[Word<'_>],
         patience: Duration,
     ) -> Result<Value> {
+        let write = |words: &mut Words| words.push(keys.len()).extend(keys.iter().chain(args));
+        self.evaluate(script, 1, write, patience).await.map_err(|error| self.explain(error, keys[0]))
+    }
+
+    /// Runs a script for this many `claims`. See [`Script::command`].
+    pub(crate) async fn evaluate(
+        self: &Arc<Self>,
+        script: &Script,
+        claims: usize,
+        write: impl Fn(&mut Words),
+        patience: Duration,
+    ) -> Result<Value, Unanswered> {
         let must_load =
             || script.is_eager && !self.loaded.read().unwrap_or_else(PoisonError::into_inner).contains(&script.hash);
-        let command = if must_load() { script.whole(keys, args) } else { script.by_hash(keys, args) };
+        let command = script.command(must_load(), claims, &write);
         let answer = match self.send(&command, patience).await {
             // The server was restarted, or somebody emptied its cache.
             Err(Unanswered::Error(error)) if error.kind() == ServerErrorKind::NoScript.into() => {
                 // Boxed, since it is rare and would make the future of every call larger.
-                Box::pin(self.send(&script.whole(keys, args), patience)).await
+                Box::pin(self.send(&script.command(true, claims, &write), patience)).await
             }
             answer => answer,
         };
         if answer.is_ok() && must_load() {
             self.loaded.write().unwrap_or_else(PoisonError::into_inner).push(script.hash.clone());
         }
-        answer.map_err(|error| self.explain(error, keys[0]))
+        answer
     }
 
     pub(crate) async fn query<T: FromRedisValue>(self: &Arc<Self>, command: &Cmd) -> Result<T> {
@@ -183,8 +208,12 @@ impl Connection {
             Unanswered::Error(error) => unexpected_cluster(error, self.config()),
             _ => None,
         };
+        self.in_context(advice.unwrap_or_else(|| error.into()), key)
+    }
+
+    pub(crate) fn in_context(&self, error: Error, key: Word<'_>) -> Error {
         let key = quoted(&truncate(&key.to_string(), URL_LIMIT)).to_string();
-        advice.unwrap_or_else(|| error.into()).in_context(format_args!("{}, key {key}", self.endpoint))
+        error.in_context(format_args!("{}, key {key}", self.endpoint))
     }
 
     /// Sends a command. Once the response is overdue by `patience`, other callers try a new connection.

@@ -32,7 +32,7 @@ pub(crate) struct Dialer {
     pub(crate) failover_check: Option<FailoverCheck>,
     target: Target,
     authenticator: Arc<Authenticator>,
-    is_for_redlock: bool,
+    pub(crate) is_for_redlock: bool,
 }
 
 enum Target {

@@ -1,3 +1,4 @@
+use std::fmt;
 use std::time::Duration;
 
 use lock_core::internal::scrub;
@@ -62,6 +63,11 @@ pub(crate) fn wants_another_connection(error: &RedisError, role: Role) -> bool {
     error.is_io_error()
         || error.is_unrecoverable_error()
         || ErrorResponse::parse(error).is_some_and(|response| demoted.contains(&response.code))
+}
+
+/// Returns an [`ErrorKind::Unexpected`] error for a response that no lock script produces.
+pub fn unexpected(answer: &impl fmt::Debug) -> Error {
+    Error::new(ErrorKind::Unexpected, format!("unexpected response from a Redis lock script: {answer:?}"))
 }
 
 /// Why a request has no result.

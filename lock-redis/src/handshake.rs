@@ -10,8 +10,7 @@ use lock_net::{Login, StreamStatus};
 use redis::aio::{MultiplexedConnection, PubSub};
 use redis::{AsyncConnectionConfig, ProtocolVersion, RedisConnectionInfo, RedisError};
 use tokio::io::{AsyncRead, AsyncWrite};
-use tokio::runtime::{Handle, RuntimeFlavor};
-use tokio::task::{AbortHandle, coop};
+use tokio::task::AbortHandle;
 
 use crate::config::{REDLOCK_NEEDS_SERVERS, RedisConfig, Role};
 use crate::error::{classify_handshake, unexpected_cluster};
@@ -162,34 +161,19 @@ impl Handshake<'_> {
     }
 }
 
-/// Drives a connection, and takes its turns when that is best for the callers.
-///
-/// If there are several callers, it waits for all that are ready now, so that their requests are sent together. That
-/// costs both sides less than one write for each.
-///
-/// If there is only one, nothing should come between an answer and the next request. On a multi-threaded runtime, a
-/// task that is woken runs at once, in the same turn as the task that woke it. But that works only three times in a
-/// row, and here it takes four: keeper, caller, keeper, and the driver again. The last one would wake another thread.
-/// So the driver uses up its turn, and the keeper begins a new one.
+/// Drives a connection. With several requests in flight, it lets the tasks that are ready run first, so that their
+/// requests share one write.
 async fn drive(driver: impl Future<Output = ()>, requests: Weak<()>, subscriptions: Arc<Subscriptions>) {
     let mut driver = pin!(driver);
-    let is_shared = Handle::current().runtime_flavor() == RuntimeFlavor::MultiThread;
-    let mut gave_way = false;
+    let mut has_yielded = false;
     poll_fn(|cx| {
-        // One of them belongs to the connection.
-        let has_several = requests.strong_count() > 2;
-        gave_way = has_several && !gave_way;
-        if gave_way {
+        // One reference belongs to the connection.
+        has_yielded = requests.strong_count() > 2 && !has_yielded;
+        if has_yielded {
             cx.waker().wake_by_ref();
             return Poll::Pending;
         }
-        let ended = driver.as_mut().poll(cx);
-        while is_shared && !has_several && coop::has_budget_remaining() {
-            if let Poll::Ready(unit) = coop::poll_proceed(cx) {
-                unit.made_progress();
-            }
-        }
-        ended
+        driver.as_mut().poll(cx)
     })
     .await;
     // With RESP2, nothing else reports a closed connection.

@@ -23,7 +23,7 @@ impl Keys {
 
     /// Returns the key of a lock, which is also the Pub/Sub channel on which its release is published.
     pub fn lock<'a>(&'a self, name: &'a LockName) -> impl Display + Sync + 'a {
-        display_fn(move |f| write!(f, "{}{name}", self.prefix))
+        display_fn(move |f| write_all(f, [&self.prefix, name.as_str()]))
     }
 
     /// Returns the key of the highest token that was issued under the prefix, or in a cluster, in the lock's slot.
@@ -33,14 +33,34 @@ impl Keys {
 
     /// Returns the key of the tombstone of a released claim.
     pub(crate) fn released<'a>(&'a self, name: &'a LockName, owner: OwnerId) -> impl Display + Sync + 'a {
-        display_fn(move |f| self.write_start(f, name).and_then(|()| write!(f, "released {owner}")))
+        display_fn(move |f| {
+            self.write_start(f, name).and_then(|()| f.write_str("released ")).and_then(|()| owner.fmt(f))
+        })
+    }
+
+    /// Returns the key of a lock's queue of waiters.
+    pub(crate) fn queue<'a>(&'a self, name: &'a LockName) -> impl Display + Sync + 'a {
+        display_fn(move |f| self.write_start(f, name).and_then(|()| write_all(f, ["queue ", name.as_str()])))
+    }
+
+    /// Returns the key that names the waiter whose turn it is.
+    pub(crate) fn turn<'a>(&'a self, name: &'a LockName) -> impl Display + Sync + 'a {
+        display_fn(move |f| self.write_start(f, name).and_then(|()| write_all(f, ["turn ", name.as_str()])))
+    }
+
+    /// Returns a number that is equal for locks that one script can use, or `None` if that is unlikely for any other.
+    pub(crate) fn shared_slot(&self, name: &LockName) -> Option<u16> {
+        match self.needs_tag {
+            true => hash_tag(name.as_str()).map(|_| slot_of(&self.prefix, name.as_str())),
+            false => Some(0),
+        }
     }
 
     /// Writes the start of a key that is in the slot of the lock `name`.
     fn write_start(&self, f: &mut fmt::Formatter<'_>, name: &LockName) -> fmt::Result {
         match self.needs_tag {
             true => write!(f, "{}\t{{{}}}", self.prefix, tag_for(slot_of(&self.prefix, name.as_str()))),
-            false => write!(f, "{}\t", self.prefix),
+            false => write_all(f, [&self.prefix, "\t"]),
         }
     }
 
@@ -66,6 +86,12 @@ impl Keys {
         let name = std::str::from_utf8(key).ok()?.strip_prefix(&self.prefix)?;
         LockName::new(name).ok()
     }
+}
+
+/// This is faster than `write!`.
+fn write_all(f: &mut fmt::Formatter<'_>, [start, end]: [&str; 2]) -> fmt::Result {
+    f.write_str(start)?;
+    f.write_str(end)
 }
 
 #[cfg(test)]

@@ -27,6 +27,7 @@
 #![cfg_attr(not(doctest), doc = include_str!("../manual.md"))]
 
 mod backend;
+mod batch;
 mod cluster;
 mod config;
 mod connection;
@@ -43,6 +44,7 @@ mod liveness;
 mod preflight;
 mod probes;
 mod protocol;
+mod queue;
 mod replication;
 mod router;
 mod script;
@@ -65,11 +67,11 @@ pub use sentinel_config::SentinelConfig;
 
 /// Building blocks for backends that use several Redis servers: connections, scripts, key names and stored values.
 pub mod parts {
-    pub use crate::connection::Connection;
+    pub use crate::connection::{Connection, patience};
+    pub use crate::error::unexpected;
     pub use crate::keys::Keys;
-    pub use crate::protocol::{millis, patience};
-    pub use crate::script::{Script, Word};
-    pub use crate::server::{Server, unexpected};
+    pub use crate::script::{Script, Word, millis};
+    pub use crate::server::Server;
     pub use crate::server_run::ServerRun;
     pub use crate::stored_grant::StoredGrant;
 }

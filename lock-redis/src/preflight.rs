@@ -52,14 +52,22 @@ impl Server {
         // A hash tag in the prefix determines the slot.
         let slot = slot.filter(|_| hash_tag(&self.config().prefix).is_none());
         let claim = trial_claim(slot);
-        let unused_key = self.keys().lock(&trial_claim(slot).name).to_string();
+        let unused_name = trial_claim(slot).name;
+        let unused_key = self.keys().lock(&unused_name).to_string();
         let is_proxied = self.config().is_proxied;
         let probe_commands = || probes::commands(&connection, &unused_key);
-        let (info, trial, notification, mut commands, addresses) = tokio::join!(
+        let probe_queue = async || {
+            let channel = self.queues.channel(self.keys(), &unused_name);
+            probes::queue(&connection, self.keys(), &unused_name, &channel).await
+        };
+        let (info, trial, notification, mut commands, queue, addresses) = tokio::join!(
             async { if is_proxied { None } else { Some(connection.info(None).await) } },
             try_out(&claim),
             probes::notification(&connection, &unused_key, &self.config().prefix),
             async { if is_quick { None } else { Some(probe_commands().await) } },
+            async {
+                if is_quick || is_proxied || self.dialer.is_for_redlock { None } else { Some(probe_queue().await) }
+            },
             async { if is_quick || is_proxied { None } else { self.check_addresses().await } },
         );
         let mut findings = match &info {
@@ -104,6 +112,7 @@ impl Server {
         });
         findings.extend(commands.map(probes::Failures::into_finding));
         findings.push(notification);
+        findings.extend(queue);
         findings.extend(verification_warning(self.config().tls()));
         findings.extend(addresses);
         findings

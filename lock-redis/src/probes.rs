@@ -2,10 +2,11 @@
 use std::sync::Arc;
 
 use futures_util::future::join_all;
-use lock_core::{Error, ErrorKind, Finding, Result};
+use lock_core::{Error, ErrorKind, Finding, LockName, Result};
 
 use crate::connection::{Connection, PATIENCE};
 use crate::error::Unanswered;
+use crate::keys::Keys;
 
 const NOT_CHECKED: &str = "not checked";
 
@@ -63,7 +64,8 @@ impl Failures {
     }
 }
 
-/// Probes all commands except those of the handshake, of [`notification`], and `INFO`. `key` must not exist.
+/// Probes all commands except those of the handshake, of [`notification`] and [`queue`], and `INFO`. `key` must not
+/// exist.
 ///
 /// Permissions and renamed commands apply equally inside and outside a script.
 pub(crate) async fn commands(connection: &Arc<Connection>, key: &str) -> Failures {
@@ -109,6 +111,29 @@ pub(crate) async fn notification(connection: &Arc<Connection>, channel: &str, pr
             failures.remedy(&format!(
                 "allow publish and subscribe on channels with the prefix {prefix:?} in the user's ACL"
             )),
+        ),
+    }
+}
+
+/// Probes the keys, the commands and the channel of the queue of waiters for `name`, which no client may use.
+pub(crate) async fn queue(connection: &Arc<Connection>, keys: &Keys, name: &LockName, channel: &str) -> Finding {
+    let queue = keys.queue(name).to_string();
+    let turn = keys.turn(name).to_string();
+    let probes: [(&'static str, &[&str]); 6] = [
+        ("ZADD", &[&queue, "XX", "0", ""]),
+        ("ZREM", &[&queue, ""]),
+        ("ZRANGE", &[&queue, "0", "0"]),
+        ("ZRANGEBYSCORE", &[&queue, "0", "0"]),
+        ("DEL", &[&turn]),
+        ("PUBLISH", &[channel, ""]),
+    ];
+    let results = join_all(probes.iter().map(|(command, args)| send(connection, command, args))).await;
+    match Failures::new(probes.iter().map(|(command, _)| *command).zip(results)).describe() {
+        None => Finding::good("queue", "waiters can queue, and a release notifies only the next one"),
+        Some(found) => Finding::note(
+            "queue",
+            format!("waiters cannot queue: {found} for the queue's keys or channels"),
+            "every release wakes all waiters, and some can starve; mutual exclusion is not affected",
         ),
     }
 }

@@ -1,15 +1,22 @@
--- Deletes the lock if its value fits, and tells those who wait for it. Answers 1 if it did.
+-- Deletes the lock if its value matches, removes the claim from the queue, and notifies the waiters. Returns 1 if it
+-- deleted the lock. Follows queue.lua.
 --
--- KEYS: the lock, and where some call of the claim may still be on its way: the mark that it is released
--- ARGV: the pattern that the value has to fit, and for how many ms the mark is kept
-local held = redis.call('MGET', KEYS[1])[1]
-local fits = held and held:find(ARGV[1])
-if fits then
+-- KEYS: the lock; with a queue, the turn and the queue; if a request may still be in flight, the claim's tombstone
+-- ARGV: the pattern for the value, the tombstone's lifetime in ms, the owner, the claim's ticket
+local held, turn = unpack(redis.call('MGET', unpack(KEYS)))
+local matches = held and held:find(ARGV[1])
+if matches then
+    -- This comes first: a server that is out of memory allows SET only in a script that has already written.
     redis.call('DEL', KEYS[1])
-    -- Without the right to publish the lock is free all the same.
+    -- For the clients that do not use the queue. The lock is released even without the permission to publish.
     redis.pcall('PUBLISH', KEYS[1], '')
 end
-if KEYS[2] then
-    redis.call('SET', KEYS[2], '', 'PX', ARGV[2])
+if #KEYS > 2 and turn then
+    pcall(function()
+        open_queue(KEYS[2], KEYS[3], turn).leave(held and not matches, ARGV[3], ARGV[4])
+    end)
 end
-return fits and 1 or 0
+if #KEYS % 2 == 0 then
+    redis.call('SET', KEYS[#KEYS], '', 'PX', ARGV[2])
+end
+return matches and 1 or 0

@@ -7,6 +7,7 @@ use lock_core::{Claim, Finding, LockName, Release, Result, Timeouts, Watching};
 use crate::cluster::Cluster;
 use crate::config::{Endpoint, RedisConfig};
 use crate::dial::Dialer;
+use crate::protocol::Grants;
 use crate::sentinel::Sentinels;
 use crate::server::Server;
 use crate::stored_grant::StoredGrant;
@@ -54,6 +55,13 @@ impl Router {
         match self {
             Self::Cluster(cluster) => cluster.release(claim).await,
             _ => self.on_server_of(&claim.name, async |server| server.release(claim).await).await,
+        }
+    }
+
+    pub(crate) async fn force_release(&self, name: &LockName, grants: Grants) -> Result<Release> {
+        match self {
+            Self::Cluster(cluster) => cluster.force_release(name, grants).await,
+            _ => self.on_server_of(name, async |server| server.end_grant(name, grants).await).await,
         }
     }
 

@@ -1,4 +1,5 @@
 use std::fmt;
+use std::time::Duration;
 
 use redis::{Cmd, RedisWrite};
 
@@ -17,7 +18,7 @@ pub struct Script {
 /// A key or an argument of a script, encoded with its `Display` implementation.
 pub type Word<'a> = &'a (dyn fmt::Display + Sync);
 
-/// The usual maximum size of a command, without long names and labels. This much is allocated at once.
+/// The usual maximum size of one claim in a command, without long names and labels.
 const USUAL: usize = 512;
 
 impl Script {
@@ -33,18 +34,31 @@ impl Script {
         Self { is_eager: true, ..Self::new(code) }
     }
 
-    pub(crate) fn by_hash(&self, keys: &[Word<'_>], args: &[Word<'_>]) -> Cmd {
-        command("EVALSHA", &self.hash, keys, args)
-    }
-
-    pub(crate) fn whole(&self, keys: &[Word<'_>], args: &[Word<'_>]) -> Cmd {
-        command("EVAL", self.code, keys, args)
+    /// Returns `EVALSHA`, or `EVAL` if it is to be sent `with_code`. `write` adds the number of keys, the keys and the
+    /// arguments of this many `claims`.
+    pub(crate) fn command(&self, with_code: bool, claims: usize, write: impl Fn(&mut Words)) -> Cmd {
+        let mut words = Words(Cmd::with_capacity(8 + 6 * claims, USUAL * claims));
+        words.extend(if with_code { ["EVAL", self.code] } else { ["EVALSHA", &self.hash] });
+        write(&mut words);
+        words.0
     }
 }
 
-fn command(name: &str, script: &str, keys: &[Word<'_>], args: &[Word<'_>]) -> Cmd {
-    let mut command = Cmd::with_capacity(3 + keys.len() + args.len(), USUAL);
-    command.arg(name).arg(script).arg(keys.len());
-    keys.iter().chain(args).for_each(|word| command.write_arg_fmt(word));
-    command
+/// A command that is being written.
+pub(crate) struct Words(Cmd);
+
+impl Words {
+    pub(crate) fn push(&mut self, word: impl fmt::Display) -> &mut Self {
+        self.0.write_arg_fmt(word);
+        self
+    }
+
+    pub(crate) fn extend(&mut self, words: impl IntoIterator<Item = impl fmt::Display>) {
+        words.into_iter().for_each(|word| self.0.write_arg_fmt(word));
+    }
+}
+
+/// Converts a TTL to whole milliseconds, rounding up.
+pub fn millis(ttl: Duration) -> u128 {
+    ttl.as_nanos().div_ceil(1_000_000)
 }

@@ -8,10 +8,12 @@ use redis::Value;
 use tokio::sync::watch;
 
 use crate::RedisConfig;
+use crate::batch::Batches;
 use crate::connection::Connection;
 use crate::dial::Dialer;
-use crate::error::Unanswered;
+use crate::error::{Unanswered, unexpected};
 use crate::keys::Keys;
+use crate::queue::Queues;
 use crate::script::{Script, Word};
 
 /// A client for one Redis server, with a single shared connection.
@@ -20,6 +22,8 @@ use crate::script::{Script, Word};
 pub struct Server {
     pub(crate) dialer: Arc<Dialer>,
     keys: Keys,
+    pub(crate) batches: Batches,
+    pub(crate) queues: Queues,
     dialed: Mutex<Option<Dialed>>,
 }
 
@@ -37,7 +41,13 @@ impl Server {
 
     pub(crate) fn with_dialer(dialer: Dialer) -> Self {
         let keys = Keys::new(&dialer.config.prefix, dialer.config.role().is_in_cluster());
-        Self { keys, dialer: Arc::new(dialer), dialed: Mutex::new(None) }
+        Self {
+            keys,
+            dialer: Arc::new(dialer),
+            batches: Batches::default(),
+            queues: Queues::new(),
+            dialed: Mutex::new(None),
+        }
     }
 
     pub(crate) fn config(&self) -> &RedisConfig {
@@ -166,9 +176,4 @@ pub(crate) fn values(answer: Value) -> Result<impl Iterator<Item = Value> + Send
         Value::Array(values) => Ok(values.into_iter()),
         other => Err(unexpected(&other)),
     }
-}
-
-/// Returns an [`ErrorKind::Unexpected`] error for a response that no lock script produces.
-pub fn unexpected(answer: &impl fmt::Debug) -> Error {
-    Error::new(ErrorKind::Unexpected, format!("unexpected response from a Redis lock script: {answer:?}"))
 }

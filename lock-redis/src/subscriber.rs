@@ -25,7 +25,7 @@ impl Subscriber {
         let receiver = Arc::clone(subscriptions);
         let task = tokio::spawn(async move {
             while let Some(message) = messages.next().await {
-                receiver.notify(message.get_channel_name());
+                receiver.notify(message.get_channel_name(), message.get_payload_bytes());
             }
             receiver.end();
         });

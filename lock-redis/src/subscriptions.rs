@@ -22,11 +22,20 @@ pub(crate) struct Subscriptions(Mutex<Option<HashMap<String, Arc<Channel>>>>);
 /// A channel that somebody listens on, or did a moment ago.
 #[derive(Debug, Default)]
 pub(crate) struct Channel {
-    messages: watch::Sender<()>,
+    messages: watch::Sender<Received>,
     /// Whether the server has confirmed the subscription. It is locked while somebody subscribes or unsubscribes.
     pub(crate) is_subscribed: Turns<bool>,
     /// Whether a task already waits to end the subscription.
     pub(crate) is_lingering: AtomicBool,
+}
+
+/// How many messages a channel has received.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Received {
+    /// Those after which a waiter should retry immediately.
+    pub(crate) immediate: u64,
+    /// Those after which it should retry when another waiter's turn has ended.
+    pub(crate) standby: u64,
 }
 
 impl Subscriptions {
@@ -48,7 +57,7 @@ impl Subscriptions {
     }
 
     /// Adds a listener to a channel. It gets all messages from now on. `None` if the connection has ended.
-    pub(crate) fn listen(&self, name: &str) -> Option<(Arc<Channel>, watch::Receiver<()>)> {
+    pub(crate) fn listen(&self, name: &str) -> Option<(Arc<Channel>, watch::Receiver<Received>)> {
         let mut channels = self.channels();
         let channel = channels.as_mut()?.entry(name.to_owned()).or_default();
         Some((Arc::clone(channel), channel.messages.subscribe()))
@@ -56,6 +65,13 @@ impl Subscriptions {
 
     pub(crate) fn channel(&self, name: &str) -> Option<Arc<Channel>> {
         self.channels().as_ref()?.get(name).cloned()
+    }
+
+    /// Returns the messages so far, or `None` unless the server has confirmed the subscription.
+    pub(crate) fn received(&self, name: &str) -> Option<Received> {
+        let channel = self.channel(name)?;
+        let is_subscribed = *channel.is_subscribed.try_lock().ok()?;
+        is_subscribed.then(|| *channel.messages.borrow())
     }
 
     /// Forgets a channel on which nobody listens.
@@ -68,9 +84,12 @@ impl Subscriptions {
     }
 
     /// Wakes the listeners of a channel.
-    pub(crate) fn notify(&self, name: &str) {
+    pub(crate) fn notify(&self, name: &str, message: &[u8]) {
         if let Some(channel) = self.channel(name) {
-            channel.messages.send_replace(());
+            channel.messages.send_modify(|received| match message {
+                b"standby" => received.standby += 1,
+                _ => received.immediate += 1,
+            });
         }
     }
 
@@ -79,9 +98,9 @@ impl Subscriptions {
     pub(crate) fn push(&self, push: PushInfo) -> Result<(), ()> {
         match (push.kind, &push.data[..]) {
             (PushKind::Disconnection, _) => self.end(),
-            (PushKind::Message, [Value::BulkString(channel), _]) => {
+            (PushKind::Message, [Value::BulkString(channel), Value::BulkString(message)]) => {
                 if let Ok(channel) = std::str::from_utf8(channel) {
-                    self.notify(channel);
+                    self.notify(channel, message);
                 }
             }
             _ => {}
@@ -98,7 +117,7 @@ impl Channel {
 
 /// A listener on a channel.
 pub(crate) struct Subscription {
-    messages: watch::Receiver<()>,
+    messages: watch::Receiver<Received>,
     /// Dropped after the receiver, which then no longer counts as a listener.
     _leaving: Leaving,
 }
@@ -128,6 +147,11 @@ impl Subscription {
     /// Waits for the next message. `false` if the connection has ended.
     pub(crate) async fn message(&mut self) -> bool {
         self.messages.changed().await.is_ok()
+    }
+
+    /// Waits until the messages so far satisfy `condition`, or the connection has ended.
+    pub(crate) async fn until(&mut self, condition: impl FnMut(&Received) -> bool) {
+        let _ = self.messages.wait_for(condition).await;
     }
 }
 

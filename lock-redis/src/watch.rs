@@ -2,9 +2,11 @@ use std::future::pending;
 
 use lock_core::{Claim, Result, Watching};
 use redis::Value;
+use tokio::time::timeout;
 
 use crate::connection::PATIENCE;
 use crate::error::{Unanswered, classify};
+use crate::queue::{Position, TURN};
 use crate::server::Server;
 use crate::stored_grant::is_of;
 use crate::subscriptions::Subscription;
@@ -22,6 +24,32 @@ impl Server {
 
     /// Like [`watch`](Self::watch), but returns the error if it cannot subscribe, or is redirected within a cluster.
     pub(crate) async fn try_watch(&self, claim: &Claim, what: Watching) -> Result<()> {
+        match Position::of(claim).filter(|_| what == Watching::Turn) {
+            None => self.watch_lock(claim, what).await,
+            Some(position) => tokio::select! {
+                biased;
+                result = self.watch_turn(claim, position) => result,
+                // If this fails, the claim is still called by a holder that uses the queue.
+                Ok(()) = self.watch_lock(claim, what), if position.watches_lock => Ok(()),
+            },
+        }
+    }
+
+    /// Waits until a queued claim is called, or has to check whether another waiter has missed its turn.
+    async fn watch_turn(&self, claim: &Claim, position: Position) -> Result<()> {
+        let channel = self.queues.channel(self.keys(), &claim.name);
+        let connection = self.connection().await?;
+        // Without the subscription, a message may have been missed.
+        if connection.subscriptions.received(&channel).is_none() {
+            return Ok(());
+        }
+        let Ok(mut subscription) = Subscription::new(&connection, &channel).await else { return Ok(()) };
+        subscription.until(|received| *received != position.received).await;
+        let _ = timeout(TURN, subscription.until(|received| received.immediate != position.received.immediate)).await;
+        Ok(())
+    }
+
+    async fn watch_lock(&self, claim: &Claim, what: Watching) -> Result<()> {
         let key = self.keys().lock(&claim.name).to_string();
         let connection = self.connection().await?;
         let mut subscription = match Subscription::new(&connection, &key).await {

@@ -89,8 +89,9 @@ impl Keeper {
             }
             Ok(Attempt::Contended(contention)) => {
                 self.claim.place.clone_from(&contention.place);
-                let has_queue = self.shared.capabilities.order == Order::Fifo;
-                self.traces = self.claim.unsure || (self.claim.may_queue && has_queue);
+                // A FIFO backend may find its entries by owner, and return no place.
+                let is_in_fifo = self.claim.may_queue && self.shared.capabilities.order == Order::Fifo;
+                self.traces = self.claim.unsure || self.claim.place.is_some() || is_in_fifo;
                 self.heard = Heard::Contended;
                 if let Some(token) = contention.token {
                     self.shared.highest_tokens.note(&self.claim.name, token);

@@ -18,6 +18,7 @@ use self::node::Node;
 use self::responses::Redirect;
 use self::slot_map::SlotMap;
 use crate::dial::Dialer;
+use crate::protocol::Grants;
 use crate::server::Server;
 use crate::slot::slot_of;
 use crate::stored_grant::StoredGrant;
@@ -71,18 +72,27 @@ impl Cluster {
         }
     }
 
-    /// Releases a claim. The tombstone of an unsure claim cannot be created while its slot migrates. The lock is then
-    /// freed without it, and the error makes the client retry.
+    /// Releases a claim. While its slot migrates, only the lock's key can be used. If the claim needs a tombstone or has
+    /// a queue entry, the error then makes the client retry.
     pub(crate) async fn release(&self, claim: &Claim) -> Result<Release> {
         match self.on_server_of(&claim.name, async |server| server.release(claim).await).await {
-            Err(error) if claim.unsure && responses::is_try_again(&error) => {
-                let mut sure = Box::new(claim.clone());
-                sure.unsure = false;
-                let _ = Box::pin(self.on_server_of(&claim.name, async |server| server.release(&sure).await)).await;
-                Err(error.with_possible_effect())
+            Err(error) if responses::is_try_again(&error) => {
+                let result = Box::pin(self.delete_grant(&claim.name, Grants::Of(claim.owner))).await;
+                if claim.unsure || claim.place.is_some() { Err(error.with_possible_effect()) } else { result }
             }
             result => result,
         }
+    }
+
+    pub(crate) async fn force_release(&self, name: &LockName, grants: Grants) -> Result<Release> {
+        match self.on_server_of(name, async |server| server.end_grant(name, grants).await).await {
+            Err(error) if responses::is_try_again(&error) => self.delete_grant(name, grants).await,
+            result => result,
+        }
+    }
+
+    async fn delete_grant(&self, name: &LockName, grants: Grants) -> Result<Release> {
+        self.on_server_of(name, async |server| server.delete_grant(name, grants).await).await
     }
 
     pub(crate) async fn watch(&self, claim: &Claim, what: Watching) {

@@ -2,6 +2,7 @@
 #![allow(clippy::unwrap_used, reason = "a test that fails")]
 
 mod access;
+mod batches;
 mod cluster;
 mod cluster_changes;
 mod cluster_stress;
@@ -10,6 +11,7 @@ mod failover;
 mod latency;
 mod outages;
 mod proxy;
+mod queue;
 mod replicas;
 mod resp2;
 mod sentinel;
@@ -40,6 +42,22 @@ fn main() -> ExitCode {
         waiting::without_the_right_to_subscribe_a_waiter_asks_at_intervals,
         waiting::a_subscription_that_is_cut_is_made_again,
         waiting::a_subscription_ends_when_nobody_waits_any_more,
+        batches::concurrent_requests_share_calls_of_bounded_size,
+        batches::a_claim_that_fails_does_not_affect_the_others_in_its_batch,
+        batches::a_batch_outlives_its_first_caller_and_a_lost_response_fails_each_claim,
+        batches::a_batch_stays_within_one_slot_and_is_split_during_a_migration,
+        queue::waiters_are_served_in_order_and_the_releasing_client_comes_last,
+        queue::a_hand_over_runs_as_many_commands_with_256_waiters_as_with_8,
+        queue::waiters_that_have_exited_are_skipped_immediately,
+        queue::unresponsive_waiters_cost_one_turn_in_total_and_keep_their_order,
+        queue::a_waiter_that_arrives_during_a_missed_turn_retries_when_it_ends,
+        queue::a_waiter_that_gives_up_passes_on_its_turn_and_leaves_no_key,
+        queue::an_entry_expires_with_its_claim_and_a_turn_with_a_clock_that_is_set_back,
+        queue::clients_that_ignore_the_queue_notify_it_and_are_notified,
+        queue::a_batch_calls_the_next_waiter_and_does_not_overtake_it,
+        queue::a_queued_claim_gets_a_token_above_every_one_that_it_has_seen,
+        queue::without_permission_for_the_queue_locks_work_and_the_preflight_has_a_note,
+        queue::a_damaged_queue_does_not_block_the_lock,
         outages::a_connection_is_made_even_if_its_caller_goes_away,
         outages::a_server_that_can_not_serve_is_an_outage_and_no_answer,
         outages::a_server_that_loads_its_data_is_waited_for,

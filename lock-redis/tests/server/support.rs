@@ -7,6 +7,7 @@ use lock_lab::{RedisCluster, SentinelGroup, Server, redis, soon};
 use lock_redis::{RedisBackend, RedisConfig};
 use redis::aio::MultiplexedConnection;
 use redis::{AsyncConnectionConfig, Cmd, FromRedisValue};
+use tokio::time::sleep;
 
 /// Longer than any test takes.
 pub(crate) const LONG: Duration = Duration::from_secs(600);
@@ -32,10 +33,11 @@ impl Redis {
 
     /// Asks with a plain client.
     pub(crate) async fn ask<T: FromRedisValue>(&self, command: &str) -> T {
-        let mut words = command.split(' ');
-        let mut command = Cmd::new();
-        words.by_ref().for_each(|word| _ = command.arg(word));
-        command.query_async(&mut self.plain.clone()).await.unwrap()
+        self.query(&Vec::from_iter(command.split(' '))).await
+    }
+
+    pub(crate) async fn query<T: FromRedisValue>(&self, words: &[&str]) -> T {
+        Cmd::new().arg(words).query_async(&mut self.plain.clone()).await.unwrap()
     }
 
     /// How often a command was called by anybody.
@@ -67,6 +69,13 @@ pub(crate) async fn plain(address: SocketAddr) -> MultiplexedConnection {
     // By default it waits half a second for an answer, which a busy machine may need.
     let patient = AsyncConnectionConfig::new().set_connection_timeout(None).set_response_timeout(None);
     client.get_multiplexed_async_connection_with_config(&patient).await.unwrap()
+}
+
+/// Waits until `condition` is true.
+pub(crate) async fn until(mut condition: impl AsyncFnMut() -> bool) {
+    while !condition().await {
+        sleep(Duration::from_millis(5)).await;
+    }
 }
 
 pub(crate) fn config(address: SocketAddr) -> RedisConfig {

@@ -6,17 +6,10 @@ use lock_redis::RedisBackend;
 use tokio::task::JoinHandle;
 use tokio::time::{sleep, timeout};
 
-use crate::support::{LONG, Redis};
+use crate::support::{LONG, Redis, until};
 
 /// Much longer than the pauses between requests, and a small part of the ttl.
 const SOON: Duration = Duration::from_secs(20);
-
-/// Waits until the other side of the test is ready.
-async fn until(mut holds: impl AsyncFnMut() -> bool) {
-    while !holds().await {
-        sleep(Duration::from_millis(5)).await;
-    }
-}
 
 async fn gets_it_soon(waiter: JoinHandle<Result<LockGuard>>) -> LockGuard {
     timeout(SOON, waiter).await.expect("a release was missed").unwrap().unwrap()

@@ -4,11 +4,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::LocalBoxFuture;
-use lock_core::Clock;
+use lock_core::{Attempt, Backend, Claim, Clock, LockClient};
 use tokio::task::JoinSet;
 use tokio::time::sleep;
 
 const TASKS: [usize; 3] = [1, 16, 256];
+
+pub(crate) const TTL: Duration = Duration::from_secs(20);
 
 /// Something that takes a lock and gives it back, as fast as it can.
 pub(crate) struct Contestant {
@@ -44,13 +46,38 @@ impl Contestant {
         };
         Self { name, run: Box::new(run) }
     }
+
+    /// Calls a backend without a client.
+    #[allow(dead_code, reason = "not every benchmark has one")]
+    pub(crate) fn of_backend(name: &'static str, backend: Arc<dyn Backend>) -> Self {
+        Self::new(name, move |lock| {
+            let backend = Arc::clone(&backend);
+            async move {
+                let mut claim = Claim::new(lock.parse().unwrap(), TTL);
+                claim.may_queue = true;
+                match backend.try_acquire(&claim).await.unwrap() {
+                    Attempt::Granted(grant) => (claim.token, claim.place) = (Some(grant.token), grant.place),
+                    Attempt::Contended(contention) => panic!("{contention:?}"),
+                }
+                backend.release(&claim).await.unwrap();
+            }
+        })
+    }
+
+    #[allow(dead_code, reason = "not every benchmark has one")]
+    pub(crate) fn of_client(name: &'static str, locks: LockClient) -> Self {
+        Self::new(name, move |lock| {
+            let lock = locks.lock(&*lock).ttl(TTL);
+            async move { _ = lock.acquire().await.unwrap().release().await.unwrap() }
+        })
+    }
 }
 
 /// Prints a table of how often a second each contestant does it, and what share that is of what the one with the number
 /// `reference` does.
 ///
-/// They take turns, this many times and for this long. Each round begins with another one. Otherwise the work that one
-/// leaves behind would always slow down the same next one.
+/// They take turns, this many times and for this long. Each round begins with another one, and reverses the order.
+/// Otherwise the state that one leaves the machine in would always affect the same next one.
 pub(crate) async fn compare(contestants: &[Contestant], reference: usize, (turns, turn): (usize, Duration)) {
     let mut rows = contestants.iter().map(|contestant| format!("| {} |", contestant.name)).collect::<Vec<_>>();
     for tasks in TASKS {
@@ -58,6 +85,7 @@ pub(crate) async fn compare(contestants: &[Contestant], reference: usize, (turns
         for first in 0..=turns {
             let mut rate = vec![0.0; contestants.len()];
             for next in 0..contestants.len() {
+                let next = if first % 2 == 0 { next } else { contestants.len() - next };
                 let contestant = (first + next) % contestants.len();
                 rate[contestant] = (contestants[contestant].run)(tasks, turn).await as f64 / turn.as_secs_f64();
             }

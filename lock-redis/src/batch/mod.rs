@@ -1,0 +1,110 @@
+//! Sends the requests that are ready at the same time as one script call.
+//!
+//! A batch handles only the common case, such as a free lock without waiters. Every other claim is then sent alone, as
+//! are all claims of a batch that the server rejects. So a claim never gets an error that another one has caused.
+mod scripts;
+
+use std::collections::HashMap;
+use std::sync::{Arc, Mutex, PoisonError, Weak};
+
+use lock_core::{Claim, Error, ErrorKind, Result};
+use tokio::sync::oneshot;
+use tokio::task::yield_now;
+
+pub(crate) use self::scripts::Operation;
+use crate::connection::Connection;
+use crate::keys::Keys;
+
+/// The most claims in one call. The server runs nothing else meanwhile, and larger batches save little.
+const MAX_SIZE: usize = 64;
+
+/// The batches of one server that have not been sent yet.
+#[derive(Default)]
+pub(crate) struct Batches(Arc<Mutex<HashMap<Group, Weak<Batch>>>>);
+
+/// What the claims of a batch have in common.
+#[derive(Clone, Copy, PartialEq, Eq, Hash)]
+pub(crate) struct Group {
+    pub(crate) operation: Operation,
+    pub(crate) slot: u16,
+    pub(crate) has_queue: bool,
+}
+
+/// A claim's result, or `None` if it has to be sent alone.
+type Outcome = Result<Option<u64>>;
+
+struct Batch {
+    connection: Arc<Connection>,
+    members: Mutex<Vec<(Claim, oneshot::Sender<Outcome>)>>,
+}
+
+impl Batches {
+    /// Sends `claim` in a batch. Returns the script's result for it, or `None` if the caller has to send it alone.
+    pub(crate) async fn send(&self, connection: &Arc<Connection>, keys: &Keys, group: Group, claim: &Claim) -> Outcome {
+        let Some(outcome) = self.join(connection, keys, group, claim) else { return Ok(None) };
+        let stopped = |_| Error::new(ErrorKind::Unavailable, "the runtime has shut down");
+        outcome.await.map_err(stopped)?.map_err(|error| connection.in_context(error, &keys.lock(&claim.name)))
+    }
+
+    /// Returns `None` if the connection is idle, so that a lone request is not delayed.
+    fn join(
+        &self,
+        connection: &Arc<Connection>,
+        keys: &Keys,
+        group: Group,
+        claim: &Claim,
+    ) -> Option<oneshot::Receiver<Outcome>> {
+        let mut open = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let batch = match open.get(&group).and_then(Weak::upgrade) {
+            // `WAIT` confirms only what was sent on the caller's own connection.
+            Some(batch) if Arc::ptr_eq(&batch.connection, connection) => batch,
+            None if connection.is_idle() => return None,
+            _ => {
+                let batch = Arc::new(Batch { connection: Arc::clone(connection), members: Mutex::default() });
+                open.insert(group, Arc::downgrade(&batch));
+                // In a task, since the other members depend on it even if this caller is cancelled.
+                tokio::spawn(Self(Arc::clone(&self.0)).flush(Arc::clone(&batch), keys.clone(), group));
+                batch
+            }
+        };
+        let (sender, outcome) = oneshot::channel();
+        let mut members = batch.members.lock().unwrap_or_else(PoisonError::into_inner);
+        members.push((claim.clone(), sender));
+        if members.len() == MAX_SIZE {
+            open.remove(&group);
+        }
+        Some(outcome)
+    }
+
+    async fn flush(self, batch: Arc<Batch>, keys: Keys, group: Group) {
+        // Lets the tasks that are ready run first. One yield can end before all of them have.
+        let mut previous = 0;
+        let mut size = 1;
+        while size > previous && size < MAX_SIZE {
+            yield_now().await;
+            previous = size;
+            size = batch.members.lock().unwrap_or_else(PoisonError::into_inner).len();
+        }
+        let (claims, senders): (Vec<_>, Vec<_>) = self.close(&batch, group).into_iter().unzip();
+        let results = match claims.len() {
+            1 => Ok(Vec::new()),
+            _ => scripts::run(&batch.connection, &keys, group.operation, group.has_queue, &claims).await,
+        };
+        for (index, sender) in senders.into_iter().enumerate() {
+            let _ = sender.send(match &results {
+                Ok(results) => Ok(results.get(index).copied().filter(|result| *result > 0)),
+                Err(error) if error.had_no_effect() => Ok(None),
+                Err(error) => Err(error.clone()),
+            });
+        }
+    }
+
+    /// Returns the members of `batch`, which accepts no more.
+    fn close(&self, batch: &Arc<Batch>, group: Group) -> Vec<(Claim, oneshot::Sender<Outcome>)> {
+        let mut open = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        if open.get(&group).is_some_and(|open| open.as_ptr() == Arc::as_ptr(batch)) {
+            open.remove(&group);
+        }
+        std::mem::take(&mut batch.members.lock().unwrap_or_else(PoisonError::into_inner))
+    }
+}

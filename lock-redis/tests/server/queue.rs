@@ -1,0 +1,344 @@
+//! The queue of waiters. Most tests call the backend directly, so that no periodic retry hides a missed notification.
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use lock_core::{Attempt, Backend, Claim, Clock, Contention, ErrorKind, FencingToken, Level, OwnerId, Watching};
+use lock_lab::soon;
+use lock_redis::RedisBackend;
+use tokio::task::JoinHandle;
+use tokio::time::sleep;
+
+use crate::access::findings;
+use crate::support::{LONG, Redis, acquires, backend_at, claim, cluster, is_refused, sentinel_group, until};
+
+/// How long a free lock is reserved for the waiter that was called.
+const TURN: Duration = Duration::from_millis(150);
+
+const QUEUE: &str = "lock:\tqueue a";
+const TURN_KEY: &str = "lock:\tturn a";
+
+/// A claim on the lock `a`, with its own connection.
+struct Waiter {
+    backend: Arc<RedisBackend>,
+    claim: Claim,
+    watch: Option<JoinHandle<()>>,
+}
+
+impl Waiter {
+    fn new(backend: RedisBackend) -> Self {
+        let mut claim = claim("a");
+        claim.may_queue = true;
+        Self { backend: Arc::new(backend), claim, watch: None }
+    }
+
+    /// Joins the queue of a held lock. A slow subscription makes a request return without a place.
+    async fn queued(backend: RedisBackend) -> Self {
+        let mut waiter = Self::new(backend);
+        until(async || waiter.request().await.unwrap().place.is_some()).await;
+        waiter
+    }
+
+    /// Returns `None` if the lock was granted. Otherwise starts a watch.
+    async fn request(&mut self) -> Option<Contention> {
+        let attempt = self.backend.try_acquire(&self.claim).await.unwrap();
+        self.watch.take().inspect(JoinHandle::abort);
+        let Attempt::Contended(contention) = attempt else {
+            self.claim.place = None;
+            return None;
+        };
+        self.claim.place.clone_from(&contention.place);
+        let backend = Arc::clone(&self.backend);
+        let claim = self.claim.clone();
+        self.watch = Some(tokio::spawn(async move { backend.watch(&claim, Watching::Turn).await }));
+        Some(contention)
+    }
+
+    async fn is_notified(&mut self) {
+        soon(self.watch.take().unwrap()).await.unwrap();
+    }
+
+    async fn release(&self) {
+        self.backend.release(&self.claim).await.unwrap();
+    }
+}
+
+impl Drop for Waiter {
+    fn drop(&mut self) {
+        self.watch.take().inspect(JoinHandle::abort);
+    }
+}
+
+async fn holder(backend: RedisBackend) -> Waiter {
+    let mut holder = Waiter::new(backend);
+    assert_eq!(holder.request().await, None);
+    holder
+}
+
+async fn queue_of(redis: &Redis, length: usize) -> Vec<Waiter> {
+    let mut waiters = Vec::new();
+    for _ in 0..length {
+        waiters.push(Waiter::queued(redis.backend()).await);
+    }
+    waiters
+}
+
+async fn called(redis: &Redis) -> String {
+    redis.query::<String>(&["GET", TURN_KEY]).await.split(' ').next().unwrap().to_owned()
+}
+
+async fn length(redis: &Redis) -> usize {
+    redis.query(&["ZCARD", QUEUE]).await
+}
+
+/// Returns `false` if the machine was too slow to show anything.
+async fn is_served_in_order(url: &str) -> bool {
+    let clock = Clock::system();
+    let mut holder = holder(backend_at(url)).await;
+    let mut waiters = [Waiter::queued(backend_at(url)).await, Waiter::queued(backend_at(url)).await];
+    for _ in 0..4 {
+        let start = clock.now();
+        holder.release().await;
+        holder.claim.owner = OwnerId::random();
+        let refusals = [holder.request().await, waiters[1].request().await];
+        let tried = holder.backend.try_acquire(&claim("a")).await.unwrap();
+        if clock.now().since(start) >= TURN - Duration::from_millis(1) {
+            return false;
+        }
+        assert!(refusals.iter().all(|it| it.as_ref().is_some_and(|it| it.place.is_some())), "{url}: {refusals:?}");
+        assert!(matches!(tried, Attempt::Contended(Contention { place: None, .. })), "{url}: {tried:?}");
+        waiters[0].is_notified().await;
+        assert_eq!(waiters[0].request().await, None, "{url}");
+        std::mem::swap(&mut holder, &mut waiters[0]);
+        waiters.swap(0, 1);
+    }
+    true
+}
+
+pub(crate) async fn waiters_are_served_in_order_and_the_releasing_client_comes_last() {
+    let (redis, group, cluster) = tokio::join!(Redis::start(), sentinel_group(), cluster(3, 0));
+    let single = format!("redis://{}", redis.server.address());
+    let urls = [single.clone() + "?", single + "?protocol=resp2&", group.url() + "?replicas=1&", cluster.url() + "?"];
+    let mut prefixes = 0..;
+    for url in urls {
+        until(async || is_served_in_order(&format!("{url}prefix={}:", prefixes.next().unwrap())).await).await;
+    }
+}
+
+pub(crate) async fn a_hand_over_runs_as_many_commands_with_256_waiters_as_with_8() {
+    let mut counts = Vec::new();
+    for waiting in [8, 256] {
+        let redis = Redis::start().await;
+        let first = holder(redis.backend()).await;
+        let mut holder = Waiter::queued(redis.backend()).await;
+        first.release().await;
+        assert_eq!(holder.request().await, None);
+        let mut waiters = queue_of(&redis, 1).await;
+        waiters.extend(join_all((1..waiting).map(|_| Waiter::queued(redis.backend()))).await);
+        // This renews the entries, and outlasts the notifications of the first hand-over.
+        sleep(TURN).await;
+        join_all(waiters.iter_mut().map(Waiter::request)).await;
+        assert_eq!(length(&redis).await, waiting);
+
+        let () = redis.ask("CONFIG RESETSTAT").await;
+        holder.release().await;
+        waiters[0].is_notified().await;
+        assert_eq!(waiters[0].request().await, None);
+        let commands = "evalsha publish mget set del pttl pexpire time zadd zrem zrange zrangebyscore";
+        counts.push(join_all(commands.split(' ').map(|command| redis.calls(command))).await);
+        sleep(TURN * 2).await;
+        let is_notified = |waiter: &&Waiter| waiter.watch.as_ref().is_some_and(JoinHandle::is_finished);
+        assert!(waiters.iter().filter(is_notified).count() <= 2, "only the standbys are notified too");
+    }
+    assert_eq!(counts[0], counts[1]);
+    assert_eq!(counts[0][0], 2, "one release and one acquire");
+}
+
+pub(crate) async fn waiters_that_have_exited_are_skipped_immediately() {
+    let redis = Redis::start().await;
+    let holder = holder(redis.backend()).await;
+    let exiting = queue_of(&redis, 10).await;
+    let mut waiter = Waiter::queued(redis.backend()).await;
+    drop(exiting);
+    until(async || redis.query::<Vec<String>>(&["PUBSUB", "CHANNELS", "*queue*"]).await.len() == 1).await;
+    holder.release().await;
+    assert_eq!((called(&redis).await, length(&redis).await), (waiter.claim.owner.to_string(), 1));
+    waiter.is_notified().await;
+    assert_eq!(waiter.request().await, None);
+}
+
+pub(crate) async fn unresponsive_waiters_cost_one_turn_in_total_and_keep_their_order() {
+    for count in [1, 10] {
+        let redis = Redis::start().await;
+        let holder = holder(redis.backend()).await;
+        let mut paused = queue_of(&redis, count).await;
+        let mut waiter = Waiter::queued(redis.backend()).await;
+        holder.release().await;
+        waiter.is_notified().await;
+        // As the second in the queue, it also watches the lock's channel, and is notified before the turn ends.
+        if let Some(contention) = waiter.request().await {
+            sleep(contention.retry_after.filter(|left| *left <= TURN).unwrap()).await;
+            assert_eq!(waiter.request().await, None);
+        }
+        assert_eq!(length(&redis).await, 0);
+
+        for resumed in paused.iter_mut().rev() {
+            resumed.is_notified().await;
+            until(async || resumed.request().await.unwrap().place.is_some()).await;
+        }
+        waiter.release().await;
+        assert_eq!(called(&redis).await, paused[0].claim.owner.to_string());
+    }
+}
+
+pub(crate) async fn a_waiter_that_arrives_during_a_missed_turn_retries_when_it_ends() {
+    let redis = Redis::start().await;
+    let holder = holder(redis.backend()).await;
+    let _paused = queue_of(&redis, 10).await;
+    holder.release().await;
+    let mut waiter = Waiter::new(redis.backend());
+    if let Some(contention) = waiter.request().await {
+        sleep(contention.retry_after.filter(|left| *left <= TURN).unwrap()).await;
+        assert_eq!(waiter.request().await, None);
+    }
+}
+
+pub(crate) async fn a_waiter_that_gives_up_passes_on_its_turn_and_leaves_no_key() {
+    let redis = Redis::start().await;
+    let holder = holder(redis.backend()).await;
+    let mut waiters = queue_of(&redis, 3).await;
+    for key in [QUEUE, TURN_KEY] {
+        assert!((1..=6000).contains(&redis.query::<i64>(&["PTTL", key]).await), "{key:?}");
+    }
+    // The response with its place was lost.
+    waiters[1].claim.place = None;
+    waiters[1].claim.unsure = true;
+    waiters[1].release().await;
+    holder.release().await;
+    waiters[0].release().await;
+    assert_eq!((called(&redis).await, length(&redis).await), (waiters[2].claim.owner.to_string(), 1));
+    assert_eq!(waiters[2].request().await, None);
+    assert_eq!(redis.query::<u8>(&["EXISTS", QUEUE, TURN_KEY]).await, 0);
+
+    let client = redis.client();
+    let waiting = tokio::spawn(client.lock("a").ttl(LONG).acquire());
+    until(async || length(&redis).await == 1).await;
+    waiting.abort();
+    assert!(client.close(LONG).await.is_empty());
+    assert_eq!(redis.query::<u8>(&["EXISTS", QUEUE, TURN_KEY]).await, 0);
+}
+
+pub(crate) async fn an_entry_expires_with_its_claim_and_a_turn_with_a_clock_that_is_set_back() {
+    let redis = Redis::start().await;
+    let holder = holder(redis.backend()).await;
+    let mut silent = Waiter::queued(redis.backend()).await;
+    silent.claim.ttl = TURN;
+    silent.request().await.unwrap();
+    let waiter = Waiter::queued(redis.backend()).await;
+    sleep(TURN * 2).await;
+    holder.release().await;
+    assert_eq!(called(&redis).await, waiter.claim.owner.to_string());
+
+    let () = redis.query(&["SET", TURN_KEY, &format!("{} 9000000000000 0 0", waiter.claim.owner)]).await;
+    acquires(&redis.backend(), &claim("a")).await;
+}
+
+pub(crate) async fn clients_that_ignore_the_queue_notify_it_and_are_notified() {
+    let redis = Redis::start().await;
+    let first = holder(redis.backend()).await;
+    let mut waiters = queue_of(&redis, 2).await;
+    // Like a 064b90e client, a claim that does not queue watches the lock's channel.
+    let mut outsider = Waiter::new(redis.backend());
+    outsider.claim.may_queue = false;
+    outsider.request().await.unwrap();
+    until(async || redis.ask::<(String, u64)>("PUBSUB NUMSUB lock:a").await.1 == 3).await;
+    first.release().await;
+    outsider.is_notified().await;
+
+    let () = redis.ask("SET lock:a outsider NX PX 600000").await;
+    for waiter in &mut waiters {
+        waiter.is_notified().await;
+        waiter.request().await.unwrap();
+    }
+    sleep(TURN).await;
+    let () = redis.ask("DEL lock:a").await;
+    let () = redis.ask("PUBLISH lock:a released").await;
+    // The first waiter has not missed its turn, so the second cannot overtake it.
+    waiters[1].is_notified().await;
+    waiters[1].request().await.unwrap();
+    waiters[0].is_notified().await;
+    assert_eq!(waiters[0].request().await, None);
+    assert_eq!(redis.ask::<Option<String>>("SET lock:a outsider NX PX 600000").await, None);
+}
+
+pub(crate) async fn a_batch_calls_the_next_waiter_and_does_not_overtake_it() {
+    let redis = Redis::start().await;
+    let backend = redis.backend();
+    let claims = || ["b", "c", "a", "d"].map(claim);
+    let held = claims();
+    join_all(held.iter().map(|claim| acquires(&backend, claim))).await;
+    let waiter = Waiter::queued(redis.backend()).await;
+    join_all(held.iter().map(async |claim| backend.release(claim).await.unwrap())).await;
+    assert_eq!(called(&redis).await, waiter.claim.owner.to_string());
+
+    // Without a current turn, the next request starts one.
+    let () = redis.query(&["SET", TURN_KEY, "- 0 0 0"]).await;
+    let attempts = join_all(claims().iter().map(|claim| backend.try_acquire(claim))).await;
+    let granted = Vec::from_iter(attempts.iter().map(|attempt| matches!(attempt, Ok(Attempt::Granted(_)))));
+    assert_eq!(granted, [true, true, false, true], "{attempts:?}");
+}
+
+pub(crate) async fn a_queued_claim_gets_a_token_above_every_one_that_it_has_seen() {
+    let redis = Redis::start().await;
+    let mut ahead = claim("a");
+    ahead.above = FencingToken::new(1 << 52).ok();
+    let seen = acquires(&redis.backend(), &ahead).await;
+    let waiter = Waiter::queued(redis.backend()).await;
+    let () = redis.ask("FLUSHALL").await;
+    assert!(acquires(&waiter.backend, &waiter.claim).await > seen);
+}
+
+pub(crate) async fn without_permission_for_the_queue_locks_work_and_the_preflight_has_a_note() {
+    let commands = "+eval +evalsha +mget +set +pttl +pexpire +del +time +get +scan +publish +subscribe +unsubscribe \
+                    +info +ping +hello +select +wait";
+    let few_keys = "~lock:[a-z]* ~lock:?highest* ~lock:?released* &lock:* +@all".to_owned();
+    for permissions in [format!("~lock:* &lock:* {commands}"), few_keys] {
+        let redis = Redis::start().await;
+        let found = findings(&redis, &permissions).await;
+        let queue = found.iter().find(|finding| finding.check == "queue").unwrap();
+        assert!(queue.level == Level::Note && queue.found.contains("ZADD"), "{queue:?}");
+        assert!(found.iter().all(|finding| finding.level <= Level::Note), "{found:?}");
+
+        let restricted = || RedisBackend::new(redis.config().with_user("app"));
+        let first = holder(restricted()).await;
+        let mut queued = Waiter::queued(redis.backend()).await;
+        let mut waiter = Waiter::new(restricted());
+        for _ in 0..3 {
+            assert_eq!(waiter.request().await.unwrap().place, None);
+        }
+        first.release().await;
+        queued.is_notified().await;
+        waiter.is_notified().await;
+        assert_eq!(waiter.request().await, None);
+        is_refused(&queued.backend, &queued.claim).await;
+        waiter.release().await;
+        assert_eq!(queued.request().await, None);
+    }
+    let redis = Redis::start().await;
+    let found = findings(&redis, &format!("~lock:* &lock:* {commands} +zadd +zrem +zrange +zrangebyscore")).await;
+    assert!(found.iter().any(|finding| (finding.check, finding.level) == ("queue", Level::Good)), "{found:?}");
+}
+
+pub(crate) async fn a_damaged_queue_does_not_block_the_lock() {
+    for damage in [&["SET", QUEUE, "text"][..], &["ZADD", QUEUE, "1", "text"]] {
+        let redis = Redis::start().await;
+        let () = redis.query(damage).await;
+        let () = redis.query(&["SET", TURN_KEY, "text"]).await;
+        let guard = redis.client().lock("a").ttl(LONG).acquire().await.unwrap();
+        let lock = redis.client().lock("a").ttl(LONG);
+        let error = lock.clone().wait(TURN).finish_first_attempt().acquire().await.unwrap_err();
+        assert!(matches!(error.kind(), ErrorKind::Timeout), "{error}");
+        guard.finish().await.unwrap();
+        soon(lock.acquire()).await.unwrap().finish().await.unwrap();
+    }
+}
