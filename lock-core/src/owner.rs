@@ -46,7 +46,12 @@ impl fmt::Debug for OwnerId {
 /// Formats the ID as 32 hexadecimal digits.
 impl fmt::Display for OwnerId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{:032x}", self.0)
+        // Each request has an owner, and `{:032x}` is several times slower.
+        let mut digits = [0; 32];
+        for (pair, byte) in digits.as_chunks_mut().0.iter_mut().zip(self.0.to_be_bytes()) {
+            *pair = [byte >> 4, byte & 15].map(|digit| b"0123456789abcdef"[usize::from(digit)]);
+        }
+        f.write_str(std::str::from_utf8(&digits).map_err(|_| fmt::Error)?)
     }
 }
 
@@ -69,6 +74,7 @@ mod tests {
     fn an_owner_survives_text() {
         let owner = OwnerId::random();
         assert_eq!(owner.to_string().parse::<OwnerId>().unwrap(), owner);
+        assert_eq!(owner.to_string(), format!("{:032x}", owner.as_u128()));
         assert_ne!(owner, OwnerId::random());
     }
 

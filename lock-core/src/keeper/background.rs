@@ -6,7 +6,7 @@ use std::time::Duration;
 use tokio::runtime::{Builder, Handle};
 use tokio::sync::{oneshot, watch};
 
-use super::{Shared, exit};
+use super::{Shared, busy_poll, exit};
 use crate::{Error, ErrorKind, Result};
 
 /// Where the keepers of a client and the connections of its backend run.
@@ -80,6 +80,7 @@ impl Background {
             // Tasks from other threads take turns with those that run here already. By default they would get one turn
             // in 31, and the backend's connection would send each command separately although more are about to come.
             runtime.global_queue_interval(2);
+            let busy_poll = busy_poll::install(&mut runtime);
             // Made on this thread: a runtime that turns out not to be needed can't be dropped inside another one.
             let runtime = match runtime.enable_all().build() {
                 Ok(runtime) => runtime,
@@ -91,6 +92,7 @@ impl Background {
             };
             let registration = exit::register(shared, runtime.handle().clone());
             let _ = started.send(Ok(runtime.handle().clone()));
+            runtime.spawn(busy_poll);
             runtime.block_on(attendant);
             drop(registration);
             // A blocking call that hangs in a backend must not keep this thread.

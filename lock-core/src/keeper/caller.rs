@@ -60,7 +60,7 @@ impl Caller {
                 _ => log_event!(WARN, "lock.not_acquired", %name, %error, "lock not acquired"),
             }
         }
-        caller.send(outcome).is_ok()
+        self.shared.reply(caller, outcome)
     }
 
     /// Whether the caller has gone, or has been told.

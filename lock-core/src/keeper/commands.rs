@@ -49,7 +49,8 @@ impl Commands {
         self.bell.ring();
     }
 
-    /// The next order. A release is never returned: it comes last, and [`released`](Self::released) answers it.
+    /// The next order. A release is never returned: it comes last,
+    /// see [`take_releases`](Self::take_releases).
     pub(crate) fn next(&self) -> Option<Command> {
         let mut waiting = self.waiting.lock().unwrap_or_else(PoisonError::into_inner);
         pop_front_if(waiting.as_mut()?, |command| !matches!(command, Command::Release { .. }))
@@ -59,15 +60,13 @@ impl Commands {
         self.waiting.lock().unwrap_or_else(PoisonError::into_inner).as_ref().is_some_and(|waiting| !waiting.is_empty())
     }
 
-    /// Tells everybody who asked for the release how it ended.
-    pub(crate) fn released(&self, released: &Result<Release>) {
+    /// Removes all commands, and returns the senders of those that wait for the release.
+    pub(crate) fn take_releases(&self) -> impl Iterator<Item = oneshot::Sender<Result<Release>>> + use<> {
         let waiting = self.waiting.lock().unwrap_or_else(PoisonError::into_inner).as_mut().map(std::mem::take);
-        for command in waiting.unwrap_or_default() {
-            if let Command::Release { reply } = command {
-                // Whoever asked may have gone.
-                let _ = reply.send(released.clone());
-            }
-        }
+        waiting.into_iter().flatten().filter_map(|command| match command {
+            Command::Release { reply } => Some(reply),
+            _ => None,
+        })
     }
 
     /// Refuses orders from now on: the keeper has ended.

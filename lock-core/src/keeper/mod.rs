@@ -8,6 +8,7 @@
 mod alarm;
 mod asking;
 mod background;
+mod busy_poll;
 mod caller;
 mod calls;
 mod commands;
@@ -17,6 +18,7 @@ mod highest_tokens;
 mod holding;
 mod local_queue;
 mod releasing;
+mod replies;
 mod shared;
 mod waiting;
 

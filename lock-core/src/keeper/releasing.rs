@@ -44,7 +44,7 @@ impl Keeper {
                 released.map_err(|error| error.in_context(format_args!("release of lock {:?}", self.claim.name)));
             if let Some(lease) = lease {
                 lease.note_release(&released);
-                lease.commands.released(&released);
+                lease.commands.take_releases().for_each(|sender| _ = shared.reply(sender, released.clone()));
             }
             if is_done {
                 self.traces = released.is_err();

@@ -4,14 +4,18 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use hashbrown::HashMap;
-use tokio::sync::{Notify, watch};
+use tokio::sync::{Notify, oneshot, watch};
 
 use super::Bell;
 use super::highest_tokens::HighestTokens;
 use super::local_queue::LocalQueues;
+use super::replies::Replies;
 use crate::client::LockOptions;
 use crate::telemetry::{ClientMetrics, FailureLog};
 use crate::{Backend, BootTime, Capabilities, Clock, Error, ErrorKind, LockName, OwnerId, Result, Timeouts};
+
+/// Above this many claims, sending their results together increases throughput. Below, it only adds latency.
+const MANY_CLAIMS: usize = 32;
 
 /// What the keepers of one client share.
 pub(crate) struct Shared {
@@ -44,6 +48,7 @@ pub(crate) struct Shared {
     /// For the client's attendant, which sleeps while no lock is held.
     first_hold: Notify,
     kept: Mutex<HashMap<u64, (LockName, Arc<Bell>)>>,
+    replies: Replies,
     /// For the client's attendant, which waits for this at the end.
     nothing_kept: Notify,
     /// The names that could not be given back, and when their grants will have ended by themselves.
@@ -98,6 +103,7 @@ impl Shared {
             holds: AtomicUsize::new(0),
             first_hold: Notify::new(),
             kept: Mutex::default(),
+            replies: Replies::default(),
             nothing_kept: Notify::new(),
             left: Mutex::default(),
         }
@@ -174,6 +180,15 @@ impl Shared {
             bell.ring();
         }
         Kept { shared: Arc::clone(self), ticket, is_cleaning_up: false }
+    }
+
+    /// Sends the result of an acquire or a release to its caller. Returns `false` if the caller is known to have gone.
+    pub(crate) fn reply<T: Send + 'static>(&self, sender: oneshot::Sender<T>, value: T) -> bool {
+        if self.is_on_given_runtime || self.kept().len() <= MANY_CLAIMS {
+            return sender.send(value).is_ok();
+        }
+        self.replies.send_later(sender, value);
+        true
     }
 
     pub(crate) fn has_pending_cleanups(&self) -> bool {

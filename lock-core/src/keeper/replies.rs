@@ -1,0 +1,58 @@
+//! Sends the results of many claims to their callers together.
+//!
+//! Otherwise each result wakes a thread of the application, which handles it and goes back to sleep before the next.
+use std::sync::{Arc, Mutex, PoisonError, Weak};
+
+use tokio::sync::oneshot;
+
+/// The results that the client's thread has not sent yet.
+#[derive(Default)]
+pub(crate) struct Replies(Mutex<Weak<Burst>>);
+
+/// Sends its results when it is dropped.
+#[derive(Default)]
+struct Burst(Mutex<Vec<Box<dyn FnOnce() + Send>>>);
+
+impl Replies {
+    /// Sends `value` once the tasks that are ready now have run. It is dropped if the receiver has gone by then.
+    pub(crate) fn send_later<T: Send + 'static>(&self, sender: oneshot::Sender<T>, value: T) {
+        let mut current = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let burst = current.upgrade().unwrap_or_else(|| {
+            let burst = Arc::new(Burst::default());
+            *current = Arc::downgrade(&burst);
+            let owned = Arc::clone(&burst);
+            tokio::spawn(async move { drop(owned) });
+            burst
+        });
+        burst.0.lock().unwrap_or_else(PoisonError::into_inner).push(Box::new(|| drop(sender.send(value))));
+    }
+}
+
+impl Drop for Burst {
+    fn drop(&mut self) {
+        self.0.get_mut().unwrap_or_else(PoisonError::into_inner).drain(..).for_each(|send| send());
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn results_are_sent_after_the_ready_tasks_or_when_the_runtime_ends() {
+        let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
+        let replies = Replies::default();
+        let send = |value: u8| {
+            let _context = runtime.enter();
+            let (sender, receiver) = oneshot::channel();
+            replies.send_later(sender, value);
+            receiver
+        };
+        let [first, mut second] = [1, 2].map(send);
+        assert!(second.try_recv().is_err());
+        assert_eq!((runtime.block_on(first), second.try_recv()), (Ok(1), Ok(2)));
+        let mut third = send(3);
+        drop(runtime);
+        assert_eq!(third.try_recv(), Ok(3));
+    }
+}
