@@ -23,7 +23,7 @@ elseif KEYS[5] and not is_released and ((held and ARGV[6] ~= '') or (turn and no
     local is_usable, ticket, check_after, listens = pcall(function()
         return open_queue(KEYS[4], KEYS[5], turn).request(held, ARGV[1], ARGV[5], ttl, ARGV[6])
     end)
-    if is_usable and ticket then
+    if is_usable and check_after then
         return {held and held:sub(1, 65536), left or check_after, ticket, listens}
     end
 end

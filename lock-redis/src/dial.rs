@@ -32,7 +32,7 @@ pub(crate) struct Dialer {
     pub(crate) failover_check: Option<FailoverCheck>,
     target: Target,
     authenticator: Arc<Authenticator>,
-    pub(crate) is_for_redlock: bool,
+    is_for_redlock: bool,
 }
 
 enum Target {

@@ -26,6 +26,7 @@
 //!
 #![cfg_attr(not(doctest), doc = include_str!("../manual.md"))]
 
+mod advisory_queue;
 mod backend;
 mod batch;
 mod cluster;
@@ -67,6 +68,8 @@ pub use sentinel_config::SentinelConfig;
 
 /// Building blocks for backends that use several Redis servers: connections, scripts, key names and stored values.
 pub mod parts {
+    #[doc(hidden)]
+    pub use crate::advisory_queue::{QueueEntry, QueueState};
     pub use crate::connection::{Connection, patience};
     pub use crate::error::unexpected;
     pub use crate::keys::Keys;

@@ -65,9 +65,7 @@ impl Server {
             try_out(&claim),
             probes::notification(&connection, &unused_key, &self.config().prefix),
             async { if is_quick { None } else { Some(probe_commands().await) } },
-            async {
-                if is_quick || is_proxied || self.dialer.is_for_redlock { None } else { Some(probe_queue().await) }
-            },
+            async { if is_quick || is_proxied { None } else { Some(probe_queue().await) } },
             async { if is_quick || is_proxied { None } else { self.check_addresses().await } },
         );
         let mut findings = match &info {

@@ -6,16 +6,15 @@ use lock_core::{
     Attempt, Claim, Contention, ErrorKind, Extension, FencingToken, Grant, LockName, OwnerId, Release, Result,
 };
 use redis::Value;
-use tokio::time::timeout;
 
 use crate::batch::{Group, Operation};
 use crate::connection::{Connection, PATIENCE, patience};
 use crate::error::unexpected;
-use crate::queue::{Position, TURN};
+use crate::queue::{ANY_TICKET, Position, ticket_of};
 use crate::script::{Script, Word, millis};
 use crate::server::{Server, values};
 use crate::stored_grant::StoredGrant;
-use crate::subscriptions::{Received, Subscription};
+use crate::subscriptions::Received;
 
 static ACQUIRE: LazyLock<Script> =
     LazyLock::new(|| Script::new(concat!(include_str!("queue.lua"), include_str!("acquire.lua"))));
@@ -26,9 +25,6 @@ static RELEASE: LazyLock<Script> =
 /// that.
 const RELEASED_FOR: Duration = Duration::from_secs(15 * 60);
 
-/// The scripts' ticket for a claim whose entry has to be searched for.
-const ANY_TICKET: &str = "any";
-
 impl Server {
     pub(crate) async fn acquire(&self, claim: &Claim) -> Result<Attempt> {
         let connection = self.connection().await?;
@@ -37,19 +33,12 @@ impl Server {
             return Ok(attempt);
         }
         // Boxed to keep the future of an uncontended request small.
-        Ok(Box::pin(self.join_queue(&connection, claim)).await?.unwrap_or(attempt))
-    }
-
-    /// Subscribes to the claim's channel and repeats its request. Returns `None` if it cannot subscribe.
-    async fn join_queue(&self, connection: &Arc<Connection>, claim: &Claim) -> Result<Option<Attempt>> {
-        let channel = self.queues.channel(self.keys(), &claim.name);
-        // A client whose round trip takes longer would miss every turn.
-        match timeout(TURN, Subscription::new(connection, &channel)).await {
-            Ok(Ok(_subscription)) => return Ok(Some(self.request_grant(connection, claim).await?.0)),
-            Ok(Err(error)) if error.kind() != ErrorKind::Unavailable => self.queues.suspend(),
-            _ => {}
-        }
-        Ok(None)
+        Box::pin(async {
+            let channel = self.queues.channel(self.keys(), &claim.name);
+            let Some(_subscription) = self.queues.subscribe(&connection, &channel).await else { return Ok(attempt) };
+            Ok(self.request_grant(&connection, claim).await?.0)
+        })
+        .await
     }
 
     /// Also returns whether the claim's channel was subscribed, so that it could queue.
@@ -74,13 +63,7 @@ impl Server {
         received: Option<Received>,
     ) -> Result<Attempt> {
         let (name, keys) = (&claim.name, self.keys());
-        let position = Position::of(claim);
-        let above = claim.above.map_or(0, FencingToken::as_u64).max(position.map_or(0, |position| position.above));
-        let ticket: Word<'_> = match &position {
-            Some(position) => &position.ticket,
-            None if claim.unsure => &ANY_TICKET,
-            None => &"",
-        };
+        let above = claim.above.map_or(0, FencingToken::as_u64);
         let client: Word<'_> = if received.is_some() { &self.queues.client } else { &"" };
         let keys: [Word<'_>; 5] = [
             &keys.lock(name),
@@ -89,7 +72,7 @@ impl Server {
             &keys.turn(name),
             &keys.queue(name),
         ];
-        let args: [Word<'_>; 6] = [&claim.owner, &millis(claim.ttl), &above, &claim.about, ticket, client];
+        let args: [Word<'_>; 6] = [&claim.owner, &millis(claim.ttl), &above, &claim.about, &ticket_of(claim), client];
         let response = self.run_with_queue(connection, &ACQUIRE, [&keys, &keys[..3]], &args, patience(claim.ttl));
         let response = Vec::from_iter(values(response.await?)?);
         let [value, Value::Int(left), queued @ ..] = &response[..] else { return Err(unexpected(&response)) };
@@ -105,9 +88,7 @@ impl Server {
         }
         match (received, queued) {
             (Some(received), [Value::Int(ticket), Value::Int(watches_lock)]) => {
-                let above = above.max(contention.token.map_or(0, FencingToken::as_u64));
-                let position =
-                    Position { ticket: ticket.unsigned_abs(), received, watches_lock: *watches_lock == 1, above };
+                let position = Position { ticket: ticket.unsigned_abs(), received, watches_lock: *watches_lock == 1 };
                 contention.place = Some(position.into());
             }
             (Some(_), _) if self.has_queue() => self.queues.suspend(),
@@ -141,13 +122,8 @@ impl Server {
 
     async fn release_alone(&self, connection: &Arc<Connection>, claim: &Claim) -> Result<Release> {
         let (name, keys) = (&claim.name, self.keys());
-        let position = Position::of(claim);
-        let ticket: Word<'_> = match &position {
-            // A delayed first request may have created a second entry.
-            _ if claim.unsure => &ANY_TICKET,
-            Some(position) => &position.ticket,
-            None => &"",
-        };
+        // A delayed first request may have created a second entry.
+        let ticket: Word<'_> = if claim.unsure { &ANY_TICKET } else { &ticket_of(claim) };
         let all: [Word<'_>; 4] =
             [&keys.lock(name), &keys.turn(name), &keys.queue(name), &keys.released(name, claim.owner)];
         let keys: [&[Word<'_>]; 2] = if claim.unsure { [&all, &[all[0], all[3]]] } else { [&all[..3], &all[..1]] };
@@ -168,7 +144,7 @@ impl Server {
         released(self.run(&RELEASE, &[&self.keys().lock(name)], &[&grants], PATIENCE).await?)
     }
 
-    fn has_queue(&self) -> bool {
+    pub(crate) fn has_queue(&self) -> bool {
         !self.config().is_proxied && !self.queues.are_suspended()
     }
 

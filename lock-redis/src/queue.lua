@@ -1,7 +1,7 @@
--- The start of the acquire and the release script: the queue of one lock's waiters.
+-- The start of the scripts that use the queue of one lock's waiters.
 --
--- The queue only decides who acquires a free lock. Mutual exclusion never depends on it, so both scripts call it with
--- pcall, and go on without it after any error.
+-- The queue only decides who acquires a free lock. Mutual exclusion never depends on it, so after any error a request
+-- goes on without it.
 --
 -- queue_key: a sorted set of "<owner> <mode> <expiry> <client>", scored by the waiter's ticket, its arrival time in us
 -- turn_key: "<owner> <turn's end> <last waiter's check> <requester's check>", with the waiter that was called last.
@@ -106,12 +106,12 @@ local function open_queue(turn_key, queue_key, turn)
 
     local queue = {}
 
-    -- Handles an acquire request. `client` is '' if the claim may not queue. Returns nothing if it may acquire the
-    -- lock. Otherwise returns its ticket or 0, the ms until it should check the reservation or -1, and 1 if it should
-    -- also subscribe to the lock's channel.
-    function queue.request(held, owner, ticket, ttl, client)
+    -- Handles an acquire request. `client` is '' if the claim may not queue. Returns its ticket or 0. Unless it
+    -- may acquire the lock, also returns the ms until it should check the reservation or -1, and 1 if it should
+    -- subscribe to the lock's channel too. A claim that `stays` keeps its turn, to acquire the lock with another request.
+    function queue.request(held, owner, ticket, ttl, client, stays)
         local first = waiter_at(0)
-        if client ~= '' and (held or (first and first ~= owner)) then
+        if client ~= '' and (held or stays or (first and first ~= owner)) then
             ticket = enqueue(owner, ticket, ttl, client)
             first = waiter_at(0)
         end
@@ -123,10 +123,10 @@ local function open_queue(turn_key, queue_key, turn)
             end
         end
         if not held and (not first or first == owner) then
-            remove(owner, ticket)
-            called = owner
+            remove(owner, stays and '' or ticket)
+            called, turn_end = owner, now + TURN
             save(waiter_at(0))
-            return
+            return tonumber(ticket) or 0
         end
         local in_front = client ~= '' and is_in_front(owner)
         local check_after = -1
@@ -159,4 +159,3 @@ local function open_queue(turn_key, queue_key, turn)
 
     return queue
 end
-

@@ -2,14 +2,17 @@
 //!
 //! A client subscribes to a channel of its own before it joins a lock's queue. So the server can call one waiter, and
 //! can tell from the number of receivers that a waiter has exited.
-use std::sync::{Mutex, PoisonError};
+use std::fmt::Display;
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use lock_core::{Claim, LockName, OwnerId, Place};
-use tokio::time::Instant;
+use lock_core::internal::display_fn;
+use lock_core::{Claim, ErrorKind, LockName, OwnerId, Place};
+use tokio::time::{Instant, timeout};
 
+use crate::connection::Connection;
 use crate::keys::Keys;
-use crate::subscriptions::Received;
+use crate::subscriptions::{Received, Subscription};
 
 /// How long a free lock is reserved for the waiter that was called. `TURN` in `queue.lua` is the same.
 pub(crate) const TURN: Duration = Duration::from_millis(150);
@@ -34,6 +37,15 @@ impl Queues {
         format!("{} {}", keys.queue(name), self.client)
     }
 
+    /// Returns `None` if the subscription fails or takes longer than a turn. Such a client would miss every turn.
+    pub(crate) async fn subscribe(&self, connection: &Arc<Connection>, channel: &str) -> Option<Subscription> {
+        let result = timeout(TURN, Subscription::new(connection, channel)).await.ok()?;
+        if result.as_ref().is_err_and(|error| error.kind() != ErrorKind::Unavailable) {
+            self.suspend();
+        }
+        result.ok()
+    }
+
     pub(crate) fn are_suspended(&self) -> bool {
         self.suspended_until.lock().unwrap_or_else(PoisonError::into_inner).is_some_and(|until| Instant::now() < until)
     }
@@ -42,6 +54,17 @@ impl Queues {
     pub(crate) fn suspend(&self) {
         *self.suspended_until.lock().unwrap_or_else(PoisonError::into_inner) = Some(Instant::now() + SUSPENSION);
     }
+}
+
+/// The scripts' ticket for a claim whose entry has to be searched for.
+pub(crate) const ANY_TICKET: &str = "any";
+
+/// Returns the claim's ticket as an argument of a script.
+pub(crate) fn ticket_of(claim: &Claim) -> impl Display + Sync + '_ {
+    display_fn(|f| match Position::of(claim) {
+        Some(position) => position.ticket.fmt(f),
+        None => f.write_str(if claim.unsure { ANY_TICKET } else { "" }),
+    })
 }
 
 /// The [`Place`] of a queued claim.
@@ -53,8 +76,6 @@ pub(crate) struct Position {
     pub(crate) received: Received,
     /// Whether it also has to watch the lock's channel, because the holder may not know the queue.
     pub(crate) watches_lock: bool,
-    /// The highest token that it has seen, since the core does not raise `above` once a claim has a place.
-    pub(crate) above: u64,
 }
 
 impl Position {
@@ -66,14 +87,13 @@ impl Position {
             ticket: next()?,
             received: Received { immediate: next()?, standby: next()? },
             watches_lock: next()? == 1,
-            above: next()?,
         })
     }
 }
 
 impl From<Position> for Place {
     fn from(position: Position) -> Self {
-        let Position { ticket, received: Received { immediate, standby }, watches_lock, above } = position;
-        Self::new(format!("{ticket} {immediate} {standby} {} {above}", u8::from(watches_lock)))
+        let Position { ticket, received: Received { immediate, standby }, watches_lock } = position;
+        Self::new(format!("{ticket} {immediate} {standby} {}", u8::from(watches_lock)))
     }
 }

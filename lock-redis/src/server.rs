@@ -108,7 +108,8 @@ impl Server {
         }
     }
 
-    fn present(&self) -> Option<Arc<Connection>> {
+    /// Returns the current connection, if it is healthy.
+    pub(crate) fn present(&self) -> Option<Arc<Connection>> {
         match &*self.kept().as_ref()?.borrow() {
             Some(Ok(connection)) if connection.is_healthy() => Some(Arc::clone(connection)),
             _ => None,

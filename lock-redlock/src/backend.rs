@@ -24,6 +24,8 @@ use crate::{RedlockConfig, inspect, preflight, protocol, watch};
 #[derive(Debug)]
 pub struct RedlockBackend<I = Redis> {
     pub(crate) members: Vec<Arc<Member<I>>>,
+    /// The index of the member that has the queues: the first by name, whatever order a client lists them in.
+    pub(crate) queue_member: usize,
     /// How much faster than ours the servers' clocks may run, as a share of the time.
     pub(crate) drift: f64,
     /// The longest lease of any client.
@@ -58,8 +60,9 @@ impl<I: Instance> RedlockBackend<I> {
     }
 
     fn with(instances: impl IntoIterator<Item = I>, drift: f64, longest_lease: Duration) -> Self {
-        let members = instances.into_iter().map(Member::new).collect();
+        let members: Vec<Arc<Member<I>>> = instances.into_iter().map(Member::new).collect();
         Self {
+            queue_member: (0..members.len()).min_by_key(|index| members[*index].instance.to_string()).unwrap_or(0),
             members,
             drift,
             longest_lease,
@@ -96,7 +99,7 @@ impl<I: Instance> Backend for RedlockBackend<I> {
     }
 
     async fn try_acquire(&self, claim: &Claim) -> Result<Attempt> {
-        self.acquire(claim).await
+        if claim.may_queue { self.acquire_in_turn(claim).await } else { self.acquire(claim).await }
     }
 
     async fn extend(&self, claim: &Claim) -> Result<Extension> {
@@ -104,7 +107,10 @@ impl<I: Instance> Backend for RedlockBackend<I> {
     }
 
     async fn release(&self, claim: &Claim) -> Result<Release> {
-        protocol::release(self, claim).await
+        if claim.place.is_none() && !(claim.unsure && claim.may_queue) {
+            return protocol::release(self, claim).await;
+        }
+        tokio::join!(protocol::release(self, claim), self.queue_server().leave_queue(claim)).0
     }
 
     async fn inspect(&self, name: &LockName) -> Result<Option<Holder>> {

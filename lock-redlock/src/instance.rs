@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use lock_core::{Claim, Finding, LockName, Result, Timeouts, Watching};
-use lock_redis::parts::StoredGrant;
+use lock_redis::parts::{QueueEntry, StoredGrant};
 
 use crate::rules::{Action, Grant};
 
@@ -51,6 +51,18 @@ pub trait Instance: fmt::Debug + fmt::Display + Send + Sync + 'static {
     #[doc(hidden)]
     fn time(&self) -> impl Future<Output = Option<Result<u64>>> + Send {
         async { None }
+    }
+
+    /// Creates or renews the claim's entry in this server's queue, if it has one.
+    #[doc(hidden)]
+    fn enter_queue(&self, _: &Claim, _may_subscribe: bool) -> impl Future<Output = Option<QueueEntry>> + Send {
+        async { None }
+    }
+
+    /// Removes that entry, and calls the next waiter.
+    #[doc(hidden)]
+    fn leave_queue(&self, _: &Claim) -> impl Future<Output = ()> + Send {
+        async {}
     }
 
     /// Returns the highest token that the server could have granted before a recent restart, or 0. It is known once the

@@ -38,6 +38,7 @@ pub mod majority;
 mod member;
 mod preflight;
 mod protocol;
+mod queue;
 mod redis;
 mod restore;
 pub mod rules;

@@ -25,7 +25,8 @@ pub(crate) async fn extend<I: Instance>(redlock: &RedlockBackend<I>, claim: &Cla
         redlock.restores.start(claim.owner, gate);
     }
     if poll.is_carried() {
-        return Ok(Extension::extended(redlock.without_drift(poll.left())));
+        let ttl = redlock.without_drift(poll.left());
+        return Ok(claim.place.clone().map_or(Extension::extended(ttl), |place| Extension::extended_at(ttl, place)));
     }
     if poll.is_refused() { Ok(Extension::Lost) } else { Err(redlock.unavailable(&answered)) }
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 use futures_util::TryFutureExt;
 use lock_core::{Claim, Error, ErrorKind, Finding, LockName, Result, Timeouts, Watching};
 use lock_redis::RedisConfig;
-use lock_redis::parts::{Connection, Server, ServerRun, StoredGrant};
+use lock_redis::parts::{Connection, QueueEntry, Server, ServerRun, StoredGrant};
 
 use crate::distinct_servers::DistinctServers;
 use crate::instance::{Answer, Instance, Request, Vote};
@@ -143,6 +143,14 @@ impl Instance for Redis {
             connection.time().await
         };
         Some(time.await)
+    }
+
+    async fn enter_queue(&self, claim: &Claim, may_subscribe: bool) -> Option<QueueEntry> {
+        self.server.enter_queue(claim, may_subscribe).await
+    }
+
+    async fn leave_queue(&self, claim: &Claim) {
+        self.server.leave_queue(claim).await;
     }
 
     fn token_floor(&self) -> u64 {

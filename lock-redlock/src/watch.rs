@@ -14,9 +14,12 @@ use crate::member::Member;
 /// How long to wait before asking again while too few servers have a vote.
 const PAUSE: Duration = Duration::from_secs(1);
 
-/// Returns when the watches of a majority have returned: one server alone decides nothing.
+/// Returns when the watches of a majority have returned, or when the queue calls a claim that is in it.
 pub(crate) async fn watch<I: Instance>(redlock: &RedlockBackend<I>, claim: &Claim, what: Watching) {
     let claim = Arc::new(claim.clone());
+    if what == Watching::Turn && claim.place.is_some() {
+        return Arc::clone(redlock.queue_server()).watch(claim, what).await;
+    }
     let watch = |member: &Arc<Member<I>>| Arc::clone(&member.instance).watch(Arc::clone(&claim), what);
     let mut watches = redlock.members.iter().map(watch).collect::<FuturesUnordered<_>>();
     for _ in 0..redlock.majority() {

@@ -293,9 +293,10 @@ pub(crate) async fn a_queued_claim_gets_a_token_above_every_one_that_it_has_seen
     let mut ahead = claim("a");
     ahead.above = FencingToken::new(1 << 52).ok();
     let seen = acquires(&redis.backend(), &ahead).await;
-    let waiter = Waiter::queued(redis.backend()).await;
+    let waiter = tokio::spawn(redis.client().lock("a").ttl(LONG).acquire());
+    until(async || length(&redis).await == 1).await;
     let () = redis.ask("FLUSHALL").await;
-    assert!(acquires(&waiter.backend, &waiter.claim).await > seen);
+    assert!(soon(waiter).await.unwrap().unwrap().token() > seen);
 }
 
 pub(crate) async fn without_permission_for_the_queue_locks_work_and_the_preflight_has_a_note() {

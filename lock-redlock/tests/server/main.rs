@@ -5,6 +5,7 @@ mod access;
 mod clocks;
 mod minority;
 mod outages;
+mod queue;
 mod restores;
 mod scripts;
 mod support;
@@ -25,6 +26,8 @@ fn main() -> ExitCode {
         outages::a_try_in_vain_leaves_nothing_at_a_server_whose_answers_get_lost,
         outages::a_stopped_server_holds_up_nobody,
         outages::scripts_that_one_server_has_forgotten_are_sent_again,
+        queue::waiters_are_served_in_order_and_the_releasing_client_comes_last,
+        queue::a_waiter_acquires_if_the_queues_server_is_stale_or_unresponsive,
         access::new_servers_work_at_once_and_say_what_is_missing,
         access::one_server_under_two_addresses_is_refused,
         access::a_replica_or_a_dead_server_is_a_warning_and_both_are_refused,
