@@ -2,7 +2,7 @@
 --
 -- Returns the lock's value and its remaining time in ms, or nothing if an extension finds it free. For a lock that is
 -- reserved for another waiter, these are nil and the time until a check. A refusal by the queue also has the claim's
--- ticket, and whether to watch the lock's channel.
+-- ticket and the two flags of queue.request, or the queue's error.
 --
 -- KEYS: the lock; to acquire, the highest token and the claim's tombstone; with a queue, the turn and the queue
 -- ARGV: the owner, the TTL in ms; to acquire, a token to exceed and the holder's description; with a queue, the claim's
@@ -20,11 +20,14 @@ elseif #KEYS == 1 and not held then
 elseif is_released and not held then
     return redis.error_reply('RELEASED the claim was already released; a new attempt needs a new owner')
 elseif KEYS[5] and not is_released and ((held and ARGV[6] ~= '') or (turn and not held)) then
-    local is_usable, ticket, check_after, listens = pcall(function()
+    local is_usable, ticket, check_after, listens, alarm = pcall(function()
         return open_queue(KEYS[4], KEYS[5], turn).request(held, ARGV[1], ARGV[5], ttl, ARGV[6])
     end)
     if is_usable and check_after then
-        return {held and held:sub(1, 65536), left or check_after, ticket, listens}
+        return {held and held:sub(1, 65536), left or check_after, ticket, listens, alarm}
+    elseif not is_usable and held then
+        -- In place of the ticket, pcall has returned the error.
+        return {held:sub(1, 65536), left, type(ticket) == 'table' and ticket.err or tostring(ticket)}
     end
 end
 if held then

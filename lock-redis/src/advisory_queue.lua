@@ -1,7 +1,7 @@
 -- Joins or leaves a queue without writing the lock. Follows queue.lua.
 --
 -- Joining returns the claim's ticket, and 'free' if it is the claim's turn. Otherwise it returns 'held' or 'reserved',
--- the ms until a check, and whether to watch the lock's channel. It returns nothing if the claim has the lock already.
+-- the ms until a check, and the two flags of queue.request. It returns nothing if the claim has the lock already.
 --
 -- KEYS: the lock, the turn, the queue
 -- ARGV: the owner, the ticket; to join, the TTL in ms and the client's ID
@@ -15,5 +15,5 @@ if not ARGV[3] then
 elseif is_own then
     return {}
 end
-local ticket, check_after, listens = queue.request(held, ARGV[1], ARGV[2], tonumber(ARGV[3]), ARGV[4], true)
-return {ticket, held and 'held' or check_after and 'reserved' or 'free', check_after or -1, listens or 0}
+local ticket, check_after, listens, alarm = queue.request(held, ARGV[1], ARGV[2], tonumber(ARGV[3]), ARGV[4], true)
+return {ticket, held and 'held' or check_after and 'reserved' or 'free', check_after or -1, listens or 0, alarm or 0}

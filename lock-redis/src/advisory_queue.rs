@@ -48,15 +48,15 @@ impl Server {
     #[doc(hidden)]
     pub async fn enter_queue(&self, claim: &Claim, may_subscribe: bool) -> Option<QueueEntry> {
         let connection = self.present().filter(|_| self.has_queue())?;
-        let channel = self.queues.channel(self.keys(), &claim.name);
-        let _subscription = if may_subscribe { self.queues.subscribe(&connection, &channel).await } else { None };
-        let received = connection.subscriptions.received(&channel)?;
+        let channels = self.queues.channels(self.keys(), &claim.name);
+        let _subscriptions = if may_subscribe { self.queues.subscribe(&connection, &channels).await } else { None };
+        let received = channels.received(&connection)?;
         let args: [Word<'_>; 4] = [&claim.owner, &ticket_of(claim), &millis(claim.ttl), &self.queues.client];
         let response = self.run_advisory(&connection, claim, &args).await?;
-        let (ticket, state, check_after, watches_lock): (u64, String, i64, bool) =
+        let (ticket, state, check_after, watches_lock, has_alarm): (u64, String, i64, bool, bool) =
             redis::from_redis_value(response).ok()?;
         Some(QueueEntry {
-            place: Position { ticket, received, watches_lock }.into(),
+            place: Position { ticket, received, watches_lock, has_alarm }.into(),
             state: match state.as_str() {
                 "free" => QueueState::Free,
                 "reserved" => QueueState::Reserved,

@@ -130,6 +130,11 @@ impl<'a> ErrorResponse<'a> {
     }
 }
 
+/// Returns whether an error that a script has caught is about a permission or an unknown command.
+pub(crate) fn is_denied_or_missing(error: &str) -> bool {
+    ["user executing the script", "permissions", "command called from"].iter().any(|phrase| error.contains(phrase))
+}
+
 impl fmt::Display for ErrorResponse<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} {}", self.code, self.message)

@@ -57,8 +57,8 @@ impl Server {
         let is_proxied = self.config().is_proxied;
         let probe_commands = || probes::commands(&connection, &unused_key);
         let probe_queue = async || {
-            let channel = self.queues.channel(self.keys(), &unused_name);
-            probes::queue(&connection, self.keys(), &unused_name, &channel).await
+            let channels = self.queues.channels(self.keys(), &unused_name);
+            probes::queue(&connection, self.keys(), &unused_name, &channels).await
         };
         let (info, trial, notification, mut commands, queue, addresses) = tokio::join!(
             async { if is_proxied { None } else { Some(connection.info(None).await) } },

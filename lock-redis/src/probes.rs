@@ -7,6 +7,7 @@ use lock_core::{Error, ErrorKind, Finding, LockName, Result};
 use crate::connection::{Connection, PATIENCE};
 use crate::error::Unanswered;
 use crate::keys::Keys;
+use crate::queue::Channels;
 
 const NOT_CHECKED: &str = "not checked";
 
@@ -115,8 +116,8 @@ pub(crate) async fn notification(connection: &Arc<Connection>, channel: &str, pr
     }
 }
 
-/// Probes the keys, the commands and the channel of the queue of waiters for `name`, which no client may use.
-pub(crate) async fn queue(connection: &Arc<Connection>, keys: &Keys, name: &LockName, channel: &str) -> Finding {
+/// Probes the keys, the commands and the channels of the queue of waiters for `name`, which no client may use.
+pub(crate) async fn queue(connection: &Arc<Connection>, keys: &Keys, name: &LockName, channels: &Channels) -> Finding {
     let queue = keys.queue(name).to_string();
     let turn = keys.turn(name).to_string();
     let probes: [(&'static str, &[&str]); 6] = [
@@ -125,11 +126,14 @@ pub(crate) async fn queue(connection: &Arc<Connection>, keys: &Keys, name: &Lock
         ("ZRANGE", &[&queue, "0", "0"]),
         ("ZRANGEBYSCORE", &[&queue, "0", "0"]),
         ("DEL", &[&turn]),
-        ("PUBLISH", &[channel, ""]),
+        ("PUBLISH", &[&channels.own, ""]),
     ];
+    let subscribe = connection.set_subscribed(&channels.alarm, true).await;
+    let _ = connection.set_subscribed(&channels.alarm, false).await;
     let results = join_all(probes.iter().map(|(command, args)| send(connection, command, args))).await;
-    match Failures::new(probes.iter().map(|(command, _)| *command).zip(results)).describe() {
-        None => Finding::good("queue", "waiters can queue, and a release notifies only the next one"),
+    let results = probes.iter().map(|(command, _)| *command).zip(results).chain([("SUBSCRIBE", subscribe)]);
+    match Failures::new(results).describe() {
+        None => Finding::good("queue", "waiters can queue, and a release calls only the next one"),
         Some(found) => Finding::note(
             "queue",
             format!("waiters cannot queue: {found} for the queue's keys or channels"),

@@ -10,11 +10,11 @@ use redis::Value;
 use crate::batch::{Group, Operation};
 use crate::connection::{Connection, PATIENCE, patience};
 use crate::error::unexpected;
-use crate::queue::{ANY_TICKET, Position, ticket_of};
+use crate::error_response::is_denied_or_missing;
+use crate::queue::{ANY_TICKET, Counts, Position, ticket_of};
 use crate::script::{Script, Word, millis};
 use crate::server::{Server, values};
 use crate::stored_grant::StoredGrant;
-use crate::subscriptions::Received;
 
 static ACQUIRE: LazyLock<Script> =
     LazyLock::new(|| Script::new(concat!(include_str!("queue.lua"), include_str!("acquire.lua"))));
@@ -34,33 +34,33 @@ impl Server {
         }
         // Boxed to keep the future of an uncontended request small.
         Box::pin(async {
-            let channel = self.queues.channel(self.keys(), &claim.name);
-            let Some(_subscription) = self.queues.subscribe(&connection, &channel).await else { return Ok(attempt) };
+            let channels = self.queues.channels(self.keys(), &claim.name);
+            let Some(_subscriptions) = self.queues.subscribe(&connection, &channels).await else { return Ok(attempt) };
             Ok(self.request_grant(&connection, claim).await?.0)
         })
         .await
     }
 
-    /// Also returns whether the claim's channel was subscribed, so that it could queue.
+    /// Also returns whether the claim's channels were subscribed, so that it could queue.
     async fn request_grant(&self, shared: &Arc<Connection>, claim: &Claim) -> Result<(Attempt, bool)> {
         let connection = shared.for_grants.as_ref().unwrap_or(shared);
         let request = async {
             if let Some(token) = self.send_in_batch(connection, Operation::Acquire, claim).await? {
                 return Ok((Attempt::Granted(Grant::new(FencingToken::new(token)?, claim.ttl)), false));
             }
-            let channel = claim.may_queue.then(|| self.queues.channel(self.keys(), &claim.name));
-            let received = channel.and_then(|channel| shared.subscriptions.received(&channel));
+            let channels = claim.may_queue.then(|| self.queues.channels(self.keys(), &claim.name));
+            let received = channels.and_then(|channels| channels.received(shared));
             Ok((Box::pin(self.acquire_alone(connection, claim, received)).await?, received.is_some()))
         };
         confirmed(shared, claim, request, |(attempt, _)| matches!(attempt, Attempt::Granted(_))).await
     }
 
-    /// The claim queues only with `received`, the messages on its channel so far.
+    /// The claim queues only with `received`, the messages on its channels so far.
     async fn acquire_alone(
         &self,
         connection: &Arc<Connection>,
         claim: &Claim,
-        received: Option<Received>,
+        received: Option<Counts>,
     ) -> Result<Attempt> {
         let (name, keys) = (&claim.name, self.keys());
         let above = claim.above.map_or(0, FencingToken::as_u64);
@@ -86,14 +86,24 @@ impl Server {
                 return Ok(Attempt::Granted(Grant::new(token, left)));
             }
         }
-        match (received, queued) {
-            (Some(received), [Value::Int(ticket), Value::Int(watches_lock)]) => {
-                let position = Position { ticket: ticket.unsigned_abs(), received, watches_lock: *watches_lock == 1 };
-                contention.place = Some(position.into());
+        let position = match (received, queued) {
+            (Some(received), [Value::Int(ticket), Value::Int(watches_lock), Value::Int(alarm)]) => Some(Position {
+                ticket: ticket.unsigned_abs(),
+                received,
+                watches_lock: *watches_lock == 1,
+                has_alarm: *alarm == 1,
+            }),
+            (_, [Value::BulkString(error)]) if is_denied_or_missing(&String::from_utf8_lossy(error)) => {
+                self.queues.suspend();
+                None
             }
-            (Some(_), _) if self.has_queue() => self.queues.suspend(),
-            _ => {}
-        }
+            // For example, the server rejects writes for now. The claim keeps its ticket.
+            (Some(received), [_]) => {
+                Position::of(claim).map(|old| Position { received, watches_lock: true, has_alarm: false, ..old })
+            }
+            _ => None,
+        };
+        contention.place = position.map(Into::into);
         Ok(Attempt::Contended(contention))
     }
 

@@ -3,23 +3,32 @@
 -- The queue only decides who acquires a free lock. Mutual exclusion never depends on it, so after any error a request
 -- goes on without it.
 --
+-- A release calls the first waiter, and reserves the lock for it for one turn. The second waiter stands by: it checks
+-- when the turn has ended. In case both are unresponsive, an alarm on the channel `queue_key` makes all waiters check a
+-- little later. Further calls postpone the alarm, and the second waiter's check cancels it.
+--
 -- queue_key: a sorted set of "<owner> <mode> <expiry> <client>", scored by the waiter's ticket, its arrival time in us
--- turn_key: "<owner> <turn's end> <last waiter's check> <requester's check>", with the waiter that was called last.
---     It exists as long as there are waiters. All times are in ms.
+-- turn_key: "<owner> <end of its turn> <time of the alarm's last message, or 0>", with the waiter that was called last.
+--     It exists as long as there are waiters. Times are in ms.
 -- turn: the value of turn_key
 local function open_queue(turn_key, queue_key, turn)
-    -- How long a free lock is reserved for the waiter that was called. TURN in queue.rs is the same.
-    local TURN = 150
+    -- A turn's length, and the least time between two messages that set the alarm. See also TURN and ALARM in queue.rs.
+    local TURN = 120
+    local ALARM_INTERVAL = 80
     -- How long an entry lasts without a request. A waiter sends one at least every 2 s.
     local LIFETIME = 6000
+    -- How many waiters watch the lock's channel if the holder may not know the queue. Otherwise two do, for a
+    -- force-release by such a client.
+    local LISTENERS = 16
 
     local time = redis.call('TIME')
     local now = time[1] * 1000 + math.floor(time[2] / 1000)
-    local called, turn_end, last_check, requester_check = (turn or ''):match('^(%S+) (%d+) (%d+) (%d+)$')
+    local called, turn_end, alarm = (turn or '- 0 0'):match('^(%S+) (%d+) (%d+)$')
+    turn_end, alarm = tonumber(turn_end) or 0, tonumber(alarm) or 0
 
-    -- A time beyond one turn means that the clock was set back.
-    local function is_ahead(moment)
-        return moment and tonumber(moment) > now and tonumber(moment) <= now + TURN
+    -- A later start means that the clock was set back.
+    local function is_within(start, length)
+        return start <= now and now < start + length
     end
 
     local function owner_of(entry)
@@ -46,9 +55,14 @@ local function open_queue(turn_key, queue_key, turn)
         end
     end
 
-    local function is_in_front(owner)
-        local entries = redis.call('ZRANGE', queue_key, 0, 1)
-        return owner_of(entries[1]) == owner or owner_of(entries[2]) == owner
+    -- Returns the owner's position from 1, or infinity if it is not among the first `count`.
+    local function position_of(owner, count)
+        for position, entry in ipairs(redis.call('ZRANGE', queue_key, 0, count - 1)) do
+            if owner_of(entry) == owner then
+                return position
+            end
+        end
+        return math.huge
     end
 
     -- The ticket is '' for a claim without an entry, and 'any' if it is unknown.
@@ -77,13 +91,12 @@ local function open_queue(turn_key, queue_key, turn)
         return ticket
     end
 
-    -- Reserves the lock for the first waiter that is connected. The second one stands by: it checks when the turn has
-    -- ended. So does the last one, in case both are unresponsive, but only once per turn's length.
+    -- Reserves the lock for the first waiter that is connected, and returns it.
     local function call_next()
         called, turn_end = waiter_at(0, ''), now + TURN
-        if called and waiter_at(1, 'standby') and not is_ahead(last_check) then
-            waiter_at(-1, 'standby')
-            last_check = turn_end
+        if called and waiter_at(1, 'standby') and not is_within(alarm, ALARM_INTERVAL) then
+            redis.call('PUBLISH', queue_key, 'standby')
+            alarm = now
         end
         return called
     end
@@ -100,15 +113,14 @@ local function open_queue(turn_key, queue_key, turn)
         if not has_waiters then
             return redis.call('DEL', turn_key)
         end
-        local times = string.format(' %.0f %.0f %.0f', turn_end or 0, last_check or 0, requester_check or 0)
-        redis.call('SET', turn_key, (called or '-') .. times, 'PX', LIFETIME)
+        redis.call('SET', turn_key, string.format('%s %.0f %.0f', called or '-', turn_end, alarm), 'PX', LIFETIME)
     end
 
     local queue = {}
 
     -- Handles an acquire request. `client` is '' if the claim may not queue. Returns its ticket or 0. Unless it
-    -- may acquire the lock, also returns the ms until it should check the reservation or -1, and 1 if it should
-    -- subscribe to the lock's channel too. A claim that `stays` keeps its turn, to acquire the lock with another request.
+    -- may acquire the lock, also returns the ms until it should check the reservation or -1, and 0 or 1 for whether it
+    -- should watch the lock's channel, and whether the alarm is set. A claim that `stays` keeps its entry and its turn.
     function queue.request(held, owner, ticket, ttl, client, stays)
         local first = waiter_at(0)
         if client ~= '' and (held or stays or (first and first ~= owner)) then
@@ -118,7 +130,7 @@ local function open_queue(turn_key, queue_key, turn)
         if not held and first and first ~= owner then
             if first ~= called then
                 first = call_next()
-            elseif not is_ahead(turn_end) then
+            elseif not is_within(turn_end - TURN, TURN) then
                 first = reset()
             end
         end
@@ -128,25 +140,25 @@ local function open_queue(turn_key, queue_key, turn)
             save(waiter_at(0))
             return tonumber(ticket) or 0
         end
-        local in_front = client ~= '' and is_in_front(owner)
-        local check_after = -1
         if held and called == owner then
             -- It has not missed its turn: a client that ignores the queue was faster.
             called = nil
-        elseif not held and (client == '' or in_front) then
-            check_after = turn_end - now
-        elseif not held and not is_ahead(requester_check) then
-            check_after, requester_check = turn_end - now, turn_end
+        end
+        local position = position_of(owner, held and owner_of(held) ~= called and LISTENERS or 2)
+        if held and alarm > 0 and (position <= 2 or not is_within(alarm, ALARM_INTERVAL + TURN)) then
+            redis.call('PUBLISH', queue_key, '')
+            alarm = 0
         end
         save(first)
-        -- A holder that did not come through the queue may publish its release only on the lock's channel.
-        local listens = in_front and held and owner_of(held) ~= called
-        return client ~= '' and tonumber(ticket) or 0, check_after, listens and 1 or 0
+        -- Without an alarm, the called waiter was alone.
+        local checks = not held and (client == '' or position <= 2 or alarm == 0)
+        local listens = held and position <= LISTENERS
+        return tonumber(ticket) or 0, checks and turn_end - now or -1, listens and 1 or 0, math.min(alarm, 1)
     end
 
     -- Handles a release: removes the claim's entry, and passes on its turn or its standby.
     function queue.leave(held, owner, ticket)
-        local was_in_front = ticket ~= '' and is_in_front(owner)
+        local was_in_front = ticket ~= '' and position_of(owner, 2) <= 2
         remove(owner, ticket)
         local first = waiter_at(0)
         if not held and first ~= called then

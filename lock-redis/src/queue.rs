@@ -7,15 +7,19 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use lock_core::internal::display_fn;
-use lock_core::{Claim, ErrorKind, LockName, OwnerId, Place};
+use lock_core::{Claim, ErrorKind, LockName, OwnerId, Place, Result};
 use tokio::time::{Instant, timeout};
 
 use crate::connection::Connection;
 use crate::keys::Keys;
-use crate::subscriptions::{Received, Subscription};
+use crate::subscriptions::Subscription;
 
 /// How long a free lock is reserved for the waiter that was called. `TURN` in `queue.lua` is the same.
-pub(crate) const TURN: Duration = Duration::from_millis(150);
+pub(crate) const TURN: Duration = Duration::from_millis(120);
+
+/// How long after the alarm's last message every waiter checks. A turn can start up to `ALARM_INTERVAL` of `queue.lua`
+/// after that message, and the second waiter then has 20 ms to cancel the alarm.
+pub(crate) const ALARM: Duration = Duration::from_millis(220);
 
 /// How long a client works without the queue after the server has rejected it.
 const SUSPENSION: Duration = Duration::from_secs(60);
@@ -32,14 +36,18 @@ impl Queues {
         Self { client: OwnerId::random(), suspended_until: Mutex::default() }
     }
 
-    /// Returns the channel on which this client's waiter for `name` is notified.
-    pub(crate) fn channel(&self, keys: &Keys, name: &LockName) -> String {
-        format!("{} {}", keys.queue(name), self.client)
+    pub(crate) fn channels(&self, keys: &Keys, name: &LockName) -> Channels {
+        let alarm = keys.queue(name).to_string();
+        Channels { own: format!("{alarm} {}", self.client), alarm }
     }
 
-    /// Returns `None` if the subscription fails or takes longer than a turn. Such a client would miss every turn.
-    pub(crate) async fn subscribe(&self, connection: &Arc<Connection>, channel: &str) -> Option<Subscription> {
-        let result = timeout(TURN, Subscription::new(connection, channel)).await.ok()?;
+    /// Returns `None` if a subscription fails or takes longer than a turn. Such a client would miss every turn.
+    pub(crate) async fn subscribe(
+        &self,
+        connection: &Arc<Connection>,
+        channels: &Channels,
+    ) -> Option<[Subscription; 2]> {
+        let result = timeout(TURN, channels.subscribe(connection)).await.ok()?;
         if result.as_ref().is_err_and(|error| error.kind() != ErrorKind::Unavailable) {
             self.suspend();
         }
@@ -54,6 +62,37 @@ impl Queues {
     pub(crate) fn suspend(&self) {
         *self.suspended_until.lock().unwrap_or_else(PoisonError::into_inner) = Some(Instant::now() + SUSPENSION);
     }
+}
+
+/// The channels of a client's waiter for one lock.
+pub(crate) struct Channels {
+    pub(crate) own: String,
+    /// Shared by all waiters.
+    pub(crate) alarm: String,
+}
+
+impl Channels {
+    /// Returns the subscriptions to its own channel and to the alarm.
+    pub(crate) async fn subscribe(&self, connection: &Arc<Connection>) -> Result<[Subscription; 2]> {
+        let [own, alarm] = [&self.own, &self.alarm].map(|channel| Subscription::new(connection, channel));
+        Ok(tokio::try_join!(own, alarm)?.into())
+    }
+
+    /// Returns the messages so far, or `None` unless both channels are subscribed.
+    pub(crate) fn received(&self, connection: &Connection) -> Option<Counts> {
+        let own = connection.subscriptions.received(&self.own)?;
+        let alarm = connection.subscriptions.received(&self.alarm)?;
+        Some(Counts { calls: own.immediate, own: own.total, alarm: alarm.total })
+    }
+}
+
+/// How many messages a waiter's channels have received.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Counts {
+    /// Those on its own channel that are not a standby.
+    pub(crate) calls: u64,
+    pub(crate) own: u64,
+    pub(crate) alarm: u64,
 }
 
 /// The scripts' ticket for a claim whose entry has to be searched for.
@@ -72,10 +111,11 @@ pub(crate) fn ticket_of(claim: &Claim) -> impl Display + Sync + '_ {
 pub(crate) struct Position {
     /// The score of its entry.
     pub(crate) ticket: u64,
-    /// The messages on its channel before its last request. Any later one is for its watch.
-    pub(crate) received: Received,
-    /// Whether it also has to watch the lock's channel, because the holder may not know the queue.
+    /// The messages before its last request. Any later one is for its watch.
+    pub(crate) received: Counts,
+    /// Whether it also has to watch the lock's channel, on which clients without the queue publish a release.
     pub(crate) watches_lock: bool,
+    pub(crate) has_alarm: bool,
 }
 
 impl Position {
@@ -85,15 +125,16 @@ impl Position {
         let mut next = || numbers.next().flatten();
         Some(Self {
             ticket: next()?,
-            received: Received { immediate: next()?, standby: next()? },
+            received: Counts { calls: next()?, own: next()?, alarm: next()? },
             watches_lock: next()? == 1,
+            has_alarm: next()? == 1,
         })
     }
 }
 
 impl From<Position> for Place {
     fn from(position: Position) -> Self {
-        let Position { ticket, received: Received { immediate, standby }, watches_lock } = position;
-        Self::new(format!("{ticket} {immediate} {standby} {}", u8::from(watches_lock)))
+        let Position { ticket, received: Counts { calls, own, alarm }, watches_lock, has_alarm } = position;
+        Self::new(format!("{ticket} {calls} {own} {alarm} {} {}", u8::from(watches_lock), u8::from(has_alarm)))
     }
 }

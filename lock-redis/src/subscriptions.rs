@@ -32,10 +32,10 @@ pub(crate) struct Channel {
 /// How many messages a channel has received.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Received {
-    /// Those after which a waiter should retry immediately.
+    pub(crate) total: u64,
+    /// Those other than `standby`, which starts a waiter's timer.
     pub(crate) immediate: u64,
-    /// Those after which it should retry when another waiter's turn has ended.
-    pub(crate) standby: u64,
+    pub(crate) ends_with_standby: bool,
 }
 
 impl Subscriptions {
@@ -86,9 +86,10 @@ impl Subscriptions {
     /// Wakes the listeners of a channel.
     pub(crate) fn notify(&self, name: &str, message: &[u8]) {
         if let Some(channel) = self.channel(name) {
-            channel.messages.send_modify(|received| match message {
-                b"standby" => received.standby += 1,
-                _ => received.immediate += 1,
+            channel.messages.send_modify(|received| {
+                received.ends_with_standby = message == b"standby";
+                received.total += 1;
+                received.immediate += u64::from(!received.ends_with_standby);
             });
         }
     }
@@ -149,9 +150,9 @@ impl Subscription {
         self.messages.changed().await.is_ok()
     }
 
-    /// Waits until the messages so far satisfy `condition`, or the connection has ended.
-    pub(crate) async fn until(&mut self, condition: impl FnMut(&Received) -> bool) {
-        let _ = self.messages.wait_for(condition).await;
+    /// Waits until the messages so far satisfy `condition`, and returns them. `None` if the connection has ended.
+    pub(crate) async fn until(&mut self, condition: impl FnMut(&Received) -> bool) -> Option<Received> {
+        self.messages.wait_for(condition).await.ok().map(|received| *received)
     }
 }
 

@@ -6,7 +6,7 @@ use tokio::time::timeout;
 
 use crate::connection::PATIENCE;
 use crate::error::{Unanswered, classify};
-use crate::queue::{Position, TURN};
+use crate::queue::{ALARM, Position, TURN};
 use crate::server::Server;
 use crate::stored_grant::is_of;
 use crate::subscriptions::Subscription;
@@ -37,16 +37,21 @@ impl Server {
 
     /// Waits until a queued claim is called, or has to check whether another waiter has missed its turn.
     async fn watch_turn(&self, claim: &Claim, position: Position) -> Result<()> {
-        let channel = self.queues.channel(self.keys(), &claim.name);
+        let channels = self.queues.channels(self.keys(), &claim.name);
         let connection = self.connection().await?;
-        // Without the subscription, a message may have been missed.
-        if connection.subscriptions.received(&channel).is_none() {
+        // Without the subscriptions, a message may have been missed.
+        if channels.received(&connection).is_none() {
             return Ok(());
         }
-        let Ok(mut subscription) = Subscription::new(&connection, &channel).await else { return Ok(()) };
-        subscription.until(|received| *received != position.received).await;
-        let _ = timeout(TURN, subscription.until(|received| received.immediate != position.received.immediate)).await;
-        Ok(())
+        let Ok([mut own, alarm]) = channels.subscribe(&connection).await else { return Ok(()) };
+        let called = async {
+            own.until(|received| received.total != position.received.own).await;
+            let _ = timeout(TURN, own.until(|received| received.immediate != position.received.calls)).await;
+        };
+        tokio::select! {
+            () = called => Ok(()),
+            () = watch_alarm(alarm, position) => Ok(()),
+        }
     }
 
     async fn watch_lock(&self, claim: &Claim, what: Watching) -> Result<()> {
@@ -79,5 +84,18 @@ impl Server {
                 return Ok(());
             }
         }
+    }
+}
+
+/// Returns when the alarm was neither postponed nor cancelled in time, or the connection has ended.
+async fn watch_alarm(mut alarm: Subscription, position: Position) {
+    let mut seen = position.received.alarm;
+    let mut is_set = position.has_alarm;
+    loop {
+        let message = alarm.until(|received| received.total != seen);
+        let received = if is_set { timeout(ALARM, message).await.ok().flatten() } else { message.await };
+        let Some(received) = received else { return };
+        seen = received.total;
+        is_set = received.ends_with_standby;
     }
 }

@@ -17,6 +17,7 @@ mod resp2;
 mod sentinel;
 mod suite_sensitivity;
 mod support;
+mod waiter;
 mod waiting;
 mod wire;
 
@@ -48,9 +49,12 @@ fn main() -> ExitCode {
         batches::a_batch_stays_within_one_slot_and_is_split_during_a_migration,
         queue::waiters_are_served_in_order_and_the_releasing_client_comes_last,
         queue::a_hand_over_runs_as_many_commands_with_256_waiters_as_with_8,
+        queue::only_the_second_waiter_checks_a_turn_that_was_not_missed,
         queue::waiters_that_have_exited_are_skipped_immediately,
         queue::unresponsive_waiters_cost_one_turn_in_total_and_keep_their_order,
-        queue::a_waiter_that_arrives_during_a_missed_turn_retries_when_it_ends,
+        queue::a_waiter_that_arrives_during_a_missed_turn_does_not_wait_for_a_poll,
+        queue::ten_exited_waiters_do_not_hide_the_release_of_another_library,
+        queue::a_waiter_keeps_its_position_while_the_server_rejects_writes,
         queue::a_waiter_that_gives_up_passes_on_its_turn_and_leaves_no_key,
         queue::an_entry_expires_with_its_claim_and_a_turn_with_a_clock_that_is_set_back,
         queue::clients_that_ignore_the_queue_notify_it_and_are_notified,

@@ -1,79 +1,20 @@
 //! The queue of waiters. Most tests call the backend directly, so that no periodic retry hides a missed notification.
-use std::sync::Arc;
+use std::collections::HashMap;
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use lock_core::{Attempt, Backend, Claim, Clock, Contention, ErrorKind, FencingToken, Level, OwnerId, Watching};
+use lock_core::{Attempt, Backend, Clock, Contention, ErrorKind, FencingToken, Level, OwnerId};
 use lock_lab::soon;
 use lock_redis::RedisBackend;
-use tokio::task::JoinHandle;
+use redis::Value;
 use tokio::time::sleep;
 
 use crate::access::findings;
 use crate::support::{LONG, Redis, acquires, backend_at, claim, cluster, is_refused, sentinel_group, until};
-
-/// How long a free lock is reserved for the waiter that was called.
-const TURN: Duration = Duration::from_millis(150);
+use crate::waiter::{TURN, Waiter, holder};
 
 const QUEUE: &str = "lock:\tqueue a";
 const TURN_KEY: &str = "lock:\tturn a";
-
-/// A claim on the lock `a`, with its own connection.
-struct Waiter {
-    backend: Arc<RedisBackend>,
-    claim: Claim,
-    watch: Option<JoinHandle<()>>,
-}
-
-impl Waiter {
-    fn new(backend: RedisBackend) -> Self {
-        let mut claim = claim("a");
-        claim.may_queue = true;
-        Self { backend: Arc::new(backend), claim, watch: None }
-    }
-
-    /// Joins the queue of a held lock. A slow subscription makes a request return without a place.
-    async fn queued(backend: RedisBackend) -> Self {
-        let mut waiter = Self::new(backend);
-        until(async || waiter.request().await.unwrap().place.is_some()).await;
-        waiter
-    }
-
-    /// Returns `None` if the lock was granted. Otherwise starts a watch.
-    async fn request(&mut self) -> Option<Contention> {
-        let attempt = self.backend.try_acquire(&self.claim).await.unwrap();
-        self.watch.take().inspect(JoinHandle::abort);
-        let Attempt::Contended(contention) = attempt else {
-            self.claim.place = None;
-            return None;
-        };
-        self.claim.place.clone_from(&contention.place);
-        let backend = Arc::clone(&self.backend);
-        let claim = self.claim.clone();
-        self.watch = Some(tokio::spawn(async move { backend.watch(&claim, Watching::Turn).await }));
-        Some(contention)
-    }
-
-    async fn is_notified(&mut self) {
-        soon(self.watch.take().unwrap()).await.unwrap();
-    }
-
-    async fn release(&self) {
-        self.backend.release(&self.claim).await.unwrap();
-    }
-}
-
-impl Drop for Waiter {
-    fn drop(&mut self) {
-        self.watch.take().inspect(JoinHandle::abort);
-    }
-}
-
-async fn holder(backend: RedisBackend) -> Waiter {
-    let mut holder = Waiter::new(backend);
-    assert_eq!(holder.request().await, None);
-    holder
-}
 
 async fn queue_of(redis: &Redis, length: usize) -> Vec<Waiter> {
     let mut waiters = Vec::new();
@@ -135,8 +76,7 @@ pub(crate) async fn a_hand_over_runs_as_many_commands_with_256_waiters_as_with_8
         assert_eq!(holder.request().await, None);
         let mut waiters = queue_of(&redis, 1).await;
         waiters.extend(join_all((1..waiting).map(|_| Waiter::queued(redis.backend()))).await);
-        // This renews the entries, and outlasts the notifications of the first hand-over.
-        sleep(TURN).await;
+        // This renews the entries.
         join_all(waiters.iter_mut().map(Waiter::request)).await;
         assert_eq!(length(&redis).await, waiting);
 
@@ -146,12 +86,33 @@ pub(crate) async fn a_hand_over_runs_as_many_commands_with_256_waiters_as_with_8
         assert_eq!(waiters[0].request().await, None);
         let commands = "evalsha publish mget set del pttl pexpire time zadd zrem zrange zrangebyscore";
         counts.push(join_all(commands.split(' ').map(|command| redis.calls(command))).await);
-        sleep(TURN * 2).await;
-        let is_notified = |waiter: &&Waiter| waiter.watch.as_ref().is_some_and(JoinHandle::is_finished);
-        assert!(waiters.iter().filter(is_notified).count() <= 2, "only the standbys are notified too");
     }
     assert_eq!(counts[0], counts[1]);
     assert_eq!(counts[0][0], 2, "one release and one acquire");
+}
+
+pub(crate) async fn only_the_second_waiter_checks_a_turn_that_was_not_missed() {
+    until(async || {
+        let redis = Redis::start().await;
+        let first = holder(redis.backend()).await;
+        let mut waiters = queue_of(&redis, 8).await;
+        first.release().await;
+        assert_eq!(waiters[0].request().await, None);
+        join_all(waiters[1..].iter_mut().map(Waiter::request)).await;
+
+        let clock = Clock::system();
+        let start = clock.now();
+        waiters[0].release().await;
+        assert_eq!(waiters[1].request().await, None);
+        waiters[2].is_notified().await;
+        waiters[2].request().await.unwrap();
+        // On a slower machine, the alarm may have gone off before this check cancelled it.
+        let is_in_time = clock.now().since(start) < TURN * 3 / 2;
+        sleep(TURN * 3).await;
+        assert!(!is_in_time || waiters[3..].iter().all(|waiter| !waiter.watch.as_ref().unwrap().is_finished()));
+        is_in_time
+    })
+    .await;
 }
 
 pub(crate) async fn waiters_that_have_exited_are_skipped_immediately() {
@@ -160,7 +121,7 @@ pub(crate) async fn waiters_that_have_exited_are_skipped_immediately() {
     let exiting = queue_of(&redis, 10).await;
     let mut waiter = Waiter::queued(redis.backend()).await;
     drop(exiting);
-    until(async || redis.query::<Vec<String>>(&["PUBSUB", "CHANNELS", "*queue*"]).await.len() == 1).await;
+    until(async || redis.query::<Vec<String>>(&["PUBSUB", "CHANNELS", "*queue a *"]).await.len() == 1).await;
     holder.release().await;
     assert_eq!((called(&redis).await, length(&redis).await), (waiter.claim.owner.to_string(), 1));
     waiter.is_notified().await;
@@ -168,18 +129,14 @@ pub(crate) async fn waiters_that_have_exited_are_skipped_immediately() {
 }
 
 pub(crate) async fn unresponsive_waiters_cost_one_turn_in_total_and_keep_their_order() {
-    for count in [1, 10] {
+    for [ahead, behind] in [[1, 0], [10, 0], [20, 5]] {
         let redis = Redis::start().await;
         let holder = holder(redis.backend()).await;
-        let mut paused = queue_of(&redis, count).await;
+        let mut paused = queue_of(&redis, ahead).await;
         let mut waiter = Waiter::queued(redis.backend()).await;
+        paused.extend(queue_of(&redis, behind).await);
         holder.release().await;
-        waiter.is_notified().await;
-        // As the second in the queue, it also watches the lock's channel, and is notified before the turn ends.
-        if let Some(contention) = waiter.request().await {
-            sleep(contention.retry_after.filter(|left| *left <= TURN).unwrap()).await;
-            assert_eq!(waiter.request().await, None);
-        }
+        waiter.acquires_without_polling().await;
         assert_eq!(length(&redis).await, 0);
 
         for resumed in paused.iter_mut().rev() {
@@ -191,16 +148,38 @@ pub(crate) async fn unresponsive_waiters_cost_one_turn_in_total_and_keep_their_o
     }
 }
 
-pub(crate) async fn a_waiter_that_arrives_during_a_missed_turn_retries_when_it_ends() {
+pub(crate) async fn a_waiter_that_arrives_during_a_missed_turn_does_not_wait_for_a_poll() {
     let redis = Redis::start().await;
     let holder = holder(redis.backend()).await;
     let _paused = queue_of(&redis, 10).await;
     holder.release().await;
     let mut waiter = Waiter::new(redis.backend());
-    if let Some(contention) = waiter.request().await {
-        sleep(contention.retry_after.filter(|left| *left <= TURN).unwrap()).await;
-        assert_eq!(waiter.request().await, None);
+    if waiter.request().await.is_some() {
+        waiter.acquires_without_polling().await;
     }
+}
+
+pub(crate) async fn ten_exited_waiters_do_not_hide_the_release_of_another_library() {
+    let redis = Redis::start().await;
+    let () = redis.ask("SET lock:a outsider NX PX 600000").await;
+    let exiting = queue_of(&redis, 10).await;
+    let mut waiter = Waiter::queued(redis.backend()).await;
+    drop(exiting);
+    let () = redis.ask("DEL lock:a").await;
+    let () = redis.ask("PUBLISH lock:a released").await;
+    waiter.acquires_without_polling().await;
+}
+
+pub(crate) async fn a_waiter_keeps_its_position_while_the_server_rejects_writes() {
+    let redis = Redis::start().await;
+    let holder = holder(redis.backend()).await;
+    let mut waiters = queue_of(&redis, 2).await;
+    let () = redis.ask("REPLICAOF 127.0.0.1 1").await;
+    assert!(waiters[0].request().await.unwrap().place.is_some());
+    let () = redis.ask("REPLICAOF NO ONE").await;
+    assert!(waiters[0].request().await.unwrap().place.is_some());
+    holder.release().await;
+    assert_eq!(called(&redis).await, waiters[0].claim.owner.to_string());
 }
 
 pub(crate) async fn a_waiter_that_gives_up_passes_on_its_turn_and_leaves_no_key() {
@@ -239,7 +218,7 @@ pub(crate) async fn an_entry_expires_with_its_claim_and_a_turn_with_a_clock_that
     holder.release().await;
     assert_eq!(called(&redis).await, waiter.claim.owner.to_string());
 
-    let () = redis.query(&["SET", TURN_KEY, &format!("{} 9000000000000 0 0", waiter.claim.owner)]).await;
+    let () = redis.query(&["SET", TURN_KEY, &format!("{} 9000000000000 0", waiter.claim.owner)]).await;
     acquires(&redis.backend(), &claim("a")).await;
 }
 
@@ -282,7 +261,7 @@ pub(crate) async fn a_batch_calls_the_next_waiter_and_does_not_overtake_it() {
     assert_eq!(called(&redis).await, waiter.claim.owner.to_string());
 
     // Without a current turn, the next request starts one.
-    let () = redis.query(&["SET", TURN_KEY, "- 0 0 0"]).await;
+    let () = redis.query(&["SET", TURN_KEY, "- 0 0"]).await;
     let attempts = join_all(claims().iter().map(|claim| backend.try_acquire(claim))).await;
     let granted = Vec::from_iter(attempts.iter().map(|attempt| matches!(attempt, Ok(Attempt::Granted(_)))));
     assert_eq!(granted, [true, true, false, true], "{attempts:?}");
@@ -314,9 +293,12 @@ pub(crate) async fn without_permission_for_the_queue_locks_work_and_the_prefligh
         let first = holder(restricted()).await;
         let mut queued = Waiter::queued(redis.backend()).await;
         let mut waiter = Waiter::new(restricted());
-        for _ in 0..3 {
+        let () = redis.ask("ACL LOG RESET").await;
+        for _ in 0..10 {
             assert_eq!(waiter.request().await.unwrap().place, None);
         }
+        let log: Vec<HashMap<String, Value>> = redis.ask("ACL LOG").await;
+        assert!(log.iter().all(|entry| entry["count"] == Value::Int(1)), "it keeps trying: {log:?}");
         first.release().await;
         queued.is_notified().await;
         waiter.is_notified().await;
@@ -328,6 +310,8 @@ pub(crate) async fn without_permission_for_the_queue_locks_work_and_the_prefligh
     let redis = Redis::start().await;
     let found = findings(&redis, &format!("~lock:* &lock:* {commands} +zadd +zrem +zrange +zrangebyscore")).await;
     assert!(found.iter().any(|finding| (finding.check, finding.level) == ("queue", Level::Good)), "{found:?}");
+    let found = findings(&redis, "~lock:* &lock:* +@all -subscribe").await;
+    assert!(found.iter().any(|finding| (finding.check, finding.level) == ("queue", Level::Note)), "{found:?}");
 }
 
 pub(crate) async fn a_damaged_queue_does_not_block_the_lock() {

@@ -8,7 +8,7 @@ use lock_redlock::RedlockBackend;
 use crate::support::{acquires, ask, claim, client, grow_old, start, until};
 
 /// How long a free lock is reserved for the waiter that was called.
-const TURN: Duration = Duration::from_millis(150);
+const TURN: Duration = Duration::from_millis(120);
 
 fn queueing() -> Claim {
     let mut claim = claim();
