@@ -19,7 +19,7 @@ const SHORT_SLEEP: Duration = Duration::from_micros(200);
 const STREAK: u32 = 16;
 
 /// How long the thread polls before it sleeps again, which shows whether the loop has ended.
-const POLL_TIME: Duration = Duration::from_millis(2);
+const POLL_TIME: Duration = Duration::from_millis(5);
 
 struct BusyPoll {
     clock: Clock,
