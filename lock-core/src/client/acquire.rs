@@ -52,7 +52,8 @@ impl Lock {
         self.clone().into_guard()
     }
 
-    /// Acquires the lock if it is free, with a single request. Returns `None` if it is held.
+    /// Acquires the lock if it is free, with a single request. Returns `None` if it is held, or is being handed to a
+    /// waiter in the service's queue.
     ///
     /// It does not queue behind the waiting tasks of this client, and sends no request while this client holds the
     /// lock.
