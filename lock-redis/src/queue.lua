@@ -12,7 +12,7 @@
 --     It exists as long as there are waiters. Times are in ms.
 -- turn: the value of turn_key
 local function open_queue(turn_key, queue_key, turn)
-    -- A turn's length, and the least time between two messages that set the alarm. See also TURN and ALARM in queue.rs.
+    -- A turn's length, and how long one message of the alarm covers new turns. See also TURN and ALARM in queue.rs.
     local TURN = 120
     local ALARM_INTERVAL = 80
     -- How long an entry lasts without a request. A waiter sends one at least every 2 s.
@@ -91,12 +91,16 @@ local function open_queue(turn_key, queue_key, turn)
         return ticket
     end
 
+    local function set_alarm()
+        redis.call('PUBLISH', queue_key, 'standby')
+        alarm = now
+    end
+
     -- Reserves the lock for the first waiter that is connected, and returns it.
     local function call_next()
         called, turn_end = waiter_at(0, ''), now + TURN
         if called and waiter_at(1, 'standby') and not is_within(alarm, ALARM_INTERVAL) then
-            redis.call('PUBLISH', queue_key, 'standby')
-            alarm = now
+            set_alarm()
         end
         return called
     end
@@ -148,6 +152,9 @@ local function open_queue(turn_key, queue_key, turn)
         if held and alarm > 0 and (position <= 2 or not is_within(alarm, ALARM_INTERVAL + TURN)) then
             redis.call('PUBLISH', queue_key, '')
             alarm = 0
+        elseif held and is_within(alarm + ALARM_INTERVAL - 10, 10) and is_within(turn_end - TURN, 10) then
+            -- While the lock changes hands quickly, this keeps most messages away from a hand-off, which they delay.
+            set_alarm()
         end
         save(first)
         -- Without an alarm, the called waiter was alone.

@@ -3,6 +3,7 @@
 --
 -- KEYS: the locks, then optionally their turns
 -- ARGV: the start of each value: the owner and a space
+
 -- Locals are faster than globals.
 local KEYS, count, try = KEYS, #ARGV, redis.pcall
 local found = redis.call('MGET', unpack(KEYS))

@@ -32,10 +32,11 @@ pub(super) async fn run(
     let turns = if has_queue { claims } else { &[] };
     let write = |words: &mut Words| match operation {
         Operation::Acquire => {
-            words.push(1 + 2 * claims.len() + turns.len()).push(keys.highest_token(&claims[0].name));
+            words.push(1 + 2 * claims.len() + turns.len());
             words.extend(claims.iter().map(|claim| keys.lock(&claim.name)));
             words.extend(claims.iter().map(|claim| keys.released(&claim.name, claim.owner)));
             words.extend(turns.iter().map(|claim| keys.turn(&claim.name)));
+            words.push(keys.highest_token(&claims[0].name));
             words.push(claims.iter().filter_map(|claim| claim.above).max().map_or(0, FencingToken::as_u64));
             for claim in claims {
                 words.push(claim.owner).push(millis(claim.ttl)).push(&claim.about);

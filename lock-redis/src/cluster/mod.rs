@@ -72,8 +72,8 @@ impl Cluster {
         }
     }
 
-    /// Releases a claim. While its slot migrates, only the lock's key can be used. If the claim needs a tombstone or has
-    /// a queue entry, the error then makes the client retry.
+    /// Releases a claim. While its slot migrates, only the lock's key can be used. If the claim needs a tombstone or
+    /// has a queue entry, the error then makes the client retry.
     pub(crate) async fn release(&self, claim: &Claim) -> Result<Release> {
         match self.on_server_of(&claim.name, async |server| server.release(claim).await).await {
             Err(error) if responses::is_try_again(&error) => {
