@@ -57,7 +57,7 @@ pub(crate) async fn concurrent_requests_share_calls_of_bounded_size() {
 
 pub(crate) async fn a_claim_that_fails_does_not_affect_the_others_in_its_batch() {
     let redis = Redis::start().await;
-    let () = redis.ask("ACL SETUSER app on nopass ~lock:[^d]* &lock:* +@all").await;
+    let () = redis.ask("ACL SETUSER app on nopass ~lock:[^d]* resetchannels &lock:* +@all").await;
     let backend = connected(RedisBackend::new(redis.config().with_user("app"))).await;
     let [wrong_type, denied, held, mut released, mut exhausted] = ["hash", "denied", "held", "r", "e"].map(claim);
     let () = redis.ask("HSET lock:hash field value").await;

@@ -33,34 +33,35 @@ async fn is_served_in_order() -> bool {
         client(servers.iter().map(Server::address))
     });
     let mut claims = [acquires(&clients[0]).await, queueing(), queueing()];
-    let clock = Clock::system();
-    let mut start = clock.now();
-    let mut results = Vec::new();
     for waiter in [1, 2] {
-        results.push(!request(&clients[waiter], &mut claims[waiter]).await && claims[waiter].place.is_some());
+        // A refusal can come before the connection to the queue's server is open.
+        until(async || request(&clients[waiter], &mut claims[waiter]).await || claims[waiter].place.is_some()).await;
     }
-    let mut slowest = clock.now().since(start);
+    // New servers vote only unanimously, and a release returns after a majority.
+    let release = async |holder: usize, claim: &Claim| {
+        clients[holder].release(claim).await.unwrap();
+        for server in &servers {
+            until(async || !ask::<bool>(server, "EXISTS lock:a").await).await;
+        }
+    };
+    let clock = Clock::system();
     // The first holder has not come through the queue, so its release is only published on the lock's channel.
-    clients[0].release(&claims[0]).await.unwrap();
-    soon(clients[1].watch(&claims[1], Watching::Turn)).await;
-    start = clock.now();
-    results.push(!request(&clients[2], &mut claims[2]).await);
-    results.push(request(&clients[1], &mut claims[1]).await);
-    for [holder, waiter] in [[1, 2], [2, 1], [1, 2]] {
-        let extension = clients[holder].extend(&claims[holder]).await.unwrap();
-        results.push(matches!(extension, Extension::Extended { place: Some(_), .. }));
-        clients[holder].release(&claims[holder]).await.unwrap();
+    for [holder, next, behind] in [[0, 1, 2], [1, 2, 1], [2, 1, 2], [1, 2, 1]] {
+        let start = clock.now();
+        release(holder, &claims[holder]).await;
         claims[holder] = queueing();
-        results.push(!request(&clients[holder], &mut claims[holder]).await);
-        slowest = slowest.max(clock.now().since(start));
-        if slowest >= TURN {
+        let has_overtaken = request(&clients[behind], &mut claims[behind]).await;
+        if !has_overtaken {
+            soon(clients[next].watch(&claims[next], Watching::Turn)).await;
+        }
+        let is_granted = request(&clients[next], &mut claims[next]).await;
+        if clock.now().since(start) >= TURN {
             return false;
         }
-        start = clock.now();
-        soon(clients[waiter].watch(&claims[waiter], Watching::Turn)).await;
-        results.push(request(&clients[waiter], &mut claims[waiter]).await);
+        assert!(!has_overtaken && is_granted && claims[behind].place.is_some(), "{claims:?}");
+        let extension = clients[next].extend(&claims[next]).await.unwrap();
+        assert!(matches!(extension, Extension::Extended { place: Some(_), .. }), "{extension:?}");
     }
-    assert!(results.iter().all(|is_expected| *is_expected), "{results:?}");
     true
 }
 
