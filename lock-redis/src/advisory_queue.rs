@@ -56,7 +56,7 @@ impl Server {
         let (ticket, state, check_after, watches_lock, has_alarm): (u64, String, i64, bool, bool) =
             redis::from_redis_value(response).ok()?;
         Some(QueueEntry {
-            place: Position { ticket, received, watches_lock, has_alarm }.into(),
+            place: Position { ticket, received, watches_lock, has_alarm, above: 0 }.into(),
             state: match state.as_str() {
                 "free" => QueueState::Free,
                 "reserved" => QueueState::Reserved,

@@ -63,7 +63,8 @@ impl Server {
         received: Option<Counts>,
     ) -> Result<Attempt> {
         let (name, keys) = (&claim.name, self.keys());
-        let above = claim.above.map_or(0, FencingToken::as_u64);
+        let previous = Position::of(claim);
+        let above = claim.above.map_or(0, FencingToken::as_u64).max(previous.map_or(0, |position| position.above));
         let client: Word<'_> = if received.is_some() { &self.queues.client } else { &"" };
         let keys: [Word<'_>; 5] = [
             &keys.lock(name),
@@ -86,12 +87,14 @@ impl Server {
                 return Ok(Attempt::Granted(Grant::new(token, left)));
             }
         }
+        let above = above.max(contention.token.map_or(0, FencingToken::as_u64));
         let position = match (received, queued) {
             (Some(received), [Value::Int(ticket), Value::Int(watches_lock), Value::Int(alarm)]) => Some(Position {
                 ticket: ticket.unsigned_abs(),
                 received,
                 watches_lock: *watches_lock == 1,
                 has_alarm: *alarm == 1,
+                above,
             }),
             (_, [Value::BulkString(error)]) if is_denied_or_missing(&String::from_utf8_lossy(error)) => {
                 self.queues.suspend();
@@ -99,7 +102,7 @@ impl Server {
             }
             // For example, the server rejects writes for now. The claim keeps its ticket.
             (Some(received), [_]) => {
-                Position::of(claim).map(|old| Position { received, watches_lock: true, has_alarm: false, ..old })
+                previous.map(|old| Position { received, watches_lock: true, has_alarm: false, above, ..old })
             }
             _ => None,
         };

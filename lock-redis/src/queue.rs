@@ -116,6 +116,8 @@ pub(crate) struct Position {
     /// Whether it also has to watch the lock's channel, on which clients without the queue publish a release.
     pub(crate) watches_lock: bool,
     pub(crate) has_alarm: bool,
+    /// The highest token that it has seen, since the core does not raise `above` once a claim has a place.
+    pub(crate) above: u64,
 }
 
 impl Position {
@@ -128,13 +130,14 @@ impl Position {
             received: Counts { calls: next()?, own: next()?, alarm: next()? },
             watches_lock: next()? == 1,
             has_alarm: next()? == 1,
+            above: next()?,
         })
     }
 }
 
 impl From<Position> for Place {
     fn from(position: Position) -> Self {
-        let Position { ticket, received: Counts { calls, own, alarm }, watches_lock, has_alarm } = position;
-        Self::new(format!("{ticket} {calls} {own} {alarm} {} {}", u8::from(watches_lock), u8::from(has_alarm)))
+        let Position { ticket, received: Counts { calls, own, alarm }, watches_lock, has_alarm, above } = position;
+        Self::new(format!("{ticket} {calls} {own} {alarm} {} {} {above}", u8::from(watches_lock), u8::from(has_alarm)))
     }
 }

@@ -33,11 +33,9 @@ impl Heard {
 impl Keeper {
     /// Asks the service once. The call runs to its end even if the caller gives up meanwhile.
     pub(super) async fn ask(&mut self, sent_at: BootTime, caller: &mut Caller) -> Result<Attempt> {
-        let is_fifo = self.shared.capabilities.order == Order::Fifo;
-        // A FIFO queue may assign the token on entry.
-        let may_have_token = self.claim.unsure || (is_fifo && self.claim.place.is_some());
-        if !may_have_token {
-            // Otherwise the highest token may be this claim's own, seen by another call, and must not count against it.
+        if !self.claim.unsure && self.claim.place.is_none() {
+            // Only before the first call. Later on, the highest token may be this claim's own, heard of through another
+            // call, and must not count against it.
             self.claim.above = self.shared.highest_tokens.get(&self.claim.name);
         }
         // If the lock is granted, it has been held since now.
@@ -92,6 +90,7 @@ impl Keeper {
             Ok(Attempt::Contended(contention)) => {
                 self.claim.place.clone_from(&contention.place);
                 // A FIFO backend may find its entries by owner, and return no place.
+                let is_fifo = self.shared.capabilities.order == Order::Fifo;
                 self.traces = self.claim.unsure || self.claim.place.is_some() || (self.claim.may_queue && is_fifo);
                 self.heard = Heard::Contended;
                 if let Some(token) = contention.token {
