@@ -54,6 +54,15 @@ fn compare() {
     }
 }
 
+/// Returns valgrind on one CPU. There the client's thread does not poll, which would count as work.
+fn pinned_valgrind() -> Command {
+    let status = std::fs::read_to_string("/proc/self/status").unwrap();
+    let allowed = status.lines().find_map(|line| line.strip_prefix("Cpus_allowed_list:")).unwrap();
+    let mut command = Command::new("taskset");
+    command.args(["--cpu-list", allowed.trim().split([',', '-']).next().unwrap(), "valgrind"]);
+    command
+}
+
 /// Instructions, allocations and system calls for this many cycles, and the memory for this many held locks.
 fn count(place: &str, locks: usize) -> [f64; 4] {
     let callgrind = [
@@ -80,7 +89,7 @@ fn count(place: &str, locks: usize) -> [f64; 4] {
 /// What valgrind says about a run of this program.
 fn valgrind(what: &str, place: &str, locks: usize, options: &[&str]) -> String {
     let this = std::env::current_exe().unwrap();
-    let ran = Command::new("valgrind").args(options).arg(this).args([what, place, &locks.to_string()]).output();
+    let ran = pinned_valgrind().args(options).arg(this).args([what, place, &locks.to_string()]).output();
     let ran = ran.expect("valgrind is installed");
     let said = String::from_utf8_lossy(&ran.stderr).into_owned();
     assert!(ran.status.success(), "{said}");
