@@ -11,7 +11,7 @@ use std::process::Stdio;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use lock_core::{Attempt, Backend, Claim, LockClient, LockGuard};
+use lock_core::{Backend, LockClient, LockGuard};
 use lock_lab::{Server, python_package, zookeeper};
 use lock_zookeeper::{ZooKeeperBackend, ZooKeeperConfig};
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
@@ -20,14 +20,12 @@ use tokio::runtime::{Handle, Runtime};
 use tokio::sync::oneshot;
 use zookeeper_client::{Acls, Client, CreateMode, LockPrefix, OwnedLockClient};
 
-use crate::cycles::{Contestant, Sides, compare, hand_over};
+use crate::cycles::{Contestant, Sides, TTL, compare, hand_over};
 
 const TURNS: (usize, Duration) = (21, Duration::from_millis(400));
 
 /// How long a holder holds before it hands over, and how often.
 const HOLDS: [(Duration, usize); 2] = [(Duration::from_millis(20), 200), (Duration::from_millis(300), 40)];
-
-const TTL: Duration = Duration::from_secs(20);
 
 fn main() {
     // Without this it would run in `cargo test` too.
@@ -48,8 +46,8 @@ fn main() {
         let contestants = [
             plain(one).await,
             backend(one).await,
-            client("client on a dedicated thread", own_thread(one).await),
-            client("client on the caller's runtime", on_this_runtime(one).await),
+            Contestant::of_client("client on a dedicated thread", own_thread(one).await),
+            Contestant::of_client("client on the caller's runtime", on_this_runtime(one).await),
             recipe(one).await,
             kazoos("kazoo's Lock", Kazoo::start(one)),
         ];
@@ -117,25 +115,7 @@ async fn plain(servers: &[String]) -> Contestant {
 async fn backend(servers: &[String]) -> Contestant {
     let backend = Arc::new(open(servers));
     backend.preflight(Duration::from_secs(30)).await;
-    Contestant::new("the backend", move |lock| {
-        let backend = Arc::clone(&backend);
-        async move {
-            let mut claim = Claim::new(lock.parse().unwrap(), TTL);
-            claim.may_queue = true;
-            match backend.try_acquire(&claim).await.unwrap() {
-                Attempt::Granted(grant) => (claim.token, claim.place) = (Some(grant.token), grant.place),
-                Attempt::Contended(contention) => panic!("{contention:?}"),
-            }
-            backend.release(&claim).await.unwrap();
-        }
-    })
-}
-
-fn client(name: &'static str, locks: LockClient) -> Contestant {
-    Contestant::new(name, move |lock| {
-        let lock = locks.lock(&*lock).ttl(TTL);
-        async move { _ = lock.acquire().await.unwrap().release().await.unwrap() }
-    })
+    Contestant::of_backend("the backend", backend)
 }
 
 /// The client crate's own. It deletes in the background, and the next one waits for that.
