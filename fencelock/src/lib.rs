@@ -5,10 +5,11 @@
 pub use lock_config::{LockConfig, Schemes, connect, connect_blocking};
 #[doc(inline)]
 pub use lock_core::{
-    About, Address, BootTime, Capabilities, Clock, Credentials, CredentialsProvider, Error, ErrorKind, ExpiryClock,
-    Fencing, FencingToken, Finding, Holder, Lease, LeaseState, Level, Lock, LockClient, LockClientBuilder, LockGuard,
-    LockName, LockUrl, LossReason, Lost, MemoryBackend, Order, OwnerId, Password, Release, Restart, Result, Scope,
-    Secret, Tls, TtlChange, TtlPer, Watching,
+    About, Address, BootTime, Capabilities, Clock, Credentials, CredentialsProvider, Election, Error, ErrorKind,
+    ExpiryClock, Fencing, FencingToken, Finding, Holder, Leader, Lease, LeaseSet, LeaseState, Level, Lock, LockClient,
+    LockClientBuilder, LockGuard, LockName, LockSet, LockUrl, LossReason, Lost, MemoryBackend, MultiLock, Observer,
+    Order, OwnerId, Password, Permit, Release, Restart, Result, Scope, Secret, Semaphore, Tls, TtlChange, TtlPer,
+    Watching,
 };
 #[cfg(feature = "test-util")]
 #[doc(inline)]

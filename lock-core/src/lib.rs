@@ -42,6 +42,8 @@
 //! # }
 //! ```
 //!
+//! [`Semaphore`], [`MultiLock`] and [`Election`] are built on these locks, and work on every backend.
+//!
 //! # Logs and metrics
 //!
 //! Clients log through `tracing`. Each event has an `event` field such as `lock.lost`. With the `metrics` feature they
@@ -60,6 +62,7 @@
 //
 // - `client` has what an application holds, a file for each type: the client, a lock, the guard of a held lock, its lease.
 // - `keeper` is what happens behind that: one task keeps one lock, and asks, waits, extends and releases.
+// - `primitives` builds semaphores, sets of locks and leader election on the client.
 // - `backend` has what a service's crate implements, and the contract for it.
 // - `telemetry` has the log events and the metrics.
 // - `url` reads where a service is and how to use it.
@@ -74,6 +77,7 @@ pub mod internal;
 mod keeper;
 mod name;
 mod owner;
+mod primitives;
 mod telemetry;
 #[cfg(feature = "test-util")]
 mod test_locks;
@@ -93,6 +97,7 @@ pub use clock::{BootTime, Clock};
 pub use error::{Error, ErrorKind, Result};
 pub use name::LockName;
 pub use owner::OwnerId;
+pub use primitives::{Election, Leader, LeaseSet, LockSet, MultiLock, Observer, Permit, Semaphore};
 #[cfg(feature = "test-util")]
 pub use test_locks::{Op, TestLocks};
 pub use token::FencingToken;

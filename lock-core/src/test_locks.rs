@@ -8,7 +8,7 @@ use tokio::sync::Notify;
 
 use crate::{
     Attempt, Backend, Capabilities, Claim, Clock, Error, ErrorKind, Extension, FencingToken, Finding, Holder,
-    LockClient, LockName, MemoryBackend, Page, Release, Result, Timeouts, Watching,
+    LockClient, LockName, MemoryBackend, Page, Permit, Release, Result, Semaphore, Timeouts, Watching,
 };
 
 /// In-memory locks with fault injection, for testing code that uses locks.
@@ -53,6 +53,8 @@ pub enum Op {
     ForceRelease,
     /// [`Backend::list`].
     List,
+    /// [`Backend::watch_holder`].
+    WatchHolder,
 }
 
 #[derive(Debug, Default)]
@@ -110,13 +112,40 @@ impl TestLocks {
     ///
     /// Dropping the future releases the lock.
     pub async fn hold_elsewhere(&self, name: &str) -> crate::LockGuard {
-        let elsewhere = LockClient::builder(self.memory.clone()).clock(self.clock.clone());
-        let elsewhere = elsewhere.on_runtime(Handle::current()).build();
-        let guard = elsewhere.lock(name).label("elsewhere").try_acquire().await;
+        let guard = self.elsewhere().lock(name).try_acquire().await;
         guard.expect("invalid lock name").unwrap_or_else(|| panic!("lock {name:?} is already held"))
     }
 
-    /// Removes a grant, as if the service had lost it. The holder is notified, unless [`Op::Watch`] is hanging.
+    /// Acquires one permit of a semaphore that has `permits`, as [`hold_elsewhere`](Self::hold_elsewhere) does for a
+    /// lock.
+    ///
+    /// # Panics
+    ///
+    /// Panics if the name or the number is invalid, or all permits are held.
+    ///
+    /// # Cancel safety
+    ///
+    /// Dropping the future releases the permit.
+    pub async fn hold_permit_elsewhere(&self, name: &str, permits: usize) -> Permit {
+        let permit = self.elsewhere().semaphore(name, permits).try_acquire().await;
+        permit.expect("invalid semaphore").unwrap_or_else(|| panic!("all permits of semaphore {name:?} are held"))
+    }
+
+    /// Removes the permit with this slot, as [`evict`](Self::evict) does for a lock.
+    ///
+    /// # Panics
+    ///
+    /// Panics if the name is invalid or the slot is not held.
+    ///
+    /// # Cancel safety
+    ///
+    /// The future completes on its first poll.
+    pub async fn evict_permit(&self, name: &str, slot: usize) {
+        self.evict(self.elsewhere().semaphore(name, Semaphore::MAX_PERMITS).slot(slot).name()).await;
+    }
+
+    /// Removes a grant, as if the service had lost it. The holder is notified, unless [`Op::Watch`] is hanging. This
+    /// also deposes a leader, and makes a set with this lock lost.
     ///
     /// # Panics
     ///
@@ -162,6 +191,11 @@ impl TestLocks {
     /// Returns the number of calls of `op` so far.
     pub fn calls(&self, op: Op) -> u64 {
         self.faults.state().calls.get(&op).copied().unwrap_or_default()
+    }
+
+    fn elsewhere(&self) -> LockClient {
+        let builder = LockClient::builder(self.memory.clone()).clock(self.clock.clone()).label("elsewhere");
+        builder.on_runtime(Handle::current()).build()
     }
 
     fn plan(&self, op: Op, fault: Fault) {
@@ -245,6 +279,14 @@ impl Backend for TestLocks {
         };
         // A watch can't fail, so it returns.
         let _ = self.through(Op::Watch, watch).await;
+    }
+
+    async fn watch_holder(&self, name: &LockName, seen: Option<&Holder>) {
+        let watch = async {
+            self.memory.watch_holder(name, seen).await;
+            Ok(())
+        };
+        let _ = self.through(Op::WatchHolder, watch).await;
     }
 
     async fn force_release(&self, name: &LockName, only: Option<FencingToken>) -> Result<Release> {

@@ -3,7 +3,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use lock_core::{Lease, Lock, LockClient, LockGuard, Lost};
+use lock_core::{
+    Election, Lease, LeaseSet, Lock, LockClient, LockGuard, LockSet, Lost, MultiLock, Observer, Permit, Semaphore,
+};
 use static_assertions::{assert_impl_all, assert_not_impl_any};
 
 assert_impl_all!(LockClient: Clone, Send, Sync);
@@ -11,6 +13,13 @@ assert_impl_all!(Lock: Clone, Send, Sync);
 assert_impl_all!(LockGuard: Send, Sync);
 assert_impl_all!(Lease: Send, Sync);
 assert_impl_all!(Lost: Clone, Send, Sync, Future);
+assert_impl_all!(Semaphore: Clone, Send, Sync);
+assert_impl_all!(MultiLock: Clone, Send, Sync);
+assert_impl_all!(Election: Clone, Send, Sync);
+assert_impl_all!(LeaseSet: Clone, Send, Sync);
+assert_impl_all!(Permit: Send, Sync);
+assert_impl_all!(LockSet: Send, Sync);
+assert_impl_all!(Observer: Send, Unpin, futures_util::Stream);
 // A guard has the methods of its lease. If that could be cloned, so could a guard, and the clone would not keep the lock.
 assert_not_impl_any!(Lease: Clone);
 
@@ -30,4 +39,16 @@ fn every_future_is_send(client: &'static LockClient, lock: &'static Lock, guard:
     spawnable(guard.extend(Duration::ZERO));
     spawnable(guard.release());
     spawnable(guard.lost());
+}
+
+#[expect(dead_code, reason = "checked by the compiler")]
+fn every_future_of_a_primitive_is_send(client: &LockClient, set: LockSet, permit: Permit, mut observer: Observer) {
+    spawnable(client.semaphore("a", 1).run(async |slot, _| slot));
+    spawnable(client.all([client.lock("a")]).run(async |leases| leases.token("a")));
+    spawnable(client.election("a").campaign(|lease| async move { lease.token() }));
+    spawnable(observer.next());
+    spawnable(permit.finish());
+    spawnable(set.extend(Duration::ZERO));
+    spawnable(set.release());
+    spawnable(set.finish());
 }

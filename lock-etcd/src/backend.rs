@@ -87,6 +87,10 @@ impl Backend for EtcdBackend {
         watch::watch(self, claim, what).await;
     }
 
+    async fn watch_holder(&self, name: &LockName, seen: Option<&Holder>) {
+        watch::watch_holder(self, name, seen).await;
+    }
+
     async fn force_release(&self, name: &LockName, only: Option<FencingToken>) -> Result<Release> {
         protocol::force_release(self, name, only).await
     }

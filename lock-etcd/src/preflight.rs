@@ -64,7 +64,7 @@ async fn trial(etcd: &EtcdBackend) -> Vec<Finding> {
         )
     };
     let watch = match watched {
-        Ok(Ok(mut watched)) => match timeout(limit, watched.is_gone()).await {
+        Ok(Ok(mut watched)) => match timeout(limit, watched.has_occurred()).await {
             Ok(true) => Finding::good("watch", "a watch reported the release of a lock"),
             Ok(false) => Finding::note("watch", "the watch was interrupted", "event delivery was not checked"),
             Err(_) => warning("a watch did not report the release of a lock"),

@@ -1,7 +1,7 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use etcd_client::{EventType, WatchClient, WatchFilterType, WatchOptions, WatchResponse};
+use etcd_client::{WatchClient, WatchFilterType, WatchOptions, WatchResponse};
 use lock_core::{Error, ErrorKind, Result};
 use tokio::sync::{mpsc, watch};
 use tokio_util::sync::CancellationToken;
@@ -43,11 +43,20 @@ enum State {
     Requested,
     /// From now on, all changes of the key are reported.
     Armed,
-    Deleted,
+    Occurred,
+}
+
+/// What a watch waits for.
+#[derive(Clone)]
+pub(crate) enum Event {
+    /// The deletion of this key.
+    Deletion(String),
+    /// A write to any key with this prefix.
+    PutUnder(String),
 }
 
 enum Request {
-    Create(i64, String),
+    Create(i64, Event),
     Cancel(i64),
 }
 
@@ -78,11 +87,16 @@ impl Watches {
     ///
     /// If nothing will be reported.
     pub(crate) async fn watch(&self, key: &str) -> Result<WatchedKey> {
+        self.watch_for(Event::Deletion(key.to_owned())).await
+    }
+
+    /// Like [`watch`](Self::watch), for any event.
+    pub(crate) async fn watch_for(&self, event: Event) -> Result<WatchedKey> {
         let mut watched = {
             let mut current = lock(&self.current);
-            let added = current.as_ref().and_then(|stream| stream.add(key));
+            let added = current.as_ref().and_then(|stream| stream.add(&event));
             added.unwrap_or_else(|| {
-                let first = self.open_stream(key);
+                let first = self.open_stream(&event);
                 *current = Some(first.stream.clone());
                 first
             })
@@ -95,10 +109,10 @@ impl Watches {
     }
 
     /// Opens a stream, and returns its first watch.
-    fn open_stream(&self, key: &str) -> WatchedKey {
+    fn open_stream(&self, event: &Event) -> WatchedKey {
         let (requests, received) = mpsc::unbounded_channel();
         let table = Arc::default();
-        let first = Stream { table: Arc::clone(&table), requests }.add(key).expect("a new stream accepts watches");
+        let first = Stream { table: Arc::clone(&table), requests }.add(event).expect("a new stream accepts watches");
         let client = self.client.clone();
         let ended = self.ended.clone();
         tokio::spawn(async move {
@@ -119,7 +133,7 @@ impl Drop for Watches {
 
 impl Stream {
     /// Requests a watch, unless the stream has rejected one.
-    fn add(&self, key: &str) -> Option<WatchedKey> {
+    fn add(&self, event: &Event) -> Option<WatchedKey> {
         let mut table = lock(&self.table);
         if table.rejection.is_some() {
             return None;
@@ -129,15 +143,15 @@ impl Stream {
         let (sender, state) = watch::channel(State::Requested);
         table.by_id.insert(id, sender);
         // The lock keeps the requests in the order of their ids.
-        let _ = self.requests.send(Request::Create(id, key.to_owned()));
+        let _ = self.requests.send(Request::Create(id, event.clone()));
         Some(WatchedKey { id, state, stream: self.clone() })
     }
 }
 
 impl WatchedKey {
-    /// Returns `true` when the key was deleted, and `false` when nothing more will be reported.
-    pub(crate) async fn is_gone(&mut self) -> bool {
-        self.state.wait_for(|state| *state == State::Deleted).await.is_ok()
+    /// Returns `true` when the event has occurred, and `false` when nothing more will be reported.
+    pub(crate) async fn has_occurred(&mut self) -> bool {
+        self.state.wait_for(|state| *state == State::Occurred).await.is_ok()
     }
 }
 
@@ -155,7 +169,8 @@ impl Table {
             (true, false) => State::Armed,
             // The history may have been compacted, for example. The watcher has to read the key again.
             (false, true) => return drop(self.by_id.remove(&response.watch_id())),
-            _ if response.events().iter().any(|event| event.event_type() == EventType::Delete) => State::Deleted,
+            // The server filters out the other type of event.
+            _ if !response.events().is_empty() => State::Occurred,
             _ => return,
         };
         if let Some(watcher) = self.by_id.get(&response.watch_id()) {
@@ -177,8 +192,9 @@ async fn drive(
     table: &Mutex<Table>,
     ended: &CancellationToken,
 ) {
-    let Some(Request::Create(id, key)) = requests.recv().await else { return };
-    let (mut sender, mut responses) = match client.watch(key, Some(options(id))).await {
+    let Some(Request::Create(id, event)) = requests.recv().await else { return };
+    let (key, options) = event.into_request(id);
+    let (mut sender, mut responses) = match client.watch(key, Some(options)).await {
         Ok(stream) => stream.split(),
         Err(error) => return lock(table).reject(&message(&error)),
     };
@@ -190,7 +206,10 @@ async fn drive(
             },
             request = requests.recv() => {
                 let sent = match request {
-                    Some(Request::Create(id, key)) => sender.watch(key, Some(options(id))).await,
+                    Some(Request::Create(id, event)) => {
+                        let (key, options) = event.into_request(id);
+                        sender.watch(key, Some(options)).await
+                    }
                     Some(Request::Cancel(id)) => sender.cancel(id).await,
                     None => return,
                 };
@@ -203,8 +222,14 @@ async fn drive(
     ended.cancel();
 }
 
-fn options(id: i64) -> WatchOptions {
-    WatchOptions::new().with_watch_id(id).with_filters([WatchFilterType::NoPut])
+impl Event {
+    fn into_request(self, id: i64) -> (String, WatchOptions) {
+        let options = WatchOptions::new().with_watch_id(id);
+        match self {
+            Self::Deletion(key) => (key, options.with_filters([WatchFilterType::NoPut])),
+            Self::PutUnder(prefix) => (prefix, options.with_prefix().with_filters([WatchFilterType::NoDelete])),
+        }
+    }
 }
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {

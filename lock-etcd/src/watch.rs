@@ -1,33 +1,58 @@
+use std::sync::Arc;
 use std::time::Duration;
 
 use etcd_client::{GetOptions, KeyValue};
-use lock_core::{Claim, Result, Watching};
+use lock_core::{Claim, Holder, LockName, Result, Watching};
 use tokio::time::sleep;
 
 use crate::EtcdBackend;
 use crate::connection::Connection;
+use crate::stream::Event;
 
 /// The range of the backoff between attempts to create a watch. The first retry is immediate.
 const MIN_BACKOFF: Duration = Duration::from_millis(250);
 const MAX_BACKOFF: Duration = Duration::from_secs(10);
 
-/// Returns when the event has occurred, or the connection broke. Retries for as long as no watch can be created.
 pub(crate) async fn watch(etcd: &EtcdBackend, claim: &Claim, what: Watching) {
+    retry(etcd, &etcd.keys.claim(claim), |connection| async move {
+        match what {
+            Watching::Grant => etcd.watch_grant(&connection, claim).await,
+            _ => etcd.watch_turn(&connection, claim).await,
+        }
+    })
+    .await;
+}
+
+pub(crate) async fn watch_holder(etcd: &EtcdBackend, name: &LockName, seen: Option<&Holder>) {
+    let queue = &etcd.keys.queue(name);
+    retry(etcd, queue, |connection| async move {
+        let mut watched = match seen {
+            Some(seen) => connection.watches.watch(&format!("{queue}{}", seen.owner)).await?,
+            None => connection.watches.watch_for(Event::PutUnder(queue.clone())).await?,
+        };
+        // Anything that happened before the watch shows now.
+        let (claims, _) = etcd.queue(name).await?;
+        if claims.first().map(|first| &first.owner) == seen.map(|seen| &seen.owner) {
+            watched.has_occurred().await;
+        }
+        Ok(())
+    })
+    .await;
+}
+
+/// Returns when the event has occurred, or the connection broke. Retries for as long as no watch can be created.
+async fn retry<F: Future<Output = Result<()>>>(etcd: &EtcdBackend, key: &str, watch: impl Fn(Arc<Connection>) -> F) {
     let mut backoff = Duration::ZERO;
     loop {
-        if let Ok(connection) = etcd.members.connection().await {
-            let watched = match what {
-                Watching::Grant => etcd.watch_grant(&connection, claim).await,
-                _ => etcd.watch_turn(&connection, claim).await,
-            };
-            if watched.is_ok() || connection.watches.has_ended() {
-                return;
-            }
+        if let Ok(connection) = etcd.members.connection().await
+            && (watch(Arc::clone(&connection)).await.is_ok() || connection.watches.has_ended())
+        {
+            return;
         }
         sleep(backoff).await;
         backoff = (backoff * 2).clamp(MIN_BACKOFF, MAX_BACKOFF);
         // A read refreshes the auth token, and moves on to a member that works.
-        let _ = etcd.created(&etcd.keys.claim(claim)).await;
+        let _ = etcd.created(key).await;
     }
 }
 
@@ -38,7 +63,7 @@ impl EtcdBackend {
         // Anything that happened before the watch shows now.
         let created = self.created(&key).await?;
         if created.is_some() && created == claim.token.map(|token| token.as_i64()) {
-            own.is_gone().await;
+            own.has_occurred().await;
         }
         Ok(())
     }
@@ -62,8 +87,8 @@ impl EtcdBackend {
                 continue;
             }
             tokio::select! {
-                _ = before.is_gone() => {}
-                _ = own.is_gone() => return Ok(()),
+                _ = before.has_occurred() => {}
+                _ = own.has_occurred() => return Ok(()),
             }
             // If there were others ahead, it may have left the queue before its turn.
             if ahead == 1 || connection.watches.has_ended() {

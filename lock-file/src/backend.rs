@@ -111,6 +111,12 @@ impl Backend for FileBackend {
         }
     }
 
+    async fn watch_holder(&self, name: &LockName, seen: Option<&Holder>) {
+        if self.wait_for_other_holder(name, seen).await.is_err() {
+            pending().await
+        }
+    }
+
     async fn force_release(&self, name: &LockName, only: Option<FencingToken>) -> Result<Release> {
         let name = name.clone();
         self.run(None, move |locks| locks.force_release(&name, only)).await

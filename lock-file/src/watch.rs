@@ -4,7 +4,7 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use lock_core::{Claim, Error, ErrorKind, LockName, Result, Watching};
+use lock_core::{Claim, Error, ErrorKind, Holder, LockName, Result, Watching};
 use tokio::net::unix::pipe;
 use tokio::time::timeout;
 
@@ -69,6 +69,29 @@ impl FileBackend {
                 Outlook::Ask => return Ok(()),
             }
             was_behind = false;
+        }
+    }
+
+    /// Returns when the lock's directory has changed, or the processes of its holder have exited.
+    pub(crate) async fn wait_for_other_holder(&self, name: &LockName, seen: Option<&Holder>) -> Result<()> {
+        let claim = Claim::new(name.clone(), Duration::ZERO);
+        let armed = self.run(None, move |locks| {
+            // This also fails until the lock's first acquisition has created the directory.
+            let armed =
+                locks.arm(&claim.name).map_err(|error| Error::new(ErrorKind::Unavailable, error.to_string()))?;
+            Ok((armed, locks.outlook(&claim, Watching::Turn, true)?, locks.inspect(&claim.name)?))
+        });
+        let (mut armed, outlook, holder) = armed.await?;
+        if holder.as_ref().map(|holder| &holder.owner) != seen.map(|seen| &seen.owner) {
+            return Ok(());
+        }
+        let life = match outlook {
+            Outlook::Wait(life) => life,
+            Outlook::Ask => None,
+        };
+        tokio::select! {
+            () = armed.changed() => Ok(()),
+            () = ends(life) => Ok(()),
         }
     }
 }

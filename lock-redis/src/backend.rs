@@ -10,6 +10,7 @@ use lock_core::{
 use crate::config::{Endpoint, RedisConfig};
 use crate::protocol::Grants;
 use crate::router::Router;
+use crate::watch::watch_for_release;
 
 /// A backend that stores locks on Redis or Valkey: one server, Sentinel, Redis Cluster or a proxy.
 ///
@@ -72,6 +73,12 @@ impl Backend for RedisBackend {
             return pending().await;
         }
         self.router.watch(claim, what).await;
+    }
+
+    async fn watch_holder(&self, name: &LockName, seen: Option<&Holder>) {
+        // Only releases are published.
+        let Some((claim, what)) = seen.map(|seen| watch_for_release(name, seen)) else { return pending().await };
+        self.watch(&claim, what).await;
     }
 
     async fn force_release(&self, name: &LockName, only: Option<FencingToken>) -> Result<Release> {

@@ -77,4 +77,6 @@ pub mod parts {
     pub use crate::server::Server;
     pub use crate::server_run::ServerRun;
     pub use crate::stored_grant::StoredGrant;
+    #[doc(hidden)]
+    pub use crate::watch::watch_for_release;
 }

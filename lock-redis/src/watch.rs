@@ -1,6 +1,7 @@
 use std::future::pending;
+use std::time::Duration;
 
-use lock_core::{Claim, Result, Watching};
+use lock_core::{Claim, Holder, LockName, Result, Watching};
 use redis::Value;
 use tokio::time::timeout;
 
@@ -84,6 +85,21 @@ impl Server {
                 return Ok(());
             }
         }
+    }
+}
+
+/// Returns the arguments of a watch that returns when `holder` releases the lock `name`.
+#[doc(hidden)]
+pub fn watch_for_release(name: &LockName, holder: &Holder) -> (Claim, Watching) {
+    // A watch does not use the TTL.
+    let mut claim = Claim::new(name.clone(), Duration::ZERO);
+    match holder.owner.parse() {
+        Ok(owner) if holder.token.is_some() => {
+            claim.owner = owner;
+            (claim, Watching::Grant)
+        }
+        // Another library holds the lock.
+        _ => (claim, Watching::Turn),
     }
 }
 

@@ -1,3 +1,4 @@
+use std::future::pending;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::time::Duration;
@@ -7,6 +8,7 @@ use lock_core::{
     Notice, Order, Page, Release, Restart, Result, Scope, Timeouts, TtlChange, Watching, async_trait,
 };
 use lock_net::SharedTimeouts;
+use lock_redis::parts::watch_for_release;
 use tokio_util::task::TaskTracker;
 
 use crate::config::DRIFT;
@@ -119,6 +121,12 @@ impl<I: Instance> Backend for RedlockBackend<I> {
 
     async fn watch(&self, claim: &Claim, what: Watching) {
         watch::watch(self, claim, what).await;
+    }
+
+    async fn watch_holder(&self, name: &LockName, seen: Option<&Holder>) {
+        // Only releases are published.
+        let Some((claim, what)) = seen.map(|seen| watch_for_release(name, seen)) else { return pending().await };
+        self.watch(&claim, what).await;
     }
 
     async fn force_release(&self, name: &LockName, only: Option<FencingToken>) -> Result<Release> {

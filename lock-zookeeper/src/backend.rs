@@ -1,3 +1,4 @@
+use std::future::pending;
 use std::time::Duration;
 
 use lock_core::{
@@ -83,6 +84,12 @@ impl Backend for ZooKeeperBackend {
 
     async fn watch(&self, claim: &Claim, what: Watching) {
         watch::watch(self, claim, what).await;
+    }
+
+    async fn watch_holder(&self, name: &LockName, seen: Option<&Holder>) {
+        if watch::watch_holder(self, name, seen).await.is_err() {
+            pending().await
+        }
     }
 
     async fn force_release(&self, name: &LockName, only: Option<FencingToken>) -> Result<Release> {

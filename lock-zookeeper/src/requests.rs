@@ -128,6 +128,26 @@ impl Session {
         Ok(false)
     }
 
+    /// Waits until a lock's znode may have a claim, or the connection fails.
+    pub(crate) async fn until_claimed(&self, directory: &str) -> Result<()> {
+        let armed = self.request(Retry::Yes, |connection| async move {
+            let (has_changed, watcher) = match connection.client.list_and_watch_children(directory).await {
+                Ok((children, watcher)) => (by_sequence(children) != Default::default(), watcher),
+                // The server removes an empty container.
+                Err(Error::NoNode) => {
+                    let (stat, watcher) = connection.client.check_and_watch_stat(directory).await?;
+                    (stat.is_some(), watcher)
+                }
+                Err(error) => return Err(error),
+            };
+            Ok((!has_changed).then_some((connection, watcher)))
+        });
+        if let Some((connection, watcher)) = armed.await?.flatten() {
+            let _ = connection.response(async { Ok(watcher.changed().await) }).await;
+        }
+        Ok(())
+    }
+
     /// Returns `true` when the znode is gone, and `false` when the connection fails.
     ///
     /// It watches the znode's children, since a watch on the znode itself would also fire on every extension.

@@ -1,9 +1,9 @@
 use std::future::pending;
 
-use lock_core::{Claim, Result, Watching};
+use lock_core::{Claim, Holder, LockName, Result, Watching};
 
 use crate::ZooKeeperBackend;
-use crate::nodes::Standing;
+use crate::nodes::{Standing, owner};
 use crate::session::Session;
 
 /// Returns when the event has come, and never if it can't be watched.
@@ -30,6 +30,17 @@ pub(crate) async fn watch(zookeeper: &ZooKeeperBackend, claim: &Claim, what: Wat
     if watched.is_err() {
         // Then the core asks again at intervals.
         pending().await
+    }
+}
+
+/// Returns when the first claim in the lock's queue may no longer be `seen`.
+pub(crate) async fn watch_holder(zookeeper: &ZooKeeperBackend, name: &LockName, seen: Option<&Holder>) -> Result<()> {
+    let session = zookeeper.sessions.any().await?;
+    let directory = zookeeper.directory(name);
+    let Some(seen) = seen else { return session.until_claimed(&directory).await };
+    match session.queue(&directory, session.list(&directory).await?).await?.first() {
+        Some(first) if owner(first) == seen.owner => session.until_gone(&zookeeper.node(name, first)).await.map(drop),
+        _ => Ok(()),
     }
 }
 

@@ -36,6 +36,8 @@ struct Locks {
     /// One counter for all names: its tokens are unique and rise, and nothing has to be kept for a name that nobody
     /// uses.
     last_token: u64,
+    /// For the observers of free locks, which have no slot.
+    next_grant: Option<Arc<Notify>>,
 }
 
 #[derive(Default)]
@@ -142,6 +144,9 @@ impl Backend for MemoryBackend {
                 let slot = locks.slot(&claim.name, now);
                 slot.queue.pop_front();
                 slot.granted = Some(Granted { claim: claim.clone(), token, until });
+                if let Some(observers) = locks.next_grant.take() {
+                    observers.notify_waiters();
+                }
             }
             locks.forget_if_empty(&claim.name);
             return Ok(Attempt::Granted(Grant::new(token?, until.since(now))));
@@ -213,6 +218,22 @@ impl Backend for MemoryBackend {
                 // Armed before anybody else can change the name. A name that is watched is held or queued for, so its
                 // entry stays.
                 Arc::clone(slot.changed.get_or_insert_default()).notified_owned()
+            };
+            changed.await;
+        }
+    }
+
+    async fn watch_holder(&self, name: &LockName, seen: Option<&Holder>) {
+        loop {
+            let changed = {
+                let (mut locks, now) = self.locks();
+                let owner = locks.slot(name, now).granted.as_ref().map(|granted| granted.claim.owner.to_string());
+                locks.forget_if_empty(name);
+                if owner.as_ref() != seen.map(|seen| &seen.owner) {
+                    return;
+                }
+                let changed = if seen.is_some() { &mut locks.slot(name, now).changed } else { &mut locks.next_grant };
+                Arc::clone(changed.get_or_insert_default()).notified_owned()
             };
             changed.await;
         }

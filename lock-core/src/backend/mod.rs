@@ -95,6 +95,15 @@ pub trait Backend: fmt::Debug + Send + Sync + 'static {
         std::future::pending().await
     }
 
+    /// Waits until [`inspect`](Self::inspect) may return another holder than `seen`, which is its last result. This is
+    /// only a hint, for [observers](crate::Lock::observe): see [Watching](crate::contract#watching).
+    ///
+    /// The default implementation never returns, so observers rely on polling.
+    async fn watch_holder(&self, name: &LockName, seen: Option<&Holder>) {
+        let _ = (name, seen);
+        std::future::pending().await
+    }
+
     /// Releases the lock regardless of its owner. If `only` is set, releases it only if the holder has that fencing
     /// token. The next grant has a higher token.
     ///
@@ -173,6 +182,10 @@ impl<B: Backend + ?Sized> Backend for Arc<B> {
 
     async fn watch(&self, claim: &Claim, what: Watching) {
         (**self).watch(claim, what).await;
+    }
+
+    async fn watch_holder(&self, name: &LockName, seen: Option<&Holder>) {
+        (**self).watch_holder(name, seen).await;
     }
 
     async fn force_release(&self, name: &LockName, only: Option<FencingToken>) -> Result<Release> {

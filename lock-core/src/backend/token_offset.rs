@@ -92,6 +92,12 @@ impl Backend for OffsetTokens {
         self.backend.watch(&self.there(claim), what).await;
     }
 
+    async fn watch_holder(&self, name: &LockName, seen: Option<&Holder>) {
+        let there =
+            |seen: &Holder| Holder { token: seen.token.and_then(|token| self.token_there(token)), ..seen.clone() };
+        self.backend.watch_holder(name, seen.map(there).as_ref()).await;
+    }
+
     async fn force_release(&self, name: &LockName, only: Option<FencingToken>) -> Result<Release> {
         match only.map(|only| self.token_there(only)) {
             None => self.backend.force_release(name, None).await,

@@ -8,7 +8,7 @@ use tokio::sync::oneshot;
 use super::gone;
 use super::options::check_ttl;
 use crate::keeper::{Caller, Keeper, Outcome};
-use crate::{About, BootTime, Claim, Error, ErrorKind, Lock, LockGuard, Result};
+use crate::{About, BootTime, Claim, Error, ErrorKind, Lock, LockGuard, LockName, Result};
 
 impl Lock {
     /// Acquires the lock, waiting for at most [`wait`](Self::wait).
@@ -119,28 +119,57 @@ impl Lock {
     }
 
     async fn into_guard(self) -> Result<LockGuard> {
-        let attempts = if self.options.wait == Some(Duration::ZERO) { Attempts::One } else { Attempts::UntilTimeout };
-        if let Some(guard) = self.request(attempts).await? {
-            return Ok(guard);
-        }
-        let name = self.valid_name()?;
+        let may_wait = self.options.wait != Some(Duration::ZERO);
+        let attempts = if may_wait { Attempts::Until(self.deadline()) } else { Attempts::One };
+        self.request(attempts).await?.ok_or_else(|| self.refusal())
+    }
+
+    /// Returns the end of a wait that starts now.
+    pub(crate) fn deadline(&self) -> BootTime {
+        self.client.shared().clock.now() + self.options.wait.unwrap_or(Duration::MAX)
+    }
+
+    /// Returns the error for a refusal with a wait of zero.
+    pub(crate) fn refusal(&self) -> Error {
+        let name = match self.valid_name() {
+            Ok(name) => name,
+            Err(error) => return error,
+        };
         let holder = self.client.shared().queues.describe_holder(&name);
-        Err(Error::new(ErrorKind::Timeout, format!("lock {name:?} not granted (wait is zero): {holder}")))
+        Error::new(ErrorKind::Timeout, format!("lock {name:?} not granted (wait is zero): {holder}"))
     }
 
     async fn request(&self, attempts: Attempts) -> Outcome {
         let wait = self.metrics.begin_wait();
-        let outcome = match self.spawn_keeper(attempts) {
-            Ok(Some(outcome)) => match outcome.await {
-                // The lock was granted in time, but this future was polled too late.
-                Ok(Ok(Some(guard))) if !guard.take() => Err(guard.ended_error()),
-                outcome => outcome.unwrap_or_else(|_| Err(gone())),
-            },
-            Ok(None) => Ok(None),
-            Err(error) => Err(error),
-        };
+        let outcome = self.reserve(attempts).await;
+        let outcome = outcome.and_then(|guard| guard.map(|guard| guard.receive().map(|()| guard)).transpose());
         wait.finish(&outcome);
         outcome
+    }
+
+    /// Starts an acquisition immediately. Until its guard is [received](LockGuard::receive), `min_hold` does not apply,
+    /// and the metrics count only its requests.
+    pub(crate) fn reserve(&self, attempts: Attempts) -> impl Future<Output = Outcome> + Send + use<> {
+        let spawned = self.spawn_keeper(attempts);
+        async move {
+            match spawned? {
+                Some(outcome) => outcome.await.unwrap_or_else(|_| Err(gone())),
+                None => Ok(None),
+            }
+        }
+    }
+
+    /// Checks that the lock can be requested, and returns its name.
+    pub(crate) fn check(&self) -> Result<LockName> {
+        let name = self.valid_name()?;
+        self.client.shared().check_open()?;
+        self.check_options()?;
+        Ok(name)
+    }
+
+    fn check_options(&self) -> Result<()> {
+        check_ttl(self.options.ttl(), self.client.capabilities())?;
+        self.options.check(self.client.capabilities())
     }
 
     /// Returns `None` if no request is needed to know that the lock is held.
@@ -151,21 +180,21 @@ impl Lock {
         if attempts == Attempts::UnlessHeldLocally && shared.queues.is_held(&name) {
             return Ok(None);
         }
-        let waits = attempts == Attempts::UntilTimeout;
-        check_ttl(self.options.ttl(), &shared.capabilities)?;
-        self.options.check(&shared.capabilities)?;
+        self.check_options()?;
         let (outcome, receiver) = oneshot::channel();
-        let (until, ticket) = if waits {
-            (shared.clock.now() + self.options.wait.unwrap_or(Duration::MAX), shared.queues.join(&name))
-        } else {
-            (BootTime::from_boot(Duration::MAX), shared.queues.beside(&name))
+        let (until, ticket) = match attempts {
+            Attempts::Until(deadline) => (deadline, shared.queues.join(&name)),
+            _ => (BootTime::from_boot(Duration::MAX), shared.queues.beside(&name)),
         };
         let mut caller = Caller::new(name.clone(), Arc::clone(&shared), outcome, until);
         caller.awaits_first_attempt = self.options.finishes_first_attempt;
         let mut claim = Claim::of(shared.new_owner(), About::of(shared.process), name, self.options.ttl());
-        claim.may_queue = waits;
+        claim.may_queue = matches!(attempts, Attempts::Until(_));
         claim.about.label.clone_from(&self.options.label);
-        let keeper = Keeper::new(shared, claim, ticket, self.options.hold, self.metrics.clone());
+        let mut keeper = Keeper::new(shared, claim, ticket, self.options.hold, self.metrics.clone());
+        if self.options.follows_response {
+            keeper.assume_responsive();
+        }
         // Boxed, since tokio moves a task several times, and all of this with it.
         self.client.background.spawn(Box::pin(keeper.keep(caller)))?;
         Ok(Some(receiver))
@@ -174,11 +203,12 @@ impl Lock {
 
 /// How many acquire requests a call may send.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Attempts {
+pub(crate) enum Attempts {
     One,
     /// One, or none if this client holds the lock.
     UnlessHeldLocally,
-    UntilTimeout,
+    /// Any number, until this deadline.
+    Until(BootTime),
 }
 
 impl IntoFuture for Lock {

@@ -103,7 +103,7 @@ impl LockGuard {
 
     /// A worker that drops its tasks at shutdown does not look like async code. But if a task's destructor blocked on
     /// a keeper in the same runtime, the worker would never get to cancel that keeper.
-    fn check_runtime(&self) -> Result<()> {
+    pub(crate) fn check_runtime(&self) -> Result<()> {
         let Some(runtime) = Handle::try_current().ok().filter(|_| self.shared.is_on_given_runtime) else {
             return Ok(());
         };

@@ -54,6 +54,11 @@ impl LockGuard {
         Self { lease, shared }
     }
 
+    /// Records that the application has the guard. Fails if the lease has ended since the grant.
+    pub(crate) fn receive(&self) -> Result<()> {
+        if self.lease.take() { Ok(()) } else { Err(self.ended_error()) }
+    }
+
     // `Deref` does not apply to paths such as `LockGuard::token`, so these accessors are forwarded explicitly.
 
     /// Returns the lock's name. See [`Lease::name`].
@@ -215,10 +220,12 @@ impl LockGuard {
     /// ```
     pub async fn finish(self) -> Result<()> {
         let released = self.release().await;
-        if self.lease.loss().is_some() || self.lease.was_gone_at_release() {
-            return Err(self.lease.ended_error());
-        }
+        self.check_not_lost()?;
         released.map(drop)
+    }
+
+    pub(crate) fn check_not_lost(&self) -> Result<()> {
+        if self.lease.loss().is_some() || self.lease.was_gone_at_release() { Err(self.ended_error()) } else { Ok(()) }
     }
 
     /// Releases the lock, and waits for the service's response. **It also succeeds if the lock was lost**: to detect
@@ -256,9 +263,25 @@ impl LockGuard {
     /// # }
     /// ```
     pub async fn release(&self) -> Result<Release> {
-        match self.begin_release()? {
-            Some(answer) => answer.await.unwrap_or_else(|_| self.lease.release()),
-            None => Ok(Release::NotHeld),
+        self.start_release().await
+    }
+
+    /// Releases the locks concurrently. All releases start with the first poll.
+    pub(crate) async fn release_all(guards: &[Self]) -> Vec<Result<Release>> {
+        let mut outcomes = Vec::new();
+        for release in Vec::from_iter(guards.iter().map(Self::start_release)) {
+            outcomes.push(release.await);
+        }
+        outcomes
+    }
+
+    fn start_release(&self) -> impl Future<Output = Result<Release>> {
+        let begun = self.begin_release();
+        async move {
+            match begun? {
+                Some(answer) => answer.await.unwrap_or_else(|_| self.lease.release()),
+                None => Ok(Release::NotHeld),
+            }
         }
     }
 

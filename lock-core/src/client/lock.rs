@@ -2,7 +2,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::options::LockOptions;
-use crate::telemetry::Metrics;
+use crate::telemetry::{Metrics, Role};
 use crate::{FencingToken, Holder, LockClient, LockName, Release, Result};
 
 /// A lock's name and settings, from [`LockClient::lock`]. It has no state, and can be acquired any number of times.
@@ -28,11 +28,11 @@ use crate::{FencingToken, Holder, LockClient, LockName, Release, Result};
 #[derive(Clone, Debug)]
 #[must_use = "a lock does nothing until it is acquired"]
 pub struct Lock {
-    pub(super) client: LockClient,
+    pub(crate) client: LockClient,
     /// The error is the invalid name.
     name: Result<LockName, String>,
-    pub(super) options: LockOptions,
-    pub(super) metrics: Metrics,
+    pub(crate) options: LockOptions,
+    pub(crate) metrics: Metrics,
 }
 
 impl Lock {
@@ -48,7 +48,17 @@ impl Lock {
         self.name.as_ref().map_or_else(|invalid| invalid.as_str(), LockName::as_str)
     }
 
-    pub(super) fn valid_name(&self) -> Result<LockName> {
+    /// Returns another lock with the same options and metrics.
+    pub(crate) fn renamed(&self, name: String) -> Self {
+        Self { name: LockName::from_ref(&name).map_err(|_| name), ..self.clone() }
+    }
+
+    /// Also counts the lock's holds in the gauge of `role`.
+    pub(crate) fn in_role(self, role: Role) -> Self {
+        Self { metrics: self.client.shared().metrics.in_role(&self.metrics, role, self.name.as_ref().ok()), ..self }
+    }
+
+    pub(crate) fn valid_name(&self) -> Result<LockName> {
         self.name.clone().or_else(LockName::new)
     }
 

@@ -10,6 +10,7 @@ mod lock;
 mod loss;
 mod options;
 mod run;
+mod task;
 
 use std::fmt;
 use std::future::Future;
@@ -23,6 +24,7 @@ use crate::internal::PROGRESS;
 use crate::keeper::{Background, Shared, Timer};
 use crate::{Backend, Capabilities, Error, ErrorKind, Finding, Holder, LockName, Result};
 
+pub(crate) use self::acquire::Attempts;
 pub use self::builder::LockClientBuilder;
 pub use self::guard::LockGuard;
 pub use self::lease::Lease;
@@ -32,6 +34,7 @@ pub use self::lease_state::LeaseState;
 pub use self::lock::Lock;
 pub use self::loss::{LossReason, Lost};
 pub(crate) use self::options::{HoldOptions, LockOptions};
+pub(crate) use self::run::run_under;
 
 /// A client for one lock service. It is cheap to clone, and clones share the same state.
 ///
@@ -242,6 +245,11 @@ impl LockClient {
 
     pub(crate) fn shared(&self) -> &Arc<Shared> {
         &self.background.shared
+    }
+
+    /// Returns whether `other` is this client or a clone of it.
+    pub(crate) fn is_same_client(&self, other: &Self) -> bool {
+        Arc::ptr_eq(&self.background, &other.background)
     }
 
     /// Runs a call of the backend in the background. It times out unless it ends or reports progress in time.

@@ -15,11 +15,14 @@ const TTL_MIN: Duration = Duration::from_millis(10);
 const LABEL_MAX: usize = 256;
 
 /// How a lock is to be acquired and held. `None` means the default.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct LockOptions {
     pub(crate) ttl: Option<Duration>,
     pub(crate) wait: Option<Duration>,
     pub(crate) finishes_first_attempt: bool,
+    /// Whether the service has just responded to the same caller. A wait that ends during the first request is then a
+    /// timeout, and not an outage.
+    pub(crate) follows_response: bool,
     pub(crate) label: Option<String>,
     pub(crate) hold: HoldOptions,
 }
@@ -32,16 +35,19 @@ pub(crate) struct HoldOptions {
     pub(crate) max_hold: Option<Duration>,
 }
 
-impl Default for LockOptions {
+impl Default for HoldOptions {
     fn default() -> Self {
-        let hold = HoldOptions { auto_extend: true, min_hold: Duration::ZERO, max_hold: None };
-        Self { ttl: None, wait: None, finishes_first_attempt: false, label: None, hold }
+        Self { auto_extend: true, min_hold: Duration::ZERO, max_hold: None }
     }
 }
 
 impl LockOptions {
     pub(crate) fn ttl(&self) -> Duration {
         self.ttl.unwrap_or(TTL)
+    }
+
+    pub(crate) fn delays_release(&self) -> bool {
+        !self.hold.min_hold.is_zero()
     }
 
     /// Refuses options that are not allowed.

@@ -1,11 +1,12 @@
 //! Runs a closure under a lock.
 use std::future::poll_fn;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
-use std::pin::pin;
+use std::pin::{Pin, pin};
+use std::slice;
 use std::sync::Arc;
 use std::task::Poll;
 
-use crate::{Lease, Lock, LossReason, Result};
+use crate::{Lease, Lock, LockGuard, LossReason, Result};
 
 impl Lock {
     /// Acquires the lock, runs `body`, and releases the lock. If the lock is lost, the body's future is dropped.
@@ -40,37 +41,48 @@ impl Lock {
         B: Future<Output = T>,
     {
         let acquire = self.acquire();
-        let delays_release = !self.options.hold.min_hold.is_zero();
+        let delays_release = self.options.delays_release();
         async move {
             let guard = acquire.await?;
-            let lease = guard.lease();
-            let finished = {
-                let mut body = pin!(body(Arc::clone(&lease)));
-                let mut lost = pin!(lease.lost());
-                poll_fn(|cx| {
-                    if lost.as_mut().poll(cx).is_ready() {
-                        return Poll::Ready(None);
-                    }
-                    match catch_unwind(AssertUnwindSafe(|| body.as_mut().poll(cx))) {
-                        Ok(Poll::Pending) => Poll::Pending,
-                        Ok(Poll::Ready(value)) => Poll::Ready(lease.is_held().then_some(Ok(value))),
-                        Err(panic) => Poll::Ready(Some(Err(panic))),
-                    }
-                })
-                .await
-            };
-            let Some(finished) = finished else { return Err(lease.ended_error()) };
-            // The work is done, and a failed release is logged and retried in the background.
-            let _ = guard.release().await;
-            let value = finished.unwrap_or_else(|panic| resume_unwind(panic));
-            // The client may have noticed a loss between the check above and the start of the release. Only a missing
-            // grant can be older than that check.
-            let was_gone_before_release = lease.loss() == Some(LossReason::Gone);
-            // A delayed release cannot tell whether the loss came before or after the end of the body.
-            if was_gone_before_release || (!delays_release && lease.was_gone_at_release()) {
-                return Err(lease.ended_error());
-            }
-            Ok(value)
+            run_under(slice::from_ref(&guard), delays_release, || body(guard.lease())).await
         }
     }
+}
+
+/// Runs `body` while all `guards` are held, and then releases them. After a loss, the caller has to drop them.
+pub(crate) async fn run_under<B: Future>(
+    guards: &[LockGuard],
+    delays_release: bool,
+    body: impl FnOnce() -> B,
+) -> Result<B::Output> {
+    let finished = {
+        let mut body = pin!(body());
+        let mut losses = Vec::from_iter(guards.iter().map(LockGuard::lost));
+        poll_fn(|cx| {
+            if let Some(lost) = losses.iter_mut().position(|lost| Pin::new(lost).poll(cx).is_ready()) {
+                return Poll::Ready(Err(guards[lost].ended_error()));
+            }
+            match catch_unwind(AssertUnwindSafe(|| body.as_mut().poll(cx))) {
+                Ok(Poll::Pending) => Poll::Pending,
+                Ok(Poll::Ready(value)) => {
+                    Poll::Ready(guards.iter().try_for_each(LockGuard::check_not_lost).map(|()| Ok(value)))
+                }
+                Err(panic) => Poll::Ready(Ok(Err(panic))),
+            }
+        })
+        .await?
+    };
+    // The work is done, and a failed release is logged and retried in the background.
+    LockGuard::release_all(guards).await;
+    let value = finished.unwrap_or_else(|panic| resume_unwind(panic));
+    for guard in guards {
+        // The client may have noticed a loss between the check above and the start of the release. Only a missing
+        // grant can be older than that check.
+        let was_gone_before_release = guard.loss() == Some(LossReason::Gone);
+        // A delayed release cannot tell whether the loss came before or after the end of the body.
+        if was_gone_before_release || (!delays_release && guard.was_gone_at_release()) {
+            return Err(guard.ended_error());
+        }
+    }
+    Ok(value)
 }

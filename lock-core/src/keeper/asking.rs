@@ -156,7 +156,7 @@ impl Keeper {
 }
 
 /// The error while the service says nothing.
-pub(super) fn no_answer() -> Error {
+pub(crate) fn no_answer() -> Error {
     Error::new(ErrorKind::Unavailable, "no response from the service")
 }
 

@@ -145,6 +145,12 @@ impl Background {
         }
     }
 
+    /// Resolves when the client is closed.
+    pub(crate) async fn closed(&self) {
+        // This can't fail: the sender lives in `self`.
+        let _ = self.leaving.subscribe().wait_for(|leaving| *leaving).await;
+    }
+
     /// Lets the thread end when all keepers are done. The receiver hears of that, or of the end of `deadline`. `None`
     /// if nothing has ever run.
     pub(crate) fn leave(&self, deadline: Duration) -> Option<oneshot::Receiver<()>> {

@@ -89,6 +89,18 @@ impl Shared {
         SlowCall(&self.slow_calls)
     }
 
+    /// Runs a watch until it returns. It is dropped while a call is slow, and started again afterwards.
+    pub(crate) async fn watch<F: Future<Output = ()>>(&self, start: impl Fn() -> F) {
+        loop {
+            self.calls_are(false).await;
+            tokio::select! {
+                biased;
+                () = self.calls_are(true) => {}
+                () = start() => return,
+            }
+        }
+    }
+
     /// Resolves when some call is slow, or when none is.
     pub(crate) async fn calls_are(&self, slow: bool) {
         // This can't fail: the sender lives in `self`.

@@ -34,10 +34,12 @@ use crate::telemetry::Metrics;
 use crate::{Attempt, BootTime, Claim, TtlPer};
 
 pub(crate) use self::alarm::Timer;
+pub(crate) use self::asking::no_answer;
 pub(crate) use self::background::Background;
 pub(crate) use self::caller::{Caller, Outcome};
 pub(crate) use self::commands::{Command, Commands};
-pub(crate) use self::shared::Shared;
+pub(crate) use self::shared::{Shared, jittered};
+pub(crate) use self::waiting::HINT_PAUSE;
 
 /// Keeps one claim from its beginning to its end.
 ///
@@ -69,6 +71,11 @@ impl Keeper {
         let alarm = Alarm { bell: Arc::clone(&ticket.bell), timer: Timer::new(&shared.clock) };
         let free_by = BootTime::from_boot(std::time::Duration::ZERO);
         Self { shared, claim, ticket, options, alarm, traces: false, free_by, heard: Heard::Nothing, metrics, kept }
+    }
+
+    /// Treats the service as available until a request fails or is overdue.
+    pub(crate) fn assume_responsive(&mut self) {
+        self.heard = Heard::Contended;
     }
 
     /// The claim's whole life.

@@ -26,7 +26,7 @@ const PAUSE_PUSHED: Duration = Duration::from_millis(500);
 const PAUSE_MIN: Duration = Duration::from_millis(5);
 
 /// The pause after a hint that brought no new answer, so that a watch that keeps returning does not cause a busy loop.
-pub(super) const HINT_PAUSE: Duration = Duration::from_millis(50);
+pub(crate) const HINT_PAUSE: Duration = Duration::from_millis(50);
 
 /// A backend's watch for a claim. It outlasts several requests, and ends when it is dropped.
 ///
@@ -43,16 +43,7 @@ impl Watched {
     pub(super) fn begin(shared: &Arc<Shared>, claim: &Claim, what: Watching) -> Self {
         let (shared, claim, mut task) = (Arc::clone(shared), claim.clone(), JoinSet::new());
         let place = claim.place.clone();
-        task.spawn(async move {
-            loop {
-                shared.calls_are(false).await;
-                tokio::select! {
-                    biased;
-                    () = shared.calls_are(true) => {}
-                    () = shared.backend.watch(&claim, what) => return,
-                }
-            }
-        });
+        task.spawn(async move { shared.watch(|| shared.backend.watch(&claim, what)).await });
         Self { task, place }
     }
 

@@ -4,8 +4,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use metrics::{Counter, Gauge, Histogram, Label, Level, Metadata, NoopRecorder, Recorder, Unit, with_recorder};
 
-use super::Operation;
 use super::oldest_hold::{AgeGauge, Entry, refresh_ages};
+use super::{Operation, Role};
 use crate::{BootTime, Clock, ErrorKind, LockName, LossReason, Release, Result};
 
 const ACQUISITIONS: &str = "lock_acquisitions_total";
@@ -19,6 +19,9 @@ const BACKEND_DURATION: &str = "lock_backend_request_duration_seconds";
 const HELD: &str = "lock_held";
 const WAITERS: &str = "lock_waiters";
 const OLDEST_AGE: &str = "lock_oldest_held_age_seconds";
+const PERMITS_HELD: &str = "lock_permits_held";
+const LEADING: &str = "lock_leading";
+const SET_ACQUISITIONS: &str = "lock_set_acquisitions_total";
 
 /// In the order of [`Operation`].
 const OPERATIONS: [&str; 3] = ["acquire", "extend", "release"];
@@ -35,7 +38,15 @@ pub(crate) struct ClientMetrics {
 
 /// The series that a lock records to.
 #[derive(Clone)]
-pub(crate) struct Metrics(Arc<Series>);
+pub(crate) struct Metrics {
+    series: Arc<Series>,
+    /// Also counts the holds, if the lock has a [`Role`].
+    held_in_role: Gauge,
+}
+
+/// The series of a set of locks.
+#[derive(Clone)]
+pub(crate) struct SetMetrics(Arc<Acquisitions>);
 
 /// Every series is registered up front, so that it starts at zero: `increase()` misses the first sample of a counter.
 struct Series {
@@ -73,10 +84,16 @@ counters!(Extensions { extended, lost, failed });
 counters!(Releases { released, not_held, failed });
 counters!(Losses { expired, gone, max_hold, closed, abandoned });
 
-/// An acquisition in progress. Dropping it records its outcome.
+/// An acquisition in progress. Dropping it records its outcome and its duration.
 pub(crate) struct Wait<'a> {
     series: &'a Series,
     started: BootTime,
+    call: Call<'a>,
+}
+
+/// A call that acquires locks. Dropping it counts its outcome.
+pub(crate) struct Call<'a> {
+    counters: &'a Acquisitions,
     outcome: &'a Counter,
 }
 
@@ -108,10 +125,34 @@ impl ClientMetrics {
 
     /// `name` is `None` if it is invalid.
     pub(crate) fn for_lock(&self, name: Option<&LockName>) -> Metrics {
+        self.common.clone().unwrap_or_else(|| self.with_name(name, |recorder, name| self.register(recorder, name)))
+    }
+
+    /// Returns `metrics` with the gauge of `role`, which is registered now.
+    pub(crate) fn in_role(&self, metrics: &Metrics, role: Role, name: Option<&LockName>) -> Metrics {
+        let metric = match role {
+            Role::Permit => PERMITS_HELD,
+            Role::Leader => LEADING,
+        };
+        let held_in_role =
+            self.with_name(name, |recorder, name| recorder.register_gauge(&key(metric, name, None), &METADATA));
+        Metrics { held_in_role, ..metrics.clone() }
+    }
+
+    /// Registers the series of a set, whose lowest name is `name`.
+    pub(crate) fn for_set(&self, name: Option<&LockName>) -> SetMetrics {
+        self.with_name(name, |recorder, name| {
+            let key = |outcome| key(SET_ACQUISITIONS, name, Some(("outcome", outcome)));
+            SetMetrics(Arc::new(Acquisitions::new(|outcome| recorder.register_counter(&key(outcome), &METADATA))))
+        })
+    }
+
+    /// Calls `register` with the current recorder, and with `name` if names are labels.
+    fn with_name<T>(&self, name: Option<&LockName>, register: impl FnOnce(&dyn Recorder, Option<&LockName>) -> T) -> T {
         match (&self.common, name) {
-            (Some(common), _) => common.clone(),
-            (None, Some(_)) => with_recorder(|recorder| self.register(recorder, name)),
-            (None, None) => self.register(&NoopRecorder, None),
+            (Some(_), _) => with_recorder(|recorder| register(recorder, None)),
+            (None, Some(_)) => with_recorder(|recorder| register(recorder, name)),
+            (None, None) => register(&NoopRecorder, None),
         }
     }
 
@@ -121,15 +162,11 @@ impl ClientMetrics {
     }
 
     fn register(&self, recorder: &dyn Recorder, name: Option<&LockName>) -> Metrics {
-        let name_label = name.map(|name| Label::new("lock", Arc::<str>::from(name.as_str())));
-        let key = |metric: &'static str, label: Option<(&'static str, &'static str)>| {
-            let labels = name_label.clone().into_iter().chain(label.map(|(key, value)| Label::new(key, value)));
-            metrics::Key::from_parts(metric, Vec::from_iter(labels))
-        };
+        let key = |metric, label| key(metric, name, label);
         let counter = |metric, label, value| recorder.register_counter(&key(metric, Some((label, value))), &METADATA);
         let histogram = |metric, label| recorder.register_histogram(&key(metric, label), &METADATA);
         let gauge = |metric| recorder.register_gauge(&key(metric, None), &METADATA);
-        Metrics(Arc::new(Series {
+        let series = Arc::new(Series {
             clock: self.clock.clone(),
             acquisitions: Acquisitions::new(|outcome| counter(ACQUISITIONS, "outcome", outcome)),
             extensions: Extensions::new(|outcome| counter(EXTENSIONS, "outcome", outcome)),
@@ -142,8 +179,15 @@ impl ClientMetrics {
             held: gauge(HELD),
             waiters: gauge(WAITERS),
             oldest_age: AgeGauge::new(gauge(OLDEST_AGE), recorder, name, self.id, &self.clock),
-        }))
+        });
+        Metrics { series, held_in_role: Gauge::noop() }
     }
+}
+
+fn key(metric: &'static str, name: Option<&LockName>, label: Option<(&'static str, &'static str)>) -> metrics::Key {
+    let name = name.map(|name| Label::new("lock", Arc::<str>::from(name.as_str())));
+    let labels = name.into_iter().chain(label.map(|(key, value)| Label::new(key, value)));
+    metrics::Key::from_parts(metric, Vec::from_iter(labels))
 }
 
 fn describe(recorder: &dyn Recorder) {
@@ -153,6 +197,7 @@ fn describe(recorder: &dyn Recorder) {
         (RELEASES, "Locks that their holder released or dropped, by outcome of the first request."),
         (LOSSES, "Leases that ended before their holder released them, by reason."),
         (BACKEND_ERRORS, "Requests to the lock service that failed or timed out."),
+        (SET_ACQUISITIONS, "Calls that acquire a set of locks, by outcome."),
     ] {
         recorder.describe_counter(metric.into(), None, help.into());
     }
@@ -165,6 +210,8 @@ fn describe(recorder: &dyn Recorder) {
     }
     for (metric, unit, help) in [
         (HELD, None, "Locks that are held."),
+        (PERMITS_HELD, None, "Semaphore permits that are held."),
+        (LEADING, None, "Elections in which this process is the leader."),
         (WAITERS, None, "Calls that are acquiring a lock."),
         (OLDEST_AGE, Some(Unit::Seconds), "Age of the oldest held lock, or 0 if none is held."),
     ] {
@@ -174,24 +221,25 @@ fn describe(recorder: &dyn Recorder) {
 
 impl Metrics {
     pub(crate) fn begin_wait(&self) -> Wait<'_> {
-        let series = &*self.0;
+        let series = &*self.series;
         series.waiters.increment(1.0);
-        Wait { series, started: series.clock.now(), outcome: &series.acquisitions.cancelled }
+        Wait { series, started: series.clock.now(), call: Call::begin(&series.acquisitions) }
     }
 
     pub(crate) fn begin_hold(&self) -> Hold {
-        let started = self.0.clock.now();
-        self.0.held.increment(1.0);
-        Hold { metrics: self.clone(), started, _entry: self.0.oldest_age.insert(started) }
+        let started = self.series.clock.now();
+        self.series.held.increment(1.0);
+        self.held_in_role.increment(1.0);
+        Hold { metrics: self.clone(), started, _entry: self.series.oldest_age.insert(started) }
     }
 
     pub(crate) fn begin_request(&self, operation: Operation) -> Request<'_> {
-        Request { series: &self.0, operation, started: self.0.clock.now(), has_succeeded: false }
+        Request { series: &self.series, operation, started: self.series.clock.now(), has_succeeded: false }
     }
 
     /// Counts an attempt to extend a lease. `loss` is the lease's state after it.
     pub(crate) fn count_extension(&self, has_succeeded: bool, loss: Option<LossReason>) {
-        let Extensions { extended, lost, failed } = &self.0.extensions;
+        let Extensions { extended, lost, failed } = &self.series.extensions;
         let counter = match loss {
             _ if has_succeeded => extended,
             Some(LossReason::Gone) => lost,
@@ -201,7 +249,7 @@ impl Metrics {
     }
 
     pub(crate) fn count_release(&self, outcome: &Result<Release>) {
-        let Releases { released, not_held, failed } = &self.0.releases;
+        let Releases { released, not_held, failed } = &self.series.releases;
         let counter = match outcome {
             Ok(Release::Released) => released,
             Ok(Release::NotHeld) => not_held,
@@ -211,7 +259,7 @@ impl Metrics {
     }
 
     pub(crate) fn count_loss(&self, reason: LossReason) {
-        let Losses { expired, gone, max_hold, closed, abandoned } = &self.0.losses;
+        let Losses { expired, gone, max_hold, closed, abandoned } = &self.series.losses;
         let counter = match reason {
             LossReason::Expired => expired,
             LossReason::Gone => gone,
@@ -223,9 +271,29 @@ impl Metrics {
     }
 }
 
+impl SetMetrics {
+    pub(crate) fn begin_call(&self) -> Call<'_> {
+        Call::begin(&self.0)
+    }
+}
+
 impl Wait<'_> {
     pub(crate) fn finish<T>(mut self, outcome: &Result<Option<T>>) {
-        let Acquisitions { acquired, contended, timeout, cancelled, unavailable, error } = &self.series.acquisitions;
+        self.call.set_outcome(outcome);
+    }
+}
+
+impl<'a> Call<'a> {
+    fn begin(counters: &'a Acquisitions) -> Self {
+        Self { counters, outcome: &counters.cancelled }
+    }
+
+    pub(crate) fn finish<T>(mut self, outcome: &Result<Option<T>>) {
+        self.set_outcome(outcome);
+    }
+
+    fn set_outcome<T>(&mut self, outcome: &Result<Option<T>>) {
+        let Acquisitions { acquired, contended, timeout, cancelled, unavailable, error } = self.counters;
         self.outcome = match outcome.as_ref().map_err(|error| error.kind()) {
             Ok(Some(_)) => acquired,
             Ok(None) => contended,
@@ -243,9 +311,14 @@ impl Request<'_> {
     }
 }
 
-impl Drop for Wait<'_> {
+impl Drop for Call<'_> {
     fn drop(&mut self) {
         self.outcome.increment(1);
+    }
+}
+
+impl Drop for Wait<'_> {
+    fn drop(&mut self) {
         self.series.waiters.decrement(1.0);
         self.series.wait_duration.record(self.series.clock.now().since(self.started));
     }
@@ -253,8 +326,9 @@ impl Drop for Wait<'_> {
 
 impl Drop for Hold {
     fn drop(&mut self) {
-        let series = &self.metrics.0;
+        let series = &self.metrics.series;
         series.held.decrement(1.0);
+        self.metrics.held_in_role.decrement(1.0);
         series.hold_duration.record(series.clock.now().since(self.started));
     }
 }
@@ -272,5 +346,11 @@ impl Drop for Request<'_> {
 impl std::fmt::Debug for Metrics {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.write_str("Metrics")
+    }
+}
+
+impl std::fmt::Debug for SetMetrics {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("SetMetrics")
     }
 }

@@ -12,7 +12,7 @@ mod rate_limit;
 
 pub use self::connections::ConnectionLog;
 pub(crate) use self::failures::FailureLog;
-pub(crate) use self::metrics::{ClientMetrics, Hold, Metrics};
+pub(crate) use self::metrics::{ClientMetrics, Hold, Metrics, SetMetrics};
 
 /// A kind of request for a claim.
 #[derive(Clone, Copy)]
@@ -20,6 +20,13 @@ pub(crate) enum Operation {
     Acquire,
     Extend,
     Release,
+}
+
+/// What a lock stands for in a primitive.
+#[derive(Clone, Copy)]
+pub(crate) enum Role {
+    Permit,
+    Leader,
 }
 
 /// Logs a named event. The name is also a field, since subscribers do not print the name in the metadata.

@@ -1,11 +1,14 @@
 //! The interface of `metrics.rs` for builds without the feature. It compiles to nothing.
-use super::Operation;
+use super::{Operation, Role};
 use crate::{Clock, LockName, LossReason, Release, Result};
 
 pub(crate) struct ClientMetrics;
 
 #[derive(Clone, Debug)]
 pub(crate) struct Metrics;
+
+#[derive(Clone, Debug)]
+pub(crate) struct SetMetrics;
 
 pub(crate) struct Hold;
 
@@ -21,7 +24,21 @@ impl ClientMetrics {
         Metrics
     }
 
+    pub(crate) fn in_role(&self, _: &Metrics, _: Role, _: Option<&LockName>) -> Metrics {
+        Metrics
+    }
+
+    pub(crate) fn for_set(&self, _: Option<&LockName>) -> SetMetrics {
+        SetMetrics
+    }
+
     pub(crate) fn refresh(&self) {}
+}
+
+impl SetMetrics {
+    pub(crate) fn begin_call(&self) -> Pending {
+        Pending
+    }
 }
 
 impl Metrics {

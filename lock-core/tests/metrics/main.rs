@@ -3,4 +3,5 @@
 
 mod alerts;
 mod counts;
+mod primitives;
 mod scrape;

@@ -6,6 +6,7 @@
 mod crowd;
 #[expect(dead_code, reason = "only the statistics are used")]
 mod cycles;
+mod ensembles;
 
 use std::fs::File;
 use std::time::Duration;
@@ -15,7 +16,7 @@ use futures_util::future::join_all;
 use lock_core::LockClient;
 use lock_etcd::{EtcdBackend, EtcdConfig};
 use lock_file::{FileBackend, FileConfig};
-use lock_lab::{Server, etcd, redis, zookeeper};
+use lock_lab::{Server, redis};
 use lock_redis::RedisConfig;
 use lock_redlock::{Redis, RedlockBackend};
 use lock_zookeeper::{ZooKeeperBackend, ZooKeeperConfig};
@@ -25,6 +26,7 @@ use zookeeper_client::{Acls, CreateMode, LockPrefix};
 
 use crate::crowd::{CLIENTS, Crowd, compare_crowds, hold, rslock_crowd};
 use crate::cycles::TTL;
+use crate::ensembles::{start_etcd, start_zookeeper};
 
 fn main() {
     // Without this it would run in `cargo test` too.
@@ -73,10 +75,7 @@ async fn on_redlock() {
 }
 
 async fn on_etcd() {
-    let servers = Server::start_together(|[a, b, c, x, y, z]| {
-        etcd([a, b, c], [x, y, z]).map(|setup| setup.with_args(["--unsafe-no-fsync=false"]))
-    });
-    let servers = servers.await.unwrap();
+    let servers = start_etcd().await;
     let config = EtcdConfig::new(servers.iter().map(host_and_port));
     let ours = Crowd::of_clients(CLIENTS, || LockClient::new(EtcdBackend::new(config.clone())));
     let addresses = servers.each_ref().map(|server| server.address().to_string());
@@ -107,13 +106,7 @@ async fn on_etcd() {
 }
 
 async fn on_zookeeper() {
-    let servers = Server::start_together(|[a, b, c, u, v, w, x, y, z]| {
-        zookeeper([a, b, c], [u, v, w], [x, y, z]).map(|setup| {
-            let setup = setup.with_file("zoo.cfg", "forceSync=yes\nmaxClientCnxns=0\n");
-            setup.with_env("JVMFLAGS", "-XX:TieredStopAtLevel=4 -Xmx512m")
-        })
-    });
-    let servers = servers.await.unwrap();
+    let servers = start_zookeeper().await;
     let config = ZooKeeperConfig::new(servers.iter().map(host_and_port));
     let ours = Crowd::of_clients(CLIENTS, || LockClient::new(ZooKeeperBackend::new(config.clone())));
     let addresses = servers.each_ref().map(|server| server.address().to_string()).join(",");

@@ -1,6 +1,7 @@
 //! The cases: a file for each heading of the contract, and one for each thing that applications do with a client.
 mod client;
 mod contract;
+mod primitives;
 mod processes;
 mod stress;
 
@@ -30,6 +31,10 @@ pub fn all() -> impl Iterator<Item = &'static Case> {
         client::in_doubt::CASES,
         client::restart::CASES,
         client::crowd::CASES,
+        primitives::semaphores::CASES,
+        primitives::lock_sets::CASES,
+        primitives::elections::CASES,
+        primitives::processes::CASES,
         processes::CASES,
         stress::CASES,
     ];

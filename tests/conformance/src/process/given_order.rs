@@ -89,6 +89,14 @@ impl GivenOrder {
         }
     }
 
+    /// Checks that an order that has no end has not failed.
+    #[track_caller]
+    pub(crate) fn is_pending(&mut self) {
+        if let Ok(answer) = self.answers.try_recv() {
+            self.fail(Location::caller(), "to keep running", &answer);
+        }
+    }
+
     /// The next answer.
     pub(crate) async fn answer(&mut self, at: At) -> Answer {
         let answer = timeout(self.patience, self.answers.recv()).await;

@@ -4,6 +4,7 @@ pub(crate) mod crowd;
 pub(crate) mod given_order;
 pub(crate) mod orders;
 pub(crate) mod serving;
+pub(crate) mod workloads;
 
 use std::collections::HashMap;
 use std::fmt;

@@ -4,9 +4,11 @@ use std::time::Duration;
 use lock_core::{ErrorKind, FencingToken, LockName};
 use serde::{Deserialize, Serialize};
 
+use crate::Seed;
 use crate::history::Line;
 use crate::history::error_kind::kind;
 use crate::process::crowd::Crowd;
+use crate::process::workloads::{Bank, PermitCycles};
 
 /// A line on a process's standard input.
 #[derive(Debug, Serialize, Deserialize)]
@@ -32,6 +34,10 @@ pub(crate) enum Task {
     Churn { process: u32, name: LockName, ttl: Duration },
     /// Be a crowd, until told to end.
     Crowd { process: u32, crowd: Crowd },
+    /// Keep acquiring and releasing a permit.
+    CyclePermits(PermitCycles),
+    /// Make `count` transfers, with the randomness of process `number`.
+    Transfer { bank: Bank, seed: Seed, number: usize, count: usize },
     /// End the crowd and close its client.
     EndCrowd,
     /// End like a program that returns from `main`, and give nothing back.
@@ -61,6 +67,7 @@ pub(crate) enum Answer {
         is_lost: bool,
     },
     Extended,
+    Done,
     Released {
         was_held: bool,
     },

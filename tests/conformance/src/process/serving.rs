@@ -84,6 +84,12 @@ impl Serving {
                 answer(self.churns(&recorder, &name, ttl).await)
             }
             Task::Crowd { process, crowd } => self.is_a_crowd(&recorder(process), &crowd).await,
+            Task::CyclePermits(cycles) => {
+                answer(cycles.run(&self.client, |line| say(&Said::Told(line))).await.map(|()| Answer::Done))
+            }
+            Task::Transfer { bank, seed, number, count } => {
+                answer(bank.transfer(&self.client, seed, number, count).await.map(|()| Answer::Done))
+            }
             Task::EndCrowd => {
                 self.end_of_crowd.send_replace(true);
                 return;

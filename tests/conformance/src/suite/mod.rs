@@ -57,7 +57,7 @@ pub(crate) type Connect = Box<dyn Fn(&str) -> Instance + Send + Sync>;
 
 impl Suite {
     /// The latest suite version in this release of the crate.
-    pub const VERSION: u32 = 2;
+    pub const VERSION: u32 = 3;
 
     /// Creates a suite for a backend whose service is already running.
     ///
@@ -135,6 +135,9 @@ impl Suite {
     /// - The release that has to stop a delayed acquire request is sent only after the backend has reconnected.
     /// - The cases that use [`Network::Forgotten`](crate::Network::Forgotten) fail if the link ignores it. This is
     ///   detected only if the service responds within 50 ms.
+    ///
+    /// Version 3 adds cases for semaphores, sets of locks and leader election. They need no capability, so the expected
+    /// skips stay the same.
     #[must_use]
     pub fn with_version(mut self, version: u32) -> Self {
         self.version = version;

@@ -85,6 +85,10 @@ impl Backend for Instance {
         self.there(self.backend.watch(claim, what)).await;
     }
 
+    async fn watch_holder(&self, name: &LockName, seen: Option<&Holder>) {
+        self.there(self.backend.watch_holder(name, seen)).await;
+    }
+
     async fn force_release(&self, name: &LockName, only: Option<FencingToken>) -> Result<Release> {
         self.there(self.backend.force_release(name, only)).await
     }

@@ -56,6 +56,10 @@ pub(crate) trait Flaw: Clone + Default + Send + Sync + 'static {
         sound.watch(claim, what).await;
     }
 
+    async fn watch_holder(&self, sound: &Remote, name: &LockName, seen: Option<&Holder>) {
+        sound.watch_holder(name, seen).await;
+    }
+
     async fn force_release(&self, sound: &Remote, name: &LockName, only: Option<FencingToken>) -> Result<Release> {
         sound.force_release(name, only).await
     }
@@ -169,6 +173,10 @@ impl<F: Flaw> Backend for Flawed<F> {
 
     async fn watch(&self, claim: &Claim, what: Watching) {
         self.flaw.watch(&self.sound, &self.misread_of(claim), what).await;
+    }
+
+    async fn watch_holder(&self, name: &LockName, seen: Option<&Holder>) {
+        self.flaw.watch_holder(&self.sound, &self.misread(name), seen).await;
     }
 
     async fn force_release(&self, name: &LockName, only: Option<FencingToken>) -> Result<Release> {

@@ -24,6 +24,8 @@ const UNPROVED: &[&str] = &[
     "processes::killed_waiters_do_not_hold_up_the_living",
     "processes::the_lock_of_a_killed_process_comes_free_in_time",
     "processes::the_lock_of_a_process_that_ends_without_a_release_comes_free_in_time",
+    "processes::transfers_between_accounts_finish_and_keep_the_total",
+    "processes::twelve_processes_share_three_permits_while_holders_fail",
     "processes::waiters_of_several_processes_are_served_in_order",
 ];
 

@@ -160,6 +160,25 @@ impl Remote {
         }
     }
 
+    /// Runs a watch of the service over the network.
+    async fn subscribe(&self, watch: impl Future<Output = ()>) {
+        let (mut wire, connection) = (self.wire.subscribe(), self.wire.borrow().connection);
+        if !passes(&mut wire, connection, false).await {
+            return std::future::pending().await;
+        }
+        let called = async {
+            watch.await;
+            if !passes(&mut wire, connection, true).await {
+                std::future::pending().await
+            }
+        };
+        tokio::select! {
+            () = called => {}
+            // It was armed, and then broke, so it might have missed something.
+            () = self.broken(connection) => {}
+        }
+    }
+
     /// Ends when the connection breaks, or was given up. One whose answers were swallowed can never go on.
     async fn broken(&self, connection: u64) {
         let (mut wire, mut restarts) = (self.wire.subscribe(), self.restarts.clone());
@@ -243,21 +262,11 @@ impl Backend for Remote {
     }
 
     async fn watch(&self, claim: &Claim, what: Watching) {
-        let (mut wire, connection) = (self.wire.subscribe(), self.wire.borrow().connection);
-        if !passes(&mut wire, connection, false).await {
-            return std::future::pending().await;
-        }
-        let called = async {
-            self.memory.watch(claim, what).await;
-            if !passes(&mut wire, connection, true).await {
-                std::future::pending().await
-            }
-        };
-        tokio::select! {
-            () = called => {}
-            // It was armed, and then broke, so it might have missed something.
-            () = self.broken(connection) => {}
-        }
+        self.subscribe(self.memory.watch(claim, what)).await;
+    }
+
+    async fn watch_holder(&self, name: &LockName, seen: Option<&Holder>) {
+        self.subscribe(self.memory.watch_holder(name, seen)).await;
     }
 
     async fn force_release(&self, name: &LockName, only: Option<FencingToken>) -> Result<Release> {

@@ -2,7 +2,9 @@
 use std::future::pending;
 use std::time::Duration;
 
-use lock_core::{Attempt, Backend, Capabilities, Claim, Extension, Notice, Release, Result, Watching, async_trait};
+use lock_core::{
+    Attempt, Backend, Capabilities, Claim, Extension, Holder, LockName, Notice, Release, Result, Watching, async_trait,
+};
 use tokio::time::sleep;
 
 use crate::mutant::{Flaw, Start, with_flaw};
@@ -23,6 +25,8 @@ struct HintsAllTheTime;
 #[async_trait]
 impl Flaw for HintsAllTheTime {
     async fn watch(&self, _: &Remote, _: &Claim, _: Watching) {}
+
+    async fn watch_holder(&self, _: &Remote, _: &LockName, _: Option<&Holder>) {}
 }
 
 /// No watch ever returns, and the capabilities say so.
@@ -37,6 +41,10 @@ impl Flaw for HintsNever {
     }
 
     async fn watch(&self, _: &Remote, _: &Claim, _: Watching) {
+        pending().await
+    }
+
+    async fn watch_holder(&self, _: &Remote, _: &LockName, _: Option<&Holder>) {
         pending().await
     }
 }

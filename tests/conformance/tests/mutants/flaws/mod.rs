@@ -5,6 +5,7 @@ mod exclusion;
 mod legal;
 mod looking;
 mod own_only;
+mod primitives;
 mod queue;
 mod repetition;
 mod tokens;
@@ -26,6 +27,7 @@ pub(crate) fn all() -> impl Iterator<Item = &'static Mutant> {
         calls::MUTANTS,
         watching::MUTANTS,
         looking::MUTANTS,
+        primitives::MUTANTS,
     ];
     files.into_iter().flatten()
 }

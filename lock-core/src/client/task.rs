@@ -1,0 +1,28 @@
+use tokio::sync::oneshot;
+
+use super::gone;
+use crate::{LockClient, Result};
+
+impl LockClient {
+    /// Runs `task` on the client's runtime, which has timers even if the caller has none. The task is cancelled if the
+    /// returned future is dropped, or the client is closed.
+    pub(crate) async fn in_background<T: Send + 'static>(
+        &self,
+        task: impl Future<Output = Result<T>> + Send + 'static,
+    ) -> Result<T> {
+        self.shared().check_open()?;
+        let (mut sender, result) = oneshot::channel();
+        let client = self.clone();
+        let task = Box::pin(task);
+        self.background.spawn(async move {
+            let result = tokio::select! {
+                biased;
+                () = sender.closed() => return,
+                () = client.background.closed() => return,
+                result = task => result,
+            };
+            let _ = sender.send(result);
+        })?;
+        result.await.unwrap_or_else(|_| self.shared().check_open().and(Err(gone())))
+    }
+}

@@ -1,0 +1,122 @@
+use std::slice;
+use std::sync::{Arc, Mutex, PoisonError, Weak};
+use std::time::Duration;
+
+use tokio::sync::watch;
+
+use super::Observer;
+use crate::client::run_under;
+use crate::telemetry::Role;
+use crate::{ErrorKind, Lease, Lock, LockClient, Result};
+
+/// A candidate in a leader election, from [`LockClient::election`]. Clones are the same candidate.
+///
+/// The leader is the holder of the ordinary lock with the election's name. Its [label](Self::label) can carry its
+/// address, and its fencing token identifies its term. A paused leader can overlap with its successor, so pass the
+/// token with each write.
+///
+/// # Examples
+///
+/// ```
+/// # #[tokio::main(flavor = "current_thread")]
+/// # async fn main() -> lock_core::Result<()> {
+/// # let locks = lock_core::LockClient::new(lock_core::MemoryBackend::new());
+/// let election = locks.election("scheduler").label("10.0.0.7:8080");
+/// election.campaign(|lease| async move { println!("leading in term {}", lease.token()) }).await?;
+/// # Ok(())
+/// # }
+/// ```
+#[derive(Clone, Debug)]
+#[must_use = "an election does nothing until you campaign"]
+#[non_exhaustive]
+pub struct Election {
+    lock: Lock,
+    has_resigned: watch::Sender<bool>,
+    /// The lease of the latest term.
+    term: Arc<Mutex<Weak<Lease>>>,
+}
+
+impl LockClient {
+    /// Returns a new candidate for the election with this name. This sends no request.
+    pub fn election(&self, name: impl Into<String>) -> Election {
+        // A candidate waits for as long as it takes, regardless of the client's default.
+        let lock = self.lock(name).in_role(Role::Leader).wait(Duration::MAX);
+        Election { lock, has_resigned: watch::Sender::new(false), term: Arc::default() }
+    }
+}
+
+impl Election {
+    /// Sets the TTL of the leader's lease, which determines how long a crashed leader stays in office. See
+    /// [`Lock::ttl`].
+    pub fn ttl(self, ttl: Duration) -> Self {
+        Self { lock: self.lock.ttl(ttl), ..self }
+    }
+
+    /// Sets the label that observers see while this candidate leads. See [`Lock::label`].
+    pub fn label(self, label: impl Into<String>) -> Self {
+        Self { lock: self.lock.label(label), ..self }
+    }
+
+    /// Waits to become the leader, and then runs `work`. If the lease is lost, it drops the work's future and campaigns
+    /// again, so `work` is called once for each term. It retries during an outage, without a timeout.
+    ///
+    /// It releases the lock and returns `Some` when `work` completes under a valid lease, and `None` after
+    /// [`resign`](Self::resign). A loss does not stop tasks that `work` has spawned.
+    ///
+    /// # Errors
+    ///
+    /// The errors of [`Lock::acquire`] that a retry cannot fix, such as [`Denied`](ErrorKind::Denied) and
+    /// [`Closed`](ErrorKind::Closed).
+    ///
+    /// # Cancel safety
+    ///
+    /// Dropping the future drops the work, and releases the lock in the background.
+    pub fn campaign<F, B, T>(&self, mut work: F) -> impl Future<Output = Result<Option<T>>> + use<F, B, T>
+    where
+        F: FnMut(Arc<Lease>) -> B,
+        B: Future<Output = T>,
+    {
+        let election = self.clone();
+        async move {
+            loop {
+                match election.serve_term(&mut work).await {
+                    Err(error) if error.kind() == ErrorKind::Lost => {}
+                    result => return result,
+                }
+            }
+        }
+    }
+
+    /// Withdraws this candidate: its [`campaign`](Self::campaign) drops the work, releases the lock and returns `None`.
+    /// Await the campaign to know that it has done so.
+    ///
+    /// This is permanent, so it also ends a campaign that starts later. To run again, create a new candidate.
+    pub fn resign(&self) {
+        self.has_resigned.send_replace(true);
+    }
+
+    /// Returns whether this candidate is the leader, by the local clock. See [`Lease::is_held`].
+    pub fn is_leader(&self) -> bool {
+        self.term.lock().unwrap_or_else(PoisonError::into_inner).upgrade().is_some_and(|lease| lease.is_held())
+    }
+
+    /// Returns a stream of the leaders. See [`Lock::observe`].
+    pub fn observe(&self) -> Observer {
+        self.lock.observe()
+    }
+
+    async fn serve_term<B: Future>(&self, work: impl FnOnce(Arc<Lease>) -> B) -> Result<Option<B::Output>> {
+        let Some(guard) = self.unless_resigned(|| self.lock.acquire()).await.transpose()? else { return Ok(None) };
+        *self.term.lock().unwrap_or_else(PoisonError::into_inner) = Arc::downgrade(&guard.lease());
+        run_under(slice::from_ref(&guard), false, || self.unless_resigned(|| work(guard.lease()))).await
+    }
+
+    async fn unless_resigned<B: Future>(&self, start: impl FnOnce() -> B) -> Option<B::Output> {
+        let mut has_resigned = self.has_resigned.subscribe();
+        tokio::select! {
+            biased;
+            _ = has_resigned.wait_for(|has_resigned| *has_resigned) => None,
+            output = async { start().await } => Some(output),
+        }
+    }
+}

@@ -1,0 +1,26 @@
+//! Semaphores, sets of locks and leader election.
+//!
+//! They consist of exclusive locks, so they work on every backend. They use the client, and nothing in the client or
+//! the keeper uses them.
+//!
+//! Waits run on the client's runtime, since the caller may have no timer. The locks that a wait collects are
+//! [reserved](crate::Lock::reserve), and count as held only when the caller receives them.
+
+mod election;
+mod lease_set;
+mod lock_set;
+mod multi_lock;
+mod observer;
+mod options;
+mod permit;
+mod semaphore;
+mod set_acquisition;
+mod slot_search;
+
+pub use self::election::Election;
+pub use self::lease_set::LeaseSet;
+pub use self::lock_set::LockSet;
+pub use self::multi_lock::MultiLock;
+pub use self::observer::{Leader, Observer};
+pub use self::permit::Permit;
+pub use self::semaphore::Semaphore;

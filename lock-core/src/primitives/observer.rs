@@ -1,0 +1,173 @@
+use std::fmt;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::task::{Context, Poll};
+use std::time::Duration;
+
+use futures_util::stream::{self, BoxStream, Stream, StreamExt};
+use tokio::task::JoinSet;
+
+use crate::internal::block_on;
+use crate::keeper::HINT_PAUSE;
+use crate::{Error, ErrorKind, Holder, Lock, Result};
+
+/// The longest time between two reads. Not every change has a notification, and an outage has none.
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
+
+/// The first backoff after the lock was found free. A successor is likely, and Redis does not announce grants.
+const VACANCY_BACKOFF: Duration = Duration::from_millis(5);
+
+/// Who leads an election, or holds a lock, as an [`Observer`] has read it from the service.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub enum Leader {
+    /// This holder leads. Its label is the candidate's, and its fencing token identifies the term.
+    Is(Holder),
+    /// The service reported that the lock is free.
+    Nobody,
+    /// The request failed, so there may or may not be a leader.
+    Unknown(Error),
+}
+
+/// A [`Stream`] of the changes of a lock's holder, from [`Lock::observe`].
+///
+/// The first item is the current state. After that, there is an item for each new term, for a vacancy, and for a
+/// failure of another [kind](ErrorKind) than the last. A short term may be skipped, and so may all that pass while the
+/// stream is not polled. An item can be out of date when it arrives, so use it to route requests, not to authorize them.
+///
+/// The stream continues through outages. It ends only after an [`Unknown`](Leader::Unknown) that reports an
+/// [invalid name](ErrorKind::InvalidName) or a [closed](ErrorKind::Closed) client.
+#[must_use = "a stream does nothing unless polled"]
+#[non_exhaustive]
+pub struct Observer {
+    changes: stream::Fuse<BoxStream<'static, Leader>>,
+}
+
+impl Lock {
+    /// Returns a stream of this lock's holders. It only reads, so it does not delay any holder or waiter.
+    ///
+    /// It reads the lock when the backend reports a change, and at least once a second. An unresponsive service is
+    /// reported after the [`op_timeout`](crate::LockClientBuilder::op_timeout).
+    ///
+    /// # Examples
+    ///
+    /// ```
+    /// use lock_core::Leader;
+    ///
+    /// # #[tokio::main(flavor = "current_thread")]
+    /// # async fn main() -> lock_core::Result<()> {
+    /// # let locks = lock_core::LockClient::new(lock_core::MemoryBackend::new());
+    /// # let _leader = locks.lock("scheduler").await?;
+    /// let mut leaders = locks.lock("scheduler").observe();
+    /// while let Some(leader) = leaders.next().await {
+    ///     if let Leader::Is(holder) = leader {
+    ///         println!("the leader is {:?}", holder.label);
+    ///         break;
+    ///     }
+    /// }
+    /// # Ok(())
+    /// # }
+    /// ```
+    pub fn observe(&self) -> Observer {
+        let changes = stream::unfold((self.clone(), None::<Leader>), |(lock, last)| async move {
+            if last.as_ref().is_some_and(Leader::is_final) {
+                return None;
+            }
+            let (observed, seen) = (lock.clone(), last);
+            let change = lock.client.in_background(async move { Ok(next_change(&observed, seen.as_ref()).await) });
+            let leader = change.await.unwrap_or_else(Leader::Unknown);
+            Some((leader.clone(), (lock, Some(leader))))
+        });
+        Observer { changes: StreamExt::fuse(Box::pin(changes)) }
+    }
+}
+
+impl Observer {
+    /// Waits for the next item, without the need to import a stream extension trait.
+    ///
+    /// # Cancel safety
+    ///
+    /// No item is lost if the future is dropped.
+    pub async fn next(&mut self) -> Option<Leader> {
+        self.changes.next().await
+    }
+
+    /// Blocks until [`next`](Self::next) completes.
+    ///
+    /// # Errors
+    ///
+    /// [`Unsupported`](ErrorKind::Unsupported) in async code.
+    pub fn next_blocking(&mut self) -> Result<Option<Leader>> {
+        block_on(self.changes.next())
+    }
+}
+
+impl Stream for Observer {
+    type Item = Leader;
+
+    fn poll_next(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Leader>> {
+        self.changes.poll_next_unpin(cx)
+    }
+}
+
+impl fmt::Debug for Observer {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Observer").finish_non_exhaustive()
+    }
+}
+
+impl Leader {
+    fn is_final(&self) -> bool {
+        matches!(self, Self::Unknown(error) if matches!(error.kind(), ErrorKind::InvalidName | ErrorKind::Closed))
+    }
+
+    fn is_same(&self, other: &Self) -> bool {
+        match (self, other) {
+            (Self::Is(one), Self::Is(other)) => one.owner == other.owner && one.token == other.token,
+            (Self::Nobody, Self::Nobody) => true,
+            (Self::Unknown(one), Self::Unknown(other)) => one.kind() == other.kind(),
+            _ => false,
+        }
+    }
+}
+
+async fn read(lock: &Lock) -> Leader {
+    lock.inspect().await.map_or_else(Leader::Unknown, |holder| holder.map_or(Leader::Nobody, Leader::Is))
+}
+
+/// Reads the lock until its state differs from `last`.
+async fn next_change(lock: &Lock, last: Option<&Leader>) -> Leader {
+    let clock = &lock.client.shared().clock;
+    let mut backoff = if matches!(last, Some(Leader::Nobody)) { VACANCY_BACKOFF } else { POLL_INTERVAL };
+    let mut watch = JoinSet::new();
+    let mut watch_delay = Duration::ZERO;
+    loop {
+        let leader = read(lock).await;
+        if !last.is_some_and(|last| last.is_same(&leader)) {
+            return leader;
+        }
+        if watch.is_empty() {
+            match leader {
+                Leader::Is(holder) => start_watch(&mut watch, lock, Some(holder), watch_delay),
+                Leader::Nobody => start_watch(&mut watch, lock, None, watch_delay),
+                Leader::Unknown(_) => {}
+            }
+        }
+        tokio::select! {
+            biased;
+            // In case that this hint brings no change.
+            Some(Ok(())) = watch.join_next() => watch_delay = HINT_PAUSE,
+            () = clock.sleep_until(clock.now() + backoff) => backoff = POLL_INTERVAL.min(backoff * 2),
+        }
+    }
+}
+
+/// A watch has a task of its own, so that it continues during reads, and a panic in it costs only the hint.
+fn start_watch(watch: &mut JoinSet<()>, lock: &Lock, seen: Option<Holder>, delay: Duration) {
+    let name = lock.valid_name().expect("the lock has been read");
+    let shared = Arc::clone(lock.client.shared());
+    watch.spawn(async move {
+        shared.clock.sleep_until(shared.clock.now() + delay).await;
+        shared.watch(|| shared.backend.watch_holder(&name, seen.as_ref())).await;
+    });
+}

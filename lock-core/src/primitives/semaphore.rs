@@ -1,0 +1,189 @@
+use std::slice;
+use std::sync::Arc;
+use std::time::Duration;
+
+use super::Permit;
+use super::options::{acquire_forms, lock_options};
+use super::slot_search::Slots;
+use crate::client::run_under;
+use crate::internal::block_on;
+use crate::telemetry::Role;
+use crate::{Error, ErrorKind, Lease, Lock, LockClient, LockName, Result};
+
+/// The longest name that leaves room for the names of all slots.
+const MAX_NAME_BYTES: usize = LockName::MAX_BYTES - "/permit/255".len();
+
+/// A distributed semaphore's name and settings, from [`LockClient::semaphore`]. It limits the number of concurrent
+/// holders, under the same assumptions as the backend's locks.
+///
+/// Each permit is an ordinary lock named `<name>/permit/<slot>`, and waiters queue for the lock `<name>/gate`. The lock
+/// `<name>` itself is unrelated. If clients disagree about the number of permits, the largest number is the limit.
+///
+/// Awaiting it is the same as [`acquire`](Self::acquire).
+///
+/// # Examples
+///
+/// ```
+/// # #[tokio::main(flavor = "current_thread")]
+/// # async fn main() -> lock_core::Result<()> {
+/// # let locks = lock_core::LockClient::new(lock_core::MemoryBackend::new());
+/// let permit = locks.semaphore("gpu", 4).acquire().await?;
+/// println!("using GPU {} with fencing token {}", permit.slot(), permit.token());
+/// permit.finish().await?;
+/// # Ok(())
+/// # }
+/// ```
+#[derive(Clone, Debug)]
+#[must_use = "a semaphore does nothing until a permit is acquired"]
+#[non_exhaustive]
+pub struct Semaphore {
+    slots: Slots,
+}
+
+impl LockClient {
+    /// Returns the semaphore with this name, which has 1 to [`Semaphore::MAX_PERMITS`] permits. This sends no request.
+    /// An invalid name or number fails the first call on the semaphore.
+    pub fn semaphore(&self, name: impl Into<String>, permits: usize) -> Semaphore {
+        Semaphore { slots: Slots { template: self.lock(name).in_role(Role::Permit), count: permits } }
+    }
+}
+
+impl Semaphore {
+    /// The maximum number of permits. While all are held, each acquisition sends a request for each of them.
+    pub const MAX_PERMITS: usize = 256;
+
+    /// Returns the name that was passed to [`LockClient::semaphore`].
+    pub fn name(&self) -> &str {
+        self.slots.template.name()
+    }
+
+    /// Returns the number of permits.
+    pub fn permits(&self) -> usize {
+        self.slots.count
+    }
+
+    /// Returns the lock of a slot, to [inspect](Lock::inspect) or [force-release](Lock::force_release) its permit.
+    pub fn slot(&self, slot: usize) -> Lock {
+        self.slots.lock(slot)
+    }
+
+    lock_options!();
+
+    /// Acquires a permit, waiting for at most [`wait`](Self::wait).
+    ///
+    /// Waiters are served in the same order as those of a [lock](Lock::acquire). Callers that each hold a permit while
+    /// they wait for another one can deadlock.
+    ///
+    /// # Errors
+    ///
+    /// - [`Timeout`](ErrorKind::Timeout) if no permit was granted by the end of the wait.
+    /// - [`InvalidConfig`](ErrorKind::InvalidConfig) if the number of permits is 0 or above
+    ///   [`MAX_PERMITS`](Self::MAX_PERMITS).
+    /// - [`InvalidName`](ErrorKind::InvalidName) if the name is not a valid lock name of at most 501 bytes.
+    /// - Otherwise as for [`Lock::acquire`].
+    ///
+    /// # Cancel safety
+    ///
+    /// Dropping the future cancels the wait. A grant that has arrived, or arrives later, is released in the background.
+    pub fn acquire(&self) -> impl Future<Output = Result<Permit>> + Send + use<> {
+        let semaphore = self.clone();
+        async move {
+            let may_wait = semaphore.slots.template.options.wait != Some(Duration::ZERO);
+            semaphore.request(may_wait).await?.ok_or_else(|| semaphore.slots.all_held("(wait is zero)"))
+        }
+    }
+
+    /// Tries each slot once, and returns the first permit that is granted. It does not queue behind waiters.
+    ///
+    /// `None` means that each slot was held when it was tried, not that all were held at the same time.
+    ///
+    /// # Errors
+    ///
+    /// As for [`acquire`](Self::acquire), but never [`Timeout`](ErrorKind::Timeout).
+    ///
+    /// # Cancel safety
+    ///
+    /// As for [`acquire`](Self::acquire).
+    pub fn try_acquire(&self) -> impl Future<Output = Result<Option<Permit>>> + Send + use<> {
+        let semaphore = self.clone();
+        async move { semaphore.request(false).await }
+    }
+
+    /// Acquires a permit, runs `body` with its slot and its lease, and releases it, as [`Lock::run`] does.
+    ///
+    /// # Errors
+    ///
+    /// As for [`Lock::run`] and [`acquire`](Self::acquire).
+    ///
+    /// # Cancel safety
+    ///
+    /// Dropping the future drops the body and releases the permit in the background.
+    ///
+    /// # Examples
+    ///
+    /// ```
+    /// # #[tokio::main(flavor = "current_thread")]
+    /// # async fn main() -> lock_core::Result<()> {
+    /// # let locks = lock_core::LockClient::new(lock_core::MemoryBackend::new());
+    /// locks.semaphore("gpu", 4).run(|slot, _lease| async move { println!("using GPU {slot}") }).await?;
+    /// # Ok(())
+    /// # }
+    /// ```
+    pub fn run<F, B, T>(&self, body: F) -> impl Future<Output = Result<T>> + use<F, B, T>
+    where
+        F: FnOnce(usize, Arc<Lease>) -> B,
+        B: Future<Output = T>,
+    {
+        let acquire = self.acquire();
+        let delays_release = self.slots.template.options.delays_release();
+        async move {
+            let permit = acquire.await?;
+            run_under(slice::from_ref(&*permit), delays_release, || body(permit.slot(), permit.lease())).await
+        }
+    }
+
+    /// Blocks until [`run`](Self::run) completes, with the limits of [`Lock::run_blocking`].
+    ///
+    /// # Errors
+    ///
+    /// As for [`run`](Self::run), and [`Unsupported`](ErrorKind::Unsupported) in async code.
+    pub fn run_blocking<T>(&self, body: impl FnOnce(usize, Arc<Lease>) -> T) -> Result<T> {
+        block_on(self.run(|slot, lease| async move { body(slot, lease) }))?
+    }
+
+    fn map_locks(mut self, change: impl Fn(Lock) -> Lock) -> Self {
+        self.slots.template = change(self.slots.template);
+        self
+    }
+
+    async fn request(&self, may_wait: bool) -> Result<Option<Permit>> {
+        let wait = self.slots.template.metrics.begin_wait();
+        let outcome = async {
+            self.check()?;
+            let permit = if may_wait { self.slots.wait().await.map(Some)? } else { self.slots.try_each().await? };
+            permit.as_deref().map(|guard| guard.receive()).transpose()?;
+            Ok(permit)
+        };
+        let outcome = outcome.await;
+        wait.finish(&outcome);
+        outcome
+    }
+
+    fn check(&self) -> Result<()> {
+        let name = self.slots.template.check()?;
+        let length = name.as_str().len();
+        if length > MAX_NAME_BYTES {
+            let message = format!("invalid semaphore name: expected at most {MAX_NAME_BYTES} bytes, got {length}");
+            return Err(Error::new(ErrorKind::InvalidName, message));
+        }
+        let permits = self.permits();
+        if !(1..=Self::MAX_PERMITS).contains(&permits) {
+            let message =
+                format!("semaphore {name:?}: invalid number of permits {permits}: expected 1 to {}", Self::MAX_PERMITS);
+            return Err(Error::new(ErrorKind::InvalidConfig, message));
+        }
+        Ok(())
+    }
+}
+
+acquire_forms!(Semaphore => Permit);

@@ -1,0 +1,63 @@
+//! Acquires the locks of a set in order, on the client's runtime.
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::StreamExt;
+use futures_util::stream::FuturesUnordered;
+
+use crate::client::Attempts;
+use crate::keeper::jittered;
+use crate::{Error, ErrorKind, Lock, LockGuard, Result};
+
+/// The backoff after a loss, so that a lease that ends too soon for the other locks does not cause a busy loop.
+const RESTART_BACKOFF: Duration = Duration::from_millis(100);
+
+/// The lock at which an acquisition without a wait has stopped.
+pub(super) struct Refused(pub(super) Lock);
+
+/// Reserves all `locks`, which are sorted by name, or none of them.
+pub(super) async fn acquire(mut locks: Vec<Lock>, attempts: Attempts) -> Result<Result<Vec<LockGuard>, Refused>> {
+    let shared = Arc::clone(locks[0].client.shared());
+    let clock = &shared.clock;
+    loop {
+        let mut guards = Vec::new();
+        let failure = match collect(&mut locks, attempts, &mut guards).await {
+            Ok(None) => return Ok(Ok(guards)),
+            Ok(Some(refused)) => Ok(refused),
+            Err(error) => Err(error),
+        };
+        // Waits briefly for the releases, so that a retry does not find its own locks still held.
+        tokio::select! {
+            biased;
+            _ = LockGuard::release_all(&guards) => {}
+            () = clock.sleep_until(clock.now() + shared.overdue()) => {}
+        }
+        match (failure, attempts) {
+            (Err(error), Attempts::Until(deadline)) if error.kind() == ErrorKind::Lost => {
+                clock.sleep_until(deadline.min(clock.now() + jittered(RESTART_BACKOFF))).await;
+                if clock.now() >= deadline {
+                    return Err(Error::new(ErrorKind::Timeout, format!("locks not granted in time: {error}")));
+                }
+            }
+            (failure, _) => return failure.map(Err),
+        }
+    }
+}
+
+/// Adds a guard for each lock, until one is refused or an earlier one is lost.
+async fn collect(locks: &mut [Lock], attempts: Attempts, guards: &mut Vec<LockGuard>) -> Result<Option<Refused>> {
+    let mut losses = FuturesUnordered::new();
+    for lock in locks {
+        lock.options.follows_response |= !guards.is_empty();
+        let guard = tokio::select! {
+            biased;
+            Some(_) = losses.next() => break,
+            guard = lock.reserve(attempts) => guard?,
+        };
+        let Some(guard) = guard else { return Ok(Some(Refused(lock.clone()))) };
+        lock.options.follows_response = true;
+        losses.push(guard.lost());
+        guards.push(guard);
+    }
+    guards.iter().try_for_each(LockGuard::check_not_lost).map(|()| None)
+}

@@ -1,0 +1,17 @@
+//! Semaphores, sets of locks and elections, under a paused clock. Their invariants are in the conformance suite.
+#![cfg(test)]
+
+mod blocking;
+mod elections;
+mod observers;
+mod semaphores;
+mod sets;
+
+use std::time::Duration;
+
+const SECOND: Duration = Duration::from_secs(1);
+
+/// Lets all other tasks run, for less than any polling interval.
+async fn settle() {
+    tokio::time::sleep(Duration::from_millis(1)).await;
+}

@@ -1,0 +1,118 @@
+//! A set of locks is acquired whole or not at all, within one deadline and without a deadlock.
+use lock_core::{ErrorKind, Lock, LockName, MultiLock};
+use tokio::time::sleep;
+
+use crate::Trial;
+use crate::suite::case::cases;
+use crate::suite::failure::{ensure, refute, too_slow};
+use crate::trial::locking::{Ending, Holding, Locking};
+
+cases! { "lock_sets":
+    sets_in_opposite_order_both_finish since 3,
+    a_set_that_fails_holds_nothing since 3,
+    a_set_has_one_deadline since 3,
+    losing_one_lock_loses_the_set since 3 needs Evict,
+    a_set_starts_again_after_a_loss_during_its_wait since 3 needs Evict,
+}
+
+/// Returns two names in ascending order. The first is the case's own lock.
+fn names(t: &Trial) -> [LockName; 2] {
+    [t.name().clone(), t.name_with("-second")]
+}
+
+fn lock(t: &Trial, name: &LockName) -> Lock {
+    t.client().lock(name.as_str()).ttl(t.long_ttl()).wait(t.patience())
+}
+
+fn set(t: &Trial, names: [&LockName; 2]) -> MultiLock {
+    let client = t.client();
+    client.all(names.map(|name| client.lock(name.as_str()))).ttl(t.long_ttl()).wait(t.patience())
+}
+
+async fn sets_in_opposite_order_both_finish(t: &Trial) {
+    let [first, second] = &names(t);
+    let blockers = [lock(t, second).acquires().await, lock(t, first).acquires().await];
+    let hold = t.ttl() / 10;
+    let sets = [[first, second], [second, first]].map(|names| tokio::spawn(set(t, names).run(move |_| sleep(hold))));
+    // In the caller's order, each set would now get one lock and wait for the other.
+    for blocker in blockers {
+        sleep(t.ttl() / 2).await;
+        ensure!(sets.iter().all(|set| !set.is_finished()), "a set has stopped waiting for {blocker:?}");
+        blocker.releases().await;
+    }
+    t.all(sets).await.into_iter().for_each(|finished| finished.succeeds());
+}
+
+async fn a_set_that_fails_holds_nothing(t: &Trial) {
+    let [first, second] = &names(t);
+    let blocker = lock(t, second).acquires().await;
+    let set = set(t, [first, second]).min_hold(t.patience() * 4);
+    let rival = lock(t, first);
+
+    let tried = set.try_acquire().await.succeeds();
+    ensure!(tried.is_none(), "a set was granted although one of its locks is held: {tried:?}");
+    rival.can_be_had().await;
+
+    set.clone().wait(t.ttl()).acquire().await.fails_as(ErrorKind::Timeout);
+    rival.can_be_had().await;
+
+    let waiting = tokio::spawn(set.acquire());
+    t.soon(t.until_held(), "the set to acquire its first lock").await;
+    waiting.abort();
+    rival.can_be_had().await;
+    blocker.still_holds();
+}
+
+async fn a_set_has_one_deadline(t: &Trial) {
+    let [first, second] = &names(t);
+    let blockers = [lock(t, first).acquires().await, lock(t, second).acquires().await];
+    let wait = t.double_ttl();
+    let started = t.clock().now();
+    let waiting = tokio::spawn(set(t, [first, second]).wait(wait).acquire());
+    sleep(wait * 3 / 4).await;
+    blockers[0].releases().await;
+    t.all([waiting]).await.remove(0).fails_as(ErrorKind::Timeout);
+    let took = t.clock().now().since(started);
+    ensure!(took >= wait, "a wait of {wait:?} timed out after only {took:?}");
+    if took >= wait * 3 / 2 {
+        too_slow(format_args!("a wait of {wait:?} for two locks took {took:?}"));
+    }
+}
+
+async fn losing_one_lock_loses_the_set(t: &Trial) {
+    let [first, second] = &names(t);
+    let held = set(t, [first, second]).ttl(t.double_ttl()).acquire().await.succeeds();
+    let rival = lock(t, second);
+    rival.is_refused().await;
+    t.service_forgets_the_holder().await;
+    let (name, reason) = t.soon(held.lost(), "the loss notification").await;
+    if name != *first {
+        too_slow(format_args!("lock {name:?} was lost first: {reason}"));
+    }
+    ensure!(!held.is_held(), "a set is held although one of its locks is lost: {held:?}");
+    held.finish().await.fails_as(ErrorKind::Lost);
+    rival.can_be_had().await;
+}
+
+async fn a_set_starts_again_after_a_loss_during_its_wait(t: &Trial) {
+    let [first, second] = &names(t);
+    let blocker = lock(t, second).acquires().await;
+    let waiting = tokio::spawn(set(t, [first, second]).ttl(t.double_ttl()).wait(t.patience() * 2).acquire());
+    let owner = async || t.holder().await.map(|holder| holder.owner);
+    t.soon(t.until_held(), "the set to acquire its first lock").await;
+    let evicted = owner().await;
+    t.service_forgets_the_holder().await;
+    let has_restarted = async {
+        while owner().await.is_none_or(|owner| Some(owner) == evicted) {
+            ensure!(!waiting.is_finished(), "a set has stopped waiting for {blocker:?}");
+            sleep(t.ttl() / 20).await;
+        }
+    };
+    t.soon(has_restarted, "the set to acquire its first lock again").await;
+    blocker.releases().await;
+    let held = t.all([waiting]).await.remove(0).succeeds();
+    if let Some(stale) = held.iter().find(|lease| Some(lease.owner().to_string()) == evicted) {
+        refute!("a set was returned with a lock that it had lost: {stale:?}");
+    }
+    held.finish().await.succeeds();
+}

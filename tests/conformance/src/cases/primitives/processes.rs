@@ -1,0 +1,183 @@
+//! Semaphores and sets of locks, shared between processes.
+use std::collections::BTreeMap;
+use std::fs;
+use std::ops::Range;
+use std::panic::Location;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use lock_core::{BootTime, LockName};
+use tokio::sync::mpsc::{self, UnboundedReceiver, UnboundedSender};
+
+use crate::history::oracles::Violation;
+use crate::history::{Became, Event, History, Line, ProcessEvent, What};
+use crate::process::Process;
+use crate::process::given_order::GivenOrder;
+use crate::process::orders::{Answer, Task};
+use crate::process::workloads::{Account, Bank, PermitCycles};
+use crate::suite::case::cases;
+use crate::suite::failure::ensure;
+use crate::{Seed, Trial};
+
+cases! { "processes":
+    twelve_processes_share_three_permits_while_holders_fail since 3 needs Processes,
+    transfers_between_accounts_finish_and_keep_the_total since 3 needs Processes,
+}
+
+const PERMITS: usize = 3;
+
+/// The processes that share a semaphore, and their history.
+struct Pool<'a> {
+    t: &'a Trial,
+    processes: BTreeMap<u32, (Process, GivenOrder)>,
+    started: u32,
+    sender: UnboundedSender<Line>,
+    receiver: UnboundedReceiver<Line>,
+    lines: Vec<Line>,
+}
+
+impl<'a> Pool<'a> {
+    fn new(t: &'a Trial) -> Self {
+        let (sender, receiver) = mpsc::unbounded_channel();
+        Self { t, processes: BTreeMap::new(), started: 0, sender, receiver, lines: Vec::new() }
+    }
+
+    fn start_process(&mut self) {
+        self.started += 1;
+        let sender = self.sender.clone();
+        let mut process = self.t.process_telling(move |line| _ = sender.send(line));
+        let ttl = self.t.steady_ttl();
+        let name = self.t.name().clone();
+        let cycles = PermitCycles { process: self.started, name, permits: PERMITS, ttl, hold: ttl / 4 };
+        let order = process.gives("cycle permits", Task::CyclePermits(cycles));
+        self.processes.insert(self.started, (process, order));
+    }
+
+    /// Waits for a grant after `since` to a running process, of a slot that is `wanted`.
+    async fn grant(&mut self, since: BootTime, wanted: impl Fn(&LockName) -> bool) -> Event {
+        let t = self.t;
+        let grant = async {
+            loop {
+                let line = self.receiver.recv().await.expect("the pool has a sender");
+                self.lines.push(line.clone());
+                if let Line::Event(event @ Event { what: What::Granted { .. }, .. }) = line
+                    && event.at > since
+                    && wanted(&event.name)
+                    && self.processes.contains_key(&event.process())
+                {
+                    return event;
+                }
+            }
+        };
+        t.soon(grant, "a process to acquire a permit").await
+    }
+
+    /// Stops a process, and records from when it may no longer count as a holder.
+    fn stop(&mut self, number: u32) -> (Process, GivenOrder) {
+        self.record(number, Became::Stopped);
+        let mut stopped = self.processes.remove(&number).expect("the process is running");
+        stopped.0.is_stopped();
+        stopped
+    }
+
+    fn kill(&mut self, number: u32) {
+        let (mut process, mut order) = self.stop(number);
+        order.is_pending();
+        process.is_killed();
+        self.record(number, Became::Dead);
+    }
+
+    fn record(&mut self, number: u32, became: Became) {
+        self.lines.push(ProcessEvent::new(self.t.clock().now(), number, became).into());
+    }
+
+    /// Kills one holder and pauses another, until both of their slots have been granted again.
+    async fn fail_two_holders(&mut self) {
+        let killed = self.grant(self.t.clock().now(), |_| true).await;
+        self.kill(killed.process());
+        self.start_process();
+        let paused = self.grant(self.t.clock().now(), |slot| *slot != killed.name).await;
+        let (mut process, order) = self.stop(paused.process());
+        let mut slots = vec![killed.name, paused.name.clone()];
+        while !slots.is_empty() {
+            let grant = self.grant(paused.at, |slot| slots.contains(slot)).await;
+            slots.retain(|slot| *slot != grant.name);
+        }
+        process.goes_on();
+        self.record(paused.process(), Became::Running);
+        self.processes.insert(paused.process(), (process, order));
+    }
+
+    /// Returns the highest number of valid permits at any time, among the holds that lie within `period`.
+    fn most_permits(&self, period: Range<BootTime>) -> usize {
+        let history = History::new(self.lines.iter().cloned());
+        let mut holds = Vec::from_iter(history.holds_by_lock().into_values().flatten());
+        holds.retain(|hold| period.start <= hold.granted && hold.end < period.end);
+        let valid_at = |time| holds.iter().filter(|hold| (hold.granted..hold.end).contains(&time)).count();
+        holds.iter().map(|hold| valid_at(hold.granted)).max().unwrap_or(0)
+    }
+}
+
+async fn twelve_processes_share_three_permits_while_holders_fail(t: &Trial) {
+    let started = t.clock().now();
+    let mut pool = Pool::new(t);
+    (0..12).for_each(|_| pool.start_process());
+    pool.fail_two_holders().await;
+    pool.fail_two_holders().await;
+    // The failures must not have cost a permit. A hold whose release is not known yet ends in the future.
+    let recovered = t.clock().now();
+    let is_full = async {
+        while pool.most_permits(recovered..t.clock().now()) < PERMITS {
+            pool.grant(recovered, |_| true).await;
+        }
+    };
+    t.soon(is_full, "three concurrent permits").await;
+    Vec::from_iter(pool.processes.keys().copied()).into_iter().for_each(|number| pool.kill(number));
+    pool.lines.extend(std::iter::from_fn(|| pool.receiver.try_recv().ok()));
+
+    let most = pool.most_permits(started..started + Duration::MAX);
+    ensure!(most == PERMITS, "a semaphore with {PERMITS} permits had up to {most} valid ones");
+    let violations = History::new(pool.lines).violations();
+    ensure!(violations.is_empty(), "the history of a slot violates invariants:\n  {}", Violation::summary(&violations));
+}
+
+/// Removes a directory when it is dropped.
+struct Temporary(PathBuf);
+
+impl Drop for Temporary {
+    fn drop(&mut self) {
+        let _ = fs::remove_dir_all(&self.0);
+    }
+}
+
+async fn transfers_between_accounts_finish_and_keep_the_total(t: &Trial) {
+    const PROCESSES: usize = 8;
+    const TRANSFERS: usize = 20;
+    const ACCOUNTS: usize = 10;
+    const BALANCE: i64 = 1000;
+
+    let seed = Seed::from_environment("processes::transfers_between_accounts_finish_and_keep_the_total");
+    let directory = Temporary(std::env::temp_dir().join(t.name().as_str()));
+    fs::create_dir(&directory.0).expect("failed to create a temporary directory");
+    let name = t.name().clone();
+    let bank =
+        Bank { name, directory: directory.0.clone(), accounts: ACCOUNTS, ttl: t.long_ttl(), wait: t.patience() * 2 };
+    (0..ACCOUNTS).for_each(|number| bank.write(number, Account { balance: BALANCE, transfers: 0 }));
+
+    let processes = Vec::from_iter((0..PROCESSES).map(|number| {
+        let mut process = t.process();
+        let order = process.gives("transfer", Task::Transfer { bank: bank.clone(), seed, number, count: TRANSFERS });
+        (process, order.with_patience(t.patience() * 6))
+    }));
+    for (_process, mut order) in processes {
+        match order.answer(Location::caller()).await {
+            Answer::Done => {}
+            other => order.fail(Location::caller(), &format!("its transfers to finish ({seed})"), &other),
+        }
+    }
+    let accounts = Vec::from_iter((0..ACCOUNTS).map(|number| bank.read(number)));
+    let total: i64 = accounts.iter().map(|account| account.balance).sum();
+    let updates: usize = accounts.iter().map(|account| account.transfers).sum();
+    ensure!(total == BALANCE * ACCOUNTS as i64, "the total has changed to {total}; {seed}: {accounts:?}");
+    ensure!(updates == 2 * PROCESSES * TRANSFERS, "only {updates} updates were kept; {seed}: {accounts:?}");
+}

@@ -1,0 +1,98 @@
+//! What a process does with semaphores and sets of locks.
+use std::fs;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use lock_core::{Clock, ErrorKind, LockClient, LockName, Result};
+use serde::{Deserialize, Serialize};
+use tokio::time::sleep;
+
+use crate::Seed;
+use crate::history::{Event, Line, What};
+
+/// Acquires a permit, holds it and releases it, again and again.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct PermitCycles {
+    pub(crate) process: u32,
+    pub(crate) name: LockName,
+    pub(crate) permits: usize,
+    pub(crate) ttl: Duration,
+    pub(crate) hold: Duration,
+}
+
+impl PermitCycles {
+    /// Records each permit as a hold of its slot's lock. Returns only on an error.
+    pub(crate) async fn run(&self, client: &LockClient, record: impl Fn(Line)) -> Result<()> {
+        let clock = Clock::system();
+        let semaphore = client.semaphore(self.name.as_str(), self.permits).ttl(self.ttl);
+        for op in u64::from(self.process) << u32::BITS.. {
+            let requested = clock.now();
+            let permit = match semaphore.acquire().await {
+                // The process may have been paused since the grant.
+                Err(error) if error.kind() == ErrorKind::Lost => continue,
+                acquired => acquired?,
+            };
+            let record = |at, what| record(Event::new(at, op, permit.name().clone(), what).into());
+            record(requested, What::Asks);
+            record(clock.now(), What::Granted { token: permit.token(), until: permit.deadline() });
+            sleep(self.hold).await;
+            record(clock.now(), What::Extended { until: permit.deadline() });
+            record(clock.now(), What::Releases);
+        }
+        Ok(())
+    }
+}
+
+/// Accounts in files, which only their locks protect.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct Bank {
+    pub(crate) name: LockName,
+    pub(crate) directory: PathBuf,
+    pub(crate) accounts: usize,
+    pub(crate) ttl: Duration,
+    pub(crate) wait: Duration,
+}
+
+/// The contents of an account's file.
+#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
+pub(crate) struct Account {
+    pub(crate) balance: i64,
+    pub(crate) transfers: usize,
+}
+
+impl Bank {
+    /// Makes `count` transfers between random accounts.
+    pub(crate) async fn transfer(&self, client: &LockClient, seed: Seed, process: usize, count: usize) -> Result<()> {
+        let mut rng = seed.rng(process);
+        for _ in 0..count {
+            let from = rng.usize(..self.accounts);
+            let to = (from + rng.usize(1..self.accounts)) % self.accounts;
+            let amount = rng.i64(1..100);
+            let locks = [from, to].map(|account| client.lock(format!("{}/{account}", self.name)));
+            let transfer = |_| async move {
+                let before = [(from, self.read(from), -amount), (to, self.read(to), amount)];
+                // Leaves time for a lost update.
+                sleep(Duration::from_millis(2)).await;
+                for (number, account, change) in before {
+                    self.write(number, Account { balance: account.balance + change, transfers: account.transfers + 1 });
+                }
+            };
+            client.all(locks).ttl(self.ttl).wait(self.wait).run(transfer).await?;
+        }
+        Ok(())
+    }
+
+    /// A missing or half-written file counts as an empty account.
+    pub(crate) fn read(&self, number: usize) -> Account {
+        fs::read(self.file(number)).ok().and_then(|json| serde_json::from_slice(&json).ok()).unwrap_or_default()
+    }
+
+    pub(crate) fn write(&self, number: usize, account: Account) {
+        let json = serde_json::to_vec(&account).expect("an account is plain data");
+        fs::write(self.file(number), json).expect("failed to write a temporary file");
+    }
+
+    fn file(&self, number: usize) -> PathBuf {
+        self.directory.join(number.to_string())
+    }
+}
