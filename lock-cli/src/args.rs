@@ -134,6 +134,13 @@ pub(crate) struct InspectArgs {
     /// Print the holder as JSON, or null if the lock is free
     #[arg(long)]
     pub(crate) json: bool,
+
+    /// Keep running, and print a line for each change
+    ///
+    /// The first line is the current state. An outage is reported as an unknown state, and retried. With --json, each
+    /// line is an object with the keys state (held, free or unknown), holder and error.
+    #[arg(short, long)]
+    pub(crate) follow: bool,
 }
 
 /// List held locks
@@ -351,6 +358,8 @@ mod tests {
             ("lockctl run a -w -1 true", "-1"),
             ("lockctl run a -w inf true", "inf"),
             ("lockctl run a -E 256 true", "256"),
+            ("lockctl run a --permits 0 true", "0"),
+            ("lockctl run a --permits 257 true", "257"),
             ("lockctl run a --wait soon true", "soon"),
             ("lockctl release a --force --if-token x", "x"),
         ] {
@@ -361,7 +370,12 @@ mod tests {
 
     #[test]
     fn what_excludes_each_other_is_refused() {
-        for line in ["lockctl run a -n --wait 1s true", "lockctl run a", "lockctl run a -c x true"] {
+        for line in [
+            "lockctl run a -n --wait 1s true",
+            "lockctl run a",
+            "lockctl run a -c x true",
+            "lockctl run a --also b --permits 2 true",
+        ] {
             assert!(parse(line).is_err(), "{line}");
         }
     }

@@ -1,34 +1,61 @@
+use std::future::pending;
 use std::io::{self, Write};
+use std::thread;
 
 use lock_core::internal::is_invisible;
+use rustix::event::{PollFd, PollFlags, poll};
+use rustix::io::retry_on_intr;
 use serde_json::Value;
+use tokio::sync::oneshot;
 use unicode_width::UnicodeWidthStr;
 
 use crate::exit::Failure;
 
 /// Writes a result to standard output. It is no error if the reader has closed it.
 pub(crate) fn print(text: &str) -> Result<(), Failure> {
+    print_while_read(text).map(drop)
+}
+
+/// Like [`print()`], and returns `false` if the reader has closed the output.
+pub(crate) fn print_while_read(text: &str) -> Result<bool, Failure> {
     match io::stdout().write_all(text.as_bytes()).and_then(|()| io::stdout().flush()) {
-        Err(error) if error.kind() != io::ErrorKind::BrokenPipe => {
-            Err(Failure::system("cannot write to standard output", &error))
+        Ok(()) => Ok(true),
+        Err(error) if error.kind() == io::ErrorKind::BrokenPipe => Ok(false),
+        Err(error) => Err(Failure::system("cannot write to standard output", &error)),
+    }
+}
+
+/// Resolves when standard output is a pipe that no process reads any more.
+pub(crate) async fn reader_has_gone() {
+    let (sender, has_gone) = oneshot::channel();
+    // Without requested events, poll returns only for an error or a hangup.
+    let _ = thread::Builder::new().spawn(move || {
+        if retry_on_intr(|| poll(&mut [PollFd::new(&io::stdout(), PollFlags::empty())], None)).is_ok() {
+            let _ = sender.send(());
         }
-        _ => Ok(()),
+    });
+    if has_gone.await.is_err() {
+        pending().await
     }
 }
 
 /// Writes a result as JSON, for people too.
 pub(crate) fn print_json(value: &Value) -> Result<(), Failure> {
+    print(&escape_json(&format!("{value:#}\n")))
+}
+
+/// serde_json escapes only C0 controls, but terminals also act on C1 and bidirectional ones. They occur only within
+/// strings, where an escape has the same value.
+pub(crate) fn escape_json(json: &str) -> String {
     let mut text = String::new();
-    // serde_json escapes only C0 controls, but terminals also act on C1 and bidirectional ones. They occur only within
-    // strings, where an escape has the same value.
-    for c in format!("{value:#}\n").chars() {
+    for c in json.chars() {
         if c != '\n' && is_invisible(c) {
             text.extend(c.encode_utf16(&mut [0; 2]).iter().map(|unit| format!("\\u{unit:04x}")));
         } else {
             text.push(c);
         }
     }
-    print(&text)
+    text
 }
 
 /// The widest a column gets. A longer cell, a long name for example, is shown whole and shifts its own row only.

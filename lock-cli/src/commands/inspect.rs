@@ -1,30 +1,67 @@
 use lock_config::Schemes;
 use lock_core::internal::quoted;
-use serde_json::Value;
+use lock_core::{Holder, Leader, Lock};
+use serde_json::{Value, json};
 
 use crate::args::InspectArgs;
 use crate::exit::{Failure, Status};
 use crate::holder;
-use crate::output::{print, print_json};
+use crate::output::{escape_json, print, print_json, print_while_read, reader_has_gone};
 use crate::service::Service;
 
 /// Shows who holds a lock. A free lock is not a failure.
 pub(crate) async fn inspect(args: InspectArgs, schemes: &Schemes) -> Result<Status, Failure> {
     let service = Service::find(&args.service)?;
-    let locks = service.open(schemes)?;
-    let found = locks.lock(args.name.as_str()).inspect().await?;
-    match found {
-        _ if args.json => print_json(&found.as_ref().map_or(Value::Null, holder::to_json))?,
-        Some(found) => {
-            let token = found.token.map(|token| format!("fencing token {token}"));
-            let left = found.remaining.map(|left| format!("expires in {} unless extended", holder::in_short(left)));
-            let more = token.into_iter().chain(left).map(|more| format!("; {more}")).collect::<String>();
-            print(&format!("{} is held by {}{more}\n", quoted(&args.name), holder::describe(&found)))?;
-        }
-        None => {
+    let lock = service.open(schemes)?.lock(args.name.as_str());
+    if args.follow {
+        return tokio::select! {
+            result = follow(&lock, &service, args.json) => result,
+            () = reader_has_gone() => Ok(Status::DONE),
+        };
+    }
+    let found = lock.inspect().await?;
+    if args.json {
+        print_json(&found.as_ref().map_or(Value::Null, holder::to_json))?;
+    } else {
+        if found.is_none() {
             service.tell_of_missing_directory();
-            print(&format!("{} is free\n", quoted(&args.name)))?;
+        }
+        print(&format!("{}\n", describe(&args.name, found.as_ref())))?;
+    }
+    Ok(Status::DONE)
+}
+
+/// Prints a line for each change, until the reader has gone or an error occurs that a retry cannot fix.
+async fn follow(lock: &Lock, service: &Service, is_json: bool) -> Result<Status, Failure> {
+    if !is_json {
+        service.tell_of_missing_directory();
+    }
+    let name = lock.name();
+    let mut leaders = lock.observe();
+    while let Some(leader) = leaders.next().await {
+        let (state, holder, error) = match leader {
+            Leader::Is(holder) => ("held", Some(holder), None),
+            Leader::Nobody => ("free", None, None),
+            Leader::Unknown(error) if error.is_retryable() => ("unknown", None, Some(error.to_string())),
+            Leader::Unknown(error) => return Err(error.into()),
+            _ => continue,
+        };
+        let line = match error {
+            _ if is_json => escape_json(&json!({ "state": state, "holder": holder, "error": error }).to_string()),
+            Some(error) => format!("{} is in an unknown state: {error}", quoted(name)),
+            None => describe(name, holder.as_ref()),
+        };
+        if !print_while_read(&format!("{line}\n"))? {
+            break;
         }
     }
     Ok(Status::DONE)
+}
+
+fn describe(name: &str, holder: Option<&Holder>) -> String {
+    let Some(found) = holder else { return format!("{} is free", quoted(name)) };
+    let token = found.token.map(|token| format!("fencing token {token}"));
+    let left = found.remaining.map(|left| format!("expires in {} unless extended", holder::in_short(left)));
+    let more = token.into_iter().chain(left).map(|more| format!("; {more}")).collect::<String>();
+    format!("{} is held by {}{more}", quoted(name), holder::describe(found))
 }

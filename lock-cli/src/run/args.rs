@@ -4,14 +4,14 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::Args;
+use lock_core::Semaphore;
 use lock_core::internal::parse_duration;
 
 use crate::args::{STATUSES, ServiceArgs};
 
 const RUN_EXAMPLES: &str = "\
-Examples:
-  lockctl run -n -E 0 backup -- ./backup.sh  From cron: skip if already running
-  lockctl run -w 10 backup -- ./backup.sh    Wait up to 10 seconds
+From cron, skip if already running:  lockctl run -n -E 0 backup -- ./backup.sh
+Wait up to 10 seconds:               lockctl run -w 10 backup -- ./backup.sh
 A script that locks itself begins with:
   [ \"$LOCK_NAME\" = backup ] || exec lockctl run -n backup -- \"$0\" \"$@\"
 Show the holder: lockctl inspect backup. Force-release: lockctl release --force";
@@ -51,7 +51,7 @@ Show the holder: lockctl inspect backup. Force-release: lockctl release --force"
 /// terminate the command alone, but nothing does while both are stopped or killed with SIGKILL.
 #[derive(Args, Debug)]
 #[command(
-    override_usage = "lockctl run [OPTIONS] NAME [--] COMMAND...\n       lockctl run [OPTIONS] NAME -c 'LINE'",
+    override_usage = "lockctl run [OPTIONS] NAME {[--] COMMAND... | -c 'LINE'}",
     after_help = RUN_EXAMPLES,
     after_long_help = STATUSES
 )]
@@ -103,6 +103,21 @@ pub(crate) struct RunArgs {
     #[arg(long, value_name = "TEXT")]
     pub(crate) label: Option<String>,
 
+    /// Allow N holders; sets LOCK_SLOT to 0..N-1
+    ///
+    /// NAME is then a semaphore with 1 to 256 permits, which is unrelated to the lock NAME. Fencing tokens are
+    /// comparable only within a slot. Show the holders with `lockctl list NAME/permit/`.
+    #[arg(long, value_name = "N", value_parser = parse_permits, conflicts_with = "also")]
+    pub(crate) permits: Option<usize>,
+
+    /// Also hold this lock; can be repeated
+    ///
+    /// All locks are acquired within one wait, or none is, and their order on the command line cannot cause a deadlock.
+    /// The loss of any of them terminates the command. LOCK_TOKENS has the fencing tokens of NAME and of each of these
+    /// locks, in the order of the command line and separated by spaces.
+    #[arg(long, value_name = "NAME")]
+    pub(crate) also: Vec<String>,
+
     /// Write Prometheus metrics to this file
     ///
     /// For node_exporter's textfile collector. The file is replaced atomically every 5 s and at the end, and counters
@@ -125,10 +140,20 @@ impl RunArgs {
         self.conflict_exit_code == Some(0)
     }
 
+    /// Returns the names of all locks, in the order of the command line.
+    pub(crate) fn names(&self) -> impl Iterator<Item = &str> {
+        std::iter::once(&self.name).chain(&self.also).map(String::as_str)
+    }
+
     /// The program and its arguments.
     pub(crate) fn command(&self) -> Vec<OsString> {
         let Some(line) = &self.line else { return self.command.clone() };
         let shell = env::var_os("SHELL").filter(|shell| !shell.is_empty()).unwrap_or_else(|| "/bin/sh".into());
         vec![shell, "-c".into(), line.clone()]
     }
+}
+
+fn parse_permits(text: &str) -> Result<usize, String> {
+    let permits = text.parse().ok().filter(|permits| (1..=Semaphore::MAX_PERMITS).contains(permits));
+    permits.ok_or_else(|| format!("expected 1 to {}", Semaphore::MAX_PERMITS))
 }

@@ -2,13 +2,15 @@ use std::ffi::OsString;
 use std::fmt::Display;
 use std::future::{pending, ready};
 use std::io;
+use std::pin::pin;
 
 use lock_core::internal::{quoted, show_path};
-use lock_core::{Clock, Error, LockGuard, LossReason};
+use lock_core::{Clock, Error, LockGuard, LockName, LossReason};
 use rustix::process::{Pid, Signal};
 use tokio::time::Instant;
 
 use crate::exit::{Failure, Status, say};
+use crate::run::held::Held;
 use crate::run::signals::Signals;
 use crate::run::terminal::Terminal;
 use crate::watchdog::descendants::is_a_job;
@@ -22,6 +24,8 @@ pub(crate) struct CommandRun {
     not_started: Option<io::Error>,
     has_no_watchdog: bool,
     lost: Option<LossReason>,
+    /// The lock that was lost, or was not extended in time.
+    pub(crate) lost_lock: Option<LockName>,
     cut_short: bool,
     no_extension: Option<Error>,
     /// The processes that the command had left behind and the watchdog has ended.
@@ -34,12 +38,13 @@ impl CommandRun {
     /// Starts the command under its lock and follows it to its end.
     pub(crate) async fn follow(
         (command, job): (&mut Watchdog, &Job),
-        guard: &LockGuard,
+        held: &Held,
         signals: &mut Signals,
         terminal: &mut Terminal,
     ) -> Self {
-        let (mut run, lease, mut loss) = (Self::default(), guard.lease(), guard.lost());
-        let mut deadline = lease.deadline();
+        let mut run = Self::default();
+        let mut loss = pin!(held.lost());
+        let (mut lease, mut deadline) = held.first_to_expire();
         let mut give_up = Instant::now();
         let mut group = None;
         let mut wants_terminal = None;
@@ -71,7 +76,7 @@ impl CommandRun {
                         let is_meant = group.is_some_and(|group| terminal.take_from(group, false));
                         let is_meant = std::mem::take(&mut stop_was_sent) || is_meant;
                         // Without a shell nobody would continue it after Ctrl-Z.
-                        if is_meant && suspend(terminal, guard) || signal != Signal::STOP {
+                        if is_meant && suspend(terminal, lease) || signal != Signal::STOP {
                             let has_use = terminal.was_given() || signal != Signal::TSTP;
                             // If the command stopped for the terminal, our SIGTSTP may still be queued in the watchdog,
                             // and must not arrive after a hand-over. The command requests the terminal again.
@@ -89,18 +94,18 @@ impl CommandRun {
                     Some(FromWatchdog::Left) => run.left = true,
                     None => break,
                 },
-                reason = &mut loss, if run.lost.is_none() => {
-                    run.lost = Some(reason);
+                loss = &mut loss, if run.lost.is_none() => {
+                    run.record(loss);
                     command.tell(ToWatchdog::Lost);
                     give_up = Instant::now() + 2 * GIVE_UP_AFTER;
                 }
                 () = lease.deadline_moved(deadline), if run.lost.is_none() => {
-                    deadline = lease.deadline();
+                    (lease, deadline) = held.first_to_expire();
                     command.tell(ToWatchdog::Until { deadline, ttl: lease.ttl() });
                 }
                 // The command is stopped already, and giving it the terminal would undo a second stop.
                 signal = signals.next() => if signal == Signal::TSTP && awaits_terminal {
-                    suspend(terminal, guard);
+                    suspend(terminal, lease);
                 } else {
                     stop_was_sent |= signal == Signal::TSTP;
                     command.tell(ToWatchdog::Signal(signal));
@@ -114,7 +119,7 @@ impl CommandRun {
         // If this process was stopped meanwhile, it hears of everything at once, and the loss is what counts.
         tokio::select! {
             biased;
-            reason = &mut loss, if run.lost.is_none() => run.lost = Some(reason),
+            loss = &mut loss, if run.lost.is_none() => run.record(loss),
             () = ready(()) => {}
         }
         if run.ended.is_none() && run.not_started.is_none() {
@@ -127,12 +132,18 @@ impl CommandRun {
         }
         if run.cut_short && run.lost.is_none() {
             // It is not known why the extensions failed. One more will tell, and takes no longer than the lease lasts.
-            run.no_extension = guard.extend(lease.ttl()).await.err();
+            run.lost_lock = Some(lease.name().clone());
+            run.no_extension = lease.extend(lease.ttl()).await.err();
         }
         if let Some(group) = group {
             terminal.take_from(group, run.ended == Some(Ended::Killed(Signal::INT.as_raw())));
         }
         run
+    }
+
+    fn record(&mut self, (name, reason): (LockName, LossReason)) {
+        self.lost = Some(reason);
+        self.lost_lock = Some(name);
     }
 
     /// Says what was ended although the command had ended by itself.

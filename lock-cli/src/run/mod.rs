@@ -1,10 +1,12 @@
 //! `lockctl run`: takes the lock, starts the command and follows it to its end.
 
-pub(crate) mod acquire;
+mod acquire;
 pub(crate) mod args;
 mod command;
 mod connect;
+pub(crate) mod held;
 pub(crate) mod signals;
+mod target;
 mod terminal;
 mod waiting;
 
@@ -12,20 +14,19 @@ use std::io;
 use std::time::Duration;
 
 use lock_config::Schemes;
-use lock_core::internal::quoted;
-use lock_core::{Clock, Lock, LossReason, Release};
+use lock_core::{Lock, LockClient, LossReason};
 use rustix::process::Signal;
 use tokio::time::timeout;
 
 use crate::exit::{Failure, Status, be_quiet, say};
 use crate::holder::describe;
 use crate::metrics::{self, Connecting};
-use crate::nested::OWNER;
-use crate::run::acquire::{Acquired, OUTER_OWNERS, TOKEN, acquire, owners_around};
+use crate::run::acquire::{Acquired, acquire};
 use crate::run::args::RunArgs;
 use crate::run::command::{CommandRun, lost};
 use crate::run::connect::connect;
 use crate::run::signals::{HANDED_ON, Signals};
+use crate::run::target::Target;
 use crate::run::terminal::Terminal;
 use crate::service::{CLOSE_WITHIN, Service};
 use crate::watchdog::descendants::check_proc;
@@ -75,7 +76,7 @@ async fn run_guarded(
     // One client for all attempts to connect, so that each benefits from a slow DNS lookup of the one before.
     let locks = service.build(schemes)?;
     // Before connecting, so that the metrics file is complete even if that fails.
-    let lock = locks.lock(args.name.as_str()).finish_first_attempt();
+    let mut target = Target::new(&locks, args);
     let connecting = Connecting::begin(&args.name);
     let connected = tokio::select! {
         biased;
@@ -83,67 +84,47 @@ async fn run_guarded(
         signal = signals.next_ending() => return Ok(Status::of_signal(signal.as_raw())),
     };
     connecting.finish(connected.as_ref().err());
-    let wait = connected?;
-    let done = run_locked(args, (&service, lock), wait, command, signals, terminal).await;
-    if !locks.close(CLOSE_WITHIN).await.is_empty() {
-        let name = quoted(&args.name);
-        say(format_args!("the service may still have a claim on lock {name}; it will expire after its TTL"));
+    if let Some(wait) = connected? {
+        target = target.wait(wait);
+    }
+    let done = run_locked(args, (&service, &locks), &target, command, signals, terminal).await;
+    for name in locks.close(CLOSE_WITHIN).await {
+        say(format_args!("the service may still have a claim on lock {name:?}; it will expire after its TTL"));
     }
     done
 }
 
 async fn run_locked(
     args: &RunArgs,
-    (service, mut lock): (&Service, Lock),
-    wait: Option<Duration>,
+    (service, locks): (&Service, &LockClient),
+    target: &Target,
     command: &mut Watchdog,
     signals: &mut Signals,
     terminal: &mut Terminal,
 ) -> Result<Status, Failure> {
-    if let Some(ttl) = args.ttl {
-        lock = lock.ttl(ttl);
-    }
-    if let Some(wait) = wait {
-        lock = lock.wait(wait);
-    }
-    if let Some(label) = &args.label {
-        lock = lock.label(label);
-    }
-    let guard = match acquire(args, &lock, signals).await? {
-        Acquired::Lock(guard) => guard,
+    let held = match acquire(args, target, signals).await? {
+        Acquired::Held(held) => held,
         Acquired::Interrupted(signal) => return Ok(Status::of_signal(signal.as_raw())),
     };
-    let variables = [
-        ("LOCK_NAME", Some(args.name.clone())),
-        (OWNER, Some(guard.owner().to_string())),
-        (TOKEN, Some(guard.token().to_string())),
-        (OUTER_OWNERS, owners_around()),
-    ];
-    let variables = variables.into_iter().chain(service.variables()).map(|(name, value)| (name.to_owned(), value));
-    let job = Job { command: args.command(), variables: variables.collect() };
-    let run_of_command = CommandRun::follow((command, &job), &guard, signals, terminal).await;
+    let variables = held.variables(args).into_iter().chain(service.variables());
+    let job =
+        Job { command: args.command(), variables: variables.map(|(name, value)| (name.to_owned(), value)).collect() };
+    let run_of_command = CommandRun::follow((command, &job), &held, signals, terminal).await;
     run_of_command.tell_of_the_rest();
     let loss_reason = run_of_command.loss_reason();
-    let verdict = run_of_command.verdict(&job.command, &args.name);
-    let (deadline, owner) = (guard.lease().deadline(), guard.owner().to_string());
-    let done = match verdict {
-        Err(failure) => Err(failure),
-        Ok(status) => match guard.release().await {
-            // The lease should still be valid, but the service says no: the lock was taken away just now. After the
-            // deadline this answer would say nothing about the time before.
-            Ok(Release::NotHeld) if Clock::system().now() < deadline => Err(lost(&args.name, LossReason::Gone)),
-            // Without an answer the client goes on trying, and `close` tells whether that helped.
-            _ => Ok(status),
+    let name = run_of_command.lost_lock.clone().unwrap_or_else(|| held.first_to_expire().0.name().clone());
+    let (name, failure) = match run_of_command.verdict(&job.command, name.as_str()) {
+        Err(failure) if failure.status == Status::LOST => (name, failure),
+        Err(failure) => return Err(failure),
+        Ok(status) => match held.release().await {
+            Some(gone) => (gone.clone(), lost(gone.as_str(), LossReason::Gone)),
+            None => return Ok(status),
         },
     };
-    match done {
-        Err(failure) if failure.status == Status::LOST => {
-            let failure = with_next_holder(failure, &lock, &owner).await;
-            guard.drop_as_lost(loss_reason);
-            Err(failure)
-        }
-        done => done,
-    }
+    let guard = held.into_guard(&name);
+    let failure = with_next_holder(failure, &locks.lock(name), &guard.owner().to_string()).await;
+    guard.drop_as_lost(loss_reason);
+    Err(failure)
 }
 
 /// Adds who has the lock now, if the service can tell at once.

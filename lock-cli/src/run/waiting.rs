@@ -1,16 +1,13 @@
 use std::fmt;
 use std::io::{self, IsTerminal, Write};
-use std::process::id;
 use std::time::Duration;
 
-use lock_core::internal::quoted;
-use lock_core::{Holder, Lock, LockGuard};
-use rustix::system::uname;
 use rustix::termios::tcgetwinsize;
 use tokio::time::sleep;
 
 use crate::exit::{is_quiet, say};
-use crate::holder::describe;
+use crate::run::held::Held;
+use crate::run::target::Target;
 
 /// After how long the first notice about waiting comes. A short wait needs no explanation.
 pub(super) const FIRST_NOTICE: Duration = Duration::from_secs(2);
@@ -25,25 +22,21 @@ pub(super) const NEXT_NOTICE: Duration = Duration::from_secs(60);
 /// Another try finds that out, or gets the lock.
 ///
 /// Somebody else's lock is not worth a line in a log: a job that waits and then succeeds should send no mail.
-pub(crate) async fn tell_of_waiting(name: &str, lock: &Lock) -> LockGuard {
-    let name = quoted(name);
+pub(crate) async fn tell_of_waiting(target: &Target) -> Held {
     let mut line = Line::on_terminal();
     sleep(FIRST_NOTICE).await;
     loop {
-        let trouble = match lock.inspect().await {
-            Ok(Some(holder)) if !is_this_process(&holder) => {
-                let notice = || format!("waiting for lock {name}, held by {}", describe(&holder));
-                keep_up_to_date(&mut line, notice).await;
+        let trouble = match target.other_holder().await {
+            Ok(Some(holder)) => {
+                keep_up_to_date(&mut line, || target.waiting_notice(&holder)).await;
                 continue;
             }
-            // The lock has just been granted, and on a busy machine the news takes a moment.
-            Ok(Some(_)) => None,
-            Ok(None) => match lock.try_acquire().await {
-                Ok(Some(guard)) => return guard,
+            Ok(None) => match target.try_acquire().await {
+                Ok(Some(held)) => return held,
                 Ok(None) => None,
                 Err(error) => Some(format!("still waiting, although the lock is free: {error}")),
             },
-            Err(error) => Some(format!("waiting for lock {name}: {error}")),
+            Err(error) => Some(format!("waiting for {}: {error}", target.describe())),
         };
         match trouble {
             None => sleep(FIRST_NOTICE).await,
@@ -65,11 +58,6 @@ async fn keep_up_to_date(line: &mut Option<Line>, notice: impl Fn() -> String) {
         line.show(notice());
         sleep(Duration::from_secs(1)).await;
     }
-}
-
-fn is_this_process(holder: &Holder) -> bool {
-    let here = uname();
-    holder.pid == Some(id()) && holder.host.as_deref() == here.nodename().to_str().ok()
 }
 
 /// The last line of a terminal. Dropping this clears it.

@@ -9,7 +9,7 @@ use tokio::net::UnixStream;
 use tokio::net::unix::{OwnedReadHalf, OwnedWriteHalf};
 use tokio::process::{Child, Command};
 
-use crate::run::acquire::owners_around;
+use crate::run::held::owners_around;
 use crate::watchdog::descendants::started;
 use crate::watchdog::init::{is_init, reap_orphans};
 use crate::watchdog::messages::{FILES, FromWatchdog, Job, ToWatchdog};

@@ -20,6 +20,7 @@ mod version;
 mod exit;
 mod logs;
 mod metrics_file;
+mod observer;
 mod outage;
 
 use std::process::ExitCode;
@@ -37,10 +38,12 @@ fn main() -> ExitCode {
     let local = tests![
         metrics_file::a_bad_path_is_reported_and_destroys_nothing,
         metrics_file::counters_continue_over_runs,
+        metrics_file::permits_and_sets_have_their_series,
         metrics_file::the_file_is_updated_atomically_while_the_command_runs,
     ];
     let on_redis = tests![
         exit::a_held_lock_stays_and_an_outage_does_not_prevent_the_exit,
+        observer::follow_reports_an_outage_and_the_recovery,
         logs::redlock_logs_a_server_that_is_down,
         metrics_file::a_command_that_an_outage_ends_counts_as_one_loss,
         metrics_file::an_unreachable_service_counts_as_a_failed_acquisition,
@@ -52,6 +55,7 @@ fn main() -> ExitCode {
         };
     }
     on_backends!(File, Redis, Redlock, Etcd, ZooKeeper => exit::a_guard_dropped_at_the_end_of_main_is_released);
+    on_backends!(File, Redis, Redlock, Etcd, ZooKeeper => observer::the_backend_announces_a_new_holder);
     on_backends!(Redis, Redlock, Etcd, ZooKeeper => logs::a_reconnect_is_logged);
     on_backends!(Etcd, ZooKeeper => logs::a_failover_is_logged);
     on_backends!(Redis, Redlock, Etcd, ZooKeeper => outage::scraped_metrics_match_the_history);

@@ -108,3 +108,16 @@ pub(crate) async fn a_bad_path_is_reported_and_destroys_nothing() {
     }
     assert_eq!(fs::read_to_string(locks.path("link")).unwrap(), "important\n");
 }
+
+pub(crate) async fn permits_and_sets_have_their_series() {
+    let locks = Locks::new();
+    let path = locks.path("job.prom");
+    for option in ["--permits=2", "--also=b", "--permits=2", "--also=b"] {
+        let done = done(&mut locks.run("a", &[option, "--metrics-file", path.to_str().unwrap()], "true")).await;
+        assert_eq!((done.status, done.stderr.as_str()), (Some(0), ""));
+    }
+    let scraped = read(&path);
+    assert_eq!(scraped.get("lock_set_acquisitions_total", "acquired"), 2.0);
+    assert_eq!(["a", "b"].map(|name| scraped.get("lock_acquisitions_total", name)), [4.0, 2.0]);
+    assert_eq!(scraped.get("lock_permits_held", "a"), 0.0);
+}

@@ -1,0 +1,138 @@
+//! What `lockctl run` acquires: a lock, a set of locks, or a permit of a semaphore.
+use std::time::Duration;
+
+use lock_core::internal::quoted;
+use lock_core::{Holder, Lock, LockClient, MultiLock, Result, Semaphore};
+use rustix::system::uname;
+
+use crate::holder::describe;
+use crate::run::args::RunArgs;
+use crate::run::held::Held;
+
+pub(crate) enum Target {
+    Lock(Lock),
+    /// With the locks in the order of the command line.
+    Set(MultiLock, Vec<Lock>),
+    Semaphore(Semaphore),
+}
+
+/// Applies the options of the command line to a lock or a semaphore.
+macro_rules! configure {
+    ($target:expr, $args:expr) => {{
+        let mut target = $target.finish_first_attempt();
+        if let Some(ttl) = $args.ttl {
+            target = target.ttl(ttl);
+        }
+        if let Some(label) = &$args.label {
+            target = target.label(label);
+        }
+        target
+    }};
+}
+
+impl Target {
+    pub(crate) fn new(client: &LockClient, args: &RunArgs) -> Self {
+        if let Some(permits) = args.permits {
+            return Self::Semaphore(configure!(client.semaphore(&args.name, permits), args));
+        }
+        if args.also.is_empty() {
+            return Self::Lock(configure!(client.lock(&args.name), args));
+        }
+        let locks = Vec::from_iter(args.names().map(|name| configure!(client.lock(name), args)));
+        Self::Set(client.all(locks.clone()), locks)
+    }
+
+    pub(crate) fn wait(self, wait: Duration) -> Self {
+        match self {
+            Self::Lock(lock) => Self::Lock(lock.wait(wait)),
+            Self::Set(set, locks) => Self::Set(set.wait(wait), locks),
+            Self::Semaphore(semaphore) => Self::Semaphore(semaphore.wait(wait)),
+        }
+    }
+
+    pub(crate) async fn acquire(&self) -> Result<Held> {
+        match self {
+            Self::Lock(lock) => lock.acquire().await.map(Held::from),
+            Self::Set(set, _) => set.acquire().await.map(Held::from),
+            Self::Semaphore(semaphore) => semaphore.acquire().await.map(Held::from),
+        }
+    }
+
+    pub(crate) async fn try_acquire(&self) -> Result<Option<Held>> {
+        Ok(match self {
+            Self::Lock(lock) => lock.try_acquire().await?.map(Held::from),
+            Self::Set(set, _) => set.try_acquire().await?.map(Held::from),
+            Self::Semaphore(semaphore) => semaphore.try_acquire().await?.map(Held::from),
+        })
+    }
+
+    /// Returns the target's name for messages, such as `lock "a"`.
+    pub(crate) fn describe(&self) -> String {
+        match self {
+            Self::Lock(lock) => format!("lock {}", quoted(lock.name())),
+            Self::Set(_, locks) => {
+                format!("locks {}", Vec::from_iter(locks.iter().map(|lock| quoted(lock.name()))).join(", "))
+            }
+            Self::Semaphore(semaphore) => format!("semaphore {}", quoted(semaphore.name())),
+        }
+    }
+
+    /// Returns a holder in another process that may be in the way. Of a semaphore, it inspects only one slot.
+    pub(crate) async fn other_holder(&self) -> Result<Option<Holder>> {
+        let count = if matches!(self, Self::Semaphore(_)) { 1 } else { usize::MAX };
+        for lock in self.locks().into_iter().take(count) {
+            if let Some(holder) = lock.inspect().await?.filter(|holder| !is_this_process(holder)) {
+                return Ok(Some(holder));
+            }
+        }
+        Ok(None)
+    }
+
+    /// Returns the notice for a wait, in which `holder` is the result of [`other_holder`](Self::other_holder).
+    pub(crate) fn waiting_notice(&self, holder: &Holder) -> String {
+        match self {
+            Self::Semaphore(_) => format!("waiting for a permit of {}", self.describe()),
+            _ => format!("waiting for lock {:?}, held by {}", holder.name, describe(holder)),
+        }
+    }
+
+    /// Explains a refusal. If `may_inspect` is set, it names the holder.
+    pub(crate) async fn refusal(&self, may_inspect: bool) -> String {
+        if let Self::Semaphore(semaphore) = self {
+            return format!("{} has no free permit (of {})", self.describe(), semaphore.permits());
+        }
+        let holder = if may_inspect { self.other_holder().await.ok().flatten() } else { None };
+        match (holder, self) {
+            (Some(holder), _) => format!("lock {:?} is held by {}", holder.name, describe(&holder)),
+            (None, Self::Set(..)) => format!("one of the {} is held by another client", self.describe()),
+            (None, _) => format!("{} is held by another client", self.describe()),
+        }
+    }
+
+    /// Returns what these `owners` hold, if that makes the target unavailable.
+    pub(crate) async fn blocked_by(&self, owners: &str) -> Option<String> {
+        // If a request fails, the acquisition will report the error.
+        let is_theirs = async |lock: &Lock| matches!(lock.inspect().await, Ok(Some(holder)) if owners.split(' ').any(|owner| owner == holder.owner));
+        let is_semaphore = matches!(self, Self::Semaphore(_));
+        for lock in self.locks() {
+            match (is_theirs(&lock).await, is_semaphore) {
+                (true, false) => return Some(format!("lock {}", quoted(lock.name()))),
+                (false, true) => return None,
+                _ => {}
+            }
+        }
+        is_semaphore.then(|| format!("all permits of {}", self.describe()))
+    }
+
+    fn locks(&self) -> Vec<Lock> {
+        match self {
+            Self::Lock(lock) => vec![lock.clone()],
+            Self::Set(_, locks) => locks.clone(),
+            Self::Semaphore(semaphore) => (0..semaphore.permits()).map(|slot| semaphore.slot(slot)).collect(),
+        }
+    }
+}
+
+fn is_this_process(holder: &Holder) -> bool {
+    holder.pid == Some(std::process::id()) && holder.host.as_deref() == uname().nodename().to_str().ok()
+}
