@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use lock_core::{Claim, Error, ErrorKind, Holder, LockName, Result, Watching};
 use tokio::net::unix::pipe;
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
 
 use crate::FileBackend;
 use crate::clock_id::ClockId;
@@ -21,6 +21,9 @@ use crate::temporaries::Temporaries;
 
 /// How long the way from the queue to the lock may take. A waiter that does not get there has given up or was killed.
 const WAY: Duration = Duration::from_millis(50);
+
+/// How often an observer checks whether a lock's first acquisition has created its directory.
+const MISSING_DIRECTORY_BACKOFF: Duration = Duration::from_secs(1);
 
 /// What a watch has to wait for.
 pub(crate) enum Outlook {
@@ -75,13 +78,17 @@ impl FileBackend {
     /// Returns when the lock's directory has changed, or the processes of its holder have exited.
     pub(crate) async fn wait_for_other_holder(&self, name: &LockName, seen: Option<&Holder>) -> Result<()> {
         let claim = Claim::new(name.clone(), Duration::ZERO);
-        let armed = self.run(None, move |locks| {
-            // This also fails until the lock's first acquisition has created the directory.
-            let armed =
-                locks.arm(&claim.name).map_err(|error| Error::new(ErrorKind::Unavailable, error.to_string()))?;
-            Ok((armed, locks.outlook(&claim, Watching::Turn, true)?, locks.inspect(&claim.name)?))
-        });
-        let (mut armed, outlook, holder) = armed.await?;
+        let arm = move |locks: &Locks| match locks.arm(&claim.name) {
+            Ok(armed) => Ok(Some((armed, locks.outlook(&claim, Watching::Turn, true)?, locks.inspect(&claim.name)?))),
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+            Err(error) => Err(Error::new(ErrorKind::Unavailable, error.to_string())),
+        };
+        let (mut armed, outlook, holder) = loop {
+            match self.run(None, arm.clone()).await? {
+                Some(armed) => break armed,
+                None => sleep(MISSING_DIRECTORY_BACKOFF).await,
+            }
+        };
         if holder.as_ref().map(|holder| &holder.owner) != seen.map(|seen| &seen.owner) {
             return Ok(());
         }

@@ -35,13 +35,18 @@ pub(crate) async fn watch(zookeeper: &ZooKeeperBackend, claim: &Claim, what: Wat
 
 /// Returns when the first claim in the lock's queue may no longer be `seen`.
 pub(crate) async fn watch_holder(zookeeper: &ZooKeeperBackend, name: &LockName, seen: Option<&Holder>) -> Result<()> {
-    let session = zookeeper.sessions.any().await?;
-    let directory = zookeeper.directory(name);
-    let Some(seen) = seen else { return session.until_claimed(&directory).await };
-    match session.queue(&directory, session.list(&directory).await?).await?.first() {
-        Some(first) if owner(first) == seen.owner => session.until_gone(&zookeeper.node(name, first)).await.map(drop),
-        _ => Ok(()),
-    }
+    let session = &*zookeeper.sessions.any().await?;
+    let directory = &zookeeper.directory(name);
+    let watched = session.retry_until_ended(|| async move {
+        let Some(seen) = seen else { return session.until_claimed(directory).await };
+        match session.queue(directory, session.list(directory).await?).await?.first() {
+            Some(first) if owner(first) == seen.owner => {
+                session.until_gone(&zookeeper.node(name, first)).await.map(drop)
+            }
+            _ => Ok(()),
+        }
+    });
+    watched.await.or_else(|error| if session.has_ended() { Ok(()) } else { Err(error) })
 }
 
 impl ZooKeeperBackend {

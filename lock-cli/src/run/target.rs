@@ -89,10 +89,10 @@ impl Target {
     }
 
     /// Returns the notice for a wait, in which `holder` is the result of [`other_holder`](Self::other_holder).
-    pub(crate) fn waiting_notice(&self, holder: &Holder) -> String {
-        match self {
-            Self::Semaphore(_) => format!("waiting for a permit of {}", self.describe()),
-            _ => format!("waiting for lock {:?}, held by {}", holder.name, describe(holder)),
+    pub(crate) fn waiting_notice(&self, holder: Option<&Holder>) -> String {
+        match holder.filter(|_| !matches!(self, Self::Semaphore(_))) {
+            Some(holder) => format!("waiting for lock {:?}, held by {}", holder.name, describe(holder)),
+            None => format!("waiting for {}", self.describe()),
         }
     }
 

@@ -27,11 +27,12 @@ pub(crate) async fn tell_of_waiting(target: &Target) -> Held {
     sleep(FIRST_NOTICE).await;
     loop {
         let trouble = match target.other_holder().await {
-            Ok(Some(holder)) => {
-                keep_up_to_date(&mut line, || target.waiting_notice(&holder)).await;
+            // A try for a permit would overtake the other waiters.
+            Ok(holder) if holder.is_some() || matches!(target, Target::Semaphore(_)) => {
+                keep_up_to_date(&mut line, || target.waiting_notice(holder.as_ref())).await;
                 continue;
             }
-            Ok(None) => match target.try_acquire().await {
+            Ok(_) => match target.try_acquire().await {
                 Ok(Some(held)) => return held,
                 Ok(None) => None,
                 Err(error) => Some(format!("still waiting, although the lock is free: {error}")),

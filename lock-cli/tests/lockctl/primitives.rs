@@ -1,6 +1,9 @@
 //! `run --permits`, `run --also` and `inspect --follow`.
+use std::time::Duration;
+
 use rustix::process::Signal;
 use serde_json::{Value, json};
+use tokio::time::timeout;
 
 use crate::support::{Locks, Output, done, finished, lives, pid, send, until};
 
@@ -30,9 +33,12 @@ async fn each_permit_has_its_own_slot_and_a_full_semaphore_is_contention() {
 }
 
 #[tokio::test]
-async fn a_short_wait_gets_a_free_permit_despite_a_stalled_waiter() {
+async fn only_the_end_of_a_wait_overtakes_a_stalled_waiter() {
     let locks = Locks::new();
     let _gate = locks.holder("gpu/gate", &[]).await;
+    let mut waiter = locks.run("gpu", &["--permits", "1"], "true").spawn().unwrap();
+    // Longer than the delay before the notice about waiting.
+    assert!(timeout(Duration::from_secs(3), waiter.wait()).await.is_err());
     let run = done(&mut locks.run("gpu", &["--permits", "1", "-w", "0.001"], "echo $LOCK_SLOT")).await;
     assert_eq!((run.status, &*run.stdout), (Some(0), "0\n"), "{run:?}");
 }

@@ -36,8 +36,13 @@ pub(crate) async fn the_backend_announces_a_new_holder(kind: Kind) {
     let connect = async || lock_config::connect(&url).await.unwrap().lock("leader").ttl(Duration::from_secs(2));
     let (first, second) = (connect().await, connect().await);
     let inspect = async || backend.inspect(&LockName::new("leader").unwrap()).await.unwrap();
+    // Redis publishes only releases.
+    let acquire = async || match kind {
+        Kind::Redis | Kind::Redlock => first.acquire().await.unwrap(),
+        _ => is_announced(&backend, None, first.acquire()).await.unwrap(),
+    };
 
-    let leader = first.acquire().await.unwrap();
+    let leader = acquire().await;
     let waiting = tokio::spawn(second.acquire());
     let hand_over = async {
         drop(leader);
@@ -45,9 +50,7 @@ pub(crate) async fn the_backend_announces_a_new_holder(kind: Kind) {
     };
     let successor = is_announced(&backend, inspect().await.as_ref(), hand_over).await;
     is_announced(&backend, inspect().await.as_ref(), successor.release()).await.unwrap();
-    if !matches!(kind, Kind::Redis | Kind::Redlock) {
-        drop(is_announced(&backend, None, first.acquire()).await.unwrap());
-    }
+    drop(acquire().await);
 }
 
 pub(crate) async fn follow_reports_an_outage_and_the_recovery() {

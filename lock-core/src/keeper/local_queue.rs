@@ -96,6 +96,13 @@ impl LocalQueues {
         self.by_name().get(name).and_then(|queue| queue.trouble.clone())
     }
 
+    /// Records whether the service responds, for the tasks that wait for `name`.
+    pub(crate) fn report(&self, name: &LockName, trouble: Option<Error>) {
+        if let Some(queue) = self.by_name().get_mut(name) {
+            queue.trouble = trouble;
+        }
+    }
+
     /// Says who holds a lock that could not be acquired.
     pub(crate) fn describe_holder(&self, name: &LockName) -> &'static str {
         match self.by_name().get(name).and_then(|queue| queue.holder.as_ref()).map(|holder| holder.lease.state()) {
@@ -152,9 +159,7 @@ impl Ticket {
 
     /// Tells those behind whether the service answers.
     pub(crate) fn report(&self, trouble: Option<Error>) {
-        if let Some(queue) = self.queues.by_name().get_mut(&self.name) {
-            queue.trouble = trouble;
-        }
+        self.queues.report(&self.name, trouble);
     }
 
     /// The last error that the head got instead of an answer.

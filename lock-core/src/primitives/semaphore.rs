@@ -71,8 +71,9 @@ impl Semaphore {
 
     /// Acquires a permit, waiting for at most [`wait`](Self::wait).
     ///
-    /// Waiters are served in the same order as those of a [lock](Lock::acquire). Callers that each hold a permit while
-    /// they wait for another one can deadlock.
+    /// Waiters are served in the same order as those of a [lock](Lock::acquire), so a short wait can time out behind
+    /// another waiter although a permit is free. With a wait of zero, it tries each slot without queuing. Callers that
+    /// each hold a permit while they wait for another one can deadlock.
     ///
     /// # Errors
     ///

@@ -2,6 +2,7 @@
 //!
 //! The limit depends only on the slots' locks. The gate orders the waiters, and lets only one of them send requests for
 //! the slots. So a waiter that loses the gate just continues.
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -12,7 +13,7 @@ use crate::client::{Attempts, HoldOptions};
 use crate::internal::quoted;
 use crate::keeper::{HINT_PAUSE, jittered, no_answer};
 use crate::telemetry::log_event;
-use crate::{BootTime, Claim, Error, ErrorKind, Lock, Notice, Result, TtlPer, Watching};
+use crate::{BootTime, Claim, Error, ErrorKind, Lock, LockName, Notice, Result, TtlPer, Watching};
 
 /// The gate's maximum TTL, which limits how long a paused or killed waiter delays the others.
 const GATE_TTL: Duration = Duration::from_secs(6);
@@ -56,11 +57,12 @@ impl Slots {
         let gate = self.gate().reserve(Attempts::Until(deadline));
         let slots = self.clone();
         let waited = self.template.client.in_background(async move {
-            let _gate = gate.await.map_err(|error| match error.kind() {
+            let gate = gate.await.map_err(|error| match error.kind() {
                 ErrorKind::Timeout => slots.not_granted("in time: other waiters were ahead"),
-                _ => error,
+                _ => error.in_context(slots.describe()),
             })?;
-            Search::new(&slots).until(deadline).await
+            let gate = gate.expect("a wait ends with a guard or an error");
+            Search::new(&slots, gate.name()).until(deadline).await
         });
         match waited.await {
             Err(error) if error.kind() == ErrorKind::Timeout && self.template.options.finishes_first_attempt => {
@@ -72,11 +74,15 @@ impl Slots {
 
     /// Returns the error for a full semaphore. `when` describes the end of the wait.
     pub(super) fn all_held(&self, when: &str) -> Error {
-        self.not_granted(&format!("{when}: none of its {} permits was free", self.count))
+        self.not_granted(&format!("{when}: no free permit was found among {}", self.count))
     }
 
     fn not_granted(&self, detail: &str) -> Error {
-        Error::new(ErrorKind::Timeout, format!("semaphore {} not granted {detail}", quoted(self.template.name())))
+        Error::new(ErrorKind::Timeout, format!("{} not granted {detail}", self.describe()))
+    }
+
+    fn describe(&self) -> String {
+        format!("semaphore {}", quoted(self.template.name()))
     }
 
     fn gate(&self) -> Lock {
@@ -105,39 +111,40 @@ impl Slots {
 /// The wait of the gate's holder. It sends one request at a time, so it never occupies two slots.
 struct Search<'a> {
     slots: &'a Slots,
-    /// Each task returns its slot when that may be free.
-    watches: JoinSet<usize>,
+    gate: &'a LockName,
+    watches: JoinSet<Hint>,
     /// The number of refusals since the last error.
     refusals: usize,
     backoff: Duration,
-    /// When the pending request was sent.
-    sent_at: Option<BootTime>,
-    /// The error of the last request, if it failed.
+    /// Set if the last request has failed, or the pending one is overdue.
     error: Option<Error>,
 }
 
+/// A slot that may be free.
+struct Hint {
+    slot: usize,
+    /// The delay before the watch began. It grows with each wrong hint for the slot.
+    delay: Duration,
+}
+
 impl<'a> Search<'a> {
-    fn new(slots: &'a Slots) -> Self {
-        Self { slots, watches: JoinSet::new(), refusals: 0, backoff: MIN_BACKOFF, sent_at: None, error: None }
+    fn new(slots: &'a Slots, gate: &'a LockName) -> Self {
+        Self { slots, gate, watches: JoinSet::new(), refusals: 0, backoff: MIN_BACKOFF, error: None }
     }
 
     async fn until(mut self, deadline: BootTime) -> Result<Permit> {
-        let shared = self.slots.template.client.shared();
+        let clock = &self.slots.template.client.shared().clock;
         tokio::select! {
             biased;
             found = self.run() => return found,
-            () = shared.clock.sleep_until(deadline) => {}
+            () = clock.sleep_until(deadline) => {}
         }
-        let name = self.slots.template.name();
-        let is_overdue = self.sent_at.is_some_and(|sent_at| shared.clock.now() >= sent_at + shared.overdue());
-        match self.error.or_else(|| is_overdue.then(no_answer)) {
-            Some(error) => Err(error.in_context(format_args!("semaphore {} not granted in time", quoted(name)))),
-            None => {
-                let error = self.slots.all_held("in time");
-                log_event!(INFO, "lock.not_acquired", name = %name, %error, "lock not acquired");
-                Err(error)
-            }
+        if let Some(error) = self.error {
+            return Err(error.in_context(format_args!("{} not granted in time", self.slots.describe())));
         }
+        let error = self.slots.all_held("in time");
+        log_event!(INFO, "lock.not_acquired", name = %self.slots.template.name(), %error, "lock not acquired");
+        Err(error)
     }
 
     async fn run(&mut self) -> Result<Permit> {
@@ -151,7 +158,6 @@ impl<'a> Search<'a> {
                     self.watches = JoinSet::new();
                     self.refusals = 0;
                     let delay = error.retry_delay(self.next_backoff()).max(MIN_BACKOFF);
-                    self.error = Some(error);
                     clock.sleep_until(clock.now() + delay).await;
                 }
                 Err(error) => return Err(error),
@@ -164,8 +170,8 @@ impl<'a> Search<'a> {
         let shared = self.slots.template.client.shared();
         for slot in self.slots.sweep() {
             // One hint at a time, so that a watch that keeps returning cannot stall the sweep.
-            if let Some(Ok(hinted)) = self.watches.try_join_next()
-                && let Some(permit) = self.follow_hint(hinted).await?
+            if let Some(Ok(hint)) = self.watches.try_join_next()
+                && let Some(permit) = self.follow_hint(hint).await?
             {
                 return Ok(Some(permit));
             }
@@ -182,31 +188,44 @@ impl<'a> Search<'a> {
         }
         let next_sweep = shared.clock.now() + self.next_backoff();
         loop {
-            let hinted = tokio::select! {
+            let hint = tokio::select! {
                 biased;
                 () = shared.clock.sleep_until(next_sweep) => return Ok(None),
-                Some(Ok(hinted)) = self.watches.join_next() => hinted,
+                Some(Ok(hint)) = self.watches.join_next() => hint,
             };
-            if let Some(permit) = self.follow_hint(hinted).await? {
+            if let Some(permit) = self.follow_hint(hint).await? {
                 return Ok(Some(permit));
             }
         }
     }
 
-    async fn follow_hint(&mut self, slot: usize) -> Result<Option<Permit>> {
+    async fn follow_hint(&mut self, Hint { slot, delay }: Hint) -> Result<Option<Permit>> {
         let permit = self.try_slot(slot).await?;
         if permit.is_none() {
-            self.watch(slot, HINT_PAUSE);
+            self.watch(slot, (delay * 2).clamp(HINT_PAUSE, MAX_BACKOFF));
         }
         Ok(permit)
     }
 
     async fn try_slot(&mut self, slot: usize) -> Result<Option<Permit>> {
-        self.sent_at = Some(self.slots.template.client.shared().clock.now());
-        let tried = self.slots.try_slot(slot).await;
-        self.sent_at = None;
-        self.error = None;
+        let shared = self.slots.template.client.shared();
+        let mut request = pin!(self.slots.try_slot(slot));
+        let tried = tokio::select! {
+            biased;
+            tried = &mut request => tried,
+            () = shared.clock.sleep_until(shared.clock.now() + shared.overdue()) => {
+                self.set_error(Some(self.error.clone().unwrap_or_else(no_answer)));
+                request.await
+            }
+        };
+        self.set_error(tried.as_ref().err().cloned());
         tried
+    }
+
+    /// The client's other waiters need the error too, to distinguish a timeout from an outage.
+    fn set_error(&mut self, error: Option<Error>) {
+        self.slots.template.client.shared().queues.report(self.gate, error.clone());
+        self.error = error;
     }
 
     fn watch(&mut self, slot: usize, delay: Duration) {
@@ -216,7 +235,7 @@ impl<'a> Search<'a> {
         self.watches.spawn(async move {
             shared.clock.sleep_until(shared.clock.now() + delay).await;
             shared.watch(|| shared.backend.watch(&claim, Watching::Turn)).await;
-            slot
+            Hint { slot, delay }
         });
     }
 

@@ -60,6 +60,15 @@ async fn without_notifications_a_free_slot_is_found_within_two_seconds() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn watches_that_keep_returning_cause_few_requests() {
+    let locks = TestLocks::new();
+    let _held = fill(&locks, 10).await;
+    (0..100_000).for_each(|_| locks.fail_next(Op::Watch, ErrorKind::Unavailable));
+    assert!(locks.client().semaphore("gpu", 10).try_acquire_for(SECOND * 100).await.unwrap().is_none());
+    assert!(locks.calls(Op::TryAcquire) < 2 * 10 * 100, "{}", locks.calls(Op::TryAcquire));
+}
+
+#[tokio::test(start_paused = true)]
 async fn waiters_are_served_in_order_and_only_the_first_tries_the_slots() {
     let locks = TestLocks::new();
     let mut held = fill(&locks, 20).await;
@@ -83,16 +92,18 @@ async fn a_timeout_is_told_from_an_outage() {
     let semaphore = locks.client().semaphore("gpu", 2).wait(SECOND * 10);
     let started = Instant::now();
     let error = semaphore.acquire().await.unwrap_err();
-    assert_eq!(error.to_string(), r#"semaphore "gpu" not granted in time: none of its 2 permits was free"#);
+    assert_eq!(error.to_string(), r#"semaphore "gpu" not granted in time: no free permit was found among 2"#);
     assert_eq!((error.kind(), started.elapsed()), (ErrorKind::Timeout, SECOND * 10));
     assert_eq!(semaphore.clone().wait(Duration::ZERO).await.unwrap_err().kind(), ErrorKind::Timeout);
     assert!(semaphore.try_acquire_for(SECOND).await.unwrap().is_none());
 
     let started = Instant::now();
-    let waiting = tokio::spawn(semaphore.acquire());
+    let first = tokio::spawn(semaphore.acquire());
+    let behind_the_gate = tokio::spawn(semaphore.try_acquire_for(SECOND * 5));
     sleep(SECOND).await;
     locks.hang(Op::TryAcquire);
-    assert_eq!(waiting.await.unwrap().unwrap_err().kind(), ErrorKind::Unavailable);
+    assert_eq!(behind_the_gate.await.unwrap().unwrap_err().kind(), ErrorKind::Unavailable);
+    assert_eq!(first.await.unwrap().unwrap_err().kind(), ErrorKind::Unavailable);
     assert_eq!(started.elapsed(), SECOND * 10);
 }
 

@@ -1,15 +1,16 @@
 //! Candidates replace a leader, and observers report the leader without taking part.
 use std::future::pending;
+use std::panic::Location;
 use std::time::Duration;
 
-use lock_core::{Election, FencingToken, Leader, Observer, Result};
+use lock_core::{Election, FencingToken, Leader, LockGuard, Observer, Result};
 use tokio::sync::mpsc::{self, UnboundedReceiver};
 use tokio::task::JoinHandle;
 use tokio::time::sleep;
 
 use crate::Trial;
 use crate::suite::case::cases;
-use crate::suite::failure::{ensure, refute, too_slow};
+use crate::suite::failure::{Evidence, ensure, fail, refute, too_slow};
 use crate::suite::service::Network;
 use crate::trial::locking::{Ending, Holding, Locking};
 
@@ -54,24 +55,26 @@ async fn next(t: &Trial, observer: &mut Observer) -> Leader {
     item.unwrap_or_else(|| refute!("the stream of an observer has ended"))
 }
 
-/// Returns the label of the next leader, or `None` for a vacancy.
-async fn next_label(t: &Trial, observer: &mut Observer) -> Option<String> {
-    match next(t, observer).await {
-        Leader::Is(holder) => Some(holder.label.unwrap_or_default()),
-        Leader::Nobody => None,
-        other => too_slow(format_args!("an observer reported {other:?}")),
+/// Checks that the next item is this holder with this label, or a vacancy. A service need not store every field.
+#[track_caller]
+fn reports(t: &Trial, observer: &mut Observer, expected: Option<(&LockGuard, &str)>) -> impl Future<Output = ()> {
+    let at = Location::caller();
+    async move {
+        match (next(t, observer).await, expected) {
+            (Leader::Nobody, None) => {}
+            (Leader::Is(holder), Some((guard, label)))
+                if holder.token.is_none_or(|token| token == guard.token())
+                    && holder.label.as_deref().is_none_or(|shown| shown == label) => {}
+            (Leader::Unknown(error), _) => too_slow(error),
+            (other, _) => fail(at, Evidence::Answer, format!("expected the leader {expected:?}, got {other:?}")),
+        }
     }
 }
 
 async fn an_observer_starts_with_the_current_state(t: &Trial) {
-    let first = next_label(t, &mut t.lock().observe()).await;
-    ensure!(first.is_none(), "an observer of a free lock started with the leader {first:?}");
-    let guard = t.lock().acquires().await;
-    match next(t, &mut t.lock().observe()).await {
-        Leader::Is(holder) if holder.owner == guard.owner().to_string() && holder.token == Some(guard.token()) => {}
-        Leader::Unknown(error) => too_slow(error),
-        other => refute!("an observer of {guard:?} started with {other:?}"),
-    }
+    reports(t, &mut t.lock().observe(), None).await;
+    let leader = t.lock().label("leader").acquires().await;
+    reports(t, &mut t.lock().observe(), Some((&leader, "leader"))).await;
 }
 
 async fn an_observer_follows_the_leader_and_ignores_waiters(t: &Trial) {
@@ -79,24 +82,19 @@ async fn an_observer_follows_the_leader_and_ignores_waiters(t: &Trial) {
     let waiting = tokio::spawn(t.lock().label("second").acquire());
     sleep(t.ttl() / 2).await;
     let mut observer = t.lock().observe();
-    let seen = next_label(t, &mut observer).await;
-    ensure!(seen.as_deref() == Some("first"), "an observer reported {seen:?} while \"first\" leads");
-
+    reports(t, &mut observer, Some((&leader, "first"))).await;
     leader.releases().await;
     let successor = t.all([waiting]).await.remove(0).succeeds();
-    let seen = next_label(t, &mut observer).await;
-    ensure!(seen.as_deref() == Some("second"), "an observer reported {seen:?} while \"second\" leads");
-
+    reports(t, &mut observer, Some((&successor, "second"))).await;
     successor.releases().await;
-    let seen = next_label(t, &mut observer).await;
-    ensure!(seen.is_none(), "an observer reported {seen:?} after the last leader had released the lock");
+    reports(t, &mut observer, None).await;
 }
 
 async fn an_observer_blocks_no_client(t: &Trial) {
     let lock = t.lock();
     let mut guard = lock.acquires().await;
     let mut observer = t.lock().observe();
-    next_label(t, &mut observer).await;
+    next(t, &mut observer).await;
     tokio::spawn(async move { while observer.next().await.is_some() {} });
     for _ in 0..3 {
         sleep(t.ttl() / 10).await;
@@ -109,16 +107,15 @@ async fn an_observer_blocks_no_client(t: &Trial) {
 }
 
 async fn an_outage_is_unknown_and_not_a_vacancy(t: &Trial) {
-    let _leader = t.lock().label("leader").acquires().await;
+    let leader = t.lock().label("leader").acquires().await;
     let (client, link) = t.client_over_link();
     let mut observer = t.lock_of(&client).observe();
-    next_label(t, &mut observer).await;
+    reports(t, &mut observer, Some((&leader, "leader"))).await;
     link.set(Network::Refused);
     let seen = next(t, &mut observer).await;
     ensure!(matches!(seen, Leader::Unknown(_)), "an observer reported {seen:?} during an outage");
     link.set(Network::Healthy);
-    let seen = next_label(t, &mut observer).await;
-    ensure!(seen.as_deref() == Some("leader"), "an observer reported {seen:?} after an outage");
+    reports(t, &mut observer, Some((&leader, "leader"))).await;
 }
 
 async fn a_leader_that_resigns_is_replaced(t: &Trial) {

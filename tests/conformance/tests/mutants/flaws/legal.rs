@@ -16,6 +16,7 @@ pub(crate) const LEGAL: &[(&str, Start)] = &[
     ("HintsAllTheTime", with_flaw::<HintsAllTheTime>),
     ("HintsNever", with_flaw::<HintsNever>),
     ("IsFarAway", with_flaw::<IsFarAway>),
+    ("ShowsNoLabelOrToken", with_flaw::<ShowsNoLabelOrToken>),
 ];
 
 /// Each watch returns at once. A hint too many only costs a request.
@@ -76,6 +77,22 @@ impl Flaw for IsFarAway {
     async fn release(&self, sound: &Remote, claim: &Claim) -> Result<Release> {
         sleep(WAY).await;
         sound.release(claim).await
+    }
+}
+
+/// A holder's fields are optional.
+#[derive(Clone, Default)]
+struct ShowsNoLabelOrToken;
+
+#[async_trait]
+impl Flaw for ShowsNoLabelOrToken {
+    async fn inspect(&self, sound: &Remote, name: &LockName) -> Result<Option<Holder>> {
+        let mut holder = sound.inspect(name).await?;
+        if let Some(holder) = &mut holder {
+            holder.label = None;
+            holder.token = None;
+        }
+        Ok(holder)
     }
 }
 
