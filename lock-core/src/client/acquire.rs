@@ -7,7 +7,7 @@ use tokio::sync::oneshot;
 
 use super::gone;
 use super::options::check_ttl;
-use crate::keeper::{Caller, Keeper, Outcome};
+use crate::keeper::{Caller, Keeper, Outcome, Ticket};
 use crate::{About, BootTime, Claim, Error, ErrorKind, Lock, LockGuard, LockName, Result};
 
 impl Lock {
@@ -150,7 +150,16 @@ impl Lock {
     /// Starts an acquisition immediately. Until its guard is [received](LockGuard::receive), `min_hold` does not apply,
     /// and the metrics count only its requests.
     pub(crate) fn reserve(&self, attempts: Attempts) -> impl Future<Output = Outcome> + Send + use<> {
-        let spawned = self.spawn_keeper(attempts);
+        self.reserve_with(attempts, None)
+    }
+
+    /// Like [`reserve`](Self::reserve). A wait starts from the position of `ticket` in the client's queue, if it is set.
+    pub(crate) fn reserve_with(
+        &self,
+        attempts: Attempts,
+        ticket: Option<Ticket>,
+    ) -> impl Future<Output = Outcome> + Send + use<> {
+        let spawned = self.spawn_keeper(attempts, ticket);
         async move {
             match spawned? {
                 Some(outcome) => outcome.await.unwrap_or_else(|_| Err(gone())),
@@ -173,7 +182,7 @@ impl Lock {
     }
 
     /// Returns `None` if no request is needed to know that the lock is held.
-    fn spawn_keeper(&self, attempts: Attempts) -> Result<Option<oneshot::Receiver<Outcome>>> {
+    fn spawn_keeper(&self, attempts: Attempts, ticket: Option<Ticket>) -> Result<Option<oneshot::Receiver<Outcome>>> {
         let name = self.valid_name()?;
         let shared = Arc::clone(self.client.shared());
         shared.check_open()?;
@@ -183,7 +192,7 @@ impl Lock {
         self.check_options()?;
         let (outcome, receiver) = oneshot::channel();
         let (until, ticket) = match attempts {
-            Attempts::Until(deadline) => (deadline, shared.queues.join(&name)),
+            Attempts::Until(deadline) => (deadline, ticket.unwrap_or_else(|| shared.queues.join(&name))),
             _ => (BootTime::from_boot(Duration::MAX), shared.queues.beside(&name)),
         };
         let mut caller = Caller::new(name.clone(), Arc::clone(&shared), outcome, until);

@@ -27,7 +27,6 @@ use std::sync::Arc;
 use self::alarm::{Alarm, Bell, NEVER};
 use self::asking::{Heard, too_late};
 use self::holding::KeptLease;
-use self::local_queue::Ticket;
 use self::shared::Kept;
 use crate::client::HoldOptions;
 use crate::telemetry::Metrics;
@@ -38,6 +37,7 @@ pub(crate) use self::asking::no_answer;
 pub(crate) use self::background::Background;
 pub(crate) use self::caller::{Caller, Outcome};
 pub(crate) use self::commands::{Command, Commands};
+pub(crate) use self::local_queue::Ticket;
 pub(crate) use self::shared::{Shared, jittered};
 pub(crate) use self::waiting::HINT_PAUSE;
 

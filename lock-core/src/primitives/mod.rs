@@ -16,6 +16,7 @@ mod permit;
 mod semaphore;
 mod set_acquisition;
 mod slot_search;
+mod slots;
 
 pub use self::election::Election;
 pub use self::lease_set::LeaseSet;

@@ -2,9 +2,9 @@ use std::slice;
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::Permit;
 use super::options::{acquire_forms, lock_options};
-use super::slot_search::Slots;
+use super::slots::Slots;
+use super::{Permit, slot_search};
 use crate::client::run_under;
 use crate::internal::block_on;
 use crate::telemetry::Role;
@@ -161,7 +161,11 @@ impl Semaphore {
         let wait = self.slots.template.metrics.begin_wait();
         let outcome = async {
             self.check()?;
-            let permit = if may_wait { self.slots.wait().await.map(Some)? } else { self.slots.try_each().await? };
+            let permit = if may_wait {
+                Some(slot_search::wait(&self.slots).await?)
+            } else {
+                self.slots.try_some(self.permits()).await?
+            };
             permit.as_deref().map(|guard| guard.receive()).transpose()?;
             Ok(permit)
         };

@@ -1,4 +1,4 @@
-//! How a semaphore finds a free slot.
+//! How a caller waits for a free slot of a semaphore.
 //!
 //! The limit depends only on the slots' locks. The gate orders the waiters, and lets only one of them send requests for
 //! the slots. So a waiter that loses the gate just continues.
@@ -6,17 +6,15 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
+use tokio::sync::Notify;
 use tokio::task::JoinSet;
 
 use super::Permit;
-use crate::client::{Attempts, HoldOptions};
-use crate::internal::quoted;
+use super::slots::Slots;
+use crate::client::Attempts;
 use crate::keeper::{HINT_PAUSE, jittered, no_answer};
 use crate::telemetry::log_event;
-use crate::{BootTime, Claim, Error, ErrorKind, Lock, LockName, Notice, Result, TtlPer, Watching};
-
-/// The gate's maximum TTL, which limits how long a paused or killed waiter delays the others.
-const GATE_TTL: Duration = Duration::from_secs(6);
+use crate::{BootTime, Claim, Error, ErrorKind, Lock, LockName, Notice, Result, Watching};
 
 /// The first backoff after an error, and between sweeps on a backend without notifications.
 const MIN_BACKOFF: Duration = Duration::from_millis(10);
@@ -24,94 +22,86 @@ const MIN_BACKOFF: Duration = Duration::from_millis(10);
 /// The longest time between sweeps. A sweep finds expired permits, of which some services send no notification.
 const MAX_BACKOFF: Duration = Duration::from_secs(2);
 
-/// The number of refusals after which all slots are watched. Fewer do not show that the semaphore is nearly full.
-const REFUSALS_BEFORE_WATCHING: usize = 4;
+/// After this many refusals the semaphore is probably nearly full, so a caller needs the gate, and watches all slots.
+const FEW_REFUSALS: usize = 4;
 
-/// The locks of a semaphore.
-#[derive(Clone, Debug)]
-pub(super) struct Slots {
-    /// Has the semaphore's name, options and metrics, and is never acquired.
-    pub(super) template: Lock,
-    pub(super) count: usize,
+/// Acquires a permit, after all earlier waiters.
+///
+/// With `finishes_first_attempt`, each slot is tried at least once, however short the wait is.
+pub(super) async fn wait(slots: &Slots) -> Result<Permit> {
+    let client = &slots.template.client;
+    let deadline = slots.template.deadline();
+    let must_try_all = slots.template.options.finishes_first_attempt;
+    let mut gate = slots.gate();
+    // Before the task starts, so that the client's tasks are served in the order of their first poll.
+    let ticket = client.shared().queues.join(&gate.valid_name()?);
+    let slots = slots.clone();
+    let task = async move {
+        if ticket.is_head()
+            && !must_try_all
+            && let Some(permit) = try_without_gate(&slots, &mut gate, deadline).await?
+        {
+            return Ok(permit);
+        }
+        match gate.reserve_with(Attempts::Until(deadline), Some(ticket)).await {
+            Ok(gate) => search(&slots, gate.expect("a wait ends with a guard or an error").name(), deadline).await,
+            Err(error) if error.kind() == ErrorKind::Timeout => {
+                let permit = if must_try_all { slots.try_some(slots.count).await? } else { None };
+                permit.ok_or_else(|| slots.not_granted("in time: other waiters were ahead"))
+            }
+            Err(error) => Err(error.in_context(slots.describe())),
+        }
+    };
+    client.in_background(task).await
 }
 
-impl Slots {
-    pub(super) fn lock(&self, slot: usize) -> Lock {
-        self.template.renamed(format!("{}/permit/{slot}", self.template.name()))
+/// Tries a few slots if the gate is free, since then no client waits. One read replaces the gate's two writes.
+///
+/// It gives up if the service is slow or unavailable, because the wait for the gate handles that.
+async fn try_without_gate(slots: &Slots, gate: &mut Lock, deadline: BootTime) -> Result<Option<Permit>> {
+    let shared = slots.template.client.shared();
+    let attempt = async {
+        let Ok(waiter) = gate.inspect().await else { return Ok(None) };
+        gate.options.follows_response = true;
+        if waiter.is_some() { Ok(None) } else { slots.try_some(FEW_REFUSALS).await }
+    };
+    tokio::select! {
+        biased;
+        tried = attempt => tried.or_else(|error| if error.kind().is_transient() { Ok(None) } else { Err(error) }),
+        () = shared.clock.sleep_until(deadline.min(shared.clock.now() + shared.overdue())) => Ok(None),
     }
+}
 
-    /// Tries each slot once.
-    pub(super) async fn try_each(&self) -> Result<Option<Permit>> {
-        for slot in self.sweep() {
-            if let Some(permit) = self.try_slot(slot).await? {
-                return Ok(Some(permit));
-            }
+/// Finds a slot for the holder of `gate`.
+async fn search(slots: &Slots, gate: &LockName, deadline: BootTime) -> Result<Permit> {
+    let swept = &Notify::new();
+    let mut search =
+        Search { slots, gate, swept, watches: JoinSet::new(), refusals: 0, backoff: MIN_BACKOFF, error: None };
+    let timeout = async {
+        if slots.template.options.finishes_first_attempt {
+            swept.notified().await;
         }
-        Ok(None)
+        slots.template.client.shared().clock.sleep_until(deadline).await;
+    };
+    tokio::select! {
+        biased;
+        found = search.run() => return found,
+        () = timeout => {}
     }
-
-    /// Waits for the gate, and then for a slot.
-    pub(super) async fn wait(&self) -> Result<Permit> {
-        let deadline = self.template.deadline();
-        // Joins the client's queue now, so that its tasks are served in the order of their first poll.
-        let gate = self.gate().reserve(Attempts::Until(deadline));
-        let slots = self.clone();
-        let waited = self.template.client.in_background(async move {
-            let gate = gate.await.map_err(|error| match error.kind() {
-                ErrorKind::Timeout => slots.not_granted("in time: other waiters were ahead"),
-                _ => error.in_context(slots.describe()),
-            })?;
-            let gate = gate.expect("a wait ends with a guard or an error");
-            Search::new(&slots, gate.name()).until(deadline).await
-        });
-        match waited.await {
-            Err(error) if error.kind() == ErrorKind::Timeout && self.template.options.finishes_first_attempt => {
-                self.try_each().await?.ok_or(error)
-            }
-            waited => waited,
-        }
+    if let Some(error) = search.error {
+        return Err(error.in_context(format_args!("{} not granted in time", slots.describe())));
     }
-
-    /// Returns the error for a full semaphore. `when` describes the end of the wait.
-    pub(super) fn all_held(&self, when: &str) -> Error {
-        self.not_granted(&format!("{when}: no free permit was found among {}", self.count))
-    }
-
-    fn not_granted(&self, detail: &str) -> Error {
-        Error::new(ErrorKind::Timeout, format!("{} not granted {detail}", self.describe()))
-    }
-
-    fn describe(&self) -> String {
-        format!("semaphore {}", quoted(self.template.name()))
-    }
-
-    fn gate(&self) -> Lock {
-        let mut gate = self.template.renamed(format!("{}/gate", self.template.name()));
-        gate.options.hold = HoldOptions::default();
-        let capabilities = self.template.client.capabilities();
-        // Otherwise a different TTL could need another session.
-        if capabilities.ttl_per == TtlPer::Claim {
-            gate.options.ttl = Some(gate.options.ttl().min(GATE_TTL).max(capabilities.ttl_min));
-        }
-        gate
-    }
-
-    /// Returns all slots, from a random start so that clients do not all try the same ones first.
-    fn sweep(&self) -> impl Iterator<Item = usize> + use<> {
-        let start = fastrand::usize(..self.count);
-        (start..self.count).chain(0..start)
-    }
-
-    async fn try_slot(&self, slot: usize) -> Result<Option<Permit>> {
-        let guard = self.lock(slot).reserve(Attempts::UnlessHeldLocally).await?;
-        Ok(guard.map(|guard| Permit::new(slot, guard)))
-    }
+    let error = slots.all_held("in time");
+    log_event!(INFO, "lock.not_acquired", name = %slots.template.name(), %error, "lock not acquired");
+    Err(error)
 }
 
 /// The wait of the gate's holder. It sends one request at a time, so it never occupies two slots.
 struct Search<'a> {
     slots: &'a Slots,
     gate: &'a LockName,
+    /// Notified when a sweep has ended or failed.
+    swept: &'a Notify,
     watches: JoinSet<Hint>,
     /// The number of refusals since the last error.
     refusals: usize,
@@ -127,30 +117,16 @@ struct Hint {
     delay: Duration,
 }
 
-impl<'a> Search<'a> {
-    fn new(slots: &'a Slots, gate: &'a LockName) -> Self {
-        Self { slots, gate, watches: JoinSet::new(), refusals: 0, backoff: MIN_BACKOFF, error: None }
-    }
-
-    async fn until(mut self, deadline: BootTime) -> Result<Permit> {
-        let clock = &self.slots.template.client.shared().clock;
-        tokio::select! {
-            biased;
-            found = self.run() => return found,
-            () = clock.sleep_until(deadline) => {}
-        }
-        if let Some(error) = self.error {
-            return Err(error.in_context(format_args!("{} not granted in time", self.slots.describe())));
-        }
-        let error = self.slots.all_held("in time");
-        log_event!(INFO, "lock.not_acquired", name = %self.slots.template.name(), %error, "lock not acquired");
-        Err(error)
-    }
-
+impl Search<'_> {
     async fn run(&mut self) -> Result<Permit> {
         let clock = &self.slots.template.client.shared().clock;
         loop {
-            match self.round().await {
+            let mut found = self.sweep().await;
+            self.swept.notify_one();
+            if matches!(found, Ok(None)) {
+                found = self.follow_hints().await;
+            }
+            match found {
                 Ok(Some(permit)) => return Ok(permit),
                 Ok(None) => {}
                 Err(error) if error.kind().is_transient() => {
@@ -165,9 +141,7 @@ impl<'a> Search<'a> {
         }
     }
 
-    /// Sweeps the slots, and then follows hints until the next sweep is due.
-    async fn round(&mut self) -> Result<Option<Permit>> {
-        let shared = self.slots.template.client.shared();
+    async fn sweep(&mut self) -> Result<Option<Permit>> {
         for slot in self.slots.sweep() {
             // One hint at a time, so that a watch that keeps returning cannot stall the sweep.
             if let Some(Ok(hint)) = self.watches.try_join_next()
@@ -179,10 +153,16 @@ impl<'a> Search<'a> {
                 return Ok(Some(permit));
             }
             self.refusals += 1;
-            if self.refusals == REFUSALS_BEFORE_WATCHING.min(self.slots.count) {
+            if self.refusals == FEW_REFUSALS.min(self.slots.count) {
                 (0..self.slots.count).for_each(|slot| self.watch(slot, Duration::ZERO));
             }
         }
+        Ok(None)
+    }
+
+    /// Follows hints until the next sweep is due.
+    async fn follow_hints(&mut self) -> Result<Option<Permit>> {
+        let shared = self.slots.template.client.shared();
         if shared.capabilities.wakeup == Notice::Push {
             self.backoff = MAX_BACKOFF;
         }

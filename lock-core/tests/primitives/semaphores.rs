@@ -35,6 +35,51 @@ async fn invalid_numbers_and_names_are_refused_without_a_request() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_free_permit_takes_one_read_more_than_a_lock() {
+    let locks = TestLocks::new();
+    locks.client().semaphore("gpu", 100).run(|_, _| async {}).await.unwrap();
+    assert_eq!([Op::Inspect, Op::TryAcquire, Op::Release].map(|op| locks.calls(op)), [1, 1, 1]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_gate_that_cannot_be_read_is_acquired_instead() {
+    let locks = TestLocks::new();
+    let semaphore = locks.client().semaphore("gpu", 2).wait(SECOND);
+    locks.fail_next(Op::Inspect, ErrorKind::Denied);
+    let first = semaphore.acquire().await.unwrap();
+    settle().await;
+    locks.hang(Op::Inspect);
+    assert_ne!(semaphore.acquire().await.unwrap().slot(), first.slot());
+}
+
+#[tokio::test(start_paused = true)]
+async fn tasks_of_one_client_are_served_in_the_order_of_their_first_poll() {
+    let locks = TestLocks::new();
+    let held = fill(&locks, 1).await;
+    let semaphore = locks.client().semaphore("gpu", 1);
+    locks.delay_next(Op::Inspect, SECOND / 10);
+    let served = join_all((0..50).map(|_| semaphore.run(async |_, lease| lease.token())));
+    let (tokens, ()) = tokio::join!(served, async {
+        sleep(SECOND / 2).await;
+        assert_eq!([Op::Inspect, Op::TryAcquire].map(|op| locks.calls(op)), [1, 3]);
+        drop(held);
+    });
+    assert!(tokens.into_iter().map(Result::unwrap).is_sorted());
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_finished_first_attempt_tries_every_slot_however_short_the_wait() {
+    let locks = TestLocks::new();
+    let mut held = fill(&locks, 10).await;
+    let slot = held.remove(0).slot();
+    (0..20).for_each(|_| locks.delay_next(Op::TryAcquire, SECOND / 10));
+    let semaphore = locks.client().semaphore("gpu", 10).wait(Duration::from_millis(1)).finish_first_attempt();
+    let permit = semaphore.acquire().await.unwrap();
+    assert_eq!(permit.slot(), slot);
+    assert_eq!(semaphore.acquire().await.unwrap_err().kind(), ErrorKind::Timeout);
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_release_wakes_the_waiter_without_polling() {
     let locks = TestLocks::new();
     let mut held = fill(&locks, 100).await;
@@ -77,7 +122,8 @@ async fn waiters_are_served_in_order_and_only_the_first_tries_the_slots() {
         waiting.push(tokio::spawn(locks.client().semaphore("gpu", 20).acquire()));
         settle().await;
     }
-    assert_eq!(locks.calls(Op::TryAcquire), 5 + 20);
+    // The first waiter tries four slots before it needs the gate.
+    assert_eq!(locks.calls(Op::TryAcquire), 4 + 5 + 20);
     let mut served = Vec::new();
     for next in waiting {
         held.pop();
@@ -140,8 +186,10 @@ async fn a_rejection_or_a_closed_client_ends_the_wait() {
 async fn a_cancelled_acquisition_releases_its_grant_despite_min_hold() {
     let locks = TestLocks::new();
     let client = locks.client();
-    for delayed_request in 0..2 {
-        (0..delayed_request).for_each(|_| locks.delay_next(Op::TryAcquire, Duration::ZERO));
+    // The first request, or the one after the gate's.
+    for prompt_requests in [0, 1] {
+        (0..prompt_requests).for_each(|_| locks.fail_next(Op::Inspect, ErrorKind::Unavailable));
+        (0..prompt_requests).for_each(|_| locks.delay_next(Op::TryAcquire, Duration::ZERO));
         locks.delay_next(Op::TryAcquire, SECOND * 2);
         timeout(SECOND, client.semaphore("gpu", 1).min_hold(SECOND * 20).acquire()).await.unwrap_err();
         sleep(SECOND * 2).await;

@@ -8,12 +8,13 @@ use tokio::time::sleep;
 use crate::Trial;
 use crate::suite::case::cases;
 use crate::suite::failure::{ensure, refute};
-use crate::trial::locking::{Ending, Holding};
+use crate::trial::locking::{Ending, Holding, Locking};
 
 cases! { "semaphores":
     all_permits_are_granted_and_no_more since 3,
     a_waiter_gets_the_slot_that_is_released since 3,
     a_waiter_gets_the_slot_that_expires since 3,
+    a_new_caller_does_not_overtake_a_waiter since 3,
     the_gate_is_released_after_a_grant since 3,
     the_gate_is_released_after_a_cancellation since 3,
     many_waiters_never_exceed_the_limit since 3,
@@ -87,11 +88,22 @@ async fn a_waiter_gets_the_slot_that_expires(t: &Trial) {
     ensure!(permit.token() > expiring.token, "token {} is not higher than token {}", permit.token(), expiring.token);
 }
 
+async fn a_new_caller_does_not_overtake_a_waiter(t: &Trial) {
+    // Stands for a waiter that has not found the free slot yet.
+    let gate = t.client().lock(t.name_with("/gate")).ttl(t.long_ttl()).acquires().await;
+    semaphore(t, 2).wait(t.ttl()).acquire().await.fails_as(ErrorKind::Timeout);
+    gate.releases().await;
+    semaphore(t, 2).acquire().await.succeeds().releases().await;
+}
+
 async fn the_gate_is_released_after_a_grant(t: &Trial) {
-    let first = semaphore(t, 2).acquire().await.succeeds();
+    let permit = fill(t, 1).await.remove(0);
+    let waiting = tokio::spawn(semaphore(t, 1).acquire());
+    gate_becomes(t, true).await;
+    permit.releases().await;
+    let next = t.all([waiting]).await.remove(0).succeeds();
     gate_becomes(t, false).await;
-    let second = semaphore(t, 2).acquire().await.succeeds();
-    ensure!(first.slot() != second.slot(), "two permits have slot {}", first.slot());
+    next.still_holds();
 }
 
 async fn the_gate_is_released_after_a_cancellation(t: &Trial) {
