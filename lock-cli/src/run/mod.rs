@@ -14,7 +14,7 @@ use std::io;
 use std::time::Duration;
 
 use lock_config::Schemes;
-use lock_core::{Lock, LockClient, LossReason};
+use lock_core::{Lock, LossReason};
 use rustix::process::Signal;
 use tokio::time::timeout;
 
@@ -87,7 +87,7 @@ async fn run_guarded(
     if let Some(wait) = connected? {
         target = target.wait(wait);
     }
-    let done = run_locked(args, (&service, &locks), &target, command, signals, terminal).await;
+    let done = run_locked(args, (&service, &target), command, signals, terminal).await;
     for name in locks.close(CLOSE_WITHIN).await {
         say(format_args!("the service may still have a claim on lock {name:?}; it will expire after its TTL"));
     }
@@ -96,8 +96,7 @@ async fn run_guarded(
 
 async fn run_locked(
     args: &RunArgs,
-    (service, locks): (&Service, &LockClient),
-    target: &Target,
+    (service, target): (&Service, &Target),
     command: &mut Watchdog,
     signals: &mut Signals,
     terminal: &mut Terminal,
@@ -107,8 +106,8 @@ async fn run_locked(
         Acquired::Interrupted(signal) => return Ok(Status::of_signal(signal.as_raw())),
     };
     let variables = held.variables(args).into_iter().chain(service.variables());
-    let job =
-        Job { command: args.command(), variables: variables.map(|(name, value)| (name.to_owned(), value)).collect() };
+    let variables = variables.map(|(name, value)| (name.to_owned(), value)).collect();
+    let job = Job { command: args.command(), variables };
     let run_of_command = CommandRun::follow((command, &job), &held, signals, terminal).await;
     run_of_command.tell_of_the_rest();
     let loss_reason = run_of_command.loss_reason();
@@ -122,7 +121,7 @@ async fn run_locked(
         },
     };
     let guard = held.into_guard(&name);
-    let failure = with_next_holder(failure, &locks.lock(name), &guard.owner().to_string()).await;
+    let failure = with_next_holder(failure, &target.lock(&name), &guard.owner().to_string()).await;
     guard.drop_as_lost(loss_reason);
     Err(failure)
 }

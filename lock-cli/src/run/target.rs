@@ -2,7 +2,7 @@
 use std::time::Duration;
 
 use lock_core::internal::quoted;
-use lock_core::{Holder, Lock, LockClient, MultiLock, Result, Semaphore};
+use lock_core::{Holder, Lock, LockClient, LockName, MultiLock, Result, Semaphore};
 use rustix::system::uname;
 
 use crate::holder::describe;
@@ -112,7 +112,10 @@ impl Target {
     /// Returns what these `owners` hold, if that makes the target unavailable.
     pub(crate) async fn blocked_by(&self, owners: &str) -> Option<String> {
         // If a request fails, the acquisition will report the error.
-        let is_theirs = async |lock: &Lock| matches!(lock.inspect().await, Ok(Some(holder)) if owners.split(' ').any(|owner| owner == holder.owner));
+        let is_theirs = async |lock: &Lock| {
+            let holder = lock.inspect().await.ok().flatten();
+            holder.is_some_and(|holder| owners.split(' ').any(|owner| owner == holder.owner))
+        };
         let is_semaphore = matches!(self, Self::Semaphore(_));
         for lock in self.locks() {
             match (is_theirs(&lock).await, is_semaphore) {
@@ -122,6 +125,11 @@ impl Target {
             }
         }
         is_semaphore.then(|| format!("all permits of {}", self.describe()))
+    }
+
+    /// Returns the lock that a guard of this target has.
+    pub(crate) fn lock(&self, name: &LockName) -> Lock {
+        self.locks().into_iter().find(|lock| lock.name() == name.as_str()).expect("the target has this lock")
     }
 
     fn locks(&self) -> Vec<Lock> {

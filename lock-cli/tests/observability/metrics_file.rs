@@ -116,8 +116,14 @@ pub(crate) async fn permits_and_sets_have_their_series() {
         let done = done(&mut locks.run("a", &[option, "--metrics-file", path.to_str().unwrap()], "true")).await;
         assert_eq!((done.status, done.stderr.as_str()), (Some(0), ""));
     }
+    let (holder, _) = locks.holder("a", &["--permits=1", "--metrics-file", path.to_str().unwrap()]).await;
+    done(&mut locks.lockctl(&["release", "a/permit/0", "--force"])).await;
+    assert_eq!(finished(holder).await.status, Some(70));
+
     let scraped = read(&path);
+    assert!(scraped.0.keys().all(|series| !series.contains("a/")), "{scraped:#?}");
     assert_eq!(scraped.get("lock_set_acquisitions_total", "acquired"), 2.0);
-    assert_eq!(["a", "b"].map(|name| scraped.get("lock_acquisitions_total", name)), [4.0, 2.0]);
+    assert_eq!(["a", "b"].map(|name| scraped.get("lock_acquisitions_total", name)), [5.0, 2.0]);
+    assert_eq!(scraped.get("lock_losses_total", "a"), 1.0);
     assert_eq!(scraped.get("lock_permits_held", "a"), 0.0);
 }

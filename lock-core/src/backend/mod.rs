@@ -8,13 +8,13 @@ pub mod contract {
     use crate::*;
 }
 mod finding;
+mod forward;
 mod holder;
 mod memory;
 mod timeouts;
 mod token_offset;
 
 use std::fmt;
-use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
@@ -153,67 +153,6 @@ pub trait Backend: fmt::Debug + Send + Sync + 'static {
     /// `connect_timeout` in addition to `op_timeout`. By default it returns `false`.
     fn needs_connection(&self) -> bool {
         false
-    }
-}
-
-/// Forwards every call, so that an `Arc<dyn Backend>` chosen at run time can be used as a backend.
-#[async_trait]
-#[deny(clippy::missing_trait_methods, reason = "a default would stand in for what it forwards to")]
-impl<B: Backend + ?Sized> Backend for Arc<B> {
-    fn capabilities(&self) -> Capabilities {
-        (**self).capabilities()
-    }
-
-    async fn try_acquire(&self, claim: &Claim) -> Result<Attempt> {
-        (**self).try_acquire(claim).await
-    }
-
-    async fn extend(&self, claim: &Claim) -> Result<Extension> {
-        (**self).extend(claim).await
-    }
-
-    async fn release(&self, claim: &Claim) -> Result<Release> {
-        (**self).release(claim).await
-    }
-
-    async fn inspect(&self, name: &LockName) -> Result<Option<Holder>> {
-        (**self).inspect(name).await
-    }
-
-    async fn watch(&self, claim: &Claim, what: Watching) {
-        (**self).watch(claim, what).await;
-    }
-
-    async fn watch_holder(&self, name: &LockName, seen: Option<&Holder>) {
-        (**self).watch_holder(name, seen).await;
-    }
-
-    async fn force_release(&self, name: &LockName, only: Option<FencingToken>) -> Result<Release> {
-        (**self).force_release(name, only).await
-    }
-
-    async fn list(&self, prefix: &str, after: Option<&LockName>) -> Result<Page<Holder>> {
-        (**self).list(prefix, after).await
-    }
-
-    async fn preflight(&self, ttl: Duration) -> Vec<Finding> {
-        (**self).preflight(ttl).await
-    }
-
-    async fn quick_preflight(&self, ttl: Duration) -> Vec<Finding> {
-        (**self).quick_preflight(ttl).await
-    }
-
-    async fn close(&self) {
-        (**self).close().await;
-    }
-
-    fn set_timeouts(&self, timeouts: Timeouts) {
-        (**self).set_timeouts(timeouts);
-    }
-
-    fn needs_connection(&self) -> bool {
-        (**self).needs_connection()
     }
 }
 

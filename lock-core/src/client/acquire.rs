@@ -153,7 +153,7 @@ impl Lock {
         self.reserve_with(attempts, None)
     }
 
-    /// Like [`reserve`](Self::reserve). A wait starts from the position of `ticket` in the client's queue, if it is set.
+    /// Like [`reserve`](Self::reserve). If `ticket` is set, a wait starts from its position in the client's queue.
     pub(crate) fn reserve_with(
         &self,
         attempts: Attempts,

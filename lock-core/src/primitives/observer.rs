@@ -33,7 +33,7 @@ pub enum Leader {
 ///
 /// The first item is the current state. After that, there is an item for each new term, for a vacancy, and for a
 /// failure of another [kind](ErrorKind) than the last. A short term may be skipped, and so may all that pass while the
-/// stream is not polled. An item can be out of date when it arrives, so use it to route requests, not to authorize them.
+/// stream is not polled. An item can be out of date when it arrives, so it is no proof of leadership.
 ///
 /// The stream continues through outages. It ends only after an [`Unknown`](Leader::Unknown) that reports an
 /// [invalid name](ErrorKind::InvalidName) or a [closed](ErrorKind::Closed) client.

@@ -19,9 +19,10 @@ pub(super) struct Refused(pub(super) Lock);
 pub(super) async fn acquire(mut locks: Vec<Lock>, attempts: Attempts) -> Result<Result<Vec<LockGuard>, Refused>> {
     let shared = Arc::clone(locks[0].client.shared());
     let clock = &shared.clock;
+    locks[1..].iter_mut().for_each(|lock| lock.options.follows_response = true);
     loop {
         let mut guards = Vec::new();
-        let failure = match collect(&mut locks, attempts, &mut guards).await {
+        let failure = match collect(&locks, attempts, &mut guards).await {
             Ok(None) => return Ok(Ok(guards)),
             Ok(Some(refused)) => Ok(refused),
             Err(error) => Err(error),
@@ -38,6 +39,7 @@ pub(super) async fn acquire(mut locks: Vec<Lock>, attempts: Attempts) -> Result<
                 if clock.now() >= deadline {
                     return Err(Error::new(ErrorKind::Timeout, format!("locks not granted in time: {error}")));
                 }
+                locks[0].options.follows_response = true;
             }
             (failure, _) => return failure.map(Err),
         }
@@ -45,17 +47,15 @@ pub(super) async fn acquire(mut locks: Vec<Lock>, attempts: Attempts) -> Result<
 }
 
 /// Adds a guard for each lock, until one is refused or an earlier one is lost.
-async fn collect(locks: &mut [Lock], attempts: Attempts, guards: &mut Vec<LockGuard>) -> Result<Option<Refused>> {
+async fn collect(locks: &[Lock], attempts: Attempts, guards: &mut Vec<LockGuard>) -> Result<Option<Refused>> {
     let mut losses = FuturesUnordered::new();
     for lock in locks {
-        lock.options.follows_response |= !guards.is_empty();
         let guard = tokio::select! {
             biased;
             Some(_) = losses.next() => break,
             guard = lock.reserve(attempts) => guard?,
         };
         let Some(guard) = guard else { return Ok(Some(Refused(lock.clone()))) };
-        lock.options.follows_response = true;
         losses.push(guard.lost());
         guards.push(guard);
     }

@@ -2,26 +2,15 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use metrics::{Counter, Gauge, Histogram, Label, Level, Metadata, NoopRecorder, Recorder, Unit, with_recorder};
+use metrics::{Counter, Gauge, Histogram, Label, Level, Metadata, NoopRecorder, Recorder, with_recorder};
 
+use super::metric_names::{
+    ACQUISITIONS, BACKEND_DURATION, BACKEND_ERRORS, EXTENSIONS, HELD, HOLD_DURATION, LEADING, LOSSES, OLDEST_AGE,
+    PERMITS_HELD, RELEASES, SET_ACQUISITIONS, WAIT_DURATION, WAITERS, describe,
+};
 use super::oldest_hold::{AgeGauge, Entry, refresh_ages};
 use super::{Operation, Role};
 use crate::{BootTime, Clock, ErrorKind, LockName, LossReason, Release, Result};
-
-const ACQUISITIONS: &str = "lock_acquisitions_total";
-const EXTENSIONS: &str = "lock_extensions_total";
-const RELEASES: &str = "lock_releases_total";
-const LOSSES: &str = "lock_losses_total";
-const BACKEND_ERRORS: &str = "lock_backend_errors_total";
-const WAIT_DURATION: &str = "lock_wait_duration_seconds";
-const HOLD_DURATION: &str = "lock_hold_duration_seconds";
-const BACKEND_DURATION: &str = "lock_backend_request_duration_seconds";
-const HELD: &str = "lock_held";
-const WAITERS: &str = "lock_waiters";
-const OLDEST_AGE: &str = "lock_oldest_held_age_seconds";
-const PERMITS_HELD: &str = "lock_permits_held";
-const LEADING: &str = "lock_leading";
-const SET_ACQUISITIONS: &str = "lock_set_acquisitions_total";
 
 /// In the order of [`Operation`].
 const OPERATIONS: [&str; 3] = ["acquire", "extend", "release"];
@@ -188,35 +177,6 @@ fn key(metric: &'static str, name: Option<&LockName>, label: Option<(&'static st
     let name = name.map(|name| Label::new("lock", Arc::<str>::from(name.as_str())));
     let labels = name.into_iter().chain(label.map(|(key, value)| Label::new(key, value)));
     metrics::Key::from_parts(metric, Vec::from_iter(labels))
-}
-
-fn describe(recorder: &dyn Recorder) {
-    for (metric, help) in [
-        (ACQUISITIONS, "Calls that acquire a lock, by outcome."),
-        (EXTENSIONS, "Attempts to extend a lease, by outcome."),
-        (RELEASES, "Locks that their holder released or dropped, by outcome of the first request."),
-        (LOSSES, "Leases that ended before their holder released them, by reason."),
-        (BACKEND_ERRORS, "Requests to the lock service that failed or timed out."),
-        (SET_ACQUISITIONS, "Calls that acquire a set of locks, by outcome."),
-    ] {
-        recorder.describe_counter(metric.into(), None, help.into());
-    }
-    for (metric, help) in [
-        (WAIT_DURATION, "Duration of calls that acquire a lock, with any outcome."),
-        (HOLD_DURATION, "Time from an acquisition to its release or loss."),
-        (BACKEND_DURATION, "Duration of requests to the lock service."),
-    ] {
-        recorder.describe_histogram(metric.into(), Some(Unit::Seconds), help.into());
-    }
-    for (metric, unit, help) in [
-        (HELD, None, "Locks that are held."),
-        (PERMITS_HELD, None, "Semaphore permits that are held."),
-        (LEADING, None, "Elections in which this process is the leader."),
-        (WAITERS, None, "Calls that are acquiring a lock."),
-        (OLDEST_AGE, Some(Unit::Seconds), "Age of the oldest held lock, or 0 if none is held."),
-    ] {
-        recorder.describe_gauge(metric.into(), unit, help.into());
-    }
 }
 
 impl Metrics {

@@ -2,6 +2,8 @@
 mod connections;
 mod failures;
 #[cfg(feature = "metrics")]
+mod metric_names;
+#[cfg(feature = "metrics")]
 mod metrics;
 #[cfg(not(feature = "metrics"))]
 #[path = "no_metrics.rs"]
