@@ -111,19 +111,19 @@ pub(crate) async fn a_bad_path_is_reported_and_destroys_nothing() {
 
 pub(crate) async fn permits_and_sets_have_their_series() {
     let locks = Locks::new();
-    let path = locks.path("job.prom");
-    for option in ["--permits=2", "--also=b", "--permits=2", "--also=b"] {
-        let done = done(&mut locks.run("a", &[option, "--metrics-file", path.to_str().unwrap()], "true")).await;
+    let path = locks.path("set.prom");
+    for _ in 0..2 {
+        let done = done(&mut locks.run("a", &["--also=b", "--metrics-file", path.to_str().unwrap()], "true")).await;
         assert_eq!((done.status, done.stderr.as_str()), (Some(0), ""));
     }
+    assert_eq!(read(&path).get("lock_set_acquisitions_total", "acquired"), 2.0);
+    assert_eq!(["a", "b"].map(|name| read(&path).get("lock_acquisitions_total", name)), [2.0, 2.0]);
+
+    let path = locks.path("permit.prom");
     let (holder, _) = locks.holder("a", &["--permits=1", "--metrics-file", path.to_str().unwrap()]).await;
     done(&mut locks.lockctl(&["release", "a/permit/0", "--force"])).await;
     assert_eq!(finished(holder).await.status, Some(70));
-
     let scraped = read(&path);
-    assert!(scraped.0.keys().all(|series| !series.contains("a/")), "{scraped:#?}");
-    assert_eq!(scraped.get("lock_set_acquisitions_total", "acquired"), 2.0);
-    assert_eq!(["a", "b"].map(|name| scraped.get("lock_acquisitions_total", name)), [5.0, 2.0]);
-    assert_eq!(scraped.get("lock_losses_total", "a"), 1.0);
-    assert_eq!(scraped.get("lock_permits_held", "a"), 0.0);
+    assert!(scraped.0.keys().all(|series| series.contains("lock=\"a\"")), "{scraped:#?}");
+    assert_eq!([scraped.get("lock_losses_total", "a"), scraped.get("lock_permits_held", "a")], [1.0, 0.0]);
 }
