@@ -46,8 +46,7 @@ impl LockClient {
 }
 
 impl Election {
-    /// Sets the TTL of the leader's lease, which determines how long a crashed leader stays in office. See
-    /// [`Lock::ttl`].
+    /// Sets the TTL of the leader's lease, which determines the failover time after a crash. See [`Lock::ttl`].
     pub fn ttl(self, ttl: Duration) -> Self {
         Self { lock: self.lock.ttl(ttl), ..self }
     }

@@ -48,7 +48,7 @@ impl Slots {
         let mut gate = self.template.renamed(format!("{}/gate", self.template.name()));
         gate.options.hold = HoldOptions::default();
         let capabilities = self.template.client.capabilities();
-        // Otherwise a different TTL could need another session.
+        // If TTLs belong to sessions, a shorter one would need a second session.
         if capabilities.ttl_per == TtlPer::Claim {
             gate.options.ttl = Some(gate.options.ttl().min(GATE_TTL).max(capabilities.ttl_min));
         }
