@@ -4,37 +4,24 @@
 #[expect(dead_code, reason = "only the hand-over and the statistics are used")]
 mod cycles;
 mod ensembles;
+mod services;
 
 use std::env;
 use std::future::pending;
 use std::time::Duration;
 
-use lock_core::{BootTime, Clock, Leader, LockClient, LockGuard, Observer, Permit};
-use lock_etcd::{EtcdBackend, EtcdConfig};
-use lock_file::{FileBackend, FileConfig};
-use lock_lab::{Server, redis};
-use lock_redis::{RedisBackend, RedisConfig};
-use lock_redlock::{Redis, RedlockBackend};
-use lock_zookeeper::{ZooKeeperBackend, ZooKeeperConfig};
+use lock_core::{BootTime, Clock, Leader, LockGuard, Observer, Permit};
 use tokio::process::Command;
 use tokio::runtime::Runtime;
 use tokio::time::sleep;
 
 use crate::cycles::{HandOver, Sides, hand_over, heads_of, median};
-use crate::ensembles::{start_etcd, start_zookeeper};
-
-const TTL: Duration = Duration::from_secs(5);
+use crate::services::{Service, TTL, selected};
 
 const PERMITS: [usize; 2] = [4, 100];
 
 /// Makes this program a leader that waits to be killed.
 const BE_LEADER: &str = "--lead";
-
-/// A backend's name, and its servers' addresses or its directory.
-struct Service {
-    backend: String,
-    location: String,
-}
 
 fn main() {
     let arguments = Vec::from_iter(env::args().skip(1));
@@ -44,55 +31,20 @@ fn main() {
             let election = Service { backend: backend.clone(), location: location.clone() }.client().election("leader");
             runtime.block_on(election.campaign(|_| pending::<()>())).unwrap();
         }
-        // Without this flag it would run in `cargo test` too.
-        _ if arguments.iter().any(|argument| argument == "--bench") => {
-            let only = arguments.iter().find(|argument| !argument.starts_with('-'));
-            for backend in ["file", "redis", "redlock", "etcd", "zookeeper"] {
-                if only.is_none_or(|only| only == backend) {
-                    runtime.block_on(measure(backend));
-                }
+        _ => {
+            for backend in selected(&["file", "redis", "redlock", "etcd", "zookeeper"]) {
+                runtime.block_on(measure(backend));
             }
         }
-        _ => {}
     }
 }
 
 async fn measure(backend: &str) {
-    let directory = tempfile::tempdir().unwrap();
-    let servers: Vec<Server> = match backend {
-        "file" => Vec::new(),
-        "redis" => vec![Server::start(redis).await.unwrap()],
-        "redlock" => Server::start_together(|ports: [_; 3]| ports.map(redis)).await.unwrap().into(),
-        "etcd" => start_etcd().await.into(),
-        _ => start_zookeeper().await.into(),
-    };
-    let location = match backend {
-        "file" => directory.path().display().to_string(),
-        _ => Vec::from_iter(servers.iter().map(|server| server.address().to_string())).join(","),
-    };
-    let service = Service { backend: backend.to_owned(), location };
+    let (service, _servers) = Service::start(backend).await;
     println!("\n## {backend}\n");
-    // A new Redlock server has no vote at first, for which this waits.
-    service.client().lock("ready").run(|_| async {}).await.unwrap();
     free_permits(&service).await;
     saturated_hand_over(&service).await;
     failover(&service).await;
-}
-
-impl Service {
-    fn client(&self) -> LockClient {
-        let servers = self.location.split(',').filter_map(|address| address.rsplit_once(':'));
-        let servers = servers.map(|(host, port)| (host.to_owned(), port.parse().unwrap()));
-        let mut redis = servers.clone().map(|(host, port)| RedisConfig::new(host, port));
-        let builder = match &*self.backend {
-            "file" => LockClient::builder(FileBackend::new(FileConfig::new(&self.location))),
-            "redis" => LockClient::builder(RedisBackend::new(redis.next().unwrap())),
-            "redlock" => LockClient::builder(RedlockBackend::over(redis.map(Redis::new), TTL)),
-            "etcd" => LockClient::builder(EtcdBackend::new(EtcdConfig::new(servers))),
-            _ => LockClient::builder(ZooKeeperBackend::new(ZooKeeperConfig::new(servers))),
-        };
-        builder.ttl(TTL).build()
-    }
 }
 
 fn millis_since(time: BootTime) -> f64 {
