@@ -2,7 +2,7 @@ use std::fmt;
 use std::str::FromStr;
 
 use lock_core::internal::excerpt;
-use lock_core::{Capabilities, Fencing, Order, Scope};
+use lock_core::{Capabilities, Fencing, Mode, Order, Scope};
 
 /// A promise that a program needs, such as `fencing:consensus`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -10,6 +10,7 @@ pub(crate) enum Requirement {
     Scope(Scope),
     Fencing(Fencing),
     Order(Order),
+    Mode(Mode),
 }
 
 impl Requirement {
@@ -18,7 +19,7 @@ impl Requirement {
         let scopes = Scope::ALL.iter().copied().map(Self::Scope);
         let fencing = Fencing::ALL.iter().copied().map(Self::Fencing);
         let orders = Order::ALL.iter().copied().map(Self::Order);
-        scopes.chain(fencing).chain(orders)
+        scopes.chain(fencing).chain(orders).chain([Mode::Exclusive, Mode::Shared].map(Self::Mode))
     }
 
     /// Whether a backend keeps this promise, directly or because its own promise includes it.
@@ -27,6 +28,7 @@ impl Requirement {
             Self::Scope(needed) => backend.scope >= needed,
             Self::Fencing(needed) => needed == backend.fencing || includes(backend.fencing, needed),
             Self::Order(needed) => needed == Order::None || needed == backend.order,
+            Self::Mode(needed) => needed == Mode::Exclusive || backend.can_share,
         }
     }
 
@@ -36,6 +38,7 @@ impl Requirement {
             Self::Scope(_) => Self::Scope(backend.scope),
             Self::Fencing(_) => Self::Fencing(backend.fencing),
             Self::Order(_) => Self::Order(backend.order),
+            Self::Mode(_) => Self::Mode(if backend.can_share { Mode::Shared } else { Mode::Exclusive }),
         }
     }
 
@@ -44,6 +47,8 @@ impl Requirement {
             Self::Scope(scope) => scope.meaning(),
             Self::Fencing(fencing) => fencing.meaning(),
             Self::Order(order) => order.meaning(),
+            Self::Mode(Mode::Shared) => "Readers can share a lock.",
+            Self::Mode(_) => "A lock has one holder at a time.",
         }
     }
 }
@@ -67,7 +72,9 @@ impl FromStr for Requirement {
         Self::all().find(|requirement| requirement.to_string() == text).ok_or_else(|| {
             let known = Self::all().map(|requirement| requirement.to_string()).collect::<Vec<_>>().join(", ");
             let shown = match text.split_once(':') {
-                Some((aspect @ ("scope" | "fencing" | "order"), level)) => format!("{aspect}:{}", excerpt(level)),
+                Some((aspect @ ("scope" | "fencing" | "order" | "mode"), level)) => {
+                    format!("{aspect}:{}", excerpt(level))
+                }
                 _ => excerpt(text),
             };
             format!("invalid requirement \"{shown}\": expected one of {known}")
@@ -81,6 +88,7 @@ impl fmt::Display for Requirement {
             Self::Scope(scope) => write!(f, "scope:{scope}"),
             Self::Fencing(fencing) => write!(f, "fencing:{fencing}"),
             Self::Order(order) => write!(f, "order:{order}"),
+            Self::Mode(mode) => write!(f, "mode:{mode}"),
         }
     }
 }

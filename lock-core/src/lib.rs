@@ -43,6 +43,7 @@
 //! ```
 //!
 //! [`Semaphore`], [`MultiLock`] and [`Election`] are built on these locks, and work on every backend.
+//! [`Lock::shared`] requests a lock as one of several readers.
 //!
 //! # Logs and metrics
 //!

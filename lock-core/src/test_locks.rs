@@ -39,13 +39,13 @@ pub struct TestLocks {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[non_exhaustive]
 pub enum Op {
-    /// [`Backend::try_acquire`].
+    /// [`Backend::try_acquire`] and [`Backend::try_acquire_shared`].
     TryAcquire,
     /// [`Backend::extend`].
     Extend,
     /// [`Backend::release`].
     Release,
-    /// [`Backend::inspect`].
+    /// [`Backend::inspect`] and [`Backend::holders`].
     Inspect,
     /// [`Backend::watch`].
     Watch,
@@ -116,6 +116,21 @@ impl TestLocks {
         guard.expect("invalid lock name").unwrap_or_else(|| panic!("lock {name:?} is already held"))
     }
 
+    /// Acquires a [shared](crate::Lock::shared) lock, as [`hold_elsewhere`](Self::hold_elsewhere) does for an exclusive
+    /// one.
+    ///
+    /// # Panics
+    ///
+    /// Panics if the name is invalid, or a writer holds the lock or waits for it.
+    ///
+    /// # Cancel safety
+    ///
+    /// Dropping the future releases the lock.
+    pub async fn hold_shared_elsewhere(&self, name: &str) -> crate::LockGuard {
+        let guard = self.elsewhere().lock(name).shared().try_acquire().await;
+        guard.expect("invalid lock name").unwrap_or_else(|| panic!("lock {name:?} has a writer"))
+    }
+
     /// Acquires one permit of a semaphore that has `permits`, as [`hold_elsewhere`](Self::hold_elsewhere) does for a
     /// lock.
     ///
@@ -144,8 +159,8 @@ impl TestLocks {
         self.evict(self.elsewhere().semaphore(name, Semaphore::MAX_PERMITS).slot(slot).name()).await;
     }
 
-    /// Removes a grant, as if the service had lost it. The holder is notified, unless [`Op::Watch`] is hanging. This
-    /// also deposes a leader, and makes a set with this lock lost.
+    /// Removes a lock's grants, as if the service had lost them. The holders are notified, unless [`Op::Watch`] is
+    /// hanging. This also deposes a leader, and makes a set with this lock lost.
     ///
     /// # Panics
     ///
@@ -260,6 +275,10 @@ impl Backend for TestLocks {
         self.through(Op::TryAcquire, self.memory.try_acquire(claim)).await
     }
 
+    async fn try_acquire_shared(&self, claim: &Claim) -> Result<Attempt> {
+        self.through(Op::TryAcquire, self.memory.try_acquire_shared(claim)).await
+    }
+
     async fn extend(&self, claim: &Claim) -> Result<Extension> {
         self.through(Op::Extend, self.memory.extend(claim)).await
     }
@@ -270,6 +289,10 @@ impl Backend for TestLocks {
 
     async fn inspect(&self, name: &LockName) -> Result<Option<Holder>> {
         self.through(Op::Inspect, self.memory.inspect(name)).await
+    }
+
+    async fn holders(&self, name: &LockName) -> Result<Vec<Holder>> {
+        self.through(Op::Inspect, self.memory.holders(name)).await
     }
 
     async fn watch(&self, claim: &Claim, what: Watching) {

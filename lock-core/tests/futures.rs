@@ -105,7 +105,7 @@ async fn a_holder_serializes_with_the_fields_of_lockctl() {
     holder.host = None;
     let expected = serde_json::json!({
         "name": "a", "owner": guard.owner().to_string(), "token": 1, "label": "nightly", "host": null,
-        "pid": std::process::id(), "since": "1970-01-02T00:00:00Z", "remaining_ms": 30_000,
+        "pid": std::process::id(), "since": "1970-01-02T00:00:00Z", "remaining_ms": 30_000, "mode": "exclusive",
     });
     assert_eq!(serde_json::to_value(holder).unwrap(), expected);
 }

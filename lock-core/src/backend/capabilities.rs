@@ -45,6 +45,8 @@ pub struct Capabilities {
     pub can_list: bool,
     /// Whether locks can be force-released.
     pub can_force_release: bool,
+    /// Whether locks can be [shared](crate::Lock::shared).
+    pub can_share: bool,
     /// Whether an extension can block on a service that still serves releases. A release then does not wait for the
     /// claim's pending extension.
     #[doc(hidden)]
@@ -74,6 +76,7 @@ impl Capabilities {
             restart: Restart::Nothing,
             can_list: false,
             can_force_release: false,
+            can_share: false,
             extension_may_block: false,
         }
     }
@@ -106,7 +109,7 @@ impl serde::Serialize for Capabilities {
 
         let millis = |duration: Duration| u64::try_from(duration.as_millis()).unwrap_or(u64::MAX);
         let ttl_per = self.clone().normalized().ttl_per;
-        let mut fields = serializer.serialize_struct("Capabilities", 17)?;
+        let mut fields = serializer.serialize_struct("Capabilities", 18)?;
         fields.serialize_field("scope", self.scope.as_str())?;
         fields.serialize_field("assumption", self.assumption)?;
         fields.serialize_field("expiry_clock", self.expiry_clock.as_str())?;
@@ -123,6 +126,7 @@ impl serde::Serialize for Capabilities {
         fields.serialize_field("restart", self.restart.as_str())?;
         fields.serialize_field("can_list", &self.can_list)?;
         fields.serialize_field("can_force_release", &self.can_force_release)?;
+        fields.serialize_field("can_share", &self.can_share)?;
         fields.serialize_field("ceiling", ttl_per.as_str())?;
         fields.end()
     }

@@ -66,6 +66,15 @@ impl Claim {
         Self::new(name, Duration::from_secs(10))
     }
 
+    /// Calls the method of `backend` that acquires a lock in this claim's mode.
+    #[doc(hidden)]
+    pub fn try_acquire_on<'a>(&'a self, backend: &'a dyn Backend) -> impl Future<Output = Result<Attempt>> + Send + 'a {
+        match self.mode {
+            Mode::Exclusive => backend.try_acquire(self),
+            Mode::Shared => backend.try_acquire_shared(self),
+        }
+    }
+
     /// Acquires, extends and releases the lock, to detect an operation that the service rejects before the application
     /// depends on it.
     ///
@@ -75,7 +84,7 @@ impl Claim {
     /// was lost immediately.
     pub async fn try_out(&self, backend: &dyn Backend) -> Result<()> {
         let (mut granted, mut claim) = (false, self.clone());
-        if let Attempt::Granted(grant) = backend.try_acquire(&claim).await? {
+        if let Attempt::Granted(grant) = self.try_acquire_on(backend).await? {
             (granted, claim.token, claim.place) = (true, Some(grant.token), grant.place);
         }
         report_progress();
@@ -110,6 +119,29 @@ pub enum Mode {
     /// One holder at a time.
     #[default]
     Exclusive,
+    /// Any number of holders, as long as none is exclusive. See [`Lock::shared`](crate::Lock::shared).
+    Shared,
+}
+
+impl Mode {
+    /// Returns the one-word name that is used in tables, configuration and JSON.
+    pub const fn as_str(self) -> &'static str {
+        match self {
+            Self::Exclusive => "exclusive",
+            Self::Shared => "shared",
+        }
+    }
+
+    /// Returns whether claims with these two modes cannot hold a lock concurrently.
+    pub const fn conflicts_with(self, other: Self) -> bool {
+        !matches!((self, other), (Self::Shared, Self::Shared))
+    }
+}
+
+impl fmt::Display for Mode {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.pad(self.as_str())
+    }
 }
 
 /// Information about the process that requests a lock. It is only shown when the lock is inspected, and does not affect

@@ -20,6 +20,10 @@ impl<B: Backend + ?Sized> Backend for Arc<B> {
         (**self).try_acquire(claim).await
     }
 
+    async fn try_acquire_shared(&self, claim: &Claim) -> Result<Attempt> {
+        (**self).try_acquire_shared(claim).await
+    }
+
     async fn extend(&self, claim: &Claim) -> Result<Extension> {
         (**self).extend(claim).await
     }
@@ -30,6 +34,10 @@ impl<B: Backend + ?Sized> Backend for Arc<B> {
 
     async fn inspect(&self, name: &LockName) -> Result<Option<Holder>> {
         (**self).inspect(name).await
+    }
+
+    async fn holders(&self, name: &LockName) -> Result<Vec<Holder>> {
+        (**self).holders(name).await
     }
 
     async fn watch(&self, claim: &Claim, what: Watching) {

@@ -1,6 +1,6 @@
 use std::time::{Duration, SystemTime};
 
-use crate::{About, FencingToken, LockName};
+use crate::{About, FencingToken, LockName, Mode};
 
 /// The start of the year 10000, as time since the Unix epoch. RFC 3339 cannot express it, and formatters panic on it.
 const END_OF_CALENDAR: Duration = Duration::from_secs(253_402_300_800);
@@ -26,13 +26,23 @@ pub struct Holder {
     pub since: Option<SystemTime>,
     /// The time until the grant expires, unless it is extended.
     pub remaining: Option<Duration>,
+    /// The holder's mode. If it is shared, the lock may have [other holders](crate::Lock::holders).
+    pub mode: Mode,
 }
 
 impl Holder {
-    /// Creates a holder with only a lock name and an owner.
+    /// Creates an exclusive holder with only a lock name and an owner.
     pub fn new(name: LockName, owner: impl Into<String>) -> Self {
         let owner = owner.into();
-        Self { name, owner, token: None, label: None, host: None, pid: None, since: None, remaining: None }
+        let mode = Mode::Exclusive;
+        Self { name, owner, token: None, label: None, host: None, pid: None, since: None, remaining: None, mode }
+    }
+
+    /// Sets the holder's mode.
+    #[must_use]
+    pub fn with_mode(mut self, mode: Mode) -> Self {
+        self.mode = mode;
+        self
     }
 
     /// Sets the grant's fencing token.
@@ -70,7 +80,7 @@ impl serde::Serialize for Holder {
         let calendar = SystemTime::UNIX_EPOCH..SystemTime::UNIX_EPOCH + END_OF_CALENDAR;
         let since = self.since.filter(|since| calendar.contains(since));
         let millis = |duration: Duration| u64::try_from(duration.as_millis()).unwrap_or(u64::MAX);
-        let mut fields = serializer.serialize_struct("Holder", 8)?;
+        let mut fields = serializer.serialize_struct("Holder", 9)?;
         fields.serialize_field("name", &self.name)?;
         fields.serialize_field("owner", &self.owner)?;
         fields.serialize_field("token", &self.token.map(FencingToken::as_u64))?;
@@ -79,6 +89,7 @@ impl serde::Serialize for Holder {
         fields.serialize_field("pid", &self.pid)?;
         fields.serialize_field("since", &since.map(|since| humantime::format_rfc3339_seconds(since).to_string()))?;
         fields.serialize_field("remaining_ms", &self.remaining.map(millis))?;
+        fields.serialize_field("mode", self.mode.as_str())?;
         fields.end()
     }
 }

@@ -10,7 +10,7 @@ use tokio::sync::Notify;
 use crate::internal::pop_front_if;
 use crate::{
     Attempt, Backend, BootTime, Capabilities, Claim, Clock, Contention, Error, ErrorKind, ExpiryClock, Extension,
-    Fencing, FencingToken, Grant, Holder, LockName, Notice, Order, OwnerId, Page, Place, Release, Result, Scope,
+    Fencing, FencingToken, Grant, Holder, LockName, Mode, Notice, Order, OwnerId, Page, Place, Release, Result, Scope,
     Watching,
 };
 
@@ -42,7 +42,8 @@ struct Locks {
 
 #[derive(Default)]
 struct Slot {
-    granted: Option<Granted>,
+    /// Sorted by token.
+    grants: Vec<Granted>,
     queue: VecDeque<Queued>,
     /// For those who watch this name, once there is one.
     changed: Option<Arc<Notify>>,
@@ -56,6 +57,7 @@ struct Granted {
 
 struct Queued {
     owner: OwnerId,
+    mode: Mode,
     until: BootTime,
 }
 
@@ -91,19 +93,38 @@ impl Locks {
     /// What is known of a name now.
     fn slot(&mut self, name: &LockName, now: BootTime) -> &mut Slot {
         let slot = self.by_name.entry(name.clone()).or_default();
-        slot.granted.take_if(|granted| granted.until <= now);
+        slot.grants.retain(|granted| granted.until > now);
         slot.queue.retain(|queued| queued.until > now);
         slot
     }
 
     fn forget_if_empty(&mut self, name: &LockName) {
-        if self.by_name.get(name).is_some_and(|slot| slot.granted.is_none() && slot.queue.is_empty()) {
+        if self.by_name.get(name).is_some_and(|slot| slot.grants.is_empty() && slot.queue.is_empty()) {
             self.by_name.remove(name).expect("it was there").has_changed();
         }
     }
 }
 
 impl Slot {
+    fn grant_of(&mut self, owner: OwnerId) -> Option<&mut Granted> {
+        self.grants.iter_mut().find(|granted| granted.claim.owner == owner)
+    }
+
+    /// Returns whether no holder and no earlier waiter conflicts with `claim`.
+    fn is_available_to(&self, claim: &Claim) -> bool {
+        let ahead = self.queue.iter().take_while(|queued| queued.owner != claim.owner).map(|queued| queued.mode);
+        // All grants have the same mode.
+        let held = self.grants.first().map(|granted| granted.claim.mode);
+        !held.into_iter().chain(ahead).any(|mode| mode.conflicts_with(claim.mode))
+    }
+
+    fn end_grants(&mut self, should_end: impl Fn(&Granted) -> bool) -> Release {
+        let count = self.grants.len();
+        self.grants.retain(|granted| !should_end(granted));
+        self.has_changed();
+        if self.grants.len() < count { Release::Released } else { Release::NotHeld }
+    }
+
     fn has_changed(&self) {
         if let Some(changed) = &self.changed {
             changed.notify_waiters();
@@ -123,6 +144,7 @@ impl Backend for MemoryBackend {
         capabilities.loss = Notice::Push;
         capabilities.can_list = true;
         capabilities.can_force_release = true;
+        capabilities.can_share = true;
         capabilities
     }
 
@@ -133,17 +155,19 @@ impl Backend for MemoryBackend {
         }
         let until = now + claim.ttl;
         let slot = locks.slot(&claim.name, now);
-        if let Some(granted) = slot.granted.as_mut().filter(|granted| granted.claim.owner == claim.owner) {
+        if let Some(granted) = slot.grant_of(claim.owner) {
             granted.until = granted.until.max(until);
             return Ok(Attempt::Granted(Grant::new(granted.token, granted.until.since(now))));
         }
         let position = slot.queue.iter().position(|queued| queued.owner == claim.owner);
-        if slot.granted.is_none() && position.unwrap_or(slot.queue.len()) == 0 {
+        if slot.is_available_to(claim) {
             let token = locks.next_token(claim.above);
             if let Ok(token) = token {
                 let slot = locks.slot(&claim.name, now);
-                slot.queue.pop_front();
-                slot.granted = Some(Granted { claim: claim.clone(), token, until });
+                if let Some(position) = position {
+                    slot.queue.remove(position);
+                }
+                slot.grants.push(Granted { claim: claim.clone(), token, until });
                 if let Some(observers) = locks.next_grant.take() {
                     observers.notify_waiters();
                 }
@@ -152,27 +176,32 @@ impl Backend for MemoryBackend {
             return Ok(Attempt::Granted(Grant::new(token?, until.since(now))));
         }
         let mut contention = Contention::new();
-        contention.retry_after = slot.granted.as_ref().map(|granted| granted.until.since(now));
-        contention.token = slot.granted.as_ref().map(|granted| granted.token);
+        let conflicting = slot.grants.iter().filter(|granted| granted.claim.mode.conflicts_with(claim.mode));
+        contention.retry_after = conflicting.map(|granted| granted.until.since(now)).max();
+        contention.token = slot.grants.last().map(|granted| granted.token);
         if claim.may_queue {
             match position {
                 Some(position) => slot.queue[position].until = until,
-                None => slot.queue.push_back(Queued { owner: claim.owner, until }),
+                None => slot.queue.push_back(Queued { owner: claim.owner, mode: claim.mode, until }),
             }
             contention.place = Some(Place::new(claim.owner.to_string()));
         }
         Ok(Attempt::Contended(contention))
     }
 
+    async fn try_acquire_shared(&self, claim: &Claim) -> Result<Attempt> {
+        self.try_acquire(claim).await
+    }
+
     async fn extend(&self, claim: &Claim) -> Result<Extension> {
         let (mut locks, now) = self.locks();
         let slot = locks.slot(&claim.name, now);
-        let extension = match &mut slot.granted {
-            Some(granted) if granted.claim.owner == claim.owner => {
+        let extension = match slot.grant_of(claim.owner) {
+            Some(granted) => {
                 granted.until = granted.until.max(now + claim.ttl);
                 Extension::extended(granted.until.since(now))
             }
-            _ => Extension::Lost,
+            None => Extension::Lost,
         };
         locks.forget_if_empty(&claim.name);
         Ok(extension)
@@ -185,17 +214,23 @@ impl Backend for MemoryBackend {
         }
         let slot = locks.slot(&claim.name, now);
         slot.queue.retain(|queued| queued.owner != claim.owner);
-        let released = slot.granted.take_if(|granted| granted.claim.owner == claim.owner);
-        slot.has_changed();
+        let released = slot.end_grants(|granted| granted.claim.owner == claim.owner);
         locks.forget_if_empty(&claim.name);
-        Ok(if released.is_some() { Release::Released } else { Release::NotHeld })
+        Ok(released)
     }
 
     async fn inspect(&self, name: &LockName) -> Result<Option<Holder>> {
         let (mut locks, now) = self.locks();
-        let holder = locks.slot(name, now).granted.as_ref().map(|granted| granted.holder(now));
+        let holder = locks.slot(name, now).grants.first().map(|granted| granted.holder(now));
         locks.forget_if_empty(name);
         Ok(holder)
+    }
+
+    async fn holders(&self, name: &LockName) -> Result<Vec<Holder>> {
+        let (mut locks, now) = self.locks();
+        let holders = locks.slot(name, now).grants.iter().map(|granted| granted.holder(now)).collect();
+        locks.forget_if_empty(name);
+        Ok(holders)
     }
 
     async fn watch(&self, claim: &Claim, what: Watching) {
@@ -203,13 +238,12 @@ impl Backend for MemoryBackend {
             let changed = {
                 let (mut locks, now) = self.locks();
                 let slot = locks.slot(&claim.name, now);
-                let granted_to = slot.granted.as_ref().map(|granted| granted.claim.owner);
                 let ask_again = match what {
-                    Watching::Grant => granted_to != Some(claim.owner),
-                    Watching::Turn => match slot.queue.iter().position(|queued| queued.owner == claim.owner) {
-                        Some(position) => granted_to.is_none() && position == 0,
-                        None => claim.may_queue || (granted_to.is_none() && slot.queue.is_empty()),
-                    },
+                    Watching::Grant => slot.grant_of(claim.owner).is_none(),
+                    Watching::Turn => {
+                        let is_queued = slot.queue.iter().any(|queued| queued.owner == claim.owner);
+                        (claim.may_queue && !is_queued) || slot.is_available_to(claim)
+                    }
                 };
                 if ask_again {
                     locks.forget_if_empty(&claim.name);
@@ -227,7 +261,7 @@ impl Backend for MemoryBackend {
         loop {
             let changed = {
                 let (mut locks, now) = self.locks();
-                let owner = locks.slot(name, now).granted.as_ref().map(|granted| granted.claim.owner.to_string());
+                let owner = locks.slot(name, now).grants.first().map(|granted| granted.claim.owner.to_string());
                 locks.forget_if_empty(name);
                 if owner.as_ref() != seen.map(|seen| &seen.owner) {
                     return;
@@ -241,20 +275,18 @@ impl Backend for MemoryBackend {
 
     async fn force_release(&self, name: &LockName, only: Option<FencingToken>) -> Result<Release> {
         let (mut locks, now) = self.locks();
-        let slot = locks.slot(name, now);
-        let released = slot.granted.take_if(|granted| only.is_none_or(|token| token == granted.token));
-        slot.has_changed();
+        let released = locks.slot(name, now).end_grants(|granted| only.is_none_or(|token| token == granted.token));
         locks.forget_if_empty(name);
-        Ok(if released.is_some() { Release::Released } else { Release::NotHeld })
+        Ok(released)
     }
 
     async fn list(&self, prefix: &str, after: Option<&LockName>) -> Result<Page<Holder>> {
         let (locks, now) = self.locks();
         let start = after.map_or(Bound::Unbounded, Bound::Excluded);
         let held = locks.by_name.range::<LockName, _>((start, Bound::Unbounded));
-        let held =
-            held.filter(|(name, _)| name.as_str().starts_with(prefix)).filter_map(|(_, slot)| slot.granted.as_ref());
-        Ok(Page::last(held.filter(|granted| granted.until > now).map(|granted| granted.holder(now)).collect()))
+        let held = held.filter(|(name, _)| name.as_str().starts_with(prefix));
+        let first_grants = held.filter_map(|(_, slot)| slot.grants.iter().find(|granted| granted.until > now));
+        Ok(Page::last(first_grants.map(|granted| granted.holder(now)).collect()))
     }
 }
 
@@ -262,6 +294,7 @@ impl Granted {
     fn holder(&self, now: BootTime) -> Holder {
         Holder::new(self.claim.name.clone(), self.claim.owner.to_string())
             .with_token(self.token)
+            .with_mode(self.claim.mode)
             .with_about(&self.claim.about)
             .with_remaining(self.until.since(now))
     }

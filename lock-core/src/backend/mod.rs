@@ -59,6 +59,18 @@ pub trait Backend: fmt::Debug + Send + Sync + 'static {
     ///   [`InvalidConfig`](crate::ErrorKind::InvalidConfig) if it certainly was not.
     async fn try_acquire(&self, claim: &Claim) -> Result<Attempt>;
 
+    /// Like [`try_acquire`](Self::try_acquire), for a claim whose [`mode`](Claim::mode) is [`Mode::Shared`]. The core
+    /// passes no such claim to `try_acquire`. See [Shared locks](crate::contract#shared-locks).
+    ///
+    /// # Errors
+    ///
+    /// The default implementation returns [`Unsupported`](crate::ErrorKind::Unsupported). Otherwise as for
+    /// [`try_acquire`](Self::try_acquire).
+    async fn try_acquire_shared(&self, claim: &Claim) -> Result<Attempt> {
+        let _ = claim;
+        Err(Error::unsupported("shared locks"))
+    }
+
     /// Extends the claim's grant so that it lasts for the claim's TTL from now.
     ///
     /// If the response is slow, the core sends another extension concurrently. The backend is responsible for detecting
@@ -78,13 +90,24 @@ pub trait Backend: fmt::Debug + Send + Sync + 'static {
     /// [`Unavailable`](crate::ErrorKind::Unavailable) if it is unknown whether the claim was removed.
     async fn release(&self, claim: &Claim) -> Result<Release>;
 
-    /// Returns the current holder, or `None` if the lock is not held.
+    /// Returns the current holder, or `None` if the lock is not held. Of several holders, it returns the one with the
+    /// lowest fencing token.
     ///
     /// # Errors
     ///
     /// - [`Unavailable`](crate::ErrorKind::Unavailable) if the service is unavailable.
     /// - [`Denied`](crate::ErrorKind::Denied) if the service rejects the request.
     async fn inspect(&self, name: &LockName) -> Result<Option<Holder>>;
+
+    /// Returns all current holders, sorted by fencing token. The default implementation returns the result of
+    /// [`inspect`](Self::inspect).
+    ///
+    /// # Errors
+    ///
+    /// As for [`inspect`](Self::inspect).
+    async fn holders(&self, name: &LockName) -> Result<Vec<Holder>> {
+        Ok(Vec::from_iter(self.inspect(name).await?))
+    }
 
     /// Waits until another request may get a different result. This is only a hint: see
     /// [Watching](crate::contract#watching).
@@ -104,8 +127,8 @@ pub trait Backend: fmt::Debug + Send + Sync + 'static {
         std::future::pending().await
     }
 
-    /// Releases the lock regardless of its owner. If `only` is set, releases it only if the holder has that fencing
-    /// token. The next grant has a higher token.
+    /// Ends the grants of all current holders. If `only` is set, ends only a grant with that fencing token. The next
+    /// grant has a higher token.
     ///
     /// # Errors
     ///
@@ -117,7 +140,7 @@ pub trait Backend: fmt::Debug + Send + Sync + 'static {
     }
 
     /// Returns one page of the held locks whose names start with `prefix`, sorted by name. If `after` is set, the page
-    /// starts after that name.
+    /// starts after that name. Each lock has one item, the result of [`inspect`](Self::inspect).
     ///
     /// # Errors
     ///
@@ -261,7 +284,7 @@ impl Extension {
 /// The result of a release.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Release {
-    /// The lock was held and is now free.
+    /// The grant existed and has ended. The lock is now free, unless it has other shared holders.
     Released,
     /// The lock was no longer held, and nothing was changed.
     NotHeld,

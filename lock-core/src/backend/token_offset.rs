@@ -45,18 +45,10 @@ impl OffsetTokens {
         holder.token = holder.token.and_then(|token| self.token_here(token).ok());
         holder
     }
-}
 
-#[async_trait]
-#[deny(clippy::missing_trait_methods, reason = "a default would stand in for what it forwards to")]
-impl Backend for OffsetTokens {
-    fn capabilities(&self) -> Capabilities {
-        self.backend.capabilities()
-    }
-
-    async fn try_acquire(&self, claim: &Claim) -> Result<Attempt> {
+    async fn acquire(&self, claim: &Claim) -> Result<Attempt> {
         let claim = self.there(claim);
-        match self.backend.try_acquire(&claim).await? {
+        match claim.try_acquire_on(&*self.backend).await? {
             Attempt::Granted(mut grant) => {
                 grant.token = match self.token_here(grant.token) {
                     Ok(token) => token,
@@ -75,6 +67,22 @@ impl Backend for OffsetTokens {
             }
         }
     }
+}
+
+#[async_trait]
+#[deny(clippy::missing_trait_methods, reason = "a default would stand in for what it forwards to")]
+impl Backend for OffsetTokens {
+    fn capabilities(&self) -> Capabilities {
+        self.backend.capabilities()
+    }
+
+    async fn try_acquire(&self, claim: &Claim) -> Result<Attempt> {
+        self.acquire(claim).await
+    }
+
+    async fn try_acquire_shared(&self, claim: &Claim) -> Result<Attempt> {
+        self.acquire(claim).await
+    }
 
     async fn extend(&self, claim: &Claim) -> Result<Extension> {
         self.backend.extend(&self.there(claim)).await
@@ -86,6 +94,10 @@ impl Backend for OffsetTokens {
 
     async fn inspect(&self, name: &LockName) -> Result<Option<Holder>> {
         Ok(self.backend.inspect(name).await?.map(|holder| self.holder_here(holder)))
+    }
+
+    async fn holders(&self, name: &LockName) -> Result<Vec<Holder>> {
+        Ok(self.backend.holders(name).await?.into_iter().map(|holder| self.holder_here(holder)).collect())
     }
 
     async fn watch(&self, claim: &Claim, what: Watching) {

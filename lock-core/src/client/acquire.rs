@@ -14,7 +14,7 @@ impl Lock {
     /// Acquires the lock, waiting for at most [`wait`](Self::wait).
     ///
     /// Locks are not re-entrant. If the holder acquires the same name again, the second call waits until the first
-    /// guard is released, and by default that wait has no limit.
+    /// guard is released, and by default that wait has no limit. A [shared](Self::shared) lock has its own rules.
     ///
     /// Tasks of one client acquire a name in the order in which their futures were first polled. The order between
     /// clients depends on the backend: see [`Capabilities::order`](crate::Capabilities::order).
@@ -53,10 +53,10 @@ impl Lock {
     }
 
     /// Acquires the lock if it is free, with a single request. Returns `None` if it is held, or is being handed to a
-    /// waiter in the service's queue.
+    /// waiter in the service's queue. A [shared](Self::shared) lock is refused if a writer holds it or waits for it.
     ///
     /// It does not queue behind the waiting tasks of this client, and sends no request while this client holds the
-    /// lock.
+    /// lock in a conflicting mode.
     ///
     /// # Errors
     ///
@@ -135,7 +135,7 @@ impl Lock {
             Ok(name) => name,
             Err(error) => return error,
         };
-        let holder = self.client.shared().queues.describe_holder(&name);
+        let holder = self.client.shared().queues.describe_holder(&name, self.options.mode);
         Error::new(ErrorKind::Timeout, format!("lock {name:?} not granted (wait is zero): {holder}"))
     }
 
@@ -186,20 +186,22 @@ impl Lock {
         let name = self.valid_name()?;
         let shared = Arc::clone(self.client.shared());
         shared.check_open()?;
-        if attempts == Attempts::UnlessHeldLocally && shared.queues.is_held(&name) {
+        let mode = self.options.mode;
+        if attempts == Attempts::UnlessHeldLocally && shared.queues.is_held_against(&name, mode) {
             return Ok(None);
         }
         self.check_options()?;
         let (outcome, receiver) = oneshot::channel();
         let (until, ticket) = match attempts {
-            Attempts::Until(deadline) => (deadline, ticket.unwrap_or_else(|| shared.queues.join(&name))),
-            _ => (BootTime::from_boot(Duration::MAX), shared.queues.beside(&name)),
+            Attempts::Until(deadline) => (deadline, ticket.unwrap_or_else(|| shared.queues.join(&name, mode))),
+            _ => (BootTime::from_boot(Duration::MAX), shared.queues.beside(&name, mode)),
         };
-        let mut caller = Caller::new(name.clone(), Arc::clone(&shared), outcome, until);
-        caller.awaits_first_attempt = self.options.finishes_first_attempt;
         let mut claim = Claim::of(shared.new_owner(), About::of(shared.process), name, self.options.ttl());
+        claim.mode = mode;
         claim.may_queue = matches!(attempts, Attempts::Until(_));
         claim.about.label.clone_from(&self.options.label);
+        let mut caller = Caller::new(&claim, Arc::clone(&shared), outcome, until);
+        caller.awaits_first_attempt = self.options.finishes_first_attempt;
         let mut keeper = Keeper::new(shared, claim, ticket, self.options.hold, self.metrics.clone());
         if self.options.follows_response {
             keeper.assume_responsive();
@@ -214,7 +216,7 @@ impl Lock {
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Attempts {
     One,
-    /// One, or none if this client holds the lock.
+    /// One, or none if this client holds the lock in a conflicting mode.
     UnlessHeldLocally,
     /// Any number, until this deadline.
     Until(BootTime),

@@ -9,7 +9,8 @@ use super::End;
 use super::options::check_ttl;
 use crate::keeper::{Command, Shared};
 use crate::{
-    Error, ErrorKind, FencingToken, Lease, LeaseState, LockName, LossReason, Lost, OwnerId, Release, Result, TtlChange,
+    Error, ErrorKind, FencingToken, Lease, LeaseState, LockName, LossReason, Lost, Mode, OwnerId, Release, Result,
+    TtlChange,
 };
 
 /// A held lock. [`finish`](Self::finish) releases it and reports a loss. Dropping it releases it in the background.
@@ -69,6 +70,11 @@ impl LockGuard {
     /// Returns the ID of this acquisition. See [`Lease::owner`].
     pub fn owner(&self) -> OwnerId {
         self.lease.owner()
+    }
+
+    /// Returns whether the lock is held exclusively or shared. See [`Lease::mode`].
+    pub fn mode(&self) -> Mode {
+        self.lease.mode()
     }
 
     /// Returns the fencing token. See [`Lease::token`].

@@ -9,7 +9,8 @@ use super::lease_state::{End, LeaseState, Progress};
 use crate::keeper::{Commands, Shared};
 use crate::telemetry::{Metrics, log_event};
 use crate::{
-    BootTime, Claim, Clock, Error, ErrorKind, FencingToken, Grant, LockName, LossReason, Lost, OwnerId, Release, Result,
+    BootTime, Claim, Clock, Error, ErrorKind, FencingToken, Grant, LockName, LossReason, Lost, Mode, OwnerId, Release,
+    Result,
 };
 
 /// How much slower this machine's clock may run than the service's: one part in 500, well above the drift of quartz
@@ -34,6 +35,7 @@ pub(crate) fn deadline(sent_at: BootTime, ttl: Duration) -> BootTime {
 pub struct Lease {
     name: LockName,
     owner: OwnerId,
+    mode: Mode,
     token: FencingToken,
     clock: Clock,
     /// The process whose keeper extends the lease: a fork has a copy of the lease, and no keeper.
@@ -55,6 +57,11 @@ impl Lease {
     /// Returns the owner ID of this acquisition.
     pub fn owner(&self) -> OwnerId {
         self.owner
+    }
+
+    /// Returns whether the lock is held exclusively or shared.
+    pub fn mode(&self) -> Mode {
+        self.mode
     }
 
     /// Returns the fencing token. It does not change while the lock is held.
@@ -168,6 +175,7 @@ impl Lease {
         Self {
             name: claim.name.clone(),
             owner: claim.owner,
+            mode: claim.mode,
             token: grant.token,
             clock: shared.clock.clone(),
             process: shared.process,

@@ -3,7 +3,7 @@ use std::time::Duration;
 
 use super::options::LockOptions;
 use crate::telemetry::{Metrics, Role};
-use crate::{FencingToken, Holder, LockClient, LockName, Release, Result};
+use crate::{FencingToken, Holder, LockClient, LockName, Mode, Release, Result};
 
 /// A lock's name and settings, from [`LockClient::lock`]. It has no state, and can be acquired any number of times.
 ///
@@ -48,6 +48,11 @@ impl Lock {
         self.name.as_ref().map_or_else(|invalid| invalid.as_str(), LockName::as_str)
     }
 
+    /// Returns the mode in which the lock is requested: exclusive, unless it is [`shared`](Self::shared).
+    pub fn mode(&self) -> Mode {
+        self.options.mode
+    }
+
     /// Returns another lock with the same options and metrics.
     pub(crate) fn renamed(&self, name: String) -> Self {
         Self { name: LockName::from_ref(&name).map_err(|_| name), ..self.clone() }
@@ -60,6 +65,37 @@ impl Lock {
 
     pub(crate) fn valid_name(&self) -> Result<LockName> {
         self.name.clone().or_else(LockName::new)
+    }
+
+    /// Requests the lock in shared mode, as a reader. By default it is requested exclusively, as a writer.
+    ///
+    /// Any number of readers can hold a lock concurrently, and each has its own lease. A writer excludes them all.
+    ///
+    /// - A waiting writer blocks new readers, so that it is not starved. **A task that acquires a shared lock twice can
+    ///   therefore deadlock**, if a writer starts to wait in between.
+    /// - There is no upgrade and no downgrade. Release the lock, acquire it in the other mode, and read the data again.
+    /// - A reader's fencing token is higher than that of every earlier writer, and lower than that of every later one.
+    ///   The tokens of concurrent readers have no meaningful order: see `docs/fencing.md`.
+    ///
+    /// Acquiring fails with [`Unsupported`](crate::ErrorKind::Unsupported) unless the backend
+    /// [can share](crate::Capabilities::can_share) locks.
+    ///
+    /// # Examples
+    ///
+    /// ```
+    /// # #[tokio::main(flavor = "current_thread")]
+    /// # async fn main() -> lock_core::Result<()> {
+    /// # let locks = lock_core::LockClient::new(lock_core::MemoryBackend::new());
+    /// let reader = locks.lock("db").shared().acquire().await?;
+    /// assert!(locks.lock("db").shared().try_acquire().await?.is_some());
+    /// assert!(locks.lock("db").try_acquire().await?.is_none());
+    /// reader.finish().await?;
+    /// # Ok(())
+    /// # }
+    /// ```
+    pub fn shared(mut self) -> Self {
+        self.options.mode = Mode::Shared;
+        self
     }
 
     /// Sets the TTL: how long the service keeps a grant that is not extended.
@@ -124,7 +160,8 @@ impl Lock {
         self
     }
 
-    /// Returns the current holder, or `None` if the lock is not held.
+    /// Returns the current holder, or `None` if the lock is not held. Of several [holders](Self::holders), it returns
+    /// the one with the lowest fencing token.
     ///
     /// # Errors
     ///
@@ -158,8 +195,38 @@ impl Lock {
         }
     }
 
-    /// Releases the lock regardless of who holds it. If `only` is set, releases it only if the holder has that fencing
-    /// token.
+    /// Returns all current holders, sorted by fencing token: none, one writer, or any number of readers.
+    ///
+    /// # Errors
+    ///
+    /// As for [`inspect`](Self::inspect).
+    ///
+    /// # Cancel safety
+    ///
+    /// Dropping the future has no effect.
+    ///
+    /// # Examples
+    ///
+    /// ```
+    /// # #[tokio::main(flavor = "current_thread")]
+    /// # async fn main() -> lock_core::Result<()> {
+    /// # let locks = lock_core::LockClient::new(lock_core::MemoryBackend::new());
+    /// let _readers = [locks.lock("db").shared().await?, locks.lock("db").shared().await?];
+    /// assert_eq!(locks.lock("db").holders().await?.len(), 2);
+    /// # Ok(())
+    /// # }
+    /// ```
+    pub fn holders(&self) -> impl Future<Output = Result<Vec<Holder>>> + Send + use<> {
+        let client = self.client.clone();
+        let name = self.valid_name();
+        async move {
+            let name = name?;
+            client.ask(async move |backend| backend.holders(&name).await).await
+        }
+    }
+
+    /// Releases the lock regardless of who holds it, for all its current holders. If `only` is set, releases it only
+    /// for the holder with that fencing token.
     ///
     /// The holder may detect the loss only after a delay. Until then, only the fencing token protects the resource.
     ///

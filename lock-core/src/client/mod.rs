@@ -113,7 +113,8 @@ impl LockClient {
         &self.shared().capabilities
     }
 
-    /// Returns the holders of all locks whose names start with `prefix`, sorted by name.
+    /// Returns the holders of all locks whose names start with `prefix`, sorted by name. A shared lock appears
+    /// once, as in [`Lock::inspect`].
     ///
     /// The result is not a snapshot: locks may change during the listing. The
     /// [`op_timeout`](LockClientBuilder::op_timeout) applies to each step, not to the whole listing.

@@ -1,7 +1,7 @@
 use std::time::Duration;
 
 use crate::internal::excerpt;
-use crate::{Capabilities, Error, ErrorKind, Result};
+use crate::{Capabilities, Error, ErrorKind, Mode, Result};
 
 /// Long enough to survive a short outage of service or network, and short enough that a crashed holder does not block
 /// the others for long.
@@ -17,6 +17,7 @@ const LABEL_MAX: usize = 256;
 /// How a lock is to be acquired and held. `None` means the default.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct LockOptions {
+    pub(crate) mode: Mode,
     pub(crate) ttl: Option<Duration>,
     pub(crate) wait: Option<Duration>,
     pub(crate) finishes_first_attempt: bool,
@@ -53,6 +54,9 @@ impl LockOptions {
     /// Refuses options that are not allowed.
     pub(crate) fn check(&self, capabilities: &Capabilities) -> Result<()> {
         let invalid = |message| Err(Error::new(ErrorKind::InvalidConfig, message));
+        if self.mode == Mode::Shared && !capabilities.can_share {
+            return Err(Error::unsupported("shared locks"));
+        }
         if let Some(ttl) = self.ttl {
             check_ttl(ttl, capabilities)?;
         }

@@ -46,7 +46,7 @@ impl Keeper {
         let (overdue, limit) = (sent_at + shared.overdue(), sent_at + timeout);
         let request = self.metrics.begin_request(Operation::Acquire);
         let answer = {
-            let (mut call, mut slow) = (pin!(shared.backend.try_acquire(&self.claim)), None);
+            let (mut call, mut slow) = (pin!(self.claim.try_acquire_on(&*shared.backend)), None);
             loop {
                 let next = if slow.is_none() { overdue } else { limit };
                 tokio::select! {

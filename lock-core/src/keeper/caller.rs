@@ -6,7 +6,7 @@ use tokio::sync::oneshot;
 use super::Shared;
 use super::alarm::{Alarm, NEVER};
 use crate::telemetry::log_event;
-use crate::{BootTime, Error, ErrorKind, LockGuard, LockName, Result};
+use crate::{BootTime, Claim, Error, ErrorKind, LockGuard, LockName, Mode, Result};
 
 /// How often a waiting claim is logged.
 const WAITING_REPORT: Duration = Duration::from_secs(60);
@@ -17,6 +17,7 @@ pub(crate) type Outcome = Result<Option<LockGuard>>;
 /// Whoever asked for a lock, as the keeper sees them: they are told one outcome, and may go away before that.
 pub(crate) struct Caller {
     name: LockName,
+    mode: Mode,
     shared: Arc<Shared>,
     outcome: Option<oneshot::Sender<Outcome>>,
     until: BootTime,
@@ -37,9 +38,10 @@ pub(crate) enum GaveUp {
 }
 
 impl Caller {
-    pub(crate) fn new(name: LockName, shared: Arc<Shared>, outcome: oneshot::Sender<Outcome>, until: BootTime) -> Self {
+    pub(crate) fn new(claim: &Claim, shared: Arc<Shared>, outcome: oneshot::Sender<Outcome>, until: BootTime) -> Self {
         let next_report = shared.clock.now() + WAITING_REPORT;
-        Self { name, shared, outcome: Some(outcome), until, awaits_first_attempt: false, next_report }
+        let name = claim.name.clone();
+        Self { name, mode: claim.mode, shared, outcome: Some(outcome), until, awaits_first_attempt: false, next_report }
     }
 
     fn deadline(&self) -> BootTime {
@@ -92,7 +94,7 @@ impl Caller {
         if let Some(error) = self.shared.queues.trouble(name) {
             log_event!(INFO, "lock.waiting", %name, %error, "waiting for the lock service");
         } else {
-            let reason = self.shared.queues.describe_holder(name);
+            let reason = self.shared.queues.describe_holder(name, self.mode);
             log_event!(INFO, "lock.waiting", %name, reason, "waiting for a lock");
         }
     }
@@ -126,7 +128,7 @@ impl Caller {
             (GaveUp::Closing, _) => Error::new(ErrorKind::Closed, format!("lock {name:?}: the client was closed")),
             (GaveUp::TimeIsUp, Some(trouble)) => trouble.in_context(format_args!("lock {name:?} not granted in time")),
             (GaveUp::TimeIsUp, None) => {
-                let holder = self.shared.queues.describe_holder(name);
+                let holder = self.shared.queues.describe_holder(name, self.mode);
                 Error::new(ErrorKind::Timeout, format!("lock {name:?} not granted in time: {holder}"))
             }
         };

@@ -6,11 +6,17 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use hashbrown::HashMap;
 
 use super::{Bell, Command};
-use crate::{Error, Lease, LeaseState, LockName};
+use crate::{Error, Lease, LeaseState, LockName, Mode};
 
-/// The claims of one client, in a queue for each name: one may hold the lock, the others wait, and only the first of them asks the service.
+/// How many readers at the front of a queue send requests concurrently.
 ///
-/// So a thousand waiting tasks cost the service no more than one, and are served in the order in which they came.
+/// With only one, a name's readers would be limited to one grant per round trip, and to one per turn of the writers.
+const FRONT_READERS: usize = 16;
+
+/// The claims of one client, in a queue for each name. Only the front of a queue sends requests: the first waiter, and
+/// if that is a reader, the readers that directly follow it.
+///
+/// So a thousand waiting writers cost the service no more than one, and are served in the order of their arrival.
 #[derive(Default)]
 pub(crate) struct LocalQueues {
     by_name: Mutex<HashMap<LockName, Queue>>,
@@ -19,31 +25,59 @@ pub(crate) struct LocalQueues {
 
 #[derive(Default)]
 struct Queue {
-    holder: Option<LocalHolder>,
+    writer: Option<(u64, Arc<Lease>)>,
+    readers: BTreeMap<u64, Arc<Lease>>,
     waiting: Waiters,
-    /// The last error that the head got instead of an answer.
+    /// The last error that the front got instead of a response.
     trouble: Option<Error>,
+}
+
+impl Queue {
+    /// Returns the leases that conflict with a claim in this mode.
+    fn conflicting(&self, mode: Mode) -> impl Iterator<Item = &Arc<Lease>> {
+        let readers = self.readers.values().take_while(move |_| mode == Mode::Exclusive);
+        self.writer.iter().map(|(_, lease)| lease).chain(readers)
+    }
+
+    /// Returns the waiters that may send requests. A writer does so while local readers hold the lock, since it has to
+    /// block the new readers of other clients.
+    fn front(&self) -> impl Iterator<Item = &Waiter> {
+        let head = self.waiting.head.as_ref().filter(|_| self.writer.is_none());
+        let count = if head.is_some_and(|head| head.mode == Mode::Shared) { FRONT_READERS - 1 } else { 0 };
+        let readers = self.waiting.others.values().take(count).take_while(|waiter| waiter.mode == Mode::Shared);
+        head.into_iter().chain(readers)
+    }
+
+    fn wake_front(&self) {
+        self.front().for_each(|waiter| waiter.bell.ring());
+    }
 }
 
 /// The waiters, by the numbers of their tickets. Most of the time there is only one, which needs no allocation.
 #[derive(Default)]
 struct Waiters {
     /// The head, if there is anybody.
-    head: Option<(u64, Arc<Bell>)>,
-    others: BTreeMap<u64, Arc<Bell>>,
+    head: Option<Waiter>,
+    others: BTreeMap<u64, Waiter>,
+}
+
+struct Waiter {
+    ticket: u64,
+    mode: Mode,
+    bell: Arc<Bell>,
 }
 
 impl Waiters {
-    fn push(&mut self, ticket: u64, bell: Arc<Bell>) {
+    fn push(&mut self, waiter: Waiter) {
         match self.head {
-            Some(_) => _ = self.others.insert(ticket, bell),
-            None => self.head = Some((ticket, bell)),
+            Some(_) => _ = self.others.insert(waiter.ticket, waiter),
+            None => self.head = Some(waiter),
         }
     }
 
     fn remove(&mut self, ticket: u64) {
-        if self.head.take_if(|(head, _)| *head == ticket).is_some() {
-            self.head = self.others.pop_first();
+        if self.head.take_if(|head| head.ticket == ticket).is_some() {
+            self.head = self.others.pop_first().map(|(_, next)| next);
         } else {
             self.others.remove(&ticket);
         }
@@ -54,16 +88,12 @@ impl Waiters {
     }
 }
 
-struct LocalHolder {
-    ticket: u64,
-    lease: Arc<Lease>,
-}
-
 /// A claim's place in its queue, given up by dropping it.
 pub(crate) struct Ticket {
     queues: Arc<LocalQueues>,
     name: LockName,
     number: u64,
+    mode: Mode,
     /// Rung when it may be this ticket's turn.
     pub(crate) bell: Arc<Bell>,
 }
@@ -74,24 +104,27 @@ impl LocalQueues {
     }
 
     /// A ticket at the end of the queue.
-    pub(crate) fn join(self: &Arc<Self>, name: &LockName) -> Ticket {
-        let ticket = self.beside(name);
-        self.by_name().entry(name.clone()).or_default().waiting.push(ticket.number, Arc::clone(&ticket.bell));
+    pub(crate) fn join(self: &Arc<Self>, name: &LockName, mode: Mode) -> Ticket {
+        let mut names = self.by_name();
+        // Under the mutex, so that a later waiter cannot get ahead of one that is already at the front.
+        let ticket = self.beside(name, mode);
+        let waiter = Waiter { ticket: ticket.number, mode, bell: Arc::clone(&ticket.bell) };
+        names.entry(name.clone()).or_default().waiting.push(waiter);
         ticket
     }
 
     /// A ticket for a claim that asks once and does not wait.
-    pub(crate) fn beside(self: &Arc<Self>, name: &LockName) -> Ticket {
+    pub(crate) fn beside(self: &Arc<Self>, name: &LockName, mode: Mode) -> Ticket {
         let number = self.last_ticket.fetch_add(1, Ordering::Relaxed);
-        Ticket { queues: Arc::clone(self), name: name.clone(), number, bell: Arc::default() }
+        Ticket { queues: Arc::clone(self), name: name.clone(), number, mode, bell: Arc::default() }
     }
 
-    /// Whether this client holds the lock for certain.
-    pub(crate) fn is_held(&self, name: &LockName) -> bool {
-        self.by_name().get(name).and_then(|queue| queue.holder.as_ref()).is_some_and(|holder| holder.lease.is_held())
+    /// Returns whether this client certainly holds the lock in a mode that conflicts with `mode`.
+    pub(crate) fn is_held_against(&self, name: &LockName, mode: Mode) -> bool {
+        self.by_name().get(name).is_some_and(|queue| queue.conflicting(mode).any(|lease| lease.is_held()))
     }
 
-    /// Returns the error of the last request of the queue's head, if that failed.
+    /// Returns the error of the last request from the queue's front, if that failed.
     pub(crate) fn trouble(&self, name: &LockName) -> Option<Error> {
         self.by_name().get(name).and_then(|queue| queue.trouble.clone())
     }
@@ -103,20 +136,25 @@ impl LocalQueues {
         }
     }
 
-    /// Says who holds a lock that could not be acquired.
-    pub(crate) fn describe_holder(&self, name: &LockName) -> &'static str {
-        match self.by_name().get(name).and_then(|queue| queue.holder.as_ref()).map(|holder| holder.lease.state()) {
-            None | Some(LeaseState::Lost) => "another client holds it",
-            Some(LeaseState::Released) => "this client has not finished releasing it",
-            Some(_) => "this client already holds it, and locks are not re-entrant",
+    /// Explains why a lock could not be acquired in this mode.
+    pub(crate) fn describe_holder(&self, name: &LockName, mode: Mode) -> &'static str {
+        let names = self.by_name();
+        let leases = names.get(name).into_iter().flat_map(|queue| queue.conflicting(mode));
+        let mut leases = leases.map(|lease| (lease.state(), lease.mode()));
+        match (leases.find(|(state, _)| *state != LeaseState::Lost), mode) {
+            (None, Mode::Exclusive) => "another client holds it",
+            (None, Mode::Shared) => "a writer holds it or is waiting for it",
+            (Some((LeaseState::Released, _)), _) => "this client has not finished releasing it",
+            (Some((_, Mode::Exclusive)), _) => "this client already holds it, and locks are not re-entrant",
+            (Some((_, Mode::Shared)), _) => "this client holds it in shared mode, which cannot be upgraded",
         }
     }
 
-    /// Lets this client's holder of a name, if there is one, check with the service that it still is the holder.
+    /// Makes this client's holders of a name check with the service that they still hold it.
     pub(crate) fn verify(&self, name: &LockName) {
-        if let Some(holder) = self.by_name().get(name).and_then(|queue| queue.holder.as_ref()) {
+        for lease in self.by_name().get(name).into_iter().flat_map(|queue| queue.conflicting(Mode::Exclusive)) {
             // A keeper that has ended has nothing to check.
-            let _ = holder.lease.commands.send(Command::Verify);
+            let _ = lease.commands.send(Command::Verify);
         }
     }
 }
@@ -126,20 +164,25 @@ impl Ticket {
         self.number
     }
 
-    /// Whether it is this ticket's turn: nobody in this client holds the lock or is ahead in the queue.
-    pub(crate) fn is_head(&self) -> bool {
-        self.queues.by_name().get(&self.name).is_some_and(|queue| {
-            queue.holder.is_none() && queue.waiting.head.as_ref().is_some_and(|(head, _)| *head == self.number)
-        })
+    /// Returns whether this ticket's claim may send requests.
+    pub(crate) fn is_at_front(&self) -> bool {
+        let names = self.queues.by_name();
+        names.get(&self.name).is_some_and(|queue| queue.front().any(|waiter| waiter.ticket == self.number))
     }
 
-    /// Makes this ticket's claim the holder.
+    /// Makes this ticket's claim a holder.
     pub(crate) fn hold(&self, lease: Arc<Lease>) {
         let mut names = self.queues.by_name();
         let queue = names.entry(self.name.clone()).or_default();
         queue.waiting.remove(self.number);
         queue.trouble = None;
-        queue.holder = Some(LocalHolder { ticket: self.number, lease });
+        match self.mode {
+            Mode::Exclusive => queue.writer = Some((self.number, lease)),
+            Mode::Shared => {
+                queue.readers.insert(self.number, lease);
+                queue.wake_front();
+            }
+        }
     }
 
     /// Leaves the queue, so that the next one can ask.
@@ -147,13 +190,12 @@ impl Ticket {
         let mut names = self.queues.by_name();
         let Some(queue) = names.get_mut(&self.name) else { return };
         queue.waiting.remove(self.number);
-        queue.holder.take_if(|holder| holder.ticket == self.number);
-        match &queue.waiting.head {
-            Some((_, head)) if queue.holder.is_none() => head.ring(),
-            None if queue.holder.is_none() => {
-                names.remove(&self.name);
-            }
-            _ => {}
+        queue.writer.take_if(|(ticket, _)| *ticket == self.number);
+        queue.readers.remove(&self.number);
+        if queue.waiting.head.is_some() {
+            queue.wake_front();
+        } else if queue.writer.is_none() && queue.readers.is_empty() {
+            names.remove(&self.name);
         }
     }
 
@@ -162,7 +204,7 @@ impl Ticket {
         self.queues.report(&self.name, trouble);
     }
 
-    /// The last error that the head got instead of an answer.
+    /// The last error that the front got instead of a response.
     pub(crate) fn trouble(&self) -> Option<Error> {
         self.queues.trouble(&self.name)
     }
@@ -187,12 +229,12 @@ mod tests {
     #[test]
     fn the_queue_moves_on_when_its_head_leaves() {
         let (queues, name) = (Arc::<LocalQueues>::default(), LockName::new("a").unwrap());
-        let [first, second, third] = std::array::from_fn(|_| queues.join(&name));
-        assert_eq!([&first, &second, &third].map(Ticket::is_head), [true, false, false]);
+        let [first, second, third] = std::array::from_fn(|_| queues.join(&name, Mode::Exclusive));
+        assert_eq!([&first, &second, &third].map(Ticket::is_at_front), [true, false, false]);
         drop(second);
-        assert!(!third.is_head());
+        assert!(!third.is_at_front());
         drop(first);
-        assert!(third.is_head());
+        assert!(third.is_at_front());
         drop(third);
         assert!(queues.by_name().is_empty());
     }
@@ -200,7 +242,7 @@ mod tests {
     #[test]
     fn trouble_is_told_to_those_behind_and_forgotten_with_the_queue() {
         let (queues, name) = (Arc::<LocalQueues>::default(), LockName::new("a").unwrap());
-        let (first, second) = (queues.join(&name), queues.join(&name));
+        let (first, second) = (queues.join(&name, Mode::Exclusive), queues.join(&name, Mode::Exclusive));
         first.report(Some(Error::unsupported("fly")));
         assert!(second.trouble().is_some());
         first.report(None);

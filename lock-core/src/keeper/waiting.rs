@@ -67,7 +67,7 @@ impl Keeper {
         let mut waiting = Waiting::new(self.shared.capabilities.wakeup);
         loop {
             // At first, so that even the shortest wait asks once if nobody is ahead of it.
-            while !self.ticket.is_head() {
+            while !self.ticket.is_at_front() {
                 caller.awaits_first_attempt = false;
                 if let Some(gave_up) = caller.gave_up() {
                     let trouble = self.ticket.trouble().or_else(|| self.heard.trouble().filter(|_| self.traces));
@@ -126,7 +126,7 @@ impl Keeper {
 
     /// Goes on with a new claim, and releases the old one meanwhile: a release is a claim's last word.
     fn start_anew(&mut self) {
-        let beside = self.shared.queues.beside(&self.claim.name);
+        let beside = self.shared.queues.beside(&self.claim.name, self.claim.mode);
         let mut old =
             Self::new(Arc::clone(&self.shared), self.claim.clone(), beside, self.options, self.metrics.clone());
         (old.traces, old.free_by) = (true, self.free_by);

@@ -6,14 +6,14 @@ use super::{LeaseSet, LockSet};
 use crate::client::{Attempts, run_under};
 use crate::internal::block_on;
 use crate::telemetry::SetMetrics;
-use crate::{Error, ErrorKind, Lock, LockClient, LockGuard, Result};
+use crate::{Error, ErrorKind, Lock, LockClient, LockGuard, Mode, Result};
 
 /// Several locks that are acquired together or not at all, from [`LockClient::all`].
 ///
 /// The locks are acquired one after another in the order of their names, so sets cannot deadlock with each other. A
 /// caller that holds another lock or set while it waits can still deadlock.
 ///
-/// Each lock keeps its own options, and the setters here change all of them. The timeout for the whole set is the
+/// Each lock keeps its own mode and options, and the setters here change all of them. The timeout for the whole set is the
 /// shortest [`wait`](Lock::wait) among the locks. A lock's TTL, `min_hold` and `max_hold` count from its own grant,
 /// which can be long before the set is complete. Awaiting it is the same as [`acquire`](Self::acquire).
 ///
@@ -42,13 +42,19 @@ pub struct MultiLock {
 impl LockClient {
     /// Returns these locks as one set. This sends no request.
     ///
-    /// If a name occurs more than once, its first lock is used. An empty set, or a lock of another client, fails the
-    /// first call on the set.
+    /// If a name occurs more than once, its first lock is used, and is exclusive unless all of them are
+    /// [shared](Lock::shared). An empty set, or a lock of another client, fails the first call on the set.
     pub fn all(&self, locks: impl IntoIterator<Item = Lock>) -> MultiLock {
         let mut locks = Vec::from_iter(locks);
         locks.sort_by(|one, other| one.name().cmp(other.name()));
-        // A lock of another client is no duplicate, since it may be on another service.
-        locks.dedup_by(|one, other| one.name() == other.name() && one.client.is_same_client(&other.client));
+        locks.dedup_by(|later, first| {
+            // A lock of another client is no duplicate, since it may be on another service.
+            let is_duplicate = later.name() == first.name() && later.client.is_same_client(&first.client);
+            if is_duplicate && later.options.mode == Mode::Exclusive {
+                first.options.mode = Mode::Exclusive;
+            }
+            is_duplicate
+        });
         let first_name = locks.first().and_then(|lock| lock.valid_name().ok());
         MultiLock { client: self.clone(), locks, metrics: self.shared().metrics.for_set(first_name.as_ref()) }
     }

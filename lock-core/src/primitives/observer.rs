@@ -44,7 +44,8 @@ pub struct Observer {
 }
 
 impl Lock {
-    /// Returns a stream of this lock's holders. It only reads, so it does not delay any holder or waiter.
+    /// Returns a stream of this lock's holders. It only reads, so it does not delay any holder or waiter. Of a
+    /// shared lock, it reports the holder that [`inspect`](Self::inspect) returns.
     ///
     /// It reads the lock when the backend reports a change, and at least once a second. An unresponsive service is
     /// reported after the [`op_timeout`](crate::LockClientBuilder::op_timeout).

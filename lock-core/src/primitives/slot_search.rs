@@ -34,10 +34,10 @@ pub(super) async fn wait(slots: &Slots) -> Result<Permit> {
     let must_try_all = slots.template.options.finishes_first_attempt;
     let mut gate = slots.gate();
     // Before the task starts, so that the client's tasks are served in the order of their first poll.
-    let ticket = client.shared().queues.join(&gate.valid_name()?);
+    let ticket = client.shared().queues.join(&gate.valid_name()?, gate.options.mode);
     let slots = slots.clone();
     let task = async move {
-        if ticket.is_head()
+        if ticket.is_at_front()
             && !must_try_all
             && let Some(permit) = try_without_gate(&slots, &mut gate, deadline).await?
         {
