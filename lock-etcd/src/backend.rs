@@ -12,7 +12,7 @@ use crate::concurrency_limit::ConcurrencyLimit;
 use crate::keys::Keys;
 use crate::leases::{Lease, Leases};
 use crate::members::Members;
-use crate::{EtcdConfig, inspect, lease_requests, preflight, protocol, watch};
+use crate::{EtcdConfig, force_release, inspect, lease_requests, preflight, protocol, watch};
 
 /// A lock backend that stores locks in an etcd cluster.
 #[derive(Debug)]
@@ -64,10 +64,15 @@ impl Backend for EtcdBackend {
         capabilities.restart = Restart::Everything;
         capabilities.can_list = true;
         capabilities.can_force_release = true;
+        capabilities.can_share = true;
         capabilities
     }
 
     async fn try_acquire(&self, claim: &Claim) -> Result<Attempt> {
+        protocol::acquire(self, claim).await
+    }
+
+    async fn try_acquire_shared(&self, claim: &Claim) -> Result<Attempt> {
         protocol::acquire(self, claim).await
     }
 
@@ -83,6 +88,10 @@ impl Backend for EtcdBackend {
         inspect::inspect(self, name).await
     }
 
+    async fn holders(&self, name: &LockName) -> Result<Vec<Holder>> {
+        inspect::holders(self, name).await
+    }
+
     async fn watch(&self, claim: &Claim, what: Watching) {
         watch::watch(self, claim, what).await;
     }
@@ -92,7 +101,7 @@ impl Backend for EtcdBackend {
     }
 
     async fn force_release(&self, name: &LockName, only: Option<FencingToken>) -> Result<Release> {
-        protocol::force_release(self, name, only).await
+        force_release::force_release(self, name, only).await
     }
 
     async fn list(&self, prefix: &str, after: Option<&LockName>) -> Result<Page<Holder>> {

@@ -4,6 +4,7 @@ use std::time::Duration;
 use etcd_client::GetOptions;
 use futures_util::future::try_join_all;
 use futures_util::{StreamExt, TryStreamExt, stream};
+use lock_core::internal::report_progress;
 use lock_core::{Holder, LockName, Page, Result};
 use tokio::time::Instant;
 
@@ -25,6 +26,11 @@ pub(crate) async fn inspect(etcd: &EtcdBackend, name: &LockName) -> Result<Optio
         Some(first) => etcd.holder(name.clone(), first).await.map(Some),
         None => Ok(None),
     }
+}
+
+pub(crate) async fn holders(etcd: &EtcdBackend, name: &LockName) -> Result<Vec<Holder>> {
+    let holders = stream::iter(etcd.holding_entries(name).await?).map(|entry| etcd.holder(name.clone(), entry));
+    holders.buffered(AT_ONCE).inspect(|_| report_progress()).try_collect().await
 }
 
 /// Returns a page of the locks whose names begin with `prefix`, in the order of their names.
@@ -90,7 +96,7 @@ async fn read(
 /// Who has what.
 impl EtcdBackend {
     async fn holder(&self, name: LockName, entry: Entry) -> Result<Holder> {
-        let mut holder = Holder::new(name, &*entry.owner).with_token(entry.token()?);
+        let mut holder = Holder::new(name, &*entry.owner).with_token(entry.token()?).with_mode(entry.mode);
         if let Ok(about) = entry.about.parse() {
             holder = holder.with_about(&about);
         }

@@ -1,5 +1,8 @@
 use etcd_client::KeyValue;
-use lock_core::{Claim, FencingToken, LockName, OwnerId, Result};
+use lock_core::{Claim, FencingToken, LockName, Mode, OwnerId, Result};
+
+/// The start of a reader's value. The mode must not be in the key, since other clients would ignore such keys.
+const SHARED: &str = "shared ";
 
 /// The names of the keys.
 ///
@@ -21,6 +24,7 @@ pub(crate) struct Entry {
     pub(crate) lease: i64,
     /// What its claim says of itself.
     pub(crate) about: String,
+    pub(crate) mode: Mode,
 }
 
 impl Entry {
@@ -28,6 +32,11 @@ impl Entry {
     pub(crate) fn token(&self) -> Result<FencingToken> {
         FencingToken::new(self.revision.unsigned_abs())
     }
+}
+
+/// Returns the value of a claim's key.
+pub(crate) fn value(claim: &Claim) -> String {
+    format!("{}{}", if claim.mode == Mode::Shared { SHARED } else { "" }, claim.about)
 }
 
 impl Keys {
@@ -63,18 +72,26 @@ impl Keys {
     /// The lock to which a key belongs, and its entry in the queue. `None` for other people's data.
     pub(crate) fn entry(&self, kv: &KeyValue) -> Option<(LockName, Entry)> {
         let (name, owner) = self.parse(kv.key_str().ok()?, kv.lease())?;
-        let about = String::from_utf8_lossy(kv.value()).into_owned();
-        Some((name, Entry { owner: owner.to_owned(), revision: kv.create_revision(), lease: kv.lease(), about }))
+        let value = String::from_utf8_lossy(kv.value());
+        // The candidate of another client's election can have any value.
+        let (mode, about) = match value.strip_prefix(SHARED).filter(|_| is_owner_id(owner)) {
+            Some(about) => (Mode::Shared, about.to_owned()),
+            None => (Mode::Exclusive, value.into_owned()),
+        };
+        Some((name, Entry { owner: owner.to_owned(), revision: kv.create_revision(), lease: kv.lease(), about, mode }))
     }
 
     /// Returns the lock and the owner of a key that is attached to `lease`.
     pub(crate) fn parse<'a>(&self, key: &'a str, lease: i64) -> Option<(LockName, &'a str)> {
         let (name, owner) = key.strip_prefix(&self.prefix)?.rsplit_once('/')?;
-        let is_claim = owner.len() == 32 && owner.bytes().all(|c| matches!(c, b'0'..=b'9' | b'a'..=b'f'));
         // Other clients name a key after its lease. A key without a lease is data, since it would never end.
-        if lease == 0 || !(is_claim || owner == format!("{lease:x}")) {
+        if lease == 0 || !(is_owner_id(owner) || owner == format!("{lease:x}")) {
             return None;
         }
         Some((LockName::new(name.replace('\t', "/")).ok().filter(|_| !name.contains('/'))?, owner))
     }
+}
+
+fn is_owner_id(text: &str) -> bool {
+    text.len() == 32 && text.bytes().all(|c| matches!(c, b'0'..=b'9' | b'a'..=b'f'))
 }

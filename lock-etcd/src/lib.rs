@@ -33,6 +33,7 @@ mod config;
 mod connection;
 mod dial;
 mod error;
+mod force_release;
 mod inspect;
 mod key_order;
 mod keys;

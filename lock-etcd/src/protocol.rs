@@ -2,13 +2,12 @@ use etcd_client::{
     Compare, CompareOp, DeleteOptions, GetOptions, GetResponse, PutOptions, ResponseHeader, Txn, TxnOp, TxnOpResponse,
     TxnResponse,
 };
-use lock_core::{
-    Attempt, Claim, Contention, Error, ErrorKind, Extension, FencingToken, Grant, LockName, Release, Result,
-};
+use lock_core::{Attempt, Claim, Contention, Error, ErrorKind, Extension, FencingToken, Grant, Mode, Release, Result};
 
 use crate::EtcdBackend;
+use crate::keys::value;
 use crate::leases::{Age, Lease, Standing, patience};
-use crate::members::{Answer, PATIENCE};
+use crate::members::Answer;
 use crate::queue::{First, look_at};
 use crate::transactions::{answers, unexpected};
 
@@ -89,24 +88,6 @@ pub(crate) async fn release(etcd: &EtcdBackend, claim: &Claim) -> Result<Release
     Ok(if is_ended && claim.token.is_some() { Release::Released } else { Release::NotHeld })
 }
 
-/// Ends the present grant, or only the one with this token. Its lease stays: its owner may keep more than the lock
-/// under it.
-pub(crate) async fn force_release(etcd: &EtcdBackend, name: &LockName, only: Option<FencingToken>) -> Result<Release> {
-    let (claims, _) = etcd.queue(name).await?;
-    let Some(first) = claims.first() else { return Ok(Release::NotHeld) };
-    if only.is_some_and(|only| only.as_u64() != first.revision.unsigned_abs()) {
-        return Ok(Release::NotHeld);
-    }
-    let key = etcd.keys.queue(name) + &first.owner;
-    let end = Txn::new()
-        .when([Compare::create_revision(key.as_str(), CompareOp::Equal, first.revision)])
-        .and_then([TxnOp::delete(key, None)]);
-    let answer = etcd.transact(end, PATIENCE).await?;
-    // The key was there a moment ago. If the request was sent twice, the first one has deleted it.
-    let is_ended = answer.is_some_and(|answer| answer.value.succeeded() || answer.is_repeated);
-    Ok(if is_ended { Release::Released } else { Release::NotHeld })
-}
-
 /// How a claim gets into the queue, and becomes the first one there.
 impl EtcdBackend {
     /// Asks for a claim that already has a key. `None` if the key is gone.
@@ -116,21 +97,21 @@ impl EtcdBackend {
         let Some(standing) = standing else { return Ok(None) };
         let lease = standing.lease;
         let age = self.leases.age(lease);
-        let look = [look_at(&self.keys.claim(claim)), self.look_at_first(&claim.name)];
+        let look = [look_at(&self.keys.claim(claim)), self.look_at_first(claim)];
         let look = Txn::new().and_then(look);
         let Some(seen) = self.transact_under(lease, age, look, claim).await? else { return Ok(None) };
         let seen = answers(&seen.value);
         let [own, first] = &seen[..] else { return Err(unexpected(&seen)) };
         match own.kvs().first() {
             Some(own) if own.lease() == lease.id => {
-                self.judge(claim, own.create_revision(), self.first(first), standing, age).await.map(Some)
+                self.judge(claim, own.create_revision(), self.first(claim, first), standing, age).await.map(Some)
             }
             _ => Ok(None),
         }
     }
 
     /// Puts the claim's key into the queue; `None` if it is there already, or if its lease has ended. The key of a claim that is not
-    /// allowed to queue gets there only while no other claim is.
+    /// allowed to queue gets there only if no conflicting claim was seen.
     ///
     /// `is_late` tells whether a request of this claim may still arrive, perhaps under another lease.
     async fn ask_first(
@@ -141,8 +122,9 @@ impl EtcdBackend {
         may_have_put: &mut bool,
     ) -> Result<Option<Attempt>> {
         let (lease, mut age) = self.lease(claim, may_reuse).await?;
-        // The last revision at which the queue is known to have had no claims, whatever else was there.
-        let mut empty_at = 0;
+        // The last revision at which the queue is known to have had no claims, whatever else was there. `None` if the
+        // key is to be put behind any others.
+        let mut empty_at = (!claim.may_queue).then_some(0);
         loop {
             let request = self.request(claim, lease, empty_at);
             let answer = self.transact_under(lease, age, request, claim).await?;
@@ -154,11 +136,11 @@ impl EtcdBackend {
             let seen = answers(&answer.value);
             if answer.value.succeeded() {
                 // If there can't be anybody, the transaction did not look for one.
-                let first = seen.first().map_or(First::Nobody, |first| self.first(first));
+                let first = seen.first().map_or(First::Nobody, |first| self.first(claim, first));
                 return self.judge(claim, created, first, standing, age).await.map(Some);
             }
             let [mark, other] = &seen[..] else { return Err(unexpected(&seen)) };
-            let first = self.first(other);
+            let first = self.first(claim, other);
             if let First::Claim(own) = &first
                 && own.owner == claim.owner.to_string()
             {
@@ -174,9 +156,14 @@ impl EtcdBackend {
                 let message = "the claim was already released; use a new owner ID to acquire the lock again";
                 return Err(Error::new(ErrorKind::Unexpected, message));
             }
+            if claim.mode == Mode::Shared && matches!(first, First::Nobody) {
+                // A condition on the queue could fail again and again while other readers arrive.
+                (empty_at, age) = (None, self.leases.age(lease));
+                continue;
+            }
             let is_taken = matches!(first, First::Claim(_)) || {
                 let (claims, seen_at) = self.queue(&claim.name).await?;
-                (empty_at, age) = (seen_at, self.leases.age(lease));
+                (empty_at, age) = (Some(seen_at), self.leases.age(lease));
                 !claims.is_empty()
             };
             if is_taken {
@@ -201,24 +188,23 @@ impl EtcdBackend {
         }
     }
 
-    /// Puts the claim's key at the end of the queue, and tells who is first. A claim that is not allowed to queue gets there only if
-    /// nobody else is. Otherwise the answer tells whether the claim has been released, and what is in the way: its own key, or the first one.
-    fn request(&self, claim: &Claim, lease: Lease, empty_at: i64) -> Txn {
+    /// Puts the claim's key at the end of the queue, and reads its [`First`]. With `empty_at`, it does so only if no
+    /// key is newer. If it does not, it reads the claim's tombstone, and its own key or its `First`.
+    fn request(&self, claim: &Claim, lease: Lease, empty_at: Option<i64>) -> Txn {
         let (key, mark) = (self.keys.claim(claim), self.keys.released(claim.owner));
         let is_new = |key: &str| Compare::create_revision(key, CompareOp::Equal, 0);
-        let put = TxnOp::put(&*key, claim.about.to_string(), Some(PutOptions::new().with_lease(lease.id)));
-        let first = self.look_at_first(&claim.name);
-        if claim.may_queue {
+        let put = TxnOp::put(&*key, value(claim), Some(PutOptions::new().with_lease(lease.id)));
+        let first = self.look_at_first(claim);
+        let Some(empty_at) = empty_at else {
             let ask = Txn::new().when([is_new(&key), is_new(&mark)]).and_then([first, put]);
-            ask.or_else([look_at(&mark), look_at(&key)])
-        } else {
-            // It is faster to compare all keys than to read the first one, and that is enough for a free lock.
-            let queue = Compare::create_revision(self.keys.queue(&claim.name), CompareOp::Less, empty_at + 1);
-            Txn::new().when([is_new(&mark), queue.with_prefix()]).and_then([put]).or_else([look_at(&mark), first])
-        }
+            return ask.or_else([look_at(&mark), look_at(&key)]);
+        };
+        // It is faster to compare all keys than to read the first one, and that is enough for a free lock.
+        let queue = Compare::create_revision(self.keys.queue(&claim.name), CompareOp::Less, empty_at + 1);
+        Txn::new().when([is_new(&mark), queue.with_prefix()]).and_then([put]).or_else([look_at(&mark), first])
     }
 
-    /// The first in the queue has the lock.
+    /// A claim has the lock if no conflicting one is ahead of it.
     async fn judge(&self, claim: &Claim, created: i64, first: First, standing: Standing, age: Age) -> Result<Attempt> {
         let is_first = match first {
             First::Nobody => true,

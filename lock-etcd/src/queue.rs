@@ -1,11 +1,11 @@
 use etcd_client::{GetOptions, GetResponse, KeyValue, SortOrder, SortTarget, TxnOp};
-use lock_core::{LockName, Result};
+use lock_core::{Claim, LockName, Mode, Result};
 
 use crate::EtcdBackend;
 use crate::keys::Entry;
 use crate::members::PATIENCE;
 
-/// The first in a lock's queue.
+/// The first entry in a lock's queue that is a claim's own, or conflicts with it.
 #[derive(Debug)]
 pub(crate) enum First {
     Nobody,
@@ -15,17 +15,23 @@ pub(crate) enum First {
 }
 
 impl EtcdBackend {
-    /// The part of a transaction that reads the first key in a lock's queue.
+    /// The part of a transaction that reads a claim's [`First`]. For a reader, that is the whole queue.
     ///
     /// The server goes through all keys that the queue has had since the last compaction, so once per request is
     /// enough.
-    pub(crate) fn look_at_first(&self, name: &LockName) -> TxnOp {
-        let first = in_order().with_prefix().with_limit(1);
-        TxnOp::get(self.keys.queue(name), Some(first))
+    pub(crate) fn look_at_first(&self, claim: &Claim) -> TxnOp {
+        let all = in_order().with_prefix();
+        TxnOp::get(self.keys.queue(&claim.name), Some(if claim.mode == Mode::Shared { all } else { all.with_limit(1) }))
     }
 
     /// Reads the answer to that.
-    pub(crate) fn first(&self, answer: &GetResponse) -> First {
+    pub(crate) fn first(&self, claim: &Claim, answer: &GetResponse) -> First {
+        if claim.mode == Mode::Shared {
+            let owner = claim.owner.to_string();
+            let mut entries = answer.kvs().iter().filter_map(|kv| self.entry(kv));
+            let first = entries.find(|entry| entry.mode.conflicts_with(claim.mode) || entry.owner == owner);
+            return first.map_or(First::Nobody, First::Claim);
+        }
         match answer.kvs().first() {
             None => First::Nobody,
             Some(kv) => self.entry(kv).map_or(First::OtherData, First::Claim),
@@ -37,6 +43,13 @@ impl EtcdBackend {
         let answer = self.get(&self.keys.queue(name), in_order().with_prefix()).await?;
         let revision = answer.header().map_or(0, etcd_client::ResponseHeader::revision);
         Ok((answer.kvs().iter().filter_map(|kv| self.entry(kv)).collect(), revision))
+    }
+
+    /// Returns the entries that hold a lock: the first in its queue, and if that is a reader, those that follow it.
+    pub(crate) async fn holding_entries(&self, name: &LockName) -> Result<Vec<Entry>> {
+        let (mut entries, _) = self.queue(name).await?;
+        entries.truncate(entries.iter().take_while(|entry| entry.mode == Mode::Shared).count().max(1));
+        Ok(entries)
     }
 
     pub(crate) async fn get(&self, key: &impl AsRef<[u8]>, options: GetOptions) -> Result<GetResponse> {

@@ -68,7 +68,8 @@ impl EtcdBackend {
         Ok(())
     }
 
-    /// Watches the claim's own key and the one before it. A watch on the whole queue would wake every waiter whenever one leaves.
+    /// Watches the claim's own key and the last conflicting one before it. A watch on the whole queue would wake every
+    /// waiter whenever one leaves.
     async fn watch_turn(&self, connection: &Connection, claim: &Claim) -> Result<()> {
         let mut own = connection.watches.watch(&self.keys.claim(claim)).await?;
         let owner = claim.owner.to_string();
@@ -80,7 +81,9 @@ impl EtcdBackend {
                 // Its place is gone.
                 None => return Ok(()),
             };
-            let Some(last) = claims[..ahead].last() else { return Ok(()) };
+            let mut conflicting = claims[..ahead].iter().filter(|entry| entry.mode.conflicts_with(claim.mode));
+            let Some(last) = conflicting.next_back() else { return Ok(()) };
+            let is_only_one = conflicting.next().is_none();
             let key = self.keys.queue(&claim.name) + &last.owner;
             let mut before = connection.watches.watch(&key).await?;
             if self.created(&key).await? != Some(last.revision) {
@@ -91,7 +94,7 @@ impl EtcdBackend {
                 _ = own.has_occurred() => return Ok(()),
             }
             // If there were others ahead, it may have left the queue before its turn.
-            if ahead == 1 || connection.watches.has_ended() {
+            if is_only_one || connection.watches.has_ended() {
                 return Ok(());
             }
         }

@@ -2,15 +2,23 @@ use std::fmt;
 use std::future::pending;
 use std::time::Duration;
 
+use futures_util::future::try_join_all;
+use lock_core::internal::report_progress;
 use lock_core::{
     Attempt, Backend, Capabilities, Claim, Error, ErrorKind, ExpiryClock, Extension, Fencing, FencingToken, Finding,
-    Holder, LockName, Notice, Order, Page, Release, Restart, Result, Scope, Timeouts, TtlChange, Watching, async_trait,
+    Holder, Level, LockName, Mode, Notice, Order, Page, Release, Restart, Result, Scope, Timeouts, TtlChange, Watching,
+    async_trait,
 };
 
 use crate::config::{Endpoint, RedisConfig};
 use crate::protocol::Grants;
 use crate::router::Router;
+use crate::shared::SHARED;
+use crate::stored_grant::StoredGrant;
 use crate::watch::watch_for_release;
+
+/// How many shared locks a listing reads concurrently.
+const CONCURRENT_READS: usize = 256;
 
 /// A backend that stores locks on Redis or Valkey: one server, Sentinel, Redis Cluster or a proxy.
 ///
@@ -23,6 +31,28 @@ impl RedisBackend {
     /// Creates a backend from `config`. It does not connect until the first operation.
     pub fn new(config: RedisConfig) -> Self {
         Self { router: Router::new(config) }
+    }
+
+    /// Returns the holders of a lock whose key has `stored`. That needs a request only if it is shared.
+    async fn holders_of(&self, name: &LockName, stored: &StoredGrant) -> Result<Vec<Holder>> {
+        if stored.value != SHARED {
+            return Ok(vec![stored.holder(name.clone())]);
+        }
+        self.router.on_server_of(name, async |server| server.holders(name, stored).await).await
+    }
+
+    /// A failure is only a note, since most users need no shared locks.
+    async fn check_shared(&self) -> Finding {
+        let mut claim = Claim::on_trial();
+        claim.mode = Mode::Shared;
+        match claim.try_out(self).await {
+            Ok(()) => Finding::good("shared", "a shared lock was acquired, extended and released"),
+            Err(error) => Finding::note(
+                "shared",
+                format!("a shared lock failed: {error}"),
+                "shared locks need HGET, HGETALL, HSET and HDEL; exclusive locks are not affected",
+            ),
+        }
     }
 }
 
@@ -48,11 +78,16 @@ impl Backend for RedisBackend {
         capabilities.restart = Restart::Tokens;
         capabilities.can_list = !config.is_proxied;
         capabilities.can_force_release = true;
+        capabilities.can_share = true;
         capabilities
     }
 
     async fn try_acquire(&self, claim: &Claim) -> Result<Attempt> {
         self.router.on_server_of(&claim.name, async |server| server.acquire(claim).await).await
+    }
+
+    async fn try_acquire_shared(&self, claim: &Claim) -> Result<Attempt> {
+        self.try_acquire(claim).await
     }
 
     async fn extend(&self, claim: &Claim) -> Result<Extension> {
@@ -64,8 +99,14 @@ impl Backend for RedisBackend {
     }
 
     async fn inspect(&self, name: &LockName) -> Result<Option<Holder>> {
-        let stored = self.router.on_server_of(name, async |server| server.inspect(name).await).await?;
-        Ok(stored.map(|stored| stored.holder(name.clone())))
+        Ok(self.holders(name).await?.into_iter().next())
+    }
+
+    async fn holders(&self, name: &LockName) -> Result<Vec<Holder>> {
+        match self.router.on_server_of(name, async |server| server.inspect(name).await).await? {
+            Some(stored) => self.holders_of(name, &stored).await,
+            None => Ok(Vec::new()),
+        }
     }
 
     async fn watch(&self, claim: &Claim, what: Watching) {
@@ -82,7 +123,15 @@ impl Backend for RedisBackend {
     }
 
     async fn force_release(&self, name: &LockName, only: Option<FencingToken>) -> Result<Release> {
-        self.router.force_release(name, only.map_or(Grants::Any, Grants::With)).await
+        let release = self.router.force_release(name, only.map_or(Grants::Any, Grants::With)).await?;
+        if release == Release::Released || only.is_none() {
+            return Ok(release);
+        }
+        let is_selected = |holder: &Holder| holder.mode == Mode::Shared && holder.token == only;
+        match self.holders(name).await?.into_iter().find(is_selected) {
+            Some(reader) => self.router.force_release(name, Grants::OfReader(reader.owner.parse()?)).await,
+            None => Ok(Release::NotHeld),
+        }
     }
 
     async fn list(&self, prefix: &str, after: Option<&LockName>) -> Result<Page<Holder>> {
@@ -90,13 +139,24 @@ impl Backend for RedisBackend {
             let message = "listing locks is not supported with proxy=true; list them on each server behind the proxy";
             return Err(Error::new(ErrorKind::Unsupported, message).without_effect());
         }
-        let found = self.router.list(prefix).await?.into_iter();
-        let found = found.filter(|(name, _)| after.is_none_or(|after| name > after));
-        Ok(Page::last(found.map(|(name, stored)| stored.holder(name)).collect()))
+        let mut found = self.router.list(prefix).await?;
+        found.retain(|(name, _)| after.is_none_or(|after| name > after));
+        let mut items = Vec::new();
+        for batch in found.chunks(CONCURRENT_READS) {
+            let holders = try_join_all(batch.iter().map(|(name, stored)| self.holders_of(name, stored))).await?;
+            items.extend(holders.into_iter().filter_map(|holders| holders.into_iter().next()));
+            report_progress();
+        }
+        Ok(Page::last(items))
     }
 
     async fn preflight(&self, ttl: Duration) -> Vec<Finding> {
-        self.router.preflight(ttl, false, async |claim| claim.try_out(self).await).await
+        let mut findings = self.router.preflight(ttl, false, async |claim| claim.try_out(self).await).await;
+        if findings.iter().all(|finding| finding.level != Level::Refused) {
+            report_progress();
+            findings.push(self.check_shared().await);
+        }
+        findings
     }
 
     async fn quick_preflight(&self, ttl: Duration) -> Vec<Finding> {

@@ -54,6 +54,7 @@ mod sentinel_config;
 mod server;
 mod server_run;
 mod settings;
+mod shared;
 mod slot;
 mod stored_grant;
 mod subscriber;

@@ -2,9 +2,7 @@
 use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
-use lock_core::{
-    Attempt, Claim, Contention, ErrorKind, Extension, FencingToken, Grant, LockName, OwnerId, Release, Result,
-};
+use lock_core::{Attempt, Claim, Contention, Extension, FencingToken, Grant, LockName, Mode, OwnerId, Release, Result};
 use redis::Value;
 
 use crate::batch::{Group, Operation};
@@ -14,6 +12,7 @@ use crate::error_response::is_denied_or_missing;
 use crate::queue::{ANY_TICKET, Counts, Position, ticket_of};
 use crate::script::{Script, Word, millis};
 use crate::server::{Server, values};
+use crate::shared::{SHARED, has_intent};
 use crate::stored_grant::StoredGrant;
 
 static ACQUIRE: LazyLock<Script> =
@@ -25,34 +24,57 @@ static RELEASE: LazyLock<Script> =
 /// that.
 const RELEASED_FOR: Duration = Duration::from_secs(15 * 60);
 
+/// The result of one acquire request.
+struct Response {
+    attempt: Attempt,
+    /// Whether the claim's channels were subscribed, so that it could queue.
+    was_subscribed: bool,
+    has_readers: bool,
+}
+
 impl Server {
     pub(crate) async fn acquire(&self, claim: &Claim) -> Result<Attempt> {
         let connection = self.connection().await?;
-        let (attempt, was_subscribed) = self.request_grant(&connection, claim).await?;
-        if matches!(attempt, Attempt::Granted(_)) || was_subscribed || !claim.may_queue || !self.has_queue() {
-            return Ok(attempt);
+        let response = self.request_grant(&connection, claim).await?;
+        if !claim.may_queue || (matches!(response.attempt, Attempt::Granted(_)) && !has_intent(claim)) {
+            return Ok(response.attempt);
         }
         // Boxed to keep the future of an uncontended request small.
-        Box::pin(async {
-            let channels = self.queues.channels(self.keys(), &claim.name);
-            let Some(_subscriptions) = self.queues.subscribe(&connection, &channels).await else { return Ok(attempt) };
-            Ok(self.request_grant(&connection, claim).await?.0)
-        })
-        .await
+        Box::pin(self.update_waiter(&connection, claim, response)).await
     }
 
-    /// Also returns whether the claim's channels were subscribed, so that it could queue.
-    async fn request_grant(&self, shared: &Arc<Connection>, claim: &Claim) -> Result<(Attempt, bool)> {
+    /// Gives a refused claim a queue entry or else an intent, and deletes an intent that it no longer needs.
+    async fn update_waiter(
+        &self,
+        connection: &Arc<Connection>,
+        claim: &Claim,
+        mut response: Response,
+    ) -> Result<Attempt> {
+        if matches!(response.attempt, Attempt::Contended(_)) && !response.was_subscribed && self.has_queue() {
+            let channels = self.queues.channels(self.keys(), &claim.name);
+            if let Some(_subscriptions) = self.queues.subscribe(connection, &channels).await {
+                response = self.request_grant(connection, claim).await?;
+            }
+        }
+        let is_outside = matches!(&response.attempt, Attempt::Contended(contention) if contention.place.is_none());
+        let needs_intent = claim.mode == Mode::Exclusive && response.has_readers && is_outside;
+        if needs_intent || has_intent(claim) {
+            return self.update_intent(connection, claim, response.attempt, needs_intent).await;
+        }
+        Ok(response.attempt)
+    }
+
+    async fn request_grant(&self, shared: &Arc<Connection>, claim: &Claim) -> Result<Response> {
         let connection = shared.for_grants.as_ref().unwrap_or(shared);
         let request = async {
             if let Some(token) = self.send_in_batch(connection, Operation::Acquire, claim).await? {
-                return Ok((Attempt::Granted(Grant::new(FencingToken::new(token)?, claim.ttl)), false));
+                return Ok(Response::granted(FencingToken::new(token)?, claim.ttl));
             }
             let channels = claim.may_queue.then(|| self.queues.channels(self.keys(), &claim.name));
             let received = channels.and_then(|channels| channels.received(shared));
-            Ok((Box::pin(self.acquire_alone(connection, claim, received)).await?, received.is_some()))
+            Box::pin(self.acquire_alone(connection, claim, received)).await
         };
-        confirmed(shared, claim, request, |(attempt, _)| matches!(attempt, Attempt::Granted(_))).await
+        confirmed(shared, claim, request, |response| matches!(response.attempt, Attempt::Granted(_))).await
     }
 
     /// The claim queues only with `received`, the messages on its channels so far.
@@ -61,7 +83,7 @@ impl Server {
         connection: &Arc<Connection>,
         claim: &Claim,
         received: Option<Counts>,
-    ) -> Result<Attempt> {
+    ) -> Result<Response> {
         let (name, keys) = (&claim.name, self.keys());
         let previous = Position::of(claim);
         let above = claim.above.map_or(0, FencingToken::as_u64).max(previous.map_or(0, |position| position.above));
@@ -74,17 +96,20 @@ impl Server {
             &keys.queue(name),
         ];
         let args: [Word<'_>; 6] = [&claim.owner, &millis(claim.ttl), &above, &claim.about, &ticket_of(claim), client];
-        let response = self.run_with_queue(connection, &ACQUIRE, [&keys, &keys[..3]], &args, patience(claim.ttl));
-        let response = Vec::from_iter(values(response.await?)?);
+        let response = match claim.mode {
+            Mode::Shared => Box::pin(self.request_shared(connection, claim, &args)).await,
+            _ => self.run_with_queue(connection, &ACQUIRE, [&keys, &keys[..3]], &args, patience(claim.ttl)).await,
+        };
+        let response = Vec::from_iter(values(response?)?);
         let [value, Value::Int(left), queued @ ..] = &response[..] else { return Err(unexpected(&response)) };
         let mut contention = Contention::new();
         contention.retry_after = u64::try_from(*left).ok().map(Duration::from_millis);
-        // Without a value, the lock is reserved for another waiter.
+        // Without a value, the lock is reserved for another waiter, or for a writer with an intent.
         if let Value::BulkString(value) = value {
             let stored = StoredGrant::new(&value[..], contention.retry_after);
             contention.token = stored.token();
             if let Some((token, left)) = contention.token.zip(stored.left).filter(|_| stored.belongs_to(claim.owner)) {
-                return Ok(Attempt::Granted(Grant::new(token, left)));
+                return Ok(Response::granted(token, left));
             }
         }
         let above = above.max(contention.token.map_or(0, FencingToken::as_u64));
@@ -107,13 +132,17 @@ impl Server {
             _ => None,
         };
         contention.place = position.map(Into::into);
-        Ok(Attempt::Contended(contention))
+        let has_readers = matches!(value, Value::BulkString(value) if value == SHARED);
+        Ok(Response { attempt: Attempt::Contended(contention), was_subscribed: received.is_some(), has_readers })
     }
 
     pub(crate) async fn extend(&self, claim: &Claim) -> Result<Extension> {
         let shared = self.connection().await?;
         let connection = shared.for_grants.as_ref().unwrap_or(&shared);
         let request = async {
+            if claim.mode == Mode::Shared {
+                return Box::pin(self.extend_reader(connection, claim)).await;
+            }
             if let Some(left) = self.send_in_batch(connection, Operation::Extend, claim).await? {
                 return Ok(Some(Duration::from_millis(left)));
             }
@@ -137,47 +166,37 @@ impl Server {
         let (name, keys) = (&claim.name, self.keys());
         // A delayed first request may have created a second entry.
         let ticket: Word<'_> = if claim.unsure { &ANY_TICKET } else { &ticket_of(claim) };
+        if claim.mode == Mode::Shared {
+            return released(Box::pin(self.release_reader(connection, claim, [ticket, &millis(RELEASED_FOR)])).await?);
+        }
         let all: [Word<'_>; 4] =
             [&keys.lock(name), &keys.turn(name), &keys.queue(name), &keys.released(name, claim.owner)];
         let keys: [&[Word<'_>]; 2] = if claim.unsure { [&all, &[all[0], all[3]]] } else { [&all[..3], &all[..1]] };
         let args: [Word<'_>; 4] = [&Grants::Of(claim.owner), &millis(RELEASED_FOR), &claim.owner, ticket];
-        released(self.run_with_queue(connection, &RELEASE, keys, &args, patience(claim.ttl)).await?)
+        let release = released(self.run_with_queue(connection, &RELEASE, keys, &args, patience(claim.ttl)).await?)?;
+        if has_intent(claim) || (claim.unsure && claim.may_queue) {
+            Box::pin(self.delete_intent(connection, claim)).await?;
+        }
+        Ok(release)
     }
 
     /// Ends the current grant if it is one of `grants`, and calls the next waiter.
     pub(crate) async fn end_grant(&self, name: &LockName, grants: Grants) -> Result<Release> {
+        if let Grants::OfReader(owner) = grants {
+            return released(self.end_reader(name, owner, true).await?);
+        }
         let keys: [Word<'_>; 3] = [&self.keys().lock(name), &self.keys().turn(name), &self.keys().queue(name)];
         let args: [Word<'_>; 4] = [&grants, &0, &"", &""];
         let connection = self.connection().await?;
         released(self.run_with_queue(&connection, &RELEASE, [&keys, &keys[..1]], &args, PATIENCE).await?)
     }
 
-    /// Like [`end_grant`](Self::end_grant), but uses only the lock's key, which works while its slot migrates.
+    /// Like [`end_grant`](Self::end_grant), but uses only the keys of the grant, which works while its slot migrates.
     pub(crate) async fn delete_grant(&self, name: &LockName, grants: Grants) -> Result<Release> {
-        released(self.run(&RELEASE, &[&self.keys().lock(name)], &[&grants], PATIENCE).await?)
-    }
-
-    pub(crate) fn has_queue(&self) -> bool {
-        !self.config().is_proxied && !self.queues.are_suspended()
-    }
-
-    /// Runs `script` with the first list of keys, or with the second, which omits the queue's, if those are denied.
-    async fn run_with_queue(
-        &self,
-        connection: &Arc<Connection>,
-        script: &Script,
-        [with_queue, without]: [&[Word<'_>]; 2],
-        args: &[Word<'_>],
-        patience: Duration,
-    ) -> Result<Value> {
-        let has_queue = self.has_queue();
-        match connection.run(script, if has_queue { with_queue } else { without }, args, patience).await {
-            Err(error) if has_queue && error.kind() == ErrorKind::Denied => {
-                // Boxed to keep the future of every other request small.
-                Box::pin(connection.run(script, without, args, patience)).await.inspect(|_| self.queues.suspend())
-            }
-            result => result,
+        if let Grants::OfReader(owner) = grants {
+            return released(self.end_reader(name, owner, false).await?);
         }
+        released(self.run(&RELEASE, &[&self.keys().lock(name)], &[&grants], PATIENCE).await?)
     }
 
     /// Returns the batch's result for `claim`, or `None` if it has to be sent alone.
@@ -187,7 +206,8 @@ impl Server {
         operation: Operation,
         claim: &Claim,
     ) -> Result<Option<u64>> {
-        let is_plain = operation == Operation::Extend || (!claim.unsure && claim.place.is_none());
+        let is_plain = claim.mode == Mode::Exclusive
+            && (operation == Operation::Extend || (!claim.unsure && claim.place.is_none()));
         // A proxy sends a script to the server of its first key.
         let Some(slot) = self.keys().shared_slot(&claim.name).filter(|_| is_plain && !self.config().is_proxied) else {
             return Ok(None);
@@ -197,19 +217,32 @@ impl Server {
     }
 }
 
+impl Response {
+    fn granted(token: FencingToken, ttl: Duration) -> Self {
+        Self { attempt: Attempt::Granted(Grant::new(token, ttl)), was_subscribed: false, has_readers: false }
+    }
+}
+
 /// The grants that a release may end. It is displayed as a Lua pattern for the lock's value.
 #[derive(Clone, Copy)]
 pub(crate) enum Grants {
     Any,
     Of(OwnerId),
+    OfReader(OwnerId),
     With(FencingToken),
+}
+
+impl Grants {
+    pub(crate) fn of(claim: &Claim) -> Self {
+        if claim.mode == Mode::Shared { Self::OfReader(claim.owner) } else { Self::Of(claim.owner) }
+    }
 }
 
 impl std::fmt::Display for Grants {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self {
             Self::Any => Ok(()),
-            Self::Of(owner) => write!(f, "^{owner} "),
+            Self::Of(owner) | Self::OfReader(owner) => write!(f, "^{owner} "),
             Self::With(token) => write!(f, "^{} {token} ", "%x".repeat(32)),
         }
     }

@@ -7,6 +7,8 @@
 -- when the turn has ended. In case both are unresponsive, an alarm on the channel `queue_key` makes all waiters check a
 -- little later. Further calls postpone the alarm, and the second waiter's check cancels it.
 --
+-- A reader needs no turn unless a writer is ahead of it. The first reader of a free lock calls the other such readers.
+--
 -- queue_key: a sorted set of "<owner> <mode> <expiry> <client>", scored by the waiter's ticket, its arrival time in us
 -- turn_key: "<owner> <end of its turn> <time of the alarm's last message, or 0>", with the waiter that was called last.
 --     It exists as long as there are waiters. Times are in ms.
@@ -37,6 +39,10 @@ local function open_queue(turn_key, queue_key, turn)
 
     local function is_unexpired(entry)
         return tonumber(entry:match('^%S+ %S+ (%d+)')) > now
+    end
+
+    local function is_writer(entry)
+        return entry:match('^%S+ (%S+)') ~= 'shared' and is_unexpired(entry)
     end
 
     -- Returns whether the waiter's client is still subscribed.
@@ -82,11 +88,11 @@ local function open_queue(turn_key, queue_key, turn)
     end
 
     -- Creates or renews an entry, and returns its ticket. A waiter that was removed returns to its position.
-    local function enqueue(owner, ticket, ttl, client)
+    local function enqueue(owner, ticket, ttl, client, mode)
         remove(owner, ticket)
         ticket = tonumber(ticket) and ticket or string.format('%.0f', time[1] * 1000000 + time[2])
         local expiry = now + math.min(ttl, LIFETIME)
-        redis.call('ZADD', queue_key, ticket, string.format('%s exclusive %.0f %s', owner, expiry, client))
+        redis.call('ZADD', queue_key, ticket, string.format('%s %s %.0f %s', owner, mode, expiry, client))
         redis.call('PEXPIRE', queue_key, LIFETIME)
         return ticket
     end
@@ -103,6 +109,16 @@ local function open_queue(turn_key, queue_key, turn)
             set_alarm()
         end
         return called
+    end
+
+    -- Calls the readers that have no writer ahead of them.
+    local function call_readers()
+        for _, entry in ipairs(redis.call('ZRANGE', queue_key, 0, -1)) do
+            if is_writer(entry) then
+                return
+            end
+            notify(entry, '')
+        end
     end
 
     -- After a missed turn, all waiters have to enqueue again. So unresponsive ones cost one turn in total.
@@ -125,10 +141,10 @@ local function open_queue(turn_key, queue_key, turn)
     -- Handles an acquire request. `client` is '' if the claim may not queue. Returns its ticket or 0. Unless it
     -- may acquire the lock, also returns the ms until it should check the reservation or -1, and 0 or 1 for whether it
     -- should watch the lock's channel, and whether the alarm is set. A claim that `stays` keeps its entry and its turn.
-    function queue.request(held, owner, ticket, ttl, client, stays)
+    function queue.request(held, owner, ticket, ttl, client, stays, mode)
         local first = waiter_at(0)
         if client ~= '' and (held or stays or (first and first ~= owner)) then
-            ticket = enqueue(owner, ticket, ttl, client)
+            ticket = enqueue(owner, ticket, ttl, client, mode or 'exclusive')
             first = waiter_at(0)
         end
         if not held and first and first ~= owner then
@@ -163,6 +179,36 @@ local function open_queue(turn_key, queue_key, turn)
         return tonumber(ticket) or 0, checks and turn_end - now or -1, listens and 1 or 0, math.min(alarm, 1)
     end
 
+    -- A claim without a ticket is behind all waiters.
+    function queue.has_writer_ahead(owner, ticket)
+        for _, entry in ipairs(redis.call('ZRANGEBYSCORE', queue_key, '-inf', tonumber(ticket) and ticket or '+inf')) do
+            if owner_of(entry) == owner or is_writer(entry) then
+                return owner_of(entry) ~= owner
+            end
+        end
+        return false
+    end
+
+    -- Like queue.request, for a reader. `can_join` says whether the lock is free or shared.
+    function queue.request_shared(held, can_join, owner, ticket, ttl, client)
+        if can_join and not queue.has_writer_ahead(owner, ticket) then
+            remove(owner, ticket)
+            if not held then
+                called, turn_end = owner, now + TURN
+            end
+            save(waiter_at(0))
+        else
+            local new_ticket, check_after, listens, has_alarm =
+                queue.request(held, owner, ticket, ttl, client, false, 'shared')
+            if check_after then
+                return new_ticket, check_after, listens, has_alarm
+            end
+        end
+        if not held then
+            call_readers()
+        end
+    end
+
     -- Handles a release: removes the claim's entry, and passes on its turn or its standby.
     function queue.leave(held, owner, ticket)
         local was_in_front = ticket ~= '' and position_of(owner, 2) <= 2
@@ -172,6 +218,9 @@ local function open_queue(turn_key, queue_key, turn)
             first = call_next()
         elseif was_in_front then
             waiter_at(1, '')
+        end
+        if held == 'shared' and ticket ~= '' then
+            call_readers()
         end
         save(first)
     end

@@ -10,10 +10,13 @@ if matches then
     redis.call('DEL', KEYS[1])
     -- For the clients that do not use the queue. The lock is released even without the permission to publish.
     redis.pcall('PUBLISH', KEYS[1], '')
+elseif held == 'shared' and (ARGV[4] or '') ~= '' then
+    -- The writer's entry may have blocked readers that are not in the queue.
+    redis.pcall('PUBLISH', KEYS[1], '')
 end
 if #KEYS > 2 and turn then
     pcall(function()
-        open_queue(KEYS[2], KEYS[3], turn).leave(held and not matches, ARGV[3], ARGV[4])
+        open_queue(KEYS[2], KEYS[3], turn).leave(not matches and held, ARGV[3], ARGV[4])
     end)
 end
 if #KEYS % 2 == 0 then

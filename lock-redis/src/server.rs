@@ -88,6 +88,29 @@ impl Server {
         self.connection().await?.run(script, keys, args, patience).await
     }
 
+    pub(crate) fn has_queue(&self) -> bool {
+        !self.config().is_proxied && !self.queues.are_suspended()
+    }
+
+    /// Runs `script` with the first list of keys, or with the second, which omits the queue's, if those are denied.
+    pub(crate) async fn run_with_queue(
+        &self,
+        connection: &Arc<Connection>,
+        script: &Script,
+        [with_queue, without]: [&[Word<'_>]; 2],
+        args: &[Word<'_>],
+        patience: Duration,
+    ) -> Result<Value> {
+        let has_queue = self.has_queue();
+        match connection.run(script, if has_queue { with_queue } else { without }, args, patience).await {
+            Err(error) if has_queue && error.kind() == ErrorKind::Denied => {
+                // Boxed to keep the future of every other request small.
+                Box::pin(connection.run(script, without, args, patience)).await.inspect(|_| self.queues.suspend())
+            }
+            result => result,
+        }
+    }
+
     /// Returns the current connection, connecting first if necessary.
     ///
     /// # Errors

@@ -1,12 +1,13 @@
+use std::error::Error as _;
 use std::future::pending;
+use std::sync::Arc;
 use std::time::Duration;
 
-use lock_core::{Claim, Holder, LockName, Result, Watching};
-use redis::Value;
+use lock_core::{Claim, Error, Holder, LockName, Mode, Result, Watching};
+use redis::{RedisError, Value};
 use tokio::time::timeout;
 
-use crate::connection::PATIENCE;
-use crate::error::{Unanswered, classify};
+use crate::connection::{Connection, PATIENCE};
 use crate::queue::{ALARM, Position, TURN};
 use crate::server::Server;
 use crate::stored_grant::is_of;
@@ -64,21 +65,12 @@ impl Server {
             Err(_) if connection.has_ended() => return Ok(()),
             Err(error) => return Err(error),
         };
-        let mut look = redis::cmd("GET");
-        look.arg(&key);
         loop {
             // Messages from before the subscription are lost, but their effect shows.
-            let has_come = match connection.send(&look, PATIENCE).await {
-                Ok(Value::Nil) => true,
-                // A holder checks whether its grant is gone, and a waiter whether it has missed a grant.
-                Ok(Value::BulkString(value)) => is_of(&value, claim.owner) == (what == Watching::Turn),
-                Err(Unanswered::Error(error))
-                    if error.redirect_node().is_some() && self.config().role().is_in_cluster() =>
-                {
-                    return Err(classify(error));
-                }
-                // The key can't be read, but a message may still come.
-                _ => false,
+            let has_come = match self.has_occurred(&connection, claim, what).await {
+                Err(error) if is_redirect(&error) && self.config().role().is_in_cluster() => return Err(error),
+                // If the key can't be read, a message may still come.
+                result => result.unwrap_or(false),
             };
             // Without the connection no message would come.
             if has_come || !subscription.message().await || what == Watching::Turn {
@@ -86,6 +78,22 @@ impl Server {
             }
         }
     }
+
+    async fn has_occurred(&self, connection: &Arc<Connection>, claim: &Claim, what: Watching) -> Result<bool> {
+        if claim.mode == Mode::Shared {
+            return self.check_reader(connection, claim, what).await;
+        }
+        let key = self.keys().lock(&claim.name).to_string();
+        Ok(match connection.send(redis::cmd("GET").arg(key), PATIENCE).await? {
+            // A holder checks whether its grant is gone, and a waiter whether it has missed a grant.
+            Value::BulkString(value) => is_of(&value, claim.owner) == (what == Watching::Turn),
+            value => value == Value::Nil,
+        })
+    }
+}
+
+fn is_redirect(error: &Error) -> bool {
+    error.source().and_then(|source| source.downcast_ref::<RedisError>()?.redirect_node()).is_some()
 }
 
 /// Returns the arguments of a watch that returns when `holder` releases the lock `name`.
@@ -96,6 +104,7 @@ pub fn watch_for_release(name: &LockName, holder: &Holder) -> (Claim, Watching) 
     match holder.owner.parse() {
         Ok(owner) if holder.token.is_some() => {
             claim.owner = owner;
+            claim.mode = holder.mode;
             (claim, Watching::Grant)
         }
         // Another library holds the lock.

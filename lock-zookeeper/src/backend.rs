@@ -63,10 +63,15 @@ impl Backend for ZooKeeperBackend {
         capabilities.restart = Restart::Everything;
         capabilities.can_list = true;
         capabilities.can_force_release = true;
+        capabilities.can_share = true;
         capabilities
     }
 
     async fn try_acquire(&self, claim: &Claim) -> Result<Attempt> {
+        protocol::acquire(self, claim).await
+    }
+
+    async fn try_acquire_shared(&self, claim: &Claim) -> Result<Attempt> {
         protocol::acquire(self, claim).await
     }
 
@@ -82,6 +87,10 @@ impl Backend for ZooKeeperBackend {
         inspect::inspect(self, name).await
     }
 
+    async fn holders(&self, name: &LockName) -> Result<Vec<Holder>> {
+        inspect::holders(self, name).await
+    }
+
     async fn watch(&self, claim: &Claim, what: Watching) {
         watch::watch(self, claim, what).await;
     }
@@ -93,7 +102,7 @@ impl Backend for ZooKeeperBackend {
     }
 
     async fn force_release(&self, name: &LockName, only: Option<FencingToken>) -> Result<Release> {
-        protocol::force_release(self, name, only).await
+        inspect::force_release(self, name, only).await
     }
 
     async fn list(&self, prefix: &str, after: Option<&LockName>) -> Result<Page<Holder>> {

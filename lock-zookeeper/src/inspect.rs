@@ -1,14 +1,16 @@
+//! Inspects, lists and force-releases the locks of other clients.
 use std::time::Duration;
 
 use futures_util::future::try_join_all;
-use lock_core::{Holder, LockName, Page, Result};
+use lock_core::internal::report_progress;
+use lock_core::{FencingToken, Holder, LockName, Mode, Page, Release, Result};
 use tokio::time::Instant;
 
 use crate::ZooKeeperBackend;
-use crate::nodes::{Standing, lock_name, owner};
+use crate::nodes::{Standing, lock_name, mode, owner};
 use crate::session::Session;
 
-/// How many locks are looked at together.
+/// How many requests are sent together.
 const AT_ONCE: usize = 128;
 
 /// How many names a page covers. Since each page lists the root again, a page of a large root covers an eighth of it.
@@ -18,13 +20,50 @@ const PAGE_NAMES: usize = 1000;
 const PAGE_TIME: Duration = Duration::from_millis(500);
 
 pub(crate) async fn inspect(zookeeper: &ZooKeeperBackend, name: &LockName) -> Result<Option<Holder>> {
+    Ok(first_holders(zookeeper, name, 1).await?.pop())
+}
+
+pub(crate) async fn holders(zookeeper: &ZooKeeperBackend, name: &LockName) -> Result<Vec<Holder>> {
+    first_holders(zookeeper, name, usize::MAX).await
+}
+
+async fn first_holders(zookeeper: &ZooKeeperBackend, name: &LockName, limit: usize) -> Result<Vec<Holder>> {
     let session = &*zookeeper.sessions.any().await?;
-    session
-        .retry_until_ended(|| async move {
-            let children = session.list_now(&zookeeper.directory(name)).await?;
-            zookeeper.holder(session, name, children).await
-        })
-        .await
+    let nodes = session.retry_until_ended(|| async move {
+        let children = session.list_now(&zookeeper.directory(name)).await?;
+        zookeeper.holding_nodes(session, name, children, limit).await
+    });
+    nodes.await?.iter().map(|node| holder(name, node)).collect()
+}
+
+fn holder(name: &LockName, (standing, data): &(Standing, Vec<u8>)) -> Result<Holder> {
+    let node = &standing.node;
+    let holder = Holder::new(name.clone(), owner(node)).with_token(standing.token()?).with_mode(mode(node));
+    Ok(match String::from_utf8_lossy(data).parse() {
+        Ok(about) => holder.with_about(&about),
+        Err(_) => holder,
+    })
+}
+
+/// Ends the current grants, or only the one with this token.
+pub(crate) async fn force_release(
+    zookeeper: &ZooKeeperBackend,
+    name: &LockName,
+    only: Option<FencingToken>,
+) -> Result<Release> {
+    let session = zookeeper.sessions.any().await?;
+    let children = session.list_now(&zookeeper.directory(name)).await?;
+    let mut holders = zookeeper.holding_nodes(&session, name, children, usize::MAX).await?;
+    holders.retain(|(holder, _)| only.is_none_or(|only| holder.token().ok() == Some(only)));
+    let mut release = Release::NotHeld;
+    for batch in holders.chunks(AT_ONCE) {
+        let paths = Vec::from_iter(batch.iter().map(|(holder, _)| zookeeper.node(name, &holder.node)));
+        if try_join_all(paths.iter().map(|path| session.delete(path))).await?.contains(&true) {
+            release = Release::Released;
+        }
+        report_progress();
+    }
+    Ok(release)
 }
 
 /// Returns a page of the locks whose names begin with `prefix`, in the order of their names.
@@ -43,7 +82,10 @@ impl ZooKeeperBackend {
         let mut names = Vec::from_iter(nodes.iter().filter_map(|node| lock_name(node)).filter(is_requested));
         names.sort_unstable();
 
-        let read = |name| async move { self.holder(session, name, session.list(&self.directory(name)).await?).await };
+        let read = |name| async move {
+            let children = session.list(&self.directory(name)).await?;
+            self.holding_nodes(session, name, children, 1).await?.first().map(|node| holder(name, node)).transpose()
+        };
         let deadline = Instant::now() + PAGE_TIME;
         let size = PAGE_NAMES.max(nodes.len() / 8).min(names.len());
         let mut page = Page::last(Vec::new());
@@ -57,28 +99,30 @@ impl ZooKeeperBackend {
         Ok(page)
     }
 
-    async fn holder(&self, session: &Session, name: &LockName, children: Vec<String>) -> Result<Option<Holder>> {
-        let Some((first, data)) = self.first(session, name, children).await? else { return Ok(None) };
-        let holder = Holder::new(name.clone(), owner(&first.node)).with_token(first.token()?);
-        Ok(Some(match String::from_utf8_lossy(&data).parse() {
-            Ok(about) => holder.with_about(&about),
-            Err(_) => holder,
-        }))
-    }
-
-    /// Returns the first claim in a lock's queue and its data, starting from a listing of the lock's znode.
-    pub(crate) async fn first(
+    /// Returns up to `limit` holders and their data, starting from a listing of the lock's znode. The holders are the
+    /// first claim in the queue, and if that is a reader, the readers that follow it.
+    async fn holding_nodes(
         &self,
         session: &Session,
         name: &LockName,
         mut children: Vec<String>,
-    ) -> Result<Option<(Standing, Vec<u8>)>> {
+        limit: usize,
+    ) -> Result<Vec<(Standing, Vec<u8>)>> {
         let directory = self.directory(name);
         loop {
-            let Some(first) = session.queue(&directory, children).await?.into_iter().next() else { return Ok(None) };
-            // Otherwise it has left the queue meanwhile.
-            if let Some(found) = session.look(&directory, first).await? {
-                return Ok(Some(found));
+            let mut queue = session.queue(&directory, children).await?;
+            queue.truncate(queue.iter().take_while(|node| mode(node) == Mode::Shared).count().clamp(1, limit));
+            let mut found = Vec::new();
+            for (index, batch) in queue.chunks(AT_ONCE).enumerate() {
+                if index > 0 {
+                    report_progress();
+                }
+                let reads = batch.iter().map(|node| session.look(&directory, node.clone()));
+                found.extend(try_join_all(reads).await?.into_iter().flatten());
+            }
+            // Otherwise they have left the queue meanwhile.
+            if queue.is_empty() || !found.is_empty() {
+                return Ok(found);
             }
             children = session.list(&directory).await?;
         }

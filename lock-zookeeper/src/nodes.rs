@@ -1,6 +1,6 @@
 use std::fmt;
 
-use lock_core::{FencingToken, LockName, OwnerId, Place, Result};
+use lock_core::{FencingToken, LockName, Mode, OwnerId, Place, Result};
 use percent_encoding::{AsciiSet, CONTROLS, percent_decode_str, utf8_percent_encode};
 
 /// The characters that are not allowed in the name of a node, or mean something else there. Everything beyond ASCII is
@@ -9,6 +9,9 @@ const ESCAPED: &AsciiSet = &CONTROLS.add(b'%').add(b'/');
 
 /// What comes before the number in the names of nodes that exclude each other: in Curator's and ours, and in kazoo's.
 const MARKS: [&str; 2] = ["-lock-", "__lock__"];
+
+/// What comes between a reader's owner and its mark. Clients that do not know it treat the reader as a writer.
+const READ: &str = "-read";
 
 /// The node of a lock. Whoever wants the lock makes one below it.
 pub(crate) fn directory(root: &str, name: &LockName) -> String {
@@ -26,26 +29,40 @@ pub(crate) fn lock_name(node: &str) -> Option<LockName> {
 }
 
 /// The beginning of the names of an owner's nodes. The server adds the number.
-pub(crate) fn beginning(owner: OwnerId) -> String {
+pub(crate) fn beginning(owner: OwnerId, mode: Mode) -> String {
     let id = owner.to_string();
-    format!("_c_{}-{}-{}-{}-{}-lock-", &id[..8], &id[8..12], &id[12..16], &id[16..20], &id[20..])
+    let read = if mode == Mode::Shared { READ } else { "" };
+    format!("_c_{}-{}-{}-{}-{}{read}-lock-", &id[..8], &id[8..12], &id[12..16], &id[16..20], &id[20..])
 }
 
 /// The owner's id, as in our nodes and Curator's, or else whatever comes before the number.
 pub(crate) fn owner(node: &str) -> String {
+    if let Some(reader) = reader(node) {
+        return reader.to_string();
+    }
     let owner = MARKS.iter().find_map(|mark| Some(node.rsplit_once(mark)?.0)).unwrap_or(node);
     let plain = owner.strip_prefix("_c_").unwrap_or(owner).replace('-', "");
     if plain.parse::<OwnerId>().is_ok() { plain } else { owner.to_owned() }
+}
+
+/// Returns the owner of a reader's znode, or `None` for any other.
+fn reader(node: &str) -> Option<OwnerId> {
+    node.strip_prefix("_c_")?.rsplit_once(MARKS[0])?.0.strip_suffix(READ)?.replace('-', "").parse().ok()
+}
+
+pub(crate) fn mode(node: &str) -> Mode {
+    if reader(node).is_some() { Mode::Shared } else { Mode::Exclusive }
+}
+
+/// Returns those of `nodes` that are claims and conflict with a claim in `own` mode.
+pub(crate) fn conflicting(nodes: &[String], own: Mode) -> impl DoubleEndedIterator<Item = &String> {
+    nodes.iter().filter(move |node| sequence(node).is_some() && own.conflicts_with(mode(node)))
 }
 
 /// Returns the sequence number of a claim's znode, or `None` for other data.
 fn sequence(node: &str) -> Option<i32> {
     let (_, number) = MARKS.iter().find_map(|mark| node.rsplit_once(mark))?;
     number.parse().ok().filter(|_| number.len() >= 10)
-}
-
-pub(crate) fn has_claims(children: &[String]) -> bool {
-    children.iter().any(|node| sequence(node).is_some())
 }
 
 /// Returns the claims that their sequence numbers put in order, and the later ones, whose numbers have overflowed.
@@ -126,13 +143,24 @@ mod tests {
     #[test]
     fn curators_nodes_and_kazoos_stand_in_the_queue_and_nothing_else_does() {
         let own = OwnerId::random();
-        let (ours, id) = (beginning(own) + "0000000002", own.to_string());
+        let (ours, id) = (beginning(own, Mode::Exclusive) + "0000000002", own.to_string());
         assert_eq!(ours.len(), "_c_b9bdd4a9-1cd3-4f2a-a52f-5b0ac0ea7a8b-lock-0000000002".len());
         let kazoos = format!("{id}__lock__0000000001");
         let children = [&ours, "config", "_c_x-lock-", "_c_x-lock-7", &kazoos, "x-lock-000000000x"].map(str::to_owned);
         assert_eq!(by_sequence(children.into()).0, [&*kazoos, &ours]);
         assert_eq!([&kazoos, &ours].map(|node| owner(node)), [&*id, &id]);
         assert_eq!(owner("me-lock-0000000001"), "me");
+    }
+
+    #[test]
+    fn only_our_own_layout_is_a_reader() {
+        let own = OwnerId::random();
+        for number in ["0000000007", "-2147483648"] {
+            let node = beginning(own, Mode::Shared) + number;
+            assert_eq!((mode(&node), owner(&node)), (Mode::Shared, own.to_string()));
+        }
+        let writers = [beginning(own, Mode::Exclusive), "cache-read-lock-".into(), "_c_cache-read-lock-".into()];
+        assert_eq!(conflicting(&writers.map(|node| node + "0000000007"), Mode::Shared).count(), 3);
     }
 
     #[test]

@@ -1,12 +1,10 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use lock_core::{
-    Attempt, Claim, Contention, Error, ErrorKind, Extension, FencingToken, Grant, LockName, Release, Result,
-};
+use lock_core::{Attempt, Claim, Contention, Error, ErrorKind, Extension, Grant, LockName, Release, Result};
 
 use crate::ZooKeeperBackend;
-use crate::nodes::{Standing, beginning, directory, has_claims};
+use crate::nodes::{Standing, beginning, conflicting, directory};
 use crate::requests::Written;
 use crate::session::Session;
 use crate::sessions::Reservation;
@@ -62,22 +60,6 @@ pub(crate) async fn release(zookeeper: &ZooKeeperBackend, claim: &Claim) -> Resu
     Ok(if was_there && claim.token.is_some() { Release::Released } else { Release::NotHeld })
 }
 
-/// Ends the present grant, or only the one with this token.
-pub(crate) async fn force_release(
-    zookeeper: &ZooKeeperBackend,
-    name: &LockName,
-    only: Option<FencingToken>,
-) -> Result<Release> {
-    let session = zookeeper.sessions.any().await?;
-    let children = session.list_now(&zookeeper.directory(name)).await?;
-    let Some((first, _)) = zookeeper.first(&session, name, children).await? else { return Ok(Release::NotHeld) };
-    if only.is_some_and(|only| first.token().ok() != Some(only)) {
-        return Ok(Release::NotHeld);
-    }
-    let was_there = session.delete(&zookeeper.node(name, &first.node)).await?;
-    Ok(if was_there { Release::Released } else { Release::NotHeld })
-}
-
 impl ZooKeeperBackend {
     pub(crate) fn directory(&self, name: &LockName) -> String {
         directory(&self.root, name)
@@ -96,12 +78,12 @@ impl ZooKeeperBackend {
 
     /// Returns the path of the claim's znode, without the sequence number.
     fn claim_path(&self, claim: &Claim) -> String {
-        self.node(&claim.name, &beginning(claim.owner))
+        self.node(&claim.name, &beginning(claim.owner, claim.mode))
     }
 
     /// All nodes of the claim, whatever requests have made them, with their sessions.
     pub(crate) async fn find(&self, session: &Session, claim: &Claim) -> Result<Vec<Standing>> {
-        let (directory, beginning) = (self.directory(&claim.name), beginning(claim.owner));
+        let (directory, beginning) = (self.directory(&claim.name), beginning(claim.owner, claim.mode));
         let mut found = Vec::new();
         for node in session.list_now(&directory).await?.into_iter().filter(|node| node.starts_with(&beginning)) {
             found.extend(session.look(&directory, node).await?.map(|(standing, _)| standing));
@@ -163,17 +145,19 @@ impl ZooKeeperBackend {
     }
 
     /// Puts the claim's node into the queue; `None` if that was deleted meanwhile. The node of a claim that is not allowed to queue gets
-    /// there only if nobody else's is.
+    /// there only if no conflicting one was seen.
     async fn ask_first(&self, session: &Session, claim: &Claim) -> Result<Option<Attempt>> {
         let directory = self.directory(&claim.name);
         // This server may be behind. It is brought up to date only if that matters.
+        let has_conflict = |children: Vec<String>| conflicting(&children, claim.mode).next().is_some();
         if !claim.may_queue
-            && has_claims(&session.list(&directory).await?)
-            && has_claims(&session.list_now(&directory).await?)
+            && has_conflict(session.list(&directory).await?)
+            && has_conflict(session.list_now(&directory).await?)
         {
             return Ok(Some(Attempt::Contended(Contention::new())));
         }
-        let Some(written) = session.enqueue(&directory, &beginning(claim.owner), &claim.about).await? else {
+        let Some(written) = session.enqueue(&directory, &beginning(claim.owner, claim.mode), &claim.about).await?
+        else {
             self.containers.create(session, &directory).await?;
             return Ok(None);
         };
@@ -188,7 +172,7 @@ impl ZooKeeperBackend {
         }
     }
 
-    /// The first in the queue has the lock. `None` if the claim is not in it any more.
+    /// A claim has the lock if no conflicting one is ahead of it. `None` if it is no longer in the queue.
     async fn judge(&self, session: &Session, claim: &Claim, written: Written) -> Result<Option<Attempt>> {
         let Written { standing, sent, children } = written;
         let directory = self.directory(&claim.name);
@@ -198,7 +182,7 @@ impl ZooKeeperBackend {
         };
         let queue = session.queue(&directory, children).await?;
         let Some(ahead) = queue.iter().position(|node| *node == standing.node) else { return Ok(None) };
-        if ahead > 0 {
+        if conflicting(&queue[..ahead], claim.mode).next().is_some() {
             if claim.may_queue {
                 return Ok(Some(Attempt::Contended(Contention::new().with_place(standing.place()))));
             }

@@ -3,7 +3,7 @@ use std::future::pending;
 use lock_core::{Claim, Holder, LockName, Result, Watching};
 
 use crate::ZooKeeperBackend;
-use crate::nodes::{Standing, owner};
+use crate::nodes::{Standing, conflicting, owner};
 use crate::session::Session;
 
 /// Returns when the event has come, and never if it can't be watched.
@@ -50,7 +50,8 @@ pub(crate) async fn watch_holder(zookeeper: &ZooKeeperBackend, name: &LockName, 
 }
 
 impl ZooKeeperBackend {
-    /// Watches the claim's own node and the one before it. A watch on the whole queue would wake every waiter whenever one leaves.
+    /// Watches the claim's own node and the last conflicting one before it. A watch on the whole queue would wake every
+    /// waiter whenever one leaves.
     async fn watch_turn(&self, session: &Session, claim: &Claim, own: Option<&Standing>) -> Result<()> {
         let own_is_gone = async {
             match own {
@@ -63,16 +64,17 @@ impl ZooKeeperBackend {
             loop {
                 let queue = session.queue(&directory, session.list(&directory).await?).await?;
                 let place = queue.iter().position(|node| own.is_some_and(|own| *node == own.node));
-                let ahead = place.unwrap_or(queue.len());
-                let Some(before) = queue[..ahead].last() else { return Ok(()) };
-                let next = own.filter(|_| place == Some(1));
+                let mut ahead = conflicting(&queue[..place.unwrap_or(queue.len())], claim.mode);
+                let Some(before) = ahead.next_back() else { return Ok(()) };
+                let is_only_one = ahead.next().is_none();
+                let next = own.filter(|_| is_only_one && place.is_some());
                 let _young = next.map(|_| session.stay_young());
                 let has_left = session.until_gone(&self.node(&claim.name, before)).await?;
                 if let Some(own) = next.filter(|_| has_left) {
                     session.becomes_first(own);
                 }
                 // If there were others ahead, it may have left the queue before its turn.
-                if ahead == 1 || session.has_ended() {
+                if is_only_one || session.has_ended() {
                     return Ok(());
                 }
             }

@@ -72,12 +72,12 @@ impl Cluster {
         }
     }
 
-    /// Releases a claim. While its slot migrates, only the lock's key can be used. If the claim needs a tombstone or
-    /// has a queue entry, the error then makes the client retry.
+    /// Releases a claim. While its slot migrates, only the grant's keys can be used. If the claim needs a tombstone or
+    /// has a place, the error then makes the client retry.
     pub(crate) async fn release(&self, claim: &Claim) -> Result<Release> {
         match self.on_server_of(&claim.name, async |server| server.release(claim).await).await {
             Err(error) if responses::is_try_again(&error) => {
-                let result = Box::pin(self.delete_grant(&claim.name, Grants::Of(claim.owner))).await;
+                let result = Box::pin(self.delete_grant(&claim.name, Grants::of(claim))).await;
                 if claim.unsure || claim.place.is_some() { Err(error.with_possible_effect()) } else { result }
             }
             result => result,

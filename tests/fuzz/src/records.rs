@@ -41,7 +41,7 @@ pub(crate) fn check_server_record(input: &[u8]) {
     }
     let children: Vec<String> = text.split(' ').map(str::to_owned).collect();
     let (ordered, overflowed) = nodes::by_sequence(children.clone());
-    assert_eq!(nodes::has_claims(&children), ordered.len() + overflowed.len() > 0);
+    assert_eq!(nodes::conflicting(&children, lock_core::Mode::Exclusive).count(), ordered.len() + overflowed.len());
     assert!(ordered.iter().all(|node| nodes::owner(node).len() < node.len()));
 }
 

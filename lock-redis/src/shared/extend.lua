@@ -1,0 +1,5 @@
+-- Extends a reader's grant. Returns it and its remaining time in ms, or nothing if it is gone. Follows readers.lua.
+--
+-- KEYS: the lock, the readers
+-- ARGV: the owner, the TTL in ms
+return open_readers(KEYS[1], KEYS[2], redis.call('MGET', KEYS[1])[1]).extend(ARGV[1], tonumber(ARGV[2])) or {}
