@@ -29,7 +29,7 @@ pub(crate) struct Lockctl {
 
     // Not clap's own, which prints as much as the manual: more than fits on a screen.
     /// Print help
-    #[arg(short, long, global = true, action = ArgAction::HelpShort)]
+    #[arg(short, long, global = true, action = ArgAction::HelpShort, hide_short_help = true)]
     help: Option<bool>,
 }
 
@@ -123,6 +123,9 @@ pub(crate) struct ServiceArgs {
 }
 
 /// Show the holder of a lock
+///
+/// A shared lock has a line for each reader. Its JSON describes the reader with the lowest fencing token, and has all
+/// of them under the key holders.
 #[derive(Args, Debug)]
 pub(crate) struct InspectArgs {
     /// Lock name
@@ -138,12 +141,15 @@ pub(crate) struct InspectArgs {
     /// Keep running, and print a line for each change
     ///
     /// The first line is the current state. An outage is reported as an unknown state, and retried. With --json, each
-    /// line is an object with the keys state (held, free or unknown), holder and error.
+    /// line is an object with the keys state (held, free or unknown), holder and error. Of a shared lock, it
+    /// shows the reader with the lowest fencing token.
     #[arg(short, long)]
     pub(crate) follow: bool,
 }
 
 /// List held locks
+///
+/// The table has a row for each holder. The JSON array has an element for each lock, as `lockctl inspect` prints it.
 #[derive(Args, Debug)]
 pub(crate) struct ListArgs {
     /// List only locks whose names start with this prefix
@@ -162,7 +168,8 @@ pub(crate) struct ListArgs {
 ///
 /// The holder is notified immediately, or at the latest when it next extends its lease. Until then, it may run
 /// concurrently with the next holder. If the holder is `lockctl run`, it kills its command when it is notified. The
-/// exit status is 0 even if the lock was not held.
+/// exit status is 0 even if the lock was not held. A shared lock is released for all its current readers, unless
+/// --if-token selects one.
 #[derive(Args, Debug)]
 pub(crate) struct ReleaseArgs {
     /// Lock name
@@ -375,8 +382,18 @@ mod tests {
             "lockctl run a",
             "lockctl run a -c x true",
             "lockctl run a --also b --permits 2 true",
+            "lockctl run a -s --permits 2 true",
         ] {
             assert!(parse(line).is_err(), "{line}");
+        }
+    }
+
+    #[test]
+    fn the_last_mode_counts() {
+        for (options, is_shared) in [("-s", true), ("-xs", true), ("-ss", true), ("--shared -x", false), ("-se", false)]
+        {
+            let Task::Run(run) = parse(&format!("lockctl run {options} a true")).unwrap().task else { panic!() };
+            assert_eq!(run.shared, is_shared, "{options}");
         }
     }
 

@@ -4,12 +4,20 @@ use std::time::Duration;
 
 use humantime::format_duration;
 use lock_core::internal::{printable, truncate};
-use lock_core::{Clock, Holder};
+use lock_core::{Clock, Holder, Mode};
 use serde_json::{Value, json};
 
 /// A holder as JSON, with the names of its fields. What the service can't tell is null.
 pub(crate) fn to_json(holder: &Holder) -> Value {
     json!(holder)
+}
+
+/// Returns a lock as JSON: the fields of its first holder and all of them as `holders`, or null if it has none.
+pub(crate) fn lock_to_json(holders: &[Holder]) -> Value {
+    let Some(first) = holders.first() else { return Value::Null };
+    let mut lock = to_json(first);
+    lock["holders"] = json!(holders);
+    lock
 }
 
 /// Who it is and for how long: `pid 15037 on app-3 ("reindex orders") for 2m13s`.
@@ -20,6 +28,9 @@ pub(crate) fn describe(holder: &Holder) -> String {
     words.extend(holder.label.as_deref().map(|label| format!("(\"{}\")", field(label))));
     if words.is_empty() {
         words.push(format!("owner {}", field(&holder.owner)));
+    }
+    if holder.mode == Mode::Shared {
+        words.push("in shared mode".to_owned());
     }
     // By two different clocks, of which one may be ahead.
     let held_for = holder.since.map(|since| Clock::wall().duration_since(since).unwrap_or_default());

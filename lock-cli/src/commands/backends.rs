@@ -62,6 +62,7 @@ fn to_text(promises: &[(&Scheme, Result<Capabilities>)]) -> String {
         row("restart", &|promise| promise.restart.to_string()),
         row("list", &|promise| yes(promise.can_list)),
         row("force-release", &|promise| yes(promise.can_force_release)),
+        row("shared locks", &|promise| yes(promise.can_share)),
     ];
     let mut text = table(&rows);
     for (scheme, promise) in promises {

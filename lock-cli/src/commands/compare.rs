@@ -38,6 +38,7 @@ const ASPECTS: &[Aspect] = &[
     ("The ttl of a held lock", "Changing the TTL of a held lock", |promised| promised.ttl_change.meaning().to_owned()),
     ("Locks can be listed", "Supports listing locks", |promised| yes(promised.can_list)),
     ("A lock can be taken away from its holder", "Supports force-release", |promised| yes(promised.can_force_release)),
+    ("Supports shared locks", "Supports shared locks", |promised| yes(promised.can_share)),
 ];
 
 fn yes(yes: bool) -> String {

@@ -1,7 +1,7 @@
 use lock_config::Schemes;
 use lock_core::internal::quoted;
 use lock_core::{Holder, Leader, Lock};
-use serde_json::{Value, json};
+use serde_json::json;
 
 use crate::args::InspectArgs;
 use crate::exit::{Failure, Status};
@@ -19,14 +19,14 @@ pub(crate) async fn inspect(args: InspectArgs, schemes: &Schemes) -> Result<Stat
             () = reader_has_gone() => Ok(Status::DONE),
         };
     }
-    let found = lock.inspect().await?;
+    let holders = lock.holders().await?;
     if args.json {
-        print_json(&found.as_ref().map_or(Value::Null, holder::to_json))?;
+        print_json(&holder::lock_to_json(&holders))?;
+    } else if holders.is_empty() {
+        service.tell_of_missing_directory();
+        print(&format!("{}\n", describe(&args.name, None)))?;
     } else {
-        if found.is_none() {
-            service.tell_of_missing_directory();
-        }
-        print(&format!("{}\n", describe(&args.name, found.as_ref())))?;
+        print(&String::from_iter(holders.iter().map(|holder| describe(&args.name, Some(holder)) + "\n")))?;
     }
     Ok(Status::DONE)
 }

@@ -19,7 +19,9 @@ pub(crate) enum Acquired {
 /// If a signal interrupts a request, the client cleans up when the caller closes it.
 pub(crate) async fn acquire(args: &RunArgs, target: &Target, signals: &mut Signals) -> Result<Acquired, Failure> {
     let asking = async {
-        refuse_to_wait_for_itself(target).await?;
+        if let Some(held) = acquire_nested(target).await? {
+            return Ok(held);
+        }
         let acquired = if args.nonblock { target.try_acquire().await } else { target.acquire().await.map(Some) };
         match acquired {
             Ok(Some(held)) => Ok(held),
@@ -38,13 +40,21 @@ pub(crate) async fn acquire(args: &RunArgs, target: &Target, signals: &mut Signa
     }
 }
 
-/// Fails if the target is held for the command that this process is a part of: then neither would ever end.
-async fn refuse_to_wait_for_itself(target: &Target) -> Result<(), Failure> {
-    let Some(around) = owners_around() else { return Ok(()) };
-    let Some(held) = target.blocked_by(&around).await else { return Ok(()) };
+/// Handles a target that is held for the command that this process is a part of. Returns `None` for any other.
+///
+/// A wait would never end. So a reader inside a reader makes one attempt, and anything else fails.
+async fn acquire_nested(target: &Target) -> Result<Option<Held>, Failure> {
+    let Some(around) = owners_around() else { return Ok(None) };
+    let Some((held, mode)) = target.held_by(&around).await else { return Ok(None) };
+    let reason = if target.conflicts_with(mode) {
+        "so waiting would deadlock"
+    } else if let Some(acquired) = target.try_acquire().await? {
+        return Ok(Some(acquired));
+    } else {
+        "so waiting behind a writer could deadlock"
+    };
     let message = format!(
-        "an enclosing lockctl run already holds {held}, so waiting would deadlock; remove the nested call, or use a \
-         different lock name"
+        "an enclosing lockctl run already holds {held}, {reason}; remove the nested call, or use a different lock name"
     );
     Err(Failure::new(Status::CONTENDED, message))
 }

@@ -18,9 +18,9 @@ Show the holder: lockctl inspect backup. Force-release: lockctl release --force"
 
 /// Run a command while holding a lock
 ///
-/// Acquires the lock NAME, runs COMMAND, and releases the lock when the command exits. The options -n, -w, -E and -c
-/// work as in flock(1), except that on contention lockctl exits with status 75 where flock exits with 1. Pass -E 1 to
-/// get flock's status.
+/// Acquires the lock NAME, runs COMMAND, and releases the lock when the command exits. The options -s, -x, -n, -w,
+/// -E and -c work as in flock(1), except that on contention lockctl exits with status 75 where flock exits with 1. Pass
+/// -E 1 to get flock's status.
 ///
 /// The command's environment contains LOCK_NAME, LOCK_OWNER and LOCK_TOKEN, the fencing token. It also contains
 /// LOCK_URL or LOCK_CONFIG, including any password, so that a nested lockctl uses the same service. The command
@@ -41,7 +41,7 @@ Show the holder: lockctl inspect backup. Force-release: lockctl release --force"
 /// available to other clients.
 ///
 /// Locks are not re-entrant. If an enclosing `lockctl run` holds the same lock, lockctl fails immediately instead of
-/// deadlocking.
+/// deadlocking. If both use -s, it fails only if it would have to wait.
 ///
 /// A successful run prints nothing on standard error, except that on a terminal a long wait shows the current holder.
 ///
@@ -63,6 +63,13 @@ pub(crate) struct RunArgs {
     /// Command to run, and its arguments
     #[arg(required_unless_present = "line", trailing_var_arg = true, value_name = "COMMAND", hide = true)]
     command: Vec<OsString>,
+
+    /// Share the lock with other readers
+    ///
+    /// Any number of commands can hold a lock with -s concurrently, and they exclude every command without it. Unlike
+    /// with flock(1), a waiting writer blocks new readers. With --also, all locks are shared.
+    #[arg(short, long, conflicts_with = "permits", overrides_with = "shared")]
+    pub(crate) shared: bool,
 
     /// Fail immediately if the lock is held
     #[arg(short, long, aliases = ["nb", "no-wait"], conflicts_with = "wait")]
@@ -129,8 +136,10 @@ pub(crate) struct RunArgs {
     #[command(flatten)]
     pub(crate) service: ServiceArgs,
 
-    // For scripts that say so because flock(1) also has shared locks.
-    #[arg(short = 'e', short_alias = 'x', long, hide = true)]
+    /// Acquire the lock exclusively, which is the default
+    ///
+    /// Of -s and this option, the last one counts. -x is an alias.
+    #[arg(short = 'e', short_alias = 'x', long, hide_short_help = true, overrides_with_all = ["shared", "exclusive"])]
     exclusive: bool,
 }
 

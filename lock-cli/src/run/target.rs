@@ -2,7 +2,7 @@
 use std::time::Duration;
 
 use lock_core::internal::quoted;
-use lock_core::{Holder, Lock, LockClient, LockName, MultiLock, Result, Semaphore};
+use lock_core::{Holder, Lock, LockClient, LockName, Mode, MultiLock, Result, Semaphore};
 use rustix::system::uname;
 
 use crate::holder::describe;
@@ -35,10 +35,11 @@ impl Target {
         if let Some(permits) = args.permits {
             return Self::Semaphore(configure!(client.semaphore(&args.name, permits), args));
         }
+        let lock = |name| configure!(if args.shared { client.lock(name).shared() } else { client.lock(name) }, args);
         if args.also.is_empty() {
-            return Self::Lock(configure!(client.lock(&args.name), args));
+            return Self::Lock(lock(args.name.as_str()));
         }
-        let locks = Vec::from_iter(args.names().map(|name| configure!(client.lock(name), args)));
+        let locks = Vec::from_iter(args.names().map(lock));
         Self::Set(client.all(locks.clone()), locks)
     }
 
@@ -91,7 +92,7 @@ impl Target {
     /// Returns the notice for a wait, in which `holder` is the result of [`other_holder`](Self::other_holder).
     pub(crate) fn waiting_notice(&self, holder: Option<&Holder>) -> String {
         match holder.filter(|_| !matches!(self, Self::Semaphore(_))) {
-            Some(holder) => format!("waiting for lock {:?}, held by {}", holder.name, describe(holder)),
+            Some(holder) => format!("waiting for lock {:?}, held by {}", holder.name, self.obstacle(holder)),
             None => format!("waiting for {}", self.describe()),
         }
     }
@@ -103,28 +104,35 @@ impl Target {
         }
         let holder = if may_inspect { self.other_holder().await.ok().flatten() } else { None };
         match (holder, self) {
-            (Some(holder), _) => format!("lock {:?} is held by {}", holder.name, describe(&holder)),
+            (Some(holder), _) => format!("lock {:?} is held by {}", holder.name, self.obstacle(&holder)),
             (None, Self::Set(..)) => format!("one of the {} is held by another client", self.describe()),
             (None, _) => format!("{} is held by another client", self.describe()),
         }
     }
 
-    /// Returns what these `owners` hold, if that makes the target unavailable.
-    pub(crate) async fn blocked_by(&self, owners: &str) -> Option<String> {
-        // If a request fails, the acquisition will report the error.
-        let is_theirs = async |lock: &Lock| {
-            let holder = lock.inspect().await.ok().flatten();
-            holder.is_some_and(|holder| owners.split(' ').any(|owner| owner == holder.owner))
-        };
+    /// Describes a holder, and why it is in the way of a reader if it is one itself.
+    fn obstacle(&self, holder: &Holder) -> String {
+        let has_writer = !self.conflicts_with(holder.mode);
+        describe(holder) + if has_writer { ", and a writer is waiting" } else { "" }
+    }
+
+    pub(crate) fn conflicts_with(&self, mode: Mode) -> bool {
+        self.locks().iter().any(|lock| lock.mode().conflicts_with(mode))
+    }
+
+    /// Returns what these `owners` hold of the target and in which mode, unless a permit is left.
+    pub(crate) async fn held_by(&self, owners: &str) -> Option<(String, Mode)> {
+        let is_theirs = |holder: &Holder| owners.split(' ').any(|owner| owner == holder.owner);
         let is_semaphore = matches!(self, Self::Semaphore(_));
         for lock in self.locks() {
-            match (is_theirs(&lock).await, is_semaphore) {
-                (true, false) => return Some(format!("lock {}", quoted(lock.name()))),
-                (false, true) => return None,
+            // If a request fails, the acquisition will report the error.
+            match (lock.holders().await.unwrap_or_default().into_iter().find(is_theirs), is_semaphore) {
+                (Some(holder), false) => return Some((format!("lock {}", quoted(lock.name())), holder.mode)),
+                (None, true) => return None,
                 _ => {}
             }
         }
-        is_semaphore.then(|| format!("all permits of {}", self.describe()))
+        is_semaphore.then(|| (format!("all permits of {}", self.describe()), Mode::Exclusive))
     }
 
     /// Returns the lock that a guard of this target has.
