@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::Duration;
 
-use lock_conformance::{Entry, Service, Suite};
+use lock_conformance::{Case, Entry, Need, Service, Suite, cases};
 use lock_core::{Clock, LockName};
 use lock_file::{FileBackend, FileConfig};
 use nix::fcntl::{FcntlArg, fcntl};
@@ -31,9 +31,10 @@ const EXPECTED_SKIPS: [&str; 13] = [
 ];
 
 fn main() -> ExitCode {
+    let shared = cases().filter(|case| case.needs().contains(&Need::Shared)).map(Case::name);
     Suite::starting("file", start)
         .with_processes(|address| FileBackend::new(FileConfig::new(address)))
-        .with_expected_skips(EXPECTED_SKIPS)
+        .with_expected_skips(EXPECTED_SKIPS.into_iter().map(str::to_owned).chain(shared))
         .with_version(Suite::VERSION)
         .run()
 }

@@ -26,13 +26,18 @@ const EXPECTED_SKIPS: [&str; 13] = [
 ];
 
 /// A proxy forwards neither `SCAN` nor `SUBSCRIBE`.
-const PROXY_SKIPS: [&str; 14] = [
+const PROXY_SKIPS: [&str; 19] = [
     "10_honest_errors::a_listing_without_an_answer_is_not_empty",
     "looking::a_listing_goes_on_after_a_name",
     "looking::held_locks_are_listed_in_the_order_of_their_names",
     "looking::many_held_locks_are_all_listed",
     "looking::names_are_listed_in_the_order_of_their_bytes",
     "looking::what_ran_out_is_not_listed",
+    "shared_operations::a_force_released_reader_is_notified",
+    "shared_operations::a_shared_lock_is_listed_once",
+    "shared_waiting::a_writer_is_notified_when_the_last_reader_leaves",
+    "shared_waiting::all_readers_are_notified_after_a_writer",
+    "shared_waiting::readers_are_notified_when_the_writer_ahead_gives_up",
     "watching::a_free_lock_calls_at_once",
     "watching::a_holder_is_called_when_its_lock_is_taken_away",
     "watching::a_holder_without_a_grant_is_called_at_once",

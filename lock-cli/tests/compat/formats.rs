@@ -29,6 +29,14 @@ fn formats(kind: Kind, version: Version) -> &'static [&'static str] {
     }
 }
 
+/// Returns the format of shared locks, if `version` has them.
+fn shared_format(kind: Kind, version: Version) -> &'static [&'static str] {
+    match (kind, version) {
+        (Kind::Redis | Kind::Etcd | Kind::ZooKeeper, Version::Current) => &["shared"],
+        _ => &[],
+    }
+}
+
 #[derive(Deserialize)]
 struct Fixture {
     lock: Vec<StoredLock>,
@@ -42,6 +50,8 @@ struct StoredLock {
     url_suffix: String,
     #[serde(default)]
     free: bool,
+    #[serde(default)]
+    shared: bool,
     entries: Entries,
 }
 
@@ -52,8 +62,10 @@ fn fixture(kind: Kind, release: &str) -> Vec<StoredLock> {
 
 /// A stored holder is reported in full and excludes other clients. The next token is above the stored one.
 pub(crate) async fn are_read(kind: Kind, version: Version) {
-    for lock in formats(kind, version).iter().flat_map(|release| fixture(kind, release)) {
-        let StoredLock { name, url_suffix, free, entries } = lock;
+    for lock in
+        formats(kind, version).iter().chain(shared_format(kind, version)).flat_map(|release| fixture(kind, release))
+    {
+        let StoredLock { name, url_suffix, free, shared, entries } = lock;
         let deployment = Deployment::start(kind).await.with_url_suffix(url_suffix);
         let locks = deployment.lockctl(version);
         // Ahead of the clock, so that the next token has to come from the stored data.
@@ -73,6 +85,9 @@ pub(crate) async fn are_read(kind: Kind, version: Version) {
             assert_holders(&locks, &[&holder]).await;
             let refused = done(&mut locks.run(&name, &["-n"], "true")).await;
             assert_eq!(refused.status, Some(75), "{refused:?}");
+            if shared {
+                Job::start_shared(&locks, &name).await.finish().await;
+            }
             assert_eq!(locks.json(&["release", &name, "--force", "--json"]).await["released"], true);
         }
         assert_holders(&locks, &[]).await;
@@ -84,9 +99,15 @@ pub(crate) async fn are_read(kind: Kind, version: Version) {
 
 /// A held lock is stored exactly as in the newest fixture.
 pub(crate) async fn are_written(kind: Kind, version: Version) {
-    for lock in fixture(kind, formats(kind, version).last().unwrap()).into_iter().filter(|lock| !lock.free) {
+    let written = formats(kind, version).last().into_iter().chain(shared_format(kind, version));
+    for lock in written.flat_map(|format| fixture(kind, format)).filter(|lock| !lock.free) {
         let deployment = Deployment::start(kind).await.with_url_suffix(lock.url_suffix);
-        let job = Job::start(&deployment.lockctl(version), &lock.name).await;
+        let locks = deployment.lockctl(version);
+        let job = if lock.shared {
+            Job::start_shared(&locks, &lock.name).await
+        } else {
+            Job::start(&locks, &lock.name).await
+        };
         let text = |entries: Entries| entries.iter().map(|(key, value)| format!("{key} = {value}\n")).collect();
         let stored: String = text(dump(&deployment).await);
         let expected: String = text(lock.entries);
@@ -122,6 +143,7 @@ fn placeholder(name: &str, holder: &Value) -> (String, String) {
         "sequence" => like(&"0000000000", r"\d{10}"),
         "since_ms" => like(&"1700000000123", r"\d{13}"),
         "since_ns" => like(&"1700000000123456789", r"\d{19}"),
+        "deadline_ms" => like(&(token / 1000 + 300_000), r"\d{13}"),
         "deadline_ns" => like(&deadline().as_nanos(), r"\d{11,}"),
         "pipe" => like(&PIPE, r"\S+"),
         "slot" => like(&SLOT, r"\d+"),

@@ -19,7 +19,15 @@ pub(crate) struct Job {
 impl Job {
     /// Returns once the lock is acquired.
     pub(crate) async fn start(locks: &Locks, name: &str) -> Self {
-        let mut run = locks.run(name, &["--ttl", "20s", "--label", LABEL], "echo $LOCK_OWNER $LOCK_TOKEN; cat");
+        Self::start_in_mode(locks, name, "-x").await
+    }
+
+    pub(crate) async fn start_shared(locks: &Locks, name: &str) -> Self {
+        Self::start_in_mode(locks, name, "-s").await
+    }
+
+    async fn start_in_mode(locks: &Locks, name: &str, mode: &str) -> Self {
+        let mut run = locks.run(name, &[mode, "--ttl", "20s", "--label", LABEL], "echo $LOCK_OWNER $LOCK_TOKEN; cat");
         let mut child = run.stdin(Stdio::piped()).spawn().unwrap();
         let line = Output::of(&mut child).line().await;
         let (owner, token) = line.split_once(' ').unwrap();

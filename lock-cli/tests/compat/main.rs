@@ -10,6 +10,7 @@ mod interface_064b90e;
 mod job;
 mod mixed;
 mod registry;
+mod shared;
 mod store;
 #[allow(dead_code, reason = "shared with other test programs")]
 #[path = "../lockctl/support.rs"]
@@ -43,6 +44,25 @@ macro_rules! on_backends {
     };
 }
 
+/// The tests of the backends that have shared locks.
+macro_rules! with_shared_locks {
+    ($($kind:ident),+) => {
+        [$(needing(
+            Kind::$kind.program(),
+            calls![
+                shared::exclude_a_writer(Kind::$kind, Current),
+                shared::are_shown_and_force_released(Kind::$kind),
+                shared::give_way_to_a_writer(Kind::$kind),
+            ],
+            calls![
+                shared::exclude_a_writer(Kind::$kind, Released("064b90e")),
+                shared::contend(Kind::$kind, Released("064b90e")),
+                shared::are_force_released_by(Kind::$kind, Released("064b90e")),
+            ],
+        )),+].concat()
+    };
+}
+
 fn main() -> ExitCode {
     let interface = needing(
         Some(REDIS),
@@ -59,7 +79,8 @@ fn main() -> ExitCode {
     );
     let restored = needing(None, tests![backends_report_ceiling_beside_ttl_per], []);
     let sentinel = needing(Some(REDIS), [], calls![mixed::hand_over_with_sentinel(Kind::Redis, Released("064b90e"))]);
-    run_tests_with([interface, restored, sentinel, on_backends!(File, Redis, Redlock, Etcd, ZooKeeper)].concat())
+    let backends = on_backends!(File, Redis, Redlock, Etcd, ZooKeeper);
+    run_tests_with([interface, restored, sentinel, backends, with_shared_locks!(Redis, Etcd, ZooKeeper)].concat())
 }
 
 async fn backends_report_ceiling_beside_ttl_per() {

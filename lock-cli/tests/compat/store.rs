@@ -32,7 +32,12 @@ pub(crate) async fn load(deployment: &Deployment, entries: &Entries) -> Loaded {
         Kind::Redis | Kind::Redlock => {
             for mut connection in addresses.into_iter().map(redis) {
                 for (key, value) in entries {
-                    let () = connection.set_ex(key, value, TTL_SECONDS.into()).unwrap();
+                    let mut pipeline = redis::pipe();
+                    match key.split_once('\n') {
+                        Some((key, field)) => pipeline.hset(key, field, value).expire(key, TTL_SECONDS.into()),
+                        None => pipeline.set_ex(key, value, TTL_SECONDS.into()),
+                    };
+                    pipeline.exec(&mut connection).unwrap();
                 }
             }
         }
@@ -67,6 +72,10 @@ pub(crate) async fn dump(deployment: &Deployment) -> Entries {
         Kind::Redis | Kind::Redlock => {
             for mut connection in addresses.into_iter().map(redis) {
                 for key in connection.keys::<_, Vec<String>>("*").unwrap() {
+                    if let Ok(fields) = connection.hgetall::<_, Entries>(&key) {
+                        entries.extend(fields.into_iter().map(|(field, value)| (format!("{key}\n{field}"), value)));
+                        continue;
+                    }
                     let value: Option<String> = connection.get(&key).unwrap();
                     entries.extend(value.map(|value| (key, value)));
                 }

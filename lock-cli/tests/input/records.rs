@@ -113,7 +113,8 @@ pub(crate) async fn controls_are_escaped_in_json() {
 
 pub(crate) async fn a_huge_value_is_truncated() {
     let (list, json) = show(format!("{OWNER} 5 1 7 host {}", "x".repeat(1 << 20))).await;
-    assert!(list.len() < 1000 && json.len() < 66_000, "{} and {} bytes", list.len(), json.len());
+    // The JSON has the holder a second time, in `holders`.
+    assert!(list.len() < 1000 && json.len() < 2 * 66_000, "{} and {} bytes", list.len(), json.len());
 }
 
 pub(crate) async fn names_are_readable_in_any_script() {

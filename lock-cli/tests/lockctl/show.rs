@@ -20,7 +20,8 @@ async fn a_holder_is_shown_with_all_that_is_known() {
     assert!(shown["remaining_ms"].as_u64().unwrap() <= Duration::from_secs(60).as_millis().try_into().unwrap());
     assert!(shown["since"].as_str().unwrap().ends_with('Z'));
     assert!(shown["host"].is_string() && shown["owner"].is_string());
-    assert_eq!(shown.as_object().unwrap().len(), 8);
+    assert_eq!((&shown["mode"], &shown["holders"][0]["owner"]), (&json!("exclusive"), &shown["owner"]));
+    assert_eq!(shown.as_object().unwrap().len(), 10);
 
     let text = done(&mut locks.lockctl(&["inspect", "a"])).await;
     assert!(text.stdout.starts_with("\"a\" is held by pid "), "{text:?}");

@@ -15,6 +15,7 @@ mod queue;
 mod replicas;
 mod resp2;
 mod sentinel;
+mod shared;
 mod suite_sensitivity;
 mod support;
 mod waiter;
@@ -62,6 +63,15 @@ fn main() -> ExitCode {
         queue::a_queued_claim_gets_a_token_above_every_one_that_it_has_seen,
         queue::without_permission_for_the_queue_locks_work_and_the_preflight_has_a_note,
         queue::a_damaged_queue_does_not_block_the_lock,
+        shared::the_last_release_leaves_no_key_and_expired_readers_are_removed,
+        shared::readers_exclude_plain_clients_and_do_not_join_a_foreign_value,
+        shared::readers_extend_and_release_while_the_server_is_out_of_memory,
+        shared::only_readers_need_permission_for_hashes,
+        shared::a_writer_outside_the_queue_blocks_readers_until_it_is_granted,
+        shared::an_intent_ends_with_its_own_claim_only,
+        shared::a_reader_ahead_of_a_writer_in_the_queue_goes_first,
+        shared::readers_stay_usable_while_their_slot_migrates,
+        shared::a_confirmed_reader_is_on_the_replicas,
         outages::a_connection_is_made_even_if_its_caller_goes_away,
         outages::a_server_that_can_not_serve_is_an_outage_and_no_answer,
         outages::a_server_that_loads_its_data_is_waited_for,

@@ -36,7 +36,7 @@ impl Waiter {
 
     /// Returns `None` if the lock was granted. Otherwise starts a watch.
     pub(crate) async fn request(&mut self) -> Option<Contention> {
-        let attempt = self.backend.try_acquire(&self.claim).await.unwrap();
+        let attempt = self.claim.try_acquire_on(&self.backend).await.unwrap();
         self.watch.take().inspect(JoinHandle::abort);
         let Attempt::Contended(contention) = attempt else {
             self.claim.place = None;

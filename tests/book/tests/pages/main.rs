@@ -37,6 +37,7 @@ fn main() -> ExitCode {
         jobs::systemd_accepts_the_units,
         jobs::the_command_of_the_kubernetes_job_runs,
         fencing::sql::a_database_refuses_late_writes,
+        fencing::sql::a_database_accepts_concurrent_readers_and_rejects_stale_holders,
         fencing::file::a_file_refuses_late_writes,
         fencing::object_store::an_object_refuses_late_writes,
         other_tools::contention_exits_with_75_where_flock_exits_with_1,

@@ -3,6 +3,7 @@ mod client;
 mod contract;
 mod primitives;
 mod processes;
+mod shared;
 mod stress;
 
 use crate::Case;
@@ -35,6 +36,10 @@ pub fn all() -> impl Iterator<Item = &'static Case> {
         primitives::lock_sets::CASES,
         primitives::elections::CASES,
         primitives::processes::CASES,
+        shared::holding::CASES,
+        shared::waiting::CASES,
+        shared::operations::CASES,
+        shared::client::CASES,
         processes::CASES,
         stress::CASES,
     ];

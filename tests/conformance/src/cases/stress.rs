@@ -12,7 +12,7 @@ use crate::history::ghosts::Limits;
 use crate::history::oracles::Violation;
 use crate::history::prober::Probed;
 use crate::history::recorder::Recorder;
-use crate::history::{Became, History, Line, ProcessEvent, What};
+use crate::history::{Became, Event, History, Line, ProcessEvent, What};
 use crate::process::Process;
 use crate::process::crowd::Crowd;
 use crate::process::given_order::GivenOrder;
@@ -25,6 +25,8 @@ use crate::{Seed, Trial};
 cases! { "stress":
     the_history_of_a_crowd_is_sound,
     the_history_of_processes_that_are_stopped_and_killed_is_sound needs Processes,
+    the_history_of_readers_and_writers_is_sound since 4 needs Shared,
+    the_history_of_paused_and_killed_readers_is_sound since 4 needs Processes Shared,
 }
 
 /// On any machine the threads that matter run at least this often.
@@ -32,12 +34,20 @@ const LATE: Duration = Duration::from_secs(3);
 
 /// 100 tasks of four clients fight for four locks.
 async fn the_history_of_a_crowd_is_sound(t: &Trial) {
+    run_tasks(t, Seed::from_environment("stress::the_history_of_a_crowd_is_sound"), 100, false).await;
+}
+
+async fn the_history_of_readers_and_writers_is_sound(t: &Trial) {
+    run_tasks(t, Seed::from_environment("stress::the_history_of_readers_and_writers_is_sound"), 40, true).await;
+}
+
+async fn run_tasks(t: &Trial, seed: Seed, tasks: usize, has_readers: bool) {
     const ROUNDS: usize = 12;
-    let seed = Seed::from_environment("stress::the_history_of_a_crowd_is_sound");
     let recorder = Recorder::new(t.clock().clone());
     let names = ["/a", "/b", "/c", "/d"].map(|end| t.name_with(end)).to_vec();
     let crowd = Crowd {
-        tasks: 100,
+        tasks,
+        has_readers,
         rounds: Some(ROUNDS),
         moment: Duration::from_millis(3),
         ttl: t.steady_ttl(),
@@ -66,15 +76,25 @@ async fn the_history_of_a_crowd_is_sound(t: &Trial) {
 /// Eight processes with four tasks each fight for three locks. One that holds a lock is stopped or killed, again and again.
 async fn the_history_of_processes_that_are_stopped_and_killed_is_sound(t: &Trial) {
     let seed = Seed::from_environment("stress::the_history_of_processes_that_are_stopped_and_killed_is_sound");
+    run_processes(t, seed, PROCESSES, DISTURBANCES, false).await;
+}
+
+/// The same with readers and writers, at half the size. It is always a reader that is stopped or killed.
+async fn the_history_of_paused_and_killed_readers_is_sound(t: &Trial) {
+    let seed = Seed::from_environment("stress::the_history_of_paused_and_killed_readers_is_sound");
+    run_processes(t, seed, PROCESSES / 2, DISTURBANCES / 2, true).await;
+}
+
+async fn run_processes(t: &Trial, seed: Seed, processes: usize, disturbances: usize, has_readers: bool) {
     let names = ["/a", "/b", "/c"].map(|end| t.name_with(end)).to_vec();
-    let crowd = Crowd { tasks: 4, ttl: t.ttl(), moment: t.ttl() / 8, ..crowd(t, seed, &names) };
+    let crowd = Crowd { tasks: 4, has_readers, ttl: t.ttl(), moment: t.ttl() / 8, ..crowd(t, seed, &names) };
     let prober = t.probing(&names);
     let mut town = Town::new(t, crowd);
     let mut rng = seed.rng(usize::MAX);
-    for _ in 0..PROCESSES {
+    for _ in 0..processes {
         town.one_more();
     }
-    for _ in 0..DISTURBANCES {
+    for _ in 0..disturbances {
         town.one_is_disturbed(&mut rng).await;
     }
     let undisturbed = t.clock().now();
@@ -162,7 +182,7 @@ impl<'a> Town<'a> {
         loop {
             let line = self.told.recv().await.expect("this end can tell too");
             let holder = match &line {
-                Line::Event(event) if matches!(event.what, What::Granted { .. }) => Some(event.process()),
+                Line::Event(event) if self.is_victim(event) => Some(event.process()),
                 _ => None,
             };
             self.lines.push(line);
@@ -171,6 +191,14 @@ impl<'a> Town<'a> {
                 return holder;
             }
         }
+    }
+
+    /// Returns whether `event` is a grant, and a reader's if the crowd has readers.
+    fn is_victim(&self, event: &Event) -> bool {
+        let is_request =
+            |line: &Line| matches!(line, Line::Event(it) if (it.op, it.what) == (event.op, What::AsksShared));
+        matches!(event.what, What::Granted { .. })
+            && (!self.crowd.has_readers || self.lines.iter().rev().any(is_request))
     }
 
     /// Ends the case with what the processes told last.
@@ -218,6 +246,7 @@ fn crowd(t: &Trial, seed: Seed, names: &[LockName]) -> Crowd {
         short_ttl: t.ttl(),
         moment: Duration::ZERO,
         wait: t.patience() * 4,
+        has_readers: false,
     }
 }
 

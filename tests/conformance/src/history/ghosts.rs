@@ -134,7 +134,7 @@ impl<'a> Op<'a> {
                 // A failed extension does not end the grant.
                 What::Failed(_) if token.is_none() => over = over.or(Some(event.at)),
                 What::Released => released = Some(event.at),
-                What::Asks | What::Extended { .. } | What::Failed(_) => {}
+                What::Asks | What::AsksShared | What::Extended { .. } | What::Failed(_) => {}
             }
         }
         let last_call = earlier(over.map(|over| life.last_call(over, limits.late)), life.dead);

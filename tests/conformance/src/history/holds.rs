@@ -2,7 +2,7 @@
 use std::collections::HashMap;
 use std::time::Duration;
 
-use lock_core::{BootTime, FencingToken, LockName};
+use lock_core::{BootTime, FencingToken, LockName, Mode};
 
 use crate::history::oracles::{Oracle, Violation};
 use crate::history::process_life::ProcessLife;
@@ -22,6 +22,8 @@ pub struct Hold {
     pub granted: BootTime,
     /// When the client stopped considering itself the holder.
     pub end: BootTime,
+    /// The mode in which the client requested the lock.
+    pub mode: Mode,
 }
 
 /// A token that was granted, and who said so.
@@ -29,6 +31,7 @@ pub struct Hold {
 struct Known<'a> {
     since: BootTime,
     token: FencingToken,
+    mode: Mode,
     by: Word<'a>,
 }
 
@@ -75,13 +78,15 @@ impl History {
         Some(self.violation(Oracle::ClaimAfterLoss, end.since(lost), &[events[0].op], None))
     }
 
-    /// `holds` by grant: each is compared with the one before it that lasts longest. One that was over before its holder was
-    /// told of it has nothing to say: the holder slept meanwhile, and never took itself for one.
+    /// `holds` by grant: each is compared with the conflicting one before it that lasts longest. One that was over
+    /// before its holder was told of it has nothing to say: the holder slept meanwhile, and never took itself for one.
     pub(crate) fn overlaps(&self, holds: &[Hold]) -> Vec<Violation> {
         let mut violations = Vec::new();
-        let mut longest: Option<Hold> = None;
+        let mut longest: HashMap<Mode, Hold> = HashMap::new();
         for hold in holds.iter().filter(|hold| hold.granted <= hold.end) {
-            if let Some(before) = longest.filter(|before| hold.granted < before.end) {
+            let conflicting = longest.values().filter(|before| before.mode.conflicts_with(hold.mode));
+            if let Some(before) = conflicting.max_by_key(|before| before.end).filter(|before| hold.granted < before.end)
+            {
                 let (ops, early) = ([before.op, hold.op], before.end.since(hold.granted));
                 let both_hold = before.end.min(hold.end).since(hold.granted);
                 violations.push(self.violation(Oracle::PrematureGrant, early, &ops, None));
@@ -89,8 +94,8 @@ impl History {
                     violations.push(self.violation(Oracle::ClaimOverlap, both_hold, &ops, None));
                 }
             }
-            if longest.is_none_or(|before| before.end < hold.end) {
-                longest = Some(*hold);
+            if longest.get(&hold.mode).is_none_or(|before| before.end < hold.end) {
+                longest.insert(hold.mode, *hold);
             }
         }
         violations
@@ -104,7 +109,9 @@ impl History {
             let first = probes.partition_point(|probe| probe.sent <= hold.granted);
             let mut within = probes[first..].iter().take_while(|probe| probe.sent < hold.end);
             let seen = within.find(|probe| {
-                probe.answered < hold.end && probe.seen.iter().flatten().any(|token| *token > hold.token)
+                probe.answered < hold.end
+                    && probe.mode().conflicts_with(hold.mode)
+                    && probe.seen.iter().flatten().any(|token| *token > hold.token)
             })?;
             let early = hold.end.since(seen.answered);
             Some(self.violation(Oracle::PrematureGrant, early, &[hold.op], Some(seen)))
@@ -116,22 +123,33 @@ impl History {
         let mut seen: HashMap<FencingToken, Hold> = HashMap::new();
         let mut violations = Vec::new();
         for hold in holds {
-            if let Some(before) = seen.insert(hold.token, *hold) {
+            if let Some(before) = seen.insert(hold.token, *hold).filter(|before| before.mode.conflicts_with(hold.mode))
+            {
                 violations.push(self.violation(Oracle::TokenTwice, Duration::ZERO, &[before.op, hold.op], None));
             }
         }
         violations
     }
 
-    /// Each hold is compared with the highest token that was known before it asked: a holder was told of it, or the service
-    /// had shown it.
-    pub(crate) fn tokens_out_of_order(&self, holds: &[Hold], probes: &[&Probe]) -> Vec<Violation> {
-        let told = holds.iter().map(|hold| Known { since: hold.granted, token: hold.token, by: Word::Holder(hold.op) });
+    /// Each hold in this `mode` is compared with the highest conflicting token that was known before its request: a
+    /// holder had received it, or the service had shown it.
+    pub(crate) fn tokens_out_of_order(&self, holds: &[Hold], probes: &[&Probe], mode: Mode) -> Vec<Violation> {
+        let told = holds.iter().map(|hold| Known {
+            since: hold.granted,
+            token: hold.token,
+            mode: hold.mode,
+            by: Word::Holder(hold.op),
+        });
         let shown = probes.iter().flat_map(|probe| {
             let tokens = probe.seen.iter().flatten();
-            tokens.map(|token| Known { since: probe.answered, token: *token, by: Word::Service(probe) })
+            tokens.map(|token| Known {
+                since: probe.answered,
+                token: *token,
+                mode: probe.mode(),
+                by: Word::Service(probe),
+            })
         });
-        let mut highest: Vec<_> = told.chain(shown).collect();
+        let mut highest: Vec<_> = told.chain(shown).filter(|known| known.mode.conflicts_with(mode)).collect();
         highest.sort_by_key(|known| known.since);
         for at in 1..highest.len() {
             if highest[at].token <= highest[at - 1].token {
@@ -139,7 +157,7 @@ impl History {
             }
         }
         let mut violations = Vec::new();
-        for hold in holds {
+        for hold in holds.iter().filter(|hold| hold.mode == mode) {
             let known_before = highest.partition_point(|known| known.since < hold.asked);
             let before = known_before.checked_sub(1).map(|last| highest[last]);
             if let Some(before) = before.filter(|before| before.token >= hold.token) {
@@ -154,6 +172,12 @@ impl History {
     }
 }
 
+impl Probe {
+    fn mode(&self) -> Mode {
+        if self.is_shared { Mode::Shared } else { Mode::Exclusive }
+    }
+}
+
 impl Hold {
     /// From the grant that was told to the first of: the release that was sent, the loss that was told, the deadline.
     fn of(events: &[&Event]) -> Option<Self> {
@@ -164,7 +188,7 @@ impl Hold {
         let (mut asked, mut ended) = (None, None);
         for event in events {
             match event.what {
-                What::Asks => asked = asked.or(Some(event.at)),
+                What::Asks | What::AsksShared => asked = asked.or(Some(event.at)),
                 What::Extended { until: extended } => until = until.max(extended),
                 What::Releases | What::Lost => ended = ended.or(Some(event.at)),
                 _ => {}
@@ -172,6 +196,8 @@ impl Hold {
         }
         let asked = asked.unwrap_or(BootTime::from_boot(Duration::ZERO));
         let end = ended.map_or(until, |ended| ended.min(until));
-        Some(Self { op: events[0].op, token, asked, granted, end })
+        let mode =
+            if events.iter().any(|event| event.what == What::AsksShared) { Mode::Shared } else { Mode::Exclusive };
+        Some(Self { op: events[0].op, token, asked, granted, end, mode })
     }
 }

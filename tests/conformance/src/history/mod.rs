@@ -86,6 +86,8 @@ pub enum What {
     Released,
     /// The client learned that it lost the lock.
     Lost,
+    /// The client is about to request the lock as a reader. This replaces [`Asks`](Self::Asks).
+    AsksShared,
 }
 
 /// An observation of what the service stores for one lock.
@@ -100,6 +102,9 @@ pub struct Probe {
     pub name: LockName,
     /// The observed entries: the fencing token of each grant, or `None` for any other entry that could block a client.
     pub seen: Vec<Option<FencingToken>>,
+    /// Whether the observed grants are shared.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_shared: bool,
 }
 
 /// A state change of a client process, usually recorded by its parent.
@@ -203,7 +208,7 @@ impl Event {
 impl Probe {
     /// Creates a probe of the lock `name` that was sent at `sent` and returned `seen` at `answered`.
     pub const fn new(sent: BootTime, answered: BootTime, name: LockName, seen: Vec<Option<FencingToken>>) -> Self {
-        Self { sent, answered, name, seen }
+        Self { sent, answered, name, seen, is_shared: false }
     }
 }
 
@@ -247,6 +252,7 @@ impl fmt::Display for Event {
         write!(f, "{}  acquisition {:#x} of {:?} ", Seconds(self.at), self.op, self.name)?;
         match self.what {
             What::Asks => write!(f, "requests the lock"),
+            What::AsksShared => write!(f, "requests the lock as a reader"),
             What::Granted { token, until } => write!(f, "is granted token {token} until {}", Seconds(until)),
             What::Refused => write!(f, "is refused"),
             What::Failed(kind) => write!(f, "fails: {kind}"),
@@ -264,6 +270,7 @@ impl fmt::Display for Probe {
         write!(f, "{}  probe of {:?}", Seconds(self.sent), self.name)?;
         write!(f, " (response at {}) found:", Seconds(self.answered))?;
         self.seen.iter().try_for_each(|token| match token {
+            Some(token) if self.is_shared => write!(f, " shared token {token}"),
             Some(token) => write!(f, " token {token}"),
             None => write!(f, " an entry without a token"),
         })?;

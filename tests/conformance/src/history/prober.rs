@@ -1,6 +1,6 @@
 use std::time::Duration;
 
-use lock_core::{Backend, BootTime, LockName};
+use lock_core::{Backend, BootTime, Holder, LockName, Mode, Result};
 use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
 use tokio::time::sleep;
@@ -36,9 +36,12 @@ impl Trial {
                 for name in &names {
                     let sent = trial.clock().now();
                     // Where there is no answer there is nothing to be judged.
-                    if let Ok(holder) = backend.inspect(name).await {
-                        let seen = holder.into_iter().map(|holder| holder.token).collect();
-                        probed.probes.push(Probe::new(sent, trial.clock().now(), name.clone(), seen));
+                    if let Ok(holders) = trial.read_holders(&backend, name).await {
+                        let seen = holders.iter().map(|holder| holder.token).collect();
+                        let is_shared = holders.iter().any(|holder| holder.mode == Mode::Shared);
+                        probed
+                            .probes
+                            .push(Probe { is_shared, ..Probe::new(sent, trial.clock().now(), name.clone(), seen) });
                     }
                     probed.probes.extend(trial.looks(name).await);
                 }
@@ -49,6 +52,11 @@ impl Trial {
             probed
         });
         Prober { stop, running }
+    }
+
+    /// Earlier versions of the suite check only `inspect`.
+    async fn read_holders(&self, backend: &impl Backend, name: &LockName) -> Result<Vec<Holder>> {
+        if self.version() >= 4 { backend.holders(name).await } else { backend.inspect(name).await.map(Vec::from_iter) }
     }
 
     /// What the service's own tools show of `name`, where there are any. They tell no tokens.

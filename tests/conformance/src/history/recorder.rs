@@ -45,13 +45,22 @@ impl Recorder {
 
     /// Starts a new acquisition of `name` and records [`What::Asks`]. Call this just before requesting the lock.
     pub fn asks(&self, name: &LockName) -> Acquisition {
+        self.begin(name, What::Asks)
+    }
+
+    /// Like [`asks`](Self::asks), for a shared lock. It records [`What::AsksShared`].
+    pub fn asks_shared(&self, name: &LockName) -> Acquisition {
+        self.begin(name, What::AsksShared)
+    }
+
+    fn begin(&self, name: &LockName, request: What) -> Acquisition {
         let number = {
             let mut written = self.written();
             written.ops += 1;
             (u64::from(self.process) << u32::BITS) + u64::from(written.ops)
         };
         let op = Acquisition { recorder: self.clone(), number, name: name.clone() };
-        op.record(What::Asks);
+        op.record(request);
         op
     }
 

@@ -31,6 +31,8 @@ pub(crate) struct Crowd {
     /// Most locks are held for no longer than this.
     pub(crate) moment: Duration,
     pub(crate) wait: Duration,
+    /// Whether two of three acquisitions are shared.
+    pub(crate) has_readers: bool,
 }
 
 /// Up to which round a task does the things that it does only once.
@@ -79,7 +81,11 @@ impl OneOfTheCrowd {
             }
             let name = self.rng.choice(&self.crowd.names).cloned().expect("a crowd has locks");
             let lock = self.client.lock(name.as_str()).ttl(self.crowd.ttl).wait(self.crowd.wait);
-            let acquisition = self.recorder.asks(&name);
+            let (lock, acquisition) = if self.crowd.has_readers && self.rng.u8(0..3) > 0 {
+                (lock.shared(), self.recorder.asks_shared(&name))
+            } else {
+                (lock, self.recorder.asks(&name))
+            };
             if round == once && runs_out {
                 self.lets_it_run_out(&acquisition, lock).await;
                 continue;

@@ -35,6 +35,8 @@ pub enum Need {
     Restart,
     /// Time advances while a thread is blocked: [`Suite::with_paused_time`](crate::Suite::with_paused_time) is not set.
     RealTime,
+    /// The backend supports shared locks.
+    Shared,
 }
 
 /// What a suite has to offer to its cases.
@@ -53,7 +55,13 @@ impl Need {
     pub const fn is_of_the_backend(self) -> bool {
         matches!(
             self,
-            Self::Fifo | Self::ForceRelease | Self::List | Self::PushedLoss | Self::PushedWakeup | Self::TtlChange
+            Self::Fifo
+                | Self::ForceRelease
+                | Self::List
+                | Self::PushedLoss
+                | Self::PushedWakeup
+                | Self::TtlChange
+                | Self::Shared
         )
     }
 
@@ -73,6 +81,7 @@ impl Need {
             Self::Processes => offer.has_processes,
             Self::Restart => service.restart.is_some(),
             Self::RealTime => !offer.has_paused_time,
+            Self::Shared => capabilities.can_share,
         }
     }
 }
@@ -94,6 +103,7 @@ impl fmt::Display for Need {
             Self::Processes => "needs Suite::with_processes and Service::with_address, in real time",
             Self::Restart => "needs the hook Service::with_restart",
             Self::RealTime => "needs real time instead of paused time",
+            Self::Shared => "needs support for shared locks",
         })
     }
 }

@@ -14,6 +14,8 @@ impl Suite {
         }
         let mut pinned: Vec<String> = self.expected_skips.iter().map(|pin| updated(pin)).collect();
         pinned.retain(|pin| !REMOVED.contains(&pin.as_str()));
+        // Pins can be derived from the list of cases, which includes those of later versions.
+        pinned.retain(|pin| !cases::all().any(|case| case.since > self.version && case.name() == *pin));
         let checked = self.offers(|offer| {
             let (mut wrong, mut skipped) = (Vec::new(), Vec::new());
             for case in cases::all().filter(|case| case.since <= self.version) {

@@ -3,7 +3,8 @@ use std::panic::Location;
 use std::time::Duration;
 
 use lock_core::{
-    Attempt, Backend, BootTime, Claim, Contention, ErrorKind, Extension, FencingToken, Grant, LockName, Release, Result,
+    Attempt, Backend, BootTime, Claim, Contention, ErrorKind, Extension, FencingToken, Grant, LockName, Mode, Release,
+    Result,
 };
 use tokio::time::timeout;
 
@@ -73,6 +74,13 @@ impl Contender {
         self
     }
 
+    /// Requests the lock as a reader.
+    pub(crate) fn shared(mut self) -> Self {
+        self.claim.mode = Mode::Shared;
+        self.who += " (reader)";
+        self
+    }
+
     /// Has seen this token, and must not be granted one that is not above it.
     pub(crate) fn having_seen(mut self, token: FencingToken) -> Self {
         self.claim.above = Some(token);
@@ -127,7 +135,7 @@ impl Contender {
     }
 
     async fn ask_once(&mut self, at: At) -> Told<Result<Attempt>> {
-        let call = |backend: Instance, claim| async move { backend.try_acquire(&claim).await };
+        let call = |backend: Instance, claim: Claim| async move { claim.try_acquire_on(&backend).await };
         let told = self.send(at, "try_acquire", call).await;
         match &told.answer {
             Ok(Attempt::Granted(grant)) => {
@@ -150,7 +158,7 @@ impl Contender {
     pub(crate) async fn asks_in_vain(&mut self, polls: usize) -> bool {
         self.is_unsure();
         let sent = self.trial.clock().now();
-        let through = poll_times(polls, self.backend.try_acquire(&self.claim)).await.is_some();
+        let through = poll_times(polls, self.claim.try_acquire_on(&self.backend)).await.is_some();
         let took = self.trial.clock().now().since(sent);
         if !through {
             self.backend.note_given_up();

@@ -33,6 +33,14 @@ impl Instance {
         poll_fn(|context| Clock::ahead_by(self.ahead, || call.as_mut().poll(context))).await
     }
 
+    async fn acquire(&self, claim: &Claim) -> Result<Attempt> {
+        let answer = self.there(claim.try_acquire_on(&*self.backend)).await;
+        if answer.is_ok() {
+            self.answered.send_modify(|answered| *answered += 1);
+        }
+        answer
+    }
+
     /// A call was given up. That may break the connection under it, and the next call is the one that finds out.
     pub(crate) fn note_given_up(&self) {
         self.given_up.fetch_add(1, Ordering::Relaxed);
@@ -62,11 +70,11 @@ impl Backend for Instance {
     }
 
     async fn try_acquire(&self, claim: &Claim) -> Result<Attempt> {
-        let answer = self.there(self.backend.try_acquire(claim)).await;
-        if answer.is_ok() {
-            self.answered.send_modify(|answered| *answered += 1);
-        }
-        answer
+        self.acquire(claim).await
+    }
+
+    async fn try_acquire_shared(&self, claim: &Claim) -> Result<Attempt> {
+        self.acquire(claim).await
     }
 
     async fn extend(&self, claim: &Claim) -> Result<Extension> {
@@ -79,6 +87,10 @@ impl Backend for Instance {
 
     async fn inspect(&self, name: &LockName) -> Result<Option<Holder>> {
         self.there(self.backend.inspect(name)).await
+    }
+
+    async fn holders(&self, name: &LockName) -> Result<Vec<Holder>> {
+        self.there(self.backend.holders(name)).await
     }
 
     async fn watch(&self, claim: &Claim, what: Watching) {

@@ -40,6 +40,11 @@ pub(crate) trait Flaw: Clone + Default + Send + Sync + 'static {
         sound.try_acquire(claim).await
     }
 
+    /// The memory backend reads the mode from the claim, so by default a flaw of `try_acquire` affects readers too.
+    async fn try_acquire_shared(&self, sound: &Remote, claim: &Claim) -> Result<Attempt> {
+        self.try_acquire(sound, claim).await
+    }
+
     async fn extend(&self, sound: &Remote, claim: &Claim) -> Result<Extension> {
         sound.extend(claim).await
     }
@@ -50,6 +55,10 @@ pub(crate) trait Flaw: Clone + Default + Send + Sync + 'static {
 
     async fn inspect(&self, sound: &Remote, name: &LockName) -> Result<Option<Holder>> {
         sound.inspect(name).await
+    }
+
+    async fn holders(&self, sound: &Remote, name: &LockName) -> Result<Vec<Holder>> {
+        sound.holders(name).await
     }
 
     async fn watch(&self, sound: &Remote, claim: &Claim, what: Watching) {
@@ -159,6 +168,10 @@ impl<F: Flaw> Backend for Flawed<F> {
         self.flaw.try_acquire(&self.sound, &self.misread_of(claim)).await
     }
 
+    async fn try_acquire_shared(&self, claim: &Claim) -> Result<Attempt> {
+        self.flaw.try_acquire_shared(&self.sound, &self.misread_of(claim)).await
+    }
+
     async fn extend(&self, claim: &Claim) -> Result<Extension> {
         self.flaw.extend(&self.sound, &self.misread_of(claim)).await
     }
@@ -169,6 +182,10 @@ impl<F: Flaw> Backend for Flawed<F> {
 
     async fn inspect(&self, name: &LockName) -> Result<Option<Holder>> {
         self.flaw.inspect(&self.sound, &self.misread(name)).await
+    }
+
+    async fn holders(&self, name: &LockName) -> Result<Vec<Holder>> {
+        self.flaw.holders(&self.sound, &self.misread(name)).await
     }
 
     async fn watch(&self, claim: &Claim, what: Watching) {

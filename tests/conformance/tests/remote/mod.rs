@@ -246,6 +246,11 @@ impl Backend for Remote {
         self.ask(|memory| async move { memory.try_acquire(&claim).await }).await
     }
 
+    async fn try_acquire_shared(&self, claim: &Claim) -> Result<Attempt> {
+        let claim = claim.clone();
+        self.ask(|memory| async move { memory.try_acquire_shared(&claim).await }).await
+    }
+
     async fn extend(&self, claim: &Claim) -> Result<Extension> {
         let claim = claim.clone();
         self.ask(|memory| async move { memory.extend(&claim).await }).await
@@ -259,6 +264,11 @@ impl Backend for Remote {
     async fn inspect(&self, name: &LockName) -> Result<Option<Holder>> {
         let name = name.clone();
         self.ask(|memory| async move { memory.inspect(&name).await }).await
+    }
+
+    async fn holders(&self, name: &LockName) -> Result<Vec<Holder>> {
+        let name = name.clone();
+        self.ask(|memory| async move { memory.holders(&name).await }).await
     }
 
     async fn watch(&self, claim: &Claim, what: Watching) {

@@ -29,3 +29,19 @@ pub(crate) async fn a_database_refuses_late_writes() {
 
     assert_eq!([old, new, old, new].map(|token| run(&enter_fence, token)), [1, 1, 0, 1]);
 }
+
+pub(crate) async fn a_database_accepts_concurrent_readers_and_rejects_stale_holders() {
+    let [write, read] = blocks("fencing.md", "Shared locks", "sql").try_into().unwrap();
+    let database = Connection::open_in_memory().unwrap();
+    let table = "CREATE TABLE orders AS SELECT 4711 AS id, 'new' AS status, 0 AS token, 0 AS written";
+    database.execute_batch(table).unwrap();
+    let is_accepted = |(statement, token): (&String, i64)| {
+        let mut statement = database.prepare(statement).unwrap();
+        statement.query(named_params! { ":token": token }).unwrap().next().unwrap();
+        drop(statement);
+        database.changes() == 1
+    };
+    assert_eq!([(&write, 1), (&read, 4), (&read, 2)].map(is_accepted), [true; 3]);
+    assert_eq!([(&write, 1), (&write, 3)].map(is_accepted), [false; 2]);
+    assert_eq!([(&write, 5), (&read, 4), (&read, 6)].map(is_accepted), [true, false, true]);
+}

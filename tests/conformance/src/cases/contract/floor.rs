@@ -96,7 +96,7 @@ async fn no_clients_clock_ends_a_grant(t: &Trial) {
 }
 
 /// Asks on and on. A grant whose answer came after the end of the promise proves nothing, so a slow machine can't fail this.
-async fn nobody_else_is_granted_before_the_promise_ends(t: &Trial, holder: &Contender) {
+pub(crate) async fn nobody_else_is_granted_before_the_promise_ends(t: &Trial, holder: &Contender) {
     let mut rival = t.contender().with_ttl(t.ttl());
     loop {
         let told = rival.tries().await;

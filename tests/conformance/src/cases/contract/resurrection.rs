@@ -1,14 +1,15 @@
 //! What is gone stays gone.
+use std::convert::identity;
 use std::panic::Location;
 use std::time::Duration;
 
 use lock_core::{Backend, Error, ErrorKind};
 use tokio::time::{sleep, timeout};
 
-use crate::Trial;
 use crate::suite::case::cases;
 use crate::suite::failure::fail_with_error;
 use crate::suite::service::Network;
+use crate::{Contender, Trial};
 
 cases! { "5_no_resurrection":
     an_extension_after_the_release_is_lost,
@@ -105,10 +106,16 @@ async fn of_many_asks_given_up_none_lands_after_its_release(t: &Trial) {
 /// Field case A1, over two connections, between which there is no order: the release went over a new one, and what had
 /// been sent over the old one arrives only after it.
 async fn an_ask_over_an_old_connection_does_not_land_after_the_release(t: &Trial) {
+    release_overtakes_a_request(t, identity).await;
+}
+
+/// Runs that case for the claim that `configure` returns.
+pub(crate) async fn release_overtakes_a_request(t: &Trial, configure: fn(Contender) -> Contender) {
     if t.version() >= 2 {
         t.check_link_forgets().await;
     }
-    let (mut first, link) = t.contender_over_link();
+    let (first, link) = t.contender_over_link();
+    let mut first = configure(first);
     let mut before = first.sibling_for(&t.name_with("/before"));
     before.acquires().await;
     link.set(Network::Forgotten);

@@ -8,6 +8,8 @@ mod own_only;
 mod primitives;
 mod queue;
 mod repetition;
+mod shared;
+mod shared_waiting;
 mod tokens;
 mod watching;
 
@@ -28,6 +30,8 @@ pub(crate) fn all() -> impl Iterator<Item = &'static Mutant> {
         watching::MUTANTS,
         looking::MUTANTS,
         primitives::MUTANTS,
+        shared::MUTANTS,
+        shared_waiting::MUTANTS,
     ];
     files.into_iter().flatten()
 }

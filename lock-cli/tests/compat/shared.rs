@@ -1,0 +1,132 @@
+//! `lockctl run -s`, alone and beside a release that knows only exclusive locks.
+use std::time::Duration;
+
+use serde_json::{Value, json};
+use tokio::time::sleep;
+
+use crate::deployment::{Deployment, Kind};
+use crate::job::{Job, assert_holders};
+use crate::support::{Done, Locks, done, finished};
+use crate::version::Version;
+
+async fn assert_refused(locks: &Locks, options: &[&str]) -> Done {
+    let refused = done(&mut locks.run("a", options, "echo ran")).await;
+    assert_eq!((refused.status, refused.stdout.as_str()), (Some(75), ""), "{refused:?}");
+    refused
+}
+
+async fn start_readers(locks: &Locks) -> [Job; 2] {
+    [Job::start_shared(locks, "a").await, Job::start_shared(locks, "a").await]
+}
+
+/// A writer of `version` and the current readers exclude each other in both orders, and wake each other.
+pub(crate) async fn exclude_a_writer(kind: Kind, version: Version) {
+    let deployment = Deployment::start(kind).await;
+    let old = deployment.lockctl(version);
+    let new = deployment.lockctl(Version::Current);
+    let writer = Job::start(&old, "a").await;
+    let first_token = writer.token;
+    let release = async {
+        assert_refused(&new, &["-sn"]).await;
+        writer.finish().await;
+    };
+    let (one, other, ()) = tokio::join!(Job::start_shared(&new, "a"), Job::start_shared(&new, "a"), release);
+    let tokens = [one.token, other.token];
+    assert!(!old.inspect("a").await.is_null());
+    assert_eq!(old.json(&["list", "--json"]).await[0]["name"], "a");
+
+    let release = async {
+        for reader in [one, other] {
+            assert_refused(&old, &["-n"]).await;
+            // This fails if the waiting writer has removed the grant.
+            reader.finish().await;
+        }
+    };
+    let (writer, ()) = tokio::join!(Job::start(&old, "a"), release);
+    assert!(tokens.iter().all(|token| (first_token + 1..writer.token).contains(token)), "{tokens:?}");
+    writer.finish().await;
+}
+
+/// Under contention, no reader sees a writer of `release` at work, and no such writer sees a reader.
+pub(crate) async fn contend(kind: Kind, release: Version) {
+    let deployment = Deployment::start(kind).await;
+    let old = deployment.lockctl(release);
+    let new = deployment.lockctl(Version::Current);
+    let read = "touch read.$$ && sleep 0.02 && test ! -e busy && rm read.$$";
+    let write = "mkdir busy && sleep 0.02 && test -z \"$(find . -name 'read.*')\" && rmdir busy";
+    let work = async |locks: &Locks, options: &[&str], script| {
+        for _ in 0..10 {
+            let done = done(locks.run("a", options, script).current_dir(old.path(""))).await;
+            assert_eq!(done.status, Some(0), "{done:?}");
+        }
+    };
+    tokio::join!(work(&old, &[], write), work(&new, &["-s"], read), work(&old, &[], write), work(&new, &["-s"], read));
+}
+
+/// A release's force-release ends all readers on Redis, and the first one elsewhere.
+pub(crate) async fn are_force_released_by(kind: Kind, release: Version) {
+    let deployment = Deployment::start(kind).await;
+    let old = deployment.lockctl(release);
+    for (index, reader) in start_readers(&deployment.lockctl(Version::Current)).await.into_iter().enumerate() {
+        if index == 0 || !matches!(kind, Kind::Redis) {
+            assert_refused(&old, &["-n"]).await;
+            assert_eq!(old.json(&["release", "a", "--force", "--json"]).await["released"], true);
+        }
+        assert_is_lost(reader).await;
+    }
+    Job::start(&old, "a").await.finish().await;
+}
+
+async fn assert_is_lost(mut job: Job) {
+    let _keeps_it_running = job.child.stdin.take();
+    assert_eq!(finished(job.child).await.status, Some(70));
+}
+
+pub(crate) async fn are_shown_and_force_released(kind: Kind) {
+    let deployment = Deployment::start(kind).await;
+    let locks = deployment.lockctl(Version::Current);
+    let [first, second] = start_readers(&locks).await;
+    let third = Job::start_shared(&locks, "a").await;
+    let writer = Job::start(&locks, "b").await;
+    assert_holders(&locks, &[&first.holder, &writer.holder]).await;
+    let summary = |lock: &Value| {
+        Value::from_iter(lock["holders"].as_array().unwrap().iter().map(|it| json!([it["token"], it["mode"]])))
+    };
+    let readers = json!([[first.token, "shared"], [second.token, "shared"], [third.token, "shared"]]);
+    let listed = locks.json(&["list", "--json"]).await;
+    assert_eq!([summary(&locks.inspect("a").await), summary(&listed[0])], [readers.clone(), readers]);
+    assert_eq!(summary(&listed[1]), json!([[writer.token, "exclusive"]]));
+    for (command, word) in [(&["inspect", "a"][..], "in shared mode"), (&["list"], " shared\n")] {
+        let shown = done(&mut locks.lockctl(command)).await.stdout;
+        assert_eq!(shown.matches(word).count(), 3, "{shown}");
+    }
+
+    locks.json(&["release", "a", "--force", "--if-token", &second.token.to_string(), "--json"]).await;
+    assert_is_lost(second).await;
+    assert_eq!(summary(&locks.inspect("a").await), json!([[first.token, "shared"], [third.token, "shared"]]));
+    locks.json(&["release", "a", "--force", "--json"]).await;
+    tokio::join!(assert_is_lost(first), assert_is_lost(third), writer.finish());
+}
+
+/// A waiting writer refuses new readers, including a nested one, for which it would wait forever.
+pub(crate) async fn give_way_to_a_writer(kind: Kind) {
+    let deployment = Deployment::start(kind).await;
+    let locks = deployment.lockctl(Version::Current);
+    let outer = Job::start_shared(&locks, "a").await;
+    let nested = async |options: &[&str]| {
+        done(locks.run("a", options, "echo ran").env("LOCK_OWNER", outer.holder["owner"].as_str().unwrap())).await
+    };
+    assert_eq!(nested(&["-s", "--also", "b"]).await.stdout, "ran\n");
+    assert!(nested(&[]).await.stderr.contains("so waiting would deadlock"));
+
+    let writer = locks.run("a", &[], "echo wrote").spawn().unwrap();
+    while done(&mut locks.run("a", &["-sn"], "true")).await.status == Some(0) {
+        sleep(Duration::from_millis(20)).await;
+    }
+    let refused = assert_refused(&locks, &["-sn"]).await;
+    assert!(refused.stderr.ends_with(", and a writer is waiting\n"), "{refused:?}");
+    let refused = nested(&["-s"]).await;
+    assert!(refused.status == Some(75) && refused.stderr.contains("behind a writer could deadlock"), "{refused:?}");
+    outer.finish().await;
+    assert_eq!(finished(writer).await.stdout, "wrote\n");
+}

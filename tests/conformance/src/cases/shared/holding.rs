@@ -1,0 +1,202 @@
+//! Readers exclude writers and not each other, and each reader has its own grant.
+use lock_core::{Attempt, FencingToken, Mode};
+use tokio::time::sleep;
+
+use crate::cases::contract::floor::nobody_else_is_granted_before_the_promise_ends;
+use crate::cases::contract::resurrection::release_overtakes_a_request;
+use crate::suite::case::cases;
+use crate::suite::failure::ensure;
+use crate::{Contender, Trial};
+
+cases! { "shared_holding":
+    a_reader_and_a_writer_exclude_each_other since 4 needs Shared,
+    concurrent_readers_are_all_granted since 4 needs Shared,
+    of_concurrent_claims_no_conflicting_two_are_granted since 4 needs Shared,
+    the_lock_is_held_until_the_last_reader_leaves since 4 needs Shared,
+    a_late_release_leaves_the_next_holder_alone since 4 needs Shared,
+    a_short_ttl_does_not_shorten_other_readers since 4 needs Shared,
+    a_reader_expires_while_another_is_extended since 4 needs Shared,
+    a_released_reader_does_not_prolong_the_lock since 4 needs Shared,
+    a_retry_finds_the_readers_own_grant since 4 needs Shared,
+    a_force_released_reader_stays_ended since 4 needs Shared ForceRelease,
+    a_delayed_request_does_not_land_after_the_release since 4 needs Shared Link,
+    tokens_increase_between_conflicting_grants since 4 needs Shared,
+}
+
+async fn a_reader_and_a_writer_exclude_each_other(t: &Trial) {
+    let client = t.contender();
+    for mut writer in [t.contender(), client.sibling()] {
+        let mut reader = client.sibling().shared();
+        reader.acquires().await;
+        writer.is_refused().await;
+        reader.extends().await;
+        writer.is_refused().await;
+        reader.releases().await;
+        writer.acquires().await;
+        reader.has_lost().await;
+        client.sibling().shared().is_refused().await;
+        writer.releases().await;
+    }
+}
+
+async fn concurrent_readers_are_all_granted(t: &Trial) {
+    let clients = [t.contender(), t.contender()];
+    let readers = (0..8).map(|number| {
+        let reader = clients[number % 2].sibling().shared();
+        let mut reader = if number < 4 { reader.queueing() } else { reader };
+        t.start_beside(async move {
+            reader.acquires().await;
+            reader
+        })
+    });
+    for mut reader in t.all(readers).await {
+        reader.extends().await;
+    }
+}
+
+async fn of_concurrent_claims_no_conflicting_two_are_granted(t: &Trial) {
+    let clients = [t.contender(), t.contender(), t.contender()];
+    for round in 0..4 {
+        let name = t.name_with(round);
+        let claims = (0..8).map(|number| {
+            let claim = clients[number % 3].sibling_for(&name);
+            let mut claim = if number % 4 == round { claim } else { claim.shared() };
+            t.start_beside(async move {
+                matches!(claim.tries().await.answer, Attempt::Granted(_)).then_some(claim.claim().mode)
+            })
+        });
+        let granted = Vec::from_iter(t.all(claims).await.into_iter().flatten());
+        ensure!(granted.len() <= 1 || !granted.contains(&Mode::Exclusive), "concurrent grants: {granted:?}");
+    }
+}
+
+async fn the_lock_is_held_until_the_last_reader_leaves(t: &Trial) {
+    let (one, other) = (t.contender(), t.contender());
+    for order in [[0, 1, 2], [2, 0, 1]] {
+        let mut readers = [one.sibling(), other.sibling(), one.sibling()].map(Contender::shared);
+        for reader in &mut readers {
+            reader.acquires().await;
+        }
+        let mut writer = other.sibling();
+        for index in order {
+            writer.is_refused().await;
+            readers[index].extends().await;
+            readers[index].releases().await;
+            readers[index].has_lost().await;
+            readers[index].has_nothing_to_release().await;
+        }
+        writer.acquires().await;
+        writer.releases().await;
+    }
+}
+
+async fn a_late_release_leaves_the_next_holder_alone(t: &Trial) {
+    let mut reader = t.contender().shared().with_ttl(t.ttl());
+    reader.acquires().await;
+    reader.falls_silent().await;
+    let mut writer = t.contender();
+    writer.acquires().await;
+    reader.has_lost().await;
+    reader.has_nothing_to_release().await;
+    writer.extends().await;
+    writer.releases().await;
+
+    let mut next = writer.sibling().shared();
+    next.acquires().await;
+    writer.has_nothing_to_release().await;
+    reader.has_nothing_to_release().await;
+    next.extends().await;
+}
+
+async fn a_short_ttl_does_not_shorten_other_readers(t: &Trial) {
+    let mut longer = t.contender().shared().with_ttl((t.ttl() * 3).min(t.capabilities().ttl_max));
+    let mut shorter = t.contender().shared().with_ttl(t.ttl());
+    let mut brief = shorter.sibling().shared().with_ttl(t.ttl());
+    longer.acquires().await;
+    shorter.acquires().await;
+    shorter.extends().await;
+    brief.acquires().await;
+    brief.releases().await;
+    nobody_else_is_granted_before_the_promise_ends(t, &longer).await;
+}
+
+async fn a_reader_expires_while_another_is_extended(t: &Trial) {
+    let mut silent = t.contender().shared().with_ttl(t.ttl());
+    let mut active = t.contender().shared();
+    active.acquires().await;
+    silent.acquires().await;
+    tokio::select! {
+        () = silent.falls_silent() => {}
+        () = async {
+            loop {
+                active.extends().await;
+                sleep(t.ttl() / 3).await;
+            }
+        } => {}
+    }
+    silent.has_lost().await;
+    active.releases().await;
+    t.contender().acquires().await;
+}
+
+async fn a_released_reader_does_not_prolong_the_lock(t: &Trial) {
+    let mut silent = t.contender().shared().with_ttl(t.ttl());
+    let mut longer = t.contender().shared();
+    longer.acquires().await;
+    silent.acquires().await;
+    longer.releases().await;
+    silent.falls_silent().await;
+    t.contender().acquires().await;
+}
+
+/// Even behind a waiting writer, for which a new reader would have to wait.
+async fn a_retry_finds_the_readers_own_grant(t: &Trial) {
+    let mut reader = t.contender().shared();
+    let mut writer = t.contender().queueing();
+    reader.hears_no_answer().await;
+    writer.is_refused().await;
+    let first = reader.acquires().await.token;
+    let second = reader.acquires().await.token;
+    ensure!(first == second, "a retry changed the fencing token of {reader} from {first} to {second}");
+    reader.releases().await;
+    writer.acquires().await;
+}
+
+async fn a_force_released_reader_stays_ended(t: &Trial) {
+    let mut readers = [t.contender(), t.contender()].map(Contender::shared);
+    for reader in &mut readers {
+        reader.acquires().await;
+    }
+    t.takes_away(None).await;
+    readers[0].has_lost().await;
+    let mut next = t.contender().shared();
+    next.acquires().await;
+    readers[1].has_lost().await;
+    next.releases().await;
+    t.contender().acquires().await;
+}
+
+async fn a_delayed_request_does_not_land_after_the_release(t: &Trial) {
+    release_overtakes_a_request(t, Contender::shared).await;
+}
+
+async fn tokens_increase_between_conflicting_grants(t: &Trial) {
+    let (one, other) = (t.contender(), t.contender());
+    let mut highest: Option<FencingToken> = None;
+    // No readers means one writer.
+    for readers in [0, 2, 0, 0, 3, 0] {
+        let earlier = highest;
+        let mut holders =
+            Vec::from_iter([&one, &other, &one][..readers].iter().map(|client| client.sibling().shared()));
+        holders.extend((readers == 0).then(|| other.sibling()));
+        for holder in &mut holders {
+            let token = holder.acquires().await.token;
+            ensure!(Some(token) > earlier, "{holder} was granted token {token} after a conflicting {earlier:?}");
+            highest = highest.max(Some(token));
+        }
+        // The highest token leaves first, so that it cannot be derived from the last holder.
+        for holder in holders.iter().rev() {
+            holder.releases().await;
+        }
+    }
+}

@@ -1,0 +1,6 @@
+//! Cases for shared locks.
+
+pub(super) mod client;
+pub(super) mod holding;
+pub(super) mod operations;
+pub(super) mod waiting;

@@ -1,0 +1,159 @@
+//! A waiting writer is served and leaves no trace, and every waiting reader is woken.
+use lock_core::Attempt;
+use tokio::time::sleep;
+
+use crate::suite::case::cases;
+use crate::suite::failure::{ensure, refute};
+use crate::{Contender, Trial};
+
+cases! { "shared_waiting":
+    a_waiting_writer_blocks_new_readers_but_not_extensions since 4 needs Shared,
+    a_writer_that_gives_up_leaves_no_trace since 4 needs Shared,
+    a_refused_reader_leaves_no_trace since 4 needs Shared,
+    a_silent_writer_stops_blocking_readers since 4 needs Shared,
+    a_queue_of_writer_reader_and_writer_drains since 4 needs Shared,
+    all_readers_are_notified_after_a_writer since 4 needs Shared PushedWakeup,
+    readers_are_notified_when_the_writer_ahead_gives_up since 4 needs Shared PushedWakeup,
+    a_writer_is_notified_when_the_last_reader_leaves since 4 needs Shared PushedWakeup,
+}
+
+/// Returns a reader that holds the lock, and a writer that waits for it.
+async fn reader_and_waiting_writer(t: &Trial) -> (Contender, Contender) {
+    let mut reader = t.contender().shared();
+    let mut writer = t.contender().queueing();
+    reader.acquires().await;
+    writer.is_refused().await;
+    (reader, writer)
+}
+
+async fn a_waiting_writer_blocks_new_readers_but_not_extensions(t: &Trial) {
+    let (mut reader, mut writer) = reader_and_waiting_writer(t).await;
+    let mut later = t.contender().shared().queueing();
+    reader.sibling().shared().is_refused().await;
+    reader.extends().await;
+    writer.is_refused().await;
+    later.is_refused().await;
+    reader.releases().await;
+    writer.acquires().await;
+    later.is_refused().await;
+    writer.releases().await;
+    later.acquires().await;
+}
+
+async fn a_writer_that_gives_up_leaves_no_trace(t: &Trial) {
+    let (reader, writer) = reader_and_waiting_writer(t).await;
+    writer.has_nothing_to_release().await;
+    reader.sibling().shared().acquires().await;
+
+    let mut in_doubt = writer.sibling().queueing();
+    in_doubt.hears_no_answer().await;
+    in_doubt.cleans_up().await;
+    reader.sibling().shared().acquires().await;
+
+    // It may not queue, so the core does not release it.
+    writer.sibling().is_refused().await;
+    reader.sibling().shared().acquires().await;
+}
+
+async fn a_refused_reader_leaves_no_trace(t: &Trial) {
+    let mut writer = t.contender();
+    let mut reader = t.contender().shared().queueing();
+    writer.acquires().await;
+    reader.is_refused().await;
+    reader.sibling().shared().is_refused().await;
+    reader.has_nothing_to_release().await;
+    writer.releases().await;
+    writer.sibling().acquires().await;
+}
+
+async fn a_silent_writer_stops_blocking_readers(t: &Trial) {
+    let mut reader = t.contender().shared();
+    let mut writer = t.contender().with_ttl(t.ttl()).queueing();
+    reader.acquires().await;
+    writer.is_refused().await;
+    writer.falls_silent().await;
+    reader.sibling().shared().acquires().await;
+}
+
+async fn a_queue_of_writer_reader_and_writer_drains(t: &Trial) {
+    let mut holder = t.contender();
+    let mut waiters = vec![t.contender().shared().queueing(), t.contender().queueing()];
+    holder.acquires().await;
+    for waiter in &mut waiters {
+        waiter.is_refused().await;
+    }
+    holder.releases().await;
+    // In any order, unless the backend declares one.
+    let deadline = t.clock().now() + t.patience();
+    while !waiters.is_empty() {
+        let mut waiter = waiters.remove(0);
+        let response = waiter.tries().await;
+        if let Attempt::Granted(_) = response.answer {
+            waiter.releases().await;
+            continue;
+        }
+        ensure!(response.sent < deadline, "{waiter} is still refused {:?} after the last release", t.patience());
+        waiters.push(waiter);
+        sleep(t.ttl() / 10).await;
+    }
+}
+
+/// Refuses each waiter, and checks that after `event` each one is notified and granted the lock, which it keeps.
+async fn are_notified_by(t: &Trial, mut waiters: Vec<Contender>, event: impl Future<Output = ()>) {
+    for waiter in &mut waiters {
+        waiter.is_refused().await;
+    }
+    let waiting = Vec::from_iter(waiters.into_iter().map(|mut waiter| {
+        let (patience, backoff) = (t.patience(), t.ttl() / 10);
+        tokio::spawn(async move {
+            loop {
+                let was_notified = waiter.watches_for(patience).await;
+                match waiter.tries().await.answer {
+                    Attempt::Granted(_) if was_notified => return,
+                    Attempt::Granted(_) => refute!("the lock was available to {waiter}, but watch did not return"),
+                    Attempt::Contended(_) => ensure!(was_notified, "{waiter} is still refused after {patience:?}"),
+                }
+                sleep(backoff).await;
+            }
+        })
+    }));
+    sleep(t.ttl() / 10).await;
+    event.await;
+    t.all(waiting).await;
+}
+
+/// Returns readers of two clients, of which the last may not queue.
+fn readers(t: &Trial) -> Vec<Contender> {
+    let (one, other) = (t.contender(), t.contender());
+    let readers = [one.sibling().queueing(), other.sibling().queueing(), one.sibling().queueing(), other];
+    readers.map(Contender::shared).into()
+}
+
+async fn all_readers_are_notified_after_a_writer(t: &Trial) {
+    let mut writer = t.contender();
+    writer.acquires().await;
+    are_notified_by(t, readers(t), writer.releases()).await;
+}
+
+async fn readers_are_notified_when_the_writer_ahead_gives_up(t: &Trial) {
+    let (_reader, writer) = reader_and_waiting_writer(t).await;
+    are_notified_by(t, readers(t), writer.has_nothing_to_release()).await;
+}
+
+async fn a_writer_is_notified_when_the_last_reader_leaves(t: &Trial) {
+    let (one, other) = (t.contender(), t.contender());
+    for (number, may_queue) in [true, false].into_iter().enumerate() {
+        let name = t.name_with(number);
+        let mut readers = [(); 3].map(|()| one.sibling_for(&name).shared());
+        for reader in &mut readers {
+            reader.acquires().await;
+        }
+        let writer = other.sibling_for(&name);
+        let releases = async {
+            for index in [2, 0, 1] {
+                readers[index].releases().await;
+            }
+        };
+        are_notified_by(t, vec![if may_queue { writer.queueing() } else { writer }], releases).await;
+    }
+}
