@@ -38,7 +38,13 @@ impl RedisBackend {
         if stored.value != SHARED {
             return Ok(vec![stored.holder(name.clone())]);
         }
-        self.router.on_server_of(name, async |server| server.holders(name, stored).await).await
+        match self.router.on_server_of(name, async |server| server.holders(name).await).await {
+            // One shared lock must not fail a listing for a user that may only read exclusive ones.
+            Err(error) if error.kind() == ErrorKind::Denied => {
+                Ok(vec![stored.holder(name.clone()).with_mode(Mode::Shared)])
+            }
+            holders => holders,
+        }
     }
 
     /// A failure is only a note, since most users need no shared locks.
@@ -47,11 +53,12 @@ impl RedisBackend {
         claim.mode = Mode::Shared;
         match claim.try_out(self).await {
             Ok(()) => Finding::good("shared", "a shared lock was acquired, extended and released"),
-            Err(error) => Finding::note(
+            Err(error) if matches!(error.kind(), ErrorKind::Denied | ErrorKind::Unsupported) => Finding::note(
                 "shared",
-                format!("a shared lock failed: {error}"),
+                format!("a shared lock was rejected: {error}"),
                 "shared locks need HGET, HGETALL, HSET and HDEL; exclusive locks are not affected",
             ),
+            Err(error) => Finding::note("shared", format!("shared locks were not checked: {error}"), ""),
         }
     }
 }
@@ -128,7 +135,11 @@ impl Backend for RedisBackend {
             return Ok(release);
         }
         let is_selected = |holder: &Holder| holder.mode == Mode::Shared && holder.token == only;
-        match self.holders(name).await?.into_iter().find(is_selected) {
+        let holders = self.router.on_server_of(name, async |server| match server.inspect(name).await? {
+            Some(stored) if stored.value == SHARED => server.holders(name).await,
+            _ => Ok(Vec::new()),
+        });
+        match holders.await?.into_iter().find(is_selected) {
             Some(reader) => self.router.force_release(name, Grants::OfReader(reader.owner.parse()?)).await,
             None => Ok(Release::NotHeld),
         }

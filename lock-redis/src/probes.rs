@@ -53,7 +53,7 @@ impl Failures {
 
     pub(crate) fn into_finding(self) -> Finding {
         let Some(found) = self.describe() else {
-            return Finding::good("commands", "every key and script command that the backend sends is allowed");
+            return Finding::good("commands", "every key and script command for exclusive locks is allowed");
         };
         let consequence = "operations that send these commands can fail, such as inspect, list or reloading a script";
         Finding::warning(

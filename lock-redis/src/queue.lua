@@ -8,6 +8,7 @@
 -- little later. Further calls postpone the alarm, and the second waiter's check cancels it.
 --
 -- A reader needs no turn unless a writer is ahead of it. The first reader of a free lock calls the other such readers.
+-- Only a writer acts on a missed turn: otherwise readers would starve a writer that is too slow for its turns.
 --
 -- queue_key: a sorted set of "<owner> <mode> <expiry> <client>", scored by the waiter's ticket, its arrival time in us
 -- turn_key: "<owner> <end of its turn> <time of the alarm's last message, or 0>", with the waiter that was called last.
@@ -150,7 +151,7 @@ local function open_queue(turn_key, queue_key, turn)
         if not held and first and first ~= owner then
             if first ~= called then
                 first = call_next()
-            elseif not is_within(turn_end - TURN, TURN) then
+            elseif mode ~= 'shared' and not is_within(turn_end - TURN, TURN) then
                 first = reset()
             end
         end

@@ -46,15 +46,13 @@ pub(crate) async fn acquire(args: &RunArgs, target: &Target, signals: &mut Signa
 async fn acquire_nested(target: &Target) -> Result<Option<Held>, Failure> {
     let Some(around) = owners_around() else { return Ok(None) };
     let Some((held, mode)) = target.held_by(&around).await else { return Ok(None) };
-    let reason = if target.conflicts_with(mode) {
-        "so waiting would deadlock"
+    let enclosing = format!("an enclosing lockctl run already holds {held}");
+    let message = if target.conflicts_with(mode) {
+        format!("{enclosing}, so waiting would deadlock; remove the nested call, or use a different lock name")
     } else if let Some(acquired) = target.try_acquire().await? {
         return Ok(Some(acquired));
     } else {
-        "so waiting behind a writer could deadlock"
+        format!("{enclosing}, so waiting could deadlock behind a writer; remove that lock from the nested call")
     };
-    let message = format!(
-        "an enclosing lockctl run already holds {held}, {reason}; remove the nested call, or use a different lock name"
-    );
     Err(Failure::new(Status::CONTENDED, message))
 }

@@ -22,10 +22,10 @@ Show the holder: lockctl inspect backup. Force-release: lockctl release --force"
 /// -E and -c work as in flock(1), except that on contention lockctl exits with status 75 where flock exits with 1. Pass
 /// -E 1 to get flock's status.
 ///
-/// The command's environment contains LOCK_NAME, LOCK_OWNER and LOCK_TOKEN, the fencing token. It also contains
-/// LOCK_URL or LOCK_CONFIG, including any password, so that a nested lockctl uses the same service. The command
-/// inherits the standard streams. SIGHUP, SIGINT, SIGQUIT, SIGTERM, SIGUSR1 and SIGUSR2 are forwarded to its process
-/// group.
+/// The command's environment contains LOCK_NAME, LOCK_MODE, LOCK_OWNER and LOCK_TOKEN, the fencing token. It also
+/// contains LOCK_URL or LOCK_CONFIG, including any password, so that a nested lockctl uses the same service. The
+/// command inherits the standard streams. SIGHUP, SIGINT, SIGQUIT, SIGTERM, SIGUSR1 and SIGUSR2 are forwarded to its
+/// process group.
 ///
 /// A watchdog process terminates the command and all its descendants, in any session, in three cases. If the lock is
 /// lost, it sends SIGKILL. If lockctl dies, it sends SIGTERM, and SIGKILL 400 ms later. If the lease is about to
@@ -41,7 +41,7 @@ Show the holder: lockctl inspect backup. Force-release: lockctl release --force"
 /// available to other clients.
 ///
 /// Locks are not re-entrant. If an enclosing `lockctl run` holds the same lock, lockctl fails immediately instead of
-/// deadlocking. If both use -s, it fails only if it would have to wait.
+/// deadlocking. If both use -s, it makes a single attempt.
 ///
 /// A successful run prints nothing on standard error, except that on a terminal a long wait shows the current holder.
 ///

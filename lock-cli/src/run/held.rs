@@ -29,6 +29,7 @@ impl Held {
             ("LOCK_NAME", Some(args.name.clone())),
             (OWNER, Some(main.owner().to_string())),
             ("LOCK_TOKEN", Some(main.token().to_string())),
+            ("LOCK_MODE", Some(main.mode().to_string())),
             (OUTER_OWNERS, (!outer.is_empty()).then(|| outer.join(" "))),
         ];
         variables.extend(self.slot.map(|slot| ("LOCK_SLOT", Some(slot.to_string()))));

@@ -114,19 +114,20 @@ pub(crate) async fn give_way_to_a_writer(kind: Kind) {
     let locks = deployment.lockctl(Version::Current);
     let outer = Job::start_shared(&locks, "a").await;
     let nested = async |options: &[&str]| {
-        done(locks.run("a", options, "echo ran").env("LOCK_OWNER", outer.holder["owner"].as_str().unwrap())).await
+        done(locks.run("a", options, "echo $LOCK_MODE").env("LOCK_OWNER", outer.holder["owner"].as_str().unwrap()))
+            .await
     };
-    assert_eq!(nested(&["-s", "--also", "b"]).await.stdout, "ran\n");
+    assert_eq!(nested(&["-s", "--also", "b"]).await.stdout, "shared\n");
     assert!(nested(&[]).await.stderr.contains("so waiting would deadlock"));
 
-    let writer = locks.run("a", &[], "echo wrote").spawn().unwrap();
+    let writer = locks.run("a", &[], "echo $LOCK_MODE").spawn().unwrap();
     while done(&mut locks.run("a", &["-sn"], "true")).await.status == Some(0) {
         sleep(Duration::from_millis(20)).await;
     }
     let refused = assert_refused(&locks, &["-sn"]).await;
     assert!(refused.stderr.ends_with(", and a writer is waiting\n"), "{refused:?}");
     let refused = nested(&["-s"]).await;
-    assert!(refused.status == Some(75) && refused.stderr.contains("behind a writer could deadlock"), "{refused:?}");
+    assert!(refused.status == Some(75) && refused.stderr.contains("could deadlock behind a writer"), "{refused:?}");
     outer.finish().await;
-    assert_eq!(finished(writer).await.stdout, "wrote\n");
+    assert_eq!(finished(writer).await.stdout, "exclusive\n");
 }

@@ -4,7 +4,7 @@ mod intent;
 use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
-use lock_core::{Claim, ErrorKind, Holder, LockName, Mode, OwnerId, Result, Watching};
+use lock_core::{Claim, Holder, LockName, Mode, OwnerId, Result, Watching};
 use redis::Value;
 
 pub(crate) use self::intent::has_intent;
@@ -86,16 +86,10 @@ impl Server {
         self.run_with_queue(&self.connection().await?, &RELEASE, keys, &[&owner, &""], PATIENCE).await
     }
 
-    /// Returns the holders of a lock whose key was found to have `stored`, sorted by fencing token.
-    pub(crate) async fn holders(&self, name: &LockName, stored: &StoredGrant) -> Result<Vec<Holder>> {
+    /// Returns the holders of a lock that was found to be shared, sorted by fencing token.
+    pub(crate) async fn holders(&self, name: &LockName) -> Result<Vec<Holder>> {
         let keys: [Word<'_>; 2] = [&self.keys().lock(name), &self.keys().readers(name)];
-        let response = match self.run(&INSPECT, &keys, &[], PATIENCE).await {
-            // One shared lock must not fail a listing for a user that may only read exclusive ones.
-            Err(error) if error.kind() == ErrorKind::Denied => {
-                return Ok(vec![stored.holder(name.clone()).with_mode(Mode::Shared)]);
-            }
-            response => response?,
-        };
+        let response = self.run(&INSPECT, &keys, &[], PATIENCE).await?;
         let rows: Vec<(Vec<u8>, i64, bool)> =
             redis::from_redis_value_ref(&response).map_err(|_| unexpected(&response))?;
         let mut holders = Vec::from_iter(rows.into_iter().map(|(value, left, is_reader)| {

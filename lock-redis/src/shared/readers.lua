@@ -85,6 +85,11 @@ local function open_readers(lock_key, readers_key, held)
 
     -- Removes the owner and all expired entries. Returns whether the owner had a grant, and whether the lock was freed.
     function readers.remove(owner)
+        if not is_shared then
+            -- A force-release has left it, if it exists.
+            redis.call('DEL', readers_key)
+            return false, false
+        end
         local had_grant = false
         local longest = 0
         local ended = {}

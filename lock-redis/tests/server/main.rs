@@ -70,6 +70,7 @@ fn main() -> ExitCode {
         shared::a_writer_outside_the_queue_blocks_readers_until_it_is_granted,
         shared::an_intent_ends_with_its_own_claim_only,
         shared::a_reader_ahead_of_a_writer_in_the_queue_goes_first,
+        shared::a_writer_that_misses_its_turn_is_not_overtaken_by_readers,
         shared::readers_stay_usable_while_their_slot_migrates,
         shared::a_confirmed_reader_is_on_the_replicas,
         outages::a_connection_is_made_even_if_its_caller_goes_away,

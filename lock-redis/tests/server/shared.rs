@@ -8,7 +8,7 @@ use tokio::time::sleep;
 
 use crate::access::findings;
 use crate::support::{LONG, Redis, acquires, backend_at, claim, cluster, is_refused, sentinel_group, until};
-use crate::waiter::{Waiter, holder};
+use crate::waiter::{TURN, Waiter, holder};
 
 const INTENT: &str = "lock:\twriter a";
 
@@ -55,6 +55,11 @@ pub(crate) async fn the_last_release_leaves_no_key_and_expired_readers_are_remov
     assert_eq!(redis.ask::<Vec<String>>("KEYS *").await, ["lock:\thighest token"]);
     // Each message makes every reader check its grant.
     assert_eq!(redis.calls("publish").await, 1);
+
+    let evicted = reads(&backend, "a").await;
+    backend.force_release(&evicted.name, None).await.unwrap();
+    assert_eq!(backend.release(&evicted).await.unwrap(), Release::NotHeld);
+    assert_eq!(redis.ask::<Vec<String>>("KEYS *").await, ["lock:\thighest token"]);
 }
 
 pub(crate) async fn readers_exclude_plain_clients_and_do_not_join_a_foreign_value() {
@@ -101,6 +106,7 @@ pub(crate) async fn only_readers_need_permission_for_hashes() {
     assert_eq!(limited().try_acquire_shared(&reader("a")).await.unwrap_err().kind(), ErrorKind::Denied);
     let own = reads(&redis.backend(), "a").await;
     assert_eq!(limited().list("a", None).await.unwrap().items[0].mode, Mode::Shared);
+    assert_eq!(limited().force_release(&own.name, own.token).await.unwrap_err().kind(), ErrorKind::Denied);
     let mut writer = Waiter::queued(limited()).await;
     assert_eq!(try_read(&redis.backend(), &reader("a")).await, None);
     assert_eq!(limited().force_release(&own.name, None).await.unwrap(), Release::Released);
@@ -172,6 +178,23 @@ pub(crate) async fn a_reader_ahead_of_a_writer_in_the_queue_goes_first() {
         reader.release().await;
     }
     writer.acquires_without_polling().await;
+}
+
+pub(crate) async fn a_writer_that_misses_its_turn_is_not_overtaken_by_readers() {
+    let redis = Redis::start().await;
+    let backend = redis.backend();
+    let first = reads(&backend, "a").await;
+    let mut later = Waiter::new(redis.backend());
+    later.claim.mode = Mode::Shared;
+    let mut writer = Waiter::queued(redis.backend()).await;
+    later.request().await.unwrap();
+    backend.release(&first).await.unwrap();
+    sleep(TURN * 2).await;
+    assert_eq!(try_read(&backend, &reader("a")).await, None);
+    later.request().await.unwrap();
+    assert_eq!(writer.request().await, None);
+    writer.release().await;
+    later.acquires_without_polling().await;
 }
 
 pub(crate) async fn readers_stay_usable_while_their_slot_migrates() {
