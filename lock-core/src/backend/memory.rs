@@ -53,6 +53,8 @@ struct Granted {
     claim: Claim,
     token: FencingToken,
     until: BootTime,
+    /// For the holder's watch, which the releases of other readers do not concern.
+    ended: Option<Arc<Notify>>,
 }
 
 struct Queued {
@@ -167,7 +169,7 @@ impl Backend for MemoryBackend {
                 if let Some(position) = position {
                     slot.queue.remove(position);
                 }
-                slot.grants.push(Granted { claim: claim.clone(), token, until });
+                slot.grants.push(Granted { claim: claim.clone(), token, until, ended: None });
                 if let Some(observers) = locks.next_grant.take() {
                     observers.notify_waiters();
                 }
@@ -238,20 +240,18 @@ impl Backend for MemoryBackend {
             let changed = {
                 let (mut locks, now) = self.locks();
                 let slot = locks.slot(&claim.name, now);
-                let ask_again = match what {
-                    Watching::Grant => slot.grant_of(claim.owner).is_none(),
+                let changed = match what {
+                    Watching::Grant => slot.grant_of(claim.owner).map(|granted| &mut granted.ended),
                     Watching::Turn => {
                         let is_queued = slot.queue.iter().any(|queued| queued.owner == claim.owner);
-                        (claim.may_queue && !is_queued) || slot.is_available_to(claim)
+                        let has_to_wait = (is_queued || !claim.may_queue) && !slot.is_available_to(claim);
+                        has_to_wait.then_some(&mut slot.changed)
                     }
                 };
-                if ask_again {
-                    locks.forget_if_empty(&claim.name);
-                    return;
-                }
+                let Some(changed) = changed else { return locks.forget_if_empty(&claim.name) };
                 // Armed before anybody else can change the name. A name that is watched is held or queued for, so its
                 // entry stays.
-                Arc::clone(slot.changed.get_or_insert_default()).notified_owned()
+                Arc::clone(changed.get_or_insert_default()).notified_owned()
             };
             changed.await;
         }
@@ -297,6 +297,14 @@ impl Granted {
             .with_mode(self.claim.mode)
             .with_about(&self.claim.about)
             .with_remaining(self.until.since(now))
+    }
+}
+
+impl Drop for Granted {
+    fn drop(&mut self) {
+        if let Some(ended) = &self.ended {
+            ended.notify_waiters();
+        }
     }
 }
 

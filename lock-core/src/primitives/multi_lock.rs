@@ -13,8 +13,8 @@ use crate::{Error, ErrorKind, Lock, LockClient, LockGuard, Mode, Result};
 /// The locks are acquired one after another in the order of their names, so sets cannot deadlock with each other. A
 /// caller that holds another lock or set while it waits can still deadlock.
 ///
-/// Each lock keeps its own mode and options, and the setters here change all of them. The timeout for the whole set is the
-/// shortest [`wait`](Lock::wait) among the locks. A lock's TTL, `min_hold` and `max_hold` count from its own grant,
+/// Each lock keeps its own mode and options, and the setters here change all of them. The timeout for the whole set is
+/// the shortest [`wait`](Lock::wait) among the locks. A lock's TTL, `min_hold` and `max_hold` count from its own grant,
 /// which can be long before the set is complete. Awaiting it is the same as [`acquire`](Self::acquire).
 ///
 /// # Examples

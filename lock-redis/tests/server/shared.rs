@@ -1,4 +1,4 @@
-//! What shared locks need on Redis beyond the conformance suite: permissions, migrations, and writers outside the queue.
+//! Shared locks beyond the conformance suite: permissions, migrations, and writers outside the queue.
 use std::time::Duration;
 
 use lock_core::{Attempt, Backend, Claim, ErrorKind, Extension, FencingToken, Level, Mode, Release};

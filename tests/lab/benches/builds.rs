@@ -28,7 +28,7 @@ const BE_WORKER: &str = "--worker";
 const TURN: Duration = Duration::from_millis(150);
 
 /// Each pair of workers runs `TURNS` turns. There are several, since a process can be slower for its whole life.
-const PAIRS: usize = 10;
+const PAIRS: usize = 30;
 const TURNS: usize = 10;
 
 fn main() {

@@ -56,8 +56,6 @@ async fn rate(lock: &Lock, tasks: usize) -> f64 {
 
 async fn cycles(service: &Service) {
     let client = service.client();
-    let exclusive = client.lock("exclusive");
-    let shared = client.lock("shared").shared();
     let crowded = CROWDS.map(|count| client.lock(format!("crowd of {count}")).shared());
     let mut others = Vec::new();
     for (lock, count) in crowded.iter().zip(CROWDS) {
@@ -67,7 +65,10 @@ async fn cycles(service: &Service) {
     }
     assert!(others.iter().all(Result::is_ok));
     let mut turns = Vec::new();
-    for _ in 0..35 {
+    for number in 0..51 {
+        // On etcd, a name gets slower with each cycle until the next compaction.
+        let [exclusive, shared] = ["exclusive", "shared"].map(|name| client.lock(format!("{name} {number}")));
+        let shared = shared.shared();
         let mut turn = Vec::new();
         for (lock, tasks) in [(&exclusive, 1), (&shared, 1), (&shared, 16), (&crowded[0], 1), (&crowded[1], 1)] {
             turn.push(rate(lock, tasks).await);
