@@ -169,6 +169,10 @@ impl Backend for MemoryBackend {
                 if let Some(position) = position {
                     slot.queue.remove(position);
                 }
+                if claim.mode == Mode::Exclusive {
+                    // A push would allocate room for four.
+                    slot.grants.reserve_exact(1);
+                }
                 slot.grants.push(Granted { claim: claim.clone(), token, until, ended: None });
                 if let Some(observers) = locks.next_grant.take() {
                     observers.notify_waiters();
