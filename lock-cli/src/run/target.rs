@@ -81,8 +81,11 @@ impl Target {
     /// Returns a holder in another process that may be in the way. Of a semaphore, it inspects only one slot.
     pub(crate) async fn other_holder(&self) -> Result<Option<Holder>> {
         let count = if matches!(self, Self::Semaphore(_)) { 1 } else { usize::MAX };
+        // Another reader explains a refusal only if no other lock can be the cause.
+        let is_relevant = |holder: &Holder| self.conflicts_with(holder.mode) || matches!(self, Self::Lock(_));
         for lock in self.locks().into_iter().take(count) {
-            if let Some(holder) = lock.inspect().await?.filter(|holder| !is_this_process(holder)) {
+            if let Some(holder) = lock.inspect().await?.filter(|holder| !is_this_process(holder) && is_relevant(holder))
+            {
                 return Ok(Some(holder));
             }
         }

@@ -101,6 +101,9 @@ pub(crate) async fn are_shown_and_force_released(kind: Kind) {
         assert_eq!(shown.matches(word).count(), 3, "{shown}");
     }
 
+    let refused = assert_refused(&locks, &["-sn", "--also", "b"]).await;
+    assert!(refused.stderr.starts_with("lockctl: lock \"b\" is held by"), "{refused:?}");
+
     locks.json(&["release", "a", "--force", "--if-token", &second.token.to_string(), "--json"]).await;
     assert_is_lost(second).await;
     assert_eq!(summary(&locks.inspect("a").await), json!([[first.token, "shared"], [third.token, "shared"]]));
