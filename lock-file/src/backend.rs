@@ -11,7 +11,7 @@ use tokio::task::spawn_blocking;
 
 use crate::claims::{self, Turn};
 use crate::config::FileConfig;
-use crate::holder_life as life;
+use crate::liveness::holder_life as life;
 use crate::locks::Locks;
 use crate::preflight::preflight;
 

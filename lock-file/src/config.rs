@@ -3,6 +3,11 @@ use std::path::{Path, PathBuf};
 use lock_core::{Clock, Error, ErrorKind, LockUrl, Result};
 use nix::unistd::{Uid, User, geteuid};
 
+pub(crate) const WRITABLE_BY_OTHERS: u32 = 0o022;
+
+/// All rights, the sticky bit, and the bit that hands the directory's group on to what is made inside.
+pub(crate) const SHARED: u32 = 0o3777;
+
 /// Configuration for a [`FileBackend`](crate::FileBackend): the lock directory, and whether users share it.
 ///
 /// See `docs/file.md` for the URL options, the required permissions and the stored format.

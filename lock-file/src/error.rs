@@ -8,8 +8,7 @@ use lock_core::{Error, ErrorKind};
 use nix::errno::Errno;
 use nix::unistd::geteuid;
 
-use crate::config::FileConfig;
-use crate::root::{SHARED, WRITABLE_BY_OTHERS};
+use crate::config::{FileConfig, SHARED, WRITABLE_BY_OTHERS};
 
 /// The error for a system call that has failed, with what to do about it if that is known. `doing` is a verb such as
 /// "write".

@@ -1,12 +1,12 @@
 use lock_core::{Holder, LockName, Page, Result};
 
-use crate::clock_id::ClockId;
-use crate::directory_name::{Named, directory_name};
-use crate::lock_directory::LockDirectory;
-use crate::lock_state::LockState;
+use crate::liveness::clock_id::ClockId;
 use crate::locks::{Locks, at_once};
 use crate::protocol;
-use crate::root::Root;
+use crate::protocol::lock_state::LockState;
+use crate::storage::directory_name::{Named, directory_name};
+use crate::storage::lock_directory::LockDirectory;
+use crate::storage::root::Root;
 
 /// How many locks one page of a listing has: each costs a few system calls.
 const PAGE: usize = 256;

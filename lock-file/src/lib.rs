@@ -35,27 +35,16 @@ compile_error!(
 
 mod backend;
 mod claims;
-mod clock_id;
 mod config;
-mod directory_name;
 mod error;
-mod file_system;
-mod generation;
-mod holder_life;
-mod inotify;
 mod inspect;
-mod lock_directory;
-mod lock_state;
+mod liveness;
 mod locks;
 mod preflight;
 mod protocol;
-mod queue;
-mod record;
-mod root;
-mod temporaries;
-mod time_offset;
-mod watch;
+mod storage;
+mod waiting;
 
 pub use backend::FileBackend;
 pub use config::FileConfig;
-pub use holder_life::life_files;
+pub use liveness::holder_life::life_files;

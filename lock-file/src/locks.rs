@@ -5,16 +5,16 @@ use std::task::{Context, Poll, Waker};
 use lock_core::{Attempt, Claim, Clock, ErrorKind, Extension, FencingToken, LockName, Release, Result};
 
 use crate::claims;
-use crate::clock_id::ClockId;
 use crate::config::FileConfig;
-use crate::directory_name::directory_name;
 use crate::error::on_rights;
-use crate::holder_life as life;
-use crate::inotify::Changes;
-use crate::lock_directory::LockDirectory;
+use crate::liveness::clock_id::ClockId;
+use crate::liveness::holder_life as life;
 use crate::protocol::{self, Ask};
-use crate::root::Root;
-use crate::temporaries::Temporaries;
+use crate::storage::directory_name::directory_name;
+use crate::storage::lock_directory::LockDirectory;
+use crate::storage::root::Root;
+use crate::storage::temporaries::Temporaries;
+use crate::waiting::inotify::Changes;
 
 /// How often a process looks for files that killed processes have left behind, in seconds.
 const SWEEP: u64 = 15 * 60;
@@ -129,8 +129,8 @@ mod tests {
     use std::time::Duration;
 
     use super::*;
-    use crate::generation::Generation;
-    use crate::record::Record;
+    use crate::protocol::generation::Generation;
+    use crate::protocol::record::Record;
 
     #[test]
     fn what_a_crash_has_torn_is_free_and_no_token_comes_again() {

@@ -3,10 +3,10 @@ use lock_core::{Finding, OwnerId, Result};
 
 use crate::config::FileConfig;
 use crate::error::on_rights;
-use crate::file_system::FileSystem;
-use crate::holder_life as life;
-use crate::root::Root;
-use crate::temporaries::Temporaries;
+use crate::liveness::holder_life as life;
+use crate::storage::file_system::FileSystem;
+use crate::storage::root::Root;
+use crate::storage::temporaries::Temporaries;
 
 /// Checks whether a directory is fit for locks, by doing there what a lock needs.
 pub(crate) fn preflight(config: &FileConfig) -> Vec<Finding> {

@@ -11,9 +11,9 @@ use lock_core::{BootTime, OwnerId, Result};
 
 use super::super::Directory;
 use super::world::{File, World, essence};
-use crate::generation::Generation;
-use crate::holder_life::HolderLife;
-use crate::record::{Damage, Granted, Record};
+use crate::liveness::holder_life::HolderLife;
+use crate::protocol::generation::Generation;
+use crate::protocol::record::{Damage, Granted, Record};
 
 /// How the steps may be got wrong.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

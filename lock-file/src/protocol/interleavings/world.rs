@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use lock_core::{BootTime, OwnerId};
 
-use crate::generation::Generation;
-use crate::record::Record;
+use crate::protocol::generation::Generation;
+use crate::protocol::record::Record;
 
 /// A number that no other file has while it is open: it tells who made the file, and how many they had made before.
 pub(super) type File = (usize, usize);

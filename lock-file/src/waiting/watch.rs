@@ -9,15 +9,15 @@ use tokio::net::unix::pipe;
 use tokio::time::{sleep, timeout};
 
 use crate::FileBackend;
-use crate::clock_id::ClockId;
-use crate::directory_name::directory_name;
-use crate::inotify::Armed;
-use crate::lock_state::LockState;
+use crate::liveness::clock_id::ClockId;
 use crate::locks::{Locks, at_once};
 use crate::protocol;
-use crate::queue::QueuePlace;
-use crate::root::Root;
-use crate::temporaries::Temporaries;
+use crate::protocol::lock_state::LockState;
+use crate::storage::directory_name::directory_name;
+use crate::storage::root::Root;
+use crate::storage::temporaries::Temporaries;
+use crate::waiting::inotify::Armed;
+use crate::waiting::queue::QueuePlace;
 
 /// How long the way from the queue to the lock may take. A waiter that does not get there has given up or was killed.
 const WAY: Duration = Duration::from_millis(50);

@@ -11,15 +11,15 @@ use nix::fcntl::{OFlag, open, openat};
 use nix::sys::stat::Mode;
 use nix::unistd::{UnlinkatFlags, fsync, unlinkat};
 
-use crate::clock_id::ClockId;
-use crate::directory_name::directory_name;
 use crate::error::failed;
-use crate::generation::Generation;
-use crate::holder_life::{self as life, HolderLife};
+use crate::liveness::clock_id::ClockId;
+use crate::liveness::holder_life::{self as life, HolderLife};
 use crate::protocol::Directory;
-use crate::record::{Damage, FREE, Granted, HELD_AT, LASTS, LASTS_AT, LONGEST, Record};
-use crate::root::{DIRECTORY, Root};
-use crate::temporaries::{self, Temporaries};
+use crate::protocol::generation::Generation;
+use crate::protocol::record::{Damage, FREE, Granted, HELD_AT, LASTS, LASTS_AT, LONGEST, Record};
+use crate::storage::directory_name::directory_name;
+use crate::storage::root::{DIRECTORY, Root};
+use crate::storage::temporaries::{self, Temporaries};
 
 /// Enough for a usual record, so that it can be read in one go.
 const USUAL: usize = 1024;
@@ -234,8 +234,8 @@ mod tests {
     use tempfile::TempDir;
 
     use super::*;
-    use crate::clock_id::ClockId;
     use crate::config::FileConfig;
+    use crate::liveness::clock_id::ClockId;
 
     struct Lab {
         _temporary: TempDir,

@@ -12,11 +12,11 @@ use nix::fcntl::{AtFlags, OFlag, openat, renameat};
 use nix::sys::stat::{Mode, fchmod, fstatat};
 use nix::unistd::{UnlinkatFlags, fdatasync, linkat, mkfifoat, unlinkat};
 
-use crate::clock_id::ClockId;
 use crate::error::failed;
-use crate::queue;
-use crate::root::{DIRECTORY, Root};
-use crate::time_offset::TimeOffset;
+use crate::liveness::clock_id::ClockId;
+use crate::liveness::holder_life::LifeDirectory;
+use crate::liveness::time_offset::TimeOffset;
+use crate::storage::root::{DIRECTORY, Root};
 
 /// The directory in which files are completed before they get their names. It is next to the locks' directories, so
 /// that these contain only generations. No lock's directory begins with a dot.
@@ -24,6 +24,9 @@ pub(crate) const NAME: &str = ".tmp";
 
 /// The directory with the pipes of waiters.
 const WAITERS: &str = ".waiting";
+
+/// The number of digits for the seconds since the boot in the name of a waiter's pipe.
+pub(crate) const SECONDS: usize = 11;
 
 /// How old a file may get there, in seconds. No call takes that long, and a call that was stopped for longer finds its
 /// file gone and fails. So there is no need to look at process ids, which are reused and differ between containers.
@@ -100,14 +103,6 @@ impl<'a> Temporaries<'a> {
         renameat(&self.fd, file.name.as_str(), &directory, alias)
     }
 
-    /// Makes a pipe for this process, which its children inherit: its name, its path, and its open end.
-    pub(crate) fn life_file(&self) -> Result<(String, PathBuf, File)> {
-        let name = self.new_name();
-        let path = self.path.join(&name);
-        let file = self.pipe(&name, OFlag::empty()).map_err(|errno| failed("create", &path, errno))?;
-        Ok((name, path, file))
-    }
-
     /// Makes a pipe that is already open when others find it under its name.
     pub(crate) fn named_pipe(&self, name: &str) -> Result<(PathBuf, File)> {
         let (first, path) = (self.new_name(), self.path.join(name));
@@ -131,11 +126,6 @@ impl<'a> Temporaries<'a> {
     /// Opens the end of a pipe that tells whether somebody has the other end open.
     pub(crate) fn other_end(&self, name: &str) -> Option<File> {
         openat(&self.fd, name, OTHER_END, Mode::empty()).ok().map(File::from)
-    }
-
-    /// Whether `name` still leads to `file` here.
-    pub(crate) fn leads_to(&self, name: &str, file: &File) -> bool {
-        leads_to(&self.fd, name, file).unwrap_or(false)
     }
 
     /// Makes the directory `name` in the root, unless there is one.
@@ -195,9 +185,29 @@ impl<'a> Temporaries<'a> {
             // It may have been made after this look began.
             Some(made) => self.now.saturating_sub(self.on_own_clock(name, made)) > OLDEST,
             // A place in a queue tells no boot, and one that is in use stays in any case.
-            None => queue::since(name).and_then(seconds).is_none_or(|made| made > self.now || self.now - made > OLDEST),
+            None => {
+                waiting_since(name).and_then(seconds).is_none_or(|made| made > self.now || self.now - made > OLDEST)
+            }
         }
     }
+}
+
+impl LifeDirectory for Temporaries<'_> {
+    fn life_file(&self) -> Result<(String, PathBuf, File)> {
+        let name = self.new_name();
+        let path = self.path.join(&name);
+        let file = self.pipe(&name, OFlag::empty()).map_err(|errno| failed("create", &path, errno))?;
+        Ok((name, path, file))
+    }
+
+    fn leads_to(&self, name: &str, file: &File) -> bool {
+        leads_to(&self.fd, name, file).unwrap_or(false)
+    }
+}
+
+/// The second since the boot in which a place was taken, read from its name.
+fn waiting_since(name: &str) -> Option<&str> {
+    name.rsplit_once('.')?.1.get(..SECONDS)
 }
 
 /// Whether `name` in `directory` leads to this very file.

@@ -1,9 +1,9 @@
 use lock_core::BootTime;
 
-use crate::clock_id::ClockId;
-use crate::generation::Generation;
-use crate::record::{Damage, Record};
-use crate::time_offset::TimeOffset;
+use crate::liveness::clock_id::ClockId;
+use crate::liveness::time_offset::TimeOffset;
+use crate::protocol::generation::Generation;
+use crate::protocol::record::{Damage, Record};
 
 /// The highest record, and the moment before it was read.
 pub(crate) struct Seen<F> {

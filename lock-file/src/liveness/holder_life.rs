@@ -14,7 +14,15 @@ use nix::fcntl::{FcntlArg, fcntl};
 use nix::libc::{self, c_int, flock};
 
 use crate::error::failed;
-use crate::temporaries::Temporaries;
+
+/// The directory that has the life files.
+pub(crate) trait LifeDirectory {
+    /// Creates a pipe that child processes inherit. Returns its name, its path and its open end.
+    fn life_file(&self) -> Result<(String, PathBuf, File)>;
+
+    /// Returns whether `name` still refers to `file`.
+    fn leads_to(&self, name: &str, file: &File) -> bool;
+}
 
 /// Where the kernel knows of a grant: the life file, and the slot in it.
 ///
@@ -75,7 +83,7 @@ fn known() -> MutexGuard<'static, LifeFiles> {
 }
 
 /// Lets the kernel know that `owner` has a grant until `deadline`, or for as long as this process and its children live.
-pub(crate) fn begin(pipes: &Temporaries<'_>, owner: OwnerId, deadline: BootTime) -> Result<HolderLife> {
+pub(crate) fn begin(pipes: &impl LifeDirectory, owner: OwnerId, deadline: BootTime) -> Result<HolderLife> {
     let mut life_files = known();
     // A directory may have been removed or replaced, and what is in it with it.
     let found = life_files.files.iter().position(|life| life.next < SLOTS && pipes.leads_to(&life.name, &life.file));
@@ -215,7 +223,8 @@ impl FromStr for HolderLife {
 mod tests {
     use super::*;
     use crate::config::FileConfig;
-    use crate::root::Root;
+    use crate::storage::root::Root;
+    use crate::storage::temporaries::Temporaries;
 
     fn at(millis: u64) -> BootTime {
         BootTime::from_boot(Duration::from_millis(millis))

@@ -11,10 +11,10 @@ use nix::sys::stat::{FileStat, Mode, fchmod, fstat, mkdirat};
 use nix::sys::statfs::fstatfs;
 use nix::unistd::{Uid, UnlinkatFlags, fsync, geteuid, unlinkat};
 
-use crate::config::FileConfig;
-use crate::directory_name::Named;
+use crate::config::{FileConfig, SHARED, WRITABLE_BY_OTHERS};
 use crate::error::{another_directory, failed};
-use crate::file_system::{FileSystem, is_known_local};
+use crate::storage::directory_name::Named;
+use crate::storage::file_system::{FileSystem, is_known_local};
 
 /// Opens only directories, and follows no symbolic link, which might lead to a place that others can write.
 pub(crate) const DIRECTORY: OFlag =
@@ -23,11 +23,7 @@ pub(crate) const DIRECTORY: OFlag =
 /// Whoever can write the directory can break its locks. So only its user may, unless it is shared.
 const PRIVATE: u32 = 0o700;
 
-pub(crate) const WRITABLE_BY_OTHERS: u32 = 0o022;
 const STICKY: u32 = 0o1000;
-
-/// All rights, the sticky bit, and the bit that hands the directory's group on to what is made inside.
-pub(crate) const SHARED: u32 = 0o3777;
 
 /// The directory that holds the locks, opened and found fit for them.
 ///

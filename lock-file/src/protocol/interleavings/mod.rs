@@ -15,10 +15,10 @@ use std::time::Duration;
 use lock_core::{Attempt, Claim, Extension, FencingToken, LockName};
 
 use super::{Ask, acquire, extend, force_release, release};
-use crate::clock_id::ClockId;
-use crate::generation::Generation;
-use crate::holder_life::HolderLife;
-use crate::record::Record;
+use crate::liveness::clock_id::ClockId;
+use crate::liveness::holder_life::HolderLife;
+use crate::protocol::generation::Generation;
+use crate::protocol::record::Record;
 use view::{Mutant, View};
 use world::World;
 

@@ -20,16 +20,20 @@
 //! The steps are `async` for one reason: a test runs this very code over a directory in memory and stops it between any two
 //! of them, in every possible order. On disk no step waits.
 
+pub(crate) mod generation;
+pub(crate) mod lock_state;
+pub(crate) mod record;
+
 use lock_core::{
     Attempt, BootTime, Claim, Contention, Error, ErrorKind, Extension, FencingToken, Grant, LockName, OwnerId, Release,
     Result,
 };
 
-use crate::clock_id::ClockId;
-use crate::generation::Generation;
-use crate::holder_life::HolderLife;
-use crate::lock_state::{LockState, Seen};
-use crate::record::{Damage, Granted, Record};
+use crate::liveness::clock_id::ClockId;
+use crate::liveness::holder_life::HolderLife;
+use crate::protocol::generation::Generation;
+use crate::protocol::lock_state::{LockState, Seen};
+use crate::protocol::record::{Damage, Granted, Record};
 
 /// How often a call starts over. Each time somebody else has made progress, so after this many times there is a crowd.
 const ROUNDS: usize = 16;

@@ -5,14 +5,11 @@ use lock_core::{Clock, LockName, Result};
 use tokio::runtime::Handle;
 use tokio::sync::{Semaphore, SemaphorePermit};
 
-use crate::directory_name::directory_name;
-use crate::temporaries::{Temporaries, is_in_use};
+use crate::storage::directory_name::directory_name;
+use crate::storage::temporaries::{SECONDS, Temporaries, is_in_use};
 
 /// How many claims of this process stand in queues at once. Each takes two open files. The others watch their lock's directory.
 static PLACES: Semaphore = Semaphore::const_new(64);
-
-/// As many digits as a name has for the seconds since the boot.
-const SECONDS: usize = 11;
 
 /// The place of a claim among all that wait for the same lock, in whatever process.
 ///
@@ -56,11 +53,6 @@ impl QueuePlace {
         }
         Ok(None)
     }
-}
-
-/// The second since the boot in which a place was taken, read from its name.
-pub(crate) fn since(name: &str) -> Option<&str> {
-    name.rsplit_once('.')?.1.get(..SECONDS)
 }
 
 /// Leaves the queue. Nobody waits for that, since it may take long on a disk that hangs.

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use lock_core::BootTime;
 
-use crate::clock_id::ClockId;
+use crate::liveness::clock_id::ClockId;
 
 /// Precedes the offset in the name of a file.
 const MARKER: &str = ".offset";

@@ -6,9 +6,9 @@ use lock_core::{About, BootTime, Claim, Holder, LockName, OwnerId};
 use percent_encoding::{AsciiSet, CONTROLS, percent_decode_str, utf8_percent_encode};
 use sha2::{Digest, Sha256};
 
-use crate::clock_id::ClockId;
-use crate::generation::Generation;
-use crate::holder_life::HolderLife;
+use crate::liveness::clock_id::ClockId;
+use crate::liveness::holder_life::HolderLife;
+use crate::protocol::generation::Generation;
 
 /// One generation of a lock: who got it and until when, or that it is free.
 ///

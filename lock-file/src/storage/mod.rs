@@ -1,0 +1,7 @@
+//! The files and directories on disk.
+
+pub(crate) mod directory_name;
+pub(crate) mod file_system;
+pub(crate) mod lock_directory;
+pub(crate) mod root;
+pub(crate) mod temporaries;

@@ -1,0 +1,5 @@
+//! Wakes waiters and holders when a lock changes.
+
+pub(crate) mod inotify;
+pub(crate) mod queue;
+mod watch;
