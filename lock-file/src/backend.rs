@@ -76,12 +76,17 @@ impl Backend for FileBackend {
         capabilities.restart = Restart::TokensNoHolders;
         capabilities.can_list = true;
         capabilities.can_force_release = true;
+        capabilities.can_share = true;
         capabilities
     }
 
     async fn try_acquire(&self, claim: &Claim) -> Result<Attempt> {
         let (turn, claim) = (Turn::of(claim.owner).await, claim.clone());
         self.run(Some(turn), move |locks| locks.acquire(&claim)).await
+    }
+
+    async fn try_acquire_shared(&self, claim: &Claim) -> Result<Attempt> {
+        self.try_acquire(claim).await
     }
 
     async fn extend(&self, claim: &Claim) -> Result<Extension> {
@@ -101,6 +106,11 @@ impl Backend for FileBackend {
     async fn inspect(&self, name: &LockName) -> Result<Option<Holder>> {
         let name = name.clone();
         self.run(None, move |locks| locks.inspect(&name)).await
+    }
+
+    async fn holders(&self, name: &LockName) -> Result<Vec<Holder>> {
+        let name = name.clone();
+        self.run(None, move |locks| locks.holders(&name)).await
     }
 
     async fn watch(&self, claim: &Claim, what: Watching) {

@@ -1,9 +1,9 @@
-use lock_core::{Holder, LockName, Page, Result};
+use lock_core::{Holder, LockName, Mode, Page, Result};
 
 use crate::liveness::clock_id::ClockId;
 use crate::locks::{Locks, at_once};
-use crate::protocol;
 use crate::protocol::lock_state::LockState;
+use crate::protocol::{self, readers};
 use crate::storage::directory_name::{Named, directory_name};
 use crate::storage::lock_directory::LockDirectory;
 use crate::storage::root::Root;
@@ -15,6 +15,10 @@ const PAGE: usize = 256;
 impl Locks {
     pub(crate) fn inspect(&self, name: &LockName) -> Result<Option<Holder>> {
         self.in_directory(name, None, |directory| holder(directory, Some(name)))
+    }
+
+    pub(crate) fn holders(&self, name: &LockName) -> Result<Vec<Holder>> {
+        self.in_directory(name, Vec::new(), |directory| holders(directory, Some(name), usize::MAX))
     }
 
     pub(crate) fn list(&self, prefix: &str, after: Option<&LockName>) -> Result<Page<Holder>> {
@@ -62,10 +66,20 @@ impl Locks {
     }
 }
 
-/// Who holds the lock of this directory, as far as its records tell.
 fn holder(directory: &LockDirectory<'_>, name: Option<&LockName>) -> Result<Option<Holder>> {
-    let Some(seen) = at_once(protocol::look(directory))? else { return Ok(None) };
-    Ok(match seen.state(ClockId::here()?) {
+    Ok(holders(directory, name, 1)?.pop())
+}
+
+/// Returns up to `limit` holders of this directory's lock, as far as its records tell.
+fn holders(directory: &LockDirectory<'_>, name: Option<&LockName>, limit: usize) -> Result<Vec<Holder>> {
+    let here = ClockId::here()?;
+    let Some(seen) = at_once(protocol::look(directory, here))? else { return Ok(Vec::new()) };
+    Ok(Vec::from_iter(match seen.state(here) {
+        LockState::Shared(group, _) => {
+            let readers = at_once(readers::holders(directory, group, limit, seen.now, here))?;
+            let holders = readers.iter().filter_map(|it| it.record.holder(Some(it.deadline.since(seen.now))));
+            return Ok(holders.map(|holder| holder.with_mode(Mode::Shared)).collect());
+        }
         LockState::Free(_) => None,
         LockState::Held(record, deadline) => record.holder(Some(deadline.since(seen.now))),
         LockState::Unknown(_) => match &seen.record {
@@ -76,5 +90,5 @@ fn holder(directory: &LockDirectory<'_>, name: Option<&LockName>) -> Result<Opti
                 holder
             }),
         },
-    })
+    }))
 }

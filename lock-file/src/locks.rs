@@ -8,7 +8,7 @@ use crate::claims;
 use crate::config::FileConfig;
 use crate::error::on_rights;
 use crate::liveness::clock_id::ClockId;
-use crate::liveness::holder_life as life;
+use crate::liveness::holder_life::{self as life, Subject};
 use crate::protocol::{self, Ask};
 use crate::storage::directory_name::directory_name;
 use crate::storage::lock_directory::LockDirectory;
@@ -51,7 +51,7 @@ impl Locks {
             Err(error) => error.kind() == ErrorKind::Unavailable,
         };
         if !may_hold {
-            life::end(claim.owner);
+            life::end(Subject::Grant(claim.owner));
         }
         answer
     }
@@ -67,7 +67,7 @@ impl Locks {
             at_once(protocol::release(directory, claim, ClockId::here()?))
         })?;
         // Even if its record is gone.
-        life::end(claim.owner);
+        life::end(Subject::Grant(claim.owner));
         // Now, since nobody waits for this claim any more. If files can't be removed, on a full disk for example, that
         // does not concern this lock.
         let _ = self.sweep(claim.token);
@@ -166,6 +166,24 @@ mod tests {
         // All tokens that could have been given out before the crash are skipped.
         assert_eq!(token(locks.acquire(&claim()).unwrap()), 1003);
         assert_eq!(token(locks.acquire(&claim()).unwrap()), 0);
+    }
+
+    #[test]
+    fn readers_of_an_earlier_boot_are_free_even_if_a_crash_has_torn_their_entries() {
+        let directory = tempfile::tempdir().unwrap();
+        let locks = Locks::new(FileConfig::new(directory.path()));
+        let mut claim = Claim::new(LockName::new("a").unwrap(), Duration::from_secs(60));
+        claim.mode = lock_core::Mode::Shared;
+        locks.acquire(&claim).unwrap();
+        let entry = fs::read_dir(directory.path().join("a/.claims")).unwrap().next().unwrap().unwrap().path();
+        fs::write(&entry, "").unwrap();
+        let path = directory.path().join("a/0000000000000001");
+        let mut cover = Record::parse(&fs::read(&path).unwrap()).unwrap();
+        cover.clock_id.boot = "earlier".to_owned();
+        fs::write(&path, cover.to_text()).unwrap();
+        assert!(matches!(locks.acquire(&claim).unwrap(), Attempt::Granted(grant) if grant.token.as_u64() == 1002));
+        assert_eq!(locks.release(&claim).unwrap(), Release::Released);
+        assert!(!entry.exists());
     }
 
     #[test]

@@ -3,7 +3,7 @@ use lock_core::{Finding, OwnerId, Result};
 
 use crate::config::FileConfig;
 use crate::error::on_rights;
-use crate::liveness::holder_life as life;
+use crate::liveness::holder_life::{self as life, Subject};
 use crate::storage::file_system::FileSystem;
 use crate::storage::root::Root;
 use crate::storage::temporaries::Temporaries;
@@ -51,8 +51,8 @@ fn try_out(root: &Root<'_>) -> Result<()> {
     let temporaries = Temporaries::open(root)?;
     temporaries.try_out()?;
     // Some sandboxed kernels have no such locks.
-    let owner = OwnerId::random();
-    life::begin(&temporaries, owner, root.clock().now())?;
-    life::end(owner);
+    let subject = Subject::Grant(OwnerId::random());
+    life::begin(&temporaries, subject, root.clock().now())?;
+    life::end(subject);
     Ok(())
 }

@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::Duration;
 
-use lock_conformance::{Case, Entry, Need, Service, Suite, cases};
+use lock_conformance::{Entry, Service, Suite};
 use lock_core::{Clock, LockName};
 use lock_file::{FileBackend, FileConfig};
 use nix::fcntl::{FcntlArg, fcntl};
@@ -31,10 +31,9 @@ const EXPECTED_SKIPS: [&str; 13] = [
 ];
 
 fn main() -> ExitCode {
-    let shared = cases().filter(|case| case.needs().contains(&Need::Shared)).map(Case::name);
     Suite::starting("file", start)
         .with_processes(|address| FileBackend::new(FileConfig::new(address)))
-        .with_expected_skips(EXPECTED_SKIPS.into_iter().map(str::to_owned).chain(shared))
+        .with_expected_skips(EXPECTED_SKIPS)
         .with_version(Suite::VERSION)
         .run()
 }
@@ -71,11 +70,12 @@ fn look(locks: &Path, name: &LockName) -> io::Result<Option<Entry>> {
     if value(HELD.trim_start()) != Some("1") {
         return Ok(None);
     }
-    let (file, slot) = value("life ").and_then(|life| life.split_once(' ')).expect("the kernel knows of its holder");
-    let Some(deadline) = deadline(&locks.join(".tmp").join(file), slot.parse().expect("a slot is a number"))? else {
-        return Ok(None);
+    let deadline = match value("life ").and_then(|life| life.split_once(' ')) {
+        Some((file, slot)) => deadline(&locks.join(".tmp").join(file), slot.parse().expect("a slot is a number"))?,
+        // The cover of readers.
+        None => Some(Duration::from_nanos(value("deadline-ns ").unwrap().parse().unwrap())),
     };
-    let left = deadline.checked_sub(Clock::system().now().since_boot());
+    let left = deadline.and_then(|deadline| deadline.checked_sub(Clock::system().now().since_boot()));
     Ok(left.map(|left| Entry::new().with_remaining(left)))
 }
 

@@ -3,6 +3,8 @@
 //! The test's own binary is the process: with a role in its environment it plays that instead of running tests.
 #![allow(clippy::unwrap_used, reason = "a test that fails")]
 
+#[path = "processes/readers.rs"]
+mod readers;
 #[path = "processes/users.rs"]
 mod users;
 
@@ -47,6 +49,8 @@ fn main() {
                 "share" => share(&directory).await,
                 "leave" => leave(&directory).await,
                 "fill" => fill(&directory).await,
+                "read" => readers::obey(&directory).await,
+                "fill and read" => readers::fill(&directory).await,
                 role => panic!("no role {role:?}"),
             }
         });
@@ -57,36 +61,45 @@ fn main() {
             Ok(())
         })
     };
+    let trial_if = |(is_possible, reason): (bool, &'static str), name: &str, test: fn()| {
+        Trial::ignorable_test(name, move || {
+            if !is_possible && env::var_os("CI").is_none() {
+                return Ok(Completion::ignored_with(reason));
+            }
+            test();
+            Ok(Completion::Completed)
+        })
+    };
+    let as_root = (geteuid().is_root(), "only root can become another user");
+    let can_mount = Command::new("unshare").args(["-rm", "true"]).status().is_ok_and(|status| status.success());
+    let with_mount = (can_mount, "unshare -rm is not allowed here");
     let trials = vec![
         trial("no_update_is_lost_between_processes", no_update_is_lost_between_processes),
         trial(
             "whatever_a_process_was_killed_at_the_lock_can_be_had_at_once",
             whatever_a_process_was_killed_at_the_lock_can_be_had_at_once,
         ),
-        Trial::ignorable_test("two_users_of_a_shared_directory_exclude_each_other", || {
-            if !geteuid().is_root() && env::var_os("CI").is_none() {
-                return Ok(Completion::ignored_with("only root can become another user"));
-            }
-            two_users_of_a_shared_directory_exclude_each_other();
-            Ok(Completion::Completed)
-        }),
-        Trial::ignorable_test("a_shared_directory_with_wrong_rights_says_how_to_mend_all_of_them", || {
-            if !geteuid().is_root() && env::var_os("CI").is_none() {
-                return Ok(Completion::ignored_with("only root can become another user"));
-            }
-            a_shared_directory_with_wrong_rights_says_how_to_mend_all_of_them();
-            Ok(Completion::Completed)
-        }),
+        trial_if(
+            as_root,
+            "two_users_of_a_shared_directory_exclude_each_other",
+            two_users_of_a_shared_directory_exclude_each_other,
+        ),
+        trial_if(
+            as_root,
+            "a_shared_directory_with_wrong_rights_says_how_to_mend_all_of_them",
+            a_shared_directory_with_wrong_rights_says_how_to_mend_all_of_them,
+        ),
         trial("a_program_that_ends_leaves_no_lock_behind", a_program_that_ends_leaves_no_lock_behind),
-        Trial::ignorable_test("a_held_lock_outlives_a_full_disk", || {
-            let can_mount = Command::new("unshare").args(["-rm", "true"]).status().is_ok_and(|status| status.success());
-            if !can_mount && env::var_os("CI").is_none() {
-                return Ok(Completion::ignored_with("unshare -rm is not allowed here"));
-            }
-            a_held_lock_outlives_a_full_disk();
-            Ok(Completion::Completed)
-        }),
+        trial_if(with_mount, "a_held_lock_outlives_a_full_disk", a_held_lock_outlives_a_full_disk),
         trial("a_holder_that_was_stopped_too_long_has_lost", a_holder_that_was_stopped_too_long_has_lost),
+        trial("a_killed_reader_frees_its_share_immediately", readers::a_killed_reader_frees_its_share_immediately),
+        trial("a_killed_writer_stops_blocking_readers", readers::a_killed_writer_stops_blocking_readers),
+        trial_if(
+            as_root,
+            "two_users_share_and_force_release_a_lock",
+            readers::two_users_share_and_force_release_a_lock,
+        ),
+        trial_if(with_mount, "a_reader_on_a_full_disk_cannot_extend", readers::a_reader_on_a_full_disk_cannot_extend),
     ];
     libtest_mimic::run(&Arguments::from_args(), trials).exit();
 }
@@ -305,11 +318,16 @@ async fn fill(directory: &Path) {
     println!("{:?}: {error}", error.kind());
 }
 
-fn a_held_lock_outlives_a_full_disk() {
+/// Returns the first line that a process prints, in a role on a small file system.
+fn on_small_disk(role: &str) -> String {
     let directory = tempfile::tempdir().unwrap();
     let mut command = Command::new("unshare");
     command.args(["-rm", "sh", "-c", r#"mount -t tmpfs -o size=256k none "$0" && exec "$1""#]);
     command.arg(directory.path()).arg(env::current_exe().unwrap());
-    let told = Player::running(command, "fill", directory.path()).line();
+    Player::running(command, role, directory.path()).line()
+}
+
+fn a_held_lock_outlives_a_full_disk() {
+    let told = on_small_disk("fill");
     assert!(told.starts_with("Denied: cannot ") && told.ends_with("; free up disk space or quota"), "{told}");
 }

@@ -40,6 +40,14 @@ pub(crate) struct HolderLife {
     pub(crate) slot: u32,
 }
 
+/// What a slot keeps alive. A writer has both while it acquires the lock.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub(crate) enum Subject {
+    Grant(OwnerId),
+    /// A waiting writer's claim to go before new readers.
+    Intent(OwnerId),
+}
+
 /// How many bytes a slot has: one for each millisecond of the boot-time clock, for 69 years.
 const BYTES: i64 = 1 << 41;
 
@@ -61,7 +69,7 @@ struct LifeFile {
     path: PathBuf,
     name: String,
     next: u32,
-    grants: HashMap<OwnerId, Kept>,
+    grants: HashMap<Subject, Kept>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -82,8 +90,8 @@ fn known() -> MutexGuard<'static, LifeFiles> {
     files
 }
 
-/// Lets the kernel know that `owner` has a grant until `deadline`, or for as long as this process and its children live.
-pub(crate) fn begin(pipes: &impl LifeDirectory, owner: OwnerId, deadline: BootTime) -> Result<HolderLife> {
+/// Lets the kernel know that `subject` has a grant until `deadline`, or for as long as this process and its children live.
+pub(crate) fn begin(pipes: &impl LifeDirectory, subject: Subject, deadline: BootTime) -> Result<HolderLife> {
     let mut life_files = known();
     // A directory may have been removed or replaced, and what is in it with it.
     let found = life_files.files.iter().position(|life| life.next < SLOTS && pipes.leads_to(&life.name, &life.file));
@@ -98,26 +106,26 @@ pub(crate) fn begin(pipes: &impl LifeDirectory, owner: OwnerId, deadline: BootTi
     // No slot is used twice, since a record that could not be marked as free may still point to it.
     let slot = life.next;
     life.next += 1;
-    life.keep(owner, slot, deadline)?;
+    life.keep(subject, slot, deadline)?;
     Ok(HolderLife { file: life.name.clone(), slot })
 }
 
-/// Extends the grant of `owner` until `deadline`. `false` if this process has none.
-pub(crate) fn prolong(owner: OwnerId, deadline: BootTime) -> Result<bool> {
+/// Extends the grant of `subject` until `deadline`. `false` if this process has none.
+pub(crate) fn prolong(subject: Subject, deadline: BootTime) -> Result<bool> {
     let mut life_files = known();
     for life in &mut life_files.files {
-        if let Some(slot) = life.grants.get(&owner).map(|kept| kept.slot) {
-            return life.keep(owner, slot, deadline).map(|()| true);
+        if let Some(slot) = life.grants.get(&subject).map(|kept| kept.slot) {
+            return life.keep(subject, slot, deadline).map(|()| true);
         }
     }
     Ok(false)
 }
 
-/// Lets the kernel forget the grant of `owner`. Returns whether there was one.
-pub(crate) fn end(owner: OwnerId) -> bool {
+/// Lets the kernel forget the grant of `subject`. Returns whether there was one.
+pub(crate) fn end(subject: Subject) -> bool {
     let mut has_ended = false;
     for life in &mut known().files {
-        if let Some(kept) = life.grants.remove(&owner) {
+        if let Some(kept) = life.grants.remove(&subject) {
             // It could fail only if it had to split a range and there was no memory for that, and it splits none.
             has_ended = life.set(libc::F_UNLCK, kept).is_ok();
         }
@@ -149,14 +157,14 @@ pub(crate) fn tidy() {
 }
 
 impl LifeFile {
-    fn keep(&mut self, owner: OwnerId, slot: u32, deadline: BootTime) -> Result<()> {
+    fn keep(&mut self, subject: Subject, slot: u32, deadline: BootTime) -> Result<()> {
         let kept = Kept { slot, until: millisecond(deadline) };
-        let before = self.grants.get(&owner).copied();
+        let before = self.grants.get(&subject).copied();
         if before == Some(kept) {
             return Ok(());
         }
         self.set(libc::F_WRLCK, kept)?;
-        self.grants.insert(owner, kept);
+        self.grants.insert(subject, kept);
         // Not earlier, so that one of the two is locked at every moment. While both are, the earlier one counts.
         before.map_or(Ok(()), |before| self.set(libc::F_UNLCK, before))
     }
@@ -237,7 +245,7 @@ mod tests {
         let root = Root::open_or_create(&config).unwrap();
         let pipes = Temporaries::open(&root).unwrap();
         let deadline = |life: &HolderLife| life.deadline(&pipes.other_end(&life.file)?, directory.path()).unwrap();
-        let (one, other) = (OwnerId::random(), OwnerId::random());
+        let (one, other) = (Subject::Grant(OwnerId::random()), Subject::Grant(OwnerId::random()));
         let first = begin(&pipes, one, at(5000)).unwrap();
         let second = begin(&pipes, other, at(1)).unwrap();
         assert_eq!((deadline(&first), deadline(&second)), (Some(at(5000)), Some(at(1))));

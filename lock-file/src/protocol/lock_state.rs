@@ -2,6 +2,8 @@ use lock_core::BootTime;
 
 use crate::liveness::clock_id::ClockId;
 use crate::liveness::time_offset::TimeOffset;
+use crate::protocol::cover::Cover;
+use crate::protocol::entry::EntryName;
 use crate::protocol::generation::Generation;
 use crate::protocol::record::{Damage, Record};
 
@@ -15,6 +17,23 @@ pub(crate) struct Seen<F> {
     /// Whether the file system is known to belong to this machine alone.
     pub(crate) is_local: bool,
     pub(crate) file: F,
+    /// Set if the record is a cover, unless only its own deadline can tell whether the lock is held.
+    pub(crate) group: Option<Group>,
+}
+
+/// The readers under a cover.
+pub(crate) struct Group {
+    pub(super) cover: Cover,
+    pub(super) entries: Vec<EntryName>,
+    /// The live reader with the lowest token.
+    pub(super) first: Option<LiveEntry>,
+}
+
+/// An entry that has not expired, and whose process is alive.
+#[derive(Clone)]
+pub(crate) struct LiveEntry {
+    pub(crate) record: Record,
+    pub(crate) deadline: BootTime,
 }
 
 /// What the highest record means for whoever wants the lock.
@@ -23,6 +42,8 @@ pub(crate) enum LockState<'a> {
     Free(&'a Record),
     /// It is held, until then.
     Held(&'a Record, BootTime),
+    /// It is held by readers, of which this one has the lowest token.
+    Shared(&'a Group, &'a LiveEntry),
     /// It can't be said who holds it until when.
     Unknown(String),
 }
@@ -33,6 +54,9 @@ impl<F> Seen<F> {
             Ok(record) => record,
             Err(damage) => return LockState::Unknown(format!("record {} {damage}", self.generation)),
         };
+        if let Some(group) = &self.group {
+            return group.first.as_ref().map_or(LockState::Free(record), |first| LockState::Shared(group, first));
+        }
         let Some(grant) = record.grant.as_ref().filter(|grant| grant.held) else { return LockState::Free(record) };
         let clock_id = &record.clock_id;
         // A holder that the kernel knows is of this boot, even if its container fakes the boot id.
@@ -89,6 +113,7 @@ mod tests {
             until: Some(at(160)),
             is_local: false,
             file: (),
+            group: None,
         }
     }
 
@@ -181,6 +206,7 @@ mod tests {
             until: None,
             is_local: false,
             file: (),
+            group: None,
         };
         assert!(matches!(seen.state(&here), LockState::Unknown(why) if why == "record 1 is damaged: it is torn"));
     }

@@ -1,6 +1,7 @@
 //! The files and directories on disk.
 
 pub(crate) mod directory_name;
+pub(crate) mod entries;
 pub(crate) mod file_system;
 pub(crate) mod lock_directory;
 pub(crate) mod root;

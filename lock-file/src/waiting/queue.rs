@@ -11,6 +11,11 @@ use crate::storage::temporaries::{SECONDS, Temporaries, is_in_use};
 /// How many claims of this process stand in queues at once. Each takes two open files. The others watch their lock's directory.
 static PLACES: Semaphore = Semaphore::const_new(64);
 
+/// Permits one more waiter to keep pipes open, unless this process has too many.
+pub(crate) fn reserve_files() -> Option<SemaphorePermit<'static>> {
+    PLACES.try_acquire().ok()
+}
+
 /// The place of a claim among all that wait for the same lock, in whatever process.
 ///
 /// Only the first in the queue watches the lock; everybody else watches the one before. So a lock that comes free wakes
@@ -29,7 +34,7 @@ pub(crate) struct QueuePlace {
 impl QueuePlace {
     /// The last place in the queue for a lock; `None` when this process has enough of them.
     pub(crate) fn last(pipes: &Temporaries<'_>, lock: &LockName) -> Result<Option<Self>> {
-        let Ok(permit) = PLACES.try_acquire() else { return Ok(None) };
+        let Some(permit) = reserve_files() else { return Ok(None) };
         let now = Clock::system().now().since_boot();
         let (seconds, nanos) = (now.as_secs(), now.subsec_nanos());
         let name = format!("{}.{seconds:0SECONDS$}{nanos:09}{:08x}", directory_name(lock), fastrand::u32(..));

@@ -4,20 +4,23 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use lock_core::{Claim, Error, ErrorKind, Holder, LockName, Result, Watching};
+use futures_util::future::OptionFuture;
+use lock_core::{Claim, Error, ErrorKind, Holder, LockName, Mode, Result, Watching};
 use tokio::net::unix::pipe;
 use tokio::time::{sleep, timeout};
 
 use crate::FileBackend;
 use crate::liveness::clock_id::ClockId;
 use crate::locks::{Locks, at_once};
-use crate::protocol;
 use crate::protocol::lock_state::LockState;
+use crate::protocol::record::Record;
+use crate::protocol::{self, intent, readers};
 use crate::storage::directory_name::directory_name;
+use crate::storage::entries::ENTRIES;
 use crate::storage::root::Root;
 use crate::storage::temporaries::Temporaries;
 use crate::waiting::inotify::Armed;
-use crate::waiting::queue::QueuePlace;
+use crate::waiting::queue::{self, QueuePlace};
 
 /// How long the way from the queue to the lock may take. A waiter that does not get there has given up or was killed.
 const WAY: Duration = Duration::from_millis(50);
@@ -38,7 +41,10 @@ impl FileBackend {
     /// Returns when what is watched for has come.
     pub(crate) async fn wait(&self, claim: &Claim, what: Watching) -> Result<()> {
         let (mut place, mut was_behind) = (None, false);
-        if what == Watching::Turn {
+        // Readers do not queue: they all wake together, and one would block the writer that it waits for.
+        let is_reader = claim.mode == Mode::Shared;
+        let permit = if is_reader && what == Watching::Turn { queue::reserve_files() } else { None };
+        if what == Watching::Turn && !is_reader {
             let claim = claim.clone();
             let joined = self.run(None, move |locks| match locks.outlook(&claim, what, false)? {
                 Outlook::Ask => Ok(None),
@@ -60,11 +66,21 @@ impl FileBackend {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
             Err(error) => return Err(Error::new(ErrorKind::Unavailable, error.to_string())),
         };
+        let mut entries: Option<Armed> = None;
         loop {
-            let (claim, in_queue) = (claim.clone(), place.is_some());
-            match self.run(None, move |locks| locks.outlook(&claim, what, in_queue)).await? {
+            let claim = claim.clone();
+            let opens_pipe = place.is_some() || permit.is_some();
+            let check = move |locks: &Locks| {
+                // That directory is created for the first reader, which changes the lock's directory.
+                let arm = || if what == Watching::Turn { locks.arm_entries(&claim.name).ok() } else { None };
+                Ok((entries.or_else(arm), locks.outlook(&claim, what, opens_pipe)?))
+            };
+            let outlook;
+            (entries, outlook) = self.run(None, check).await?;
+            match outlook {
                 Outlook::Wait(holder) => tokio::select! {
                     () = armed.changed() => {}
+                    Some(()) = OptionFuture::from(entries.as_mut().map(Armed::changed)) => {}
                     () = ends(holder) => {}
                 },
                 // The claim before this one has left the queue to take the lock.
@@ -121,24 +137,42 @@ impl Locks {
         self.changes.arm(&self.config.directory().join(directory_name(name)))
     }
 
-    /// Whether asking again may give another answer. Only claims in the queue open the holder's pipe, since it is one
-    /// more open file.
-    pub(crate) fn outlook(&self, claim: &Claim, what: Watching, in_queue: bool) -> Result<Outlook> {
+    fn arm_entries(&self, name: &LockName) -> io::Result<Armed> {
+        self.changes.arm(&self.config.directory().join(directory_name(name)).join(ENTRIES))
+    }
+
+    /// Returns what `claim` has to wait for. The pipe is one more open file, so not every claim `opens_pipe`.
+    pub(crate) fn outlook(&self, claim: &Claim, what: Watching, opens_pipe: bool) -> Result<Outlook> {
         self.in_directory(&claim.name, Outlook::Ask, |directory| {
-            let Some(seen) = at_once(protocol::look(directory))? else { return Ok(Outlook::Ask) };
-            let (is_own, life) = match seen.state(ClockId::here()?) {
-                LockState::Free(_) => return Ok(Outlook::Ask),
-                LockState::Held(record, _) => {
-                    let life = record.grant.as_ref().and_then(|grant| grant.life.as_ref());
-                    (record.is_granted_to(claim.owner), life)
-                }
-                LockState::Unknown(_) => (false, None),
+            let here = ClockId::here()?;
+            let Some(seen) = at_once(protocol::look(directory, here))? else { return Ok(Outlook::Ask) };
+            let wait_for = |record: &Record| {
+                let life = record.grant.as_ref().and_then(|grant| grant.life.as_ref()).filter(|_| opens_pipe);
+                let pipe = life.map(|life| directory.life_file(life)).transpose()?.flatten();
+                Ok(Outlook::Wait(pipe.map(|(file, _)| file)))
+            };
+            let is_reader = claim.mode == Mode::Shared;
+            let state = seen.state(here);
+            let is_own = match state {
+                LockState::Held(record, _) => record.is_granted_to(claim.owner),
+                _ => is_reader && at_once(readers::find(directory, &seen, claim.owner, here))?.is_some(),
             };
             if is_own == (what == Watching::Turn) {
                 return Ok(Outlook::Ask);
             }
-            let life = life.filter(|_| in_queue).map(|life| directory.life_file(life)).transpose()?.flatten();
-            Ok(Outlook::Wait(life.map(|(file, _)| file)))
+            match state {
+                _ if is_own => Ok(Outlook::Wait(None)),
+                LockState::Unknown(_) => Ok(Outlook::Wait(None)),
+                LockState::Held(record, _) => wait_for(record),
+                _ if is_reader => match at_once(intent::find(directory, seen.now, here))? {
+                    Some(writer) => wait_for(&writer.record),
+                    None => Ok(Outlook::Ask),
+                },
+                // The writer's next request creates its intent.
+                LockState::Shared(..) if claim.may_queue && claim.place.is_none() => Ok(Outlook::Ask),
+                LockState::Shared(_, first) => wait_for(&first.record),
+                LockState::Free(_) => Ok(Outlook::Ask),
+            }
         })
     }
 }

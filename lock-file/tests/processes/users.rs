@@ -14,10 +14,10 @@ use tempfile::TempDir;
 use super::{LONG, Player, TTL, acquired, backend, for_ttl, runtime};
 
 /// Another user's process in a role.
-struct OtherUser(PathBuf);
+pub(crate) struct OtherUser(PathBuf);
 
 impl OtherUser {
-    fn new(directory: &TempDir) -> Self {
+    pub(crate) fn new(directory: &TempDir) -> Self {
         fs::set_permissions(directory.path(), fs::Permissions::from_mode(0o755)).unwrap();
         // That user has no right to look into the directory that this program was built in.
         let program = directory.path().join("program");
@@ -25,7 +25,7 @@ impl OtherUser {
         Self(program)
     }
 
-    fn plays(&self, role: &str, directory: &Path) -> Player {
+    pub(crate) fn plays(&self, role: &str, directory: &Path) -> Player {
         const NOBODY: u32 = 65534;
         let mut command = Command::new(&self.0);
         command.uid(NOBODY).gid(NOBODY);

@@ -7,54 +7,27 @@ use std::rc::Rc;
 use std::task::Poll;
 use std::time::Duration;
 
-use lock_core::{BootTime, OwnerId, Result};
+use lock_core::{BootTime, Error, ErrorKind, OwnerId, Result};
 
-use super::super::Directory;
-use super::world::{File, World, essence};
-use crate::liveness::holder_life::HolderLife;
+use super::beliefs::Sent;
+use super::mutant::Mutant;
+use super::scenario::{Call, Role};
+use super::world::{File, Name, World, essence, slot};
+use crate::liveness::holder_life::{HolderLife, Subject};
+use crate::protocol::cover::Cover;
+use crate::protocol::directory::Directory;
+use crate::protocol::entry::EntryName;
 use crate::protocol::generation::Generation;
 use crate::protocol::record::{Damage, Granted, Record};
-
-/// How the steps may be got wrong.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Mutant {
-    ReadsTheDeadlineBeforeTheClock,
-    ListsOnlyOnce,
-    LooksNotAgainAtThePredecessor,
-    LinksOverAName,
-    RemovesTheHighestFirst,
-    RemovesItsRecordToReleaseIt,
-    ExtendsWhateverTheClockSays,
-    TakesAHigherNumberAtOnce,
-    IgnoresItsRelease,
-    LinksBeforeTheKernelKnows,
-    LetsGoToMoveTheDeadline,
-}
-
-impl Mutant {
-    /// All of them, with a scenario that each breaks.
-    pub(super) const ALL: [(Self, &str); 11] = [
-        (Self::ReadsTheDeadlineBeforeTheClock, "a holder extends while another asks"),
-        (Self::ListsOnlyOnce, "one is slow while another goes on"),
-        (Self::LooksNotAgainAtThePredecessor, "one is slow while another goes on"),
-        (Self::LinksOverAName, "a new lock is asked for by two"),
-        (Self::RemovesTheHighestFirst, "some were stopped half-way"),
-        (Self::RemovesItsRecordToReleaseIt, "a new lock is asked for by two"),
-        (Self::ExtendsWhateverTheClockSays, "a holder extends while another asks"),
-        (Self::TakesAHigherNumberAtOnce, "higher tokens were seen"),
-        (Self::IgnoresItsRelease, "it is released while it is asked for"),
-        (Self::LinksBeforeTheKernelKnows, "three ask at once"),
-        (Self::LetsGoToMoveTheDeadline, "a holder extends while another asks"),
-    ];
-}
 
 /// The directory as one actor sees it.
 pub(super) struct View {
     pub(super) world: Rc<RefCell<World>>,
     pub(super) actor: usize,
     pub(super) mutant: Option<Mutant>,
-    /// Whether this actor takes locks away.
-    pub(super) takes_away: Cell<bool>,
+    pub(super) role: Role,
+    /// The call that is under way.
+    pub(super) call: Cell<Call>,
     pub(super) above: Cell<u64>,
     listed: RefCell<Vec<Generation>>,
     read_early: Cell<Option<Option<u64>>>,
@@ -65,12 +38,13 @@ pub(super) struct View {
 }
 
 impl View {
-    pub(super) fn new(world: Rc<RefCell<World>>, actor: usize, mutant: Option<Mutant>) -> Self {
+    pub(super) fn new(world: Rc<RefCell<World>>, actor: usize, role: Role, mutant: Option<Mutant>) -> Self {
         Self {
             world,
             actor,
             mutant,
-            takes_away: Cell::default(),
+            role,
+            call: Cell::new(Call::Acquire),
             above: Cell::default(),
             listed: RefCell::default(),
             read_early: Cell::default(),
@@ -81,9 +55,52 @@ impl View {
         }
     }
 
-    /// Begins a call: the moment, and the highest token known.
-    pub(super) async fn send(&self) -> (u64, u64) {
-        self.step(|world| (world.ticks, world.highest_token()), |sent| *sent).await
+    /// Begins a call, and returns what was true at that moment.
+    pub(super) async fn send(&self, call: Call) -> Sent {
+        self.call.set(call);
+        self.step(|world| world.beliefs.sent(self.actor, self.role.is_reader(), world.ticks), |sent| *sent).await
+    }
+
+    /// Returns a record as this actor understands it.
+    fn interpret(&self, mut record: Record) -> Record {
+        if self.is(Mutant::TakesAHigherNumberAtOnce) {
+            record.next = record.next.max(Generation(self.above.get() + 1));
+        }
+        let boot = BootTime::from_boot(Duration::ZERO);
+        let cover = Cover::of(&record, boot, &record.clock_id);
+        let sees_a_cover = match self.call.get() {
+            Call::Release => self.is(Mutant::ReleaseIgnoresTheHighestRecord),
+            Call::Extend => self.is(Mutant::ExtensionIgnoresTheHighestRecord),
+            _ => false,
+        };
+        if sees_a_cover && cover.is_none() {
+            return Cover::new(Generation::FIRST, self.world.borrow().now() + Duration::from_secs(1)).on(record, boot);
+        }
+        if let (Some(cover), true) = (cover, self.is(Mutant::ShortTtlShortensTheGroup)) {
+            return Cover { deadline: boot, ..cover }.on(record, boot);
+        }
+        if let Some(grant) = &mut record.grant
+            && (self.role == Role::OldWriter || self.is(Mutant::SharedIsTreatedAsExclusive))
+        {
+            grant.about.label = None;
+        }
+        record
+    }
+
+    /// Returns a record as this actor writes it.
+    fn to_write(&self, record: &Record) -> Record {
+        let boot = BootTime::from_boot(Duration::ZERO);
+        match (Cover::of(record, boot, &record.clock_id), self.mutant) {
+            (Some(cover), Some(Mutant::NoPlaceholder)) => Cover { deadline: boot, ..cover }.on(record.clone(), boot),
+            (Some(cover), Some(Mutant::StaleEntriesAreReused)) => {
+                Cover { first: Generation::FIRST, ..cover }.on(record.clone(), boot)
+            }
+            _ => record.clone(),
+        }
+    }
+
+    fn slot(&self, subject: Subject) -> usize {
+        slot(self.actor, matches!(subject, Subject::Intent(_)))
     }
 
     fn is(&self, mutant: Mutant) -> bool {
@@ -101,7 +118,7 @@ impl View {
     }
 }
 
-/// The actor that was granted the lock.
+/// The slot of a grant.
 fn holder(grant: &Granted) -> usize {
     grant.life.as_ref().unwrap().slot.try_into().unwrap()
 }
@@ -114,16 +131,20 @@ impl Directory for View {
     type File = File;
 
     async fn list(&self) -> Result<Vec<Generation>> {
-        if let (true, Some(own)) = (self.is(Mutant::ListsOnlyOnce), self.linked.take()) {
+        let skips_listing = self.is(Mutant::ListsOnlyOnce) || self.is(Mutant::ReaderKeepsAStaleToken);
+        if let (true, Some(own)) = (skips_listing, self.linked.take()) {
             let mut listed = self.listed.borrow().clone();
             listed.push(own);
             return Ok(listed);
         }
-        self.step(|world| world.begin_listing(self.actor), |()| ()).await;
+        self.step(|world| world.begin_listing(self.actor, false), |()| ()).await;
         let end = |world: &mut World| {
-            let listed = world.end_listing(self.actor);
+            let mut listed = Vec::from_iter(world.end_listing(self.actor).filter_map(Name::generation));
+            if self.is(Mutant::ReaderTokensStartAtZero) && self.role.is_reader() {
+                listed.retain(|it| world.names.get(&Name::Record(*it)).is_some_and(|file| file.0 == self.actor));
+            }
             let is_early = self.is(Mutant::ReadsTheDeadlineBeforeTheClock);
-            let read = listed.last().filter(|_| is_early).and_then(|highest| world.read(*highest));
+            let read = listed.last().filter(|_| is_early).and_then(|highest| world.read(Name::Record(*highest)));
             let early = read.and_then(|(_, record)| record.grant).map(|grant| world.kept_until(holder(&grant)));
             (listed, early)
         };
@@ -141,80 +162,102 @@ impl Directory for View {
     }
 
     async fn open(&self, generation: Generation) -> Result<Option<(File, Result<Record, Damage>)>> {
-        let read = self.step(|world| world.read(generation), noted).await;
-        Ok(read.map(|(file, mut record)| {
-            if self.is(Mutant::TakesAHigherNumberAtOnce) {
-                record.next = record.next.max(Generation(self.above.get() + 1));
-            }
-            (file, Ok(record))
-        }))
+        let read = self.step(|world| world.read(Name::Record(generation)), noted).await;
+        Ok(read.map(|(file, record)| (file, Ok(self.interpret(record)))))
     }
 
     async fn link(&self, record: &Record) -> Result<bool> {
+        let name = Name::Record(record.generation);
         let link = |world: &mut World| {
-            let is_linked = self.is(Mutant::LinksOverAName) || !world.names.contains_key(&record.generation);
-            if is_linked {
-                world.put(self.actor, record.clone());
+            if world.names.contains_key(&name) && !self.is(Mutant::LinksOverAName) {
+                return false;
             }
-            if is_linked && self.takes_away.get() {
-                world.is_taken_from_those_below(record.generation);
+            if self.is(Mutant::ReaderLeavesNoToken) && self.call.get() == Call::Release {
+                world.names.retain(|name, _| name.generation().is_none());
+                return true;
             }
-            is_linked
+            world.put(self.actor, name, self.to_write(record));
+            let is_highest = world.names.keys().filter_map(|name| name.generation()).max() == Some(record.generation);
+            match self.call.get() {
+                Call::TakeAway => world.beliefs.end_below(record.generation.0, is_highest),
+                Call::ForceReleaseToken(token) if is_highest => world.beliefs.end_token(token),
+                _ if record.grant.is_some() => world.beliefs.note_link(self.actor, record.generation.0),
+                _ => {}
+            }
+            true
         };
         let is_linked = self.step(link, |is_linked| *is_linked).await;
+        if !is_linked && record.grant.is_some() && self.is(Mutant::OutbidReaderGivesUp) {
+            return Err(Error::new(ErrorKind::Unavailable, "outbid"));
+        }
         if is_linked && self.is(Mutant::LinksBeforeTheKernelKnows) {
-            self.step(|world| world.keep(self.actor, self.until.get()), |()| ()).await;
+            self.step(|world| world.keep(slot(self.actor, false), self.until.get()), |()| ()).await;
         }
         self.linked.set(record.grant.as_ref().filter(|_| is_linked).map(|_| record.generation));
         self.removed.set(0);
         Ok(is_linked)
     }
 
-    async fn begin(&self, owner: OwnerId, deadline: BootTime) -> Result<HolderLife> {
+    async fn begin(&self, subject: Subject, deadline: BootTime) -> Result<HolderLife> {
         self.until.set(deadline.since_boot().as_secs());
-        if !self.is(Mutant::LinksBeforeTheKernelKnows) {
-            self.prolong(owner, deadline).await?;
+        if self.is(Mutant::AttemptClearsTheIntent) && matches!(subject, Subject::Grant(_)) {
+            self.step(|world| world.keep_only(slot(self.actor, true), None), |()| ()).await;
         }
-        Ok(HolderLife { file: String::new(), slot: self.actor.try_into().unwrap() })
+        if !self.is(Mutant::LinksBeforeTheKernelKnows) {
+            self.prolong(subject, deadline).await?;
+        }
+        Ok(HolderLife { file: String::new(), slot: self.slot(subject).try_into().unwrap() })
     }
 
-    async fn prolong(&self, _owner: OwnerId, deadline: BootTime) -> Result<bool> {
-        let until = deadline.since_boot().as_secs();
+    async fn prolong(&self, subject: Subject, deadline: BootTime) -> Result<bool> {
+        let (own, until) = (self.slot(subject), deadline.since_boot().as_secs());
         if self.is(Mutant::LetsGoToMoveTheDeadline) {
-            self.step(|world| world.keep_only(self.actor, None), |()| ()).await;
+            self.step(|world| world.keep_only(own, None), |()| ()).await;
         }
-        let is_first = self.world.borrow().kept_until(self.actor).is_none();
-        self.step(|world| world.keep(self.actor, until), |()| ()).await;
+        let is_first = self.world.borrow().kept_until(own).is_none();
+        self.step(|world| world.keep(own, until), |()| ()).await;
         if !is_first {
-            self.step(|world| world.keep_only(self.actor, Some(until)), |()| ()).await;
+            self.step(|world| world.keep_only(own, Some(until)), |()| ()).await;
+        }
+        if self.is(Mutant::ExtensionRenewsOtherReaders) {
+            self.world.borrow_mut().renew_all(until);
         }
         self.prolonged.set(true);
         Ok(true)
     }
 
+    async fn end(&self, subject: Subject) {
+        if !self.is(Mutant::IntentIsLeftBehind) || matches!(subject, Subject::Grant(_)) {
+            self.step(|world| world.keep_only(self.slot(subject), None), |()| ()).await;
+        }
+    }
+
     async fn deadline(&self, grant: &Granted) -> Result<Option<BootTime>> {
+        if grant.life.is_none() {
+            return Ok(Some(grant.deadline));
+        }
         let early = self.read_early.take();
         let until = self.step(|world| early.unwrap_or_else(|| world.kept_until(holder(grant))), |until| *until).await;
         Ok(until.map(|until| BootTime::from_boot(Duration::from_secs(until))))
     }
 
     async fn leads_to(&self, generation: Generation, file: &File) -> Result<bool> {
-        if self.is(Mutant::LooksNotAgainAtThePredecessor) {
+        if self.is(Mutant::LooksNotAgainAtThePredecessor) || self.is(Mutant::ReaderKeepsAStaleToken) {
             return Ok(true);
         }
-        Ok(self.step(|world| world.names.get(&generation) == Some(file), |is| *is).await)
+        Ok(self.step(|world| world.names.get(&Name::Record(generation)) == Some(file), |is| *is).await)
     }
 
     async fn free(&self, generation: Generation, owner: OwnerId) -> Result<bool> {
         let free = |world: &mut World| {
             let freed = world.free(generation, owner);
             if freed && self.is(Mutant::RemovesItsRecordToReleaseIt) {
-                world.remove(generation);
+                world.remove(Name::Record(generation));
             }
             freed
         };
         let freed = self.step(free, |freed| *freed).await;
-        self.step(|world| world.keep_only(self.actor, None), |()| ()).await;
+        self.step(|world| world.keep_only(slot(self.actor, false), None), |()| ()).await;
         Ok(freed)
     }
 
@@ -233,6 +276,40 @@ impl Directory for View {
             // The last one listed is the own.
             generation = listed[listed.len() - 2 - self.removed.replace(self.removed.get() + 1)];
         }
-        self.step(|world| world.remove(generation), |()| ()).await;
+        self.step(|world| world.remove(Name::Record(generation)), |()| ()).await;
+    }
+
+    async fn list_entries(&self) -> Result<Vec<EntryName>> {
+        self.step(|world| world.begin_listing(self.actor, true), |()| ()).await;
+        let end = |world: &mut World| Vec::from_iter(world.end_listing(self.actor).filter_map(Name::entry));
+        let mut names = self.step(end, Clone::clone).await;
+        let has_intent = names.iter().any(|name| !name.is_reader());
+        match (self.mutant, self.call.get()) {
+            (Some(Mutant::FirstReaderOutFreesTheLock), Call::Release) => names.clear(),
+            (Some(Mutant::IntentStopsExtensions), Call::Extend) if has_intent => names.clear(),
+            (Some(Mutant::IntentIsIgnored | Mutant::IntentIsLeftBehind), _) => names.retain(EntryName::is_reader),
+            _ => {}
+        }
+        Ok(names)
+    }
+
+    async fn read_entry(&self, name: &EntryName) -> Result<Option<Result<Record, Damage>>> {
+        Ok(self.step(|world| world.read(Name::Entry(*name)), noted).await.map(|(_, record)| Ok(record)))
+    }
+
+    async fn add_entry(&self, subject: Subject, record: &Record) -> Result<EntryName> {
+        Ok(self.step(|world| world.add_entry(self.actor, subject, record.clone()), |name| *name).await)
+    }
+
+    async fn confirm_entry(&self, _name: &EntryName) -> Result<()> {
+        Ok(())
+    }
+
+    async fn remove_entry(&self, name: &EntryName) {
+        self.step(|world| world.remove(Name::Entry(*name)), |()| ()).await;
+    }
+
+    fn back_off(&self, round: usize) {
+        self.world.borrow_mut().begin_round(self.actor, round);
     }
 }

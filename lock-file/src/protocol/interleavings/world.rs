@@ -1,4 +1,4 @@
-//! A directory in memory, and what the actors believe of their locks.
+//! A directory in memory.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{DefaultHasher, Hash, Hasher};
@@ -7,22 +7,52 @@ use std::time::Duration;
 
 use lock_core::{BootTime, OwnerId};
 
+use super::beliefs::Beliefs;
+use crate::liveness::holder_life::Subject;
+use crate::protocol::entry::EntryName;
 use crate::protocol::generation::Generation;
 use crate::protocol::record::Record;
 
 /// A number that no other file has while it is open: it tells who made the file, and how many they had made before.
 pub(super) type File = (usize, usize);
 
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub(super) enum Name {
+    Record(Generation),
+    Entry(EntryName),
+}
+
+impl Name {
+    pub(super) fn generation(self) -> Option<Generation> {
+        if let Self::Record(generation) = self { Some(generation) } else { None }
+    }
+
+    pub(super) fn entry(self) -> Option<EntryName> {
+        if let Self::Entry(name) = self { Some(name) } else { None }
+    }
+}
+
+/// Returns the slot of an actor's grant or intent.
+pub(super) fn slot(actor: usize, is_intent: bool) -> usize {
+    2 * actor + usize::from(is_intent)
+}
+
 /// All that actors share, and all that is known of them.
 #[derive(Clone, Default)]
 pub(super) struct World {
     pub(super) ticks: u64,
-    pub(super) names: BTreeMap<Generation, File>,
+    /// How many calls have returned.
+    pub(super) calls: usize,
+    /// How often readers have started a call over.
+    pub(super) retries: usize,
+    pub(super) names: BTreeMap<Name, File>,
     files: BTreeMap<File, Rc<Record>>,
     actors: Vec<Actor>,
-    beliefs: BTreeMap<usize, Belief>,
-    highest_token: u64,
-    pub(super) violation: Option<&'static str>,
+    /// Each slot with its deadline, or with two while that is moved.
+    life: BTreeSet<(usize, u64)>,
+    /// The deadline that each slot's own actor has asked for.
+    requested: BTreeMap<usize, u64>,
+    pub(super) beliefs: Beliefs,
 }
 
 /// What one actor has done and seen.
@@ -30,29 +60,19 @@ pub(super) struct World {
 struct Actor {
     /// All answers that it got: it does what they make it do, so they stand for where it is.
     answers: u64,
+    before_rounds: u64,
     files: usize,
-    /// The last generation that it linked for itself, and the last one of these that was taken away.
-    linked: u64,
-    taken_away: u64,
     listing: Option<Listing>,
     choice: usize,
     released: bool,
-    /// Until when the kernel knows of its grant: while that is changed, two moments.
-    life: BTreeSet<u64>,
 }
 
 /// A listing that has begun. It is no snapshot: what comes or goes meanwhile may be in it or not.
 #[derive(Clone, Default, Hash)]
 struct Listing {
-    certain: BTreeSet<Generation>,
-    uncertain: BTreeSet<Generation>,
-}
-
-/// That an actor holds the lock.
-#[derive(Clone, Copy, Hash)]
-struct Belief {
-    token: u64,
-    until: u64,
+    is_of_entries: bool,
+    certain: BTreeSet<Name>,
+    uncertain: BTreeSet<Name>,
 }
 
 impl World {
@@ -60,79 +80,103 @@ impl World {
         Self { actors: vec![Actor::default(); actors], ..Self::default() }
     }
 
+    /// Returns a copy at a later time.
+    pub(super) fn at(&self, ticks: u64) -> Self {
+        Self { ticks, ..self.clone() }
+    }
+
     pub(super) fn now(&self) -> BootTime {
         BootTime::from_boot(Duration::from_secs(self.ticks))
     }
 
-    pub(super) fn put(&mut self, actor: usize, record: Record) -> File {
-        let generation = record.generation;
+    pub(super) fn put(&mut self, actor: usize, name: Name, record: Record) {
         let file = (actor, self.actors[actor].files);
         self.actors[actor].files += 1;
-        if record.grant.is_some() {
-            self.actors[actor].linked = generation.0;
-        }
         self.files.insert(file, Rc::new(record));
-        if self.names.insert(generation, file).is_none() {
-            self.comes_or_goes(generation);
+        if self.names.insert(name, file).is_none() {
+            self.comes_or_goes(name);
         }
-        file
     }
 
-    pub(super) fn read(&self, generation: Generation) -> Option<(File, Record)> {
-        self.names.get(&generation).map(|file| (*file, (*self.files[file]).clone()))
+    pub(super) fn add_entry(&mut self, actor: usize, subject: Subject, record: Record) -> EntryName {
+        let nonce = self.actors[actor].files.try_into().unwrap();
+        let name = EntryName { token: record.generation, subject, nonce };
+        self.put(actor, Name::Entry(name), record);
+        name
+    }
+
+    pub(super) fn read(&self, name: Name) -> Option<(File, Record)> {
+        self.names.get(&name).map(|file| (*file, (*self.files[file]).clone()))
     }
 
     pub(super) fn free(&mut self, generation: Generation, owner: OwnerId) -> bool {
-        let file = self.names.get(&generation).and_then(|file| self.files.get_mut(file));
+        let file = self.names.get(&Name::Record(generation)).and_then(|file| self.files.get_mut(file));
         let grant = file.and_then(|record| Rc::make_mut(record).grant.as_mut());
         grant.filter(|grant| grant.owner == owner).is_some_and(|grant| std::mem::take(&mut grant.held))
     }
 
-    /// Adds a moment until which the kernel knows of an actor's grant.
-    pub(super) fn keep(&mut self, actor: usize, until: u64) {
-        self.actors[actor].life.insert(until);
+    /// Adds a moment until which the kernel knows of a slot.
+    pub(super) fn keep(&mut self, slot: usize, until: u64) {
+        self.life.insert((slot, until));
+        self.requested.insert(slot, until);
     }
 
     /// Removes all such moments but one, if any.
-    pub(super) fn keep_only(&mut self, actor: usize, until: Option<u64>) {
-        self.actors[actor].life.retain(|moment| Some(*moment) == until);
+    pub(super) fn keep_only(&mut self, slot: usize, until: Option<u64>) {
+        self.life.retain(|kept| kept.0 != slot || Some(kept.1) == until);
+        if until.is_none() {
+            self.requested.remove(&slot);
+        }
     }
 
-    /// Until when the kernel knows of an actor's grant, to whoever asks.
-    pub(super) fn kept_until(&self, actor: usize) -> Option<u64> {
-        self.actors[actor].life.first().copied()
+    /// Moves the deadlines of all slots, although their actors have not asked for it.
+    pub(super) fn renew_all(&mut self, until: u64) {
+        self.life = self.life.iter().map(|(slot, _)| (*slot, until)).collect();
+    }
+
+    /// Until when the kernel knows of a slot, to whoever asks.
+    pub(super) fn kept_until(&self, slot: usize) -> Option<u64> {
+        self.life.iter().find(|kept| kept.0 == slot).map(|kept| kept.1)
+    }
+
+    /// Returns the tick by which all that the actors have asked for has expired.
+    pub(super) fn expiry(&self) -> u64 {
+        self.requested.values().copied().fold(self.ticks, u64::max)
     }
 
     /// The kernel ends what an actor had, and nobody is left to believe anything.
     pub(super) fn dies(&mut self, actor: usize) {
-        self.actors[actor].life.clear();
+        for is_intent in [false, true] {
+            self.keep_only(slot(actor, is_intent), None);
+        }
         self.actors[actor].listing = None;
-        self.beliefs.remove(&actor);
+        self.beliefs.forget(actor);
     }
 
-    pub(super) fn remove(&mut self, generation: Generation) {
-        if self.names.remove(&generation).is_some() {
-            self.comes_or_goes(generation);
+    pub(super) fn remove(&mut self, name: Name) {
+        if self.names.remove(&name).is_some() {
+            self.comes_or_goes(name);
         }
     }
 
-    fn comes_or_goes(&mut self, generation: Generation) {
-        for listing in self.actors.iter_mut().filter_map(|actor| actor.listing.as_mut()) {
-            listing.certain.remove(&generation);
-            listing.uncertain.insert(generation);
+    fn comes_or_goes(&mut self, name: Name) {
+        let listings = self.actors.iter_mut().filter_map(|actor| actor.listing.as_mut());
+        for listing in listings.filter(|listing| listing.is_of_entries == name.entry().is_some()) {
+            listing.certain.remove(&name);
+            listing.uncertain.insert(name);
         }
     }
 
-    pub(super) fn begin_listing(&mut self, actor: usize) {
-        let certain = self.names.keys().copied().collect();
-        self.actors[actor].listing = Some(Listing { certain, uncertain: BTreeSet::new() });
+    pub(super) fn begin_listing(&mut self, actor: usize, is_of_entries: bool) {
+        let certain = self.names.keys().copied().filter(|name| name.entry().is_some() == is_of_entries).collect();
+        self.actors[actor].listing = Some(Listing { is_of_entries, certain, uncertain: BTreeSet::new() });
     }
 
-    pub(super) fn end_listing(&mut self, actor: usize) -> Vec<Generation> {
+    pub(super) fn end_listing(&mut self, actor: usize) -> impl Iterator<Item = Name> + use<> {
         let choice = self.actors[actor].choice;
-        let Listing { mut certain, uncertain } = self.actors[actor].listing.take().unwrap_or_default();
+        let Listing { mut certain, uncertain, .. } = self.actors[actor].listing.take().unwrap_or_default();
         certain.extend(uncertain.into_iter().enumerate().filter(|(bit, _)| choice & (1 << bit) != 0).map(|(_, it)| it));
-        certain.into_iter().collect()
+        certain.into_iter()
     }
 
     /// Notes an answer that an actor got.
@@ -140,6 +184,17 @@ impl World {
         let mut hasher = DefaultHasher::new();
         (self.actors[actor].answers, answer).hash(&mut hasher);
         self.actors[actor].answers = hasher.finish();
+    }
+
+    /// A round of a reader's call does not depend on the answers in earlier rounds.
+    pub(super) fn begin_round(&mut self, actor: usize, round: usize) {
+        self.retries += usize::from(round > 0);
+        let own = &mut self.actors[actor];
+        if round == 0 {
+            own.before_rounds = own.answers;
+        }
+        own.answers = own.before_rounds;
+        self.note(actor, round);
     }
 
     /// In how many ways the actor's next step can end.
@@ -159,61 +214,22 @@ impl World {
         self.actors[actor].released
     }
 
-    pub(super) fn highest_token(&self) -> u64 {
-        self.highest_token
-    }
-
-    /// An actor was told that it holds the lock for as long as `until`; `above` is what was known when it asked.
-    pub(super) fn believes(&mut self, actor: usize, token: u64, until: u64, above: u64) {
-        if until <= self.ticks || token == self.actors[actor].taken_away {
-            return;
-        }
-        if self.beliefs.iter().any(|(other, belief)| *other != actor && belief.until > self.ticks) {
-            self.violation = Some("two hold the lock");
-        }
-        if token <= above {
-            self.violation = Some("a token is not above an earlier one");
-        }
-        self.highest_token = self.highest_token.max(token);
-        self.beliefs.insert(actor, Belief { token, until });
-    }
-
-    /// An extension was granted.
-    pub(super) fn goes_on_believing(&mut self, actor: usize, until: u64) {
-        if let Some(belief) = self.beliefs.get(&actor).copied() {
-            self.believes(actor, belief.token, until.max(belief.until), belief.token - 1);
-        }
-    }
-
-    pub(super) fn stops_believing(&mut self, actor: usize) {
-        self.beliefs.remove(&actor);
-    }
-
-    pub(super) fn is_taken_from_those_below(&mut self, generation: Generation) {
-        // Its owner may not know of it yet.
-        for actor in self.actors.iter_mut().filter(|actor| actor.linked < generation.0) {
-            actor.taken_away = actor.linked;
-        }
-        self.beliefs.retain(|_, belief| belief.token > generation.0);
-    }
-
     /// Two worlds with one fingerprint go on in the same ways.
     pub(super) fn fingerprint(&self) -> u64 {
         let mut hasher = DefaultHasher::new();
-        (self.fingerprint_for_newcomers(), &self.beliefs).hash(&mut hasher);
+        (self.fingerprint_for_newcomers(self.ticks), &self.beliefs).hash(&mut hasher);
         for actor in &self.actors {
-            (actor.answers, actor.files, actor.taken_away, &actor.listing, actor.released).hash(&mut hasher);
+            (actor.answers, actor.files, &actor.listing, actor.released).hash(&mut hasher);
         }
         hasher.finish()
     }
 
     /// Of what one sees who has seen nothing before.
-    pub(super) fn fingerprint_for_newcomers(&self) -> u64 {
+    pub(super) fn fingerprint_for_newcomers(&self, ticks: u64) -> u64 {
         let mut hasher = DefaultHasher::new();
-        (self.ticks, self.highest_token).hash(&mut hasher);
-        self.actors.iter().for_each(|actor| actor.life.hash(&mut hasher));
-        for (generation, file) in &self.names {
-            (generation, file, essence(&self.files[file])).hash(&mut hasher);
+        (ticks, self.beliefs.highest_token, &self.life).hash(&mut hasher);
+        for (name, file) in &self.names {
+            (name, file, essence(&self.files[file])).hash(&mut hasher);
         }
         hasher.finish()
     }
@@ -221,6 +237,6 @@ impl World {
 
 /// What of a record decides anything.
 pub(super) fn essence(record: &Record) -> impl Hash + use<> {
-    let grant = record.grant.as_ref().map(|grant| (grant.owner, grant.held, grant.deadline));
+    let grant = record.grant.as_ref().map(|grant| (grant.owner, grant.held, grant.deadline, grant.about.label.clone()));
     (record.generation, record.next, grant)
 }

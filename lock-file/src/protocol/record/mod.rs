@@ -24,7 +24,7 @@ pub(crate) struct Record {
     /// The last token that may be given out before a name has to reach the disk again. After a reboot the next token is
     /// above it.
     pub(crate) reserved: Generation,
-    /// Whether that is on disk. Then this record need not be there.
+    /// Whether that is on disk. Then this record need not be there. In a reader's entry: whether it was granted.
     pub(crate) lasts: bool,
     pub(crate) clock_id: ClockId,
     /// The grant. A record without one is free from the start.

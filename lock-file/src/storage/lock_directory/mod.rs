@@ -3,6 +3,8 @@ use std::fs::{self, File};
 use std::io::{self, Read};
 use std::os::unix::fs::FileExt;
 use std::path::PathBuf;
+use std::thread;
+use std::time::Duration;
 
 use lock_core::{BootTime, LockName, OwnerId, Result};
 use nix::dir::Dir;
@@ -13,11 +15,13 @@ use nix::unistd::{UnlinkatFlags, fsync, unlinkat};
 
 use crate::error::failed;
 use crate::liveness::clock_id::ClockId;
-use crate::liveness::holder_life::{self as life, HolderLife};
-use crate::protocol::Directory;
+use crate::liveness::holder_life::{self as life, HolderLife, Subject};
+use crate::protocol::directory::Directory;
+use crate::protocol::entry::EntryName;
 use crate::protocol::generation::Generation;
 use crate::protocol::record::{Damage, FREE, Granted, HELD_AT, LASTS, LASTS_AT, LONGEST, Record};
 use crate::storage::directory_name::directory_name;
+use crate::storage::entries::{ENTRIES, Entries};
 use crate::storage::root::{DIRECTORY, Root};
 use crate::storage::temporaries::{self, Temporaries};
 
@@ -28,6 +32,10 @@ const USUAL: usize = 1024;
 /// if one is torn after a crash, this one shows that it is from an earlier boot. A shared directory has none, since
 /// others could not replace it.
 const SYNCED: &str = ".synced";
+
+/// The unit of the backoff. It doubles up to 50 ms, since a round in a shared directory waits for the disk.
+const FIRST_BACKOFF: Duration = Duration::from_micros(100);
+const MAX_DOUBLINGS: usize = 9;
 
 /// The directory of one lock on disk.
 #[derive(Debug)]
@@ -159,12 +167,16 @@ impl Directory for LockDirectory<'_> {
         temporaries.link(&record.to_text(), to_disk, &*self.entries.borrow(), &record.generation.file_name())
     }
 
-    async fn begin(&self, owner: OwnerId, deadline: BootTime) -> Result<HolderLife> {
-        life::begin(&Temporaries::open(self.root)?, owner, deadline)
+    async fn begin(&self, subject: Subject, deadline: BootTime) -> Result<HolderLife> {
+        life::begin(&Temporaries::open(self.root)?, subject, deadline)
     }
 
-    async fn prolong(&self, owner: OwnerId, deadline: BootTime) -> Result<bool> {
-        life::prolong(owner, deadline)
+    async fn prolong(&self, subject: Subject, deadline: BootTime) -> Result<bool> {
+        life::prolong(subject, deadline)
+    }
+
+    async fn end(&self, subject: Subject) {
+        life::end(subject);
     }
 
     async fn deadline(&self, grant: &Granted) -> Result<Option<BootTime>> {
@@ -196,7 +208,7 @@ impl Directory for LockDirectory<'_> {
         let marked = file.write_all_at(FREE, HELD_AT as u64);
         // Only afterwards, or somebody might remove the record before it is marked. If the disk is so full that it
         // can't even be written in place, only the watchers suffer: they are not told.
-        if life::end(owner) {
+        if life::end(Subject::Grant(owner)) {
             return Ok(true);
         }
         marked.map(|()| true).map_err(|error| failed("write", &self.path_of(generation), error))
@@ -224,95 +236,39 @@ impl Directory for LockDirectory<'_> {
         // In a shared directory only its owner can do that. Others leave it until that user's next grant.
         let _ = unlinkat(&*self.entries.borrow(), generation.file_name().as_str(), UnlinkatFlags::NoRemoveDir);
     }
+
+    async fn list_entries(&self) -> Result<Vec<EntryName>> {
+        Entries::of(self.root, &self.name).list()
+    }
+
+    async fn read_entry(&self, name: &EntryName) -> Result<Option<Result<Record, Damage>>> {
+        let path = format!("{ENTRIES}/{name}");
+        let Some(file) = self.open_named(&path, OFlag::O_RDONLY)? else { return Ok(None) };
+        self.read_any(&file).map(Some).map_err(|error| failed("read", &self.path().join(path), error))
+    }
+
+    async fn add_entry(&self, subject: Subject, record: &Record) -> Result<EntryName> {
+        Entries::of(self.root, &self.name).add(subject, record)
+    }
+
+    async fn confirm_entry(&self, name: &EntryName) -> Result<()> {
+        let path = format!("{ENTRIES}/{name}");
+        // If it is gone, it has expired.
+        let Some(file) = self.open_named(&path, OFlag::O_RDWR)? else { return Ok(()) };
+        file.write_all_at(LASTS, LASTS_AT as u64).map_err(|error| failed("write", &self.path().join(path), error))
+    }
+
+    async fn remove_entry(&self, name: &EntryName) {
+        Entries::of(self.root, &self.name).remove(name);
+    }
+
+    #[expect(clippy::disallowed_methods, reason = "these calls run where they may block")]
+    fn back_off(&self, round: usize) {
+        if round > 1 {
+            thread::sleep((FIRST_BACKOFF * (1 << round.min(MAX_DOUBLINGS))).mul_f64(fastrand::f64()));
+        }
+    }
 }
 
 #[cfg(test)]
-mod tests {
-    use std::time::Duration;
-
-    use lock_core::Claim;
-    use tempfile::TempDir;
-
-    use super::*;
-    use crate::config::FileConfig;
-    use crate::liveness::clock_id::ClockId;
-
-    struct Lab {
-        _temporary: TempDir,
-        config: FileConfig,
-        claim: Claim,
-    }
-
-    impl Lab {
-        fn new() -> Self {
-            let temporary = tempfile::tempdir().unwrap();
-            let config = FileConfig::new(temporary.path());
-            let claim = Claim::new(LockName::new("a").unwrap(), Duration::from_secs(30));
-            Self { _temporary: temporary, config, claim }
-        }
-
-        fn root(&self) -> Root<'_> {
-            Root::open_or_create(&self.config).unwrap()
-        }
-
-        fn record(&self, generation: u64) -> Record {
-            let now = self.config.clock().now();
-            let (generation, here) = (Generation(generation), ClockId::here().unwrap());
-            let record = Record::free(&self.claim.name, generation, generation.next(), here);
-            record.granted(&self.claim, now, "file 1".parse().unwrap())
-        }
-    }
-
-    #[tokio::test]
-    async fn a_name_is_linked_once_and_a_record_reads_back() {
-        let lab = Lab::new();
-        let root = lab.root();
-        let directory = LockDirectory::open_or_create(&root, &lab.claim.name).unwrap();
-        let record = lab.record(7);
-        assert!(directory.link(&record).await.unwrap());
-        assert!(!directory.link(&lab.record(7)).await.unwrap());
-        assert!(directory.link(&lab.record(3)).await.unwrap());
-        assert_eq!(directory.list().await.unwrap(), [Generation(3), Generation(7)]);
-        assert_eq!(directory.open(Generation(7)).await.unwrap().unwrap().1, Ok(record));
-        assert!(directory.open(Generation(8)).await.unwrap().is_none());
-    }
-
-    #[tokio::test]
-    async fn a_name_leads_to_its_file_until_that_is_removed() {
-        let lab = Lab::new();
-        let root = lab.root();
-        let directory = LockDirectory::open_or_create(&root, &lab.claim.name).unwrap();
-        let (record, generation) = (lab.record(1), Generation(1));
-        directory.link(&record).await.unwrap();
-        let (file, _) = directory.open(generation).await.unwrap().unwrap();
-        assert!(directory.leads_to(generation, &file).await.unwrap());
-        // No other file can have the same inode number while this one is open.
-        for _ in 0..20 {
-            directory.remove(generation).await;
-            assert!(!directory.leads_to(generation, &file).await.unwrap());
-            directory.link(&record).await.unwrap();
-            assert!(!directory.leads_to(generation, &file).await.unwrap());
-        }
-    }
-
-    #[tokio::test]
-    async fn only_its_owner_frees_a_record_and_only_once() {
-        let lab = Lab::new();
-        let root = lab.root();
-        let directory = LockDirectory::open_or_create(&root, &lab.claim.name).unwrap();
-        directory.link(&lab.record(1)).await.unwrap();
-        assert!(!directory.free(Generation(1), OwnerId::random()).await.unwrap());
-        assert!(directory.free(Generation(1), lab.claim.owner).await.unwrap());
-        assert!(!directory.free(Generation(1), lab.claim.owner).await.unwrap());
-        assert!(!directory.free(Generation(2), lab.claim.owner).await.unwrap());
-    }
-
-    #[tokio::test]
-    async fn nothing_is_done_in_a_directory_that_was_removed() {
-        let lab = Lab::new();
-        let root = lab.root();
-        let directory = LockDirectory::open_or_create(&root, &lab.claim.name).unwrap();
-        std::fs::remove_dir(lab.config.directory().join("a")).unwrap();
-        assert!(directory.link(&lab.record(1)).await.is_err());
-    }
-}
+mod tests;

@@ -1,0 +1,82 @@
+//! Variants of the protocol that the exploration must find broken.
+
+/// How the steps may be got wrong.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Mutant {
+    ReadsTheDeadlineBeforeTheClock,
+    ListsOnlyOnce,
+    LooksNotAgainAtThePredecessor,
+    LinksOverAName,
+    RemovesTheHighestFirst,
+    RemovesItsRecordToReleaseIt,
+    ExtendsWhateverTheClockSays,
+    TakesAHigherNumberAtOnce,
+    IgnoresItsRelease,
+    LinksBeforeTheKernelKnows,
+    LetsGoToMoveTheDeadline,
+    /// A cover does not hold the lock against an old writer.
+    NoPlaceholder,
+    FirstReaderOutFreesTheLock,
+    /// A reader's release takes any highest record for its cover.
+    ReleaseIgnoresTheHighestRecord,
+    /// The same in an extension.
+    ExtensionIgnoresTheHighestRecord,
+    SharedIsTreatedAsExclusive,
+    /// A reader gives up when another has linked its token.
+    OutbidReaderGivesUp,
+    ShortTtlShortensTheGroup,
+    ExtensionRenewsOtherReaders,
+    /// A new group includes the entries of an ended one.
+    StaleEntriesAreReused,
+    /// The last reader removes the cover, and with it the record of the readers' tokens.
+    ReaderLeavesNoToken,
+    /// A reader does not confirm its generation, which writers may have used and passed.
+    ReaderKeepsAStaleToken,
+    /// A reader sees only its own records.
+    ReaderTokensStartAtZero,
+    IntentIsIgnored,
+    IntentIsLeftBehind,
+    IntentStopsExtensions,
+    /// A writer's intent ends before its grant is certain.
+    AttemptClearsTheIntent,
+}
+
+impl Mutant {
+    /// All of them, with a scenario that each breaks.
+    pub(super) const ALL: [(Self, &str); 11] = [
+        (Self::ReadsTheDeadlineBeforeTheClock, "a holder extends while another asks"),
+        (Self::ListsOnlyOnce, "one is slow while another goes on"),
+        (Self::LooksNotAgainAtThePredecessor, "one is slow while another goes on"),
+        (Self::LinksOverAName, "a new lock is asked for by two"),
+        (Self::RemovesTheHighestFirst, "some were stopped half-way"),
+        (Self::RemovesItsRecordToReleaseIt, "a new lock is asked for by two"),
+        (Self::ExtendsWhateverTheClockSays, "a holder extends while another asks"),
+        (Self::TakesAHigherNumberAtOnce, "higher tokens were seen"),
+        (Self::IgnoresItsRelease, "it is released while it is asked for"),
+        (Self::LinksBeforeTheKernelKnows, "three ask at once"),
+        (Self::LetsGoToMoveTheDeadline, "a holder extends while another asks"),
+    ];
+
+    /// The mutants of shared locks, with a scenario that each breaks, and the violation.
+    pub(super) const SHARED: [(Self, &str, &str); 19] = [
+        (Self::NoPlaceholder, "a reader and an old writer acquire", "two hold the lock"),
+        (Self::FirstReaderOutFreesTheLock, "one reader stays", "a newcomer gets a held lock"),
+        (Self::ReleaseIgnoresTheHighestRecord, "a reader releases late", "a newcomer gets a held lock"),
+        (Self::SharedIsTreatedAsExclusive, "two readers acquire a new lock", "a reader is refused"),
+        (Self::OutbidReaderGivesUp, "two readers acquire a new lock", "a reader is refused"),
+        (Self::ShortTtlShortensTheGroup, "a shorter reader joins", "a newcomer gets a held lock"),
+        (Self::ExtensionRenewsOtherReaders, "one reader stays", "a newcomer does not get the lock"),
+        (Self::StaleEntriesAreReused, "a new group follows", "an ended reader is extended"),
+        (Self::ExtensionIgnoresTheHighestRecord, "readers are force-released", "an ended reader is extended"),
+        (Self::IgnoresItsRelease, "a reader's claim is released", "a claim was granted after its release"),
+        (Self::ReaderLeavesNoToken, "a reader and a writer acquire", "a newcomer's token is not new"),
+        (Self::ReaderKeepsAStaleToken, "a reader is slow", "a newcomer gets a held lock"),
+        (Self::ReaderTokensStartAtZero, "a reader follows a writer", "a token is not above an earlier one"),
+        (Self::ExtendsWhateverTheClockSays, "a reader extends beside a writer", "two hold the lock"),
+        (Self::LinksOverAName, "a reader and a writer acquire", "a newcomer gets a held lock"),
+        (Self::IntentIsIgnored, "a reader arrives behind a writer", "a reader overtakes a waiting writer"),
+        (Self::IntentIsLeftBehind, "a writer gives up", "a newcomer does not get the lock"),
+        (Self::IntentStopsExtensions, "a writer waits", "a reader loses its grant"),
+        (Self::AttemptClearsTheIntent, "a reader arrives behind a writer", "a reader overtakes a waiting writer"),
+    ];
+}
