@@ -191,7 +191,7 @@ fn a_requirement_takes_just_the_backends_that_promise_it() {
         ("order:none", &all),
         ("order:fifo", &["etcd", "zookeeper", "memory"]),
         ("mode:exclusive", &all),
-        ("mode:shared", &["file", "redis", "etcd", "zookeeper", "memory"]),
+        ("mode:shared", &all),
     ] {
         let takes_it = |name: &&str| {
             let scheme = schemes.iter().find(|scheme| scheme.name() == *name).unwrap();

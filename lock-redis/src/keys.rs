@@ -1,9 +1,14 @@
 use std::fmt::{self, Display};
+use std::time::Duration;
 
 use lock_core::internal::display_fn;
 use lock_core::{LockName, OwnerId};
 
 use crate::slot::{hash_tag, slot_of, tag_for};
+
+/// The lifetime of a tombstone. The kernel gives up a closed socket after less than two minutes, and this is many times
+/// that.
+pub(crate) const RELEASED_FOR: Duration = Duration::from_secs(15 * 60);
 
 /// Builds the Redis key names for one prefix.
 ///

@@ -77,6 +77,8 @@ pub mod parts {
     pub use crate::script::{Script, Word, millis};
     pub use crate::server::Server;
     pub use crate::server_run::ServerRun;
+    #[doc(hidden)]
+    pub use crate::shared::{READERS_LUA, SHARED};
     pub use crate::stored_grant::StoredGrant;
     #[doc(hidden)]
     pub use crate::watch::watch_for_release;

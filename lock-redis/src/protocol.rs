@@ -9,6 +9,7 @@ use crate::batch::{Group, Operation};
 use crate::connection::{Connection, PATIENCE, patience};
 use crate::error::unexpected;
 use crate::error_response::is_denied_or_missing;
+use crate::keys::RELEASED_FOR;
 use crate::queue::{ANY_TICKET, Counts, Position, ticket_of};
 use crate::script::{Script, Word, millis};
 use crate::server::{Server, values};
@@ -19,10 +20,6 @@ static ACQUIRE: LazyLock<Script> =
     LazyLock::new(|| Script::new(concat!(include_str!("queue.lua"), include_str!("acquire.lua"))));
 static RELEASE: LazyLock<Script> =
     LazyLock::new(|| Script::new(concat!(include_str!("queue.lua"), include_str!("release.lua"))));
-
-/// The lifetime of a tombstone. The kernel gives up a closed socket after less than two minutes, and this is many times
-/// that.
-const RELEASED_FOR: Duration = Duration::from_secs(15 * 60);
 
 /// The result of one acquire request.
 struct Response {

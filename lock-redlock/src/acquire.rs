@@ -3,29 +3,34 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use lock_core::{Attempt, Claim, FencingToken, Grant, Result};
-use tokio::time::sleep;
+use lock_core::{Attempt, Claim, Error, ErrorKind, FencingToken, Grant, Mode, Result};
+use tokio::time::{Instant, sleep};
 
 use crate::RedlockBackend;
 use crate::answers::Answered;
 use crate::instance::{Answer, Instance, Vote};
+use crate::intent::has_intent;
 use crate::majority::Poll;
 use crate::rules::{self, Action};
 
 /// The maximum number of proposals in one call. A rejected token or a split vote causes a retry.
 const TRIES: u32 = 6;
 
+/// The same for a reader, which must not fail merely because other readers have higher tokens.
+const READER_TRIES: u32 = 16;
+
 /// The longest backoff after the first split vote; it doubles with each. It is a few round trips within a data centre.
 const SPLIT_BACKOFF: Duration = Duration::from_millis(2);
 
 impl<I: Instance> RedlockBackend<I> {
-    pub(crate) async fn acquire(&self, claim: &Claim) -> Result<Attempt> {
-        let attempt = self.try_to_acquire(claim).await;
+    /// Sets `has_readers` if any server reports readers.
+    pub(crate) async fn acquire(&self, claim: &Claim, has_readers: &mut bool) -> Result<Attempt> {
+        let attempt = self.try_to_acquire(claim, has_readers).await;
         self.lacks_servers.store(attempt.is_err(), Ordering::Relaxed);
         attempt
     }
 
-    async fn try_to_acquire(&self, claim: &Claim) -> Result<Attempt> {
+    async fn try_to_acquire(&self, claim: &Claim, has_readers: &mut bool) -> Result<Attempt> {
         let above = claim.above.map_or(0, FencingToken::as_u64);
         let next_token = |fence: u64| self.tokens.next(claim.owner, above.max(fence).max(self.token_floor()));
         // A retry finds its earlier grant by the token.
@@ -35,7 +40,10 @@ impl<I: Instance> RedlockBackend<I> {
         let mut fence = 0;
         let mut failed = Vec::new();
         let mut backoff = SPLIT_BACKOFF;
-        for tries_left in (0..TRIES).rev() {
+        let is_reader = claim.mode == Mode::Shared;
+        let tries = if is_reader { READER_TRIES } else { TRIES };
+        for try_number in 1..=tries {
+            let sent = Instant::now();
             let proposal = rules::Grant { owner: claim.owner, token };
             let (votes, gate) = self.vote(claim, Action::Acquire(proposal), is_usable).await;
             let poll = self.poll(&votes);
@@ -44,6 +52,7 @@ impl<I: Instance> RedlockBackend<I> {
                 self.restores.start(claim.owner, gate);
                 return Ok(Attempt::Granted(Grant::new(FencingToken::new(token)?, self.without_drift(poll.left()))));
             }
+            *has_readers |= poll.has_readers();
             let better_time = poll.servers_time().or_else(|| poll.compromise(token));
             if let Some(time) = better_time {
                 self.tokens.follow(time);
@@ -54,10 +63,18 @@ impl<I: Instance> RedlockBackend<I> {
             }
             // A fence that has led outside the window was that of a minority.
             fence = if poll.servers_time().is_some() { 0 } else { fence.max(poll.fence()) };
-            if tries_left == 0 || !(poll.is_carried() || poll.wants_another_token() || better_time.is_some()) {
+            // Readers that come and go, or are refused, raise the fence faster than a distant client can follow.
+            if try_number > 1 && fence >= token && (is_reader || has_intent(claim.place.as_ref())) {
+                fence = self.tokens.ahead_of(fence, sent.elapsed());
+            }
+            if try_number == tries || !(poll.is_carried() || poll.wants_another_token() || better_time.is_some()) {
                 join_all(failed.drain(..).map(|(proposal, votes)| self.withdraw(claim, proposal, votes))).await;
                 let contention = poll.contention().ok_or_else(|| self.unavailable(&votes))?;
-                if tries_left == 0 || !poll.is_split() {
+                if is_reader && poll.wants_another_token() {
+                    let message = format!("other clients proposed higher fencing tokens {tries} times in a row; retry");
+                    return Err(Error::new(ErrorKind::Unavailable, message));
+                }
+                if try_number >= TRIES || !poll.is_split() {
                     return Ok(Attempt::Contended(contention));
                 }
                 sleep(backoff.mul_f64(fastrand::f64())).await;

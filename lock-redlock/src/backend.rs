@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use lock_core::{
     Attempt, Backend, Capabilities, Claim, ExpiryClock, Extension, Fencing, FencingToken, Finding, Holder, LockName,
-    Notice, Order, Page, Release, Restart, Result, Scope, Timeouts, TtlChange, Watching, async_trait,
+    Mode, Notice, Order, Page, Release, Restart, Result, Scope, Timeouts, TtlChange, Watching, async_trait,
 };
 use lock_net::SharedTimeouts;
 use lock_redis::parts::watch_for_release;
@@ -14,6 +14,7 @@ use tokio_util::task::TaskTracker;
 use crate::config::DRIFT;
 use crate::distinct_servers::DistinctServers;
 use crate::instance::Instance;
+use crate::intent::has_intent;
 use crate::member::Member;
 use crate::redis::Redis;
 use crate::restore::Restores;
@@ -32,7 +33,7 @@ pub struct RedlockBackend<I = Redis> {
     pub(crate) drift: f64,
     /// The longest lease of any client.
     pub(crate) longest_lease: Duration,
-    pub(crate) tokens: Tokens,
+    pub(crate) tokens: Arc<Tokens>,
     pub(crate) restores: Restores,
     /// Whether too few servers had a vote when a lock was last asked for.
     pub(crate) lacks_servers: AtomicBool,
@@ -68,7 +69,7 @@ impl<I: Instance> RedlockBackend<I> {
             members,
             drift,
             longest_lease,
-            tokens: Tokens::default(),
+            tokens: Arc::default(),
             restores: Restores::default(),
             lacks_servers: AtomicBool::new(false),
             background: TaskTracker::new(),
@@ -97,11 +98,24 @@ impl<I: Instance> Backend for RedlockBackend<I> {
         capabilities.restart = Restart::Tokens;
         capabilities.can_list = true;
         capabilities.can_force_release = true;
+        capabilities.can_share = self.can_share();
         capabilities
     }
 
     async fn try_acquire(&self, claim: &Claim) -> Result<Attempt> {
-        if claim.may_queue { self.acquire_in_turn(claim).await } else { self.acquire(claim).await }
+        let mut has_readers = false;
+        if !claim.may_queue {
+            return self.acquire(claim, &mut has_readers).await;
+        }
+        let mut attempt = self.acquire_in_turn(claim, &mut has_readers).await?;
+        if has_intent(claim.place.as_ref()) || (has_readers && matches!(attempt, Attempt::Contended(_))) {
+            Box::pin(self.update_intent(claim, &mut attempt)).await;
+        }
+        Ok(attempt)
+    }
+
+    async fn try_acquire_shared(&self, claim: &Claim) -> Result<Attempt> {
+        self.acquire(claim, &mut false).await
     }
 
     async fn extend(&self, claim: &Claim) -> Result<Extension> {
@@ -109,14 +123,24 @@ impl<I: Instance> Backend for RedlockBackend<I> {
     }
 
     async fn release(&self, claim: &Claim) -> Result<Release> {
-        if claim.place.is_none() && !(claim.unsure && claim.may_queue) {
+        let may_wait = claim.unsure && claim.may_queue && claim.mode == Mode::Exclusive;
+        if claim.place.is_none() && !may_wait {
             return protocol::release(self, claim).await;
         }
-        tokio::join!(protocol::release(self, claim), self.queue_server().leave_queue(claim)).0
+        let delete_intent = async {
+            if may_wait || has_intent(claim.place.as_ref()) {
+                Box::pin(self.send_intent(claim, false)).await;
+            }
+        };
+        tokio::join!(protocol::release(self, claim), self.queue_server().leave_queue(claim), delete_intent).0
     }
 
     async fn inspect(&self, name: &LockName) -> Result<Option<Holder>> {
         inspect::inspect(self, name).await
+    }
+
+    async fn holders(&self, name: &LockName) -> Result<Vec<Holder>> {
+        inspect::holders(self, name).await
     }
 
     async fn watch(&self, claim: &Claim, what: Watching) {

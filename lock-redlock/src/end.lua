@@ -6,7 +6,9 @@
 -- ARGV[4]: the highest token of a proposal that may still be in flight
 -- ARGV[5]: how far ahead of the server's time the fence may be raised, in microseconds
 local matches = held and held:find(ARGV[2])
-local granted = tonumber(ARGV[3]) or (matches and tonumber(held:match('^%x+ (%d+) '))) or 0
+-- No reader's token is above the fence.
+local stored_token = matches and (held == 'shared' and fence or tonumber(held:match('^%x+ (%d+) ')))
+local granted = tonumber(ARGV[3]) or stored_token or 0
 local proposed = math.max(granted, tonumber(ARGV[4]))
 local new_fence = fence
 if proposed > fence then

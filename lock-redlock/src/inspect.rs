@@ -1,3 +1,4 @@
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -6,7 +7,7 @@ use futures_util::stream::{self, FuturesUnordered};
 use futures_util::{FutureExt, StreamExt, TryStreamExt};
 use lock_core::internal::report_progress;
 use lock_core::{Error, ErrorKind, FencingToken, Holder, LockName, Result};
-use lock_redis::parts::StoredGrant;
+use lock_redis::parts::{SHARED, StoredGrant};
 
 use crate::RedlockBackend;
 use crate::answers::Answered;
@@ -19,6 +20,11 @@ const CONCURRENT_INSPECTIONS: usize = 256;
 
 /// Tells who has the lock, or keeps everybody else from getting it.
 pub(crate) async fn inspect<I: Instance>(redlock: &RedlockBackend<I>, name: &LockName) -> Result<Option<Holder>> {
+    Ok(holders(redlock, name).await?.into_iter().next())
+}
+
+/// Like [`inspect`], but returns all readers, sorted by token.
+pub(crate) async fn holders<I: Instance>(redlock: &RedlockBackend<I>, name: &LockName) -> Result<Vec<Holder>> {
     let majority = redlock.majority();
     let enough = |found: &[Answered<Option<StoredGrant>>]| {
         let heard = found.iter().flatten().flatten();
@@ -28,8 +34,35 @@ pub(crate) async fn inspect<I: Instance>(redlock: &RedlockBackend<I>, name: &Loc
     };
     let found = redlock.ask(|member| Arc::clone(&member.instance).inspect(name.clone()), enough, |_| true).await;
     let silent = redlock.silent(&found)?;
-    let holder = redlock.holder(found.iter().flatten().flatten().flatten(), silent);
-    Ok(holder.map(|stored| stored.holder(name.clone())))
+    match redlock.holder(found.iter().flatten().flatten().flatten(), silent) {
+        Some(stored) if stored.value == SHARED && redlock.can_share() => Box::pin(readers(redlock, name)).await,
+        stored => Ok(Vec::from_iter(stored.map(|stored| stored.holder(name.clone())))),
+    }
+}
+
+/// Returns the readers that a majority has, or may have if the silent servers have them too.
+async fn readers<I: Instance>(redlock: &RedlockBackend<I>, name: &LockName) -> Result<Vec<Holder>> {
+    let majority = redlock.majority();
+    let enough = |found: &[Answered<Vec<Holder>>]| {
+        found.iter().flatten().flatten().count() >= majority && copies(found).all(|copies| copies.len() >= majority)
+    };
+    let found = redlock.ask(|member| Arc::clone(&member.instance).holders(name.clone()), enough, |_| true).await;
+    let silent = redlock.silent(&found)?;
+    let held = copies(&found).filter(|copies| copies.len() + silent >= majority);
+    // A grant expires when a majority no longer has it.
+    Ok(held.map(|copies| copies[copies.len().min(majority) - 1].clone()).collect())
+}
+
+/// Returns the servers' copies of each grant, sorted by token, and with the longest remaining time first.
+fn copies(found: &[Answered<Vec<Holder>>]) -> impl Iterator<Item = Vec<&Holder>> {
+    let mut grants = BTreeMap::<(Option<FencingToken>, &str), Vec<&Holder>>::new();
+    for holder in found.iter().flatten().flatten().flatten() {
+        grants.entry((holder.token, &holder.owner)).or_default().push(holder);
+    }
+    grants.into_values().map(|mut copies| {
+        copies.sort_unstable_by_key(|holder| Reverse(holder.remaining.unwrap_or(Duration::MAX)));
+        copies
+    })
 }
 
 /// Returns whether a majority confirms that the lock is held with a lower token.
@@ -69,7 +102,7 @@ pub(crate) async fn list<I: Instance>(redlock: &RedlockBackend<I>, prefix: &str)
         by_name.entry(name).or_default().push(stored);
     }
     let resolve = |(name, found): (LockName, Vec<StoredGrant>)| async move {
-        match redlock.holder(found.iter(), 0) {
+        match redlock.holder(found.iter(), 0).filter(|stored| stored.value != SHARED) {
             Some(stored) => Ok(Some(stored.holder(name))),
             None => inspect(redlock, &name).await.inspect(|_| report_progress()),
         }
@@ -105,7 +138,7 @@ impl<I: Instance> RedlockBackend<I> {
         }
         // It is over when the majority is.
         let mut left = found.filter(|stored| stored.value == most.value).map(|stored| stored.left).collect::<Vec<_>>();
-        left.sort_unstable_by_key(|left| std::cmp::Reverse(left.unwrap_or(Duration::MAX)));
+        left.sort_unstable_by_key(|left| Reverse(left.unwrap_or(Duration::MAX)));
         let left = left[servers.min(self.majority()) - 1];
         Some(StoredGrant { left, ..most.clone() })
     }

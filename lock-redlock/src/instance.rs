@@ -3,7 +3,7 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
-use lock_core::{Claim, Finding, LockName, Result, Timeouts, Watching};
+use lock_core::{Claim, Error, ErrorKind, Finding, Holder, LockName, Result, Timeouts, Watching};
 use lock_redis::parts::{QueueEntry, StoredGrant};
 
 use crate::rules::{Action, Grant};
@@ -39,6 +39,33 @@ pub trait Instance: fmt::Debug + fmt::Display + Send + Sync + 'static {
             Arc::make_mut(&mut request).action = Action::End(Grant { token: grant.token.max(proposed), ..grant });
         }
         self.ask(request)
+    }
+
+    /// Returns whether the three methods for shared locks below are implemented.
+    #[doc(hidden)]
+    fn can_share(&self) -> bool {
+        false
+    }
+
+    /// Like [`ask`](Self::ask), for a reader.
+    ///
+    /// The `stamp` of an [`Action::Restore`] is a new number on the scale of tokens. An [`Action::End`] rejects all
+    /// proposals and stamps up to its own `stamp`.
+    #[doc(hidden)]
+    fn ask_shared(self: Arc<Self>, _: Arc<Request>, _stamp: u64) -> impl Future<Output = Result<Vote>> + Send {
+        async { Err(cannot_share()) }
+    }
+
+    /// Returns this server's holders of a lock that was found to be shared.
+    #[doc(hidden)]
+    fn holders(self: Arc<Self>, _: LockName) -> impl Future<Output = Result<Vec<Holder>>> + Send {
+        async { Err(cannot_share()) }
+    }
+
+    /// Sets the intent with which a writer blocks new readers, or deletes it.
+    #[doc(hidden)]
+    fn set_intent(self: Arc<Self>, _: Arc<Claim>, _is_waiting: bool) -> impl Future<Output = Result<Vote>> + Send {
+        async { Err(cannot_share()) }
     }
 
     /// As [`Backend::quick_preflight`](lock_core::Backend::quick_preflight), for this server alone.
@@ -81,6 +108,10 @@ pub trait Instance: fmt::Debug + fmt::Display + Send + Sync + 'static {
     fn needs_connection(&self) -> bool {
         false
     }
+}
+
+fn cannot_share() -> Error {
+    Error::new(ErrorKind::Unsupported, "this kind of Redlock server does not support shared locks")
 }
 
 /// A request that is sent to every server.

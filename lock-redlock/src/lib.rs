@@ -34,6 +34,7 @@ mod distinct_servers;
 mod error;
 mod inspect;
 pub mod instance;
+mod intent;
 pub mod majority;
 mod member;
 mod preflight;

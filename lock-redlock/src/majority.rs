@@ -2,7 +2,7 @@
 use std::time::Duration;
 
 use lock_core::Contention;
-use lock_redis::parts::StoredGrant;
+use lock_redis::parts::{SHARED, StoredGrant};
 
 use crate::answers::Answered;
 use crate::instance::{Answer, Vote};
@@ -93,6 +93,11 @@ impl<'a> Poll<'a> {
             Answer::Yes(_) | Answer::No(_) => false,
         };
         self.votes().filter(agrees).count() >= self.majority()
+    }
+
+    /// Returns whether any server has refused the request because of readers.
+    pub(crate) fn has_readers(self) -> bool {
+        self.votes().any(|vote| matches!(&vote.answer, Answer::No(Some(stored)) if stored.value == SHARED))
     }
 
     /// Whether so many have said no that no majority can say yes.

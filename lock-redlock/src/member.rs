@@ -3,7 +3,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use lock_core::Result;
+use lock_core::{Mode, Result};
 use tokio::time::{Instant, sleep};
 
 use crate::instance::{Instance, Request, Vote};
@@ -28,6 +28,7 @@ pub(crate) struct Member<I> {
 /// The arguments of an [`Instance::end`] that has failed, and until when it is retried.
 #[derive(Clone, Debug)]
 struct PendingEnd {
+    mode: Mode,
     request: Arc<Request>,
     proposed: u64,
     until: Instant,
@@ -54,13 +55,13 @@ impl<I> Member<I> {
 impl<I: Instance> Member<I> {
     /// Tells the server that a grant has ended. If that fails, a task of its own tells it later. An order to take the
     /// lock from whoever has it is not repeated, since that may be somebody else by then.
-    pub(crate) async fn end(self: Arc<Self>, request: Arc<Request>, proposed: u64) -> Result<Vote> {
-        let answer = Arc::clone(&self.instance).end(Arc::clone(&request), proposed).await;
+    pub(crate) async fn end(self: Arc<Self>, mode: Mode, request: Arc<Request>, proposed: u64) -> Result<Vote> {
+        let answer = self.end_once(mode, Arc::clone(&request), proposed).await;
         if answer.is_err() && request.action != Action::TakeAway(None) {
             let mut due = self.due();
             if due.len() < MOST_DUE {
                 let until = Instant::now() + request.ttl.max(FENCE_AHEAD);
-                due.push_back(PendingEnd { request, proposed, until });
+                due.push_back(PendingEnd { mode, request, proposed, until });
             }
             if due.len() == 1 {
                 tokio::spawn(Arc::clone(&self).catch_up());
@@ -69,11 +70,19 @@ impl<I: Instance> Member<I> {
         answer
     }
 
+    async fn end_once(&self, mode: Mode, request: Arc<Request>, proposed: u64) -> Result<Vote> {
+        let instance = Arc::clone(&self.instance);
+        match mode {
+            Mode::Shared => Box::pin(instance.ask_shared(request, proposed)).await,
+            _ => instance.end(request, proposed).await,
+        }
+    }
+
     async fn catch_up(self: Arc<Self>) {
         sleep(PAUSE).await;
         loop {
-            let Some(PendingEnd { request, proposed, until }) = self.due().front().cloned() else { return };
-            let told = Instant::now() >= until || Arc::clone(&self.instance).end(request, proposed).await.is_ok();
+            let Some(PendingEnd { mode, request, proposed, until }) = self.due().front().cloned() else { return };
+            let told = Instant::now() >= until || self.end_once(mode, request, proposed).await.is_ok();
             if !told {
                 sleep(PAUSE).await;
                 continue;

@@ -1,7 +1,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use lock_core::{Claim, Error, Extension, FencingToken, LockName, Release, Result};
+use futures_util::future::Either;
+use lock_core::{Claim, Error, Extension, FencingToken, LockName, Mode, Release, Result};
 use tokio::time::timeout;
 
 use crate::answers::{Answered, UnderWay};
@@ -35,6 +36,7 @@ pub(crate) async fn release<I: Instance>(redlock: &RedlockBackend<I>, claim: &Cl
     redlock.restores.stop(claim.owner);
     // If a call got no answer, its proposals may still be on their way.
     let proposed = if claim.unsure || claim.token.is_none() { redlock.tokens.newest() } else { 0 };
+    let proposed = if claim.mode == Mode::Shared { proposed.max(redlock.tokens.newest_stamp()) } else { proposed };
     let token = claim.token.map_or(0, FencingToken::as_u64);
     let action = Action::End(rules::Grant { owner: claim.owner, token });
     let answered = redlock.end(claim, action, proposed, |answered| redlock.released(answered).is_some()).await;
@@ -46,13 +48,19 @@ pub(crate) async fn force_release<I: Instance>(
     name: &LockName,
     only: Option<FencingToken>,
 ) -> Result<Release> {
-    // Ending a token that was never granted would block the restores of the holder.
-    if let Some(token) = only
-        && inspect::is_held_below(redlock, name, token).await
-    {
-        return Ok(Release::NotHeld);
+    let mut claim = Claim::new(name.clone(), redlock.longest_lease);
+    if let Some(token) = only {
+        let holders = inspect::holders(redlock, name).await?;
+        claim.mode = holders.first().map_or(Mode::Exclusive, |holder| holder.mode);
+        // Ending a token that was never granted would block the restores of the holders.
+        let is_not_held = match claim.mode {
+            Mode::Shared => holders.iter().all(|reader| reader.token != only),
+            _ => inspect::is_held_below(redlock, name, token).await,
+        };
+        if is_not_held {
+            return Ok(Release::NotHeld);
+        }
     }
-    let claim = Claim::new(name.clone(), redlock.longest_lease);
     let action = Action::TakeAway(only.map(FencingToken::as_u64));
     let answered = redlock.end(&claim, action, 0, |answered| redlock.released(answered).is_some()).await;
     redlock.release_of(&answered)
@@ -74,6 +82,10 @@ impl<I: Instance> RedlockBackend<I> {
 
     pub(crate) fn majority(&self) -> usize {
         majority(self.members.len())
+    }
+
+    pub(crate) fn can_share(&self) -> bool {
+        self.members().all(|member| member.instance.can_share())
     }
 
     /// Returns whether too few servers are connected for a majority.
@@ -129,9 +141,16 @@ impl<I: Instance> RedlockBackend<I> {
         is_usable: impl Fn(Poll<'_>) -> bool,
     ) -> (Vec<Answered<Vote>>, RestoreGate) {
         let request = Request::new(claim, action);
-        let (restore, gate) = Restore::new(Arc::clone(&request));
+        let is_reader = claim.mode == Mode::Shared;
+        let (restore, gate) = Restore::new(Arc::clone(&request), is_reader.then(|| Arc::clone(&self.tokens)));
         let ask = |member: Arc<Member<I>>| {
-            let vote = Arc::clone(&member.instance).ask(Arc::clone(&request));
+            let (instance, request) = (Arc::clone(&member.instance), Arc::clone(&request));
+            // Boxed to keep the future of a writer's request small.
+            let vote = if is_reader {
+                Either::Left(Box::pin(instance.ask_shared(request, 0)))
+            } else {
+                Either::Right(instance.ask(request))
+            };
             let restore = restore.clone();
             let background = self.background.clone();
             async move {
@@ -159,7 +178,7 @@ impl<I: Instance> RedlockBackend<I> {
         enough: impl Fn(&[Answered<Vote>]) -> bool,
     ) -> Vec<Answered<Vote>> {
         let request = Request::new(claim, action);
-        self.ask(|member| member.end(Arc::clone(&request), proposed), enough, |_| true).await
+        self.ask(|member| member.end(claim.mode, Arc::clone(&request), proposed), enough, |_| true).await
     }
 
     /// Whether a majority had the lock and no longer has it. `None` until enough have answered for the next claim to

@@ -2,6 +2,7 @@
 //!
 //! The queue only decides when a waiter requests the votes, so safety does not depend on it. A claim joins it after a
 //! refusal, or if its client has waited for the lock recently. So an uncontended lock needs no other request.
+//! Readers do not queue: a release wakes all of them.
 use std::sync::Arc;
 
 use lock_core::{Attempt, Claim, Contention, Result};
@@ -17,10 +18,10 @@ impl<I: Instance> RedlockBackend<I> {
     }
 
     /// Requests the votes, unless it is another waiter's turn.
-    pub(crate) async fn acquire_in_turn(&self, claim: &Claim) -> Result<Attempt> {
+    pub(crate) async fn acquire_in_turn(&self, claim: &Claim, has_readers: &mut bool) -> Result<Attempt> {
         let server = self.queue_server();
         let Some(entry) = server.enter_queue(claim, false).await else {
-            return match self.acquire(claim).await? {
+            return match self.acquire(claim, has_readers).await? {
                 Attempt::Contended(contention) => Ok(self.enqueue(claim.clone(), contention).await),
                 granted @ Attempt::Granted(_) => Ok(granted),
             };
@@ -33,7 +34,7 @@ impl<I: Instance> RedlockBackend<I> {
         let mut queued = claim.clone();
         queued.place = Some(entry.place.clone());
         // Also if the lock is held there, since that server may have a grant that the majority has released.
-        match self.acquire(claim).await {
+        match self.acquire(claim, has_readers).await {
             Ok(Attempt::Granted(grant)) => Ok(Attempt::Granted(grant.with_place(entry.place))),
             Ok(Attempt::Contended(contention)) if entry.state == QueueState::Held => {
                 Ok(Attempt::Contended(contention.with_place(entry.place)))

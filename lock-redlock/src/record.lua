@@ -1,4 +1,4 @@
--- The start of both scripts: reads and writes the record of one name.
+-- The start of all scripts: reads and writes the record of one name.
 --
 -- KEYS: the lock, its fence
 -- ARGV[1]: how long the fence is kept after a release, in ms

@@ -3,7 +3,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::TryFutureExt;
-use lock_core::{Claim, Error, ErrorKind, Finding, LockName, Result, Timeouts, Watching};
+use lock_core::{Claim, Error, ErrorKind, Finding, Holder, LockName, Result, Timeouts, Watching};
 use lock_redis::RedisConfig;
 use lock_redis::parts::{Connection, QueueEntry, Server, ServerRun, StoredGrant};
 
@@ -47,6 +47,20 @@ impl Redis {
         self.distinct.check(self.number, &run.id).map(|()| run)
     }
 
+    /// Runs a script that may grant the lock, and checks that the server may vote.
+    async fn vote(&self, connection: &Arc<Connection>, script: impl Future<Output = Result<Answer>>) -> Result<Vote> {
+        let run = self.identify(connection).await?;
+        // Before the request is sent: if the server is old enough now, it will be when it answers.
+        let age = run.age();
+        // The checks are pipelined with the script, so it may have run even if they fail.
+        let ((), (), answer) = tokio::try_join!(
+            self.server.check_settings(connection).map_err(Error::with_possible_effect),
+            self.floor.update(connection, run).map_err(Error::with_possible_effect),
+            script,
+        )?;
+        Ok(Vote { answer, age })
+    }
+
     /// Acquires, extends and releases a lock on this server alone.
     async fn try_out(&self, claim: &Claim) -> Result<()> {
         let connection = self.server.connection().await?;
@@ -77,19 +91,16 @@ impl Redis {
     }
 }
 
+/// Runs a script that grants nothing. A server that has lost its vote may still store the lock.
+async fn unchecked(connection: &Arc<Connection>, script: impl Future<Output = Result<Answer>>) -> Result<Vote> {
+    let age = connection.server_run().await?.age();
+    Ok(Vote { answer: script.await?, age })
+}
+
 impl Instance for Redis {
     async fn ask(self: Arc<Self>, request: Arc<Request>) -> Result<Vote> {
         let connection = self.server.connection().await?;
-        let run = self.identify(&connection).await?;
-        // Before the request is sent: if the server is old enough now, it will be when it answers.
-        let age = run.age();
-        // The checks are pipelined with the script, so it may have run even if they fail.
-        let ((), (), answer) = tokio::try_join!(
-            self.server.check_settings(&connection).map_err(Error::with_possible_effect),
-            self.floor.update(&connection, run).map_err(Error::with_possible_effect),
-            scripts::run(&connection, self.server.keys(), &request, 0, RETENTION),
-        )?;
-        Ok(Vote { answer, age })
+        self.vote(&connection, scripts::run(&connection, self.server.keys(), &request, 0, RETENTION)).await
     }
 
     async fn inspect(self: Arc<Self>, name: LockName) -> Result<Option<StoredGrant>> {
@@ -125,10 +136,38 @@ impl Instance for Redis {
     }
 
     async fn end(self: Arc<Self>, request: Arc<Request>, proposed: u64) -> Result<Vote> {
-        // Nothing is checked here: a server that has lost its vote may still store the lock.
         let connection = self.server.connection().await?;
-        let age = connection.server_run().await?.age();
-        Ok(Vote { answer: scripts::run(&connection, self.server.keys(), &request, proposed, RETENTION).await?, age })
+        unchecked(&connection, scripts::run(&connection, self.server.keys(), &request, proposed, RETENTION)).await
+    }
+
+    fn can_share(&self) -> bool {
+        true
+    }
+
+    async fn ask_shared(self: Arc<Self>, request: Arc<Request>, stamp: u64) -> Result<Vote> {
+        let connection = self.server.connection().await?;
+        let script = scripts::run_shared(&connection, self.server.keys(), &request, stamp, RETENTION);
+        if request.action.ends_grant() {
+            unchecked(&connection, script).await
+        } else {
+            self.vote(&connection, script).await
+        }
+    }
+
+    async fn holders(self: Arc<Self>, name: LockName) -> Result<Vec<Holder>> {
+        self.server.holders(&name).await
+    }
+
+    async fn set_intent(self: Arc<Self>, claim: Arc<Claim>, is_waiting: bool) -> Result<Vote> {
+        let connection = self.server.connection().await?;
+        let script = async {
+            match (is_waiting, claim.unsure) {
+                (true, _) => self.server.set_intent(&connection, &claim).await,
+                (false, true) => self.server.end_intent(&connection, &claim).await,
+                (false, false) => self.server.delete_intent(&connection, &claim).await,
+            }
+        };
+        unchecked(&connection, script.map_ok(|()| Answer::Yes(Duration::ZERO))).await
     }
 
     async fn quick_preflight(self: Arc<Self>) -> Vec<Finding> {

@@ -6,11 +6,15 @@ use lock_core::OwnerId;
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout};
 
-use crate::instance::{Answer, Instance, Request, Vote};
+use crate::instance::{Answer, Instance, Request};
 use crate::rules::Action;
+use crate::tokens::Tokens;
 
 /// The longest backoff is the TTL divided by this. That makes about 20 retries between two extensions.
 const BACKOFFS_PER_TTL: u32 = 30;
+
+/// How many stamps a reader tries in a row, while other readers end and raise the floor.
+const STAMPS: usize = 6;
 
 /// Allows the restores that follow one acquire or extension. Dropping it stops their retries.
 #[derive(Debug)]
@@ -52,12 +56,14 @@ pub(crate) struct Restore {
     request: Arc<Request>,
     sent: Instant,
     gate: watch::Receiver<bool>,
+    /// For a reader, the source of its stamps.
+    stamps: Option<Arc<Tokens>>,
 }
 
 impl Restore {
-    pub(crate) fn new(request: Arc<Request>) -> (Self, RestoreGate) {
+    pub(crate) fn new(request: Arc<Request>, stamps: Option<Arc<Tokens>>) -> (Self, RestoreGate) {
         let (sender, gate) = watch::channel(false);
-        (Self { request, sent: Instant::now(), gate }, RestoreGate(sender))
+        (Self { request, sent: Instant::now(), gate, stamps }, RestoreGate(sender))
     }
 
     /// Restores the grant on a server that has rejected it with `rejection`, once the gate opens.
@@ -81,10 +87,24 @@ impl Restore {
                 return;
             }
             let restore = Request { action: Action::Restore(grant), ttl, ..Request::clone(&self.request) };
-            let Ok(Vote { answer: Answer::No(_), .. }) = Arc::clone(&instance).ask(Arc::new(restore)).await else {
-                return;
-            };
+            let Some(Answer::No(_)) = self.send(&instance, Arc::new(restore)).await else { return };
             must_back_off = true;
         }
+    }
+
+    async fn send<I: Instance>(&self, instance: &Arc<I>, restore: Arc<Request>) -> Option<Answer> {
+        let Some(stamps) = &self.stamps else { return Some(Arc::clone(instance).ask(restore).await.ok()?.answer) };
+        let mut above = 0;
+        for _ in 0..STAMPS {
+            let stamp = stamps.stamp(above);
+            // A release closes the gate before it reads the newest stamp. So it rejects every stamp that is sent.
+            self.gate.has_changed().ok()?;
+            let sent = Instant::now();
+            match Box::pin(Arc::clone(instance).ask_shared(Arc::clone(&restore), stamp)).await.ok()?.answer {
+                Answer::Below(floor) if floor >= stamp => above = stamps.ahead_of(floor, sent.elapsed()),
+                answer => return Some(answer),
+            }
+        }
+        None
     }
 }

@@ -3,7 +3,7 @@ use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
 use lock_core::Result;
-use lock_redis::parts::{Connection, Keys, Script, StoredGrant, Word, millis, patience, unexpected};
+use lock_redis::parts::{Connection, Keys, READERS_LUA, Script, StoredGrant, Word, millis, patience, unexpected};
 use redis::Value;
 
 use crate::instance::{Answer, Request};
@@ -13,6 +13,9 @@ static ACQUIRE: LazyLock<Script> =
     LazyLock::new(|| Script::new(concat!(include_str!("record.lua"), include_str!("acquire.lua"))));
 static END: LazyLock<Script> =
     LazyLock::new(|| Script::eager(concat!(include_str!("record.lua"), include_str!("end.lua"))));
+static READER: LazyLock<Script> = LazyLock::new(|| {
+    Script::eager([include_str!("record.lua"), READERS_LUA, include_str!("reader.lua")].concat().leak())
+});
 
 /// Runs the script for `request`. The fence outlives a release by `retention`. For `proposed`, see `Instance::end`.
 pub(crate) async fn run(
@@ -45,6 +48,33 @@ pub(crate) async fn run(
     let granted = granted.as_ref().map_or(&"" as Word<'_>, |token| token);
     let args: [Word<'_>; 5] = [&retention, &pattern, granted, &proposed, &FENCE_AHEAD.as_micros()];
     ended(connection.run(&END, &keys, &args, patience).await?)
+}
+
+/// Like [`run`], for a reader. For `stamp`, see `Instance::ask_shared`.
+pub(crate) async fn run_shared(
+    connection: &Arc<Connection>,
+    keys: &Keys,
+    request: &Request,
+    stamp: u64,
+    retention: Duration,
+) -> Result<Answer> {
+    let (action, owner, token): (&str, Word<'_>, u64) = match &request.action {
+        Action::Acquire(grant) => ("acquire", &grant.owner, grant.token),
+        Action::Extend(grant) => ("extend", &grant.owner, grant.token),
+        Action::Restore(grant) => ("restore", &grant.owner, grant.token),
+        Action::Withdraw(grant) => ("withdraw", &grant.owner, grant.token),
+        Action::End(grant) => ("end", &grant.owner, grant.token),
+        Action::TakeAway(Some(token)) => ("force-release", &"", *token),
+        Action::TakeAway(None) => return run(connection, keys, request, 0, retention).await,
+    };
+    let name = &request.name;
+    let [fence, readers, intent] = ["fence", "readers", "writer"].map(|word| keys.beside(name, word));
+    let keys: [Word<'_>; 4] = [&keys.lock(name), &fence, &readers, &intent];
+    let (window, ahead) = (TOKEN_WINDOW.as_micros(), FENCE_AHEAD.as_micros());
+    let args: [Word<'_>; 9] =
+        [&millis(retention), &action, owner, &token, &stamp, &millis(request.ttl), &request.about, &window, &ahead];
+    let response = connection.run(&READER, &keys, &args, patience(request.ttl)).await?;
+    if request.action.ends_grant() { ended(response) } else { acquired(response) }
 }
 
 fn acquired(answer: Value) -> Result<Answer> {

@@ -1,16 +1,17 @@
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
-use std::time::SystemTime;
+use std::time::{Duration, SystemTime};
 
 use lock_core::{Clock, OwnerId};
 
-use crate::rules::{FENCE_AHEAD, Grant, micros};
+use crate::rules::{FENCE_AHEAD, Grant, TOKEN_WINDOW, micros};
 
 /// Where a client's tokens come from: its wall clock, in microseconds, and what the servers say of it.
 #[derive(Debug, Default)]
 pub(crate) struct Tokens {
     newest: AtomicU64,
+    newest_stamp: AtomicU64,
     /// By how much the servers' clocks are ahead of ours, once they have refused a token for it.
     behind: AtomicI64,
     /// The withdrawn proposals that the clock may not have passed yet.
@@ -31,6 +32,26 @@ impl Tokens {
         token
     }
 
+    /// Returns what to exceed after losing to readers, which may raise the fence further until the retry arrives.
+    ///
+    /// The lead follows the `round_trip` of the last try, and never takes the token out of the servers' window.
+    pub(crate) fn ahead_of(&self, fence: u64, round_trip: Duration) -> u64 {
+        let time = self.time();
+        (fence.max(time) + micros(round_trip) * 3 / 2).min(time + micros(TOKEN_WINDOW) / 2).max(fence)
+    }
+
+    /// Returns a stamp for a reader's restore.
+    pub(crate) fn stamp(&self, above: u64) -> u64 {
+        let stamp = self.time().max(above + 1);
+        self.newest_stamp.fetch_max(stamp, Ordering::SeqCst);
+        stamp
+    }
+
+    /// Returns the highest stamp that a restore in flight may have.
+    pub(crate) fn newest_stamp(&self) -> u64 {
+        self.newest_stamp.load(Ordering::SeqCst)
+    }
+
     /// The highest token that was proposed and may still be granted.
     pub(crate) fn newest(&self) -> u64 {
         self.newest.load(Ordering::Relaxed)
@@ -42,6 +63,7 @@ impl Tokens {
         if self.newest() > servers_time.saturating_add(micros(FENCE_AHEAD)) {
             self.newest.store(servers_time, Ordering::Relaxed);
         }
+        self.newest_stamp.fetch_min(servers_time.saturating_add(micros(TOKEN_WINDOW)), Ordering::SeqCst);
         self.behind.store(servers_time.cast_signed() - now().cast_signed(), Ordering::Relaxed);
     }
 

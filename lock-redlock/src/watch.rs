@@ -9,6 +9,7 @@ use tokio::time::sleep;
 
 use crate::RedlockBackend;
 use crate::instance::Instance;
+use crate::intent::is_queued;
 use crate::member::Member;
 
 /// How long to wait before asking again while too few servers have a vote.
@@ -17,7 +18,7 @@ const PAUSE: Duration = Duration::from_secs(1);
 /// Returns when the watches of a majority have returned, or when the queue calls a claim that is in it.
 pub(crate) async fn watch<I: Instance>(redlock: &RedlockBackend<I>, claim: &Claim, what: Watching) {
     let claim = Arc::new(claim.clone());
-    if what == Watching::Turn && claim.place.is_some() {
+    if what == Watching::Turn && is_queued(&claim) {
         return Arc::clone(redlock.queue_server()).watch(claim, what).await;
     }
     let watch = |member: &Arc<Member<I>>| Arc::clone(&member.instance).watch(Arc::clone(&claim), what);

@@ -12,7 +12,7 @@ use lock_redis::RedisConfig;
 use lock_redlock::{Redis, RedlockBackend};
 use tokio::runtime::Runtime;
 
-use crate::expected_skips::expected_skips;
+use crate::expected_skips::EXPECTED_SKIPS;
 
 /// Instead of a minute, for which nobody wants to wait after each restart.
 const LONGEST_LEASE: Duration = Duration::from_secs(10);
@@ -36,7 +36,7 @@ fn main() -> ExitCode {
 fn suite(name: &str, start: impl Fn() -> Result<Service, String> + Send + Sync + 'static) -> Suite {
     Suite::starting(name, start)
         .with_processes(|addresses| backend(addresses.split(' ').map(|address| address.parse().expect("it is one"))))
-        .with_expected_skips(expected_skips())
+        .with_expected_skips(EXPECTED_SKIPS)
         .with_version(Suite::VERSION)
 }
 

@@ -7,13 +7,13 @@ use std::process::ExitCode;
 use lock_conformance::{Entry, Service, Suite};
 use lock_redlock::{RedlockBackend, RedlockConfig};
 
-use crate::expected_skips::expected_skips;
+use crate::expected_skips::EXPECTED_SKIPS;
 use crate::memory::Memory;
 
 fn main() -> ExitCode {
     let start = || Ok::<_, String>(three());
     let suite = Suite::starting("redlock in memory", start).with_paused_time();
-    suite.with_expected_skips(expected_skips()).with_version(Suite::VERSION).run()
+    suite.with_expected_skips(EXPECTED_SKIPS).with_version(Suite::VERSION).run()
 }
 
 fn three() -> Service {

@@ -7,6 +7,7 @@ use std::time::Duration;
 use lock_core::{Attempt, Claim, Place, Result};
 
 use crate::connection::{Connection, patience};
+use crate::keys::RELEASED_FOR;
 use crate::script::{Script, Word, millis};
 use crate::server::Server;
 
@@ -33,16 +34,34 @@ impl Server {
     ) -> Result<Attempt> {
         match attempt {
             Attempt::Contended(contention) if needs_intent => {
-                let (name, keys) = (&claim.name, self.keys());
-                let keys: [Word<'_>; 3] = [&keys.lock(name), &keys.intent(name), &keys.released(name, claim.owner)];
-                send(connection, claim, &keys, &[&claim.owner, &millis(claim.ttl.min(LIFETIME))]).await?;
+                self.set_intent(connection, claim).await?;
                 Ok(Attempt::Contended(contention.with_place(Place::new(PLACE))))
             }
             attempt => self.delete_intent(connection, claim).await.map(|()| attempt),
         }
     }
 
-    pub(crate) async fn delete_intent(&self, connection: &Arc<Connection>, claim: &Claim) -> Result<()> {
+    /// Sets or renews the claim's intent, unless another writer has one.
+    #[doc(hidden)]
+    pub async fn set_intent(&self, connection: &Arc<Connection>, claim: &Claim) -> Result<()> {
+        self.send_with_tombstone(connection, claim, &[&claim.owner, &millis(claim.ttl.min(LIFETIME))]).await
+    }
+
+    /// Deletes the claim's intent, and rejects all further requests to set it.
+    #[doc(hidden)]
+    pub async fn end_intent(&self, connection: &Arc<Connection>, claim: &Claim) -> Result<()> {
+        self.send_with_tombstone(connection, claim, &[&claim.owner, &"", &millis(RELEASED_FOR)]).await
+    }
+
+    async fn send_with_tombstone(&self, connection: &Arc<Connection>, claim: &Claim, args: &[Word<'_>]) -> Result<()> {
+        let (name, keys) = (&claim.name, self.keys());
+        let keys: [Word<'_>; 3] = [&keys.lock(name), &keys.intent(name), &keys.released(name, claim.owner)];
+        send(connection, claim, &keys, args).await
+    }
+
+    /// Deletes the claim's intent.
+    #[doc(hidden)]
+    pub async fn delete_intent(&self, connection: &Arc<Connection>, claim: &Claim) -> Result<()> {
         let keys: [Word<'_>; 2] = [&self.keys().lock(&claim.name), &self.keys().intent(&claim.name)];
         send(connection, claim, &keys, &[&claim.owner]).await
     }

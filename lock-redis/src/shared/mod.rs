@@ -16,7 +16,12 @@ use crate::server::Server;
 use crate::stored_grant::StoredGrant;
 
 /// The value of a lock's key while it has readers.
-pub(crate) const SHARED: &[u8] = b"shared";
+#[doc(hidden)]
+pub const SHARED: &[u8] = b"shared";
+
+/// The Lua function `open_readers`, for the scripts of Redlock.
+#[doc(hidden)]
+pub const READERS_LUA: &str = include_str!("readers.lua");
 
 macro_rules! script {
     ($($file:literal),+) => {
@@ -87,7 +92,8 @@ impl Server {
     }
 
     /// Returns the holders of a lock that was found to be shared, sorted by fencing token.
-    pub(crate) async fn holders(&self, name: &LockName) -> Result<Vec<Holder>> {
+    #[doc(hidden)]
+    pub async fn holders(&self, name: &LockName) -> Result<Vec<Holder>> {
         let keys: [Word<'_>; 2] = [&self.keys().lock(name), &self.keys().readers(name)];
         let response = self.run(&INSPECT, &keys, &[], PATIENCE).await?;
         let rows: Vec<(Vec<u8>, i64, bool)> =

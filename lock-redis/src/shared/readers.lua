@@ -4,7 +4,7 @@
 -- refused, even one that does not know about readers.
 --
 -- readers_key: a hash from each owner to "<deadline in ms> <token> <about>". It counts only while the lock is 'shared',
---     since a force-release may delete only the lock's key.
+--     since a force-release may delete only the lock's key. Redlock adds the field 'floor'.
 -- held: the value of lock_key
 local function open_readers(lock_key, readers_key, held)
     local time = redis.call('TIME')
@@ -40,7 +40,9 @@ local function open_readers(lock_key, readers_key, held)
     function readers.each(visit)
         local fields = is_shared and redis.call('HGETALL', readers_key) or {}
         for i = 1, #fields, 2 do
-            visit(fields[i], parse(fields[i + 1]))
+            if fields[i] ~= 'floor' then
+                visit(fields[i], parse(fields[i + 1]))
+            end
         end
     end
 

@@ -1,8 +1,7 @@
 //! The conformance cases that Redlock skips.
-use lock_conformance::{Case, Need, cases};
 
 /// The cases that need a queue in order.
-const EXPECTED_SKIPS: [&str; 13] = [
+pub(crate) const EXPECTED_SKIPS: [&str; 13] = [
     "2_floor::a_grant_to_a_waiter_lives_as_long_as_promised",
     "3_ceiling::a_place_in_the_queue_ends_of_itself",
     "3_ceiling::a_place_that_is_asked_for_again_lives_on",
@@ -17,9 +16,3 @@ const EXPECTED_SKIPS: [&str; 13] = [
     "watching::a_place_that_is_gone_calls_at_once",
     "watching::the_next_in_the_queue_is_called",
 ];
-
-/// Returns those cases, and all that need shared locks.
-pub(crate) fn expected_skips() -> impl Iterator<Item = String> {
-    let shared = cases().filter(|case| case.needs().contains(&Need::Shared)).map(Case::name);
-    EXPECTED_SKIPS.into_iter().map(str::to_owned).chain(shared)
-}

@@ -4,10 +4,10 @@ use std::fmt;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, SystemTime};
 
-use lock_core::{BootTime, Claim, Clock, Error, ErrorKind, Finding, LockName, Result, Watching};
-use lock_redis::parts::StoredGrant;
+use lock_core::{BootTime, Claim, Clock, Error, ErrorKind, Finding, Holder, LockName, Mode, OwnerId, Result, Watching};
+use lock_redis::parts::{SHARED, StoredGrant};
 use lock_redlock::instance::{Answer, Instance, Request, Vote};
-use lock_redlock::rules::{Action, Decision, Grant, LockRecord};
+use lock_redlock::rules::{Action, Decision, Grant, SharedRecord};
 use tokio::sync::watch;
 use tokio::time::sleep;
 
@@ -31,11 +31,11 @@ struct State {
     is_outbidding: bool,
 }
 
-#[derive(Default)]
 struct Lock {
-    record: LockRecord,
-    until: Option<BootTime>,
-    about: String,
+    shared: SharedRecord,
+    /// The time that its remaining TTLs refer to.
+    updated: BootTime,
+    about: BTreeMap<OwnerId, String>,
 }
 
 /// When a real connection is given up.
@@ -65,7 +65,7 @@ impl Memory {
     /// The server forgets who has the lock, as when an operator deletes its key.
     #[allow(dead_code, reason = "only the suite does it")]
     pub(crate) fn evict(&self, name: &LockName) {
-        self.state().lock(name, self.clock.now()).record.state.held = None;
+        self.state().lock(name, self.clock.now()).shared.left = Duration::ZERO;
     }
 
     /// From now on a request takes up to this long to arrive. From 2 s on it never does.
@@ -87,7 +87,7 @@ impl Memory {
 
     /// The lock as it stands here.
     pub(crate) fn stored(&self, name: &LockName) -> Option<StoredGrant> {
-        self.state().lock(name, self.clock.now()).stored(self.clock.now())
+        self.state().lock(name, self.clock.now()).stored()
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
@@ -109,24 +109,35 @@ impl Memory {
 impl State {
     /// What is kept of a name, without what has expired.
     fn lock(&mut self, name: &LockName, now: BootTime) -> &mut Lock {
-        let lock = self.locks.entry(name.clone()).or_default();
-        if lock.until.take_if(|until| *until <= now).is_some() {
-            lock.record.state.held = None;
-        }
+        let new = || Lock { shared: SharedRecord::default(), updated: now, about: BTreeMap::new() };
+        let lock = self.locks.entry(name.clone()).or_insert_with(new);
+        lock.shared.pass(now.since(std::mem::replace(&mut lock.updated, now)));
         lock
     }
 }
 
 impl Lock {
-    fn stored(&self, now: BootTime) -> Option<StoredGrant> {
-        let held = self.record.state.held?;
-        let left = self.until.map(|until| until.since(now));
-        Some(StoredGrant::new(format!("{} {} {}", held.owner, held.token, self.about), left))
+    fn stored(&self) -> Option<StoredGrant> {
+        if self.shared.is_shared() {
+            return Some(StoredGrant::new(SHARED, Some(self.shared.left)));
+        }
+        self.shared.record.state.held.map(|held| self.describe(held, self.shared.left))
+    }
+
+    fn describe(&self, grant: Grant, left: Duration) -> StoredGrant {
+        StoredGrant::new(format!("{} {} {}", grant.owner, grant.token, self.about[&grant.owner]), Some(left))
+    }
+
+    /// Returns what keeps a claim from the lock.
+    fn obstacle(&self, mode: Mode) -> Option<StoredGrant> {
+        let intent = self.shared.intent.filter(|_| mode == Mode::Shared);
+        let stored = self.stored().filter(|_| mode == Mode::Exclusive || !self.shared.is_shared());
+        stored.or(intent.map(|(_, left)| StoredGrant::new("a waiting writer", Some(left))))
     }
 }
 
-impl Instance for Memory {
-    async fn ask(self: Arc<Self>, request: Arc<Request>) -> Result<Vote> {
+impl Memory {
+    async fn decide(&self, request: &Request, mode: Mode, stamp: u64) -> Result<Vote> {
         self.arrive().await?;
         let wall = Clock::wall().duration_since(SystemTime::UNIX_EPOCH).expect("it is later").as_micros();
         let wall = wall.try_into().expect("it is not that late");
@@ -138,26 +149,66 @@ impl Instance for Memory {
             && is_outbidding
         {
             let rival = Grant { owner: Claim::new(request.name.clone(), request.ttl).owner, token: grant.token + 1 };
-            lock.record.decide(Action::Withdraw(rival), wall);
+            lock.shared.record.decide(Action::Withdraw(rival), wall);
         }
-        let decision = lock.record.decide(request.action, wall);
-        let ends = matches!(request.action, Action::Withdraw(_) | Action::End(_) | Action::TakeAway(_));
-        let answer = match decision {
-            Decision::Yes if ends => {
-                lock.until = None;
+        let decision = match mode {
+            Mode::Shared => lock.shared.decide_for_reader(request.action, stamp, request.ttl, wall),
+            _ => lock.shared.decide_for_writer(request.action, request.ttl, wall),
+        };
+        let answer = match (decision, request.action) {
+            (Decision::Yes, Action::Acquire(grant) | Action::Extend(grant) | Action::Restore(grant)) => {
+                lock.about.insert(grant.owner, request.about.clone());
+                Answer::Yes(lock.shared.reader(grant.owner).map_or(lock.shared.left, |(_, left)| left))
+            }
+            (Decision::Yes, _) => {
                 self.changes.send_replace(());
                 Answer::Yes(Duration::ZERO)
             }
-            Decision::Yes => {
-                let until = lock.until.max(Some(now + request.ttl)).expect("it is one");
-                (lock.until, lock.about) = (Some(until), request.about.clone());
-                Answer::Yes(until.since(now))
-            }
-            Decision::No => Answer::No(lock.stored(now)),
-            Decision::Below(fence) => Answer::Below(fence),
-            Decision::OffTime(time) => Answer::OffTime(time),
+            (Decision::No, _) => Answer::No(lock.obstacle(mode)),
+            (Decision::Below(fence), _) => Answer::Below(fence),
+            (Decision::OffTime(time), _) => Answer::OffTime(time),
         };
         Ok(Vote { answer, age })
+    }
+
+    fn has_occurred(&self, claim: &Claim, what: Watching) -> bool {
+        let mut state = self.state();
+        let lock = state.lock(&claim.name, self.clock.now());
+        let is_writer = lock.shared.record.state.held.is_some_and(|held| held.owner == claim.owner);
+        let is_own = is_writer || lock.shared.reader(claim.owner).is_some();
+        if what == Watching::Turn { is_own || lock.obstacle(claim.mode).is_none() } else { !is_own }
+    }
+}
+
+impl Instance for Memory {
+    async fn ask(self: Arc<Self>, request: Arc<Request>) -> Result<Vote> {
+        self.decide(&request, Mode::Exclusive, 0).await
+    }
+
+    fn can_share(&self) -> bool {
+        true
+    }
+
+    async fn ask_shared(self: Arc<Self>, request: Arc<Request>, stamp: u64) -> Result<Vote> {
+        self.decide(&request, Mode::Shared, stamp).await
+    }
+
+    async fn holders(self: Arc<Self>, name: LockName) -> Result<Vec<Holder>> {
+        self.arrive().await?;
+        let mut state = self.state();
+        let lock = &*state.lock(&name, self.clock.now());
+        let readers = lock.shared.readers.iter().filter(|_| lock.shared.is_shared());
+        let stored = readers.map(|(&owner, &(token, left))| lock.describe(Grant { owner, token }, left));
+        Ok(stored.map(|stored| stored.holder(name.clone()).with_mode(Mode::Shared)).collect())
+    }
+
+    async fn set_intent(self: Arc<Self>, claim: Arc<Claim>, is_waiting: bool) -> Result<Vote> {
+        self.arrive().await?;
+        let (mut state, now) = (self.state(), self.clock.now());
+        let lifetime = is_waiting.then(|| claim.ttl.min(Duration::from_secs(6)));
+        state.lock(&claim.name, now).shared.set_intent(claim.owner, lifetime);
+        self.changes.send_replace(());
+        Ok(Vote { answer: Answer::Yes(Duration::ZERO), age: now.since(state.started) })
     }
 
     async fn inspect(self: Arc<Self>, name: LockName) -> Result<Option<StoredGrant>> {
@@ -174,12 +225,7 @@ impl Instance for Memory {
 
     async fn watch(self: Arc<Self>, claim: Arc<Claim>, what: Watching) {
         let mut changes = self.changes.subscribe();
-        loop {
-            let is_own = self.stored(&claim.name).map(|stored| stored.belongs_to(claim.owner));
-            if is_own.is_none_or(|is_own| is_own == (what == Watching::Turn)) || changes.changed().await.is_err() {
-                return;
-            }
-        }
+        while !self.has_occurred(&claim, what) && changes.changed().await.is_ok() {}
     }
 
     async fn preflight(self: Arc<Self>) -> Vec<Finding> {

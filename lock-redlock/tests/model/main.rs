@@ -6,6 +6,7 @@
 #![allow(clippy::unwrap_used, reason = "a test that fails")]
 
 mod protocol;
+mod shared;
 mod state;
 
 use stateright::{Checker, HasDiscoveries, Model};

@@ -7,7 +7,7 @@ use stateright::{Model, Property};
 use crate::state::{CLIENTS, Client, LEASE, Round, Server, State};
 
 /// A step in microseconds, as tokens count.
-const STEP: u64 = 30_000_000;
+pub(crate) const STEP: u64 = 30_000_000;
 
 /// By how much a client's clock may be wrong: as much as a server tolerates.
 const CLOCK_ERROR: u64 = 10_000_000;

@@ -3,9 +3,14 @@
 //! [`LockRecord::decide`] mirrors the Lua scripts that run on a real server. The in-memory test servers and the model
 //! checker call it directly. [`LockState::decide`] mirrors the scripts of release 064b90e, whose clients can use the
 //! same servers.
+mod shared;
+
 use std::time::Duration;
 
 use lock_core::OwnerId;
+
+#[doc(hidden)]
+pub use self::shared::SharedRecord;
 
 /// The maximum distance between a proposed fencing token and the server's time. Both are in microseconds since the Unix
 /// epoch.
@@ -64,6 +69,12 @@ pub enum Action {
     End(Grant),
     /// Force-releases the current grant, or only the grant with the given token, and prevents it from being restored.
     TakeAway(Option<u64>),
+}
+
+impl Action {
+    pub(crate) fn ends_grant(self) -> bool {
+        matches!(self, Self::Withdraw(_) | Self::End(_) | Self::TakeAway(_))
+    }
 }
 
 /// A server's decision on an [`Action`].

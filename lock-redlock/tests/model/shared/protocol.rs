@@ -1,0 +1,334 @@
+//! The steps of the clients, and the properties that concern more than one server.
+use lock_redlock::majority::{Votes, majority};
+use lock_redlock::rules::{Action, Decision, Grant};
+use stateright::{Model, Property};
+
+use super::server::{CLIENTS, Flaw, Server, duration, owner};
+use crate::protocol::STEP;
+use crate::state::LEASE;
+
+const SERVERS: usize = 3;
+
+/// Above every token of the same tick.
+const STAMP: u64 = 10;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Role {
+    Reader,
+    /// Its TTL is one tick.
+    ShortReader,
+    Writer,
+    /// It follows the rules of 064b90e.
+    OldWriter,
+}
+
+/// What may happen besides one acquire by each client.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Event {
+    /// One server loses its data, once.
+    Restart,
+    Extend,
+    Restore,
+    /// A client releases the lock, or gives up.
+    Leave,
+    ForceRelease,
+    /// A writer sets its intent.
+    Wait,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Scenario {
+    pub(super) roles: &'static [Role],
+    pub(super) ticks: u8,
+    pub(super) events: &'static [Event],
+    pub(super) flaw: Option<Flaw>,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
+pub(super) struct State {
+    now: u8,
+    /// Sorted: it does not matter which server is which.
+    servers: [Server; SERVERS],
+    clients: [Client; CLIENTS],
+    has_restarted: bool,
+    is_forced: bool,
+    pub(super) violation: Option<&'static str>,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
+struct Client {
+    proposal: Option<Grant>,
+    /// The votes of its current request, and the tick at which the lease from it would expire.
+    round: Option<(Votes, u8)>,
+    /// The tick at which its lease expires. It is 0 until it is granted.
+    until: u8,
+    has_left: bool,
+    /// The highest conflicting token that was granted before its request.
+    above: u64,
+    /// For a writer, how many servers have its intent.
+    intents: usize,
+    /// For a reader, whether a writer was waiting when it sent its request.
+    is_behind: bool,
+    newest_stamp: u64,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Step {
+    Pass,
+    Acquire {
+        client: usize,
+        offset: u64,
+    },
+    Extend {
+        client: usize,
+    },
+    Leave {
+        client: usize,
+    },
+    /// Sends a restore, in place of the request that the server has missed.
+    Restore {
+        server: usize,
+        client: usize,
+    },
+    Arrive {
+        server: usize,
+        client: usize,
+    },
+    /// A release or a withdrawal arrives.
+    End {
+        server: usize,
+        client: usize,
+    },
+    SetIntent {
+        server: usize,
+        client: usize,
+    },
+    ForceRelease {
+        server: usize,
+    },
+    Restart {
+        server: usize,
+    },
+}
+
+impl Client {
+    fn holds(&self, now: u8) -> bool {
+        self.until > now && !self.has_left
+    }
+
+    fn is_waiting(&self) -> bool {
+        self.intents >= majority(SERVERS) && self.until == 0 && !self.has_left
+    }
+}
+
+impl State {
+    fn time(&self) -> u64 {
+        u64::from(self.now + 1) * STEP
+    }
+
+    fn check(&mut self, holds: bool, violation: &'static str) {
+        self.violation = self.violation.or((!holds).then_some(violation));
+    }
+}
+
+impl Scenario {
+    fn allows(&self, event: Event) -> bool {
+        self.events.contains(&event)
+    }
+
+    fn is_reader(&self, client: usize) -> bool {
+        matches!(self.roles[client], Role::Reader | Role::ShortReader)
+    }
+
+    fn ttl(&self, client: usize) -> u8 {
+        if self.roles[client] == Role::ShortReader { 1 } else { LEASE }
+    }
+
+    fn conflicting(&self, client: usize) -> impl Iterator<Item = usize> {
+        let conflicts = move |other: &usize| *other != client && !(self.is_reader(client) && self.is_reader(*other));
+        (0..self.roles.len()).filter(conflicts)
+    }
+
+    fn decide(&self, server: &mut Server, client: usize, request: (Action, u64), time: u64) -> bool {
+        let decision = match self.roles[client] {
+            Role::Writer => server.decide_for_writer(request.0, time, self.flaw),
+            Role::OldWriter => server.decide_for_old_writer(request.0, time, self.flaw),
+            _ => server.decide_for_reader(request, self.ttl(client), time, self.flaw),
+        };
+        decision == Decision::Yes
+    }
+
+    fn arrive(&self, state: &mut State, server: usize, client: usize) -> Option<()> {
+        let time = state.time();
+        let server = &mut state.servers[server];
+        let before = server.clone();
+        let (action, stamp) = server.asked[client].take()?;
+        let is_yes = self.decide(server, client, (action, stamp), time);
+        if is_yes {
+            server.promised[client] = self.ttl(client);
+        }
+        state.check(!(is_yes && before.has_ended[client]), "an ended grant returns");
+        let has_only_readers = self.conflicting(client).next().is_none() && !state.is_forced;
+        let is_unused = state.now == 0 && before.has_ended == [false; CLIENTS];
+        match action {
+            Action::Acquire(_) => state.check(is_yes || !has_only_readers || !is_unused, "a reader refuses another"),
+            Action::Extend(_) => {
+                state.check(is_yes || before.promised[client] == 0, "a server rejects a holder's extension")
+            }
+            _ => return Some(()),
+        }
+        if is_yes {
+            self.count(state, client, before.age >= LEASE || self.flaw == Some(Flaw::YoungVotesCount));
+        }
+        Some(())
+    }
+
+    /// A server's yes reaches its client, which may have the lock now.
+    fn count(&self, state: &mut State, number: usize, is_old: bool) {
+        let now = state.now;
+        let client = &mut state.clients[number];
+        let Some((votes, until)) = &mut client.round else { return };
+        votes.add(is_old);
+        if !votes.carry(SERVERS) {
+            return;
+        }
+        (client.until, client.round) = (*until, None);
+        let client = *client;
+        let is_alone = self.conflicting(number).all(|other| !state.clients[other].holds(now));
+        state.check(is_alone || state.is_forced, "a writer is not alone");
+        state.check(client.proposal.unwrap().token > client.above, "a token is not above a conflicting one");
+        let overtakes = client.is_behind && state.clients.iter().any(Client::is_waiting);
+        state.check(!overtakes, "a reader overtakes a waiting writer");
+    }
+
+    /// Liveness: a holder retries its restore, so a server that accepts it whenever it has no writer is repaired.
+    fn check_restores(&self, state: &mut State) {
+        if !self.allows(Event::Restore) || state.is_forced || self.roles.contains(&Role::OldWriter) {
+            return;
+        }
+        for client in (0..self.roles.len()).filter(|client| self.is_reader(*client)) {
+            let Some(grant) = state.clients[client].proposal.filter(|_| state.clients[client].holds(state.now)) else {
+                continue;
+            };
+            let accepts = |server: &Server| {
+                let has_writer = server.shared.record.state.held.is_some() && !server.shared.is_shared();
+                let restore = (Action::Restore(grant), state.time() + STAMP + 1);
+                has_writer || self.decide(&mut server.clone(), client, restore, state.time())
+            };
+            let is_accepted = state.servers.iter().all(accepts);
+            state.check(is_accepted, "a server rejects a holder's restore");
+        }
+    }
+}
+
+impl Model for Scenario {
+    type State = State;
+    type Action = Step;
+
+    fn init_states(&self) -> Vec<State> {
+        vec![State { servers: [(); SERVERS].map(|()| Server { age: LEASE, ..Server::default() }), ..State::default() }]
+    }
+
+    fn actions(&self, state: &State, steps: &mut Vec<Step>) {
+        steps.extend((state.now < self.ticks).then_some(Step::Pass));
+        for (client, own) in state.clients.iter().enumerate().take(self.roles.len()) {
+            let holds = own.holds(state.now);
+            if own.proposal.is_none() {
+                // A writer's token is below, between or above those of the readers.
+                let last = 2 * client as u64;
+                let offsets = if self.is_reader(client) { last + 1..=last + 1 } else { 0..=last };
+                steps.extend(offsets.step_by(2).map(|offset| Step::Acquire { client, offset }));
+            }
+            if self.allows(Event::Extend) && holds && own.round.is_none() && self.is_reader(client) {
+                steps.push(Step::Extend { client });
+            }
+            if self.allows(Event::Leave) && own.proposal.is_some() && !own.has_left {
+                steps.push(Step::Leave { client });
+            }
+            let may_wait = self.allows(Event::Wait) && self.roles[client] == Role::Writer && !own.has_left;
+            for (server, it) in state.servers.iter().enumerate() {
+                steps.extend(it.asked[client].map(|_| Step::Arrive { server, client }));
+                if self.allows(Event::Restore) && holds && it.promised[client] == 0 && self.is_reader(client) {
+                    steps.push(Step::Restore { server, client });
+                }
+                steps.extend((own.has_left && !it.has_ended[client]).then_some(Step::End { server, client }));
+                steps.extend((may_wait && it.shared.intent.is_none()).then_some(Step::SetIntent { server, client }));
+            }
+        }
+        for server in 0..SERVERS {
+            steps.extend((self.allows(Event::Restart) && !state.has_restarted).then_some(Step::Restart { server }));
+            if self.allows(Event::ForceRelease) && !state.is_forced && state.servers[server].shared.is_shared() {
+                steps.push(Step::ForceRelease { server });
+            }
+        }
+    }
+
+    fn next_state(&self, last: &State, step: Step) -> Option<State> {
+        let mut state = last.clone();
+        let (now, time) = (last.now, last.time());
+        match step {
+            Step::Pass => {
+                state.now += 1;
+                state.servers.iter_mut().for_each(Server::pass);
+                for client in &mut state.clients {
+                    // A response is too late once the lease from it, or the one that it extends, has expired.
+                    client.round.take_if(|(_, until)| *until == now + 1 || client.until == now + 1);
+                }
+            }
+            Step::Acquire { client, offset } => {
+                let grant = Grant { owner: owner(client), token: time + offset };
+                let granted = self.conflicting(client).map(|other| last.clients[other]).filter(|other| other.until > 0);
+                let own = &mut state.clients[client];
+                own.above = granted.map(|other| other.proposal.unwrap().token).max().unwrap_or(0);
+                own.is_behind = self.is_reader(client) && last.clients.iter().any(Client::is_waiting);
+                (own.proposal, own.round) = (Some(grant), Some((Votes::default(), now + self.ttl(client))));
+                state.servers.iter_mut().for_each(|server| server.asked[client] = Some((Action::Acquire(grant), 0)));
+            }
+            Step::Extend { client } => {
+                let extend = Action::Extend(last.clients[client].proposal?);
+                state.clients[client].round = Some((Votes::default(), now + self.ttl(client)));
+                state.servers.iter_mut().for_each(|server| server.asked[client] = Some((extend, 0)));
+            }
+            Step::Leave { client } => (state.clients[client].round, state.clients[client].has_left) = (None, true),
+            Step::Restore { server, client } => {
+                state.clients[client].newest_stamp = time + STAMP;
+                let restore = Action::Restore(last.clients[client].proposal?);
+                state.servers[server].asked[client] = Some((restore, time + STAMP));
+            }
+            Step::Arrive { server, client } => self.arrive(&mut state, server, client)?,
+            Step::End { server, client } => {
+                let own = last.clients[client];
+                let action = if own.until > 0 { Action::End } else { Action::Withdraw };
+                let server = &mut state.servers[server];
+                self.decide(server, client, (action(own.proposal?), own.newest_stamp), time);
+                (server.promised[client], server.has_ended[client]) = (0, true);
+                if self.flaw != Some(Flaw::IntentIsLeftBehind) {
+                    server.shared.set_intent(owner(client), None);
+                }
+                let is_gone = server.shared.intent.is_none_or(|(writer, _)| writer != owner(client));
+                state.check(is_gone, "a writer leaves its intent behind");
+            }
+            Step::SetIntent { server, client } => {
+                state.servers[server].shared.set_intent(owner(client), Some(duration(LEASE)));
+                state.clients[client].intents = SERVERS.min(last.clients[client].intents + 1);
+            }
+            Step::ForceRelease { server } => {
+                let server = &mut state.servers[server];
+                server.decide_for_writer(Action::TakeAway(None), time, None);
+                for client in 0..CLIENTS {
+                    server.has_ended[client] |= std::mem::take(&mut server.promised[client]) > 0;
+                }
+                state.is_forced = true;
+            }
+            Step::Restart { server } => (state.servers[server], state.has_restarted) = (Server::default(), true),
+        }
+        state.violation = state.violation.or_else(|| state.servers.iter().find_map(Server::check_promises));
+        self.check_restores(&mut state);
+        state.servers.sort_unstable();
+        (state != *last).then_some(state)
+    }
+
+    fn properties(&self) -> Vec<Property<Self>> {
+        vec![Property::always("no violation", |_, state: &State| state.violation.is_none())]
+    }
+}
