@@ -13,7 +13,7 @@ use lock_core::{
 use crate::config::{Endpoint, RedisConfig};
 use crate::protocol::Grants;
 use crate::router::Router;
-use crate::shared::SHARED;
+use crate::shared::{SHARED, check_shared};
 use crate::stored_grant::StoredGrant;
 use crate::watch::watch_for_release;
 
@@ -44,21 +44,6 @@ impl RedisBackend {
                 Ok(vec![stored.holder(name.clone()).with_mode(Mode::Shared)])
             }
             holders => holders,
-        }
-    }
-
-    /// A failure is only a note, since most users need no shared locks.
-    async fn check_shared(&self) -> Finding {
-        let mut claim = Claim::on_trial();
-        claim.mode = Mode::Shared;
-        match claim.try_out(self).await {
-            Ok(()) => Finding::good("shared", "a shared lock was acquired, extended and released"),
-            Err(error) if matches!(error.kind(), ErrorKind::Denied | ErrorKind::Unsupported) => Finding::note(
-                "shared",
-                format!("a shared lock was rejected: {error}"),
-                "shared locks need HGET, HGETALL, HSET and HDEL; exclusive locks are not affected",
-            ),
-            Err(error) => Finding::note("shared", format!("shared locks were not checked: {error}"), ""),
         }
     }
 }
@@ -165,7 +150,7 @@ impl Backend for RedisBackend {
         let mut findings = self.router.preflight(ttl, false, async |claim| claim.try_out(self).await).await;
         if findings.iter().all(|finding| finding.level != Level::Refused) {
             report_progress();
-            findings.push(self.check_shared().await);
+            findings.push(check_shared(async |claim| claim.try_out(self).await).await);
         }
         findings
     }

@@ -78,7 +78,7 @@ pub mod parts {
     pub use crate::server::Server;
     pub use crate::server_run::ServerRun;
     #[doc(hidden)]
-    pub use crate::shared::{READERS_LUA, SHARED};
+    pub use crate::shared::{READERS_LUA, SHARED, check_shared};
     pub use crate::stored_grant::StoredGrant;
     #[doc(hidden)]
     pub use crate::watch::watch_for_release;

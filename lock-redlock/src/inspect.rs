@@ -6,7 +6,7 @@ use std::time::Duration;
 use futures_util::stream::{self, FuturesUnordered};
 use futures_util::{FutureExt, StreamExt, TryStreamExt};
 use lock_core::internal::report_progress;
-use lock_core::{Error, ErrorKind, FencingToken, Holder, LockName, Result};
+use lock_core::{Error, ErrorKind, FencingToken, Holder, LockName, Mode, Result};
 use lock_redis::parts::{SHARED, StoredGrant};
 
 use crate::RedlockBackend;
@@ -35,7 +35,13 @@ pub(crate) async fn holders<I: Instance>(redlock: &RedlockBackend<I>, name: &Loc
     let found = redlock.ask(|member| Arc::clone(&member.instance).inspect(name.clone()), enough, |_| true).await;
     let silent = redlock.silent(&found)?;
     match redlock.holder(found.iter().flatten().flatten().flatten(), silent) {
-        Some(stored) if stored.value == SHARED && redlock.can_share() => Box::pin(readers(redlock, name)).await,
+        Some(stored) if stored.value == SHARED && redlock.can_share() => match Box::pin(readers(redlock, name)).await {
+            // One shared lock must not fail a listing for a user that may only read exclusive ones.
+            Err(error) if error.kind() == ErrorKind::Denied => {
+                Ok(vec![stored.holder(name.clone()).with_mode(Mode::Shared)])
+            }
+            result => result,
+        },
         stored => Ok(Vec::from_iter(stored.map(|stored| stored.holder(name.clone())))),
     }
 }

@@ -54,7 +54,7 @@ pub(crate) async fn force_release<I: Instance>(
         claim.mode = holders.first().map_or(Mode::Exclusive, |holder| holder.mode);
         // Ending a token that was never granted would block the restores of the holders.
         let is_not_held = match claim.mode {
-            Mode::Shared => holders.iter().all(|reader| reader.token != only),
+            Mode::Shared => holders.iter().all(|reader| reader.token.is_some_and(|other| other != token)),
             _ => inspect::is_held_below(redlock, name, token).await,
         };
         if is_not_held {

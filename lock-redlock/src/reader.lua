@@ -39,7 +39,7 @@ if action == 'withdraw' or action == 'end' or action == 'force-release' then
     if is_freed or (had_grant and action == 'force-release') then
         redis.pcall('PUBLISH', KEYS[1], '')
     end
-    local proposed = math.max(token, stamp)
+    local proposed = action == 'end' and math.max(token, stamp) or token
     proposed = proposed > now + ARGV[9] and now or proposed
     fence = math.max(fence, proposed)
     if action == 'force-release' and token <= fence then

@@ -3,9 +3,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::TryFutureExt;
-use lock_core::{Claim, Error, ErrorKind, Finding, Holder, LockName, Result, Timeouts, Watching};
+use lock_core::{Claim, Error, ErrorKind, Finding, Holder, LockName, Mode, Result, Timeouts, Watching};
 use lock_redis::RedisConfig;
-use lock_redis::parts::{Connection, QueueEntry, Server, ServerRun, StoredGrant};
+use lock_redis::parts::{Connection, QueueEntry, Server, ServerRun, StoredGrant, check_shared};
 
 use crate::distinct_servers::DistinctServers;
 use crate::instance::{Answer, Instance, Request, Vote};
@@ -66,7 +66,11 @@ impl Redis {
         let connection = self.server.connection().await?;
         self.identify(&connection).await?;
         let send = async |claim: &Claim, action: Action| {
-            scripts::run(&connection, self.server.keys(), &Request::new(claim, action), 0, TRIAL_RETENTION).await
+            let (keys, request) = (self.server.keys(), Request::new(claim, action));
+            match claim.mode {
+                Mode::Shared => scripts::run_shared(&connection, keys, &request, 0, TRIAL_RETENTION).await,
+                _ => scripts::run(&connection, keys, &request, 0, TRIAL_RETENTION).await,
+            }
         };
         let mut grant = Grant { owner: claim.owner, token: tokens::now() };
         let mut answer = send(claim, Action::Acquire(grant)).await?;
@@ -127,6 +131,9 @@ impl Instance for Redis {
                 "each new client treats the server as just restarted",
                 "restart the server",
             ));
+        }
+        if findings.iter().all(|finding| finding.error.is_none()) {
+            findings.push(check_shared(async |claim| self.try_out(&claim).await).await);
         }
         findings
     }

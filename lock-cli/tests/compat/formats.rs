@@ -30,11 +30,8 @@ fn formats(kind: Kind, version: Version) -> &'static [&'static str] {
 }
 
 /// Returns the format of shared locks, if `version` has them.
-fn shared_format(kind: Kind, version: Version) -> &'static [&'static str] {
-    match (kind, version) {
-        (Kind::Redis | Kind::Etcd | Kind::ZooKeeper, Version::Current) => &["shared"],
-        _ => &[],
-    }
+fn shared_format(version: Version) -> &'static [&'static str] {
+    if matches!(version, Version::Current) { &["shared"] } else { &[] }
 }
 
 #[derive(Deserialize)]
@@ -62,9 +59,7 @@ fn fixture(kind: Kind, release: &str) -> Vec<StoredLock> {
 
 /// A stored holder is reported in full and excludes other clients. The next token is above the stored one.
 pub(crate) async fn are_read(kind: Kind, version: Version) {
-    for lock in
-        formats(kind, version).iter().chain(shared_format(kind, version)).flat_map(|release| fixture(kind, release))
-    {
+    for lock in formats(kind, version).iter().chain(shared_format(version)).flat_map(|release| fixture(kind, release)) {
         let StoredLock { name, url_suffix, free, shared, entries } = lock;
         let deployment = Deployment::start(kind).await.with_url_suffix(url_suffix);
         let locks = deployment.lockctl(version);
@@ -99,7 +94,7 @@ pub(crate) async fn are_read(kind: Kind, version: Version) {
 
 /// A held lock is stored exactly as in the newest fixture.
 pub(crate) async fn are_written(kind: Kind, version: Version) {
-    let written = formats(kind, version).last().into_iter().chain(shared_format(kind, version));
+    let written = formats(kind, version).last().into_iter().chain(shared_format(version));
     for lock in written.flat_map(|format| fixture(kind, format)).filter(|lock| !lock.free) {
         let deployment = Deployment::start(kind).await.with_url_suffix(lock.url_suffix);
         let locks = deployment.lockctl(version);
@@ -108,7 +103,12 @@ pub(crate) async fn are_written(kind: Kind, version: Version) {
         } else {
             Job::start(&locks, &lock.name).await
         };
-        let text = |entries: Entries| entries.iter().map(|(key, value)| format!("{key} = {value}\n")).collect();
+        let owner = job.holder["owner"].as_str().unwrap();
+        // The owner is filled in first, since it affects the order.
+        let text = |entries: Entries| {
+            let entries = Entries::from_iter(entries.into_iter().map(|(key, it)| (key.replace("<owner>", owner), it)));
+            entries.iter().map(|(key, value)| format!("{key} = {value}\n")).collect()
+        };
         let stored: String = text(dump(&deployment).await);
         let expected: String = text(lock.entries);
         let pattern = fill(&regex::escape(&expected), |name| placeholder(name, &job.holder).1);
@@ -145,6 +145,7 @@ fn placeholder(name: &str, holder: &Value) -> (String, String) {
         "since_ns" => like(&"1700000000123456789", r"\d{19}"),
         "deadline_ms" => like(&(token / 1000 + 300_000), r"\d{13}"),
         "deadline_ns" => like(&deadline().as_nanos(), r"\d{11,}"),
+        "nonce" => like(&"00000000000000ff", "[0-9a-f]{16}"),
         "pipe" => like(&PIPE, r"\S+"),
         "slot" => like(&SLOT, r"\d+"),
         _ => panic!("unknown placeholder <{name}>"),

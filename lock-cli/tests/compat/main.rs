@@ -31,7 +31,13 @@ macro_rules! on_backends {
     ($($kind:ident),+) => {
         [$(needing(
             Kind::$kind.program(),
-            calls![formats::are_read(Kind::$kind, Current), formats::are_written(Kind::$kind, Current)],
+            calls![
+                formats::are_read(Kind::$kind, Current),
+                formats::are_written(Kind::$kind, Current),
+                shared::exclude_a_writer(Kind::$kind, Current),
+                shared::are_shown_and_force_released(Kind::$kind),
+                shared::give_way_to_a_writer(Kind::$kind),
+            ],
             calls![
                 formats::are_read(Kind::$kind, Released("064b90e")),
                 formats::are_written(Kind::$kind, Released("064b90e")),
@@ -39,22 +45,6 @@ macro_rules! on_backends {
                 mixed::contend(Kind::$kind, Released("064b90e")),
                 mixed::list_and_inspect(Kind::$kind, Released("064b90e")),
                 mixed::force_release(Kind::$kind, Released("064b90e")),
-            ],
-        )),+].concat()
-    };
-}
-
-/// The tests of the backends that have shared locks.
-macro_rules! with_shared_locks {
-    ($($kind:ident),+) => {
-        [$(needing(
-            Kind::$kind.program(),
-            calls![
-                shared::exclude_a_writer(Kind::$kind, Current),
-                shared::are_shown_and_force_released(Kind::$kind),
-                shared::give_way_to_a_writer(Kind::$kind),
-            ],
-            calls![
                 shared::exclude_a_writer(Kind::$kind, Released("064b90e")),
                 shared::contend(Kind::$kind, Released("064b90e")),
                 shared::are_force_released_by(Kind::$kind, Released("064b90e")),
@@ -79,8 +69,9 @@ fn main() -> ExitCode {
     );
     let restored = needing(None, tests![backends_report_ceiling_beside_ttl_per], []);
     let sentinel = needing(Some(REDIS), [], calls![mixed::hand_over_with_sentinel(Kind::Redis, Released("064b90e"))]);
+    let file = needing(None, [], calls![shared::a_dead_reader_blocks(Kind::File, Released("064b90e"))]);
     let backends = on_backends!(File, Redis, Redlock, Etcd, ZooKeeper);
-    run_tests_with([interface, restored, sentinel, backends, with_shared_locks!(Redis, Etcd, ZooKeeper)].concat())
+    run_tests_with([interface, restored, sentinel, file, backends].concat())
 }
 
 async fn backends_report_ceiling_beside_ttl_per() {

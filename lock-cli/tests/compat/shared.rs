@@ -1,12 +1,13 @@
 //! `lockctl run -s`, alone and beside a release that knows only exclusive locks.
 use std::time::Duration;
 
+use rustix::process::{Signal, kill_process};
 use serde_json::{Value, json};
 use tokio::time::sleep;
 
 use crate::deployment::{Deployment, Kind};
 use crate::job::{Job, assert_holders};
-use crate::support::{Done, Locks, done, finished};
+use crate::support::{Done, Locks, below, done, finished, pid};
 use crate::version::Version;
 
 async fn assert_refused(locks: &Locks, options: &[&str]) -> Done {
@@ -63,17 +64,40 @@ pub(crate) async fn contend(kind: Kind, release: Version) {
     tokio::join!(work(&old, &[], write), work(&new, &["-s"], read), work(&old, &[], write), work(&new, &["-s"], read));
 }
 
-/// A release's force-release ends all readers on Redis, and the first one elsewhere.
+/// A release's force-release ends the first reader on etcd and ZooKeeper, and all of them elsewhere.
 pub(crate) async fn are_force_released_by(kind: Kind, release: Version) {
     let deployment = Deployment::start(kind).await;
     let old = deployment.lockctl(release);
     for (index, reader) in start_readers(&deployment.lockctl(Version::Current)).await.into_iter().enumerate() {
-        if index == 0 || !matches!(kind, Kind::Redis) {
+        if index == 0 || matches!(kind, Kind::Etcd | Kind::ZooKeeper) {
             assert_refused(&old, &["-n"]).await;
             assert_eq!(old.json(&["release", "a", "--force", "--json"]).await["released"], true);
         }
         assert_is_lost(reader).await;
     }
+    Job::start(&old, "a").await.finish().await;
+}
+
+/// On the file backend, a release waits for the deadline of a reader that has died, and the current version does not.
+pub(crate) async fn a_dead_reader_blocks(kind: Kind, release: Version) {
+    let deployment = Deployment::start(kind).await;
+    let old = deployment.lockctl(release);
+    let new = deployment.lockctl(Version::Current);
+    let kill_reader = async |ttl: &str| {
+        let (reader, _) = new.holder("a", &["-s", "--ttl", ttl]).await;
+        let processes = [vec![pid(&reader)], below(pid(&reader))].concat();
+        // All are stopped first, or lockctl or its watchdog would release the lock.
+        for signal in [Signal::STOP, Signal::KILL] {
+            processes.iter().for_each(|process| _ = kill_process(*process, signal));
+        }
+        while !new.inspect("a").await.is_null() {
+            sleep(Duration::from_millis(20)).await;
+        }
+    };
+    kill_reader("1h").await;
+    assert_refused(&old, &["-n"]).await;
+    Job::start(&new, "a").await.finish().await;
+    kill_reader("2s").await;
     Job::start(&old, "a").await.finish().await;
 }
 

@@ -1,7 +1,9 @@
 //! Raw access to a service's data, without the backend's code.
 use std::any::Any;
 use std::collections::BTreeMap;
+use std::fs;
 use std::net::SocketAddr;
+use std::path::Path;
 
 use etcd_client::{GetOptions, PutOptions};
 use redis::Commands;
@@ -68,7 +70,7 @@ pub(crate) async fn dump(deployment: &Deployment) -> Entries {
     let addresses = deployment.addresses();
     let mut entries = Entries::new();
     match deployment.kind {
-        Kind::File => entries = file_store::dump(&deployment.directory()),
+        Kind::File => entries = dump_files(&deployment.directory()),
         Kind::Redis | Kind::Redlock => {
             for mut connection in addresses.into_iter().map(redis) {
                 for key in connection.keys::<_, Vec<String>>("*").unwrap() {
@@ -105,6 +107,27 @@ pub(crate) async fn dump(deployment: &Deployment) -> Entries {
     // A tombstone depends on timing, and concerns only the client that wrote it.
     entries.retain(|key, _| !key.contains("trial of ") && !key.contains("released"));
     entries
+}
+
+/// Extends [`file_store::dump`], which knows no subdirectories of a lock, by reading a flat copy.
+fn dump_files(root: &Path) -> Entries {
+    let copy = tempfile::tempdir().unwrap();
+    let children = |directory: &Path| fs::read_dir(directory).unwrap().map(|entry| entry.unwrap().path());
+    let name = |path: &Path| path.file_name().unwrap().to_str().unwrap().to_owned();
+    for lock in children(root).filter(|lock| !name(lock).starts_with('.')) {
+        let flat = copy.path().join(name(&lock));
+        fs::create_dir(&flat).unwrap();
+        for path in children(&lock) {
+            if !path.is_dir() {
+                fs::copy(&path, flat.join(name(&path))).unwrap();
+                continue;
+            }
+            for inner in children(&path) {
+                fs::copy(&inner, flat.join(format!("{}\n{}", name(&path), name(&inner)))).unwrap();
+            }
+        }
+    }
+    file_store::dump(copy.path()).into_iter().map(|(path, body)| (path.replace('\n', "/"), body)).collect()
 }
 
 fn redis(address: SocketAddr) -> redis::Connection {

@@ -72,6 +72,30 @@ pub(crate) async fn a_paused_holder_expires_on_time_in_any_time_namespace() {
     }
 }
 
+pub(crate) async fn readers_share_a_lock_across_time_namespaces() {
+    let locks = Locks::new();
+    let namespaces = ["--time --boottime 5000", "", "--time --boottime 9000"];
+    let mut readers = Vec::new();
+    for namespace in namespaces {
+        let args = ["run", "-s", "--ttl", "3s", "a", "sh", "-c", "echo held; exec cat"];
+        let mut reader = container(&locks, Current, namespace, ":", &args).spawn().unwrap();
+        Output::of(&mut reader).line().await;
+        readers.push(reader);
+    }
+    // Each reader extends its lease meanwhile.
+    for namespace in &namespaces[..2] {
+        let mut writer = container(&locks, Current, namespace, ":", &["run", "-w", "1.8", "a", "echo", "ran"]);
+        assert_failed(&done(&mut writer).await, 75, "is held");
+    }
+    let paused = readers.remove(0);
+    send(Signal::STOP, below(pid(&paused))[0]);
+    for mut reader in readers {
+        drop(reader.stdin.take());
+        assert_eq!(finished(reader).await.status, Some(0));
+    }
+    assert_ran(&done(&mut locks.run("a", &[], "echo ran")).await);
+}
+
 pub(crate) async fn a_sweep_spares_fresh_files_of_other_time_namespaces() {
     let locks = Locks::new();
     assert_ran(&done(&mut locks.run("first", &[], "echo ran")).await);

@@ -49,6 +49,7 @@ fn main() -> ExitCode {
     ];
     if containers::are_permitted() {
         let current = tests![
+            containers::readers_share_a_lock_across_time_namespaces,
             containers::a_paused_holder_expires_on_time_in_any_time_namespace,
             containers::a_reboot_frees_the_lock_of_a_renamed_container,
             containers::a_sweep_spares_fresh_files_of_other_time_namespaces,

@@ -28,10 +28,10 @@ fn line(locks: &Locks, (take, it): (&str, &str), line: &str) -> Command {
 }
 
 /// Somebody else has the lock, until this file is gone.
-async fn holder(locks: &Locks, program: (&str, &str)) -> Child {
+async fn holder(locks: &Locks, program: (&str, &str), mode: &str) -> Child {
     fs::write(locks.path("held"), "").unwrap();
-    let mut holder =
-        line(locks, program, "TAKE IT -c 'echo held; while [ -e held ]; do sleep 0.01; done'").spawn().unwrap();
+    let words = format!("TAKE {mode} IT -c 'echo held; while [ -e held ]; do sleep 0.01; done'");
+    let mut holder = line(locks, program, &words).spawn().unwrap();
     assert_eq!(Output::of(&mut holder).line().await, "held");
     holder
 }
@@ -45,7 +45,7 @@ async fn leaves(locks: &Locks, holder: Child) {
 async fn while_held(words: &str) -> Vec<(Done, Duration)> {
     let (locks, clock, mut refused) = (Locks::new(), Clock::system(), Vec::new());
     for program in PROGRAMS {
-        let holder = holder(&locks, program).await;
+        let holder = holder(&locks, program, "").await;
         let start = clock.now();
         let done_while_held = done(&mut line(&locks, program, words)).await;
         refused.push((done_while_held, clock.now().since(start)));
@@ -82,6 +82,46 @@ async fn the_status_of_a_conflict_is_the_one_that_was_asked_for() {
     // Without a terminal it prints nothing.
     for (done, _) in while_held("TAKE -E 0 -n IT echo ran").await {
         assert_eq!((done.status, done.stdout.as_str(), done.stderr.as_str()), (Some(0), "", ""));
+    }
+}
+
+/// Returns whether `TAKE -n` acquires the lock in `mode`.
+async fn acquires(locks: &Locks, program: (&str, &str), mode: &str) -> bool {
+    let done = done(&mut line(locks, program, &format!("TAKE -n -E 9 {mode} IT true"))).await;
+    assert!(matches!(done.status, Some(0 | 9)), "{done:?}");
+    done.status == Some(0)
+}
+
+#[tokio::test]
+async fn only_shared_locks_are_held_together() {
+    let locks = Locks::new();
+    for program in PROGRAMS {
+        for held in ["-s", "-x"] {
+            let holder = holder(&locks, program, held).await;
+            // Of two modes, the last one counts.
+            for (mode, is_shared) in [("-s", true), ("-x", false), ("", false), ("-x -s", true), ("-s -x", false)] {
+                let is_acquired = acquires(&locks, program, mode).await;
+                assert_eq!(is_acquired, held == "-s" && is_shared, "{program:?}: {mode} beside {held}");
+            }
+            leaves(&locks, holder).await;
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_writer_waits_for_the_last_reader_and_only_lockctl_prefers_it() {
+    let locks = Locks::new();
+    for (program, prefers_writer) in PROGRAMS.into_iter().zip([false, true]) {
+        let first = holder(&locks, program, "-s").await;
+        let mut last = line(&locks, program, "TAKE -s IT -c 'echo held; cat; touch left'");
+        let mut last = last.stdin(Stdio::piped()).spawn().unwrap();
+        assert_eq!(Output::of(&mut last).line().await, "held");
+        let writer = line(&locks, program, "TAKE -x IT rm left").spawn().unwrap();
+        leaves(&locks, first).await;
+        while prefers_writer && acquires(&locks, program, "-s").await {}
+        assert_eq!(acquires(&locks, program, "-s").await, !prefers_writer);
+        drop(last.stdin.take());
+        assert_eq!([finished(last).await.status, finished(writer).await.status], [Some(0); 2]);
     }
 }
 

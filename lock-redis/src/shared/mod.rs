@@ -4,7 +4,7 @@ mod intent;
 use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
-use lock_core::{Claim, Holder, LockName, Mode, OwnerId, Result, Watching};
+use lock_core::{Claim, ErrorKind, Finding, Holder, LockName, Mode, OwnerId, Result, Watching};
 use redis::Value;
 
 pub(crate) use self::intent::has_intent;
@@ -120,5 +120,21 @@ impl Server {
         let keys: [&[Word<'_>]; 2] = if what == Watching::Grant { [&all[..2]; 2] } else { [&all, &all[..3]] };
         let args: [Word<'_>; 2] = [&claim.owner, &ticket_of(claim)];
         Ok(self.run_with_queue(connection, &CHECK, keys, &args, PATIENCE).await? == Value::Int(1))
+    }
+}
+
+/// Checks shared locks with `try_out`. A failure is only a note, since most users need no shared locks.
+#[doc(hidden)]
+pub async fn check_shared(try_out: impl AsyncFnOnce(Claim) -> Result<()>) -> Finding {
+    let mut claim = Claim::on_trial();
+    claim.mode = Mode::Shared;
+    match try_out(claim).await {
+        Ok(()) => Finding::good("shared", "a shared lock was acquired, extended and released"),
+        Err(error) if matches!(error.kind(), ErrorKind::Denied | ErrorKind::Unsupported) => Finding::note(
+            "shared",
+            format!("a shared lock was rejected: {error}"),
+            "shared locks need HGET, HGETALL, HSET and HDEL; exclusive locks are not affected",
+        ),
+        Err(error) => Finding::note("shared", format!("shared locks were not checked: {error}"), ""),
     }
 }

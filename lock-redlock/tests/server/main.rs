@@ -8,6 +8,7 @@ mod outages;
 mod queue;
 mod restores;
 mod scripts;
+mod shared;
 mod support;
 
 use std::process::ExitCode;
@@ -20,6 +21,14 @@ fn main() -> ExitCode {
         scripts::an_earlier_ask_that_ends_late_leaves_the_claims_next_grant_alone,
         scripts::nothing_that_is_on_its_way_brings_back_what_has_ended,
         scripts::a_lease_that_is_too_long_is_refused,
+        shared::a_real_server_decides_for_readers_as_the_rules_say,
+        shared::a_reader_survives_a_rolling_restart_while_others_come_and_go,
+        shared::a_force_released_reader_is_not_restored,
+        shared::a_distant_reader_is_granted_while_others_come_and_go,
+        shared::a_writer_that_cannot_reach_one_server_is_not_starved,
+        shared::an_intent_does_not_arrive_after_its_release,
+        shared::a_server_that_is_out_of_memory_extends_and_releases_readers,
+        shared::only_readers_need_the_hash_commands,
         outages::a_restarted_server_has_no_vote_until_what_it_forgot_has_ended,
         outages::an_emptied_server_lets_a_second_holder_in_with_a_higher_token,
         outages::what_a_silent_server_was_asked_before_the_release_leaves_nothing_there,

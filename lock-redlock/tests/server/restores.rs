@@ -76,7 +76,7 @@ pub(crate) async fn the_release_of_a_waiter_in_doubt_does_not_block_a_restore() 
     assert!(matches!(decides(&redis, &holder, Action::Restore(grant)).await, Answer::Yes(_)));
 }
 
-async fn run_released(server: &Server, script: &str, args: &[&str]) -> Value {
+pub(crate) async fn run_released(server: &Server, script: &str, args: &[&str]) -> Value {
     let mut connection = plain(server).await;
     Script::new(script).key("lock:a").key("lock:\tfence a").arg(args).invoke_async(&mut connection).await.unwrap()
 }

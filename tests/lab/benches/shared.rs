@@ -1,4 +1,4 @@
-//! Shared locks on each backend that has them: `cargo bench -p lock-lab --bench shared [BACKEND]`.
+//! Shared locks on each backend: `cargo bench -p lock-lab --bench shared [BACKEND]`.
 #![allow(clippy::unwrap_used, reason = "a benchmark that fails")]
 
 #[expect(dead_code, reason = "only the statistics are used")]
@@ -26,7 +26,7 @@ const HOLD: Duration = Duration::from_millis(50);
 
 fn main() {
     let runtime = Runtime::new().unwrap();
-    for backend in selected(&["memory", "redis", "etcd", "zookeeper"]) {
+    for backend in selected(&["memory", "file", "redis", "redlock", "etcd", "zookeeper"]) {
         runtime.block_on(async {
             let (service, _servers) = Service::start(backend).await;
             println!("\n## {backend}\n");
@@ -60,7 +60,7 @@ async fn cycles(service: &Service) {
     let mut others = Vec::new();
     for (lock, count) in crowded.iter().zip(CROWDS) {
         // With a long TTL, their extensions hardly disturb the measurement.
-        let lock = lock.clone().ttl(Duration::from_secs(3600));
+        let lock = lock.clone().ttl(Duration::from_secs(3600).min(client.capabilities().ttl_max));
         others.extend(JoinSet::from_iter((0..count).map(|_| lock.acquire())).join_all().await);
     }
     assert!(others.iter().all(Result::is_ok));

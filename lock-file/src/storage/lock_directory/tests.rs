@@ -1,4 +1,3 @@
-
 use lock_core::Claim;
 use tempfile::TempDir;
 
