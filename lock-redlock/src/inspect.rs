@@ -18,7 +18,7 @@ use crate::majority::most_common;
 /// How many locks a listing inspects concurrently.
 const CONCURRENT_INSPECTIONS: usize = 256;
 
-/// Tells who has the lock, or keeps everybody else from getting it.
+/// Returns the holder that a majority has, or may have. Proposals without a majority are not shown.
 pub(crate) async fn inspect<I: Instance>(redlock: &RedlockBackend<I>, name: &LockName) -> Result<Option<Holder>> {
     Ok(holders(redlock, name).await?.into_iter().next())
 }

@@ -109,6 +109,9 @@ impl Target {
         match (holder, self) {
             (Some(holder), _) => format!("lock {:?} is held by {}", holder.name, self.obstacle(&holder)),
             (None, Self::Set(..)) => format!("one of the {} is held by another client", self.describe()),
+            (None, _) if may_inspect && !self.conflicts_with(Mode::Shared) => {
+                format!("{} is held by a writer, or reserved for one that is waiting", self.describe())
+            }
             (None, _) => format!("{} is held by another client", self.describe()),
         }
     }

@@ -69,7 +69,11 @@ fn main() -> ExitCode {
     );
     let restored = needing(None, tests![backends_report_ceiling_beside_ttl_per], []);
     let sentinel = needing(Some(REDIS), [], calls![mixed::hand_over_with_sentinel(Kind::Redis, Released("064b90e"))]);
-    let file = needing(None, [], calls![shared::a_dead_reader_blocks(Kind::File, Released("064b90e"))]);
+    let file = needing(
+        None,
+        calls![shared::are_refused_for_a_paused_writer(Kind::File)],
+        calls![shared::a_dead_reader_blocks(Kind::File, Released("064b90e"))],
+    );
     let backends = on_backends!(File, Redis, Redlock, Etcd, ZooKeeper);
     run_tests_with([interface, restored, sentinel, file, backends].concat())
 }

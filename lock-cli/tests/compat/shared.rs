@@ -97,8 +97,24 @@ pub(crate) async fn a_dead_reader_blocks(kind: Kind, release: Version) {
     kill_reader("1h").await;
     assert_refused(&old, &["-n"]).await;
     Job::start(&new, "a").await.finish().await;
+    kill_reader("1h").await;
+    assert_eq!(new.json(&["release", "a", "--force", "--json"]).await["released"], false);
+    Job::start(&old, "a").await.finish().await;
     kill_reader("2s").await;
     Job::start(&old, "a").await.finish().await;
+}
+
+/// Between the last reader and a waiting writer, the lock has no holder that could be named.
+pub(crate) async fn are_refused_for_a_paused_writer(kind: Kind) {
+    let deployment = Deployment::start(kind).await;
+    let locks = deployment.lockctl(Version::Current);
+    let reader = Job::start_shared(&locks, "a").await;
+    let writer = locks.run("a", &[], "true").spawn().unwrap();
+    while done(&mut locks.run("a", &["-sn"], "true")).await.status == Some(0) {}
+    kill_process(pid(&writer), Signal::STOP).unwrap();
+    reader.finish().await;
+    let refused = assert_refused(&locks, &["-sn"]).await;
+    assert!(refused.stderr.ends_with("reserved for one that is waiting\n"), "{refused:?}");
 }
 
 async fn assert_is_lost(mut job: Job) {

@@ -1,7 +1,8 @@
 //! Reads the highest record of a lock, and confirms that a new one follows it.
 
-use lock_core::{Claim, Error, ErrorKind, Result};
+use lock_core::{Claim, Error, ErrorKind, FencingToken, Result};
 
+use super::cover::Cover;
 use super::directory::Directory;
 use super::generation::Generation;
 use super::lock_state::Seen;
@@ -22,8 +23,20 @@ pub(crate) struct Ask<'a> {
     pub(crate) ended: &'a dyn Fn(),
 }
 
-/// Reads the highest record. `None` if there is none at all.
+/// Reads the highest record, and the readers under it. `None` if there is no record at all.
 pub(crate) async fn look<D: Directory>(directory: &D, clock_id: &ClockId) -> Result<Option<Seen<D::File>>> {
+    let Some(mut seen) = read_highest(directory).await? else { return Ok(None) };
+    seen.group = read_group(directory, &seen, clock_id).await?;
+    Ok(Some(seen))
+}
+
+/// Returns whether the highest record is a cover that includes `token`. This reads no entries.
+pub(crate) async fn is_covered<D: Directory>(directory: &D, token: FencingToken, clock_id: &ClockId) -> Result<bool> {
+    let cover = read_highest(directory).await?.and_then(|seen| Cover::of(&seen.record.ok()?, seen.now, clock_id));
+    Ok(cover.is_some_and(|cover| cover.includes(Generation(token.as_u64()))))
+}
+
+async fn read_highest<D: Directory>(directory: &D) -> Result<Option<Seen<D::File>>> {
     for _ in 0..ROUNDS {
         let Some(generation) = directory.list().await?.pop() else { return Ok(None) };
         let now = directory.now().await;
@@ -34,9 +47,8 @@ pub(crate) async fn look<D: Directory>(directory: &D, clock_id: &ClockId) -> Res
                 Some(grant) => directory.deadline(grant).await?,
                 None => None,
             };
-            let mut seen = Seen { generation, now, record, until, is_local: directory.is_local(), file, group: None };
-            seen.group = read_group(directory, &seen, clock_id).await?;
-            return Ok(Some(seen));
+            let is_local = directory.is_local();
+            return Ok(Some(Seen { generation, now, record, until, is_local, file, group: None }));
         }
     }
     Err(restless())

@@ -1,5 +1,7 @@
 //! The steps that the protocol is made of.
 
+use std::time::Duration;
+
 use lock_core::{BootTime, OwnerId, Result};
 
 use super::entry::EntryName;
@@ -72,6 +74,6 @@ pub(crate) trait Directory {
     /// Removes an entry, if possible.
     async fn remove_entry(&self, name: &EntryName);
 
-    /// Waits before a call's next round, after it has lost `round` of them to other clients.
-    fn back_off(&self, round: usize);
+    /// Waits up to `limit` before a call's next round, after it has lost `round` of them to other clients.
+    fn back_off(&self, round: usize, limit: Duration);
 }

@@ -112,7 +112,13 @@ pub(crate) async fn force_release<D: Directory>(
     for _ in 0..ROUNDS {
         let Some(seen) = look(directory, clock_id).await? else { return Ok(Release::NotHeld) };
         let successor = match (seen.state(clock_id), &seen.record) {
-            (LockState::Free(_), _) => return Ok(Release::NotHeld),
+            (LockState::Free(_), _) => {
+                // The cover of readers that have died still blocks older clients.
+                if seen.group.is_some() {
+                    shared::free_if_unused(directory, clock_id).await;
+                }
+                return Ok(Release::NotHeld);
+            }
             (LockState::Shared(group, _), _) => return shared::force_release(directory, group, only, clock_id).await,
             // Only that record knows which tokens are reserved, so a successor could repeat one.
             (LockState::Unknown(why), Err(newer @ Damage::NewerFormat)) => return Err(unknown(&why, Some(newer))),

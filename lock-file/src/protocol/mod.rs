@@ -38,7 +38,7 @@ mod shared;
 
 use lock_core::{Attempt, Claim, Extension, Mode, Release, Result};
 
-pub(crate) use self::chain::{Ask, look};
+pub(crate) use self::chain::{Ask, is_covered, look};
 use self::directory::Directory;
 pub(crate) use self::exclusive::force_release;
 use crate::liveness::clock_id::ClockId;

@@ -10,6 +10,8 @@
 //! - A reader ends its entry before it checks for others. So of readers that leave concurrently, at least one finds
 //!   none and frees the lock.
 
+use std::time::Duration;
+
 use lock_core::{Attempt, Claim, Contention, Error, ErrorKind, Extension, FencingToken, Grant, Release, Result};
 
 use super::chain::{
@@ -25,17 +27,21 @@ use crate::liveness::clock_id::ClockId;
 use crate::liveness::holder_life::Subject;
 
 /// How often a call starts over. Readers do not refuse each other, so a call has to outlast a crowd of them.
-const ROUNDS: usize = 64;
+const ROUNDS: usize = 32;
 
-/// An extension lengthens the cover by this fraction of the TTL more than it needs. That limits the number of covers
-/// per TTL, each of which wakes all watches, however many readers there are.
+/// A reader lengthens the cover by this fraction of its TTL more than it needs. So however many readers there are, few
+/// extensions have to compete for a new cover, which also wakes all watches.
 const SLACK_DIVISOR: u32 = 10;
+
+/// The longest backoff of an acquire, and the shorter one that gives the other calls priority.
+const JOIN_BACKOFF: Duration = Duration::from_millis(250);
+const BACKOFF: Duration = Duration::from_millis(10);
 
 pub(super) async fn acquire<D: Directory>(directory: &D, ask: &Ask<'_>) -> Result<Attempt> {
     let Ask { claim, clock_id, released, .. } = *ask;
     let subject = Subject::Grant(claim.owner);
     for round in 0..ROUNDS {
-        directory.back_off(round);
+        directory.back_off(round, JOIN_BACKOFF.min(claim.ttl / 4));
         let Some(seen) = look_or_create(directory, ask).await? else { continue };
         let cover = match seen.state(clock_id) {
             LockState::Held(_, deadline) => {
@@ -63,7 +69,8 @@ pub(super) async fn acquire<D: Directory>(directory: &D, ask: &Ask<'_>) -> Resul
             return Err(already_released());
         }
         let deadline = seen.now + claim.ttl;
-        let cover = cover.map_or_else(|| Cover::new(token, deadline), |cover| cover.until(deadline));
+        let covered = deadline + claim.ttl / SLACK_DIVISOR;
+        let cover = cover.map_or_else(|| Cover::new(token, covered), |cover| cover.until(covered));
         let join = async {
             let life = directory.begin(subject, deadline).await?;
             let entry = Record { lasts: false, ..next.granted(claim, seen.now, life) };
@@ -88,7 +95,7 @@ pub(super) async fn extend<D: Directory>(directory: &D, ask: &Ask<'_>) -> Result
     let Ask { claim, clock_id, released, ended } = *ask;
     let subject = Subject::Grant(claim.owner);
     for round in 0..ROUNDS {
-        directory.back_off(round);
+        directory.back_off(round, BACKOFF);
         let Some(seen) = look(directory, clock_id).await? else { return Ok(Extension::Lost) };
         let Some((cover, own)) = own_grant(directory, &seen, claim, clock_id).await? else {
             return Ok(Extension::Lost);
@@ -141,7 +148,7 @@ pub(super) async fn force_release<D: Directory>(
     let mut release = if only.is_none() { Release::Released } else { Release::NotHeld };
     // Each round checks whether the previous one has taken effect.
     for round in 0..ROUNDS {
-        directory.back_off(round);
+        directory.back_off(round, BACKOFF);
         let Some(seen) = look(directory, clock_id).await? else { continue };
         let group = seen.group.as_ref().filter(|group| group.cover.first == target.cover.first);
         let Some(group) = group else { return Ok(release) };
@@ -207,7 +214,7 @@ async fn leave<D: Directory>(directory: &D, reader: Subject, clock_id: &ClockId)
 }
 
 /// Replaces a cover without readers. If that fails, as on a full disk, only older clients wait for its deadline.
-async fn free_if_unused<D: Directory>(directory: &D, clock_id: &ClockId) {
+pub(super) async fn free_if_unused<D: Directory>(directory: &D, clock_id: &ClockId) {
     for _ in 0..ROUNDS {
         let Ok(seen) = look(directory, clock_id).await else { return };
         let Some(seen) = seen else { continue };

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::OptionFuture;
-use lock_core::{Claim, Error, ErrorKind, Holder, LockName, Mode, Result, Watching};
+use lock_core::{Claim, Error, ErrorKind, FencingToken, Holder, LockName, Mode, Result, Watching};
 use tokio::net::unix::pipe;
 use tokio::time::{sleep, timeout};
 
@@ -14,7 +14,7 @@ use crate::liveness::clock_id::ClockId;
 use crate::locks::{Locks, at_once};
 use crate::protocol::lock_state::LockState;
 use crate::protocol::record::Record;
-use crate::protocol::{self, intent, readers};
+use crate::protocol::{self, intent, is_covered, readers};
 use crate::storage::directory_name::directory_name;
 use crate::storage::entries::ENTRIES;
 use crate::storage::root::Root;
@@ -27,6 +27,9 @@ const WAY: Duration = Duration::from_millis(50);
 
 /// How often an observer checks whether a lock's first acquisition has created its directory.
 const MISSING_DIRECTORY_BACKOFF: Duration = Duration::from_secs(1);
+
+/// How often a reader checks at most whether it was force-released.
+const COVER_CHECK_INTERVAL: Duration = Duration::from_millis(100);
 
 /// What a watch has to wait for.
 pub(crate) enum Outlook {
@@ -67,19 +70,20 @@ impl FileBackend {
             Err(error) => return Err(Error::new(ErrorKind::Unavailable, error.to_string())),
         };
         let mut entries: Option<Armed> = None;
+        let reader_token = claim.token.filter(|_| is_reader && what == Watching::Grant);
         loop {
-            let claim = claim.clone();
+            let watched = claim.clone();
             let opens_pipe = place.is_some() || permit.is_some();
             let check = move |locks: &Locks| {
                 // That directory is created for the first reader, which changes the lock's directory.
-                let arm = || if what == Watching::Turn { locks.arm_entries(&claim.name).ok() } else { None };
-                Ok((entries.or_else(arm), locks.outlook(&claim, what, opens_pipe)?))
+                let arm = || if what == Watching::Turn { locks.arm_entries(&watched.name).ok() } else { None };
+                Ok((entries.or_else(arm), locks.outlook(&watched, what, opens_pipe)?))
             };
             let outlook;
             (entries, outlook) = self.run(None, check).await?;
             match outlook {
                 Outlook::Wait(holder) => tokio::select! {
-                    () = armed.changed() => {}
+                    result = self.changed(&mut armed, reader_token, &claim.name) => result?,
                     Some(()) = OptionFuture::from(entries.as_mut().map(Armed::changed)) => {}
                     () = ends(holder) => {}
                 },
@@ -88,6 +92,24 @@ impl FileBackend {
                 Outlook::Ask => return Ok(()),
             }
             was_behind = false;
+        }
+    }
+
+    /// Returns when the lock's directory has changed. For a reader with `token`, skips the covers that include it.
+    ///
+    /// Every reader that joins wakes all others, so this check is cheap, and is not repeated immediately.
+    async fn changed(&self, armed: &mut Armed, token: Option<FencingToken>, name: &LockName) -> Result<()> {
+        loop {
+            armed.changed().await;
+            let Some(token) = token else { return Ok(()) };
+            let name = name.clone();
+            let check = move |locks: &Locks| {
+                locks.in_directory(&name, false, |directory| at_once(is_covered(directory, token, ClockId::here()?)))
+            };
+            if !self.run(None, check).await? {
+                return Ok(());
+            }
+            sleep(COVER_CHECK_INTERVAL).await;
         }
     }
 

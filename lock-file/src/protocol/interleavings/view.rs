@@ -309,7 +309,7 @@ impl Directory for View {
         self.step(|world| world.remove(Name::Entry(*name)), |()| ()).await;
     }
 
-    fn back_off(&self, round: usize) {
+    fn back_off(&self, round: usize, _limit: Duration) {
         self.world.borrow_mut().begin_round(self.actor, round);
     }
 }

@@ -1,4 +1,4 @@
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::fs::{self, File};
 use std::io::{self, Read};
 use std::os::unix::fs::FileExt;
@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use std::thread;
 use std::time::Duration;
 
-use lock_core::{BootTime, LockName, OwnerId, Result};
+use lock_core::{BootTime, Clock, LockName, OwnerId, Result};
 use nix::dir::Dir;
 use nix::errno::Errno;
 use nix::fcntl::{OFlag, open, openat};
@@ -33,9 +33,8 @@ const USUAL: usize = 1024;
 /// others could not replace it.
 const SYNCED: &str = ".synced";
 
-/// The unit of the backoff. It doubles up to 50 ms, since a round in a shared directory waits for the disk.
-const FIRST_BACKOFF: Duration = Duration::from_micros(100);
-const MAX_DOUBLINGS: usize = 9;
+/// How often the backoff doubles, at most.
+const MAX_DOUBLINGS: usize = 10;
 
 /// The directory of one lock on disk.
 #[derive(Debug)]
@@ -44,6 +43,7 @@ pub(crate) struct LockDirectory<'a> {
     name: String,
     /// Read from its start at each listing.
     entries: RefCell<Dir>,
+    round_started: Cell<Option<BootTime>>,
 }
 
 impl<'a> LockDirectory<'a> {
@@ -60,7 +60,9 @@ impl<'a> LockDirectory<'a> {
     /// Opens the directory with this name; `None` when there is none.
     pub(crate) fn open(root: &'a Root<'a>, name: String) -> Result<Option<Self>> {
         match Dir::openat(root, name.as_str(), DIRECTORY, Mode::empty()) {
-            Ok(entries) => Ok(Some(Self { root, name, entries: RefCell::new(entries) })),
+            Ok(entries) => {
+                Ok(Some(Self { root, name, entries: RefCell::new(entries), round_started: Cell::default() }))
+            }
             Err(Errno::ENOENT) => Ok(None),
             Err(errno) => Err(failed("open", &root.path().join(name), errno)),
         }
@@ -263,10 +265,13 @@ impl Directory for LockDirectory<'_> {
     }
 
     #[expect(clippy::disallowed_methods, reason = "these calls run where they may block")]
-    fn back_off(&self, round: usize) {
-        if round > 1 {
-            thread::sleep((FIRST_BACKOFF * (1 << round.min(MAX_DOUBLINGS))).mul_f64(fastrand::f64()));
+    fn back_off(&self, round: usize, limit: Duration) {
+        // The unit is the last round's duration, which depends on whether it has waited for the disk.
+        if let Some(started) = self.round_started.get().filter(|_| round > 0) {
+            let longest = Clock::system().now().since(started) * (1 << round.min(MAX_DOUBLINGS));
+            thread::sleep(longest.min(limit).mul_f64(fastrand::f64()));
         }
+        self.round_started.set(Some(Clock::system().now()));
     }
 }
 
