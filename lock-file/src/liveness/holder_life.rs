@@ -90,7 +90,8 @@ fn known() -> MutexGuard<'static, LifeFiles> {
     files
 }
 
-/// Lets the kernel know that `subject` has a grant until `deadline`, or for as long as this process and its children live.
+/// Lets the kernel know that `subject` has a grant until `deadline`, or for as long as this process and its children
+/// live.
 pub(crate) fn begin(pipes: &impl LifeDirectory, subject: Subject, deadline: BootTime) -> Result<HolderLife> {
     let mut life_files = known();
     // A directory may have been removed or replaced, and what is in it with it.

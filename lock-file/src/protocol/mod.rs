@@ -1,26 +1,26 @@
 //! The steps of every call. Their order is the protocol.
 //!
 //! A lock is a directory of records, one per generation, of which the highest counts. Nobody waits inside an operating
-//! system's lock; two that act at once meet in one of three atomic steps: a name is linked once, a deadline moves, and one digit
-//! says that a record is free. The deadlines are the kernel's to keep, and a grant ends at once when its processes do.
-//! Everything else is an order in which to look:
+//! system's lock; two that act at once meet in one of three atomic steps: a name is linked once, a deadline moves, and
+//! one digit says that a record is free. The deadlines are the kernel's to keep, and a grant ends at once when its
+//! processes do. Everything else is an order in which to look:
 //!
-//! - The clock is read before the deadline. If the deadline had passed by that earlier look at the clock, no extension can have come
-//!   before the look; and an extension counts only if its clock, read after it took effect, is still before
-//!   the old deadline. So never both.
-//! - The kernel knows of a grant before its record has a name. Otherwise whoever read the record in between would take the
-//!   holder for dead.
-//! - After a record is linked, the directory is listed again: somebody slow may have linked a name that was long used and
-//!   removed. Whoever is not the highest then steps back.
-//! - Then the predecessor is looked at again: it must be the very file that was read. A listing is no snapshot where it takes
-//!   several system calls: of a directory in which others add and remove, it may miss the highest. But they remove the lowest
-//!   first, so whoever was missed has removed the predecessor before.
+//! - The clock is read before the deadline. If the deadline had passed by that earlier look at the clock, no extension
+//!   can have come before the look; and an extension counts only if its clock, read after it took effect, is still
+//!   before the old deadline. So never both.
+//! - The kernel knows of a grant before its record has a name. Otherwise whoever read the record in between would take
+//!   the holder for dead.
+//! - After a record is linked, the directory is listed again: somebody slow may have linked a name that was long used
+//!   and removed. Whoever is not the highest then steps back.
+//! - Then the predecessor is looked at again: it must be the very file that was read. A listing is no snapshot where it
+//!   takes several system calls: of a directory in which others add and remove, it may miss the highest. But they
+//!   remove the lowest first, so whoever was missed has removed the predecessor before.
 //! - The highest record is never removed, so its generation, the token, is never given out twice.
 //!
-//! Readers add to this, see [`shared`].
+//! [`shared`] describes what readers add to this.
 //!
-//! The steps are `async` for one reason: a test runs this very code over a directory in memory and stops it between any two
-//! of them, in every possible order. On disk no step waits.
+//! The steps are `async` for one reason: a test runs this very code over a directory in memory and stops it between any
+//! two of them, in every possible order. On disk no step waits.
 
 mod chain;
 mod cover;

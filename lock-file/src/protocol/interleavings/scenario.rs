@@ -2,7 +2,7 @@
 
 /// The TTL of a claim in ticks, unless it is a long one.
 pub(super) const TTL: u64 = 2;
-pub(super) const LONG_TTL: u64 = 4;
+pub(super) const LONG_TTL: u64 = 5;
 
 /// What an actor does, one after the other.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -73,8 +73,8 @@ impl Scenario {
 
 pub(super) fn exclusive() -> Vec<(&'static str, Scenario)> {
     let scenario = |begin, ticks, actors| Scenario { begin, actors, roles: &[], ticks, may_die: false, before: &[] };
-    // The first has found the lock free. The second has just been granted it and not yet removed anything, when it was taken
-    // away and granted to the third. That has removed two of three, when it was taken away as well.
+    // The first has found the lock free. The second has just been granted it and not yet removed anything, when it was
+    // taken away and granted to the third. That has removed two of three, when it was taken away as well.
     let half_way = Scenario {
         begin: Begin::Free,
         roles: &[],

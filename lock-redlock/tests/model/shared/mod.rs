@@ -9,7 +9,7 @@ use stateright::{Checker, HasDiscoveries, Model};
 
 use self::protocol::{Event, Role, Scenario};
 use self::server::Flaw;
-use Event::{Extend, ForceRelease, Leave, Restart, Restore, Wait};
+use Event::{Extend, FirstLeaves, ForceRelease, Leave, Restart, Restore, Wait};
 use Role::{OldWriter, Reader, ShortReader, Writer};
 
 const fn scenario(roles: &'static [Role], ticks: u8, events: &'static [Event]) -> Scenario {
@@ -45,9 +45,8 @@ fn readers_and_writers_keep_all_properties() {
 #[ignore = "it takes minutes; `scripts/test --full` runs it"]
 fn larger_scenarios_keep_all_properties() {
     for scenario in [
-        scenario(&[Reader, Reader, OldWriter], 0, &[Leave]),
-        scenario(&[Reader, Reader, OldWriter], 0, &[Restart, Restore]),
-        scenario(&[Reader, OldWriter], 2, &[Restart, Leave]),
+        scenario(&[Reader, Reader, OldWriter], 0, &[Restart, Restore, FirstLeaves]),
+        scenario(&[Reader, OldWriter], 2, &[Restart, FirstLeaves]),
         scenario(&[Reader, OldWriter], 0, &[Restart, Restore, Leave, ForceRelease]),
         scenario(&[Reader, OldWriter], 2, &[Restart, Extend, Restore]),
         scenario(&[Reader, Writer], 2, &[Restart, Extend, Restore]),

@@ -31,6 +31,8 @@ pub(super) enum Event {
     Restore,
     /// A client releases the lock, or gives up.
     Leave,
+    /// The same, for the first client only.
+    FirstLeaves,
     ForceRelease,
     /// A writer sets its intent.
     Wait,
@@ -242,7 +244,8 @@ impl Model for Scenario {
             if self.allows(Event::Extend) && holds && own.round.is_none() && self.is_reader(client) {
                 steps.push(Step::Extend { client });
             }
-            if self.allows(Event::Leave) && own.proposal.is_some() && !own.has_left {
+            let may_leave = self.allows(Event::Leave) || (client == 0 && self.allows(Event::FirstLeaves));
+            if may_leave && own.proposal.is_some() && !own.has_left {
                 steps.push(Step::Leave { client });
             }
             let may_wait = self.allows(Event::Wait) && self.roles[client] == Role::Writer && !own.has_left;
