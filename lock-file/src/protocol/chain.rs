@@ -13,6 +13,9 @@ use crate::liveness::clock_id::ClockId;
 /// How often a call starts over. Each time somebody else has made progress, so after this many times there is a crowd.
 pub(super) const ROUNDS: usize = 16;
 
+/// How often [`look`] reads the record. Readers that come and go replace it all the time.
+const CONFIRMATIONS: usize = 64;
+
 /// A claim, and where it comes from.
 pub(crate) struct Ask<'a> {
     pub(crate) claim: &'a Claim,
@@ -24,13 +27,37 @@ pub(crate) struct Ask<'a> {
 }
 
 /// Reads the highest record, and the readers under it. `None` if there is no record at all.
+///
+/// Between the listing and the read, the record may be removed, and a slow client may link its name again. Readers
+/// outlast their generations, so such a record says nothing about them, and is read anew.
 pub(crate) async fn look<D: Directory>(directory: &D, clock_id: &ClockId) -> Result<Option<Seen<D::File>>> {
-    let Some(mut seen) = read_highest(directory).await? else { return Ok(None) };
-    seen.group = read_group(directory, &seen, clock_id).await?;
-    Ok(Some(seen))
+    for _ in 0..CONFIRMATIONS {
+        let Some(seen) = read_highest(directory).await? else { return Ok(None) };
+        let is_last = directory.list().await?.last() == Some(&seen.generation);
+        if is_last && directory.leads_to(seen.generation, &seen.file).await? {
+            return with_group(directory, Some(seen), clock_id).await;
+        }
+    }
+    Err(restless(CONFIRMATIONS))
 }
 
-/// Returns whether the highest record is a cover that includes `token`. This reads no entries.
+/// Like [`look`], but the record may be a stale one. A writer can afford that: its grant ends with its generation.
+pub(super) async fn glance<D: Directory>(directory: &D, clock_id: &ClockId) -> Result<Option<Seen<D::File>>> {
+    with_group(directory, read_highest(directory).await?, clock_id).await
+}
+
+async fn with_group<D: Directory>(
+    directory: &D,
+    mut seen: Option<Seen<D::File>>,
+    clock_id: &ClockId,
+) -> Result<Option<Seen<D::File>>> {
+    if let Some(seen) = &mut seen {
+        seen.group = read_group(directory, seen, clock_id).await?;
+    }
+    Ok(seen)
+}
+
+/// Returns whether the highest record is a cover that includes `token`. This is only a hint.
 pub(crate) async fn is_covered<D: Directory>(directory: &D, token: FencingToken, clock_id: &ClockId) -> Result<bool> {
     let cover = read_highest(directory).await?.and_then(|seen| Cover::of(&seen.record.ok()?, seen.now, clock_id));
     Ok(cover.is_some_and(|cover| cover.includes(Generation(token.as_u64()))))
@@ -51,18 +78,13 @@ async fn read_highest<D: Directory>(directory: &D) -> Result<Option<Seen<D::File
             return Ok(Some(Seen { generation, now, record, until, is_local, file, group: None }));
         }
     }
-    Err(restless())
+    Err(restless(ROUNDS))
 }
 
-/// Like [`look`], but links the first record if there is none. The caller then has to start over.
-pub(super) async fn look_or_create<D: Directory>(directory: &D, ask: &Ask<'_>) -> Result<Option<Seen<D::File>>> {
-    let seen = look(directory, ask.clock_id).await?;
-    if seen.is_none() {
-        // If several do this at once, one succeeds.
-        let first = Record::free(&ask.claim.name, Generation::FIRST, Generation::FIRST.next(), ask.clock_id);
-        directory.link(&first).await?;
-    }
-    Ok(seen)
+/// Links the first record of a lock. If several clients do this concurrently, one succeeds.
+pub(super) async fn create<D: Directory>(directory: &D, ask: &Ask<'_>) -> Result<()> {
+    let first = Record::free(&ask.claim.name, Generation::FIRST, Generation::FIRST.next(), ask.clock_id);
+    directory.link(&first).await.map(drop)
 }
 
 /// Returns the generation that the chain has to skip to, if `next` is too low a token for `claim`.
@@ -72,12 +94,6 @@ pub(super) fn skip_to(claim: &Claim, next: Generation) -> Result<Option<Generati
     let token = next.token()?;
     let higher = claim.above.filter(|above| *above >= token).map(|above| Generation(above.as_u64()).next());
     higher.map(|higher| higher.token().map(|_| higher)).transpose()
-}
-
-/// Returns whether the record that was read was still the highest when this call began.
-pub(super) async fn is_highest<D: Directory>(directory: &D, seen: &Seen<D::File>) -> Result<bool> {
-    let is_last = directory.list().await?.last() == Some(&seen.generation);
-    Ok(is_last && directory.leads_to(seen.generation, &seen.file).await?)
 }
 
 /// Whether the record that was just linked is the highest, and its predecessor the one that was read. Only then is it a
@@ -123,6 +139,6 @@ pub(super) fn in_doubt(error: Error) -> Error {
     Error::new(ErrorKind::Unavailable, format!("cannot confirm that the lock is held: {error}")).with_source(error)
 }
 
-pub(super) fn restless() -> Error {
-    Error::new(ErrorKind::Unavailable, format!("the lock changed holders {ROUNDS} times during one operation; retry"))
+pub(super) fn restless(rounds: usize) -> Error {
+    Error::new(ErrorKind::Unavailable, format!("the lock changed holders {rounds} times during one operation; retry"))
 }

@@ -3,7 +3,7 @@
 use lock_core::{Attempt, Claim, Contention, Extension, FencingToken, Grant, LockName, Release, Result};
 
 use super::chain::{
-    Ask, ROUNDS, already_released, in_doubt, look, look_or_create, of_another_process, restless, settle, skip_to,
+    Ask, ROUNDS, already_released, create, glance, in_doubt, look, of_another_process, restless, settle, skip_to,
     unknown,
 };
 use super::directory::Directory;
@@ -17,7 +17,10 @@ use crate::liveness::holder_life::Subject;
 pub(crate) async fn acquire<D: Directory>(directory: &D, ask: &Ask<'_>) -> Result<Attempt> {
     let Ask { claim, clock_id, released, .. } = *ask;
     for _ in 0..ROUNDS {
-        let Some(seen) = look_or_create(directory, ask).await? else { continue };
+        let Some(seen) = glance(directory, clock_id).await? else {
+            create(directory, ask).await?;
+            continue;
+        };
         let predecessor = match seen.state(clock_id) {
             LockState::Held(record, deadline) => {
                 let (left, token) = (deadline.since(seen.now), seen.generation.token()?);
@@ -66,7 +69,7 @@ pub(crate) async fn acquire<D: Directory>(directory: &D, ask: &Ask<'_>) -> Resul
 /// Extends the grant to another ttl.
 pub(crate) async fn extend<D: Directory>(directory: &D, ask: &Ask<'_>) -> Result<Extension> {
     let Ask { claim, clock_id, released, ended } = *ask;
-    let Some(seen) = look(directory, clock_id).await? else { return Ok(Extension::Lost) };
+    let Some(seen) = glance(directory, clock_id).await? else { return Ok(Extension::Lost) };
     let old_deadline = match seen.state(clock_id) {
         LockState::Held(record, deadline) if record.is_granted_to(claim.owner) => deadline,
         _ => return Ok(Extension::Lost),
@@ -92,7 +95,7 @@ pub(crate) async fn extend<D: Directory>(directory: &D, ask: &Ask<'_>) -> Result
 
 /// Ends the claim's grant.
 pub(crate) async fn release<D: Directory>(directory: &D, claim: &Claim, clock_id: &ClockId) -> Result<Release> {
-    let Some(seen) = look(directory, clock_id).await? else { return Ok(Release::NotHeld) };
+    let Some(seen) = glance(directory, clock_id).await? else { return Ok(Release::NotHeld) };
     if !seen.record.as_ref().is_ok_and(|record| record.is_granted_to(claim.owner)) {
         return Ok(Release::NotHeld);
     }
@@ -135,5 +138,5 @@ pub(crate) async fn force_release<D: Directory>(
             return Ok(Release::Released);
         }
     }
-    Err(restless())
+    Err(restless(ROUNDS))
 }

@@ -14,9 +14,7 @@ use std::time::Duration;
 
 use lock_core::{Attempt, Claim, Contention, Error, ErrorKind, Extension, FencingToken, Grant, Release, Result};
 
-use super::chain::{
-    Ask, already_released, is_highest, look, look_or_create, of_another_process, settle, skip_to, unknown,
-};
+use super::chain::{Ask, already_released, create, look, of_another_process, settle, skip_to, unknown};
 use super::cover::{Cover, MAX_ENDED};
 use super::directory::Directory;
 use super::generation::Generation;
@@ -42,7 +40,10 @@ pub(super) async fn acquire<D: Directory>(directory: &D, ask: &Ask<'_>) -> Resul
     let subject = Subject::Grant(claim.owner);
     for round in 0..ROUNDS {
         directory.back_off(round, JOIN_BACKOFF.min(claim.ttl / 4));
-        let Some(seen) = look_or_create(directory, ask).await? else { continue };
+        let Some(seen) = look(directory, clock_id).await? else {
+            create(directory, ask).await?;
+            continue;
+        };
         let cover = match seen.state(clock_id) {
             LockState::Held(_, deadline) => {
                 let contention = Contention::new().with_retry_after(deadline.since(seen.now));
@@ -105,13 +106,11 @@ pub(super) async fn extend<D: Directory>(directory: &D, ask: &Ask<'_>) -> Result
             return Ok(Extension::extended(left));
         }
         let deadline = seen.now + claim.ttl;
-        let is_covered = if cover.is_exact && deadline <= cover.deadline {
-            is_highest(directory, &seen).await?
-        } else {
-            replace(directory, &seen, Some(&cover.until(deadline + claim.ttl / SLACK_DIVISOR)), clock_id).await?
-        };
-        if !is_covered {
-            continue;
+        if !cover.is_exact || cover.deadline < deadline {
+            let longer = cover.until(deadline + claim.ttl / SLACK_DIVISOR);
+            if !replace(directory, &seen, Some(&longer), clock_id).await? {
+                continue;
+            }
         }
         if !directory.prolong(subject, deadline).await? {
             return Err(of_another_process());

@@ -151,8 +151,8 @@ impl Lab {
                 beliefs.extend(view.actor, sent.ticks + ttl.as_secs(), ticks);
             }
             Extension::Lost => {
-                let is_displaced = beliefs.holds(view.actor, ticks) && beliefs.has_waiting_writer(ticks);
-                beliefs.check(!is_displaced, "a reader loses its grant to a waiting writer");
+                let is_spurious = view.role.is_reader() && beliefs.holds(view.actor, ticks) && !view.saw_nothing.get();
+                beliefs.check(!is_spurious, "a reader loses its grant early");
                 beliefs.forget(view.actor);
             }
         }

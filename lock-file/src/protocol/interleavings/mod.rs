@@ -192,7 +192,7 @@ fn in_no_order_of_the_large_scenarios_is_a_shared_lock_broken() {
 #[test]
 fn every_mutant_of_shared_locks_is_found() {
     for (mutant, name, expected) in Mutant::SHARED {
-        let found = explore(find(scenario::shared(), name), Some(mutant));
+        let found = explore(find([scenario::shared(), scenario::large()].concat(), name), Some(mutant));
         assert!(found.as_ref().is_err_and(|violation| violation.starts_with(expected)), "{mutant:?}: {found:?}");
     }
 }

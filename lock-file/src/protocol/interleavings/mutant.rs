@@ -21,6 +21,7 @@ pub(super) enum Mutant {
     ReleaseIgnoresTheHighestRecord,
     /// The same in an extension.
     ExtensionIgnoresTheHighestRecord,
+    ExtensionTrustsARelinkedRecord,
     SharedIsTreatedAsExclusive,
     /// A reader gives up when another has linked its token.
     OutbidReaderGivesUp,
@@ -58,7 +59,7 @@ impl Mutant {
     ];
 
     /// The mutants of shared locks, with a scenario that each breaks, and the violation.
-    pub(super) const SHARED: [(Self, &str, &str); 19] = [
+    pub(super) const SHARED: [(Self, &str, &str); 20] = [
         (Self::NoPlaceholder, "a reader and an old writer acquire", "two hold the lock"),
         (Self::FirstReaderOutFreesTheLock, "one reader stays", "a newcomer gets a held lock"),
         (Self::ReleaseIgnoresTheHighestRecord, "a reader releases late", "a newcomer gets a held lock"),
@@ -68,6 +69,7 @@ impl Mutant {
         (Self::ExtensionRenewsOtherReaders, "one reader stays", "a newcomer does not get the lock"),
         (Self::StaleEntriesAreReused, "a new group follows", "an ended reader is extended"),
         (Self::ExtensionIgnoresTheHighestRecord, "readers are force-released", "an ended reader is extended"),
+        (Self::ExtensionTrustsARelinkedRecord, "a slow writer links a used name", "a reader loses its grant"),
         (Self::IgnoresItsRelease, "a reader's claim is released", "a claim was granted after its release"),
         (Self::ReaderLeavesNoToken, "a reader and a writer acquire", "a newcomer's token is not new"),
         (Self::ReaderKeepsAStaleToken, "a reader is slow", "a newcomer gets a held lock"),

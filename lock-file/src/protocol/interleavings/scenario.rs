@@ -81,7 +81,7 @@ pub(super) fn exclusive() -> Vec<(&'static str, Scenario)> {
         ticks: 0,
         may_die: false,
         actors: &[&[Acquire], &[Acquire], &[Acquire], &[TakeAway, TakeAway, Acquire]],
-        before: &[(0, 5), (1, 10), (3, 7), (2, 12), (3, 8)],
+        before: &[(0, 5), (1, 10), (3, 10), (2, 12), (3, 11)],
     };
     vec![
         ("a new lock is asked for by two", scenario(Begin::Empty, 0, &[&[Acquire, Release], &[Acquire, Release]])),
@@ -123,13 +123,17 @@ pub(super) fn shared() -> Vec<(&'static str, Scenario)> {
         before: &[(1, usize::MAX); 4],
         ..new(Free, 0, old, &[&[Acquire, Release], &[Acquire, Release, Acquire, Release]])
     };
+    // The writer has found the lock free and is about to link, as is the second reader.
+    let used_name = Scenario {
+        before: &[(2, 6), (0, usize::MAX), (1, 16)],
+        ..new(Free, 0, third, &[&[Acquire, Extend], &[Acquire], &[Acquire]])
+    };
     vec![
+        ("a slow writer links a used name", used_name),
         ("a reader follows a writer", after_writer),
         ("two readers acquire a new lock", new(Empty, 0, readers, &[&[Acquire], &[Acquire]])),
         ("a reader and a writer acquire", new(Free, 0, current, &[&[Acquire, Release], &[Acquire]])),
         ("a reader and an old writer acquire", new(Free, 0, old, &[&[Acquire, Release], &[Acquire]])),
-        ("a reader is slow", new(Free, 0, old, &[&[Acquire], &[Acquire, Release, Acquire, Release]])),
-        ("a reader extends beside a writer", new(Shared(1), 1, current, &[&[Extend], &[Acquire]])),
         ("a reader extends beside an old writer", new(Shared(1), 1, old, &[&[Extend], &[Acquire]])),
         ("a reader releases late", new(Shared(1), 1, old, &[&[Release], &[Acquire]])),
         ("two readers release", new(Shared(2), 0, readers, &[&[Release], &[Release]])),
@@ -140,7 +144,6 @@ pub(super) fn shared() -> Vec<(&'static str, Scenario)> {
         ("a reader's claim is released", new(Free, 0, current, &[&[Acquire], &[MarkReleased]])),
         ("readers are force-released", new(Shared(1), 0, current, &[&[Extend], &[TakeAway]])),
         ("an old writer force-releases", new(Shared(1), 0, old, &[&[Extend], &[TakeAway, Acquire]])),
-        ("a new group follows", new(Shared(1), 0, readers, &[&[Extend], &[TakeAway, Acquire]])),
         ("a writer waits", new(Shared(1), 0, current, &[&[Extend], &[Wait, Release]])),
         ("a writer gives up", new(Shared(1), 0, current, &[&[Release], &[Wait, Release]])),
         ("a reader arrives behind a writer", behind_writer),
@@ -151,10 +154,13 @@ pub(super) fn shared() -> Vec<(&'static str, Scenario)> {
 pub(super) fn large() -> Vec<(&'static str, Scenario)> {
     use Begin::{Free, Shared};
     let new = with_readers;
-    let [readers, current] = [&[Reader, Reader], &[Reader, Writer]];
+    let [readers, current, old] = [&[Reader, Reader], &[Reader, Writer], &[Reader, OldWriter]];
     let [third, third_is_old] = [&[Reader, Reader, Writer], &[Reader, Reader, OldWriter]];
     let handover = |roles| new(Shared(1), 0, roles, &[&[Release], &[Acquire], &[Acquire]]);
     vec![
+        ("a reader is slow", new(Free, 0, old, &[&[Acquire], &[Acquire, Release, Acquire, Release]])),
+        ("a reader extends beside a writer", new(Shared(1), 1, current, &[&[Extend], &[Acquire]])),
+        ("a new group follows", new(Shared(1), 0, readers, &[&[Extend], &[TakeAway, Acquire]])),
         ("a reader and a writer acquire slowly", new(Free, 2, current, &[&[Acquire], &[Acquire]])),
         ("a reader has seen a higher token", new(Shared(1), 0, readers, &[&[Release], &[AcquireAbove(4)]])),
         ("one reader is force-released", new(Shared(2), 0, third, &[&[Extend], &[], &[ForceReleaseToken(1)]])),

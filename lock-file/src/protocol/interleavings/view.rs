@@ -29,7 +29,10 @@ pub(super) struct View {
     /// The call that is under way.
     pub(super) call: Cell<Call>,
     pub(super) above: Cell<u64>,
+    /// Whether a listing has missed every record, which makes the lock look new.
+    pub(super) saw_nothing: Cell<bool>,
     listed: RefCell<Vec<Generation>>,
+    opened: Cell<bool>,
     read_early: Cell<Option<Option<u64>>>,
     linked: Cell<Option<Generation>>,
     removed: Cell<usize>,
@@ -46,7 +49,9 @@ impl View {
             role,
             call: Cell::new(Call::Acquire),
             above: Cell::default(),
+            saw_nothing: Cell::default(),
             listed: RefCell::default(),
+            opened: Cell::default(),
             read_early: Cell::default(),
             linked: Cell::default(),
             removed: Cell::default(),
@@ -103,6 +108,10 @@ impl View {
         slot(self.actor, matches!(subject, Subject::Intent(_)))
     }
 
+    fn trusts_its_read(&self) -> bool {
+        self.is(Mutant::ExtensionTrustsARelinkedRecord) && self.call.get() == Call::Extend
+    }
+
     fn is(&self, mutant: Mutant) -> bool {
         self.mutant == Some(mutant)
     }
@@ -131,6 +140,9 @@ impl Directory for View {
     type File = File;
 
     async fn list(&self) -> Result<Vec<Generation>> {
+        if self.opened.take() && self.trusts_its_read() {
+            return Ok(self.listed.borrow().clone());
+        }
         let skips_listing = self.is(Mutant::ListsOnlyOnce) || self.is(Mutant::ReaderKeepsAStaleToken);
         if let (true, Some(own)) = (skips_listing, self.linked.take()) {
             let mut listed = self.listed.borrow().clone();
@@ -149,6 +161,7 @@ impl Directory for View {
             (listed, early)
         };
         let (listed, early) = self.step(end, Clone::clone).await;
+        self.saw_nothing.set(self.saw_nothing.get() || listed.is_empty());
         self.listed.replace(listed.clone());
         self.read_early.set(early);
         Ok(listed)
@@ -163,6 +176,7 @@ impl Directory for View {
 
     async fn open(&self, generation: Generation) -> Result<Option<(File, Result<Record, Damage>)>> {
         let read = self.step(|world| world.read(Name::Record(generation)), noted).await;
+        self.opened.set(read.is_some());
         Ok(read.map(|(file, record)| (file, Ok(self.interpret(record)))))
     }
 
@@ -242,7 +256,10 @@ impl Directory for View {
     }
 
     async fn leads_to(&self, generation: Generation, file: &File) -> Result<bool> {
-        if self.is(Mutant::LooksNotAgainAtThePredecessor) || self.is(Mutant::ReaderKeepsAStaleToken) {
+        if self.is(Mutant::LooksNotAgainAtThePredecessor)
+            || self.is(Mutant::ReaderKeepsAStaleToken)
+            || self.trusts_its_read()
+        {
             return Ok(true);
         }
         Ok(self.step(|world| world.names.get(&Name::Record(generation)) == Some(file), |is| *is).await)
