@@ -156,7 +156,11 @@ pub(super) fn large() -> Vec<(&'static str, Scenario)> {
     let new = with_readers;
     let [readers, current, old] = [&[Reader, Reader], &[Reader, Writer], &[Reader, OldWriter]];
     let [third, third_is_old] = [&[Reader, Reader, Writer], &[Reader, Reader, OldWriter]];
-    let handover = |roles| new(Shared(1), 0, roles, &[&[Release], &[Acquire], &[Acquire]]);
+    // The second reader has seen the first, which has since removed its entry and is about to free the lock.
+    let handover = |roles| Scenario {
+        before: &[(1, 14), (0, 25)],
+        ..new(Shared(1), 0, roles, &[&[Release], &[Acquire], &[Acquire]])
+    };
     vec![
         ("a reader is slow", new(Free, 0, old, &[&[Acquire], &[Acquire, Release, Acquire, Release]])),
         ("a reader extends beside a writer", new(Shared(1), 1, current, &[&[Extend], &[Acquire]])),
@@ -168,6 +172,6 @@ pub(super) fn large() -> Vec<(&'static str, Scenario)> {
         ("a reader extends as another leaves", new(Shared(2), 1, &[Reader, LongReader], &[&[Extend], &[Release]])),
         ("a reader extends as another joins", new(Shared(1), 1, readers, &[&[Extend], &[Acquire]])),
         ("an old writer meets two readers", handover(third_is_old)),
-        ("a writer meets two readers", Scenario { before: &[(0, 10)], ..handover(third) }),
+        ("a writer meets two readers", handover(third)),
     ]
 }
