@@ -10,7 +10,7 @@ use super::readers::read_group;
 use super::record::{Damage, Record};
 use crate::liveness::clock_id::ClockId;
 
-/// How often a call starts over. Each time somebody else has made progress, so after this many times there is a crowd.
+/// How often a call retries. Each retry means that another client has made progress.
 pub(super) const ROUNDS: usize = 16;
 
 /// How often [`look`] reads the record. Readers that come and go replace it all the time.

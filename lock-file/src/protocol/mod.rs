@@ -8,10 +8,10 @@
 //! - The clock is read before the deadline. If the deadline had passed by that earlier look at the clock, no extension
 //!   can have come before the look; and an extension counts only if its clock, read after it took effect, is still
 //!   before the old deadline. So never both.
-//! - The kernel knows of a grant before its record has a name. Otherwise whoever read the record in between would take
-//!   the holder for dead.
-//! - After a record is linked, the directory is listed again: somebody slow may have linked a name that was long used
-//!   and removed. Whoever is not the highest then steps back.
+//! - The kernel knows of a grant before its record has a name. Otherwise a client that read the record in between would
+//!   consider the holder dead.
+//! - After a record is linked, the directory is listed again: a slow client may have linked a name that was already
+//!   used and removed. A client whose record is not the highest withdraws it.
 //! - Then the predecessor is looked at again: it must be the very file that was read. A listing is no snapshot where it
 //!   takes several system calls: of a directory in which others add and remove, it may miss the highest. But they
 //!   remove the lowest first, so whoever was missed has removed the predecessor before.

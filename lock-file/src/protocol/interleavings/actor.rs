@@ -103,7 +103,7 @@ impl Lab {
                     world.borrow_mut().beliefs.forget(actor);
                     release(&view, &claim, &self.clock_id).await.unwrap();
                 }
-                Call::TakeAway => {
+                Call::ForceRelease => {
                     force_release(&view, &claim.name, None, &self.clock_id).await.unwrap();
                 }
                 Call::ForceReleaseToken(token) => {

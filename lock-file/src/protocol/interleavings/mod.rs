@@ -1,6 +1,6 @@
-//! Every order in which the steps of some actors can follow each other, tried out: no two ever hold the lock, tokens
-//! rise, and whoever is killed at any point, the lock is free at once; if they were only stopped, after one ttl. Each
-//! of the steps is shown to be needed: without it an order is found that breaks the lock.
+//! Explores every interleaving of a few actors' steps. Mutual exclusion holds, and tokens increase. The lock is free
+//! immediately if the actors are killed at any point, and after one TTL if they are paused. Each step is shown to be
+//! needed: without it, an interleaving breaks the lock.
 //!
 //! Readers may hold the lock together. After each step, a current and a 064b90e writer arrive in a copy of the world.
 

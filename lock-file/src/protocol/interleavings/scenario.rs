@@ -13,7 +13,7 @@ pub(super) enum Call {
     Wait,
     Extend,
     Release,
-    TakeAway,
+    ForceRelease,
     ForceReleaseToken(u64),
     /// Tells the first actor's calls that their claim has been released.
     MarkReleased,
@@ -73,14 +73,14 @@ impl Scenario {
 
 pub(super) fn exclusive() -> Vec<(&'static str, Scenario)> {
     let scenario = |begin, ticks, actors| Scenario { begin, actors, roles: &[], ticks, may_die: false, before: &[] };
-    // The first has found the lock free. The second has just been granted it and not yet removed anything, when it was
-    // taken away and granted to the third. That has removed two of three, when it was taken away as well.
+    // The first has found the lock free. The second was granted it and force-released before it removed any record. The
+    // third was then granted it, and force-released after it had removed two of three records.
     let half_way = Scenario {
         begin: Begin::Free,
         roles: &[],
         ticks: 0,
         may_die: false,
-        actors: &[&[Acquire], &[Acquire], &[Acquire], &[TakeAway, TakeAway, Acquire]],
+        actors: &[&[Acquire], &[Acquire], &[Acquire], &[ForceRelease, ForceRelease, Acquire]],
         before: &[(0, 5), (1, 10), (3, 10), (2, 12), (3, 11)],
     };
     vec![
@@ -98,7 +98,7 @@ pub(super) fn exclusive() -> Vec<(&'static str, Scenario)> {
             "one dies while others ask",
             Scenario { may_die: true, ..scenario(Begin::Free, 1, &[&[Acquire], &[Acquire]]) },
         ),
-        ("a lock is taken away", scenario(Begin::Held, 1, &[&[Extend], &[TakeAway], &[Acquire]])),
+        ("a lock is force-released", scenario(Begin::Held, 1, &[&[Extend], &[ForceRelease], &[Acquire]])),
         ("higher tokens were seen", scenario(Begin::Free, 0, &[&[AcquireAbove(3), Release], &[AcquireAbove(1)]])),
         ("it is released while it is asked for", scenario(Begin::Free, 0, &[&[Acquire], &[MarkReleased], &[Acquire]])),
         ("some were stopped half-way", half_way),
@@ -142,8 +142,8 @@ pub(super) fn shared() -> Vec<(&'static str, Scenario)> {
         ("a reader joins as the last leaves", new(Shared(1), 0, readers, &[&[Release], &[Acquire]])),
         ("a reader dies", Scenario { may_die: true, ..new(Free, 0, current, &[&[Acquire], &[Acquire]]) }),
         ("a reader's claim is released", new(Free, 0, current, &[&[Acquire], &[MarkReleased]])),
-        ("readers are force-released", new(Shared(1), 0, current, &[&[Extend], &[TakeAway]])),
-        ("an old writer force-releases", new(Shared(1), 0, old, &[&[Extend], &[TakeAway, Acquire]])),
+        ("readers are force-released", new(Shared(1), 0, current, &[&[Extend], &[ForceRelease]])),
+        ("an old writer force-releases", new(Shared(1), 0, old, &[&[Extend], &[ForceRelease, Acquire]])),
         ("a writer waits", new(Shared(1), 0, current, &[&[Extend], &[Wait, Release]])),
         ("a writer gives up", new(Shared(1), 0, current, &[&[Release], &[Wait, Release]])),
         ("a reader arrives behind a writer", behind_writer),
@@ -164,7 +164,7 @@ pub(super) fn large() -> Vec<(&'static str, Scenario)> {
     vec![
         ("a reader is slow", new(Free, 0, old, &[&[Acquire], &[Acquire, Release, Acquire, Release]])),
         ("a reader extends beside a writer", new(Shared(1), 1, current, &[&[Extend], &[Acquire]])),
-        ("a new group follows", new(Shared(1), 0, readers, &[&[Extend], &[TakeAway, Acquire]])),
+        ("a new group follows", new(Shared(1), 0, readers, &[&[Extend], &[ForceRelease, Acquire]])),
         ("a reader and a writer acquire slowly", new(Free, 2, current, &[&[Acquire], &[Acquire]])),
         ("a reader has seen a higher token", new(Shared(1), 0, readers, &[&[Release], &[AcquireAbove(4)]])),
         ("one reader is force-released", new(Shared(2), 0, third, &[&[Extend], &[], &[ForceReleaseToken(1)]])),

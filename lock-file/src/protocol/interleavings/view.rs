@@ -193,7 +193,7 @@ impl Directory for View {
             world.put(self.actor, name, self.to_write(record));
             let is_highest = world.names.keys().filter_map(|name| name.generation()).max() == Some(record.generation);
             match self.call.get() {
-                Call::TakeAway => world.beliefs.end_below(record.generation.0, is_highest),
+                Call::ForceRelease => world.beliefs.end_below(record.generation.0, is_highest),
                 Call::ForceReleaseToken(token) if is_highest => world.beliefs.end_token(token),
                 _ if record.grant.is_some() => world.beliefs.note_link(self.actor, record.generation.0),
                 _ => {}

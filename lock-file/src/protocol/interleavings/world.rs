@@ -134,7 +134,7 @@ impl World {
         self.life = self.life.iter().map(|(slot, _)| (*slot, until)).collect();
     }
 
-    /// Until when the kernel knows of a slot, to whoever asks.
+    /// Returns the deadline that the kernel reports for a slot.
     pub(super) fn kept_until(&self, slot: usize) -> Option<u64> {
         self.life.iter().find(|kept| kept.0 == slot).map(|kept| kept.1)
     }
