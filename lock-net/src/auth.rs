@@ -2,6 +2,7 @@
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use lock_core::internal::scrub;
 use lock_core::{Error, ErrorKind, Password, Result, Secret, read_files};
 use tokio::time::Instant;
 
@@ -83,6 +84,17 @@ impl Authenticator {
     /// Returns the credentials that the server has last accepted.
     pub fn accepted(&self) -> Option<Login> {
         self.state().accepted.clone()
+    }
+
+    /// Prepares the error of an attempt to connect with `login`: masks the password, and adds the hint. Without a
+    /// password it masks the user, which may be a misplaced one.
+    pub fn explain(&self, error: Error, login: Option<&Login>) -> Error {
+        match (login, &self.user) {
+            _ if is_tls_failure(&error) => error,
+            (Some(login), _) => scrub(error, login.password.expose()).with_rejection_hint(login.hint),
+            (None, Some(user)) => scrub(error, user.expose()),
+            (None, None) => error,
+        }
     }
 
     async fn fetch(&self, password: &Password) -> Result<Login> {

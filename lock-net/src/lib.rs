@@ -13,9 +13,10 @@ mod tls;
 pub use auth::{Authenticator, Login};
 pub use error::{io_error, is_connection_refused, is_connection_reset, is_tls_failure};
 pub use host::RemoteHost;
+pub use lock_core::internal::ConnectionLog;
 pub use race::first_success;
 pub use stream::{Stream, StreamStatus};
 pub use timeouts::{Deadline, SharedTimeouts};
 #[cfg(feature = "_tls")]
 pub use tls::ensure_default_provider;
-pub use tls::{TlsClient, tls_settings, verification_warning};
+pub use tls::{HAS_TLS, ServerCertificate, TlsClient, check_tls, tls_settings, verification_warning};

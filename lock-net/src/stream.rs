@@ -1,5 +1,6 @@
-//! A TCP connection, with or without TLS.
+//! A connection, with or without TLS.
 use std::net::SocketAddr;
+use std::path::Path;
 use std::pin::Pin;
 use std::sync::{Arc, OnceLock};
 use std::task::{Context, Poll, ready};
@@ -10,7 +11,7 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
 
 use crate::error::io_error;
-use crate::tls::{TlsClient, tls_failure};
+use crate::tls::{ServerCertificate, TlsClient, tls_failure};
 
 trait Io: AsyncRead + AsyncWrite + Send + Unpin {}
 
@@ -56,6 +57,35 @@ impl Stream {
             None => Box::new(tcp),
         };
         Ok(Self { io, status: StreamStatus::default(), may_need_tls: tls.is_none() })
+    }
+
+    /// Connects to a Unix socket.
+    ///
+    /// # Errors
+    ///
+    /// `Denied` if the system forbids the connection, `InvalidConfig` on Windows, and `Unavailable` otherwise.
+    pub async fn connect_unix(path: &Path) -> Result<Self> {
+        #[cfg(unix)]
+        return match tokio::net::UnixStream::connect(path).await {
+            Ok(socket) => Ok(Self { io: Box::new(socket), status: StreamStatus::default(), may_need_tls: false }),
+            Err(error) => Err(io_error(error)),
+        };
+        #[cfg(not(unix))]
+        Err(Error::new(ErrorKind::InvalidConfig, format!("cannot use {}: Unix sockets require Unix", path.display())))
+    }
+
+    /// Starts TLS on an open connection, for a protocol that negotiates it in plain text.
+    ///
+    /// # Errors
+    ///
+    /// As for [`connect`](Self::connect).
+    pub async fn start_tls(mut self, tls: &TlsClient) -> Result<(Self, Option<ServerCertificate>)> {
+        let plain = std::mem::replace(&mut self.io, Box::new(tokio::io::empty()));
+        let secured = tls.handshake(plain).await?;
+        let certificate = TlsClient::server_certificate(&secured);
+        self.io = Box::new(secured);
+        self.may_need_tls = false;
+        Ok((self, certificate))
     }
 
     /// Returns a handle that outlives the stream.

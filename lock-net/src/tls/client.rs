@@ -10,13 +10,14 @@ use rustls::client::danger::ServerCertVerifier;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
 use rustls::{ClientConfig, RootCertStore};
-use tokio::net::TcpStream;
+use tokio::io::{AsyncRead, AsyncWrite};
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 
+use super::certificate::ServerCertificate;
 use super::explain::tls_failure;
 use super::provider::provider;
-use super::verifier::Verifier;
+use super::verifier::{Verifier, signature_algorithm};
 use crate::error::io_error;
 
 type AnyVerifier = Arc<dyn ServerCertVerifier>;
@@ -35,7 +36,16 @@ impl TlsClient {
     ///
     /// `InvalidConfig` if a file or the name is invalid.
     pub async fn load(tls: Option<&Tls>, host: &str) -> Result<Option<Self>> {
-        Self::load_with(tls, host, pinning_verifier).await
+        Self::load_with(tls, host, |tls| pinning_verifier(tls, true)).await
+    }
+
+    /// Loads the configuration like [`load`](Self::load), but accepts a trusted certificate whatever host it names.
+    ///
+    /// # Errors
+    ///
+    /// `InvalidConfig` if a file or the name is invalid.
+    pub async fn load_for_any_name(tls: Option<&Tls>, host: &str) -> Result<Option<Self>> {
+        Self::load_with(tls, host, |tls| pinning_verifier(tls, false)).await
     }
 
     /// Loads the configuration like [`load`](Self::load), but with rustls's standard verification: no pinning, and the
@@ -70,7 +80,12 @@ impl TlsClient {
         self
     }
 
-    pub(crate) async fn handshake(&self, tcp: TcpStream) -> Result<TlsStream<TcpStream>> {
+    pub(crate) fn server_certificate<S>(stream: &TlsStream<S>) -> Option<ServerCertificate> {
+        let der = stream.get_ref().1.peer_certificates()?.first()?;
+        Some(ServerCertificate { der: der.to_vec(), signature_algorithm: signature_algorithm(der)? })
+    }
+
+    pub(crate) async fn handshake<S: AsyncRead + AsyncWrite + Unpin>(&self, tcp: S) -> Result<TlsStream<S>> {
         let connector = TlsConnector::from(Arc::new(self.config.clone()));
         connector.connect(self.name.clone(), tcp).await.map_err(|error| match tls_failure(&error) {
             Some(failure) => failure,
@@ -89,13 +104,13 @@ fn server_name(name: &str) -> Result<ServerName<'static>> {
     })
 }
 
-fn pinning_verifier(tls: &Tls) -> Result<AnyVerifier> {
+fn pinning_verifier(tls: &Tls, checks_name: bool) -> Result<AnyVerifier> {
     let algorithms = provider().signature_verification_algorithms;
     if !tls.verifies_server() {
-        return Ok(Arc::new(Verifier { roots: None, pinned: Vec::new(), algorithms }));
+        return Ok(Arc::new(Verifier { roots: None, pinned: Vec::new(), checks_name, algorithms }));
     }
     let pinned = tls.ca().map(read_all).transpose()?.unwrap_or_default();
-    Ok(Arc::new(Verifier { roots: Some(roots(tls, pinned.clone())?), pinned, algorithms }))
+    Ok(Arc::new(Verifier { roots: Some(roots(tls, pinned.clone())?), pinned, checks_name, algorithms }))
 }
 
 fn standard_verifier(tls: &Tls) -> Result<AnyVerifier> {

@@ -2,7 +2,8 @@
 use std::io;
 
 use lock_core::{Error, ErrorKind, Result, Tls};
-use tokio::net::TcpStream;
+
+use super::certificate::ServerCertificate;
 
 /// A TLS configuration, which cannot exist in this build.
 #[derive(Clone, Debug)]
@@ -27,6 +28,15 @@ impl TlsClient {
         Self::load(tls, host).await
     }
 
+    /// Returns `None`, like [`load`](Self::load).
+    ///
+    /// # Errors
+    ///
+    /// `InvalidConfig` if TLS is configured.
+    pub async fn load_for_any_name(tls: Option<&Tls>, host: &str) -> Result<Option<Self>> {
+        Self::load(tls, host).await
+    }
+
     pub(super) fn check(_tls: &Tls) -> Result<()> {
         let message = "this build has no TLS support; enable the Cargo feature \"tls-ring\" or \"tls-aws-lc-rs\"";
         Err(Error::new(ErrorKind::InvalidConfig, message))
@@ -38,7 +48,11 @@ impl TlsClient {
         self
     }
 
-    pub(crate) async fn handshake(&self, _tcp: TcpStream) -> Result<TcpStream> {
+    pub(crate) fn server_certificate<S>(_stream: &S) -> Option<ServerCertificate> {
+        None
+    }
+
+    pub(crate) async fn handshake<S>(&self, _tcp: S) -> Result<S> {
         match *self {}
     }
 }

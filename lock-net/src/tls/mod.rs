@@ -1,4 +1,5 @@
 //! TLS for a client, if a feature selects a crypto provider.
+mod certificate;
 #[cfg(feature = "_tls")]
 mod client;
 #[cfg(not(feature = "_tls"))]
@@ -11,6 +12,7 @@ mod settings;
 #[cfg(feature = "_tls")]
 mod verifier;
 
+pub use self::certificate::ServerCertificate;
 #[cfg(feature = "_tls")]
 pub use self::client::TlsClient;
 #[cfg(not(feature = "_tls"))]
@@ -21,4 +23,4 @@ pub(crate) use self::disabled::tls_failure;
 pub(crate) use self::explain::tls_failure;
 #[cfg(feature = "_tls")]
 pub use self::provider::ensure_default_provider;
-pub use self::settings::{tls_settings, verification_warning};
+pub use self::settings::{HAS_TLS, check_tls, tls_settings, verification_warning};

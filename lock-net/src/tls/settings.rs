@@ -3,6 +3,18 @@ use lock_core::{Finding, Result, Settings, Tls};
 
 use super::TlsClient;
 
+/// Whether this build supports TLS.
+pub const HAS_TLS: bool = cfg!(feature = "_tls");
+
+/// Validates settings that do not come from [`tls_settings`].
+///
+/// # Errors
+///
+/// `InvalidConfig` for an invalid server name, or in a build without TLS.
+pub fn check_tls(tls: &Tls) -> Result<()> {
+    TlsClient::check(tls)
+}
+
 /// Reads `ca`, `cert`, `key`, `tls_server_name` and `tls_verify`.
 ///
 /// # Errors

@@ -26,6 +26,7 @@ pub(super) struct Verifier {
     /// `None` turns verification off.
     pub(super) roots: Option<Arc<RootCertStore>>,
     pub(super) pinned: Vec<CertificateDer<'static>>,
+    pub(super) checks_name: bool,
     pub(super) algorithms: WebPkiSupportedAlgorithms,
 }
 
@@ -65,7 +66,7 @@ impl Verifier {
 fn verify_pinned(
     certificate: &Certificate,
     der: &CertificateDer<'_>,
-    name: &ServerName<'_>,
+    name: Option<&ServerName<'_>>,
     now: UnixTime,
 ) -> Result<(), Error> {
     let contents = certificate.tbs_certificate();
@@ -79,10 +80,15 @@ fn verify_pinned(
     if usage.is_some_and(|(_, usage)| !usage.0.contains(&ID_KP_SERVER_AUTH)) {
         return Err(CertificateError::InvalidPurpose.into());
     }
-    match contents.get_extension::<SubjectAltName>() {
-        Ok(None) => Ok(()),
-        _ => verify_server_name(&ParsedCertificate::try_from(der)?, name),
+    match (contents.get_extension::<SubjectAltName>(), name) {
+        (Ok(None), _) | (_, None) => Ok(()),
+        (_, Some(name)) => verify_server_name(&ParsedCertificate::try_from(der)?, name),
     }
+}
+
+/// Returns the object identifier of the algorithm that signed a certificate.
+pub(super) fn signature_algorithm(der: &CertificateDer<'_>) -> Option<String> {
+    Some(Certificate::from_der(der).ok()?.signature_algorithm().oid.to_string())
 }
 
 impl ServerCertVerifier for Verifier {
@@ -94,12 +100,13 @@ impl ServerCertVerifier for Verifier {
         _ocsp_response: &[u8],
         now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
+        let name = self.checks_name.then_some(name);
         if let Some(certificate) = self.pinned(der) {
             verify_pinned(&certificate, der, name, now)?;
         } else if let Some(roots) = &self.roots {
             let certificate = ParsedCertificate::try_from(der)?;
             verify_server_cert_signed_by_trust_anchor(&certificate, roots, intermediates, now, self.algorithms.all)?;
-            verify_server_name(&certificate, name)?;
+            name.map_or(Ok(()), |name| verify_server_name(&certificate, name))?;
         }
         Ok(ServerCertVerified::assertion())
     }

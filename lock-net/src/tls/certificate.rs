@@ -1,0 +1,9 @@
+/// The certificate that a server has presented, from which a protocol derives its channel binding.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct ServerCertificate {
+    /// The encoded certificate.
+    pub der: Vec<u8>,
+    /// The object identifier of the algorithm that signed it, in dotted form.
+    pub signature_algorithm: String,
+}
