@@ -1,6 +1,6 @@
-use std::env;
 use std::os::unix::fs::PermissionsExt;
 use std::path::PathBuf;
+use std::{env, fs};
 
 use crate::ServerError;
 
@@ -14,7 +14,7 @@ pub struct Program {
 }
 
 impl Program {
-    /// Returns the path of the executable, searching `PATH`.
+    /// Returns the path of the executable, searching `PATH`, and then Debian's directories for PostgreSQL.
     ///
     /// # Errors
     ///
@@ -25,7 +25,8 @@ impl Program {
         };
         let places = env::var_os("PATH").unwrap_or_default();
         // An absolute path stays what it is when it is joined to another one.
-        let found = env::split_paths(&places).map(|place| place.join(self.name)).find(executable);
+        let found =
+            env::split_paths(&places).chain(postgres_directories()).map(|place| place.join(self.name)).find(executable);
         found.ok_or(ServerError::Missing { program: self.name, package: self.package })
     }
 
@@ -37,4 +38,12 @@ impl Program {
         let in_ci = env::var("CI").is_ok_and(|ci| !matches!(ci.as_str(), "" | "0" | "false"));
         self.find().err().filter(|_| !in_ci).map(|missing| missing.to_string())
     }
+}
+
+/// Returns the directory of each installed PostgreSQL, newest first. Debian does not add them to `PATH`.
+fn postgres_directories() -> impl Iterator<Item = PathBuf> {
+    let versions = fs::read_dir("/usr/lib/postgresql").into_iter().flatten().flatten();
+    let mut directories = Vec::from_iter(versions.map(|version| version.path().join("bin")));
+    directories.sort();
+    directories.into_iter().rev()
 }

@@ -1,6 +1,6 @@
 use std::io;
 use std::net::SocketAddr;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::{Child, ExitStatus};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -11,7 +11,7 @@ use tokio::net::TcpStream;
 use tokio::time::{sleep, timeout};
 
 use crate::server_directory::ServerDirectory;
-use crate::{Port, ServerError, Setup, lifeline, listener};
+use crate::{Port, ServerError, Setup, lifeline, listener, workers};
 
 /// How often a server is started again because somebody took its port. Its ports are reserved, so even once is rare.
 const TRIES: usize = 5;
@@ -153,12 +153,21 @@ impl Server {
     /// - [`ServerError::System`] if a system call fails.
     pub fn stop(&self) -> Result<(), ServerError> {
         // Kept locked: if another thread continued it in between, it would never be seen to stop.
-        let mut child = self.child();
-        let process = self.signal(&mut child, Signal::STOP)?;
+        self.stop_and_signal_workers(&mut self.child(), Signal::STOP)
+    }
+
+    fn stop_and_signal_workers(&self, child: &mut Child, signal: Signal) -> Result<(), ServerError> {
+        let process = self.signal(child, Signal::STOP)?;
         // This only looks. If the child ends first, its status is left for its handle.
         let looking = WaitIdOptions::STOPPED | WaitIdOptions::EXITED | WaitIdOptions::NOWAIT;
         let seen = waitid(WaitId::Pid(process), looking).map_err(|error| self.error("wait for", error.into()))?;
-        if seen.is_some_and(|status| status.stopped()) { Ok(()) } else { Err(self.not_running()) }
+        if !seen.is_some_and(|status| status.stopped()) {
+            return Err(self.not_running());
+        }
+        if self.setup.has_workers {
+            workers::signal(process, signal);
+        }
+        Ok(())
     }
 
     /// Resumes the server with SIGCONT after [`stop`](Self::stop).
@@ -168,7 +177,11 @@ impl Server {
     /// - [`ServerError::NotRunning`] if the server has exited.
     /// - [`ServerError::System`] if a system call fails.
     pub fn continue_(&self) -> Result<(), ServerError> {
-        self.signal(&mut self.child(), Signal::CONT).map(drop)
+        let mut child = self.child();
+        if self.setup.has_workers {
+            self.stop_and_signal_workers(&mut child, Signal::CONT)?;
+        }
+        self.signal(&mut child, Signal::CONT).map(drop)
     }
 
     /// Kills the server with SIGKILL and blocks until it has exited. Also succeeds if the server is stopped or has
@@ -178,7 +191,7 @@ impl Server {
     ///
     /// Returns [`ServerError::System`] if a system call fails.
     pub fn kill(&self) -> Result<(), ServerError> {
-        end(&mut self.child()).map_err(|source| self.error("kill", source))
+        self.end(&mut self.child()).map_err(|source| self.error("kill", source))
     }
 
     /// Restarts the server on the same ports and waits until it is ready. A running server is killed first.
@@ -194,7 +207,7 @@ impl Server {
     pub async fn restart(&self, data: Data) -> Result<(), ServerError> {
         {
             let mut child = self.child();
-            end(&mut child).map_err(|source| self.error("kill", source))?;
+            self.end(&mut child).map_err(|source| self.error("kill", source))?;
             *child = launch(&self.setup, &self.directory, data)?;
         }
         self.ready().await
@@ -257,6 +270,20 @@ impl Server {
         Ok(process)
     }
 
+    /// Kills the server and reaps it.
+    fn end(&self, child: &mut Child) -> io::Result<()> {
+        let was_running = child.try_wait()?.is_none();
+        if self.setup.has_workers {
+            let _ = self.stop_and_signal_workers(child, Signal::KILL);
+        }
+        child.kill()?;
+        child.wait()?;
+        if let Some(cleanup) = self.setup.cleanup.filter(|_| was_running) {
+            cleanup(&self.directory());
+        }
+        Ok(())
+    }
+
     fn not_running(&self) -> ServerError {
         ServerError::NotRunning { program: self.setup.program.name }
     }
@@ -273,24 +300,22 @@ impl Server {
 impl Drop for Server {
     fn drop(&mut self) {
         // There is nobody to report an error to, and the kernel ends it with this process at the latest.
-        let _ = end(&mut self.child());
+        let _ = self.end(&mut self.child());
     }
 }
 
 /// Starts the program in its directory.
 fn launch(setup: &Setup, directory: &ServerDirectory, data: Data) -> Result<Child, ServerError> {
-    let mut command = lifeline::bound(&setup.program.find()?)?;
+    let program = setup.program.find()?;
+    let mut command = lifeline::bound(if setup.launcher.is_some() { Path::new("sh") } else { &program })?;
+    if let Some(launcher) = &setup.launcher {
+        command.args(["-c", launcher]).arg(program);
+    }
     let prepared = directory.prepare(data, &setup.files).and_then(|output| Ok((output.try_clone()?, output)));
     let (output, errors) = prepared.map_err(|source| system(setup, "prepare the directory of", source))?;
     command.args(&setup.args).envs(setup.env.iter().cloned());
     command.current_dir(directory.path()).stdout(output).stderr(errors);
     lifeline::spawn(command).map_err(|source| system(setup, "start", source))
-}
-
-/// Kills a child and takes its status, so that nothing is left of it.
-fn end(child: &mut Child) -> io::Result<()> {
-    child.kill()?;
-    child.wait().map(drop)
 }
 
 fn system(setup: &Setup, task: &'static str, source: io::Error) -> ServerError {

@@ -1,5 +1,5 @@
 use std::ffi::OsString;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use crate::{Port, Probe, Program};
@@ -17,6 +17,12 @@ pub struct Setup {
     pub(crate) files: Vec<(PathBuf, String)>,
     pub(crate) probe: Option<Probe>,
     pub(crate) patience: Duration,
+    /// A shell script that prepares the directory, and then executes the program, `$0`, with its arguments.
+    pub(crate) launcher: Option<String>,
+    /// Whether the server's child processes are stopped and killed with it.
+    pub(crate) has_workers: bool,
+    /// Removes what a killed server leaves outside its directory.
+    pub(crate) cleanup: Option<fn(&Path)>,
 }
 
 impl Setup {
@@ -28,8 +34,9 @@ impl Setup {
     /// The startup timeout is 60 s, which leaves ample margin on a busy machine. Change it with
     /// [`with_patience`](Self::with_patience).
     pub fn new(program: Program, port: Port) -> Self {
-        let (args, env, files) = Default::default();
-        Self { program, ports: vec![port], args, env, files, probe: None, patience: Duration::from_secs(60) }
+        let (args, env, files, probe, launcher, has_workers, cleanup) = Default::default();
+        let patience = Duration::from_secs(60);
+        Self { program, ports: vec![port], args, env, files, probe, patience, launcher, has_workers, cleanup }
     }
 
     /// Appends command-line arguments.
