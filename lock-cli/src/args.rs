@@ -11,8 +11,8 @@ use crate::run::args::RunArgs;
 /// Run commands under locks, and inspect or force-release locks
 ///
 /// A lock is identified by its name and by the service that stores it. A URL selects the service: a local directory,
-/// Redis, Redlock, etcd or ZooKeeper. While another client holds a lock of the same name on that service, `lockctl run`
-/// waits for it.
+/// Redis, Redlock, etcd, ZooKeeper or PostgreSQL. While another client holds a lock of the same name on that service,
+/// `lockctl run` waits for it.
 #[derive(Debug, Parser)]
 #[command(
     name = "lockctl",
@@ -64,8 +64,8 @@ Read the full manual for run          lockctl man run | man -l -";
 const TOKEN_OFFSET_EXAMPLE: &str = "\
 Example:
   lockctl token-offset --url redis://old --to etcd://new
-The offset has a margin of 10^12 tokens. If the old service is Redis or Redlock,
-whose tokens are microseconds, the offset is valid for only about 11 days.";
+The offset has a margin of 10^12 tokens. If the old service is Redis, Redlock or
+PostgreSQL, whose tokens are microseconds, it is valid for only about 11 days.";
 
 pub(crate) const STATUSES: &str = "\
 The exit status of the command, or one of the following:
@@ -94,6 +94,8 @@ pub(crate) enum Task {
     #[cfg(feature = "conformance")]
     Conformance(ConformanceArgs),
     TokenOffset(TokenOffsetArgs),
+    #[cfg(feature = "postgres")]
+    Schema(SchemaArgs),
     Completions(CompletionsArgs),
     Man(ManArgs),
     // Hidden so that the summary fits on one screen.
@@ -264,6 +266,21 @@ pub(crate) struct TokenOffsetArgs {
     /// URL of the new service
     #[arg(long, value_name = "URL")]
     pub(crate) to: String,
+
+    #[command(flatten)]
+    pub(crate) service: ServiceArgs,
+}
+
+/// Print the SQL that prepares a PostgreSQL database
+///
+/// A client creates its tables on first use. If its role may not, apply this SQL as an administrator. The SQL also
+/// grants the role the permissions to use locks. This command does not connect to the database.
+#[cfg(feature = "postgres")]
+#[derive(Args, Debug)]
+pub(crate) struct SchemaArgs {
+    /// Role that gets the permissions [default: the URL's user]
+    #[arg(long)]
+    pub(crate) role: Option<String>,
 
     #[command(flatten)]
     pub(crate) service: ServiceArgs,

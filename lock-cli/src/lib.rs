@@ -5,7 +5,7 @@
 //!
 //! ```no_run
 //! fn main() -> std::process::ExitCode {
-//!     let schemes = lock_config::Schemes::builtin(); // .with("postgres", ...)
+//!     let schemes = lock_config::Schemes::builtin(); // .with("sqlite", ...)
 //!     lock_cli::main_with(schemes)
 //! }
 //! ```
@@ -14,8 +14,8 @@
 //!
 //! All features are enabled by default. Disable them for a faster build that supports only file locks.
 //!
-//! - `etcd`, `redis`, `redlock`, `zookeeper`: enable the backend of that name in [`lock_config`]. Outside the fencelock
-//!   repository, building `etcd` requires `protoc`.
+//! - `etcd`, `postgres`, `redis`, `redlock`, `zookeeper`: enable the backend of that name in [`lock_config`]. Outside
+//!   the fencelock repository, building `etcd` requires `protoc`.
 //! - `conformance`: enables `lockctl conformance`.
 
 mod args;

@@ -18,7 +18,8 @@ pub(crate) const OWNER: &str = "LOCK_OWNER";
 const FINGERPRINT: &str = "LOCK_OUTER_CONFIG";
 
 /// The URL options whose value is a path.
-const FILE_OPTIONS: [&str; 5] = ["password_file", "sentinel_password_file", "ca", "cert", "key"];
+const FILE_OPTIONS: [&str; 8] =
+    ["password_file", "sentinel_password_file", "ca", "cert", "key", "sslrootcert", "sslcert", "sslkey"];
 
 /// The characters that are encoded in a path within a URL.
 const IN_PATH: &AsciiSet = &NON_ALPHANUMERIC.remove(b'/').remove(b'-').remove(b'.').remove(b'_');

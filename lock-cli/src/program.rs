@@ -14,6 +14,8 @@ use crate::commands::inspect::inspect;
 use crate::commands::list::list;
 use crate::commands::manual::{completions, help, man};
 use crate::commands::release::release;
+#[cfg(feature = "postgres")]
+use crate::commands::schema::schema;
 use crate::commands::token_offset::token_offset;
 use crate::exit::{Failure, Status, say};
 use crate::run::run;
@@ -80,6 +82,8 @@ fn perform(
         Task::Backends(args) => backends(&args, schemes),
         Task::Doctor(args) => runtime.block_on(doctor(&args, schemes)),
         Task::TokenOffset(args) => runtime.block_on(token_offset(&args, schemes)),
+        #[cfg(feature = "postgres")]
+        Task::Schema(args) => schema(&args, schemes),
         Task::Completions(args) => completions(&args),
         Task::Man(args) => man(&args),
         Task::Help(args) => help(&args),

@@ -118,6 +118,13 @@ impl Service {
         reaching_others(schemes.builder(&self.config)?.build())
     }
 
+    /// Returns the URL, after checking the whole configuration.
+    #[cfg(feature = "postgres")]
+    pub(crate) fn validated_url(&self, schemes: &Schemes) -> Result<&lock_core::LockUrl, Failure> {
+        schemes.builder(&self.config).map(drop)?;
+        Ok(self.config.url()?)
+    }
+
     /// The URL, with its secrets masked.
     pub(crate) fn address(&self) -> Result<String, Failure> {
         Ok(format!("{:#}", self.config.url()?))

@@ -16,6 +16,7 @@ pub(crate) fn reason_for_absence(scheme: &str) -> Option<String> {
         "redlock" | "redlocks" => ("redlock", cfg!(feature = "redlock-base")),
         "etcd" | "etcds" => ("etcd", cfg!(feature = "etcd-base")),
         "zookeeper" | "zookeepers" | "zk" => ("zookeeper", cfg!(feature = "zookeeper-base")),
+        "postgres" | "postgresql" => ("postgres", cfg!(feature = "postgres-base")),
         _ => return None,
     };
     (!is_enabled).then(|| format!("enable the Cargo feature \"{feature}\""))
@@ -30,7 +31,7 @@ fn is_topology_alias(scheme: &str) -> bool {
 
 /// Returns whether an alias yields to an alias of an added scheme, since released programs were free to use it.
 pub(crate) fn is_weak_alias(scheme: &str) -> bool {
-    matches!(scheme, "valkey" | "valkeys" | "zk") || is_topology_alias(scheme)
+    matches!(scheme, "valkey" | "valkeys" | "zk" | "postgres" | "postgresql") || is_topology_alias(scheme)
 }
 
 /// What the path means in a URL of a built-in scheme.
@@ -40,6 +41,8 @@ pub(crate) enum PathKind {
     Socket,
     Service,
     Namespace,
+    /// The name of a PostgreSQL database, which has to exist.
+    DatabaseName,
 }
 
 impl PathKind {
@@ -51,6 +54,7 @@ impl PathKind {
             "redis+unix" => Some(Self::Socket),
             _ if SENTINEL_ALIASES.contains(&scheme) => Some(Self::Service),
             "file" | "etcd" | "etcds" | "zookeeper" | "zookeepers" | "zk" => Some(Self::Namespace),
+            "postgres" | "postgresql" => Some(Self::DatabaseName),
             _ => None,
         }
     }
@@ -93,6 +97,13 @@ pub(crate) fn schemes() -> Vec<Scheme> {
             .with_aliases(["zookeepers", "zk"])
             .with_about("a ZooKeeper ensemble, shared by all its clients; waiters are served in FIFO order")
             .with_example("zookeeper://one,two,three"),
+        #[cfg(feature = "postgres-base")]
+        Scheme::new("postgres", postgres)
+            .with_timeout_options()
+            .with_aliases(["postgresql"])
+            .with_about("a PostgreSQL database, shared by all its clients; waiters are served in FIFO order")
+            .with_example("postgres://localhost/database")
+            .weak(),
         Scheme::new("memory", memory).with_about("process memory, shared by the tasks of one process; for tests"),
     ]
 }
@@ -120,6 +131,11 @@ fn etcd(url: &LockUrl) -> Result<lock_etcd::EtcdBackend> {
 #[cfg(feature = "zookeeper-base")]
 fn zookeeper(url: &LockUrl) -> Result<lock_zookeeper::ZooKeeperBackend> {
     Ok(lock_zookeeper::ZooKeeperBackend::new(lock_zookeeper::ZooKeeperConfig::from_url(url)?))
+}
+
+#[cfg(feature = "postgres-base")]
+fn postgres(url: &LockUrl) -> Result<lock_postgres::PostgresBackend> {
+    Ok(lock_postgres::PostgresBackend::new(lock_postgres::PostgresConfig::from_url(url)?))
 }
 
 fn memory(url: &LockUrl) -> Result<MemoryBackend> {

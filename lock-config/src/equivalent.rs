@@ -31,9 +31,22 @@ pub(crate) fn with_equivalent(error: Error, text: &str) -> Error {
         let url = "redis+sentinel://[:PASSWORD@]HOST:PORT,HOST:PORT/SERVICE[/DATABASE]";
         return Error::new(error.kind(), format!("{error}; for Redis Sentinel, write {url}"));
     }
+    if is_postgres_variant(text.trim()) {
+        let url = "postgres://[USER:PASSWORD@]HOST/DATABASE, or postgres:///DATABASE?host=/DIRECTORY for a Unix socket";
+        return Error::new(error.kind(), format!("{error}; for PostgreSQL, write {url}"));
+    }
     let urls = ConnectionString::parse(text.trim()).and_then(|parsed| parsed.urls());
     let Some(urls) = urls.filter(|urls| urls.len() <= URL_LIMIT) else { return error };
     Error::new(error.kind(), format!("{error}; the equivalent URL is {urls}"))
+}
+
+/// Recognizes the URLs of JDBC and SQLAlchemy, a percent-encoded socket directory, and libpq's `name=value` form.
+fn is_postgres_variant(text: &str) -> bool {
+    let starts_with = |forms: &[&str]| forms.iter().any(|form| text.starts_with(form));
+    let has_encoded_socket = ["//%2F", "@%2F"].iter().any(|form| text.to_ascii_uppercase().contains(form));
+    starts_with(&["jdbc:postgresql:", "postgresql+", "postgres+"])
+        || (starts_with(&["postgres:", "postgresql:"]) && has_encoded_socket)
+        || text.split(' ').any(|word| word.starts_with("dbname="))
 }
 
 /// A list of endpoints, as etcdctl and Kafka take it, optionally followed by the options of StackExchange.Redis.
@@ -142,6 +155,7 @@ impl ConnectionString {
             (Some("https"), _) => &["etcds"],
             (Some(scheme), _) => &[scheme],
             (None, Some(6379)) => &["redis"],
+            (None, Some(5432)) => &["postgres"],
             (None, Some(2181)) => &["zookeeper"],
             (None, _) if has_database => &["redis"],
             (None, _) if !self.path.is_empty() => &["zookeeper"],

@@ -24,6 +24,7 @@
 //! | `redlock:`, `redlocks:` | a quorum of independent Redis servers | all their clients |
 //! | `etcd:`, `etcds:` | an etcd cluster | all its clients |
 //! | `zookeeper:`, `zookeepers:`, `zk:` | a ZooKeeper ensemble | all its clients |
+//! | `postgres:`, `postgresql:` | a PostgreSQL database | all its clients |
 //! | `memory:` | process memory, for tests; always enabled | tasks in one process |
 //!
 //! All backends are enabled by default except `etcd`, which requires `protoc` to build. See `docs/configuration.md` for

@@ -59,7 +59,9 @@ fn includes(promised: Fencing, needed: Fencing) -> bool {
         Fencing::BestEffort => true,
         Fencing::Process => promised != Fencing::BestEffort,
         // A replicated log is on disk before it answers, and survives the loss of a minority.
-        Fencing::Durable | Fencing::Quorum => promised == Fencing::Consensus,
+        Fencing::Durable => matches!(promised, Fencing::Consensus | Fencing::DurableClockAssisted),
+        Fencing::Quorum => promised == Fencing::Consensus,
+        Fencing::ClockAssisted => promised == Fencing::DurableClockAssisted,
         // No other promise covers lost data.
         _ => false,
     }

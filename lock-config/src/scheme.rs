@@ -13,6 +13,8 @@ pub struct Scheme {
     about: String,
     example: String,
     build: Arc<Build>,
+    /// Whether it yields to any added scheme with that name or alias, since released programs were free to use it.
+    pub(crate) is_weak: bool,
 }
 
 type Build = dyn Fn(&LockUrl) -> Result<LockClientBuilder> + Send + Sync;
@@ -29,7 +31,13 @@ impl Scheme {
         let name = name.into().to_ascii_lowercase();
         let example = format!("{name}:");
         let (about, aliases) = Default::default();
-        Self { name, aliases, about, example, build: Arc::new(move |url| build(url).map(LockClient::builder)) }
+        let build = Arc::new(move |url: &LockUrl| build(url).map(LockClient::builder));
+        Self { name, aliases, about, example, build, is_weak: false }
+    }
+
+    #[cfg(feature = "postgres-base")]
+    pub(crate) fn weak(self) -> Self {
+        Self { is_weak: true, ..self }
     }
 
     /// Accepts the client's timeouts as URL options, and hides them from the backend.

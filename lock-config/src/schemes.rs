@@ -36,7 +36,7 @@ impl Schemes {
     }
 
     /// Adds a scheme that calls `build` to create a backend from a URL. If a scheme of that name exists, this replaces
-    /// its backend and keeps its aliases, description and example URL.
+    /// its backend and keeps its aliases, description and example URL. The built-in `postgres` is replaced entirely.
     ///
     /// `build` must not open connections or files. It should read the URL through [`LockUrl::settings`], whose `finish`
     /// rejects any component or option that was not read.
@@ -47,7 +47,7 @@ impl Schemes {
         build: impl Fn(&LockUrl) -> Result<B> + Send + Sync + 'static,
     ) -> Self {
         let scheme = Scheme::new(name, build);
-        let earlier = self.0.iter().find(|earlier| earlier.name() == scheme.name()).cloned();
+        let earlier = self.0.iter().find(|earlier| earlier.name() == scheme.name() && !earlier.is_weak).cloned();
         self.with_scheme(earlier.map_or_else(|| scheme.clone(), |earlier| earlier.built_as(&scheme)))
     }
 
@@ -86,7 +86,7 @@ impl Schemes {
 
     fn scheme_of(&self, url: &LockUrl) -> Result<&Scheme> {
         // A scheme that a program has added takes precedence over an alias of another one.
-        let by_name = self.iter().find(|scheme| scheme.name() == url.scheme());
+        let by_name = self.iter().find(|scheme| scheme.name() == url.scheme() && !scheme.is_weak);
         let mut by_alias = self.iter().filter(|scheme| scheme.names().any(|name| name == url.scheme()));
         let by_alias = if builtin::is_weak_alias(url.scheme()) { by_alias.last() } else { by_alias.next() };
         by_name.or(by_alias).ok_or_else(|| with_equivalent(self.unknown(url.scheme()), &url.to_string()))

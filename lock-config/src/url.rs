@@ -16,6 +16,8 @@ pub(crate) fn parse_url(text: &str) -> Result<LockUrl> {
 pub(crate) fn timeout_option(url: &LockUrl, name: &'static str) -> Result<Option<Duration>> {
     let mut settings = url.settings();
     match settings.duration(name)? {
+        // In libpq it disables the timeout, so applications' URLs have it. The default applies instead.
+        Some(Duration::ZERO) if name == "connect_timeout" && url.scheme().starts_with("postgres") => Ok(None),
         Some(Duration::ZERO) => Err(settings.invalid(format!("invalid {name} 0: expected a positive duration"))),
         timeout => Ok(timeout),
     }

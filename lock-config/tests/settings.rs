@@ -174,22 +174,24 @@ fn what_is_neither_a_url_nor_a_table_is_refused() {
 
 /// Each word accepts the backends that its documentation names, and no others.
 #[cfg(all(feature = "etcd", feature = "file", feature = "redis", feature = "redlock", feature = "zookeeper"))]
+#[cfg(feature = "postgres")]
 #[test]
 fn a_requirement_takes_just_the_backends_that_promise_it() {
-    let all = ["file", "redis", "redlock", "etcd", "zookeeper", "memory"];
+    let all = ["file", "redis", "redlock", "etcd", "zookeeper", "postgres", "memory"];
     let schemes = Schemes::builtin();
     for (word, takes) in [
         ("scope:process", &all[..]),
-        ("scope:host", &["file", "redis", "redlock", "etcd", "zookeeper"]),
-        ("scope:network", &["redis", "redlock", "etcd", "zookeeper"]),
+        ("scope:host", &["file", "redis", "redlock", "etcd", "zookeeper", "postgres"]),
+        ("scope:network", &["redis", "redlock", "etcd", "zookeeper", "postgres"]),
         ("fencing:best-effort", &all),
         ("fencing:process", &all),
-        ("fencing:clock-assisted", &["redis"]),
-        ("fencing:durable", &["file", "etcd", "zookeeper"]),
+        ("fencing:clock-assisted", &["redis", "postgres"]),
+        ("fencing:durable-clock-assisted", &["postgres"]),
+        ("fencing:durable", &["file", "etcd", "zookeeper", "postgres"]),
         ("fencing:quorum", &["redlock", "etcd", "zookeeper"]),
         ("fencing:consensus", &["etcd", "zookeeper"]),
         ("order:none", &all),
-        ("order:fifo", &["etcd", "zookeeper", "memory"]),
+        ("order:fifo", &["etcd", "zookeeper", "postgres", "memory"]),
         ("mode:exclusive", &all),
         ("mode:shared", &all),
     ] {
@@ -203,7 +205,7 @@ fn a_requirement_takes_just_the_backends_that_promise_it() {
     let config = json!({ "url": "redlock://a,b,c", "require": "fencing:durable" });
     let error = schemes.builder(serde_json::from_value::<LockConfig>(config).unwrap()).unwrap_err().to_string();
     assert!(error.contains("redlock provides fencing:quorum"), "{error}");
-    assert!(error.ends_with("use file, etcd, zookeeper, or remove the requirement"), "{error}");
+    assert!(error.ends_with("use file, etcd, zookeeper, postgres, or remove the requirement"), "{error}");
 }
 
 #[tokio::test]
@@ -212,4 +214,20 @@ async fn it_connects_by_the_schemes_of_this_crate() {
     let locks: LockClient = config.connect().await.unwrap();
     locks.lock("configured").acquire().await.unwrap().release().await.unwrap();
     assert!(LockConfig::from("none:").builder().unwrap_err().to_string().contains("unknown scheme \"none\""));
+}
+
+#[test]
+fn a_program_keeps_its_own_backend_for_the_postgres_schemes() {
+    let build = |_: &lock_core::LockUrl| Ok(lock_core::MemoryBackend::new());
+    let with_aliases = lock_config::Scheme::new("pg", build).with_aliases(["postgres", "postgresql"]);
+    for (schemes, url) in [
+        (Schemes::builtin().with("postgres", build), "postgres:"),
+        (Schemes::builtin().with("postgresql", build), "postgresql:"),
+        (Schemes::builtin().with_scheme(with_aliases.clone()), "postgres:"),
+        (Schemes::builtin().with_scheme(with_aliases), "postgresql:"),
+    ] {
+        assert_eq!(schemes.builder(url).unwrap().capabilities().scope, lock_core::Scope::Process, "{url}");
+    }
+    let schemes = Schemes::builtin().with("postgres", build);
+    assert_eq!(schemes.iter().find(|scheme| scheme.name() == "postgres").unwrap().example(), "postgres:");
 }

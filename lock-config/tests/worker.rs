@@ -8,7 +8,7 @@ use std::io::Write;
 use std::process::{Command, ExitCode, Stdio};
 
 use lock_config::connect;
-use lock_lab::{ETCD, REDIS, Server, ZOOKEEPER, etcd, redis, run_tests_with, tests, zookeeper};
+use lock_lab::{ETCD, POSTGRES, REDIS, Server, ZOOKEEPER, etcd, postgres, redis, run_tests_with, tests, zookeeper};
 
 use crate::worker::Queue;
 
@@ -28,14 +28,15 @@ fn main() -> ExitCode {
             }
         };
     }
-    let [file, redis, redlock, etcd, zookeeper] =
-        tests![over_a_file, over_one_redis, over_three_redis, over_etcd, over_zookeeper];
+    let [file, redis, redlock, etcd, zookeeper, postgres] =
+        tests![over_a_file, over_one_redis, over_three_redis, over_etcd, over_zookeeper, over_postgres];
     run_tests_with([
         (None, file),
         (Some(REDIS), redis),
         (Some(REDIS), redlock),
         (Some(ETCD), etcd),
         (Some(ZOOKEEPER), zookeeper),
+        (Some(POSTGRES), postgres),
     ])
 }
 
@@ -64,6 +65,11 @@ async fn over_zookeeper() {
     let [server] =
         Server::start_together(|[client, peer, election]| zookeeper([client], [peer], [election])).await.unwrap();
     assert_works(&format!("zookeeper://{}", server.address())).await;
+}
+
+async fn over_postgres() {
+    let server = Server::start(postgres).await.unwrap();
+    assert_works(&format!("postgresql://postgres@{}/postgres?connect_timeout=0", server.address())).await;
 }
 
 /// Several workers do each job once and in order, and a holder that came before them is refused.

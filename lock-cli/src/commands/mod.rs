@@ -9,4 +9,6 @@ pub(crate) mod inspect;
 pub(crate) mod list;
 pub(crate) mod manual;
 pub(crate) mod release;
+#[cfg(feature = "postgres")]
+pub(crate) mod schema;
 pub(crate) mod token_offset;

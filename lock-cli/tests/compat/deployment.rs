@@ -2,7 +2,7 @@
 use std::net::SocketAddr;
 use std::path::PathBuf;
 
-use lock_lab::{ETCD, Program, REDIS, Server, ZOOKEEPER, etcd, redis, zookeeper};
+use lock_lab::{ETCD, POSTGRES, Program, REDIS, Server, ZOOKEEPER, etcd, postgres, redis, zookeeper};
 use tempfile::TempDir;
 
 use crate::support::Locks;
@@ -15,6 +15,7 @@ pub(crate) enum Kind {
     Redlock,
     Etcd,
     ZooKeeper,
+    Postgres,
 }
 
 impl Kind {
@@ -28,6 +29,17 @@ impl Kind {
             Self::Redis | Self::Redlock => Some(REDIS),
             Self::Etcd => Some(ETCD),
             Self::ZooKeeper => Some(ZOOKEEPER),
+            Self::Postgres => Some(POSTGRES),
+        }
+    }
+
+    /// Returns the URL of a network service, without options.
+    pub(crate) fn url(self, has_tls: bool, userinfo: &str, hosts: &[String]) -> String {
+        let hosts = hosts.join(",");
+        match self {
+            Self::Postgres if userinfo.is_empty() => format!("postgres://postgres@{hosts}/postgres"),
+            Self::Postgres => format!("postgres://{userinfo}{hosts}/postgres"),
+            _ => format!("{}{}://{userinfo}{hosts}", self.scheme(), if has_tls { "s" } else { "" }),
         }
     }
 }
@@ -48,6 +60,7 @@ impl Deployment {
             Kind::Redlock => Server::start_together(|ports: [_; 3]| ports.map(redis)).await.unwrap().into(),
             Kind::Etcd => Server::start_together(|[a, b]| etcd([a], [b])).await.unwrap().into(),
             Kind::ZooKeeper => Server::start_together(|[a, b, c]| zookeeper([a], [b], [c])).await.unwrap().into(),
+            Kind::Postgres => vec![Server::start(postgres).await.unwrap()],
         };
         Self { kind, url_suffix: String::new(), servers, temporary: TempDir::new().unwrap() }
     }
@@ -69,7 +82,7 @@ impl Deployment {
         let hosts: Vec<_> = self.addresses().iter().map(ToString::to_string).collect();
         let url = match self.kind {
             Kind::File => format!("file:{}", self.directory().display()),
-            kind => format!("{}://{}", kind.scheme(), hosts.join(",")),
+            kind => kind.url(false, "", &hosts),
         };
         url + &self.url_suffix
     }

@@ -22,6 +22,7 @@ use crate::version::Version;
 fn formats(kind: Kind, version: Version) -> &'static [&'static str] {
     match (kind, version) {
         (Kind::File, Version::Released("064b90e") | Version::Current) => &["37a5ff3", "064b90e"],
+        (Kind::Postgres, Version::Current) => &["schema-1"],
         (Kind::Redlock, Version::Current) => &["064b90e", "fence-fraction"],
         (Kind::Redlock, Version::Released("064b90e")) => &["fence-fraction", "064b90e"],
         (_, Version::Released("064b90e") | Version::Current) => &["064b90e"],

@@ -9,6 +9,7 @@ mod formats;
 mod interface_064b90e;
 mod job;
 mod mixed;
+mod postgres_store;
 mod registry;
 mod shared;
 mod store;
@@ -19,7 +20,7 @@ mod version;
 
 use std::process::ExitCode;
 
-use lock_lab::{REDIS, run_tests_with, tests};
+use lock_lab::{POSTGRES, REDIS, run_tests_with, tests};
 
 use crate::deployment::Kind;
 use crate::registry::{calls, needing};
@@ -27,17 +28,24 @@ use crate::support::Locks;
 use crate::version::Version::{Current, Released};
 
 /// The tests that every backend runs.
+macro_rules! current_version {
+    ($kind:ident) => {
+        calls![
+            formats::are_read(Kind::$kind, Current),
+            formats::are_written(Kind::$kind, Current),
+            shared::exclude_a_writer(Kind::$kind, Current),
+            shared::are_shown_and_force_released(Kind::$kind),
+            shared::give_way_to_a_writer(Kind::$kind),
+        ]
+    };
+}
+
+/// Adds the tests against a release.
 macro_rules! on_backends {
     ($($kind:ident),+) => {
         [$(needing(
             Kind::$kind.program(),
-            calls![
-                formats::are_read(Kind::$kind, Current),
-                formats::are_written(Kind::$kind, Current),
-                shared::exclude_a_writer(Kind::$kind, Current),
-                shared::are_shown_and_force_released(Kind::$kind),
-                shared::give_way_to_a_writer(Kind::$kind),
-            ],
+            current_version!($kind),
             calls![
                 formats::are_read(Kind::$kind, Released("064b90e")),
                 formats::are_written(Kind::$kind, Released("064b90e")),
@@ -75,7 +83,9 @@ fn main() -> ExitCode {
         calls![shared::a_dead_reader_blocks(Kind::File, Released("064b90e"))],
     );
     let backends = on_backends!(File, Redis, Redlock, Etcd, ZooKeeper);
-    run_tests_with([interface, restored, sentinel, file, backends].concat())
+    // No release has this backend yet.
+    let postgres = needing(Some(POSTGRES), current_version!(Postgres), []);
+    run_tests_with([interface, restored, sentinel, file, backends, postgres].concat())
 }
 
 async fn backends_report_ceiling_beside_ttl_per() {

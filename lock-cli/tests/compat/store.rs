@@ -10,9 +10,9 @@ use redis::Commands;
 use zookeeper_client::{Acls, CreateMode};
 
 use crate::deployment::{Deployment, Kind};
-use crate::file_store;
+use crate::{file_store, postgres_store};
 
-/// Keys, znodes or files, with their contents.
+/// Keys, znodes, rows or files, with their contents.
 pub(crate) type Entries = BTreeMap<String, String>;
 
 const TTL_SECONDS: u32 = 300;
@@ -31,6 +31,7 @@ pub(crate) async fn load(deployment: &Deployment, entries: &Entries) -> Loaded {
     let mut loaded = Loaded::default();
     match deployment.kind {
         Kind::File => loaded._holder = Some(Box::new(file_store::load(&deployment.directory(), entries))),
+        Kind::Postgres => postgres_store::load(addresses[0], entries),
         Kind::Redis | Kind::Redlock => {
             for mut connection in addresses.into_iter().map(redis) {
                 for (key, value) in entries {
@@ -71,6 +72,7 @@ pub(crate) async fn dump(deployment: &Deployment) -> Entries {
     let mut entries = Entries::new();
     match deployment.kind {
         Kind::File => entries = dump_files(&deployment.directory()),
+        Kind::Postgres => entries = postgres_store::dump(addresses[0]),
         Kind::Redis | Kind::Redlock => {
             for mut connection in addresses.into_iter().map(redis) {
                 for key in connection.keys::<_, Vec<String>>("*").unwrap() {

@@ -5,7 +5,7 @@ use std::{fs, io};
 
 use lock_config::LockConfig;
 use lock_core::{Credentials, CredentialsProvider, ErrorKind};
-use lock_lab::{Relay, Setup};
+use lock_lab::{Relay, Setup, psql};
 use tempfile::NamedTempFile;
 use tokio::time::sleep;
 
@@ -18,6 +18,7 @@ async fn start(kind: Kind) -> Service {
     let service = Service::start_with(kind, Security::Open, |setup| match kind {
         Kind::ZooKeeper => with_sasl(setup, "first", "data"),
         Kind::Etcd => setup.with_args(["--bcrypt-cost", "4"]),
+        Kind::Postgres => setup,
         _ => setup.with_args("--user root on >fixed ~* &* +@all --user app on >first ~* &* +@all".split(' ')),
     })
     .await;
@@ -29,7 +30,14 @@ async fn start(kind: Kind) -> Service {
         }
         etcd.auth_enable().await.unwrap();
     }
+    if matches!(kind, Kind::Postgres) {
+        execute(&service, "CREATE USER root SUPERUSER PASSWORD 'fixed'; CREATE USER app SUPERUSER PASSWORD 'first'");
+    }
     service
+}
+
+fn execute(service: &Service, sql: &str) {
+    assert!(psql(service.servers[0].address()).args(["-c", sql]).status().unwrap().success());
 }
 
 fn with_sasl(setup: Setup, password: &str, data: &str) -> Setup {
@@ -57,6 +65,7 @@ async fn rotate(service: &mut Service) {
             let mut etcd = etcd_client::Client::connect([address.to_string()], Some(root)).await.unwrap();
             etcd.user_change_password("app", "second").await.unwrap();
         }
+        Kind::Postgres => execute(service, "ALTER USER app PASSWORD 'second'"),
         _ => {
             for server in &service.servers {
                 let mut redis = redis::Client::open(format!("redis://{}", server.address())).unwrap();
@@ -68,8 +77,12 @@ async fn rotate(service: &mut Service) {
 }
 
 fn config(service: &Service, userinfo: &str, option: &str) -> LockConfig {
-    let sasl = if matches!(service.kind, Kind::ZooKeeper) { "sasl=digest-md5&acl=open" } else { "prefix=lock/" };
-    LockConfig::from(&service.url_at(userinfo, "127.0.0.1", &format!("?{sasl}{option}")))
+    let common = match service.kind {
+        Kind::ZooKeeper => "sasl=digest-md5&acl=open",
+        Kind::Postgres => "schema=locks",
+        _ => "prefix=lock/",
+    };
+    LockConfig::from(&service.url_at(userinfo, "127.0.0.1", &format!("?{common}{option}")))
 }
 
 pub(crate) async fn a_waiter_survives_a_lagging_password_file(kind: Kind) {

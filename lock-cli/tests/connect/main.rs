@@ -23,7 +23,7 @@ use std::process::ExitCode;
 
 use lock_lab::{REDIS, ZOOKEEPER, run_tests_with, tests};
 
-use crate::deployment::Kind::{Etcd, Redis, Redlock, ZooKeeper};
+use crate::deployment::Kind::{Etcd, Postgres, Redis, Redlock, ZooKeeper};
 use crate::registry::{calls, needing};
 use crate::version::Version::{Current, Released};
 
@@ -70,12 +70,12 @@ fn main() -> ExitCode {
             groups.extend([$(needing($kind.program(), calls![$call($kind)], [])),+])
         };
         ($($call:path),+ $(,)?) => {
-            $(on_backends!(Redis, Redlock, Etcd, ZooKeeper => $call);)+
+            $(on_backends!(Redis, Redlock, Etcd, ZooKeeper, Postgres => $call);)+
         };
     }
-    on_backends!(Redis, Redlock, Etcd => tls::a_self_signed_certificate_is_trusted);
-    on_backends!(Redis, Redlock, Etcd => tls::the_name_can_be_overridden_or_ignored);
-    on_backends!(Redis, Redlock, Etcd => dns::a_bad_address_is_skipped_with_tls);
+    on_backends!(Redis, Redlock, Etcd, Postgres => tls::a_self_signed_certificate_is_trusted);
+    on_backends!(Redis, Redlock, Etcd, Postgres => tls::the_name_can_be_overridden_or_ignored);
+    on_backends!(Redis, Redlock, Etcd, Postgres => dns::a_bad_address_is_skipped_with_tls);
     on_backends!(Redis, Etcd => tls::a_plain_url_for_a_tls_port_gets_a_hint);
     on_backends![
         credentials::a_provider_is_called_for_each_connection,

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use lock_config::LockConfig;
 use lock_core::LockClient;
-use lock_lab::{Direction, Flow, Port, Relay, Server, Setup, etcd, redis, zookeeper};
+use lock_lab::{Direction, Flow, Port, Relay, Server, Setup, etcd, postgres, redis, zookeeper};
 use serde_json::Value;
 use tempfile::TempDir;
 use tokio::io::copy_bidirectional;
@@ -78,7 +78,7 @@ impl Service {
             let secure = Port::reserve().unwrap();
             let started = Server::start_together(|ports| [change(setup(kind, ports, &secure, security))]);
             let [server] = started.await.unwrap();
-            let target = if has_tls { secure.address() } else { server.address() };
+            let target = if has_tls && !matches!(kind, Kind::Postgres) { secure.address() } else { server.address() };
             service.relays.push(Relay::to(target).await.unwrap());
             service.servers.push(server);
         }
@@ -88,8 +88,7 @@ impl Service {
     /// Returns the URL for the relays under the name `host`.
     pub(crate) fn url_at(&self, userinfo: &str, host: &str, options: &str) -> String {
         let hosts = Vec::from_iter(self.relays.iter().map(|relay| format!("{host}:{}", relay.address().port())));
-        let suffix = if self.has_tls { "s" } else { "" };
-        format!("{}{suffix}://{userinfo}{}{options}", self.kind.scheme(), hosts.join(","))
+        self.kind.url(self.has_tls, userinfo, &hosts) + options
     }
 
     pub(crate) fn url(&self, options: &str) -> String {
@@ -145,6 +144,7 @@ fn setup(kind: Kind, [client, peer, election]: [Port; 3], secure: &Port, securit
         Kind::Redis | Kind::Redlock => redis(client),
         Kind::Etcd => etcd([client], [peer]).into_iter().next().unwrap(),
         Kind::ZooKeeper => zookeeper([client], [peer], [election]).into_iter().next().unwrap(),
+        Kind::Postgres => postgres(client),
         Kind::File => unreachable!("it has no server"),
     };
     let (Security::Tls(certificate) | Security::MutualTls(certificate)) = security else { return setup };
@@ -167,6 +167,20 @@ fn setup(kind: Kind, [client, peer, election]: [Port; 3], secure: &Port, securit
             );
             let store = fs::read_to_string(key).unwrap() + &fs::read_to_string(path).unwrap();
             setup.with_file("zoo.cfg", lines).with_file("store.pem", store)
+        }
+        Kind::Postgres => {
+            let client_certificate = if is_mutual { "clientcert=verify-ca" } else { "" };
+            setup
+                .with_file("server.crt", fs::read_to_string(path).unwrap())
+                .with_file("server.key", fs::read_to_string(key).unwrap())
+                .with_file(
+                    "tls.conf",
+                    format!("hostssl all all all trust {client_certificate}\nhost all all all trust"),
+                )
+                .with_args(["--ssl=on", "--ssl-cert-file=../server.crt", "--ssl-key-file=../server.key"])
+                .with_args(
+                    ["--hba-file=tls.conf"].into_iter().chain(is_mutual.then_some("--ssl-ca-file=../server.crt")),
+                )
         }
         _ => setup.with_args(["--tls-port", &port, "--tls-cert-file", &path, "--tls-key-file", &key]).with_args([
             "--tls-ca-cert-file",

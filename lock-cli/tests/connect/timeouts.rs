@@ -44,7 +44,7 @@ pub(crate) async fn a_slow_handshake_may_take_the_connect_timeout(kind: Kind) {
         hosts.push(listener.local_addr().unwrap().to_string());
         gates.spawn(forward(listener, target, Duration::from_secs(2)));
     }
-    let url = format!("{}://{}?connect_timeout=1h", kind.scheme(), hosts.join(","));
+    let url = kind.url(false, "", &hosts) + "?connect_timeout=1h";
     let locks = lock_config::LockConfig::from(&url).builder().unwrap().ttl(Duration::from_secs(6)).build();
     within(PATIENCE, locks.lock("a").acquire()).await.unwrap().release().await.unwrap();
     service.each_relay(Relay::forget);

@@ -8,6 +8,8 @@ mod deployment;
 mod file_store;
 #[path = "../compat/job.rs"]
 mod job;
+#[path = "../compat/postgres_store.rs"]
+mod postgres_store;
 #[path = "../compat/registry.rs"]
 mod registry;
 #[path = "../compat/store.rs"]
@@ -26,9 +28,9 @@ mod urls;
 
 use std::process::ExitCode;
 
-use lock_lab::{REDIS, run_tests_with, tests};
+use lock_lab::{POSTGRES, REDIS, run_tests_with, tests};
 
-use crate::deployment::Kind::{Etcd, File, Redis, Redlock, ZooKeeper};
+use crate::deployment::Kind::{Etcd, File, Postgres, Redis, Redlock, ZooKeeper};
 use crate::registry::{calls, needing};
 use crate::version::Version::{Current, Released};
 
@@ -52,6 +54,7 @@ fn main() -> ExitCode {
     let mut groups = vec![
         needing(None, local, []),
         needing(Some(REDIS), on_redis, []),
+        needing(Some(POSTGRES), tests![urls::postgres_urls_reach_the_same_lock_or_are_refused], []),
         needing(
             None,
             calls![environment::only_inherited_requirements_are_dropped(Current)],
@@ -67,8 +70,8 @@ fn main() -> ExitCode {
         };
     }
     on_backends!(File, Redis, Redlock, Etcd, ZooKeeper => urls::reach_the_same_lock_or_are_refused);
-    on_backends!(File, Redis, Redlock, Etcd, ZooKeeper => records::never_cause_a_panic);
-    on_backends!(Redis, Redlock, Etcd, ZooKeeper => secrets::in_files);
+    on_backends!(File, Redis, Redlock, Etcd, ZooKeeper, Postgres => records::never_cause_a_panic);
+    on_backends!(Redis, Redlock, Etcd, ZooKeeper, Postgres => secrets::in_files);
     on_backends!(File, Redis, Redlock, Etcd, ZooKeeper => with releases urls::literal_forms_reach_the_old_locks);
     run_tests_with(groups.concat())
 }

@@ -51,6 +51,10 @@ fn damaged_lock(kind: Kind, name: &str, rng: &mut Rng) -> Entries {
             let node = format!("{}-lock-{}", field(OWNER), field("0000000000")).replace(char::is_control, "");
             [(format!("/lock/{name}/{node}"), about)].into()
         }
+        Kind::Postgres => {
+            let token = field("5").parse::<i64>().unwrap_or(-1);
+            [(format!("lock_claims\n{name}\n{OWNER}"), format!("{token}\n{token}\nfalse\n{about}"))].into()
+        }
         Kind::File => {
             let [reserved, next, namespace, owner, ttl, deadline, pipe, slot, pid, since, host] =
                 ["1005", "6", "0", OWNER, "1", "1", "holder", "3", "7", "1", "host"].map(field);

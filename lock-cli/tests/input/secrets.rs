@@ -3,8 +3,8 @@ use fastrand::Rng;
 use lock_lab::{Server, redis};
 
 use crate::deployment::{Deployment, Kind};
+use crate::postgres_store::execute;
 use crate::shell::Shell;
-use crate::version::Version::Current;
 
 /// The places where users put a password. `HOST` requires one, and `ECHO` echoes the arguments of `HELLO`.
 const URLS: &[&str] = &[
@@ -33,6 +33,8 @@ const URLS: &[&str] = &[
     "etcd://HOST/app,password=SECRET",
     "zk://SECRET@HOST",
     "https://app:SECRET@HOST",
+    "host=db dbname=shop password=SECRET",
+    "postgresql+psycopg://app:SECRET@HOST/shop",
 ];
 
 const COMMANDS: &[&str] = &[
@@ -87,6 +89,10 @@ async fn require_password(deployment: &Deployment, shell: &Shell) {
         Kind::Etcd => "export ETCDCTL_ENDPOINTS=$1; etcdctl user add root:hunter2 && etcdctl auth enable",
         // The first client creates the root znode, with its own ACL.
         Kind::ZooKeeper => "lockctl run job --url zookeeper://root:hunter2@$1 true",
+        Kind::Postgres => {
+            execute(deployment.addresses()[0], "CREATE USER root SUPERUSER PASSWORD 'hunter2'");
+            return;
+        }
         _ => "redis-cli -u redis://$1 acl setuser root on '>hunter2' '~*' '&*' +@all",
     };
     for address in deployment.addresses() {
@@ -98,7 +104,8 @@ pub(crate) async fn in_files(kind: Kind) {
     let deployment = Deployment::start(kind).await;
     let shell = Shell::new();
     require_password(&deployment, &shell).await;
-    let base = deployment.lockctl(Current).url().replace("://", "://root@");
+    let hosts = Vec::from_iter(deployment.addresses().iter().map(ToString::to_string));
+    let base = kind.url(false, "root@", &hosts);
     let url = format!("{base}?password_file=password");
     for (contents, status, part) in [
         ("\n", 77, "the password file is empty"),
@@ -122,7 +129,7 @@ pub(crate) async fn in_files(kind: Kind) {
     assert!(!shell.acquire(&format!("{base}?password_file=hunter2"), 78, "password file").await.contains("hunter2"));
 
     lock_lab::write_certificates(shell.directory()).unwrap();
-    let tls = url.replace("://", "s://");
+    let tls = kind.url(true, "root@", &hosts) + "?password_file=password";
     for files in ["ca=/dev/zero", "ca=ca.pem&cert=/dev/zero&key=key.pem", "ca=ca.pem&cert=cert.pem&key=/dev/zero"] {
         shell.acquire(&format!("{tls}&{files}"), 78, "the limit is 16 MiB").await;
     }

@@ -45,6 +45,7 @@ fn ambiguous_suffixes(kind: Kind) -> Vec<(&'static str, &'static str, &'static s
         ]
         .concat(),
         Kind::ZooKeeper => [&path[..], &hosts].concat(),
+        Kind::Postgres => unreachable!("its path has to name an existing database"),
     }
 }
 
@@ -58,7 +59,7 @@ pub(crate) async fn reach_the_same_lock_or_are_refused(kind: Kind) {
     let mut same = vec![format!(" {clean}"), format!("{clean}\r\n"), format!("\u{feff}\t{clean} \n")];
     same.extend(match kind {
         Kind::File => vec![format!("{clean}?shared=false ")],
-        Kind::Etcd => vec![format!("{clean}? ")],
+        Kind::Etcd | Kind::Postgres => vec![format!("{clean}? ")],
         Kind::ZooKeeper => vec![clean.replace("zookeeper:", "zk:"), format!("{clean}?acl=open ")],
         Kind::Redis | Kind::Redlock => vec![
             clean.replace("redis:", "valkey:"),
@@ -85,6 +86,32 @@ pub(crate) async fn reach_the_same_lock_or_are_refused(kind: Kind) {
     }
 }
 
+pub(crate) async fn postgres_urls_reach_the_same_lock_or_are_refused() {
+    let deployment = Deployment::start(Kind::Postgres).await;
+    let shell = Shell::new();
+    let clean = deployment.url();
+    let address = deployment.addresses()[0];
+    let _holder = Job::start(&Locks::at(&clean), "job").await;
+    for url in [
+        format!(" {clean} "),
+        format!("postgresql://postgres@{address}\r\n"),
+        format!("{clean}?schema=fencelock "),
+        format!("{clean}?sslmode=disable&connect_timeout=0&pgbouncer=true&options=-c%20search_path%3Dother"),
+        format!("postgres://?host=127.0.0.1&port={}&user=postgres", address.port()),
+    ] {
+        shell.acquire(&url, 75, "is held by").await;
+    }
+    for (suffix, message) in [
+        ("x", "does not exist"),
+        ("?schema=$APP", "variable"),
+        ("?schema='fencelock'", "quotation mark"),
+        ("?schema=fencelock?sslmode=disable", "?name=value&name=value"),
+        ("?options=-c%20no_such_setting%3D1", "no_such_setting"),
+    ] {
+        shell.acquire(&format!("{clean}{suffix}"), 78, message).await;
+    }
+}
+
 pub(crate) async fn literal_forms_reach_the_old_locks(kind: Kind) {
     let deployment = Deployment::start(kind).await;
     let shell = Shell::new();
@@ -106,6 +133,7 @@ pub(crate) async fn other_connection_strings_get_an_equivalent_url() {
         ("http://a:2379,http://b:2379", "etcd://a:2379,b:2379"),
         ("https://a:2379/", "etcds://a:2379"),
         ("a:2181,b:2181/kafka", "zookeeper://a:2181,b:2181/kafka"),
+        ("a:5432/shop", "postgres://a:5432/shop"),
         ("a,b/kafka", "zookeeper://a,b/kafka"),
         ("zookeeper://127.0.0.1:1/app,b/app", "zookeeper://127.0.0.1:1,b/app"),
         ("etcd://127.0.0.1:1/,etcd://b/", "etcd://127.0.0.1:1,b"),
@@ -124,6 +152,9 @@ pub(crate) async fn other_connection_strings_get_an_equivalent_url() {
     }
     for pasted in ["redis-sentinel://x@a,b/0#main", "sentinel://:x@a;sentinel://:x@b", "sentinel://a"] {
         shell.acquire(pasted, 78, "for Redis Sentinel, write redis+sentinel://").await;
+    }
+    for pasted in ["jdbc:postgresql://a/b", "postgresql+asyncpg://a/b", "host=a dbname=b", "postgres://%2Frun/b"] {
+        shell.acquire(pasted, 78, "for PostgreSQL, write postgres://").await;
     }
     for pasted in [
         "localhost",

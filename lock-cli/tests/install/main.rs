@@ -18,12 +18,12 @@ use std::{env, fs};
 use tokio::process::Command;
 
 use crate::deployment::Deployment;
-use crate::deployment::Kind::{self, Etcd, File, Redis, Redlock, ZooKeeper};
+use crate::deployment::Kind::{self, Etcd, File, Postgres, Redis, Redlock, ZooKeeper};
 use crate::service::{Certificate, Service, assert_failed, assert_ran};
 use crate::support::{Done, Locks, done};
 
-const NETWORK: [Kind; 4] = [Redis, Redlock, Etcd, ZooKeeper];
-const ALL: [Kind; 5] = [File, Redis, Redlock, Etcd, ZooKeeper];
+const NETWORK: [Kind; 5] = [Redis, Redlock, Etcd, ZooKeeper, Postgres];
+const ALL: [Kind; 6] = [File, Redis, Redlock, Etcd, ZooKeeper, Postgres];
 
 fn installed(path: &str) -> PathBuf {
     PathBuf::from(env::var_os("LOCK_TEST_INSTALLED").expect("scripts/test sets it")).join(path)

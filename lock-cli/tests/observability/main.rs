@@ -27,7 +27,7 @@ use std::process::ExitCode;
 
 use lock_lab::{REDIS, run_tests_with, tests};
 
-use crate::deployment::Kind::{Etcd, File, Redis, Redlock, ZooKeeper};
+use crate::deployment::Kind::{Etcd, File, Postgres, Redis, Redlock, ZooKeeper};
 use crate::registry::{calls, needing};
 
 fn main() -> ExitCode {
@@ -55,9 +55,10 @@ fn main() -> ExitCode {
         };
     }
     on_backends!(File, Redis, Redlock, Etcd, ZooKeeper => exit::a_guard_dropped_at_the_end_of_main_is_released);
-    on_backends!(File, Redis, Redlock, Etcd, ZooKeeper => observer::the_backend_announces_a_new_holder);
-    on_backends!(Redis, Redlock, Etcd, ZooKeeper => logs::a_reconnect_is_logged);
-    on_backends!(Etcd, ZooKeeper => logs::a_failover_is_logged);
-    on_backends!(Redis, Redlock, Etcd, ZooKeeper => outage::scraped_metrics_match_the_history);
+    on_backends!(Postgres => exit::a_guard_dropped_at_the_end_of_main_is_released);
+    on_backends!(File, Redis, Redlock, Etcd, ZooKeeper, Postgres => observer::the_backend_announces_a_new_holder);
+    on_backends!(Redis, Redlock, Etcd, ZooKeeper, Postgres => logs::a_reconnect_is_logged);
+    on_backends!(Etcd, ZooKeeper, Postgres => logs::a_failover_is_logged);
+    on_backends!(Redis, Redlock, Etcd, ZooKeeper, Postgres => outage::scraped_metrics_match_the_history);
     run_tests_with(groups.concat())
 }

@@ -36,9 +36,9 @@ pub(crate) async fn the_backend_announces_a_new_holder(kind: Kind) {
     let connect = async || lock_config::connect(&url).await.unwrap().lock("leader").ttl(Duration::from_secs(2));
     let (first, second) = (connect().await, connect().await);
     let inspect = async || backend.inspect(&LockName::new("leader").unwrap()).await.unwrap();
-    // Redis publishes only releases.
+    // Redis and PostgreSQL announce only releases.
     let acquire = async || match kind {
-        Kind::Redis | Kind::Redlock => first.acquire().await.unwrap(),
+        Kind::Redis | Kind::Redlock | Kind::Postgres => first.acquire().await.unwrap(),
         _ => is_announced(&backend, None, first.acquire()).await.unwrap(),
     };
 

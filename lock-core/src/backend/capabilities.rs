@@ -218,6 +218,9 @@ words! {
         Quorum => "quorum", "Fencing tokens keep increasing if a minority of the servers fail or restart without their data.";
         Consensus => "consensus", "Fencing tokens keep increasing across any failure that the service's replicated \
             on-disk log survives.";
+        DurableClockAssisted => "durable-clock-assisted", "Fencing tokens keep increasing across restarts, because \
+            each is written to disk before it is issued, and across data loss, unless the server's clock is then \
+            behind the last token.";
     }
 }
 

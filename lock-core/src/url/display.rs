@@ -22,14 +22,21 @@ pub(super) fn is_secret(option: &str) -> bool {
 fn is_harmless(option: &str, value: &str) -> bool {
     match option {
         "prefix" => true,
-        "acl" | "connect_timeout" | "db" | "drift" | "eviction" | "op_timeout" | "protocol" | "proxy"
-        | "replica_timeout" | "replicas" | "sasl" | "shared" | "ssl_cert_reqs" | "tls_server_name" | "tls_verify" => {
+        "acl" | "channel_binding" | "connect_timeout" | "db" | "dbname" | "drift" | "eviction" | "notify"
+        | "op_timeout" | "pgbouncer" | "port" | "protocol" | "proxy" | "replica_timeout" | "replicas" | "sasl"
+        | "schema" | "shared" | "ssl_cert_reqs" | "sslmode" | "tls_server_name" | "tls_verify" => {
             value.trim().chars().all(|c| c.is_ascii_alphanumeric() || "-._".contains(c))
         }
         // Any other value could be the contents of the file, or include credentials.
-        "ca" | "cert" | "key" | "password_file" | "sentinel_password_file" => {
-            std::path::Path::new(value).is_absolute() && !value.contains(['=', '@'])
-        }
+        "ca"
+        | "cert"
+        | "host"
+        | "key"
+        | "password_file"
+        | "sentinel_password_file"
+        | "sslcert"
+        | "sslkey"
+        | "sslrootcert" => std::path::Path::new(value).is_absolute() && !value.contains(['=', '@']),
         _ => false,
     }
 }

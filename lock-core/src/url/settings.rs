@@ -159,7 +159,8 @@ impl<'a> Settings<'a> {
         } else if self.options.is_empty() {
             "this backend has no options".to_owned()
         } else {
-            format!("expected one of {}", [self.options.as_slice(), &self.url.client_options].concat().join(", "))
+            let of_client = self.url.client_options.iter().filter(|option| !self.options.contains(option));
+            format!("expected one of {}", Vec::from_iter(self.options.iter().chain(of_client).copied()).join(", "))
         };
         Err(self.invalid(format!("unknown option \"{}\"; {remedy}", excerpt(name))))
     }

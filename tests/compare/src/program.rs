@@ -8,7 +8,7 @@ use clap::Parser;
 use futures_util::StreamExt;
 use futures_util::stream;
 use indicatif::{ProgressBar, ProgressStyle};
-use lock_lab::{ETCD, Program, REDIS, ZOOKEEPER};
+use lock_lab::{ETCD, POSTGRES, Program, REDIS, ZOOKEEPER};
 use rustix::process::Signal;
 use tokio::runtime::Runtime;
 use tokio::signal::unix::{SignalKind, signal};
@@ -18,7 +18,8 @@ use crate::report::{Cell, Report};
 use crate::{DEPLOYMENTS, Deployment, SCENARIOS, TTL, Trial, Verdict, client, plays_a_part, trial_log};
 
 /// With which argument each server tells its version.
-const VERSIONS: [(Program, &str); 3] = [(REDIS, "--version"), (ETCD, "--version"), (ZOOKEEPER, "version")];
+const VERSIONS: [(Program, &str); 4] =
+    [(REDIS, "--version"), (ETCD, "--version"), (ZOOKEEPER, "version"), (POSTGRES, "--version")];
 
 /// Runs the `lock-compare` command line and returns its exit status.
 pub fn main() -> ExitCode {

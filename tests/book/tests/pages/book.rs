@@ -27,6 +27,8 @@ const DEDICATED: &[(&str, &str, &[&str])] = &[
     ("migration.md", "Curator", &["java", "sh"]),
     ("migration.md", "kazoo", &["python", "sh"]),
     ("operations.md", "Force-releasing a lock", &["sh"]),
+    ("postgres.md", CONNECT, &["sh"]),
+    ("postgres.md", PERMISSIONS, &["sh"]),
     ("recipes.md", "cron", &["crontab"]),
     ("recipes.md", "systemd", &["ini"]),
     ("recipes.md", "Kubernetes", &["yaml"]),

@@ -17,7 +17,7 @@ mod terminal;
 
 use std::process::ExitCode;
 
-use lock_lab::{ETCD, Extra, Program, REDIS, Test, ZOOKEEPER, run_tests_with, tests};
+use lock_lab::{ETCD, Extra, POSTGRES, Program, REDIS, Test, ZOOKEEPER, run_tests_with, tests};
 
 use crate::terminal::ACTS_AS;
 
@@ -77,6 +77,7 @@ fn main() -> ExitCode {
         fencing::zookeeper::a_node_refuses_late_writes,
         secured::the_zookeeper_example_works_with_tls_and_the_documented_acl
     ];
+    let of_postgres = tests![secured::the_postgres_example_works_with_tls_and_the_printed_sql];
     let interop = Extra::INTEROP.tests(tests![
         other_tools::consul_and_lockctl_exclude_each_other_where_both_are_taken,
         other_tools::curator_excludes_and_is_excluded,
@@ -88,6 +89,7 @@ fn main() -> ExitCode {
             .chain(needing(Some(REDIS), of_redis.into()))
             .chain(needing(Some(ETCD), of_etcd.into()))
             .chain(needing(Some(ZOOKEEPER), of_zookeeper.into()))
+            .chain(needing(Some(POSTGRES), of_postgres.into()))
             .chain(needing(None, interop.collect())),
     )
 }

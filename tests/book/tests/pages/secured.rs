@@ -4,7 +4,9 @@ use std::net::SocketAddr;
 use std::path::Path;
 use std::time::Duration;
 
-use lock_lab::{Port, RedisCluster, SentinelGroup, Server, Setup, etcd, redis, write_certificates, zookeeper};
+use lock_lab::{
+    Port, RedisCluster, SentinelGroup, Server, Setup, etcd, postgres, psql, redis, write_certificates, zookeeper,
+};
 use tokio::net::TcpStream;
 use tokio::time::sleep;
 
@@ -24,7 +26,7 @@ async fn terminal() -> Terminal {
     let directory = terminal.directory.path().to_owned();
     write_certificates(&directory).unwrap();
     fs::write(directory.join("password"), "s3cret/p@ss\n").unwrap();
-    for ca in ["/etc/redis/ca.pem", "/etc/etcd/ca.pem", "/etc/zookeeper/ca.pem"] {
+    for ca in ["/etc/redis/ca.pem", "/etc/etcd/ca.pem", "/etc/zookeeper/ca.pem", "/etc/postgresql/ca.pem"] {
         terminal.substitute(ca, file(&directory, "ca.pem"));
     }
     for password in [
@@ -32,6 +34,7 @@ async fn terminal() -> Terminal {
         "/run/secrets/etcd-root",
         "/run/secrets/etcd",
         "/run/secrets/zk",
+        "/run/secrets/postgres",
         "/run/secrets/sentinel",
     ] {
         terminal.substitute(password, file(&directory, "password"));
@@ -197,4 +200,27 @@ pub(crate) async fn the_zookeeper_example_works_with_tls_and_the_documented_acl(
     let done = terminal.run("sh", &only("zookeeper.md", PERMISSIONS, "sh")).await;
     assert!(done.stderr.contains("Created /lock"), "{done:#?}");
     assert_example_works(&terminal, "zookeeper.md").await;
+}
+
+pub(crate) async fn the_postgres_example_works_with_tls_and_the_printed_sql() {
+    let mut terminal = terminal().await;
+    let read = |name: &str| fs::read_to_string(terminal.directory.path().join(name)).unwrap();
+    let server = Server::start(|port| {
+        postgres(port).with_file("server.crt", read("cert.pem")).with_file("server.key", read("key.pem")).with_args([
+            "--ssl=on",
+            "--ssl-cert-file=../server.crt",
+            "--ssl-key-file=../server.key",
+        ])
+    });
+    let server = server.await.unwrap();
+    let address = terminal.keep(server);
+    let mut admin = psql(address);
+    admin.args(["-c", "CREATE DATABASE shop", "-c", "CREATE USER app PASSWORD 's3cret/p@ss'"]);
+    assert!(admin.args(["-c", "CREATE USER reports PASSWORD 'word'"]).status().unwrap().success());
+    terminal.substitute("psql", admin.get_program().display().to_string());
+    terminal.substitute("db.example.com", address.to_string());
+    terminal.substitute("$ADMIN_URL", format!("postgres://postgres@{address}/shop"));
+    terminal.run("sh", &blocks("postgres.md", PERMISSIONS, "sh").concat()).await.well();
+    terminal.run("sh", "lockctl run a --url postgres://reports:word@db.example.com/shop true").await.well();
+    assert_example_works(&terminal, "postgres.md").await;
 }

@@ -7,6 +7,7 @@ use crate::trouble::Played;
 
 mod etcd;
 mod file;
+mod postgres;
 mod redis;
 mod redis_counter;
 mod redis_replica;
@@ -28,6 +29,8 @@ pub const DEPLOYMENTS: &[Deployment] = &[
     redlock::DEPLOYMENT,
     etcd::DEPLOYMENT,
     zookeeper::DEPLOYMENT,
+    postgres::ASYNCHRONOUS,
+    postgres::SYNCHRONOUS,
     redis_counter::DEPLOYMENT,
     redlock_classic::DEPLOYMENT,
 ];

@@ -8,29 +8,29 @@ mod played;
 
 use std::process::ExitCode;
 
-use lock_lab::{REDIS, run_tests, tests};
+use lock_lab::{POSTGRES, REDIS, run_tests_with, tests};
 
 fn main() -> ExitCode {
     if let Some(played) = lock_compare::plays_a_part(flaws::client) {
         return played;
     }
-    run_tests(
-        REDIS,
-        tests![
-            played::a_paused_holder_harms_what_checks_no_tokens,
-            played::a_grant_that_comes_late_is_none,
-            played::a_request_that_arrives_late_leaves_nothing,
-            played::two_holders_after_a_crash_are_told_apart_by_their_tokens,
-            played::a_fence_at_writes_alone_loses_updates,
-            planted::a_deadline_that_counts_from_the_reply_lets_two_in,
-            planted::a_release_without_a_look_lets_two_in,
-            planted::tokens_that_each_client_counts_by_itself_do_not_rise,
-            planted::a_counter_that_is_lost_turns_the_fence_against_the_holder,
-            planted::a_client_that_leaves_no_mark_leaves_a_ghost,
-            planted::a_watch_over_the_lease_that_can_be_blocked_tells_too_late,
-            command_line::whoever_interrupts_it_finds_nothing_left,
-            command_line::a_server_that_is_missing_is_named_with_its_package,
-            command_line::what_is_wrong_in_the_command_line_is_named,
-        ],
-    )
+    let on_redis = tests![
+        played::a_paused_holder_harms_what_checks_no_tokens,
+        played::a_grant_that_comes_late_is_none,
+        played::a_request_that_arrives_late_leaves_nothing,
+        played::two_holders_after_a_crash_are_told_apart_by_their_tokens,
+        played::a_fence_at_writes_alone_loses_updates,
+        planted::a_deadline_that_counts_from_the_reply_lets_two_in,
+        planted::a_release_without_a_look_lets_two_in,
+        planted::tokens_that_each_client_counts_by_itself_do_not_rise,
+        planted::a_counter_that_is_lost_turns_the_fence_against_the_holder,
+        planted::a_client_that_leaves_no_mark_leaves_a_ghost,
+        planted::a_watch_over_the_lease_that_can_be_blocked_tells_too_late,
+        command_line::whoever_interrupts_it_finds_nothing_left,
+        command_line::a_server_that_is_missing_is_named_with_its_package,
+        command_line::what_is_wrong_in_the_command_line_is_named,
+    ];
+    let on_postgres = tests![played::postgres_keeps_a_lock_through_a_crash, played::postgres_tokens_survive_a_failover];
+    let on_redis = on_redis.into_iter().map(|test| (Some(REDIS), test));
+    run_tests_with(on_redis.chain(on_postgres.map(|test| (Some(POSTGRES), test))))
 }

@@ -1,4 +1,4 @@
-//! Scenarios that say most about locks, once each on one Redis.
+//! Scenarios that say most about locks, once each on Redis or PostgreSQL.
 use lock_compare::{DEPLOYMENTS, Deployment, Fence, Rule, SCENARIOS, Scenario, Trial, Verdict};
 
 use crate::flaws::client;
@@ -53,4 +53,14 @@ pub(crate) async fn a_fence_at_writes_alone_loses_updates() {
     let verdict = play(scenario("S19"), deployment("redis")).await;
     assert!(verdict.breaks(Rule::NoLostUpdate(Fence::Writes)), "{verdict:?}");
     assert_fenced(&verdict);
+}
+
+pub(crate) async fn postgres_keeps_a_lock_through_a_crash() {
+    let verdict = play(scenario("S9"), deployment("postgres")).await;
+    assert_kept(&verdict, &[Rule::OneHolder]);
+    assert_fenced(&verdict);
+}
+
+pub(crate) async fn postgres_tokens_survive_a_failover() {
+    assert_fenced(&play(scenario("S10"), deployment("postgres")).await);
 }

@@ -1,0 +1,138 @@
+use std::fmt;
+use std::sync::Arc;
+use std::time::Duration;
+
+use lock_core::{
+    Attempt, Backend, Capabilities, Claim, ExpiryClock, Extension, Fencing, FencingToken, Finding, Holder, LockName,
+    Notice, Order, Page, Release, Restart, Result, Scope, Timeouts, Watching, async_trait,
+};
+use tokio::time::timeout;
+
+use crate::dial::Dialer;
+use crate::dispatcher::Dispatcher;
+use crate::listener::Listener;
+use crate::{PostgresConfig, inspect, preflight, protocol, watch};
+
+/// How long `close` waits for the connections to end. Locks do not depend on that.
+const CLOSE_TIMEOUT: Duration = Duration::from_millis(500);
+
+/// A lock backend that stores locks in a PostgreSQL database.
+pub struct PostgresBackend {
+    dialer: Arc<Dialer>,
+    dispatcher: Arc<Dispatcher>,
+    listener: Arc<Listener>,
+}
+
+impl PostgresBackend {
+    /// Creates a backend from `config`. It connects on first use.
+    pub fn new(config: PostgresConfig) -> Self {
+        let dialer = Arc::new(Dialer::new(config));
+        let dispatcher = Arc::new(Dispatcher::new(Arc::clone(&dialer)));
+        let listener = Arc::new(Listener::new(Arc::clone(&dialer), Arc::clone(&dispatcher)));
+        let backend = Self { dialer, dispatcher, listener };
+        backend.set_timeouts(Timeouts::default());
+        backend
+    }
+}
+
+#[async_trait]
+impl Backend for PostgresBackend {
+    fn capabilities(&self) -> Capabilities {
+        let mut capabilities = Capabilities::new(
+            Scope::Network,
+            "one primary keeps its committed data (no promotion of a lagging standby, and no restore), and its wall \
+             clock does not jump forward",
+        );
+        let notice = if self.dialer.config.listens { Notice::Push } else { Notice::Poll };
+        capabilities.expiry_clock = ExpiryClock::ServerWall;
+        capabilities.fencing = Fencing::DurableClockAssisted;
+        capabilities.order = Order::Fifo;
+        capabilities.wakeup = notice;
+        capabilities.loss = notice;
+        capabilities.restart = Restart::Everything;
+        capabilities.can_list = true;
+        capabilities.can_force_release = true;
+        capabilities.can_share = true;
+        capabilities
+    }
+
+    async fn try_acquire(&self, claim: &Claim) -> Result<Attempt> {
+        protocol::acquire(&self.dispatcher, claim).await
+    }
+
+    async fn try_acquire_shared(&self, claim: &Claim) -> Result<Attempt> {
+        protocol::acquire(&self.dispatcher, claim).await
+    }
+
+    async fn extend(&self, claim: &Claim) -> Result<Extension> {
+        protocol::extend(&self.dispatcher, claim).await
+    }
+
+    async fn release(&self, claim: &Claim) -> Result<Release> {
+        protocol::release(&self.dispatcher, claim).await
+    }
+
+    async fn inspect(&self, name: &LockName) -> Result<Option<Holder>> {
+        Ok(inspect::holders(&self.dispatcher, &self.dialer.config.schema, name, Some(1)).await?.pop())
+    }
+
+    async fn holders(&self, name: &LockName) -> Result<Vec<Holder>> {
+        inspect::holders(&self.dispatcher, &self.dialer.config.schema, name, None).await
+    }
+
+    async fn watch(&self, claim: &Claim, what: Watching) {
+        watch::watch(&self.dispatcher, &self.listener, claim, what).await;
+    }
+
+    async fn watch_holder(&self, name: &LockName, seen: Option<&Holder>) {
+        watch::watch_holder(&self.dispatcher, &self.listener, name, seen).await;
+    }
+
+    async fn force_release(&self, name: &LockName, only: Option<FencingToken>) -> Result<Release> {
+        inspect::force_release(&self.dispatcher, name, only).await
+    }
+
+    async fn list(&self, prefix: &str, after: Option<&LockName>) -> Result<Page<Holder>> {
+        inspect::list(&self.dispatcher, &self.dialer.config.schema, prefix, after).await
+    }
+
+    async fn preflight(&self, ttl: Duration) -> Vec<Finding> {
+        let mut findings = self.quick_preflight(ttl).await;
+        if findings.iter().all(|finding| finding.error.is_none()) {
+            findings.extend(preflight::connection_checks(&self.dialer, &self.listener).await);
+        }
+        findings
+    }
+
+    async fn quick_preflight(&self, _: Duration) -> Vec<Finding> {
+        preflight::essential_checks(self, &self.dialer, &self.dispatcher).await
+    }
+
+    async fn close(&self) {
+        self.listener.close();
+        self.dispatcher.close();
+        self.dialer.tasks.close();
+        let _ = timeout(CLOSE_TIMEOUT, self.dialer.tasks.wait()).await;
+    }
+
+    fn set_timeouts(&self, mut timeouts: Timeouts) {
+        timeouts.connect_timeout = self.dialer.config.connect_timeout.unwrap_or(timeouts.connect_timeout);
+        self.dialer.timeouts.set(timeouts);
+    }
+
+    fn needs_connection(&self) -> bool {
+        !self.dispatcher.is_connected()
+    }
+}
+
+impl Drop for PostgresBackend {
+    fn drop(&mut self) {
+        self.listener.close();
+    }
+}
+
+impl fmt::Debug for PostgresBackend {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("PostgresBackend").field("config", &self.dialer.config).finish_non_exhaustive()
+    }
+}

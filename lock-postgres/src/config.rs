@@ -1,0 +1,135 @@
+use std::fmt;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use lock_core::{Address, Password, Result, Secret, Tls};
+
+use crate::schema::Schema;
+use crate::tls::TlsPolicy;
+
+/// Configuration for a [`PostgresBackend`](crate::PostgresBackend): servers, database, TLS, authentication and schema.
+///
+/// Each method names the corresponding part of the URL. [`from_url`](Self::from_url) also reads the other options in
+/// `docs/postgres.md`, such as a Unix socket.
+#[derive(Clone, Debug)]
+pub struct PostgresConfig {
+    pub(crate) endpoints: Vec<Endpoint>,
+    pub(crate) database: Secret,
+    pub(crate) user: Option<Secret>,
+    pub(crate) password: Option<Password>,
+    pub(crate) tls: TlsPolicy,
+    pub(crate) schema: Schema,
+    pub(crate) listens: bool,
+    pub(crate) application_name: String,
+    /// libpq's `options`: command-line options for the server process.
+    pub(crate) options: Option<Secret>,
+    pub(crate) connect_timeout: Option<Duration>,
+}
+
+/// Where a server accepts connections.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Endpoint {
+    Tcp(Address),
+    Unix(PathBuf),
+}
+
+impl PostgresConfig {
+    /// PostgreSQL's default port.
+    pub const DEFAULT_PORT: u16 = 5432;
+
+    /// The default schema.
+    pub const DEFAULT_SCHEMA: &str = Schema::DEFAULT;
+
+    /// Creates a configuration for a database. List the primary and every standby that may be promoted; the client uses
+    /// the one that accepts writes.
+    ///
+    /// URL: the hosts and the path, as in `postgres://one,two:5433/shop`.
+    pub fn new<A: Into<Address>>(servers: impl IntoIterator<Item = A>, database: impl Into<String>) -> Self {
+        Self::at(servers.into_iter().map(|server| Endpoint::Tcp(server.into())).collect(), database.into())
+    }
+
+    pub(crate) fn at(endpoints: Vec<Endpoint>, database: String) -> Self {
+        Self {
+            endpoints,
+            // It defaults to the user, which may be a misplaced password.
+            database: Secret::new(database),
+            user: None,
+            password: None,
+            tls: TlsPolicy::preferred(),
+            schema: Schema::default(),
+            listens: true,
+            application_name: "fencelock".to_owned(),
+            options: None,
+            connect_timeout: None,
+        }
+    }
+
+    /// Sets the role to authenticate as. The default is the name of the operating system's user.
+    ///
+    /// URL: `user@`, or the option `user`.
+    #[must_use]
+    pub fn with_user(mut self, user: impl Into<String>) -> Self {
+        self.user = Some(Secret::new(user));
+        self
+    }
+
+    /// Sets the password. By default there is none.
+    ///
+    /// URL: `user:password@`, or the option `password` or `password_file`.
+    #[must_use]
+    pub fn with_password(mut self, password: Password) -> Self {
+        self.password = Some(password);
+        self
+    }
+
+    /// Requires TLS with these settings. By default, as in libpq, the client uses TLS if the server offers it, and does
+    /// not verify the certificate.
+    ///
+    /// URL: `sslmode=verify-full`, with the options `sslrootcert`, `sslcert` and `sslkey`.
+    #[must_use]
+    pub fn with_tls(mut self, tls: Tls) -> Self {
+        self.tls = TlsPolicy::required(tls);
+        self
+    }
+
+    /// Sets the schema of the lock tables. Its name is case-sensitive. The default,
+    /// [`DEFAULT_SCHEMA`](Self::DEFAULT_SCHEMA), keeps them separate from the application's tables.
+    ///
+    /// URL: the option `schema`.
+    ///
+    /// # Errors
+    ///
+    /// Returns [`InvalidConfig`](lock_core::ErrorKind::InvalidConfig) if the name is empty, is longer than 63 bytes,
+    /// contains a control character or starts with `pg_`.
+    pub fn with_schema(mut self, name: &str) -> Result<Self> {
+        self.schema = Schema::new(name)?;
+        Ok(self)
+    }
+
+    /// Makes waiters poll instead of using `LISTEN`, which saves a connection. By default they poll only where
+    /// notifications do not arrive.
+    ///
+    /// URL: the option `notify=false`.
+    #[must_use]
+    pub fn without_notifications(mut self) -> Self {
+        self.listens = false;
+        self
+    }
+
+    /// Returns the SQL that creates the schema, for an administrator or a migration tool. It also grants the necessary
+    /// permissions to `role`, or by default to the configured user.
+    pub fn schema_sql(&self, role: Option<&str>) -> String {
+        let role = role.or(self.user.as_ref().map(Secret::expose));
+        let grants = role.map(|role| self.schema.grants(role)).unwrap_or_default();
+        self.schema.definition(true) + &grants
+    }
+}
+
+impl fmt::Display for Endpoint {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Tcp(address) => address.fmt(f),
+            Self::Unix(path) => path.display().fmt(f),
+        }
+    }
+}

@@ -1,0 +1,93 @@
+//! One connection to a server or pooler.
+use std::future::poll_fn;
+use std::pin::pin;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use lock_core::{Error, ErrorKind, Result};
+use lock_net::StreamStatus;
+use tokio::sync::{mpsc, oneshot};
+use tokio::time::{Instant, timeout};
+use tokio_postgres::types::ToSql;
+use tokio_postgres::{AsyncMessage, Client, Notification, Row};
+
+use crate::abandoned;
+use crate::error::classify;
+use crate::statement::Statement;
+use crate::transport::Transport;
+
+/// How long a dropped connection may take to close in an orderly way.
+const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
+
+pub(crate) type Notifications = mpsc::UnboundedSender<Notification>;
+
+/// A connection that executes one statement at a time, so that a warning belongs to a known statement.
+pub(crate) struct Connection {
+    pub(crate) server: String,
+    pub(crate) status: StreamStatus,
+    /// The duration of the last statement.
+    pub(crate) latency: Duration,
+    client: Client,
+    /// Whether the server has stopped waiting for a standby. It reports that as a warning, and then as a success.
+    is_unreplicated: Arc<AtomicBool>,
+    _on_drop: oneshot::Sender<()>,
+}
+
+impl Connection {
+    /// Returns the connection, and the task that does its I/O.
+    pub(crate) fn new(
+        server: String,
+        status: StreamStatus,
+        (client, mut socket): (Client, tokio_postgres::Connection<Transport, Transport>),
+        notifications: Option<Notifications>,
+    ) -> (Self, impl Future<Output = ()>) {
+        let is_unreplicated = Arc::new(AtomicBool::new(false));
+        let (on_drop, dropped) = oneshot::channel();
+        let latency = Duration::ZERO;
+        let connection =
+            Self { server, status, latency, client, is_unreplicated: Arc::clone(&is_unreplicated), _on_drop: on_drop };
+        let task = async move {
+            let mut io = pin!(async {
+                // A notice is handled before the responses that follow it are delivered.
+                while let Some(Ok(message)) = poll_fn(|context| socket.poll_message(context)).await {
+                    match (message, &notifications) {
+                        (AsyncMessage::Notice(notice), _) if notice.routine() == Some("SyncRepWaitForLSN") => {
+                            is_unreplicated.store(true, Ordering::SeqCst);
+                        }
+                        (AsyncMessage::Notification(message), Some(sender)) => drop(sender.send(message)),
+                        _ => {}
+                    }
+                }
+            });
+            tokio::select! {
+                () = &mut io => {}
+                _ = dropped => drop(timeout(CLOSE_TIMEOUT, io).await),
+            }
+        };
+        (connection, task)
+    }
+
+    /// Executes an unnamed statement in one round trip. The caller has to drop the connection if there is no response
+    /// within `limit`.
+    pub(crate) async fn execute(&mut self, statement: &Statement, limit: Duration) -> Result<Vec<Row>> {
+        let started = Instant::now();
+        let sql = abandoned::tag(&statement.sql, limit);
+        let result = if statement.is_script {
+            self.client.batch_execute(&sql).await.map(|()| Vec::new())
+        } else {
+            let parameters = statement.parameters.iter();
+            let parameters = parameters.map(|(value, sql_type)| (&**value as &(dyn ToSql + Sync), sql_type.clone()));
+            self.client.query_typed(&sql, &Vec::from_iter(parameters)).await
+        };
+        self.latency = started.elapsed();
+        if self.is_unreplicated.swap(false, Ordering::SeqCst) {
+            return Err(Error::new(ErrorKind::Unavailable, "no synchronous standby has confirmed the commit"));
+        }
+        result.map_err(classify)
+    }
+
+    pub(crate) fn is_closed(&self) -> bool {
+        self.client.is_closed()
+    }
+}

@@ -1,0 +1,90 @@
+//! Classifies the errors of the server, of poolers and of tokio-postgres.
+use std::error::Error as _;
+
+use lock_core::{Error, ErrorKind, Result};
+use tokio_postgres::Row;
+use tokio_postgres::error::{DbError, SqlState};
+use tokio_postgres::types::FromSql;
+
+/// Converts the error of a statement.
+pub(crate) fn classify(error: tokio_postgres::Error) -> Error {
+    let Some(response) = error.as_db_error() else {
+        let message = error.source().map_or_else(|| error.to_string(), |source| format!("{error}: {source}"));
+        return Error::new(ErrorKind::Unavailable, message).with_source(error);
+    };
+    let code = response.code().code();
+    let kind = match (code.get(..2).unwrap_or_default(), code) {
+        ("28", _) | (_, "42501") => ErrorKind::Denied,
+        ("3D", _) => ErrorKind::InvalidConfig,
+        ("0A", _) => ErrorKind::Unsupported,
+        ("08", _) => pooler_error_kind(response.message()),
+        ("25" | "40" | "53" | "55" | "57" | "58" | "XX", _) => ErrorKind::Unavailable,
+        _ => ErrorKind::Unexpected,
+    };
+    Error::new(kind, format!("{} (SQLSTATE {code})", response.message())).with_source(error)
+}
+
+/// PgBouncer reports all its errors as protocol violations.
+fn pooler_error_kind(message: &str) -> ErrorKind {
+    let contains = |phrases: &[&str]| phrases.iter().any(|phrase| message.contains(phrase));
+    if contains(&["authentication failed", "no such user", "login rejected", "SSL required"]) {
+        ErrorKind::Denied
+    } else if contains(&["no such database", "unsupported startup parameter"]) {
+        ErrorKind::InvalidConfig
+    } else {
+        ErrorKind::Unavailable
+    }
+}
+
+/// Converts the error of an attempt to connect.
+pub(crate) fn classify_startup(error: tokio_postgres::Error) -> Error {
+    if let Some(handshake_error) = error.source().and_then(|source| source.downcast_ref::<Error>()) {
+        return handshake_error.clone();
+    }
+    let cause = error.source().map(ToString::to_string).unwrap_or_default();
+    // tokio-postgres exposes the kind of its own errors only as text.
+    let (kind, message) = match error.to_string().as_str() {
+        "invalid configuration" => (ErrorKind::Denied, "the server requires a password".to_owned()),
+        "authentication error" => (ErrorKind::Denied, format!("authentication failed: {cause}")),
+        "error performing TLS handshake" => (ErrorKind::Denied, format!("TLS is required, but the {cause}")),
+        _ => match classify(error) {
+            // The server has rejected a setting in `options`.
+            error if error.kind() == ErrorKind::Unexpected => (ErrorKind::InvalidConfig, error.to_string()),
+            error => return error,
+        },
+    };
+    Error::new(kind, message)
+}
+
+/// Returns the server's response, if the error is one.
+pub(crate) fn response(error: &Error) -> Option<&DbError> {
+    error.source()?.downcast_ref::<tokio_postgres::Error>()?.as_db_error()
+}
+
+pub(crate) fn has_code(error: &Error, codes: &[SqlState]) -> bool {
+    response(error).is_some_and(|response| codes.contains(response.code()))
+}
+
+/// Returns whether the schema or one of its objects does not exist.
+pub(crate) fn is_undefined(error: &Error) -> bool {
+    has_code(error, &[SqlState::INVALID_SCHEMA_NAME, SqlState::UNDEFINED_TABLE, SqlState::UNDEFINED_FUNCTION])
+}
+
+/// Appends the fix to an error about a missing permission.
+pub(crate) fn with_permission_hint(error: Error) -> Error {
+    if !has_code(&error, &[SqlState::INSUFFICIENT_PRIVILEGE]) {
+        return error;
+    }
+    let hint = "apply the SQL that `lockctl schema` prints, or only its GRANT statements if the lock tables exist";
+    let explained = Error::new(error.kind(), format!("{error}; {hint}"));
+    if error.had_no_effect() { explained } else { explained.with_possible_effect() }.with_source(error)
+}
+
+pub(crate) fn invalid_response() -> Error {
+    Error::new(ErrorKind::Unexpected, "invalid response from the server; check that the lock schema is unmodified")
+}
+
+/// Returns the value of a column. `Row::get` would panic if it has another type.
+pub(crate) fn column<'a, T: FromSql<'a>>(row: Option<&'a Row>, index: usize) -> Result<T> {
+    row.ok_or_else(invalid_response)?.try_get(index).map_err(|error| invalid_response().with_source(error))
+}

@@ -1,0 +1,54 @@
+//! The backend for locks in a PostgreSQL database.
+//!
+//! ```no_run
+//! use std::time::Duration;
+//!
+//! use lock_core::LockClient;
+//! use lock_postgres::{PostgresBackend, PostgresConfig};
+//!
+//! # #[tokio::main(flavor = "current_thread")]
+//! # async fn main() -> lock_core::Result<()> {
+//! let config = PostgresConfig::from_url(&"postgres://app@localhost/shop".parse()?)?;
+//! let locks = LockClient::new(PostgresBackend::new(config));
+//! let guard = locks.lock("orders/4711").ttl(Duration::from_secs(30)).acquire().await?;
+//! println!("fencing token {}", guard.token());
+//! guard.finish().await?;
+//! # Ok(())
+//! # }
+//! ```
+//!
+//! The methods of [`PostgresConfig`] name the URL options that they correspond to. The rest of this page is
+//! `docs/postgres.md` of the fencelock manual, whose other pages are in the repository.
+//!
+//! <style>
+//! .docblock a[href*=".md"] { pointer-events: none; color: inherit; }
+//! .docblock a[href*=".md"]::after { content: " (docs/" attr(href) ")"; }
+//! </style>
+//!
+#![cfg_attr(not(doctest), doc = include_str!("../manual.md"))]
+
+mod abandoned;
+mod backend;
+mod config;
+mod connection;
+mod dial;
+mod dispatcher;
+mod error;
+mod inspect;
+mod install;
+mod listener;
+mod operation;
+mod preflight;
+mod protocol;
+mod schema;
+mod session;
+mod settings;
+mod statement;
+mod tls;
+mod transport;
+mod url;
+mod watch;
+
+pub use backend::PostgresBackend;
+pub use config::PostgresConfig;
+pub use lock_core::Tls;

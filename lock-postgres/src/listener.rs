@@ -1,0 +1,173 @@
+//! Receives notifications on a second connection, for as long as there are watches.
+use std::collections::HashMap;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use lock_core::{Error, ErrorKind, OwnerId, Result};
+use tokio::sync::{mpsc, watch};
+use tokio::task::AbortHandle;
+use tokio::time::{Instant, sleep, timeout, timeout_at};
+use tokio_postgres::Notification;
+use tokio_postgres::types::Type;
+
+use crate::connection::Connection;
+use crate::dial::Dialer;
+use crate::dispatcher::Dispatcher;
+use crate::statement::Statement;
+
+/// The channel on which `schema_v1.sql` sends notifications. The payload is an owner or a stripe.
+const CHANNEL: &str = "fencelock";
+
+/// How long the test notification may take after its commit.
+const DELIVERY_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// How often the connection is checked, and closed if there is no watch.
+const PING_INTERVAL: Duration = Duration::from_secs(15);
+
+const RETRY_AFTER_FAILURE: Duration = Duration::from_secs(1);
+const RETRY_WITHOUT_DELIVERY: Duration = Duration::from_secs(300);
+
+pub(crate) struct Listener {
+    dialer: Arc<Dialer>,
+    dispatcher: Arc<Dispatcher>,
+    state: Mutex<State>,
+    is_listening: watch::Sender<bool>,
+}
+
+#[derive(Default)]
+struct State {
+    /// The watches, by the payload that they wait for.
+    topics: HashMap<String, watch::Sender<()>>,
+    task: Option<AbortHandle>,
+}
+
+pub(crate) struct Subscription<'a> {
+    listener: &'a Listener,
+    topic: String,
+    notified: watch::Receiver<()>,
+    is_listening: watch::Receiver<bool>,
+}
+
+/// A connection on which notifications are known to arrive.
+pub(crate) struct Receiver {
+    connection: Connection,
+    notifications: mpsc::UnboundedReceiver<Notification>,
+}
+
+impl Listener {
+    pub(crate) fn new(dialer: Arc<Dialer>, dispatcher: Arc<Dispatcher>) -> Self {
+        Self { dialer, dispatcher, state: Mutex::default(), is_listening: watch::Sender::new(false) }
+    }
+
+    pub(crate) fn subscribe(self: &Arc<Self>, topic: String) -> Subscription<'_> {
+        let mut state = self.state();
+        if self.dialer.config.listens && state.task.as_ref().is_none_or(AbortHandle::is_finished) {
+            self.is_listening.send_replace(false);
+            state.task = Some(tokio::spawn(Arc::clone(self).run()).abort_handle());
+        }
+        let notified = state.topics.entry(topic.clone()).or_default().subscribe();
+        Subscription { listener: self, topic, notified, is_listening: self.is_listening.subscribe() }
+    }
+
+    /// Closes the connection. A later subscription opens another one.
+    pub(crate) fn close(&self) {
+        if let Some(task) = self.state().task.take() {
+            task.abort();
+        }
+        self.set_listening(false);
+    }
+
+    /// Opens a connection, and returns it if a notification from the other connection arrives on it. Behind a pooler
+    /// in transaction mode, `LISTEN` succeeds and delivers nothing.
+    pub(crate) async fn connect(&self) -> Result<Option<Receiver>> {
+        let (sender, notifications) = mpsc::unbounded_channel();
+        let mut receiver = Receiver { connection: self.dialer.dial(Some(&sender)).await?, notifications };
+        drop(sender);
+        // A pooler may hand this subscription to an application. On a unique channel, that receives nothing, and the
+        // next check on that server connection removes it.
+        let channel = format!("{CHANNEL}_{}", OwnerId::random());
+        self.run_script(&mut receiver, format!("UNLISTEN *; LISTEN {channel}")).await?;
+        self.dispatcher.query(Statement::new("SELECT pg_notify($1, '')").bind(channel.clone(), Type::TEXT)).await?;
+        let is_delivered = timeout(DELIVERY_TIMEOUT, receiver.notifications.recv()).await.is_ok();
+        let listen = if is_delivered { format!("; LISTEN {CHANNEL}") } else { String::new() };
+        self.run_script(&mut receiver, format!("UNLISTEN {channel}{listen}")).await?;
+        Ok(is_delivered.then_some(receiver))
+    }
+
+    async fn run(self: Arc<Self>) {
+        loop {
+            match self.connect().await {
+                Ok(Some(receiver)) => {
+                    self.set_listening(true);
+                    self.receive(receiver).await;
+                    self.set_listening(false);
+                    sleep(RETRY_AFTER_FAILURE).await;
+                }
+                Ok(None) => sleep(RETRY_WITHOUT_DELIVERY).await,
+                Err(_) => sleep(RETRY_AFTER_FAILURE).await,
+            }
+            let mut state = self.state();
+            if state.topics.is_empty() {
+                state.task = None;
+                return;
+            }
+        }
+    }
+
+    /// Wakes the watches until the connection fails or is no longer needed.
+    async fn receive(&self, mut receiver: Receiver) {
+        loop {
+            let next_ping = Instant::now() + PING_INTERVAL;
+            while let Ok(notification) = timeout_at(next_ping, receiver.notifications.recv()).await {
+                let Some(notification) = notification else { return };
+                if let Some(topic) = self.state().topics.get(notification.payload()) {
+                    topic.send_replace(());
+                }
+            }
+            if self.state().topics.is_empty() || self.run_script(&mut receiver, "SELECT".to_owned()).await.is_err() {
+                return;
+            }
+        }
+    }
+
+    async fn run_script(&self, receiver: &mut Receiver, sql: String) -> Result<()> {
+        let limit = self.dialer.timeouts.request();
+        let response = timeout(limit, receiver.connection.execute(&Statement::script(sql), limit)).await;
+        response.map_err(|_| Error::new(ErrorKind::Unavailable, "no response to LISTEN"))?.map(drop)
+    }
+
+    fn set_listening(&self, is_listening: bool) {
+        self.is_listening.send_if_modified(|current| std::mem::replace(current, is_listening) != is_listening);
+    }
+
+    fn state(&self) -> MutexGuard<'_, State> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Subscription<'_> {
+    /// Returns whether notifications arrive from now on.
+    pub(crate) fn is_listening(&mut self) -> bool {
+        *self.is_listening.borrow_and_update()
+    }
+
+    /// Waits for a notification, or until the result of [`is_listening`](Self::is_listening) is out of date.
+    pub(crate) async fn changed(&mut self) {
+        // Neither fails while this subscription exists.
+        tokio::select! {
+            _ = self.notified.changed() => {}
+            _ = self.is_listening.changed() => {}
+        }
+    }
+}
+
+impl Drop for Subscription<'_> {
+    fn drop(&mut self) {
+        let mut state = self.listener.state();
+        // The receiver has to be dropped under the lock, or two concurrent drops could both keep the topic.
+        self.notified = watch::channel(()).1;
+        if state.topics.get(&self.topic).is_some_and(watch::Sender::is_closed) {
+            state.topics.remove(&self.topic);
+        }
+    }
+}

@@ -1,0 +1,77 @@
+//! Acquire, extend and release. Their logic is in `schema_v1.sql`.
+use lock_core::{Attempt, Claim, Contention, Error, ErrorKind, Extension, FencingToken, Grant, Place, Release, Result};
+
+use crate::dispatcher::Dispatcher;
+use crate::error::invalid_response;
+use crate::operation::{Action, Operation, Outcome, Status};
+
+/// The suffix of the place of a claim whose acquire request was resent. The other copy may still be in flight.
+const RESENT: &str = " resent";
+
+fn was_resent(claim: &Claim) -> bool {
+    claim.place.as_ref().is_some_and(|place| place.as_bytes().ends_with(RESENT.as_bytes()))
+}
+
+/// Returns the claim's ticket, and whether its release needs a tombstone. The core releases a claim that has a place,
+/// and restarts its watch when the place changes.
+fn place(claim: &Claim, outcome: &Outcome) -> Option<Place> {
+    let suffix = if outcome.was_resent || was_resent(claim) { RESENT } else { "" };
+    (outcome.ticket != 0 || !suffix.is_empty()).then(|| Place::new(format!("{}{suffix}", outcome.ticket)))
+}
+
+pub(crate) async fn acquire(dispatcher: &Dispatcher, claim: &Claim) -> Result<Attempt> {
+    let exhausted = || Error::new(ErrorKind::Denied, format!("no fencing token above {} exists", FencingToken::MAX));
+    if claim.above == Some(FencingToken::MAX) {
+        return Err(exhausted());
+    }
+    let about = claim.about.to_string();
+    let action = Action::Acquire { ttl: claim.ttl, may_queue: claim.may_queue, above: claim.above, about };
+    let outcome = dispatcher.execute(Operation::of(claim, action)).await?;
+    let place = place(claim, &outcome);
+    match outcome.status {
+        Status::Succeeded => {
+            let mut grant = Grant::new(outcome.token.ok_or_else(invalid_response)?, outcome.remaining);
+            grant.place = place;
+            Ok(Attempt::Granted(grant))
+        }
+        Status::Refused => {
+            let mut contention = Contention::new().with_retry_after(outcome.remaining);
+            contention.token = outcome.token;
+            contention.place = place;
+            Ok(Attempt::Contended(contention))
+        }
+        Status::AlreadyReleased => {
+            Err(Error::new(ErrorKind::Unexpected, "this claim was already released; retry with a new owner"))
+        }
+        Status::TokensExhausted => Err(exhausted()),
+    }
+}
+
+pub(crate) async fn extend(dispatcher: &Dispatcher, claim: &Claim) -> Result<Extension> {
+    let outcome = dispatcher.execute(Operation::of(claim, Action::Extend { ttl: claim.ttl })).await?;
+    Ok(match (outcome.status, claim.place.clone()) {
+        (Status::Succeeded, Some(place)) => Extension::extended_at(outcome.remaining, place),
+        (Status::Succeeded, None) => Extension::extended(outcome.remaining),
+        _ => Extension::Lost,
+    })
+}
+
+pub(crate) async fn release(dispatcher: &Dispatcher, claim: &Claim) -> Result<Release> {
+    let action = Action::Release { needs_tombstone: claim.unsure || was_resent(claim) };
+    let outcome = dispatcher.execute(Operation::of(claim, action)).await?;
+    match release_result(&outcome) {
+        Err(_) if claim.token.is_none() => Ok(Release::NotHeld),
+        result => result,
+    }
+}
+
+/// Interprets a release or force-release. If it was resent and found no grant, the other copy may have removed one.
+pub(crate) fn release_result(outcome: &Outcome) -> Result<Release> {
+    match outcome.status {
+        Status::Succeeded => Ok(Release::Released),
+        _ if outcome.was_resent => {
+            Err(Error::new(ErrorKind::Unavailable, "the release was resent, and the first response was lost"))
+        }
+        _ => Ok(Release::NotHeld),
+    }
+}

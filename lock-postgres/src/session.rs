@@ -1,0 +1,108 @@
+//! Executes statements on one connection, and replaces it when it fails or stalls.
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, PoisonError};
+
+use lock_core::{Error, ErrorKind, Result};
+use lock_net::{StreamStatus, first_success};
+use tokio::time::timeout;
+use tokio_postgres::Row;
+use tokio_postgres::error::{Severity, SqlState};
+
+use crate::connection::Connection;
+use crate::dial::{Dialer, context};
+use crate::error::{has_code, response};
+use crate::statement::Statement;
+
+pub(crate) struct Session {
+    dialer: Arc<Dialer>,
+    connection: Option<Connection>,
+    status: SessionStatus,
+    resends: AtomicU64,
+}
+
+/// Reports whether a session has an open connection.
+#[derive(Clone, Default)]
+pub(crate) struct SessionStatus(Arc<Mutex<Option<StreamStatus>>>);
+
+impl SessionStatus {
+    pub(crate) fn is_connected(&self) -> bool {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner).as_ref().is_some_and(|stream| !stream.is_closed())
+    }
+
+    fn set(&self, connection: Option<&Connection>) {
+        *self.0.lock().unwrap_or_else(PoisonError::into_inner) = connection.map(|it| it.status.clone());
+    }
+}
+
+impl Session {
+    pub(crate) fn new(dialer: Arc<Dialer>, status: SessionStatus) -> Self {
+        Self { dialer, connection: None, status, resends: AtomicU64::new(0) }
+    }
+
+    /// Returns how many statements were sent twice. The other copy may have been executed, or may be executed later.
+    pub(crate) fn resends(&self) -> u64 {
+        self.resends.load(Ordering::Relaxed)
+    }
+
+    /// Opens a connection, unless there is one.
+    pub(crate) async fn connect(&mut self) -> Result<()> {
+        self.connection = Some(self.take_connection().await?);
+        Ok(())
+    }
+
+    async fn take_connection(&mut self) -> Result<Connection> {
+        if let Some(connection) = self.connection.take().filter(|connection| !connection.is_closed()) {
+            return Ok(connection);
+        }
+        let connection = self.dialer.dial(None).await?;
+        self.dialer.log.connected(&connection.server);
+        self.status.set(Some(&connection));
+        Ok(connection)
+    }
+
+    /// Executes a statement. If the connection fails or the response is overdue, sends a copy over a new connection,
+    /// and keeps the one that responds first.
+    pub(crate) async fn execute(&mut self, statement: &Statement) -> Result<Vec<Row>> {
+        let first = self.take_connection().await?;
+        let server = first.server.clone();
+        let overdue = statement.resend_after + first.latency;
+        let limit = self.dialer.timeouts.request();
+        let send = async |connection: Option<Connection>| {
+            let is_copy = connection.is_none();
+            let mut connection = match connection {
+                Some(connection) => connection,
+                None => self.dialer.dial(None).await?,
+            };
+            self.resends.fetch_add(u64::from(is_copy), Ordering::Relaxed);
+            let result = connection.execute(statement, limit).await;
+            match result.map_err(|error| error.in_context(context(&connection.server))) {
+                Err(error) if connection.is_closed() || needs_new_connection(&error) => Err(error),
+                // The copy may have failed only because it waited for the original.
+                Err(error) if is_copy && error.is_retryable() => Err(error),
+                result => Ok((connection, is_copy, result)),
+            }
+        };
+        let result = match timeout(limit, first_success(vec![send(Some(first)), send(None)], overdue)).await {
+            Ok(Ok((connection, is_copy, result))) => {
+                if is_copy {
+                    self.dialer.log.connected(&connection.server);
+                }
+                self.connection = Some(connection);
+                result
+            }
+            Ok(Err(mut errors)) => Err(errors.swap_remove(0).with_possible_effect()),
+            Err(_) => {
+                let message = format!("{}: no response within {limit:?}", context(&server));
+                Err(Error::new(ErrorKind::Unavailable, message))
+            }
+        };
+        self.status.set(self.connection.as_ref());
+        result
+    }
+}
+
+/// Returns whether the server is closing the connection, or is no longer the primary.
+fn needs_new_connection(error: &Error) -> bool {
+    let is_fatal = response(error).is_some_and(|response| response.parsed_severity() == Some(Severity::Fatal));
+    is_fatal || has_code(error, &[SqlState::READ_ONLY_SQL_TRANSACTION])
+}

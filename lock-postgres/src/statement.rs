@@ -1,0 +1,31 @@
+use std::time::Duration;
+
+use tokio_postgres::types::{ToSql, Type};
+
+/// How long a response may take beyond the usual latency before the statement is resent, unless a TTL requires less.
+pub(crate) const RESEND_AFTER: Duration = Duration::from_millis(500);
+
+/// SQL and its parameters. It may be resent, so it must be safe to execute twice.
+pub(crate) struct Statement {
+    pub(crate) sql: String,
+    pub(crate) parameters: Vec<(Box<dyn ToSql + Send + Sync>, Type)>,
+    /// Whether the SQL has several statements, which run in one transaction and return nothing.
+    pub(crate) is_script: bool,
+    pub(crate) resend_after: Duration,
+}
+
+impl Statement {
+    pub(crate) fn new(sql: impl Into<String>) -> Self {
+        Self { sql: sql.into(), parameters: Vec::new(), is_script: false, resend_after: RESEND_AFTER }
+    }
+
+    pub(crate) fn script(sql: String) -> Self {
+        Self { is_script: true, ..Self::new(sql) }
+    }
+
+    /// Appends a parameter.
+    pub(crate) fn bind(mut self, value: impl ToSql + Send + Sync + 'static, sql_type: Type) -> Self {
+        self.parameters.push((Box::new(value), sql_type));
+        self
+    }
+}

@@ -1,0 +1,70 @@
+//! Watches for waiters, holders and observers. Each one polls while notifications do not arrive.
+use std::future::pending;
+use std::sync::{Arc, LazyLock};
+use std::time::Duration;
+
+use lock_core::{Claim, Holder, LockName, Watching};
+use tokio::time::{Instant, sleep_until};
+
+use crate::dispatcher::Dispatcher;
+use crate::listener::Listener;
+use crate::operation::{Action, Event, Operation, Status, stripe};
+
+/// How often a waiter polls. A lock stays free for half of this on average, since no other waiter may overtake.
+const WAITER_INTERVAL: Duration = Duration::from_millis(50);
+
+/// How often a holder or an observer polls, and any watch after an error.
+const SLOW_INTERVAL: Duration = Duration::from_secs(1);
+
+pub(crate) async fn watch(dispatcher: &Dispatcher, listener: &Arc<Listener>, claim: &Claim, what: Watching) {
+    let (event, topic) = match what {
+        Watching::Grant => (Event::Loss, claim.owner.to_string()),
+        _ if claim.may_queue => (Event::Turn, claim.owner.to_string()),
+        _ => (Event::Vacancy, stripe(&claim.name).to_string()),
+    };
+    wait(dispatcher, listener, topic, event, |action| Operation::of(claim, action)).await;
+}
+
+/// The first grant of a free lock sends no notification, so an observer finds that by its own polling.
+pub(crate) async fn watch_holder(
+    dispatcher: &Dispatcher,
+    listener: &Arc<Listener>,
+    name: &LockName,
+    seen: Option<&Holder>,
+) {
+    let check = |action| Operation::new(name, seen.map(|seen| seen.owner.clone()).unwrap_or_default(), action);
+    wait(dispatcher, listener, stripe(name).to_string(), Event::Holder, check).await;
+}
+
+async fn wait(
+    dispatcher: &Dispatcher,
+    listener: &Arc<Listener>,
+    topic: String,
+    event: Event,
+    check: impl Fn(Action) -> Operation,
+) {
+    let mut subscription = listener.subscribe(topic);
+    loop {
+        let is_listening = subscription.is_listening();
+        let interval = match dispatcher.execute(check(Action::Watch { event, is_listening })).await {
+            Ok(outcome) if outcome.status == Status::Succeeded => return,
+            Ok(_) if is_listening => return subscription.changed().await,
+            Ok(_) if matches!(event, Event::Turn | Event::Vacancy) => WAITER_INTERVAL,
+            Err(error) if !error.is_retryable() => break,
+            _ => SLOW_INTERVAL,
+        };
+        tokio::select! {
+            () = sleep_until(next_tick(interval)) => {}
+            () = subscription.changed() => {}
+        }
+    }
+    drop(subscription);
+    pending().await
+}
+
+/// Returns the next multiple of `interval`. All watches poll at these times, and so share one request.
+fn next_tick(interval: Duration) -> Instant {
+    static EPOCH: LazyLock<Instant> = LazyLock::new(Instant::now);
+    let ticks = EPOCH.elapsed().div_duration_f64(interval).floor() + 1.0;
+    *EPOCH + interval.mul_f64(ticks)
+}

@@ -1,0 +1,50 @@
+//! What the conformance suite cannot check: the schema, durability, connections, authentication and the doctor.
+#![cfg(test)]
+
+mod access;
+mod connections;
+mod doctor;
+mod durability;
+mod schema;
+mod support;
+
+use std::process::ExitCode;
+
+use lock_lab::{Extra, PGBOUNCER, POSTGRES, run_tests_with, tests};
+
+fn main() -> ExitCode {
+    let direct = tests![
+        access::a_unix_socket_works,
+        access::each_password_method_works_and_rejects_a_wrong_password,
+        access::each_sslmode_verifies_what_it_does_in_libpq,
+        access::channel_binding_works_and_can_be_required,
+        access::optional_tls_falls_back_to_plain_text,
+        connections::a_client_has_two_connections_for_any_number_of_tasks,
+        connections::a_release_notifies_only_the_next_waiter,
+        connections::a_resent_acquire_cannot_land_after_the_release,
+        connections::a_resent_force_release_spares_the_next_holder,
+        connections::a_slow_request_succeeds_despite_a_short_lock_timeout,
+        connections::an_operation_is_one_statement,
+        connections::opposite_orders_in_concurrent_batches_do_not_deadlock,
+        connections::retries_do_not_accumulate_server_processes,
+        doctor::settings_that_weaken_locks_are_reported,
+        doctor::standbys_and_a_second_primary_are_reported,
+        durability::a_crash_keeps_locks_and_tokens_despite_asynchronous_commit,
+        durability::a_grant_that_no_standby_confirmed_is_not_returned,
+        durability::tokens_increase_after_promotion_of_a_lagging_standby,
+        schema::a_newer_or_incomplete_schema_is_explained,
+        schema::a_role_without_ddl_permission_works_after_the_printed_sql,
+        schema::a_role_needs_only_its_own_empty_schema,
+        schema::any_schema_name_lock_name_and_label_is_data,
+        schema::clients_can_race_to_create_the_schema,
+        schema::expired_rows_are_deleted,
+        schema::reading_creates_nothing_and_lists_in_pages,
+    ];
+    let pooled = Extra::POSTGRES.tests(tests![
+        access::pgbouncer_errors_are_classified,
+        connections::retries_through_pgbouncer_do_not_accumulate_server_processes,
+        connections::waiters_poll_through_pgbouncer,
+    ]);
+    let direct = direct.into_iter().map(|test| (Some(POSTGRES), test));
+    run_tests_with(direct.chain(pooled.map(|test| (Some(PGBOUNCER), test))))
+}

@@ -1,0 +1,120 @@
+//! Creation, permissions, quoting and cleanup.
+use std::time::Duration;
+
+use lock_core::{Backend, ErrorKind};
+use lock_lab::acquires;
+use tokio::task::JoinSet;
+
+use crate::support::{claim, client, config, open, sql, start, try_lock, until, url};
+
+pub(crate) async fn clients_can_race_to_create_the_schema() {
+    let server = start(&[]).await;
+    for (round, isolation) in ["read%5C%20committed", "repeatable%5C%20read", "serializable"].iter().enumerate() {
+        let options = format!("?schema=race{round}&options=-c%20default_transaction_isolation%3D{isolation}");
+        let mut attempts = JoinSet::new();
+        for _ in 0..12 {
+            let lock = client(&url(server.address(), &options)).lock("a");
+            attempts.spawn(async move { lock.try_acquire().await.unwrap() });
+        }
+        assert_eq!(attempts.join_all().await.iter().flatten().count(), 1, "{isolation}");
+    }
+}
+
+pub(crate) async fn a_role_without_ddl_permission_works_after_the_printed_sql() {
+    let server = start(&[]).await;
+    sql(&server, r#"CREATE USER "App" PASSWORD 'word'; CREATE USER other PASSWORD 'word'"#).await;
+    sql(&server, "ALTER DEFAULT PRIVILEGES REVOKE EXECUTE ON ROUTINES FROM PUBLIC").await;
+    let [app, other] = ["App", "other"].map(|user| format!("postgres://{user}:word@{}/postgres", server.address()));
+    let assert_denied = async |url: &str| {
+        let error = try_lock(url).await.unwrap_err();
+        assert!(error.kind() == ErrorKind::Denied && error.to_string().contains("`lockctl schema`"), "{error}");
+    };
+    assert_denied(&app).await;
+    sql(&server, &config(&app).schema_sql(None)).await;
+    let lock = client(&app).lock("a");
+    let guard = lock.acquire().await.unwrap();
+    assert!(lock.inspect().await.unwrap().is_some());
+    lock.force_release(None).await.unwrap();
+    guard.lost().await;
+
+    assert_denied(&other).await;
+    let script = config(&app).schema_sql(Some("other"));
+    sql(&server, &String::from_iter(script.lines().filter(|line| line.starts_with("GRANT")))).await;
+    try_lock(&other).await.unwrap();
+}
+
+pub(crate) async fn a_role_needs_only_its_own_empty_schema() {
+    let server = start(&[]).await;
+    sql(&server, "CREATE USER app PASSWORD 'word'; CREATE SCHEMA fencelock AUTHORIZATION app").await;
+    try_lock(&format!("postgres://app:word@{}/postgres", server.address())).await.unwrap();
+}
+
+pub(crate) async fn any_schema_name_lock_name_and_label_is_data() {
+    let server = start(&[]).await;
+    sql(&server, "CREATE DATABASE latin ENCODING 'LATIN1' TEMPLATE template0").await;
+    let text = r#"'); DROP TABLE x; -- "$$ $q$ \ % 🔒"#;
+    let mut guards = Vec::new();
+    for schema in ["locks", "Locks", r#"a"; DROP SCHEMA public; --"#, r"$$'$q$\ @quote@ @schema@", "$q", "a$"] {
+        let config = config(&format!("postgres://postgres@{}/latin", server.address())).with_schema(schema).unwrap();
+        let locks = lock_core::LockClient::new(lock_postgres::PostgresBackend::new(config));
+        guards.push(locks.lock(text).label(text).try_acquire().await.unwrap().expect(schema));
+        let holders = locks.list(&text[..5]).await.unwrap();
+        assert_eq!((holders[0].name.as_str(), holders[0].label.as_deref()), (text, Some(text)), "{schema}");
+    }
+}
+
+pub(crate) async fn a_newer_or_incomplete_schema_is_explained() {
+    let server = start(&[]).await;
+    let url = url(server.address(), "");
+    let set_version = "CREATE OR REPLACE FUNCTION fencelock.lock_schema_version() RETURNS int LANGUAGE sql AS 'SELECT";
+    try_lock(&url).await.unwrap();
+    sql(&server, &format!("{set_version} 2'")).await;
+    try_lock(&url).await.unwrap();
+
+    sql(&server, "DROP PROCEDURE fencelock.lock_execute_v1").await;
+    let error = try_lock(&url).await.unwrap_err();
+    assert!(error.kind() == ErrorKind::Unsupported && error.to_string().contains("version 2"), "{error}");
+
+    sql(&server, &format!("{set_version} 1'")).await;
+    assert!(try_lock(&url).await.unwrap_err().to_string().contains("is incomplete"));
+    sql(&server, "DROP TABLE fencelock.lock_claims CASCADE").await;
+    assert_eq!(client(&url).list("").await.unwrap_err().kind(), ErrorKind::Unsupported);
+
+    sql(&server, "CREATE TABLE public.lock_claims AS SELECT 'foreign' AS data").await;
+    let error = try_lock(&format!("{url}?schema=public")).await.unwrap_err();
+    assert!(error.to_string().contains("\"lock_claims\" already exists"), "{error}");
+    assert_eq!(sql(&server, "TABLE public.lock_claims").await, "foreign");
+}
+
+pub(crate) async fn expired_rows_are_deleted() {
+    let server = start(&[]).await;
+    let url = url(server.address(), "");
+    let backend = open(&url);
+    acquires(&backend, &mut claim("held")).await;
+    for number in 0..100 {
+        let mut claim = claim(&number.to_string());
+        claim.ttl = Duration::from_millis(100);
+        acquires(&backend, &mut claim).await;
+        if number % 2 == 0 {
+            backend.release(&claim).await.unwrap();
+        }
+    }
+    until(&server, "SELECT count(*) = 1 FROM fencelock.lock_claims WHERE expires_at > now()").await;
+    try_lock(&url).await.unwrap();
+    let names = "SELECT convert_from(name, 'UTF8') FROM fencelock.lock_claims WHERE ticket IS NOT NULL";
+    assert_eq!(sql(&server, names).await, "held");
+}
+
+pub(crate) async fn reading_creates_nothing_and_lists_in_pages() {
+    let server = start(&[]).await;
+    let locks = client(&url(server.address(), ""));
+    assert!(locks.list("").await.unwrap().is_empty() && locks.lock("a").inspect().await.unwrap().is_none());
+    assert_eq!(sql(&server, "SELECT to_regnamespace('fencelock')").await, "");
+
+    let _guard = locks.lock("a").acquire().await.unwrap();
+    let readers = "INSERT INTO fencelock.lock_claims SELECT convert_to('b' || n / 2, 'UTF8'), n, now() + '1 hour', \
+                   n + 1, n + 1, true FROM generate_series(0, 4999) AS n";
+    sql(&server, readers).await;
+    let holders = locks.list("b").await.unwrap();
+    assert!(holders.len() == 2500 && holders.is_sorted_by(|a, b| a.name < b.name));
+}
