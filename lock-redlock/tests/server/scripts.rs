@@ -15,7 +15,9 @@ pub(crate) async fn a_real_server_decides_as_the_rules_say() {
     let redis = Arc::new(Redis::new(config(server.address())));
     let claim = Claim::new("a".parse().unwrap(), Duration::from_secs(60));
     let owners = [(); 3].map(|()| OwnerId::random());
-    let (mut record, start) = (LockRecord::default(), now());
+    // In the past, so that a fence that was raised to the current time is above all nearby tokens.
+    let recently = || now() - 1_000_000;
+    let (mut record, mut start) = (LockRecord::default(), recently());
     let seed = fastrand::u64(..);
     let mut random = fastrand::Rng::with_seed(seed);
     // A token may be 10 s off. This stays far from that bound, however slow the machine is.
@@ -44,6 +46,9 @@ pub(crate) async fn a_real_server_decides_as_the_rules_say() {
             // A fresh start, since after a token far ahead nobody gets the name for a while.
             record = LockRecord::default();
             let () = ask(&server, "FLUSHALL").await;
+            // On a slow machine, all steps together take longer than a token may be off.
+            start = recently();
+            continue;
         }
         let before = record;
         let (expected, answer) = (record.decide(action, now()), decides(&redis, &claim, action).await);
