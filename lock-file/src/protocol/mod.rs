@@ -12,9 +12,9 @@
 //!   consider the holder dead.
 //! - After a record is linked, the directory is listed again: a slow client may have linked a name that was already
 //!   used and removed. A client whose record is not the highest withdraws it.
-//! - Then the predecessor is looked at again: it must be the very file that was read. A listing is no snapshot where it
-//!   takes several system calls: of a directory in which others add and remove, it may miss the highest. But they
-//!   remove the lowest first, so whoever was missed has removed the predecessor before.
+//! - Then the predecessor is checked again: it must be the same file that was read. A listing that takes several system
+//!   calls is not a snapshot, and can miss the highest record while other clients add and remove records. But clients
+//!   remove the lowest first, so in that case the predecessor has already been removed.
 //! - The highest record is never removed, so its generation, the token, is never given out twice.
 //!
 //! [`shared`] describes what readers add to this.
