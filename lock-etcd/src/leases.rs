@@ -89,6 +89,11 @@ impl Leases {
         self.lock().term(lease.id).owner = Some(owner);
     }
 
+    /// Whether the lease belongs to this claim. It no longer does once the claim has been released.
+    pub(crate) fn is_assigned(&self, id: i64, owner: OwnerId) -> bool {
+        self.lock().terms.get(&id).is_some_and(|term| term.owner == Some(owner))
+    }
+
     /// Takes a lease from a claim. `false` if it does not belong to the claim, or no longer does.
     pub(crate) fn withdraw(&self, id: i64, owner: OwnerId) -> bool {
         self.lock().terms.get_mut(&id).is_some_and(|term| term.owner.take_if(|it| *it == owner).is_some())

@@ -78,7 +78,9 @@ pub(crate) async fn release(etcd: &EtcdBackend, claim: &Claim) -> Result<Release
     let is_late = claim.unsure || standing.is_some_and(|standing| standing.is_late);
     let Answer { value: mut is_ended, is_repeated } = etcd.end(claim, is_late).await?;
     if let Some(standing) = standing {
-        if !is_ended && is_repeated && claim.token.is_some() {
+        // After an earlier release, the lease stays alive for the next claim, and proves nothing about this one.
+        if !is_ended && is_repeated && claim.token.is_some() && etcd.leases.is_assigned(standing.lease.id, claim.owner)
+        {
             // If the key is gone and its lease is not, the first request has ended the claim.
             is_ended = etcd.look_at_lease(standing.lease.id).await?.is_some();
         }

@@ -27,6 +27,7 @@ fn main() -> ExitCode {
         outages::after_a_loss_of_data_clients_refuse_tokens_that_they_have_seen,
         outages::a_rejection_after_the_put_reports_a_possible_effect,
         outages::what_is_asked_twice_is_done_once,
+        outages::a_second_release_that_is_resent_returns_not_held,
         outages::a_server_that_is_known_to_be_slow_is_given_time,
         outages::the_slower_the_servers_are_the_fewer_claims_ask_them_at_once,
         outages::a_request_that_arrives_after_its_release_does_nothing,

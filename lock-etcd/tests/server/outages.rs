@@ -97,6 +97,18 @@ pub(crate) async fn what_is_asked_twice_is_done_once() {
     assert_eq!(backend.force_release(&theirs.name, None).await.unwrap(), Release::Released);
 }
 
+pub(crate) async fn a_second_release_that_is_resent_returns_not_held() {
+    let etcd = Etcd::start().await;
+    let (address, set) = link(etcd.servers[0].address());
+    let backend = lock_etcd::EtcdBackend::new(config([address]));
+    let mut ours = claim("a");
+    ours.ttl = PATIENCE;
+    acquires(&backend, &mut ours).await;
+    assert_eq!(backend.release(&ours).await.unwrap(), Release::Released);
+    set(Network::Slow(Duration::from_millis(700)));
+    assert_eq!(backend.release(&ours).await.unwrap(), Release::NotHeld);
+}
+
 /// Otherwise overloaded servers would get more requests, the slower they are.
 pub(crate) async fn a_server_that_is_known_to_be_slow_is_given_time() {
     const REQUESTS: u64 = 10;
