@@ -14,6 +14,10 @@ use crate::trial::instance::Instance;
 use crate::trial::locking::OVERDUE;
 use crate::trial::polls::poll_times;
 
+/// A backend may resend a request that is this slow. If the second copy of a release finds no grant, the backend cannot
+/// always tell whether the first copy or a force-release removed it.
+const MAY_BE_RESENT: Duration = Duration::from_millis(400);
+
 /// One claim and its backend: a client of one lock, without the core's policy.
 ///
 /// Cases are written with its verbs. Each one makes a call, fails the case unless the answer is what the verb says, and
@@ -234,6 +238,9 @@ impl Contender {
         }
         if told.answer == Release::NotHeld && self.was_over_by(told.answered) {
             too_slow("a release completed after the grant expired");
+        }
+        if told.answer == Release::Released && told.answered.since(told.sent) >= MAY_BE_RESENT {
+            too_slow("a release of a claim without a grant returned Released, and was slow enough to be resent");
         }
         self.fail(at, wish, &told.answer);
     }

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use lock_core::{BootTime, LockName};
 use tokio::sync::mpsc::{self, UnboundedReceiver, UnboundedSender};
+use tokio::time::timeout;
 
 use crate::history::oracles::Violation;
 use crate::history::{Became, Event, History, Line, ProcessEvent, What};
@@ -16,7 +17,7 @@ use crate::process::given_order::GivenOrder;
 use crate::process::orders::{Answer, Task};
 use crate::process::workloads::{Account, Bank, PermitCycles};
 use crate::suite::case::cases;
-use crate::suite::failure::ensure;
+use crate::suite::failure::{ensure, too_slow};
 use crate::{Seed, Trial};
 
 cases! { "processes":
@@ -124,14 +125,22 @@ async fn twelve_processes_share_three_permits_while_holders_fail(t: &Trial) {
     (0..12).for_each(|_| pool.start_process());
     pool.fail_two_holders().await;
     pool.fail_two_holders().await;
-    // The failures must not have cost a permit. A hold whose release is not known yet ends in the future.
+    // The failures must not have cost a permit.
     let recovered = t.clock().now();
+    let mut granted = Vec::new();
+    while granted.len() < PERMITS {
+        granted.push(pool.grant(recovered, |slot| !granted.contains(slot)).await.name);
+    }
+    // A hold whose release is not known yet ends in the future.
     let is_full = async {
         while pool.most_permits(recovered..t.clock().now()) < PERMITS {
             pool.grant(recovered, |_| true).await;
         }
     };
-    t.soon(is_full, "three concurrent permits").await;
+    // Holds rarely overlap if a handover takes longer than a hold. The retry has longer holds.
+    if timeout(t.patience(), is_full).await.is_err() {
+        too_slow("three permits were never held concurrently");
+    }
     Vec::from_iter(pool.processes.keys().copied()).into_iter().for_each(|number| pool.kill(number));
     pool.lines.extend(std::iter::from_fn(|| pool.receiver.try_recv().ok()));
 
