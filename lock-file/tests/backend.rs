@@ -136,8 +136,10 @@ type Watch<'a> = Pin<Box<dyn Future<Output = ()> + Send + 'a>>;
 
 /// Waits until this many are in the queue. None of these watches returns meanwhile.
 async fn in_line(lab: &Lab, places: usize, watches: &mut [Watch<'_>]) {
+    // A pipe has a temporary name at first, under which it is not in the queue yet.
+    let is_queued = |entry: &fs::DirEntry| entry.file_name().to_string_lossy().starts_with("a.");
     let joined = async {
-        while fs::read_dir(lab.path(".waiting")).map_or(0, Iterator::count) != places {
+        while fs::read_dir(lab.path(".waiting")).into_iter().flatten().flatten().filter(is_queued).count() != places {
             tokio::time::sleep(Duration::from_millis(1)).await;
         }
     };
