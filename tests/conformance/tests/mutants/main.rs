@@ -8,6 +8,7 @@ mod mutant;
 mod remote;
 mod table;
 
+use std::collections::BTreeSet;
 use std::process::ExitCode;
 use std::sync::{Arc, Mutex, PoisonError};
 
@@ -23,7 +24,8 @@ fn main() -> ExitCode {
     let caught = flaws::all().enumerate().map(|(number, mutant)| {
         let (table, name) = (Arc::clone(&table), format!("{}::is_caught_by::{}", mutant.flaw, mutant.case));
         Trial::test(name, move || {
-            let catch = is_caught(mutant)?;
+            let unproved = table.lock().unwrap_or_else(PoisonError::into_inner).unproved();
+            let catch = is_caught(mutant, &unproved)?;
             table.lock().unwrap_or_else(PoisonError::into_inner).add(number, mutant, catch);
             Ok(())
         })
@@ -48,9 +50,9 @@ fn main() -> ExitCode {
     conclusion.exit_code()
 }
 
-/// The case must have run, and found a wrong answer. Others may find it too.
-fn is_caught(mutant: &Mutant) -> Result<Catch, Failed> {
-    let outcomes = mutant.outcomes();
+/// The mutant's own case must find a wrong result. The `unproved` cases also run, and may find one too.
+fn is_caught(mutant: &Mutant, unproved: &BTreeSet<String>) -> Result<Catch, Failed> {
+    let outcomes = mutant.outcomes(unproved);
     let (_, named) = outcomes
         .iter()
         .find(|(case, _)| case == mutant.case)

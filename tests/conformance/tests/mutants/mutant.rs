@@ -1,3 +1,4 @@
+use std::collections::BTreeSet;
 use std::fmt;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -101,9 +102,9 @@ pub(crate) struct Mutant {
 pub(crate) type Start = fn() -> Service;
 
 impl Mutant {
-    /// How each tried case ends: the mutant's own case, and all others except the crowds.
-    pub(crate) fn outcomes(&self) -> Vec<(String, Outcome)> {
-        outcomes(self.flaw, self.start, |name| name == self.case || !is_crowd(name))
+    /// Runs the mutant's own case and the `others`, and returns their outcomes.
+    pub(crate) fn outcomes(&self, others: &BTreeSet<String>) -> Vec<(String, Outcome)> {
+        outcomes(self.flaw, self.start, |name| name == self.case || others.contains(name))
     }
 }
 

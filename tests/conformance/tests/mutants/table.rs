@@ -3,6 +3,7 @@ use std::fmt;
 
 use lock_conformance::{Case, cases};
 
+use crate::flaws;
 use crate::mutant::{Mutant, is_crowd};
 
 /// The cases that no mutant fails, apart from the crowds. Most need real time or other processes, which mutants don't
@@ -33,7 +34,7 @@ const UNPROVED: &[&str] = &[
 pub(crate) struct Catch {
     /// What its case found to be wrong.
     pub(crate) evidence: String,
-    /// Every case that found something to be wrong.
+    /// Every case that ran and found something to be wrong.
     pub(crate) failed: BTreeSet<String>,
 }
 
@@ -49,12 +50,17 @@ impl Table {
         self.rows.insert(number, (mutant, catch));
     }
 
+    /// Returns the cases that no mutant names, and that none has failed so far, apart from the crowds.
+    pub(crate) fn unproved(&self) -> BTreeSet<String> {
+        let failed = self.rows.values().flat_map(|(_, catch)| &catch.failed).map(String::as_str);
+        let proved = BTreeSet::from_iter(flaws::all().map(|mutant| mutant.case).chain(failed));
+        cases().map(Case::name).filter(|case| !proved.contains(case.as_str()) && !is_crowd(case)).collect()
+    }
+
     /// Fails if the cases that no mutant fails are not the known ones.
     pub(crate) fn check_unproved(&self) -> Result<(), String> {
-        let failed: BTreeSet<_> = self.rows.values().flat_map(|(_, catch)| &catch.failed).collect();
-        let unproved = cases().map(Case::name).filter(|case| !failed.contains(case) && !is_crowd(case));
-        let (unproved, known) =
-            (unproved.collect::<BTreeSet<_>>(), UNPROVED.iter().map(|&case| case.to_owned()).collect());
+        let unproved = self.unproved();
+        let known = UNPROVED.iter().map(|&case| case.to_owned()).collect();
         let list =
             |cases: &mut dyn Iterator<Item = &String>| cases.map(|case| format!("\n  {case}")).collect::<String>();
         let (new, gone) = (list(&mut unproved.difference(&known)), list(&mut known.difference(&unproved)));
@@ -73,10 +79,9 @@ impl fmt::Display for Table {
         let rows = self.rows.values();
         let flaws = rows.clone().map(|(mutant, _)| mutant.flaw.len()).max().unwrap_or_default();
         let named = rows.clone().map(|(mutant, _)| mutant.case.len()).max().unwrap_or_default();
-        writeln!(f, "{:flaws$}  {:named$}  others  evidence", "flaw", "caught by")?;
+        writeln!(f, "{:flaws$}  {:named$}  evidence", "flaw", "caught by")?;
         for (mutant, catch) in rows {
-            let (flaw, case, others) = (mutant.flaw, mutant.case, catch.failed.len() - 1);
-            writeln!(f, "{flaw:flaws$}  {case:named$}  {others:6}  {}", catch.evidence.replace('\n', " "))?;
+            writeln!(f, "{:flaws$}  {:named$}  {}", mutant.flaw, mutant.case, catch.evidence.replace('\n', " "))?;
         }
         Ok(())
     }
