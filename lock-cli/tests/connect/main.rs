@@ -21,7 +21,7 @@ mod wait;
 
 use std::process::ExitCode;
 
-use lock_lab::{REDIS, ZOOKEEPER, run_tests_with, tests};
+use lock_lab::{Extra, REDIS, ZOOKEEPER, run_tests_with, tests};
 
 use crate::deployment::Kind::{Etcd, Postgres, Redis, Redlock, ZooKeeper};
 use crate::registry::{calls, needing};
@@ -70,7 +70,9 @@ fn main() -> ExitCode {
             groups.extend([$(needing($kind.program(), calls![$call($kind)], [])),+])
         };
         ($($call:path),+ $(,)?) => {
-            $(on_backends!(Redis, Redlock, Etcd, ZooKeeper, Postgres => $call);)+
+            $(on_backends!(Redis, Etcd, Postgres => $call);)+
+            $(groups.push(needing(Redlock.program(), Extra::SLOW.tests(calls![$call(Redlock)]), []));)+
+            $(groups.push(needing(ZooKeeper.program(), Extra::SLOW.tests(calls![$call(ZooKeeper)]), []));)+
         };
     }
     on_backends!(Redis, Redlock, Etcd, Postgres => tls::a_self_signed_certificate_is_trusted);

@@ -28,7 +28,7 @@ mod urls;
 
 use std::process::ExitCode;
 
-use lock_lab::{POSTGRES, REDIS, run_tests_with, tests};
+use lock_lab::{Extra, POSTGRES, REDIS, run_tests_with, tests};
 
 use crate::deployment::Kind::{Etcd, File, Postgres, Redis, Redlock, ZooKeeper};
 use crate::registry::{calls, needing};
@@ -65,12 +65,16 @@ fn main() -> ExitCode {
         ($($kind:ident),+ => with releases $call:path) => {
             groups.extend([$(needing($kind.program(), [], calls![$call($kind)])),+])
         };
+        ($($kind:ident),+ => slow $call:path) => {
+            groups.extend([$(needing($kind.program(), Extra::SLOW.tests(calls![$call($kind)]), [])),+])
+        };
         ($($kind:ident),+ => $call:path) => {
             groups.extend([$(needing($kind.program(), calls![$call($kind)], [])),+])
         };
     }
     on_backends!(File, Redis, Redlock, Etcd, ZooKeeper => urls::reach_the_same_lock_or_are_refused);
-    on_backends!(File, Redis, Redlock, Etcd, ZooKeeper, Postgres => records::never_cause_a_panic);
+    on_backends!(File, Redis => records::never_cause_a_panic);
+    on_backends!(Redlock, Etcd, ZooKeeper, Postgres => slow records::never_cause_a_panic);
     on_backends!(Redis, Redlock, Etcd, ZooKeeper, Postgres => secrets::in_files);
     on_backends!(File, Redis, Redlock, Etcd, ZooKeeper => with releases urls::literal_forms_reach_the_old_locks);
     run_tests_with(groups.concat())

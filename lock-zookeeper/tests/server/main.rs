@@ -25,9 +25,6 @@ fn main() -> ExitCode {
         timeouts::an_unexpected_renegotiation_ends_the_lease,
         timeouts::reads_are_retried_until_the_callers_timeout,
         timeouts::one_unresponsive_server_of_two_fails_no_client,
-        limits::a_server_restarts_after_a_client_with_3_mb_of_paths_has_gone,
-        limits::locks_and_watches_with_2_mb_of_paths_survive_a_reconnect,
-        limits::a_client_is_refused_past_8_mib_of_paths_until_it_releases,
         limits::preflight_and_a_lock_need_one_connection_and_the_limit_is_named,
         limits::ttls_with_the_same_timeout_share_a_session,
         limits::empty_znodes_are_bounded_and_foreign_ones_are_kept,
@@ -54,6 +51,11 @@ fn main() -> ExitCode {
         access::a_look_at_the_ensemble_finds_what_is_wrong_with_it,
         access::a_ttl_that_is_too_long_for_the_servers_is_shortened_and_the_holder_told,
     ];
+    let slow = Extra::SLOW.tests(tests![
+        limits::a_server_restarts_after_a_client_with_3_mb_of_paths_has_gone,
+        limits::locks_and_watches_with_2_mb_of_paths_survive_a_reconnect,
+        limits::a_client_is_refused_past_8_mib_of_paths_until_it_releases,
+    ]);
     let interop = Extra::INTEROP.tests(tests![neighbours::kazoo_excludes_and_is_excluded_in_one_order,]);
     let topologies = Extra::TOPOLOGIES.tests(tests![
         outages::the_death_of_any_one_server_costs_a_holder_nothing,
@@ -63,5 +65,5 @@ fn main() -> ExitCode {
         followers::a_holder_whose_follower_is_cut_off_knows_of_the_loss_in_time,
         followers::a_holder_whose_follower_stops_after_an_answer_knows_of_the_loss_in_time,
     ]);
-    run_tests(ZOOKEEPER, tests.into_iter().chain(interop).chain(topologies))
+    run_tests(ZOOKEEPER, tests.into_iter().chain(slow).chain(interop).chain(topologies))
 }
