@@ -125,8 +125,11 @@ async fn assert_is_lost(mut job: Job) {
 pub(crate) async fn are_shown_and_force_released(kind: Kind) {
     let deployment = Deployment::start(kind).await;
     let locks = deployment.lockctl(Version::Current);
-    let [first, second] = start_readers(&locks).await;
-    let third = Job::start_shared(&locks, "a").await;
+    let [one, other] = start_readers(&locks).await;
+    let mut readers = [one, other, Job::start_shared(&locks, "a").await];
+    // Readers are shown in the order of their tokens, which on Redlock can differ from the order of their grants.
+    readers.sort_by_key(|reader| reader.token);
+    let [first, second, third] = readers;
     let writer = Job::start(&locks, "b").await;
     assert_holders(&locks, &[&first.holder, &writer.holder]).await;
     let summary = |lock: &Value| {
