@@ -1,3 +1,4 @@
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use lock_core::MemoryBackend;
@@ -81,6 +82,21 @@ fn a_case_that_found_the_machine_too_slow_is_repeated_with_longer_times() {
     assert!(matches!(memory().outcome(&slow), Outcome::Passed));
     let wrong = message(memory().outcome(&case(&[], |_| Box::pin(async { too_slow("nothing is quick enough") }))));
     assert!(wrong.contains("nothing is quick enough"), "{wrong}");
+}
+
+#[test]
+fn a_case_is_retried_if_the_evict_hook_finds_no_holder() {
+    let evicts = case(&[Need::Evict], |t| Box::pin(t.service_forgets_the_holder()));
+    let outcome = |panics: usize| {
+        let calls = AtomicUsize::new(0);
+        let service = Service::new(MemoryBackend::new).with_evict(move |_| {
+            let has_holder = calls.fetch_add(1, Ordering::Relaxed) >= panics;
+            async move { assert!(has_holder, "no holder") }
+        });
+        Suite::new("memory", service).outcome(&evicts)
+    };
+    assert!(matches!(outcome(1), Outcome::Passed));
+    assert_eq!(message(outcome(TRIES)), "panicked: no holder");
 }
 
 #[test]

@@ -1,6 +1,10 @@
 //! What a case can do to the service behind the backend's back, if its [`Need`](crate::Need)s include the hook.
+use std::panic::resume_unwind;
+use std::sync::Arc;
+
 use lock_core::LockClient;
 
+use crate::suite::failure::Raised;
 use crate::suite::service::{Entry, Link};
 use crate::{Contender, Trial};
 
@@ -9,8 +13,14 @@ const NEEDED: &str = "the case uses a hook that it does not declare as a need";
 
 impl Trial {
     /// The service forgets who holds the case's lock.
+    ///
+    /// The hook may panic if the lock has no holder. On a slow machine the lease can expire first, so that is retried.
     pub(crate) async fn service_forgets_the_holder(&self) {
-        (self.service().evict.as_ref().expect(NEEDED))(self.name().clone()).await;
+        let (service, name) = (Arc::clone(&self.service), self.name().clone());
+        let eviction = tokio::spawn(async move { (service.evict.as_ref().expect(NEEDED))(name).await });
+        if let Err(error) = eviction.await {
+            resume_unwind(Box::new(Raised { may_be_slowness: true, ..Raised::from(error.into_panic()) }));
+        }
     }
 
     /// What the service itself keeps of the case's lock.

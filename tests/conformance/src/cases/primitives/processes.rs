@@ -27,6 +27,9 @@ cases! { "processes":
 
 const PERMITS: usize = 3;
 
+/// Waiters pick among the free slots at random. If handovers are slow, a time limit alone allows too few picks.
+const GRANTS_TO_REACH_ANY_SLOT: usize = 50;
+
 /// The processes that share a semaphore, and their history.
 struct Pool<'a> {
     t: &'a Trial,
@@ -54,8 +57,8 @@ impl<'a> Pool<'a> {
         self.processes.insert(self.started, (process, order));
     }
 
-    /// Waits for a grant after `since` to a running process, of a slot that is `wanted`.
-    async fn grant(&mut self, since: BootTime, wanted: impl Fn(&LockName) -> bool) -> Event {
+    /// Waits for the next grant after `since` to a running process.
+    async fn next_grant(&mut self, since: BootTime) -> Event {
         let t = self.t;
         let grant = async {
             loop {
@@ -63,7 +66,6 @@ impl<'a> Pool<'a> {
                 self.lines.push(line.clone());
                 if let Line::Event(event @ Event { what: What::Granted { .. }, .. }) = line
                     && event.at > since
-                    && wanted(&event.name)
                     && self.processes.contains_key(&event.process())
                 {
                     return event;
@@ -71,6 +73,21 @@ impl<'a> Pool<'a> {
             }
         };
         t.soon(grant, "a process to acquire a permit").await
+    }
+
+    /// Waits for such a grant of a slot that is `wanted`.
+    async fn grant(&mut self, since: BootTime, wanted: impl Fn(&LockName) -> bool) -> Event {
+        let deadline = self.t.clock().now() + self.t.patience();
+        let mut others = 0;
+        loop {
+            let grant = self.next_grant(since).await;
+            if wanted(&grant.name) {
+                return grant;
+            }
+            others += 1;
+            let may_be_chance = others < GRANTS_TO_REACH_ANY_SLOT || self.t.clock().now() < deadline;
+            ensure!(may_be_chance, "a slot was not granted during {others} grants of other slots");
+        }
     }
 
     /// Stops a process, and records from when it may no longer count as a holder.
@@ -94,7 +111,7 @@ impl<'a> Pool<'a> {
 
     /// Kills one holder and pauses another, until both of their slots have been granted again.
     async fn fail_two_holders(&mut self) {
-        let killed = self.grant(self.t.clock().now(), |_| true).await;
+        let killed = self.next_grant(self.t.clock().now()).await;
         self.kill(killed.process());
         self.start_process();
         let paused = self.grant(self.t.clock().now(), |slot| *slot != killed.name).await;
@@ -134,7 +151,7 @@ async fn twelve_processes_share_three_permits_while_holders_fail(t: &Trial) {
     // A hold whose release is not known yet ends in the future.
     let is_full = async {
         while pool.most_permits(recovered..t.clock().now()) < PERMITS {
-            pool.grant(recovered, |_| true).await;
+            pool.next_grant(recovered).await;
         }
     };
     // Holds rarely overlap if a handover takes longer than a hold. The retry has longer holds.
