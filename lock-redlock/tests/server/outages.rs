@@ -1,5 +1,5 @@
 //! Some of the servers fail, and the others don't.
-use std::time::Duration;
+use std::time::{Duration, UNIX_EPOCH};
 
 use lock_conformance::Network;
 use lock_core::{Backend, Clock, Release};
@@ -39,11 +39,14 @@ pub(crate) async fn an_emptied_server_lets_a_second_holder_in_with_a_higher_toke
     let (mut first, second) = (claim(), claim());
     first.ttl = Duration::from_secs(60);
     first.token = tries(&client([one, two, dead]), &first).await;
+    // The tokens of new servers start ahead of the clock, by an amount that each client knows only to a second.
+    let first_token = UNIX_EPOCH + Duration::from_micros(first.token.unwrap().as_u64());
+    sleep(first_token.duration_since(Clock::wall()).unwrap_or_default()).await;
     let other = client([one, two, three]);
     assert_eq!(tries(&other, &second).await, None);
     let () = ask(&servers[0], "FLUSHALL").await;
     let token = tries(&other, &second).await;
-    assert!(first.token.is_some() && token > first.token, "{token:?} after {:?}", first.token);
+    assert!(token > first.token, "{token:?} after {:?}", first.token);
 }
 
 /// It gets the request after the release: over another connection, or because nobody has taken it back from the network.
