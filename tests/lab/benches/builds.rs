@@ -8,6 +8,7 @@
 #[expect(dead_code, reason = "only the statistics are used")]
 mod cycles;
 mod ensembles;
+mod entry;
 mod services;
 
 use std::env;
@@ -22,9 +23,6 @@ use tokio::runtime::Runtime;
 use crate::cycles::{heads_of, median};
 use crate::services::{Service, selected};
 
-/// Makes this program a worker, which runs one turn for each line of its input and prints the cycles per second.
-const BE_WORKER: &str = "--worker";
-
 const TURN: Duration = Duration::from_millis(150);
 
 /// Each pair of workers runs `TURNS` turns. There are several, since a process can be slower for its whole life.
@@ -32,9 +30,13 @@ const PAIRS: usize = 30;
 const TURNS: usize = 10;
 
 fn main() {
+    entry::run(benchmark);
+}
+
+fn benchmark() {
     let runtime = Runtime::new().unwrap();
     if let [flag, backend, location] = &Vec::from_iter(env::args().skip(1))[..]
-        && flag == BE_WORKER
+        && flag == entry::WORKER
     {
         return runtime.block_on(work(&Service { backend: backend.clone(), location: location.clone() }));
     }
@@ -77,7 +79,7 @@ struct Worker {
 impl Worker {
     fn start(program: &Path, service: &Service) -> Self {
         let mut command = Command::new(program);
-        command.args([BE_WORKER, &service.backend, &service.location]).stdin(Stdio::piped()).stdout(Stdio::piped());
+        command.args([entry::WORKER, &service.backend, &service.location]).stdin(Stdio::piped()).stdout(Stdio::piped());
         let mut process = command.spawn().unwrap();
         Self { output: BufReader::new(process.stdout.take().unwrap()), process }
     }
@@ -90,6 +92,7 @@ impl Worker {
     }
 }
 
+/// Runs one turn for each line of its input, and prints the cycles per second.
 async fn work(service: &Service) {
     let clock = Clock::system();
     let client = service.client();

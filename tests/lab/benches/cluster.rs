@@ -3,6 +3,7 @@
 
 #[expect(dead_code, reason = "this benchmark measures no hand-off")]
 mod cycles;
+mod entry;
 
 use std::time::Duration;
 
@@ -16,10 +17,10 @@ use crate::cycles::{Contestant, compare};
 const TURNS: (usize, Duration) = (61, Duration::from_millis(150));
 
 fn main() {
-    // Without this it would run in `cargo test` too.
-    if !std::env::args().any(|argument| argument == "--bench") {
-        return;
-    }
+    entry::run(benchmark);
+}
+
+fn benchmark() {
     Runtime::new().unwrap().block_on(async {
         let single = Server::start(redis).await.unwrap();
         let shard = soon(RedisCluster::start(1, 0, |setup, _| setup)).await.unwrap();

@@ -7,6 +7,7 @@ mod crowd;
 #[expect(dead_code, reason = "only the statistics are used")]
 mod cycles;
 mod ensembles;
+mod entry;
 
 use std::fs::File;
 use std::time::Duration;
@@ -29,10 +30,10 @@ use crate::cycles::TTL;
 use crate::ensembles::{start_etcd, start_zookeeper};
 
 fn main() {
-    // Without this it would run in `cargo test` too.
-    if !std::env::args().any(|argument| argument == "--bench") {
-        return;
-    }
+    entry::run(benchmark);
+}
+
+fn benchmark() {
     let only = std::env::args().skip(1).find(|argument| !argument.starts_with('-'));
     let runtime = Runtime::new().unwrap();
     for backend in ["file", "redlock", "etcd", "zookeeper"] {

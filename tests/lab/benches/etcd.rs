@@ -4,6 +4,7 @@
 #![allow(clippy::unwrap_used, reason = "a benchmark that fails")]
 
 mod cycles;
+mod entry;
 
 use std::process::Stdio;
 use std::sync::Arc;
@@ -33,10 +34,10 @@ const CROWD: usize = 100;
 const TTL: Duration = Duration::from_secs(30);
 
 fn main() {
-    // Without this it would run in `cargo test` too.
-    if !std::env::args().any(|argument| argument == "--bench") {
-        return;
-    }
+    entry::run(benchmark);
+}
+
+fn benchmark() {
     Runtime::new().unwrap().block_on(async {
         let servers = Server::start_together(|[a, b, c, x, y, z]| {
             // As in production: each write is on disk before it counts.

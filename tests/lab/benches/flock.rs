@@ -5,6 +5,8 @@
 //! mean anything.
 #![allow(clippy::unwrap_used, reason = "a benchmark that fails")]
 
+mod entry;
+
 use std::fs;
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
@@ -21,10 +23,10 @@ const TURNS: usize = 5;
 const STARTS: usize = 500;
 
 fn main() {
-    // Without this it would run in `cargo test` too.
-    if !std::env::args().any(|argument| argument == "--bench") {
-        return;
-    }
+    entry::run(benchmark);
+}
+
+fn benchmark() {
     let installed = tempfile::tempdir().unwrap();
     install(installed.path());
     let program = installed.path().join("bin/lockctl");

@@ -3,6 +3,8 @@
 //! All run on this machine, and so do the servers. So the contestants take turns, and only their comparison counts.
 #![allow(clippy::unwrap_used, reason = "a benchmark that fails")]
 
+mod entry;
+
 use std::pin::Pin;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
@@ -27,10 +29,10 @@ const CYCLES: usize = 50;
 const TURNS: usize = 20;
 
 fn main() {
-    // Without this it would run in `cargo test` too.
-    if !std::env::args().any(|argument| argument == "--bench") {
-        return;
-    }
+    entry::run(benchmark);
+}
+
+fn benchmark() {
     Runtime::new().unwrap().block_on(async {
         let servers = Server::start_together(|ports: [_; SERVERS]| ports.map(redis)).await.unwrap();
         // Until the clock has passed the token floor of new servers, an acquire can take two round trips.

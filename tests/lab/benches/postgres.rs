@@ -4,6 +4,7 @@
 #![allow(clippy::unwrap_used, reason = "a benchmark that fails")]
 
 mod cycles;
+mod entry;
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -30,10 +31,10 @@ const DELETE: &str = "DELETE FROM plain WHERE name = $1 AND owner = 'owner'";
 const NAMES_PER_ROUND: usize = 100_000;
 
 fn main() {
-    // Without this it would run in `cargo test` too.
-    if !std::env::args().any(|argument| argument == "--bench") {
-        return;
-    }
+    entry::run(benchmark);
+}
+
+fn benchmark() {
     let only = std::env::args().skip(1).find(|argument| !argument.starts_with('-'));
     let runs = |part: &str| only.as_ref().is_none_or(|only| only == part);
     Runtime::new().unwrap().block_on(async {

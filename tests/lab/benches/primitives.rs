@@ -4,6 +4,7 @@
 #[expect(dead_code, reason = "only the hand-over and the statistics are used")]
 mod cycles;
 mod ensembles;
+mod entry;
 mod services;
 
 use std::env;
@@ -20,14 +21,16 @@ use crate::services::{Service, TTL, selected};
 
 const PERMITS: [usize; 2] = [4, 100];
 
-/// Makes this program a leader that waits to be killed.
-const BE_LEADER: &str = "--lead";
-
 fn main() {
+    entry::run(benchmark);
+}
+
+fn benchmark() {
     let arguments = Vec::from_iter(env::args().skip(1));
     let runtime = Runtime::new().unwrap();
     match &arguments[..] {
-        [flag, backend, location] if flag == BE_LEADER => {
+        // A leader that waits to be killed.
+        [flag, backend, location] if flag == entry::WORKER => {
             let election = Service { backend: backend.clone(), location: location.clone() }.client().election("leader");
             runtime.block_on(election.campaign(|_| pending::<()>())).unwrap();
         }
@@ -139,7 +142,7 @@ async fn failover(service: &Service) {
 
         let mut command = Command::new(env::current_exe().unwrap());
         let mut leader =
-            command.args([BE_LEADER, &service.backend, &service.location]).kill_on_drop(true).spawn().unwrap();
+            command.args([entry::WORKER, &service.backend, &service.location]).kill_on_drop(true).spawn().unwrap();
         crashes.push(succession(service, || leader.start_kill().unwrap()).await);
     }
     let heads = ["until the successor works", "until an observer reports it"].map(str::to_owned);

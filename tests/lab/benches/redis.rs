@@ -3,6 +3,7 @@
 
 mod crowd;
 mod cycles;
+mod entry;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -24,10 +25,10 @@ const TURNS: (usize, Duration) = (31, Duration::from_millis(150));
 const HOLDS: [(Duration, usize); 2] = [(Duration::from_millis(20), 100), (Duration::from_millis(300), 30)];
 
 fn main() {
-    // Without this it would run in `cargo test` too.
-    if !std::env::args().any(|argument| argument == "--bench") {
-        return;
-    }
+    entry::run(benchmark);
+}
+
+fn benchmark() {
     let only = std::env::args().skip(1).find(|argument| !argument.starts_with('-'));
     let runs = |part: &str| only.as_ref().is_none_or(|only| only == part);
     Runtime::new().unwrap().block_on(async {

@@ -5,6 +5,7 @@
 
 #[expect(dead_code, reason = "this benchmark measures no hand-off")]
 mod cycles;
+mod entry;
 
 use std::time::Duration;
 
@@ -18,10 +19,10 @@ use crate::cycles::{Contestant, compare};
 const TURNS: (usize, Duration) = (31, Duration::from_millis(150));
 
 fn main() {
-    // Without this it would run in `cargo test` too.
-    if !std::env::args().any(|argument| argument == "--bench") {
-        return;
-    }
+    entry::run(benchmark);
+}
+
+fn benchmark() {
     Runtime::new().unwrap().block_on(async {
         let group = soon(SentinelGroup::start(Duration::from_secs(600), |setup, _| setup)).await.unwrap();
         let contestants = [

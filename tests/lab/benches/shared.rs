@@ -4,6 +4,7 @@
 #[expect(dead_code, reason = "only the statistics are used")]
 mod cycles;
 mod ensembles;
+mod entry;
 mod services;
 
 use std::time::Duration;
@@ -25,6 +26,10 @@ const CROWDS: [usize; 2] = [100, 1000];
 const HOLD: Duration = Duration::from_millis(50);
 
 fn main() {
+    entry::run(benchmark);
+}
+
+fn benchmark() {
     let runtime = Runtime::new().unwrap();
     for backend in selected(&["memory", "file", "redis", "redlock", "etcd", "zookeeper"]) {
         runtime.block_on(async {

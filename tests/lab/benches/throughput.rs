@@ -3,6 +3,7 @@
 
 #[expect(dead_code, reason = "hand-offs are not measured here")]
 mod cycles;
+mod entry;
 
 use std::time::Duration;
 
@@ -20,10 +21,7 @@ use crate::cycles::{Contestant, TTL, compare};
 const TURNS: (usize, Duration) = (11, Duration::from_millis(150));
 
 fn main() {
-    // Without this it would run in `cargo test` too.
-    if std::env::args().any(|argument| argument == "--bench") {
-        Runtime::new().unwrap().block_on(every_backend());
-    }
+    entry::run(|| Runtime::new().unwrap().block_on(every_backend()));
 }
 
 async fn every_backend() {

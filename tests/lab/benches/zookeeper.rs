@@ -4,6 +4,7 @@
 #![allow(clippy::unwrap_used, reason = "a benchmark that fails")]
 
 mod cycles;
+mod entry;
 
 use std::collections::HashMap;
 use std::path::Path;
@@ -28,10 +29,10 @@ const TURNS: (usize, Duration) = (21, Duration::from_millis(400));
 const HOLDS: [(Duration, usize); 2] = [(Duration::from_millis(20), 200), (Duration::from_millis(300), 40)];
 
 fn main() {
-    // Without this it would run in `cargo test` too.
-    if !std::env::args().any(|argument| argument == "--bench") {
-        return;
-    }
+    entry::run(benchmark);
+}
+
+fn benchmark() {
     Runtime::new().unwrap().block_on(async {
         let servers = Server::start_together(|[a, b, c, u, v, w, x, y, z]| {
             // As in production: each write is on disk before it counts, and Java may optimize fully.

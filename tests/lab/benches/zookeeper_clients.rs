@@ -3,6 +3,8 @@
 //! It is not about speed, and takes two minutes.
 #![allow(clippy::unwrap_used, reason = "a program that fails")]
 
+mod entry;
+
 use std::any::Any;
 use std::pin::Pin;
 use std::sync::{Arc, Mutex};
@@ -28,10 +30,10 @@ type Said = Arc<Mutex<Vec<(BootTime, String)>>>;
 type Open = fn(String, Said) -> Pin<Box<dyn Future<Output = Box<dyn Any + Send>> + Send>>;
 
 fn main() {
-    // Without this it would run in `cargo test` too.
-    if !std::env::args().any(|argument| argument == "--bench") {
-        return;
-    }
+    entry::run(benchmark);
+}
+
+fn benchmark() {
     let clients: [(&str, Open); 2] = [
         ("zookeeper-async", |address, said| Box::pin(open_async(address, said))),
         ("zookeeper-client", |address, said| Box::pin(open_client(address, said))),

@@ -21,15 +21,10 @@ pub(crate) struct Service {
     pub(crate) location: String,
 }
 
-/// Returns the `backends` that the command line selects: the one that it names, or all. `cargo test` selects none.
+/// Returns the `backends` that the command line selects: the one that it names, or all.
 pub(crate) fn selected(backends: &[&'static str]) -> Vec<&'static str> {
-    let is_benchmark = env::args().any(|argument| argument == "--bench");
     let only = env::args().skip(1).find(|argument| !argument.starts_with('-'));
-    backends
-        .iter()
-        .copied()
-        .filter(|backend| is_benchmark && only.as_ref().is_none_or(|only| only == backend))
-        .collect()
+    backends.iter().copied().filter(|backend| only.as_ref().is_none_or(|only| only == backend)).collect()
 }
 
 impl Service {

@@ -1,0 +1,16 @@
+//! Decides whether a benchmark runs.
+use std::env;
+
+/// The first argument of the child processes that a benchmark starts.
+pub(crate) const WORKER: &str = "--worker";
+
+/// Runs `benchmark` under `cargo bench` and in its child processes, but not under `cargo test`.
+///
+/// An unoptimized build measures nothing useful. It is linted in full, but the compiler generates no code for it.
+pub(crate) fn run(benchmark: impl FnOnce()) {
+    if cfg!(debug_assertions) {
+        eprintln!("skipped: benchmarks do not run with debug assertions; use `cargo bench`");
+    } else if env::args().any(|argument| argument == "--bench" || argument == WORKER) {
+        benchmark();
+    }
+}
