@@ -1,10 +1,5 @@
-//! Checks that each code block has a test, and that each link has a target.
-use std::collections::{BTreeMap, BTreeSet};
-use std::fs;
-
-use mdbook_driver::MDBook;
-
-use crate::markdown::{Code, code, pages, project, read};
+//! Checks that each code block has a test.
+use crate::markdown::{Code, code, pages};
 use crate::quotes::is_quote;
 use crate::secured::{CONNECT, PERMISSIONS};
 
@@ -59,59 +54,6 @@ pub(crate) async fn every_piece_of_code_is_run() {
                 _ => is_quote(&page, &code) || has_dedicated_test(&page, &code),
             };
             assert!(is_run, "{page}: no test runs this {}:\n{}", code.language, code.text);
-        }
-    }
-}
-
-/// What a page of the site links to, and what can be linked to there.
-#[derive(Default)]
-struct Links {
-    from: Vec<String>,
-    to: BTreeSet<String>,
-}
-
-/// The values of an attribute in HTML.
-fn values<'a>(html: &'a str, attribute: &str) -> impl Iterator<Item = &'a str> {
-    let start = format!(" {attribute}=\"");
-    html.match_indices(&start)
-        .map(|(at, start)| html[at + start.len()..].split('"').next().unwrap())
-        .collect::<Vec<_>>()
-        .into_iter()
-}
-
-/// What mdBook makes of a page's name.
-fn shown(page: &str) -> String {
-    page.replace("README.md", "index.md").replace(".md", ".html")
-}
-
-pub(crate) async fn every_link_leads_somewhere() {
-    let site = tempfile::tempdir().unwrap();
-    let mut book = MDBook::load(project("docs")).unwrap();
-    book.config.build.build_dir = site.path().to_owned();
-    book.build().unwrap();
-
-    let mut links = BTreeMap::new();
-    for page in pages() {
-        let shown = shown(&page);
-        let html = fs::read_to_string(site.path().join(&shown))
-            .unwrap_or_else(|_| panic!("docs/SUMMARY.md does not have {page}"));
-        let text = html.split_once("<main>").unwrap().1.split_once("</main>").unwrap().0;
-        let from = values(text, "href").chain(values(text, "src")).map(str::to_owned).collect();
-        links.insert(shown, Links { from, to: values(text, "id").map(str::to_owned).collect() });
-    }
-    assert!(links.len() > 20, "the book has {} pages", links.len());
-    // The pages outside of the book lead into it.
-    for page in ["README.md", "CONTRIBUTING.md", "CHANGELOG.md"] {
-        let from = read(page).split("](docs/").skip(1).map(|rest| shown(rest.split(')').next().unwrap())).collect();
-        links.insert(page.to_owned(), Links { from, ..Links::default() });
-    }
-    for (page, Links { from, .. }) in &links {
-        for link in from.iter().filter(|link| !link.starts_with("https://")) {
-            let (file, place) = link.split_once('#').unwrap_or((link, ""));
-            let file = if file.is_empty() { page } else { file };
-            assert!(site.path().join(file).is_file(), "{page} links to {link}, and there is no such file in the book");
-            let leads_there = place.is_empty() || links.get(file).is_some_and(|links| links.to.contains(place));
-            assert!(leads_there, "{page} links to {link}, and there is no such heading");
         }
     }
 }

@@ -6,6 +6,7 @@
 mod book;
 mod fencing;
 mod jobs;
+mod links;
 mod markdown;
 mod network_backend;
 mod other_tools;
@@ -30,7 +31,8 @@ fn main() -> ExitCode {
     let needing =
         |program: Option<Program>, tests: Vec<(&'static str, Test)>| tests.into_iter().map(move |test| (program, test));
     let of_no_service = tests![
-        book::every_link_leads_somewhere,
+        links::every_link_has_a_target,
+        links::every_page_is_in_the_summary,
         book::every_piece_of_code_is_run,
         jobs::the_line_for_cron_runs,
         jobs::the_systemd_unit_runs_a_short_job_on_one_host_only,

@@ -1,0 +1,60 @@
+//! Checks that each page is in the table of contents, and that each link has a target.
+use std::collections::{BTreeMap, BTreeSet};
+
+use pulldown_cmark::{Event, Options, Parser, Tag, TagEnd};
+
+use crate::markdown::{pages, project, read};
+
+/// The links of a page, and the anchors that links can name.
+#[derive(Default)]
+struct Links {
+    targets: Vec<String>,
+    anchors: BTreeSet<String>,
+}
+
+impl Links {
+    fn of(path: &str) -> Self {
+        let mut links = Self::default();
+        let mut heading = String::new();
+        for event in Parser::new_ext(&read(path), Options::ENABLE_TABLES) {
+            match event {
+                Event::Start(Tag::Link { dest_url, .. } | Tag::Image { dest_url, .. }) => {
+                    links.targets.push(dest_url.into_string());
+                }
+                Event::Start(Tag::Heading { .. }) => heading.clear(),
+                Event::Text(text) | Event::Code(text) => heading += &text,
+                Event::End(TagEnd::Heading(_)) => _ = links.anchors.insert(anchor(&heading)),
+                _ => {}
+            }
+        }
+        links
+    }
+}
+
+/// Returns the anchor that mdBook and GitHub give to the first heading with this text.
+fn anchor(heading: &str) -> String {
+    heading.to_lowercase().replace(' ', "-").replace(|c: char| !c.is_alphanumeric() && !"-_".contains(c), "")
+}
+
+pub(crate) async fn every_page_is_in_the_summary() {
+    assert_eq!(BTreeSet::from_iter(Links::of("docs/SUMMARY.md").targets), pages());
+}
+
+pub(crate) async fn every_link_has_a_target() {
+    let book = BTreeMap::from_iter(pages().into_iter().map(|page| (page.clone(), Links::of(&format!("docs/{page}")))));
+    assert!(book.len() > 20, "the book has {} pages", book.len());
+    let check = |source: &str, link: &str| {
+        let (file, anchor) = link.split_once('#').unwrap_or((link, ""));
+        let file = if file.is_empty() { source } else { file };
+        let is_in_book = !file.starts_with("../") && project(&format!("docs/{file}")).is_file();
+        assert!(is_in_book, "{source} links to {link}, but the book has no such file");
+        let has_anchor = anchor.is_empty() || book.get(file).is_some_and(|links| links.anchors.contains(anchor));
+        assert!(has_anchor, "{source} links to {link}, but that page has no such heading");
+    };
+    for (page, links) in &book {
+        links.targets.iter().filter(|link| !link.starts_with("https://")).for_each(|link| check(page, link));
+    }
+    for page in ["README.md", "CONTRIBUTING.md", "CHANGELOG.md"] {
+        Links::of(page).targets.iter().filter_map(|link| link.strip_prefix("docs/")).for_each(|link| check(page, link));
+    }
+}
