@@ -16,14 +16,24 @@ impl Links {
     fn of(path: &str) -> Self {
         let mut links = Self::default();
         let mut heading = String::new();
-        for event in Parser::new_ext(&read(path), Options::ENABLE_TABLES) {
+        let mut custom_anchor = None;
+        let as_mdbook = Options::ENABLE_TABLES | Options::ENABLE_SMART_PUNCTUATION | Options::ENABLE_HEADING_ATTRIBUTES;
+        for event in Parser::new_ext(&read(path), as_mdbook) {
             match event {
                 Event::Start(Tag::Link { dest_url, .. } | Tag::Image { dest_url, .. }) => {
                     links.targets.push(dest_url.into_string());
                 }
-                Event::Start(Tag::Heading { .. }) => heading.clear(),
+                Event::Html(html) | Event::InlineHtml(html) => {
+                    assert!(!html.contains("href=") && !html.contains("src="), "{path}: use a Markdown link: {html}");
+                }
+                Event::Start(Tag::Heading { id, .. }) => {
+                    heading.clear();
+                    custom_anchor = id.map(|id| id.into_string());
+                }
                 Event::Text(text) | Event::Code(text) => heading += &text,
-                Event::End(TagEnd::Heading(_)) => _ = links.anchors.insert(anchor(&heading)),
+                Event::End(TagEnd::Heading(_)) => {
+                    links.anchors.insert(custom_anchor.take().unwrap_or_else(|| anchor(&heading)));
+                }
                 _ => {}
             }
         }
@@ -31,7 +41,7 @@ impl Links {
     }
 }
 
-/// Returns the anchor that mdBook and GitHub give to the first heading with this text.
+/// Returns the anchor that mdBook gives to the first heading with this text.
 fn anchor(heading: &str) -> String {
     heading.to_lowercase().replace(' ', "-").replace(|c: char| !c.is_alphanumeric() && !"-_".contains(c), "")
 }
@@ -46,13 +56,17 @@ pub(crate) async fn every_link_has_a_target() {
     let check = |source: &str, link: &str| {
         let (file, anchor) = link.split_once('#').unwrap_or((link, ""));
         let file = if file.is_empty() { source } else { file };
-        let is_in_book = !file.starts_with("../") && project(&format!("docs/{file}")).is_file();
+        let is_in_book = !file.contains("..") && project(&format!("docs/{file}")).is_file();
         assert!(is_in_book, "{source} links to {link}, but the book has no such file");
         let has_anchor = anchor.is_empty() || book.get(file).is_some_and(|links| links.anchors.contains(anchor));
         assert!(has_anchor, "{source} links to {link}, but that page has no such heading");
     };
     for (page, links) in &book {
-        links.targets.iter().filter(|link| !link.starts_with("https://")).for_each(|link| check(page, link));
+        for link in links.targets.iter().filter(|link| !link.starts_with("https://")) {
+            let has_no_page = link.contains("README.md") || link.contains("SUMMARY.md");
+            assert!(!has_no_page, "{page} links to {link}, for which mdBook builds no page of that name");
+            check(page, link);
+        }
     }
     for page in ["README.md", "CONTRIBUTING.md", "CHANGELOG.md"] {
         Links::of(page).targets.iter().filter_map(|link| link.strip_prefix("docs/")).for_each(|link| check(page, link));
