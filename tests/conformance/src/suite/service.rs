@@ -92,6 +92,9 @@ impl Service {
 
     /// Sets the hook that deletes a held lock, as an operator would by removing its key or node with the service's own
     /// tools. The hook must not notify the holder.
+    ///
+    /// On a slow machine, the lock can expire before the hook runs. The hook may then panic, and the case is retried
+    /// with longer times.
     #[must_use]
     pub fn with_evict<F>(mut self, evict: impl Fn(LockName) -> F + Send + Sync + 'static) -> Self
     where

@@ -1,5 +1,6 @@
 use std::fmt;
 use std::panic::Location;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use lock_core::{
@@ -29,6 +30,8 @@ pub(crate) struct Contender {
     backend: Instance,
     claim: Claim,
     yes: Option<Yes>,
+    /// Whether it was granted the lock, and has not sent a release since.
+    is_unreleased: AtomicBool,
 }
 
 /// When the service last said yes, and to what.
@@ -53,7 +56,7 @@ type At = &'static Location<'static>;
 impl Contender {
     pub(crate) fn new(trial: &Trial, who: String, backend: Instance, name: LockName) -> Self {
         let claim = Claim::new(name, trial.long_ttl());
-        Self { trial: trial.clone(), who, backend, claim, yes: None }
+        Self { trial: trial.clone(), who, backend, claim, yes: None, is_unreleased: AtomicBool::new(false) }
     }
 
     /// Another claim to the same lock, from the same client.
@@ -232,6 +235,7 @@ impl Contender {
     }
 
     async fn gives_back(&self, at: At, expected: Release, wish: &str) {
+        let is_first = self.is_unreleased.load(Ordering::Relaxed);
         let told = self.ask_to_release(at).await;
         if told.answer == expected {
             return;
@@ -239,13 +243,14 @@ impl Contender {
         if told.answer == Release::NotHeld && self.was_over_by(told.answered) {
             too_slow("a release completed after the grant expired");
         }
-        if told.answer == Release::Released && told.answered.since(told.sent) >= MAY_BE_RESENT {
-            too_slow("a release of a claim without a grant returned Released, and was slow enough to be resent");
+        if is_first && told.answer == Release::Released && told.answered.since(told.sent) >= MAY_BE_RESENT {
+            too_slow("the first release of a lost grant returned Released, and was slow enough to be resent");
         }
         self.fail(at, wish, &told.answer);
     }
 
     fn ask_to_release(&self, at: At) -> impl Future<Output = Told<Release>> {
+        self.is_unreleased.store(false, Ordering::Relaxed);
         self.call(at, "release", |backend: Instance, claim| async move { backend.release(&claim).await })
     }
 
@@ -268,6 +273,7 @@ impl Contender {
 
     fn keeps_yes(&mut self, yes: Yes) {
         self.yes = Some(yes);
+        *self.is_unreleased.get_mut() = true;
         self.trial.note_promise(&self.claim.name, yes.sent, yes.ttl);
     }
 

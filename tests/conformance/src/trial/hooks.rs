@@ -13,11 +13,10 @@ const NEEDED: &str = "the case uses a hook that it does not declare as a need";
 
 impl Trial {
     /// The service forgets who holds the case's lock.
-    ///
-    /// The hook may panic if the lock has no holder. On a slow machine the lease can expire first, so that is retried.
     pub(crate) async fn service_forgets_the_holder(&self) {
         let (service, name) = (Arc::clone(&self.service), self.name().clone());
         let eviction = tokio::spawn(async move { (service.evict.as_ref().expect(NEEDED))(name).await });
+        // The hook may panic if the lease has expired first.
         if let Err(error) = eviction.await {
             resume_unwind(Box::new(Raised { may_be_slowness: true, ..Raised::from(error.into_panic()) }));
         }

@@ -6,7 +6,7 @@ pub(crate) const WORKER: &str = "--worker";
 
 /// Runs `benchmark` under `cargo bench` and in its child processes, but not under `cargo test`.
 ///
-/// An unoptimized build measures nothing useful. It is linted in full, but the compiler generates no code for it.
+/// A build with debug assertions measures nothing useful. It is linted in full, but no code is generated for it.
 pub(crate) fn run(benchmark: impl FnOnce()) {
     if cfg!(debug_assertions) {
         eprintln!("skipped: benchmarks do not run with debug assertions; use `cargo bench`");

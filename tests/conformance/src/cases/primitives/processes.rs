@@ -27,7 +27,7 @@ cases! { "processes":
 
 const PERMITS: usize = 3;
 
-/// Waiters pick among the free slots at random. If handovers are slow, a time limit alone allows too few picks.
+/// Waiters pick among the free slots at random. If hand-offs are slow, a time limit alone allows too few picks.
 const GRANTS_TO_REACH_ANY_SLOT: usize = 50;
 
 /// The processes that share a semaphore, and their history.
@@ -75,7 +75,7 @@ impl<'a> Pool<'a> {
         t.soon(grant, "a process to acquire a permit").await
     }
 
-    /// Waits for such a grant of a slot that is `wanted`.
+    /// Waits for a grant after `since` to a running process, of a slot that is `wanted`.
     async fn grant(&mut self, since: BootTime, wanted: impl Fn(&LockName) -> bool) -> Event {
         let deadline = self.t.clock().now() + self.t.patience();
         let mut others = 0;
@@ -154,7 +154,7 @@ async fn twelve_processes_share_three_permits_while_holders_fail(t: &Trial) {
             pool.next_grant(recovered).await;
         }
     };
-    // Holds rarely overlap if a handover takes longer than a hold. The retry has longer holds.
+    // Holds rarely overlap if a hand-off takes longer than a hold. The retry has longer holds.
     if timeout(t.patience(), is_full).await.is_err() {
         too_slow("three permits were never held concurrently");
     }

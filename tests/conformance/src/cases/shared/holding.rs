@@ -195,6 +195,7 @@ async fn tokens_increase_between_conflicting_grants(t: &Trial) {
             highest = highest.max(Some(token));
         }
         // The highest token leaves first, so that it cannot be derived from the last holder.
+        holders.sort_by_key(|holder| holder.claim().token);
         for holder in holders.iter().rev() {
             holder.releases().await;
         }
