@@ -73,7 +73,8 @@ impl Trial {
         let (orders, said) = (child.stdin.take().expect("it is a pipe"), child.stdout.take().expect("it is a pipe"));
         let heard = Arc::<Mutex<Heard>>::default();
         let listener = Arc::clone(&heard);
-        let listener = std::thread::spawn(move || listen(said, &listener, tell));
+        let pid = Pid::from_child(&child);
+        let listener = std::thread::spawn(move || listen(pid, said, &listener, tell));
         let who = self.next_contender().replace("contender", "process");
         let (name, ttl) = (self.name().clone(), self.long_ttl());
         Process { trial: self.clone(), who, name, ttl, child, orders, heard, listener: Some(listener), given: 0 }
@@ -81,14 +82,14 @@ impl Trial {
 }
 
 /// Passes on what a process says, until it has ended.
-fn listen(said: ChildStdout, heard: &Mutex<Heard>, mut tell: impl FnMut(Line)) {
+fn listen(pid: Pid, said: ChildStdout, heard: &Mutex<Heard>, mut tell: impl FnMut(Line)) {
     let mut said = BufReader::new(said);
     let mut line = String::new();
     let end = loop {
         line.clear();
         match said.read_line(&mut line) {
             // If the process was killed, its last line may be incomplete.
-            Ok(_) if !line.ends_with('\n') => break "the process exited".to_owned(),
+            Ok(_) if !line.ends_with('\n') => break describe_exit(pid),
             Ok(_) => {}
             Err(error) => break format!("cannot read its output: {error}"),
         }
@@ -105,6 +106,17 @@ fn listen(said: ChildStdout, heard: &Mutex<Heard>, mut tell: impl FnMut(Line)) {
     let mut heard = lock(heard);
     heard.waiting.clear();
     heard.end = Some(end);
+}
+
+/// Waits for a child that has closed its output to exit, without reaping it, and describes how it exited.
+fn describe_exit(pid: Pid) -> String {
+    // This fails if the case has already reaped the child.
+    let status = waitid(WaitId::Pid(pid), WaitIdOptions::EXITED | WaitIdOptions::NOWAIT).ok().flatten();
+    match status.map(|status| (status.exit_status(), status.terminating_signal())) {
+        Some((Some(code), _)) => format!("the process exited with status {code}"),
+        Some((_, Some(signal))) => format!("the process was killed by signal {signal}"),
+        _ => "the process exited".to_owned(),
+    }
 }
 
 fn lock(heard: &Mutex<Heard>) -> MutexGuard<'_, Heard> {
@@ -297,5 +309,21 @@ impl Drop for Process {
 impl fmt::Debug for Process {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Process").field("who", &self.who).field("id", &self.child.id()).finish_non_exhaustive()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_exit_is_described_and_left_to_be_reaped() {
+        for (script, expected) in
+            [("exit 3", "the process exited with status 3"), ("kill -9 $$", "the process was killed by signal 9")]
+        {
+            let mut child = Command::new("sh").args(["-c", script]).spawn().unwrap();
+            assert_eq!(describe_exit(Pid::from_child(&child)), expected);
+            assert!(!child.wait().unwrap().success());
+        }
     }
 }

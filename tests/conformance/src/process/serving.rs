@@ -1,5 +1,5 @@
 //! The other side of a [`Process`](crate::process::Process): this test binary, started again to do what a case says.
-use std::io::{BufRead, Write};
+use std::io::{self, BufRead, Write};
 use std::process::ExitCode;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
@@ -57,7 +57,8 @@ pub(crate) fn serve(backend: Instance) -> ExitCode {
 
 impl Serving {
     fn reads(&self, orders: &mpsc::UnboundedSender<Order>) {
-        for line in std::io::stdin().lock().lines().map_while(std::io::Result::ok) {
+        for line in io::stdin().lock().lines() {
+            let Ok(line) = line.inspect_err(|error| report("read a command", error)) else { break };
             let order: Order = serde_json::from_str(&line).expect("invalid command from the parent process");
             match order.task {
                 // At once and from here: nothing that is under way in the runtime comes before it.
@@ -184,10 +185,17 @@ fn says(number: u64, answer: Answer) {
 /// It has to be in the pipe, where it outlives this process, before anything else happens.
 fn say(said: &Said) {
     let line = serde_json::to_string(said).expect("what is said is plain data") + "\n";
-    let mut output = std::io::stdout().lock();
-    if output.write_all(line.as_bytes()).and_then(|()| output.flush()).is_err() {
-        // Nobody listens any more.
+    let mut output = io::stdout().lock();
+    if let Err(error) = output.write_all(line.as_bytes()).and_then(|()| output.flush()) {
+        report("write a response", &error);
         ends_at_once();
+    }
+}
+
+/// Prints why this process is about to kill itself, unless the parent has closed the pipe.
+fn report(action: &str, error: &io::Error) {
+    if error.kind() != io::ErrorKind::BrokenPipe {
+        let _ = writeln!(io::stderr(), "error: child process {} failed to {action}: {error}", std::process::id());
     }
 }
 
