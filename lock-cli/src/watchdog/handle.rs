@@ -21,7 +21,8 @@ pub(crate) const NAME: &str = "lock-watchdog";
 /// The watchdog as lockctl sees it, and later the command that the watchdog runs.
 #[derive(Debug)]
 pub(crate) struct Watchdog {
-    process: Child,
+    /// None after [`kill`](Self::kill), which reaps the process. Its ID may then belong to another process.
+    process: Option<Child>,
     /// When it was started. Older descendants of this process do not belong to the command.
     since: u64,
     orders: OwnedWriteHalf,
@@ -47,7 +48,8 @@ impl Watchdog {
         if is_init() {
             reap_orphans(id)?;
         }
-        Ok(Self { since: started(id), process, orders, reports: BufReader::new(reports).lines(), is_ending: false })
+        let reports = BufReader::new(reports).lines();
+        Ok(Self { since: started(id), process: Some(process), orders, reports, is_ending: false })
     }
 
     /// Tells the watchdog what to run under the lock, and until when. All in one message, or it would fall asleep in
@@ -89,28 +91,34 @@ impl Watchdog {
 
     /// Starts to end a watchdog whose command has ended.
     pub(crate) fn end(&mut self) {
-        // It fails when it has ended by itself.
-        let _ = self.process.start_kill();
+        if let Some(process) = &mut self.process {
+            // It fails when it has ended by itself.
+            let _ = process.start_kill();
+        }
         self.is_ending = true;
     }
 
     /// Ends a watchdog that has no command. If it was told to end before, there is no need to wait for it, except under
     /// another lockctl, which would take it for something that was left behind.
-    pub(crate) async fn dismiss(mut self) {
-        if !self.is_ending || owners_around().is_some() {
-            let _ = self.process.kill().await;
+    pub(crate) async fn dismiss(self) {
+        if let Some(mut process) = self.process
+            && (!self.is_ending || owners_around().is_some())
+        {
+            let _ = process.kill().await;
         }
     }
 
     /// Whether the watchdog has ended by itself.
     pub(crate) fn has_exited(&mut self) -> bool {
-        matches!(self.process.try_wait(), Ok(Some(status)) if status.code().is_some())
+        matches!(self.process.as_mut().map(Child::try_wait), Some(Ok(Some(status))) if status.code().is_some())
     }
 
     /// Kills the watchdog and what is left of the command. False when somebody is left.
     pub(crate) async fn kill(&mut self) -> bool {
-        // First, so that it can't start anything meanwhile. This fails if it is gone.
-        let _ = self.process.start_kill();
+        if let Some(mut process) = self.process.take() {
+            // First, so that it can't start anything meanwhile. This fails if it is gone.
+            let _ = process.start_kill();
+        }
         process_tree::kill_all(self.since).await
     }
 }

@@ -6,8 +6,9 @@ use std::time::Duration;
 
 use lock_core::Clock;
 use rustix::process::{Pid, Resource, Rlimit, Signal, kill_process, prlimit};
+use tokio::process::Command;
 
-use crate::support::{Locks, Output, PATIENCE, done, finished, lives, parent, pid, send, state, until};
+use crate::support::{Locks, Output, PATIENCE, STAY, done, finished, lives, parent, pid, send, state, until};
 
 /// A stopped process, which is continued when this is dropped. Otherwise nothing could end the command of a stopped
 /// watchdog.
@@ -98,6 +99,29 @@ async fn the_command_of_a_killed_watchdog_is_killed_and_the_lock_given_back() {
     assert!(holder.stderr.contains("watchdog"), "{holder:?}");
     assert!(!members.into_iter().any(lives));
     assert_eq!(done(&mut locks.run("a", &["-n"], "exit 5")).await.status, Some(5));
+}
+
+/// A second signal could reach another process that has been given the watchdog's process ID.
+#[tokio::test]
+async fn a_watchdog_is_not_signalled_after_it_has_been_reaped() {
+    let locks = Locks::new();
+    let (source, library) = (locks.path("kill_log.c"), locks.path("kill_log.so"));
+    fs::write(&source, include_str!("kill_log.c")).unwrap();
+    let mut cc = Command::new("cc");
+    cc.args(["-Wall", "-Werror", "-shared", "-fPIC", "-o"]).args([&library, &source]);
+    assert!(cc.status().await.unwrap().success());
+
+    let mut holder = locks.run("a", &["--ttl", "1h"], &format!("trap 'echo $PPID' USR1; {STAY}"));
+    let mut holder = holder.env("LD_PRELOAD", library).spawn().unwrap();
+    let mut output = Output::of(&mut holder);
+    assert_eq!(output.line().await, "ready");
+    // A forwarded signal shows that the watchdog has reported the start. If it dies earlier, lockctl may not signal it.
+    send(Signal::USR1, pid(&holder));
+    let watchdog = output.pids().await[0];
+    send(Signal::KILL, watchdog);
+    let holder = finished(holder).await;
+    assert_eq!(holder.status, Some(70), "{holder:?}");
+    assert_eq!(holder.stderr.matches(&format!("kill({watchdog}, ")).count(), 1, "{holder:?}");
 }
 
 #[tokio::test]
