@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use lock_config::LockConfig;
 use lock_core::LockClient;
-use lock_lab::{Direction, Flow, Port, Relay, Server, Setup, etcd, postgres, redis, zookeeper};
+use lock_lab::{Direction, Flow, Port, Relay, Server, Setup, etcd, postgres, redis, wait_for_tls, zookeeper};
 use serde_json::Value;
 use tempfile::TempDir;
 use tokio::io::copy_bidirectional;
@@ -78,6 +78,9 @@ impl Service {
             let secure = Port::reserve().unwrap();
             let started = Server::start_together(|ports| [change(setup(kind, ports, &secure, security))]);
             let [server] = started.await.unwrap();
+            if has_tls && matches!(kind, Kind::ZooKeeper) {
+                wait_for_tls(secure.address()).await;
+            }
             let target = if has_tls && !matches!(kind, Kind::Postgres) { secure.address() } else { server.address() };
             service.relays.push(Relay::to(target).await.unwrap());
             service.servers.push(server);

@@ -4,7 +4,9 @@ use std::path::Path;
 use std::time::Duration;
 
 use lock_core::{Backend, ErrorKind, Extension, Level};
-use lock_lab::{Port, Relay, Server, USUAL_TTL, acquires, is_refused, refusal, soon, write_certificates, zookeeper};
+use lock_lab::{
+    Port, Relay, Server, USUAL_TTL, acquires, is_refused, refusal, soon, wait_for_tls, write_certificates, zookeeper,
+};
 
 use crate::support::{Ensemble, at, backend, claim};
 
@@ -120,13 +122,7 @@ async fn tls_server(files: &Path) -> (Server, SocketAddr) {
         })
     });
     let [server] = server.await.unwrap();
-    // The server opens this port after the plain one, which is the one that shows it to be ready.
-    soon(async {
-        while tokio::net::TcpStream::connect(secure.address()).await.is_err() {
-            tokio::time::sleep(Duration::from_millis(20)).await;
-        }
-    })
-    .await;
+    wait_for_tls(secure.address()).await;
     (server, secure.address())
 }
 

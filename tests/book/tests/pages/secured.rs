@@ -5,10 +5,9 @@ use std::path::Path;
 use std::time::Duration;
 
 use lock_lab::{
-    Port, RedisCluster, SentinelGroup, Server, Setup, etcd, postgres, psql, redis, write_certificates, zookeeper,
+    Port, RedisCluster, SentinelGroup, Server, Setup, etcd, postgres, psql, redis, wait_for_tls, write_certificates,
+    zookeeper,
 };
-use tokio::net::TcpStream;
-use tokio::time::sleep;
 
 use crate::markdown::{blocks, only};
 use crate::terminal::Terminal;
@@ -52,10 +51,7 @@ async fn start(terminal: &mut Terminal, setup: impl Fn([Port; 3], SocketAddr, &P
     let directory = terminal.directory.path();
     let setups = |ports| [setup(ports, secure.address(), directory).with_port(secure.clone())];
     let [server] = Server::start_together(setups).await.unwrap();
-    // ZooKeeper opens it after the plain port.
-    while TcpStream::connect(secure.address()).await.is_err() {
-        sleep(Duration::from_millis(20)).await;
-    }
+    wait_for_tls(secure.address()).await;
     [terminal.keep(server), secure.address()]
 }
 
