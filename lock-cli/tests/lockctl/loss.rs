@@ -27,19 +27,12 @@ impl Drop for Stopped {
     }
 }
 
-/// The next holder, which prints those of `members` that are still alive.
-async fn next_holder(locks: &Locks, members: [Pid; 2]) -> String {
-    let members = members.map(|pid| pid.to_string()).join(" ");
-    let script = format!("for pid in {members}; do kill -0 $pid 2>/dev/null && echo $pid; done; echo entered");
-    done(&mut locks.run("a", &["--ttl", "2s"], &script)).await.stdout
-}
-
 #[tokio::test]
 async fn the_command_of_a_stopped_lockctl_is_dead_before_the_next_holder_runs() {
     let locks = Locks::new();
     let (holder, members) = locks.holder("a", &["--ttl", "2s"]).await;
     let stopped = Stopped::new(pid(&holder));
-    assert_eq!(next_holder(&locks, members).await, "entered\n");
+    locks.next_runs_alone(members).await;
     assert_eq!(state(pid(&holder)), Some('T'));
     // Longer than any earlier extension could have kept the lease.
     tokio::time::sleep(Duration::from_secs(3)).await;
@@ -75,7 +68,7 @@ async fn the_command_of_a_killed_lockctl_is_dead_within_a_second() {
     let (holder, members) = locks.holder("a", &["--ttl", "2s"]).await;
     send(Signal::KILL, pid(&holder));
     assert!(until(|| !members.into_iter().any(lives)).await < Duration::from_secs(1));
-    assert_eq!(next_holder(&locks, members).await, "entered\n");
+    locks.next_runs_alone(members).await;
 }
 
 #[tokio::test]
@@ -86,7 +79,7 @@ async fn the_lock_of_a_killed_lockctl_is_free_once_its_command_is_dead() {
     let mut holder = locks.run("a", &["--ttl", "1h"], script).spawn().unwrap();
     let members = Output::of(&mut holder).pids().await.try_into().unwrap();
     send(Signal::KILL, pid(&holder));
-    assert_eq!(next_holder(&locks, members).await, "entered\n");
+    locks.next_runs_alone(members).await;
 }
 
 #[tokio::test]

@@ -107,9 +107,8 @@ impl Locks {
     #[allow(dead_code, reason = "not every test program has a service")]
     pub(crate) async fn next_runs_alone(&self, members: [Pid; 2]) {
         let members = members.map(|pid| pid.to_string()).join(" ");
-        // On a failure, the state distinguishes a running process from one that has not been reaped.
-        let report = "{ read -r stat </proc/$pid/stat; echo $pid $stat; }";
-        let script = format!("for pid in {members}; do kill -0 $pid 2>/dev/null && {report}; done; echo entered");
+        // A zombie is dead, although `kill -0` succeeds until the watchdog has reaped it.
+        let script = format!("for pid in {members}; do grep -sv ') [ZX] ' /proc/$pid/stat; done; echo entered");
         assert_eq!(done(&mut self.run("a", &["--ttl", "2s"], &script)).await.stdout, "entered\n");
     }
 
