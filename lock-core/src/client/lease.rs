@@ -1,6 +1,6 @@
 use std::fmt;
 use std::pin::pin;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
 
 use tokio::sync::Notify;
@@ -37,6 +37,8 @@ pub struct Lease {
     owner: OwnerId,
     mode: Mode,
     token: FencingToken,
+    /// Set before the holder receives the lease, if it belongs to a permit.
+    pub(crate) slot: OnceLock<usize>,
     clock: Clock,
     /// The process whose keeper extends the lease: a fork has a copy of the lease, and no keeper.
     process: u32,
@@ -67,6 +69,11 @@ impl Lease {
     /// Returns the fencing token. It does not change while the lock is held.
     pub fn token(&self) -> FencingToken {
         self.token
+    }
+
+    /// Returns the slot if this is the lease of a [`Permit`](crate::Permit). Its token is comparable only within it.
+    pub fn slot(&self) -> Option<usize> {
+        self.slot.get().copied()
     }
 
     /// Returns the TTL that the service granted most recently. It may differ from the requested TTL.
@@ -177,6 +184,7 @@ impl Lease {
             owner: claim.owner,
             mode: claim.mode,
             token: grant.token,
+            slot: OnceLock::new(),
             clock: shared.clock.clone(),
             process: shared.process,
             progress,

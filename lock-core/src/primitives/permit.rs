@@ -19,6 +19,7 @@ pub struct Permit {
 
 impl Permit {
     pub(super) fn new(slot: usize, guard: LockGuard) -> Self {
+        guard.slot.get_or_init(|| slot);
         Self { slot, guard }
     }
 
