@@ -16,6 +16,8 @@ impl Extra {
     pub const POSTGRES: Self = Self("postgres");
     /// Tests that need the lockctl of an earlier release.
     pub const RELEASES: Self = Self("releases");
+    /// Tests that need an S3 server.
+    pub const S3: Self = Self("s3");
     /// Tests that need nothing beyond the default set-up, but use too much CPU time for the default run.
     pub const SLOW: Self = Self("slow");
     /// Tests on more servers than the backend's smallest deployment has.
@@ -41,7 +43,8 @@ impl Extra {
 
     /// Returns why this run skips the test `name`, if it does. Only groups that the script knows can be skipped.
     pub(crate) fn reason_to_skip(name: &str) -> Option<String> {
-        let groups = [Self::BROWSER, Self::INTEROP, Self::POSTGRES, Self::RELEASES, Self::SLOW, Self::TOPOLOGIES];
+        let groups =
+            [Self::BROWSER, Self::INTEROP, Self::POSTGRES, Self::RELEASES, Self::S3, Self::SLOW, Self::TOPOLOGIES];
         let group = groups.into_iter().find(|group| name.starts_with(&group.tag("")))?;
         (!Self::enabled()).then(|| format!("run scripts/test --full {}", group.0))
     }
