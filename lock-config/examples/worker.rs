@@ -13,13 +13,24 @@
 use std::error::Error;
 use std::io::BufRead;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use lock_config::LockConfig;
-use lock_core::{ErrorKind, FencingToken};
-use rusqlite::{Connection, OptionalExtension};
+use lock_core::{ErrorKind, Lease};
+use lock_fence::{SqlFence, TokenRow};
 use serde::Deserialize;
+use sqlx::sqlite::SqliteConnectOptions;
+use sqlx::{Sqlite, SqlitePool};
 
 type Result<T> = std::result::Result<T, Box<dyn Error + Send + Sync>>;
+
+const TABLES: &str = "
+    BEGIN IMMEDIATE;
+    CREATE TABLE IF NOT EXISTS jobs (id INTEGER PRIMARY KEY, job TEXT NOT NULL);
+    CREATE TABLE IF NOT EXISTS results (number INTEGER PRIMARY KEY, result TEXT NOT NULL);
+    CREATE TABLE IF NOT EXISTS fence (id INTEGER PRIMARY KEY CHECK (id = 1), token INTEGER NOT NULL);
+    INSERT OR IGNORE INTO fence VALUES (1, 0);
+    COMMIT";
 
 #[derive(Deserialize)]
 struct Settings {
@@ -32,13 +43,13 @@ struct Settings {
 pub(crate) async fn main() -> Result<()> {
     let file = std::env::args().nth(1).ok_or("usage: worker SETTINGS.toml")?;
     let settings: Settings = toml::from_str(&std::fs::read_to_string(file)?)?;
-    let queue = Queue::open(&settings.queue)?;
+    let queue = &open(&settings.queue).await?;
     for job in std::io::stdin().lock().lines() {
-        queue.add(&job?)?;
+        sqlx::query("INSERT INTO jobs (job) VALUES ($1)").bind(job?).execute(queue).await?;
     }
     let locks = settings.locks.connect().await?;
     loop {
-        match locks.lock("jobs").run(|lease| work(&queue, lease.token())).await {
+        match locks.lock("jobs").run(async |lease| work(queue, &lease).await).await {
             Ok(done) => return done,
             // Another worker may hold the lock now. Unfinished jobs are still in the queue.
             Err(error) if error.kind() == ErrorKind::Lost => eprintln!("retrying: {error}"),
@@ -47,69 +58,36 @@ pub(crate) async fn main() -> Result<()> {
     }
 }
 
+pub(crate) async fn open(file: &Path) -> Result<SqlitePool> {
+    let options = SqliteConnectOptions::new().filename(file).create_if_missing(true);
+    let queue = SqlitePool::connect_with(options.busy_timeout(Duration::from_secs(60))).await?;
+    sqlx::raw_sql(TABLES).execute(&queue).await?;
+    Ok(queue)
+}
+
 /// Processes jobs until the queue is empty.
-async fn work(queue: &Queue, token: FencingToken) -> Result<()> {
-    // Record the token before reading, so that an earlier holder can no longer change the queue.
-    queue.enter(token)?;
-    while let Some((id, job)) = queue.next()? {
+pub(crate) async fn work(queue: &SqlitePool, lease: &Lease) -> Result<()> {
+    // From here on, an earlier holder can no longer change the queue.
+    let fence = SqlFence::enter(queue, TokenRow::in_data_table("fence", "id", 1), lease).await?;
+    while let Some((id, job)) = next(queue, &fence).await? {
         // Stands in for the real work, which is too slow to run inside a transaction.
-        tokio::time::sleep(std::time::Duration::from_millis(1)).await;
-        queue.finish(id, &format!("{job} is done"), token)?;
+        tokio::time::sleep(Duration::from_millis(1)).await;
+        finish(queue, &fence, id, &format!("{job} is done")).await?;
     }
     Ok(())
 }
 
-/// Stores the jobs, their results, and the highest fencing token seen so far.
-pub(crate) struct Queue(Connection);
+async fn next(queue: &SqlitePool, fence: &SqlFence<Sqlite>) -> Result<Option<(i64, String)>> {
+    let mut transaction = fence.read(queue.begin().await?).await?;
+    let job = sqlx::query_as("SELECT id, job FROM jobs ORDER BY id LIMIT 1").fetch_optional(&mut *transaction).await?;
+    transaction.commit().await?;
+    Ok(job)
+}
 
-impl Queue {
-    pub(crate) fn open(file: &Path) -> Result<Self> {
-        let connection = Connection::open(file)?;
-        connection.busy_timeout(std::time::Duration::from_secs(60))?;
-        connection.execute_batch(
-            "BEGIN IMMEDIATE;
-             CREATE TABLE IF NOT EXISTS jobs (id INTEGER PRIMARY KEY, job TEXT NOT NULL);
-             CREATE TABLE IF NOT EXISTS results (number INTEGER PRIMARY KEY, result TEXT NOT NULL);
-             CREATE TABLE IF NOT EXISTS fence (id INTEGER PRIMARY KEY CHECK (id = 1), token INTEGER NOT NULL);
-             INSERT OR IGNORE INTO fence VALUES (1, 0);
-             COMMIT",
-        )?;
-        Ok(Self(connection))
-    }
-
-    fn add(&self, job: &str) -> Result<()> {
-        self.0.execute("INSERT INTO jobs (job) VALUES (?1)", [job])?;
-        Ok(())
-    }
-
-    /// Records `token` as the highest fencing token, or fails if a higher one has been recorded.
-    pub(crate) fn enter(&self, token: FencingToken) -> Result<()> {
-        let entered = self.0.execute("UPDATE fence SET token = ?1 WHERE token <= ?1", [token.as_i64()])?;
-        if entered == 0 {
-            Err(format!("token {token} is stale: another worker has a higher fencing token").into())
-        } else {
-            Ok(())
-        }
-    }
-
-    fn next(&self) -> Result<Option<(i64, String)>> {
-        let first = "SELECT id, job FROM jobs ORDER BY id LIMIT 1";
-        Ok(self.0.query_row(first, [], |row| Ok((row.get(0)?, row.get(1)?))).optional()?)
-    }
-
-    /// Checks the fencing token, deletes the job and stores its result, all in one transaction.
-    fn finish(&self, id: i64, result: &str, token: FencingToken) -> Result<()> {
-        let transaction = self.0.unchecked_transaction()?;
-        self.enter(token)?;
-        self.0.execute("DELETE FROM jobs WHERE id = ?1", [id])?;
-        self.0.execute("INSERT INTO results (result) VALUES (?1)", [result])?;
-        Ok(transaction.commit()?)
-    }
-
-    /// Returns the results in order of completion.
-    #[allow(dead_code, reason = "used only by the test of this example")]
-    pub(crate) fn results(&self) -> Result<Vec<String>> {
-        let mut results = self.0.prepare("SELECT result FROM results ORDER BY number")?;
-        Ok(results.query_map([], |row| row.get(0))?.collect::<std::result::Result<_, _>>()?)
-    }
+/// Checks the fencing token, deletes the job and stores its result, all in one transaction.
+async fn finish(queue: &SqlitePool, fence: &SqlFence<Sqlite>, id: i64, result: &str) -> Result<()> {
+    let mut transaction = fence.write(queue.begin().await?).await?;
+    sqlx::query("DELETE FROM jobs WHERE id = $1").bind(id).execute(&mut *transaction).await?;
+    sqlx::query("INSERT INTO results (result) VALUES ($1)").bind(result).execute(&mut *transaction).await?;
+    Ok(transaction.commit().await?)
 }

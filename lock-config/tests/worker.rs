@@ -10,8 +10,6 @@ use std::process::{Command, ExitCode, Stdio};
 use lock_config::connect;
 use lock_lab::{ETCD, POSTGRES, REDIS, Server, ZOOKEEPER, etcd, postgres, redis, run_tests_with, tests, zookeeper};
 
-use crate::worker::Queue;
-
 /// The variable that makes this program the worker.
 const IS_WORKER: &str = "WORKER_TEST_IS_WORKER";
 
@@ -77,11 +75,11 @@ async fn assert_works(url: &str) {
     let directory = tempfile::tempdir().unwrap();
     let [settings, file] = ["worker.toml", "jobs.db"].map(|name| directory.path().join(name));
     std::fs::write(&settings, format!("queue = {file:?}\nlocks = \"{url}\"\n")).unwrap();
-    let queue = Queue::open(&file).unwrap();
+    let queue = worker::open(&file).await.unwrap();
 
     let locks = connect(url).await.unwrap();
     let early = locks.lock("jobs").acquire().await.unwrap();
-    queue.enter(early.token()).unwrap();
+    worker::work(&queue, &early).await.unwrap();
     early.release().await.unwrap();
 
     let workers = [(); WORKERS].map(|()| {
@@ -94,10 +92,10 @@ async fn assert_works(url: &str) {
     for mut worker in workers {
         assert!(worker.wait().unwrap().success(), "a worker failed over {url}");
     }
-    let mut results = queue.results().unwrap();
-    results.sort();
+    let results = sqlx::query_scalar("SELECT result FROM results ORDER BY result").fetch_all(&queue);
+    let results: Vec<String> = results.await.unwrap();
     let all = (0..JOBS).flat_map(|job| [(); WORKERS].map(|()| format!("{job} is done")));
     assert_eq!(results, all.collect::<Vec<_>>(), "{url}");
-    let stale = queue.enter(early.token()).unwrap_err().to_string();
-    assert!(stale.contains("is stale"), "{url}: {stale}");
+    let stale = worker::work(&queue, &early).await.unwrap_err();
+    assert!(stale.downcast_ref().is_some_and(lock_fence::Error::is_stale), "{url}: {stale}");
 }

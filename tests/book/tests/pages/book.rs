@@ -12,7 +12,7 @@ const DEDICATED: &[(&str, &str, &[&str])] = &[
     ("fault-injection.md", "Reproducing the results", &["sh"]),
     ("fencing.md", "Redis", &["lua"]),
     ("fencing.md", "SQL databases", &["sql"]),
-    ("fencing.md", "Shared locks", &["sql"]),
+    ("fencing.md", "Stores", &["sql"]),
     ("migration.md", "Between backends", &["toml"]),
     ("migration.md", "SET NX", &["sh"]),
     ("migration.md", "redis-py", &["python", "sh"]),

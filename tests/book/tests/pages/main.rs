@@ -40,8 +40,7 @@ fn main() -> ExitCode {
         jobs::the_command_of_the_kubernetes_job_runs,
         fencing::sql::a_database_refuses_late_writes,
         fencing::sql::a_database_accepts_concurrent_readers_and_rejects_stale_holders,
-        fencing::file::a_file_refuses_late_writes,
-        fencing::object_store::an_object_refuses_late_writes,
+        fencing::sql::the_statement_and_the_crate_reject_each_others_stale_holders,
         other_tools::contention_exits_with_75_where_flock_exits_with_1,
         other_tools::flock_and_lockctl_do_not_exclude_each_other_unless_both_are_taken,
         quotes::what_is_quoted_is_in_a_file_of_this_project,
@@ -71,7 +70,6 @@ fn main() -> ExitCode {
         secured::the_redlock_example_works_with_tls_and_the_documented_acl,
     ];
     let of_etcd = tests![
-        fencing::etcd::keys_refuse_late_writes,
         other_tools::etcdctl_excludes_and_is_excluded,
         secured::the_etcd_example_works_with_tls_and_the_documented_role
     ];

@@ -3,9 +3,6 @@ use crate::markdown::{Code, code, pages, read};
 
 const SOURCES: &[&str] = &[
     "lock-config/examples/worker.rs",
-    "tests/book/tests/pages/fencing/etcd.rs",
-    "tests/book/tests/pages/fencing/file.rs",
-    "tests/book/tests/pages/fencing/object_store.rs",
     "tests/book/tests/pages/fencing/zookeeper.rs",
     "tests/book/tests/pages/network_backend.rs",
     "tests/book/tests/pages/other_tools.rs",

@@ -1,7 +1,4 @@
 //! Runs the code of `docs/fencing.md` on real resources.
-pub(crate) mod etcd;
-pub(crate) mod file;
-pub(crate) mod object_store;
 pub(crate) mod redis;
 pub(crate) mod sql;
 pub(crate) mod zookeeper;

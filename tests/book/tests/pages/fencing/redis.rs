@@ -1,6 +1,7 @@
 use std::collections::HashMap;
 
-use lock_core::FencingToken;
+use lock_core::{FencingToken, LockClient, MemoryBackend};
+use lock_fence::RedisFence;
 use lock_lab::Server;
 
 use crate::fencing::tokens;
@@ -22,6 +23,15 @@ pub(crate) async fn a_hash_refuses_late_writes() {
     let refused = run(old, &["status", "late"]).await.unwrap_err();
     assert_eq!(refused.code(), Some("STALE"));
     assert_eq!(run(new, &["status", "paid"]).await.unwrap()["status"], "paid");
+
+    // The script and the crate reject each other's stale holders, including readers.
+    let locks = LockClient::builder(MemoryBackend::new()).token_offset(new.as_u64()).build();
+    let reader = locks.lock("order").shared().acquire().await.unwrap();
+    let fence = RedisFence::enter(&connection, "order/4711", &reader).await.unwrap();
+    assert_eq!(run(new, &[]).await.unwrap_err().code(), Some("STALE"));
+    run(FencingToken::new(reader.token().as_u64() + 1).unwrap(), &[]).await.unwrap();
+    assert!(fence.read::<()>(&redis::pipe()).await.unwrap_err().is_stale());
+
     // The largest token is still a number that Lua compares exactly.
     assert_eq!(run(FencingToken::MAX, &[]).await.unwrap()["token"], FencingToken::MAX.to_string());
     let before = FencingToken::new(FencingToken::MAX.as_u64() - 1).unwrap();

@@ -1,10 +1,12 @@
+use lock_core::TestLocks;
+use lock_fence::{SqlFence, TokenRow};
 use rusqlite::{Connection, OptionalExtension, named_params};
 
 use crate::fencing::tokens;
-use crate::markdown::blocks;
+use crate::markdown::{blocks, only};
 
 pub(crate) async fn a_database_refuses_late_writes() {
-    let [write, enter, enter_fence] = blocks("fencing.md", "SQL databases", "sql").try_into().unwrap();
+    let [write, enter, enter_fence, _, _] = blocks("fencing.md", "SQL databases", "sql").try_into().unwrap();
     let [old, new] = tokens().map(|token| token.as_i64());
 
     let database = Connection::open_in_memory().unwrap();
@@ -31,9 +33,9 @@ pub(crate) async fn a_database_refuses_late_writes() {
 }
 
 pub(crate) async fn a_database_accepts_concurrent_readers_and_rejects_stale_holders() {
-    let [write, read] = blocks("fencing.md", "Shared locks", "sql").try_into().unwrap();
+    let [_, _, _, write, read] = blocks("fencing.md", "SQL databases", "sql").try_into().unwrap();
     let database = Connection::open_in_memory().unwrap();
-    let table = "CREATE TABLE orders AS SELECT 4711 AS id, 'new' AS status, 0 AS token, 0 AS written";
+    let table = "CREATE TABLE orders AS SELECT 4711 AS id, 'new' AS status, 0 AS token, NULL AS written";
     database.execute_batch(table).unwrap();
     let is_accepted = |(statement, token): (&String, i64)| {
         let mut statement = database.prepare(statement).unwrap();
@@ -44,4 +46,19 @@ pub(crate) async fn a_database_accepts_concurrent_readers_and_rejects_stale_hold
     assert_eq!([(&write, 1), (&read, 4), (&read, 2)].map(is_accepted), [true; 3]);
     assert_eq!([(&write, 1), (&write, 3)].map(is_accepted), [false; 2]);
     assert_eq!([(&write, 5), (&read, 4), (&read, 6)].map(is_accepted), [true, false, true]);
+}
+
+pub(crate) async fn the_statement_and_the_crate_reject_each_others_stale_holders() {
+    let pool = sqlx::SqlitePool::connect("sqlite::memory:").await.unwrap();
+    let run = async |statement: String| sqlx::raw_sql(sqlx::AssertSqlSafe(statement)).execute(&pool).await.unwrap();
+    run(only("fencing.md", "Stores", "sql")).await;
+    let locks = TestLocks::new();
+    let guard = locks.hold_elsewhere("orders").await;
+    let fence = SqlFence::enter(&pool, TokenRow::in_fence_table("fences", "orders"), &guard).await.unwrap();
+
+    let enter = &blocks("fencing.md", "SQL databases", "sql")[2];
+    for (token, changed) in [(guard.token().as_u64() - 1, 0), (guard.token().as_u64() + 1, 1)] {
+        assert_eq!(run(enter.replace(":token", &token.to_string())).await.rows_affected(), changed);
+    }
+    assert!(fence.write(pool.begin().await.unwrap()).await.unwrap_err().is_stale());
 }

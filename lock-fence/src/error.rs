@@ -1,0 +1,49 @@
+use lock_core::FencingToken;
+
+/// The result of an operation on a fence.
+pub type Result<T, E = Error> = std::result::Result<T, E>;
+
+/// The reason why an operation on a fence failed. After any error but [`Store`](Self::Store), the data is unchanged.
+#[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum Error {
+    /// A later holder has entered the fence. Discard what was read, and acquire the lock again.
+    #[error("stale fencing token {token}: the resource has seen token {newer}")]
+    #[non_exhaustive]
+    Stale {
+        /// The token that was rejected.
+        token: FencingToken,
+        /// The token of the later holder.
+        newer: FencingToken,
+    },
+    /// The holder of a shared lock tried to write. Other readers may hold the lock too.
+    #[error("a shared lock does not permit writes: acquire the lock exclusively")]
+    ReadOnly,
+    /// The store cannot fence this holder or this operation.
+    #[error("{0}")]
+    Unsupported(String),
+    /// The place where the token belongs is missing, ambiguous, or contains other data.
+    #[error("{0}")]
+    InvalidRecord(String),
+    /// The store or its client failed, so a write may or may not have taken effect.
+    ///
+    /// It can be downcast to the client's error type, such as `sqlx::Error` or `std::io::Error`.
+    #[error("the fenced store failed: {0}")]
+    Store(#[source] Box<dyn std::error::Error + Send + Sync>),
+}
+
+impl Error {
+    /// Returns whether a later holder has entered the fence.
+    pub fn is_stale(&self) -> bool {
+        matches!(self, Self::Stale { .. })
+    }
+
+    pub(crate) fn store(error: impl Into<Box<dyn std::error::Error + Send + Sync>>) -> Self {
+        Self::Store(error.into())
+    }
+
+    /// The message omits the stored value: something that is called "token" may be a credential.
+    pub(crate) fn not_a_token(place: impl std::fmt::Display) -> Self {
+        Self::InvalidRecord(format!("{place} does not contain a fencing token, and was left unchanged"))
+    }
+}

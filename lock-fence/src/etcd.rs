@@ -1,0 +1,127 @@
+use std::fmt;
+
+use etcd_client::{Client, Compare, CompareOp, GetOptions, GetResponse, KvClient, Txn, TxnOp, TxnOpResponse};
+use lock_core::Lease;
+
+use crate::error::{Error, Result};
+use crate::holder::Holder;
+use crate::record::Record;
+
+/// A fence around etcd keys. A dedicated key stores the token.
+///
+/// ```no_run
+/// # use etcd_client::TxnOp;
+/// # async fn example(etcd: etcd_client::Client, guard: lock_core::LockGuard) -> lock_fence::Result<()> {
+/// let fence = lock_fence::EtcdFence::enter(&etcd, "orders/token", &guard).await?;
+/// if fence.read("orders/4711", None).await?.kvs().is_empty() {
+///     fence.write([TxnOp::put("orders/4711", "new", None)]).await?;
+/// }
+/// # Ok(())
+/// # }
+/// ```
+#[derive(Clone)]
+#[non_exhaustive]
+pub struct EtcdFence {
+    client: KvClient,
+    key: String,
+    holder: Holder,
+}
+
+impl EtcdFence {
+    /// Records the lease's token in `token_key`, so that earlier holders are rejected from now on.
+    ///
+    /// # Errors
+    ///
+    /// - [`Error::Stale`] if a later holder has entered.
+    /// - [`Error::InvalidRecord`] if the key contains other data.
+    /// - [`Error::Store`] if a request fails.
+    ///
+    /// # Cancel safety
+    ///
+    /// The token may or may not have been recorded. Entering again is safe.
+    pub async fn enter(client: &Client, token_key: impl Into<String>, lease: &Lease) -> Result<Self> {
+        let (key, holder) = Holder::of(lease).in_own_record(token_key);
+        let fence = Self { client: client.kv_client(), key, holder };
+        let mut client = fence.client.clone();
+        loop {
+            let found = client.get(fence.key.as_str(), None).await.map_err(Error::store)?;
+            let record = fence.parse(&found)?.admit(fence.holder)?;
+            let revision = found.kvs().first().map_or(0, |found| found.mod_revision());
+            let txn = Txn::new()
+                .when([Compare::mod_revision(fence.key.as_str(), CompareOp::Equal, revision)])
+                .and_then([TxnOp::put(fence.key.as_str(), record.to_string(), None)]);
+            if client.txn(txn).await.map_err(Error::store)?.succeeded() {
+                return Ok(fence);
+            }
+        }
+    }
+
+    /// Reads a key or a range, atomically with the check of the token. A range that covers the token's key returns it.
+    ///
+    /// # Errors
+    ///
+    /// As for [`enter`](Self::enter).
+    ///
+    /// # Cancel safety
+    ///
+    /// This method is cancel safe.
+    pub async fn read(&self, key: impl Into<Vec<u8>>, options: Option<GetOptions>) -> Result<GetResponse> {
+        let txn = Txn::new().and_then([TxnOp::get(key, options), TxnOp::get(self.key.as_str(), None)]);
+        let mut responses = self.client.clone().txn(txn).await.map_err(Error::store)?.op_responses();
+        self.parse(&pop_get(&mut responses)?)?.check(self.holder)?;
+        pop_get(&mut responses)
+    }
+
+    /// Applies `operations` in one transaction with the check of the token, and returns their responses.
+    ///
+    /// The fence adds one operation, which counts towards the server's `--max-txn-ops`. For conditions of your own, use
+    /// [`TxnOp::txn`]. The server rejects a transaction that also changes or deletes the token's key.
+    ///
+    /// # Errors
+    ///
+    /// As for [`enter`](Self::enter), and [`Error::ReadOnly`] if the lock is shared.
+    ///
+    /// # Cancel safety
+    ///
+    /// The transaction may still take effect, but not after a later holder has entered.
+    pub async fn write(&self, operations: impl IntoIterator<Item = TxnOp>) -> Result<Vec<TxnOpResponse>> {
+        self.holder.check_may_write()?;
+        let key = self.key.as_str();
+        let token = self.holder.token.to_padded();
+        // The condition is inverted because every comparison with a missing key's value is false.
+        let txn = Txn::new()
+            .when([Compare::value(key, CompareOp::Greater, token.as_str())])
+            .and_then([TxnOp::get(key, None)])
+            .or_else(Vec::from_iter(operations.into_iter().chain([TxnOp::put(key, token, None)])));
+        let response = self.client.clone().txn(txn).await.map_err(Error::store)?;
+        let mut responses = response.op_responses();
+        if response.succeeded() {
+            let newer = self.parse(&pop_get(&mut responses)?)?.token;
+            return Err(newer.map_or_else(|| self.not_a_token(), |newer| self.holder.stale(newer)));
+        }
+        responses.pop();
+        Ok(responses)
+    }
+
+    fn parse(&self, found: &GetResponse) -> Result<Record> {
+        let Some(found) = found.kvs().first() else { return Ok(Record::default()) };
+        Record::parse(found.value()).ok_or_else(|| self.not_a_token())
+    }
+
+    fn not_a_token(&self) -> Error {
+        Error::not_a_token(format_args!("the etcd key {:?}", self.key))
+    }
+}
+
+fn pop_get(responses: &mut Vec<TxnOpResponse>) -> Result<GetResponse> {
+    match responses.pop() {
+        Some(TxnOpResponse::Get(response)) => Ok(response),
+        _ => Err(Error::store("etcd's response to a transaction lacks the result of a get")),
+    }
+}
+
+impl fmt::Debug for EtcdFence {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("EtcdFence").field("key", &self.key).field("holder", &self.holder).finish_non_exhaustive()
+    }
+}

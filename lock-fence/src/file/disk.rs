@@ -1,0 +1,77 @@
+//! Blocking operations on paths.
+use std::fs::{self, File};
+use std::io::{self, ErrorKind, Write};
+#[cfg(unix)]
+use std::os::unix::fs::{MetadataExt, OpenOptionsExt, fchown};
+use std::path::{self, Path, PathBuf};
+
+use crate::error::{Error, Result};
+
+/// Linux's limit on the symbolic links in one path.
+const MAX_LINKS: usize = 40;
+
+/// Returns the absolute path of the file itself, so that all of its names share one token and a link is not replaced.
+pub(super) fn resolve(path: &Path) -> Result<PathBuf> {
+    let mut path = path::absolute(path).map_err(failed(path))?;
+    for _ in 0..MAX_LINKS {
+        match if_exists(path.symlink_metadata()).map_err(failed(&path))? {
+            Some(found) if found.is_symlink() => path = path.with_file_name(path.read_link().map_err(failed(&path))?),
+            Some(found) if !found.is_file() => break,
+            _ => return Ok(path),
+        }
+    }
+    Err(Error::Unsupported(format!("cannot fence {}: it is not a regular file", path.display())))
+}
+
+/// Replaces a file atomically and durably. The caller needs exclusive use of `temporary`, in the same directory.
+pub(super) fn replace(path: &Path, content: &[u8], temporary: &Path) -> io::Result<()> {
+    if_exists(fs::remove_file(temporary))?;
+    let result = create_like(temporary, path).and_then(|mut file| {
+        file.write_all(content)?;
+        file.sync_all()?;
+        fs::rename(temporary, path)
+    });
+    result.inspect_err(|_| _ = fs::remove_file(temporary))?;
+    sync_directory_of(path)
+}
+
+/// Creates a file with the permissions and, if possible, the owner of `model`. If there is none, it has the defaults.
+fn create_like(path: &Path, model: &Path) -> io::Result<File> {
+    let mut options = File::options();
+    options.write(true).create_new(true);
+    let Some(model) = if_exists(model.metadata())? else { return options.open(path) };
+    // Other users must not be able to open it before it has its final permissions.
+    #[cfg(unix)]
+    options.mode(0o600);
+    let file = options.open(path)?;
+    #[cfg(unix)]
+    let _ = fchown(&file, Some(model.uid()), Some(model.gid())).or_else(|_| fchown(&file, None, Some(model.gid())));
+    file.set_permissions(model.permissions())?;
+    Ok(file)
+}
+
+/// Makes the file's directory entry durable. Only Unix can open a directory for that.
+pub(super) fn sync_directory_of(path: &Path) -> io::Result<()> {
+    match path.parent() {
+        Some(directory) if cfg!(unix) => File::open(directory)?.sync_all(),
+        _ => Ok(()),
+    }
+}
+
+pub(super) fn with_suffix(path: &Path, suffix: &str) -> PathBuf {
+    let mut path = path.to_owned();
+    path.as_mut_os_string().push(suffix);
+    path
+}
+
+pub(super) fn if_exists<T>(result: io::Result<T>) -> io::Result<Option<T>> {
+    match result {
+        Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
+        result => result.map(Some),
+    }
+}
+
+/// Returns a function that adds `path` to an I/O error.
+pub(super) fn failed(path: &Path) -> impl Fn(io::Error) -> Error {
+    move |error| Error::store(io::Error::new(error.kind(), format!("{}: {error}", path.display())))
+}

@@ -1,0 +1,113 @@
+mod disk;
+mod token_file;
+
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+use std::{fs, io};
+
+use lock_core::Lease;
+use tokio::task::spawn_blocking;
+use tokio::time::sleep;
+
+use self::disk::{failed, if_exists, replace, resolve, with_suffix};
+use self::token_file::TokenFile;
+use crate::error::{Error, Result};
+use crate::holder::Holder;
+
+/// The OS lock is polled, because a thread that waits for it cannot be cancelled.
+const POLL_INTERVAL: Duration = Duration::from_millis(5);
+
+/// A fence around a local file. The file `PATH.token` stores the token.
+///
+/// Each operation holds the OS lock of that file from the check until it has finished. A process that is paused in an
+/// operation blocks the others until it resumes or exits, so add a timeout if that matters. The fence works on a
+/// network file system if its locks do. It needs a tokio runtime with timers.
+///
+/// ```no_run
+/// # async fn example(guard: lock_core::LockGuard) -> lock_fence::Result<()> {
+/// let fence = lock_fence::FileFence::enter("orders.csv", &guard).await?;
+/// let mut orders = fence.read().await?.unwrap_or_default();
+/// orders.extend(b"4711,new\n");
+/// fence.write(orders).await?;
+/// # Ok(())
+/// # }
+/// ```
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct FileFence {
+    path: PathBuf,
+    holder: Holder,
+}
+
+impl FileFence {
+    /// Records the lease's token beside the file at `path`, so that earlier holders are rejected from now on.
+    ///
+    /// The file need not exist, but its directory must. If `path` is a symbolic link, its target is fenced.
+    ///
+    /// # Errors
+    ///
+    /// - [`Error::Stale`] if a later holder has entered.
+    /// - [`Error::InvalidRecord`] if `PATH.token` contains other data.
+    /// - [`Error::Unsupported`] if `path` is not a regular file.
+    /// - [`Error::Store`] if a file operation fails, or the file system has no locks.
+    ///
+    /// # Cancel safety
+    ///
+    /// The token may or may not have been recorded. Entering again is safe.
+    pub async fn enter(path: impl AsRef<Path>, lease: &Lease) -> Result<Self> {
+        let path = path.as_ref().to_owned();
+        let fence = Self { path: unblock(move || resolve(&path)).await?, holder: Holder::of(lease) };
+        fence.run(|_| Ok(())).await?;
+        Ok(fence)
+    }
+
+    /// Checks the token, and returns the file's content, or `None` if the file does not exist.
+    ///
+    /// # Errors
+    ///
+    /// As for [`enter`](Self::enter).
+    ///
+    /// # Cancel safety
+    ///
+    /// This method is cancel safe.
+    pub async fn read(&self) -> Result<Option<Vec<u8>>> {
+        self.run(|path| if_exists(fs::read(path))).await
+    }
+
+    /// Checks the token, and replaces the file atomically and durably.
+    ///
+    /// The new file has the permissions of the old one, and on Unix also its owner if this process may set it.
+    ///
+    /// # Errors
+    ///
+    /// As for [`enter`](Self::enter), and [`Error::ReadOnly`] if the lock is shared.
+    ///
+    /// # Cancel safety
+    ///
+    /// The write may still take effect, but before any later operation on the fence.
+    pub async fn write(&self, content: impl Into<Vec<u8>>) -> Result<()> {
+        self.holder.check_may_write()?;
+        let content = content.into();
+        self.run(move |path| replace(path, &content, &with_suffix(path, ".token.new"))).await
+    }
+
+    async fn run<T: Send + 'static>(&self, work: impl FnOnce(&Path) -> io::Result<T> + Send + 'static) -> Result<T> {
+        let mut tokens = loop {
+            let path = self.path.clone();
+            match unblock(move || TokenFile::try_lock(&path)).await? {
+                Some(tokens) => break tokens,
+                None => sleep(POLL_INTERVAL).await,
+            }
+        };
+        let Self { path, holder } = self.clone();
+        unblock(move || {
+            tokens.admit(holder)?;
+            work(&path).map_err(failed(&path))
+        })
+        .await
+    }
+}
+
+async fn unblock<T: Send + 'static>(work: impl FnOnce() -> Result<T> + Send + 'static) -> Result<T> {
+    spawn_blocking(work).await.map_err(Error::store)?
+}

@@ -1,0 +1,79 @@
+//! The record of a fenced file.
+//!
+//! `PATH.token` contains only the token, so that a program without readers or permits needs to know nothing else. If
+//! the record has more, `PATH.token.all` contains all of it. Its `WRITTEN` counts only while its `TOKEN` is the one in
+//! `PATH.token`; otherwise the token is taken to be a writer's.
+use std::fs::{File, TryLockError};
+use std::io::{self, Read, Seek, Write};
+use std::path::{Path, PathBuf};
+
+use super::disk::{failed, if_exists, replace, sync_directory_of, with_suffix};
+use crate::error::{Error, Result};
+use crate::holder::Holder;
+use crate::record::{Record, padded};
+
+/// More than a record with the 256 slots of the largest semaphore.
+const MAX_BYTES: u64 = 8192;
+
+/// `PATH.token`, with its OS lock held. It is updated in place, because the lock belongs to the inode.
+pub(super) struct TokenFile {
+    file: File,
+    path: PathBuf,
+}
+
+impl TokenFile {
+    /// Returns `None` if another operation holds the lock.
+    pub(super) fn try_lock(fenced: &Path) -> Result<Option<Self>> {
+        let path = with_suffix(fenced, ".token");
+        let file = File::options().read(true).write(true).create(true).truncate(false).open(&path);
+        let file = file.map_err(failed(&path))?;
+        match file.try_lock() {
+            Ok(()) => Ok(Some(Self { file, path })),
+            Err(TryLockError::WouldBlock) => Ok(None),
+            Err(TryLockError::Error(error)) => Err(failed(&path)(error)),
+        }
+    }
+
+    /// Checks the holder's token, and records it durably.
+    pub(super) fn admit(&mut self, holder: Holder) -> Result<()> {
+        let all_path = with_suffix(&self.path, ".all");
+        let token = read(&self.file, &self.path)?.token;
+        let all = if_exists(File::open(&all_path)).map_err(failed(&all_path))?;
+        let mut old = all.map_or_else(|| Ok(Record::default()), |all| read(&all, &all_path))?;
+        if old.token != token {
+            (old.token, old.written) = (token, token);
+        }
+        let new = old.admit(holder)?;
+        if new != old && (holder.is_reader || holder.slot.is_some()) {
+            let temporary = with_suffix(&self.path, ".new");
+            replace(&all_path, new.to_string().as_bytes(), &temporary).map_err(failed(&all_path))?;
+        }
+        if new.token != token {
+            self.overwrite(&padded(new.token), token.is_none()).map_err(failed(&self.path))?;
+        }
+        Ok(())
+    }
+
+    fn overwrite(&mut self, token: &str, is_new: bool) -> io::Result<()> {
+        self.file.rewind()?;
+        self.file.write_all(token.as_bytes())?;
+        self.file.sync_data()?;
+        if is_new { sync_directory_of(&self.path) } else { Ok(()) }
+    }
+}
+
+impl Drop for TokenFile {
+    fn drop(&mut self) {
+        // Closing is not enough while a forked child has a copy of the descriptor.
+        let _ = self.file.unlock();
+    }
+}
+
+fn read(file: &File, path: &Path) -> Result<Record> {
+    let mut text = Vec::new();
+    file.take(MAX_BYTES).read_to_end(&mut text).map_err(failed(path))?;
+    match text.trim_ascii_end() {
+        b"" => Ok(Record::default()),
+        text => Record::parse(text).ok_or_else(|| Error::not_a_token(path.display())),
+    }
+}

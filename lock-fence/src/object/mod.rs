@@ -1,0 +1,180 @@
+mod conditional_store;
+
+use std::fmt;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use bytes::Bytes;
+use lock_core::Lease;
+use object_store::path::Path;
+use object_store::{Attributes, ObjectStoreExt, PutMode, PutOptions, PutPayload, UpdateVersion};
+
+pub use self::conditional_store::ConditionalStore;
+use self::conditional_store::is_conflict;
+use crate::error::{Error, Result};
+use crate::holder::Holder;
+use crate::record::{DIGITS, Record};
+
+/// Each conflict means that another holder has made progress, so this allows for the largest semaphore. It ends the
+/// retries if a cache or a proxy keeps returning a version that the store does not accept.
+const MAX_ATTEMPTS: usize = 300;
+
+/// A fence around one object, in a store such as Amazon S3, Google Cloud Storage or Azure Blob Storage.
+///
+/// The object's first line stores the token, because S3 distinguishes versions only by their content. The fence adds
+/// and removes that line, but other programs see it. A new holder downloads and uploads the whole object to enter. The
+/// object keeps its attributes, such as its content type, but not its tags, which `object_store` cannot read.
+///
+/// ```
+/// # use lock_fence::{ConditionalStore, ObjectFence};
+/// # async fn example(s3: impl object_store::ObjectStore, guard: lock_core::LockGuard) -> lock_fence::Result<()> {
+/// let store = ConditionalStore::new(s3).await?;
+/// let fence = ObjectFence::enter(&store, "orders.csv", &guard).await?;
+/// let mut orders = fence.read().await?.to_vec();
+/// orders.extend(b"4711,new\n");
+/// fence.write(orders).await?;
+/// # Ok(())
+/// # }
+/// ```
+#[derive(Clone)]
+#[non_exhaustive]
+pub struct ObjectFence {
+    store: ConditionalStore,
+    path: Path,
+    holder: Holder,
+    /// Saves a write the download of the object. If it is outdated, the write's condition fails.
+    last_seen: Arc<Mutex<Version>>,
+}
+
+/// One version of the object, without its data.
+#[derive(Clone, Default)]
+struct Version {
+    /// `None` if the object does not exist.
+    id: Option<UpdateVersion>,
+    record: Record,
+    attributes: Attributes,
+}
+
+impl ObjectFence {
+    /// Records the lease's token in the object at `path`, so that earlier holders are rejected from now on.
+    ///
+    /// A missing object is created without data. In an object without a token line, all content is data.
+    ///
+    /// # Errors
+    ///
+    /// - [`Error::Stale`] if a later holder has entered.
+    /// - [`Error::InvalidRecord`] if the first line could be either a token line or data.
+    /// - [`Error::Store`] if a request fails.
+    ///
+    /// # Cancel safety
+    ///
+    /// The token may or may not have been recorded. Entering again is safe.
+    pub async fn enter(store: &ConditionalStore, path: impl Into<Path>, lease: &Lease) -> Result<Self> {
+        let holder = Holder::of(lease);
+        let fence = Self { store: store.clone(), path: path.into(), holder, last_seen: Arc::default() };
+        fence.read().await?;
+        Ok(fence)
+    }
+
+    /// Checks the token, and returns the object's data.
+    ///
+    /// # Errors
+    ///
+    /// As for [`enter`](Self::enter).
+    ///
+    /// # Cancel safety
+    ///
+    /// This method is cancel safe.
+    pub async fn read(&self) -> Result<Bytes> {
+        for _ in 0..MAX_ATTEMPTS {
+            let (version, data) = self.get().await?;
+            if version.record.admit(self.holder)? == version.record || self.try_put(version, &data).await? {
+                return Ok(data);
+            }
+        }
+        Err(self.too_many_conflicts())
+    }
+
+    /// Replaces the object's data, atomically with the check of the token.
+    ///
+    /// `object_store` resends a request whose response was lost. If the first one took effect and a later holder enters
+    /// before the second one, the result is [`Error::Stale`], although that holder has read the data.
+    ///
+    /// # Errors
+    ///
+    /// As for [`enter`](Self::enter), and [`Error::ReadOnly`] if the lock is shared.
+    ///
+    /// # Cancel safety
+    ///
+    /// The write may still take effect, but not after a later holder has entered.
+    pub async fn write(&self, data: impl Into<Bytes>) -> Result<()> {
+        self.holder.check_may_write()?;
+        let data = data.into();
+        let mut version = self.last_seen().clone();
+        for _ in 0..MAX_ATTEMPTS {
+            if self.try_put(version, &data).await? {
+                return Ok(());
+            }
+            (version, _) = self.get().await?;
+        }
+        Err(self.too_many_conflicts())
+    }
+
+    async fn get(&self) -> Result<(Version, Bytes)> {
+        let found = match self.store.0.get(&self.path).await {
+            Err(object_store::Error::NotFound { .. }) => return Ok(Default::default()),
+            found => found.map_err(Error::store)?,
+        };
+        let id = UpdateVersion { e_tag: found.meta.e_tag.clone(), version: found.meta.version.clone() };
+        let attributes = found.attributes.clone();
+        let (record, data) = self.split(found.bytes().await.map_err(Error::store)?)?;
+        let version = Version { id: Some(id), record, attributes };
+        self.last_seen().clone_from(&version);
+        Ok((version, data))
+    }
+
+    /// Checks the token against `old`, and replaces that version. Returns `false` if it is not the current one.
+    async fn try_put(&self, old: Version, data: &Bytes) -> Result<bool> {
+        let record = old.record.admit(self.holder)?;
+        let payload = PutPayload::from_iter([Bytes::from(format!("{record}\n")), data.clone()]);
+        let mode = old.id.map_or(PutMode::Create, PutMode::Update);
+        let options = PutOptions { mode, attributes: old.attributes.clone(), ..PutOptions::default() };
+        match self.store.0.put_opts(&self.path, payload, options).await {
+            Ok(new) => *self.last_seen() = Version { id: Some(new.into()), record, attributes: old.attributes },
+            Err(error) if is_conflict(&error) => return Ok(false),
+            Err(error) => return Err(Error::store(error)),
+        }
+        Ok(true)
+    }
+
+    /// Separates the token line, if there is one, from the data.
+    fn split(&self, content: Bytes) -> Result<(Record, Bytes)> {
+        let Some(end) = content.iter().position(|byte| *byte == b'\n') else { return Ok((Record::default(), content)) };
+        let line = &content[..end];
+        if let Some(record) = Record::parse(line) {
+            return Ok((record, content.slice(end + 1..)));
+        }
+        // Programs that fence the object themselves may have started it with the line "0".
+        if line == b"0" || line.get(..DIGITS).and_then(Record::parse).is_some() {
+            return Err(Error::InvalidRecord(format!(
+                "the first line of the object {:?} could be a token line or data: if it is data, insert a line of \
+                 {DIGITS} zeros before it; otherwise write it as {DIGITS} digits",
+                self.path.as_ref(),
+            )));
+        }
+        Ok((Record::default(), content))
+    }
+
+    fn last_seen(&self) -> MutexGuard<'_, Version> {
+        self.last_seen.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn too_many_conflicts(&self) -> Error {
+        Error::store(format!("{MAX_ATTEMPTS} conditional writes of the object {:?} failed", self.path.as_ref()))
+    }
+}
+
+impl fmt::Debug for ObjectFence {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("ObjectFence").field("path", &self.path).field("holder", &self.holder).finish_non_exhaustive()
+    }
+}

@@ -1,0 +1,156 @@
+use std::fmt;
+use std::future::ready;
+use std::mem::take;
+use std::sync::LazyLock;
+
+use lock_core::Lease;
+use redis::aio::ConnectionLike;
+use redis::{Arg, Cmd, FromRedisValue, Pipeline, RedisFuture, Script, Value, from_redis_value};
+
+use crate::error::{Error, Result};
+use crate::holder::Holder;
+
+static SCRIPT: LazyLock<Script> = LazyLock::new(|| Script::new(include_str!("fence.lua")));
+
+/// Lua's `unpack` fails at about 8,000 values, by which time the earlier commands would have been applied.
+const MAX_WORDS: usize = 7900;
+
+/// A fence around Redis keys. The field `token` of a hash stores the token, and the hash may also contain data.
+///
+/// Commands run in a Lua script, so [its rules](https://redis.io/docs/latest/develop/programmability/lua-api/) apply:
+/// they cannot block, responses have their RESP2 form, and integer responses above 2^53 are rounded. In a cluster, all
+/// keys need the same hash tag.
+///
+/// ```no_run
+/// # use redis::aio::MultiplexedConnection;
+/// # async fn example(connection: MultiplexedConnection, guard: lock_core::LockGuard) -> lock_fence::Result<()> {
+/// let fence = lock_fence::RedisFence::enter(&connection, "order/4711", &guard).await?;
+/// let (status,): (Option<String>,) = fence.read(redis::pipe().hget("order/4711", "status")).await?;
+/// if status.is_none() {
+///     fence.write::<()>(redis::pipe().hset("order/4711", "status", "new").rpush("unpaid", 4711)).await?;
+/// }
+/// # Ok(())
+/// # }
+/// ```
+#[derive(Clone)]
+#[non_exhaustive]
+pub struct RedisFence<C> {
+    connection: C,
+    key: String,
+    holder: Holder,
+}
+
+impl<C: ConnectionLike + Clone> RedisFence<C> {
+    /// Records the lease's token in the hash `key`, so that earlier holders are rejected from now on.
+    ///
+    /// The fence lasts only as long as the hash, which must not expire or be evicted.
+    ///
+    /// # Errors
+    ///
+    /// - [`Error::Stale`] if a later holder has entered.
+    /// - [`Error::InvalidRecord`] if the field `token` contains other data.
+    /// - [`Error::Store`] if the request fails, or the key is not a hash.
+    ///
+    /// # Cancel safety
+    ///
+    /// The token may or may not have been recorded. Entering again is safe.
+    pub async fn enter(connection: &C, key: impl Into<String>, lease: &Lease) -> Result<Self> {
+        let (key, holder) = Holder::of(lease).in_own_record(key);
+        let fence = Self { connection: connection.clone(), key, holder };
+        fence.run(&Pipeline::new()).await?;
+        Ok(fence)
+    }
+
+    /// Runs `commands` atomically with the check of the token, and returns their responses as
+    /// [`Pipeline::query_async`] does. They must only read, which the fence does not check.
+    ///
+    /// # Errors
+    ///
+    /// As for [`enter`](Self::enter). Also:
+    ///
+    /// - [`Error::Unsupported`] if a command has more than 7,900 arguments. No command has run.
+    /// - [`Error::Store`] if a command fails, or the responses cannot be converted to `T`.
+    ///
+    /// # Cancel safety
+    ///
+    /// This method is cancel safe.
+    pub async fn read<T: FromRedisValue>(&self, commands: &Pipeline) -> Result<T> {
+        let mut responses = Responses(self.run(commands).await?);
+        commands.query_async(&mut responses).await.map_err(Error::store)
+    }
+
+    /// Applies `commands` atomically with the check of the token, and returns their responses as
+    /// [`Pipeline::query_async`] does. If they delete the hash, the fence recreates it with the token.
+    ///
+    /// Redis has no rollback: if a command fails, the earlier ones remain applied, and the later ones are skipped.
+    ///
+    /// # Errors
+    ///
+    /// As for [`read`](Self::read), and [`Error::ReadOnly`] if the lock is shared.
+    ///
+    /// # Cancel safety
+    ///
+    /// The commands may still take effect, but not after a later holder has entered.
+    pub async fn write<T: FromRedisValue>(&self, commands: &Pipeline) -> Result<T> {
+        self.holder.check_may_write()?;
+        self.read(commands).await
+    }
+
+    async fn run(&self, commands: &Pipeline) -> Result<Vec<Value>> {
+        let mut script = SCRIPT.key(&self.key);
+        script.arg(self.holder.token.as_u64()).arg(if self.holder.is_reader { "reader" } else { "writer" });
+        for command in commands.cmd_iter() {
+            let words = command.args_iter();
+            if words.len() > MAX_WORDS {
+                let message = format!("a fenced Redis command can have at most {MAX_WORDS} arguments: split it");
+                return Err(Error::Unsupported(message));
+            }
+            script.arg(words.len());
+            for word in words {
+                script.arg(match word {
+                    Arg::Simple(word) => word,
+                    _ => return Err(Error::Unsupported("a fenced Redis command needs an explicit cursor".into())),
+                });
+            }
+        }
+        let response = script.invoke_async(&mut self.connection.clone()).await;
+        let (outcome, value): (String, Value) = response.map_err(Error::store)?;
+        match (outcome.as_str(), value) {
+            ("ok", Value::Array(responses)) => Ok(responses),
+            ("stale", newer) => {
+                let newer: String = from_redis_value(newer).map_err(Error::store)?;
+                Err(self.holder.stale(newer.parse().map_err(Error::store)?))
+            }
+            _ => Err(Error::not_a_token(format_args!("the field \"token\" of the Redis hash {:?}", self.key))),
+        }
+    }
+}
+
+impl<C> fmt::Debug for RedisFence<C> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("RedisFence").field("key", &self.key).field("holder", &self.holder).finish_non_exhaustive()
+    }
+}
+
+/// Passes the script's responses to the pipeline, which alone knows which of them the caller ignores.
+struct Responses(Vec<Value>);
+
+impl ConnectionLike for Responses {
+    fn req_packed_command<'a>(&'a mut self, _: &'a Cmd) -> RedisFuture<'a, Value> {
+        Box::pin(ready(Ok(Value::Array(take(&mut self.0)))))
+    }
+
+    fn req_packed_commands<'a>(
+        &'a mut self,
+        pipeline: &'a Pipeline,
+        _: usize,
+        _: usize,
+    ) -> RedisFuture<'a, Vec<Value>> {
+        let responses = take(&mut self.0);
+        Box::pin(ready(Ok(if pipeline.is_transaction() { vec![Value::Array(responses)] } else { responses })))
+    }
+
+    fn get_db(&self) -> i64 {
+        0
+    }
+}

@@ -1,0 +1,79 @@
+//! What differs between the databases.
+use lock_core::async_trait;
+use sqlx::error::BoxDynError;
+use sqlx::{Arguments, AssertSqlSafe, Column, Result, Row, query_with};
+
+/// A database that [`SqlFence`](crate::SqlFence) supports: `sqlx::Postgres` or `sqlx::Sqlite`. This trait is sealed.
+pub trait SqlDatabase: Driver {}
+
+/// The operations that a fence needs. With sqlx's own traits, each public signature would need several more bounds.
+///
+/// The `text` of a statement consists only of string literals, the crate's and the caller's.
+#[async_trait]
+pub trait Driver: sqlx::Database {
+    /// Makes a `SELECT` hold for all later statements of its transaction.
+    const LOCK_CLAUSE: &str;
+
+    /// Runs a statement, and returns the number of rows that it changed.
+    async fn change(connection: &mut Self::Connection, text: String, arguments: Self::Arguments) -> Result<u64>;
+
+    async fn select(
+        connection: &mut Self::Connection,
+        text: String,
+        arguments: Self::Arguments,
+    ) -> Result<Vec<Self::Row>>;
+
+    /// Decodes a nullable integer column. SQLite reports its name in the case in which it was declared.
+    fn integer(row: &Self::Row, column: &str) -> Option<Option<i64>>;
+
+    fn encode_integer(arguments: &mut Self::Arguments, value: i64) -> Result<(), BoxDynError>;
+
+    fn encode_text(arguments: &mut Self::Arguments, value: &str) -> Result<(), BoxDynError>;
+}
+
+macro_rules! driver {
+    ($database:ty, $lock_clause:literal) => {
+        impl SqlDatabase for $database {}
+
+        #[async_trait]
+        impl Driver for $database {
+            const LOCK_CLAUSE: &str = $lock_clause;
+
+            async fn change(
+                connection: &mut Self::Connection,
+                text: String,
+                arguments: Self::Arguments,
+            ) -> Result<u64> {
+                Ok(query_with(AssertSqlSafe(text), arguments).execute(connection).await?.rows_affected())
+            }
+
+            async fn select(
+                connection: &mut Self::Connection,
+                text: String,
+                arguments: Self::Arguments,
+            ) -> Result<Vec<Self::Row>> {
+                query_with(AssertSqlSafe(text), arguments).fetch_all(connection).await
+            }
+
+            fn integer(row: &Self::Row, column: &str) -> Option<Option<i64>> {
+                let index = row.columns().iter().position(|found| found.name().eq_ignore_ascii_case(column))?;
+                row.try_get(index).ok().or_else(|| Some(row.try_get::<Option<i32>, _>(index).ok()?.map(i64::from)))
+            }
+
+            fn encode_integer(arguments: &mut Self::Arguments, value: i64) -> Result<(), BoxDynError> {
+                arguments.add(value)
+            }
+
+            fn encode_text(arguments: &mut Self::Arguments, value: &str) -> Result<(), BoxDynError> {
+                arguments.add(value)
+            }
+        }
+    };
+}
+
+#[cfg(feature = "postgres")]
+driver!(sqlx::Postgres, "FOR SHARE");
+
+// A transaction's first read fixes its snapshot.
+#[cfg(feature = "sqlite")]
+driver!(sqlx::Sqlite, "");

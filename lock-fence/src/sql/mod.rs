@@ -1,0 +1,211 @@
+mod database;
+mod token_row;
+
+use lock_core::{FencingToken, Lease};
+use sqlx::{Pool, Transaction};
+
+pub use self::database::SqlDatabase;
+use self::token_row::Key;
+pub use self::token_row::TokenRow;
+use crate::error::{Error, Result};
+use crate::holder::Holder;
+use crate::record::{Record, token_or_zero};
+
+/// The SQLSTATE of a statement that conflicts with a concurrent one, at `repeatable read` or `serializable`.
+const SERIALIZATION_FAILURE: &str = "40001";
+
+/// The value of `written` in [`SqlFence::select_or_insert`] if the table has no such column.
+const NO_COLUMN: i64 = -1;
+
+/// A fence around SQL tables, which checks the token inside your own transactions. A [`TokenRow`] stores the token.
+///
+/// A fenced transaction locks that row, so the next holder waits to enter until it has ended, and then sees its
+/// changes. A holder that is paused in a transaction blocks the next one; on PostgreSQL, limit that with
+/// `idle_in_transaction_session_timeout`. Do not wait for a second fenced transaction while one is open.
+///
+/// ```no_run
+/// # use lock_fence::{SqlFence, TokenRow};
+/// # #[cfg(feature = "postgres")]
+/// # async fn example(pool: sqlx::PgPool, guard: lock_core::LockGuard) -> Result<(), Box<dyn std::error::Error>> {
+/// let fence = SqlFence::enter(&pool, TokenRow::in_fence_table("fences", "orders"), &guard).await?;
+/// let mut transaction = fence.write(pool.begin().await?).await?;
+/// sqlx::query("UPDATE orders SET status = 'paid' WHERE id = 4711").execute(&mut *transaction).await?;
+/// transaction.commit().await?;
+/// # Ok(())
+/// # }
+/// ```
+#[derive(Debug)]
+#[non_exhaustive]
+pub struct SqlFence<DB: SqlDatabase> {
+    row: TokenRow<DB>,
+    holder: Holder,
+}
+
+impl<DB: SqlDatabase> SqlFence<DB> {
+    /// Records the lease's token in `row`, so that earlier holders are rejected from now on.
+    ///
+    /// It takes a pool and not a transaction, because a rollback would admit them again.
+    ///
+    /// # Errors
+    ///
+    /// - [`Error::Stale`] if a later holder has entered.
+    /// - [`Error::InvalidRecord`] if not exactly one row matches, or its column `token` contains other data.
+    /// - [`Error::Unsupported`] for a shared lock without the column `written`, or a permit without a fence table.
+    /// - [`Error::Store`] if a statement fails.
+    ///
+    /// # Cancel safety
+    ///
+    /// The token may or may not have been recorded. Entering again is safe.
+    pub async fn enter(pool: &Pool<DB>, mut row: TokenRow<DB>, lease: &Lease) -> Result<Self> {
+        let mut holder = Holder::of(lease);
+        match &mut row.key {
+            Key::Name(name) => (*name, holder) = holder.in_own_record(name.as_str()),
+            Key::Column(..) if holder.slot.is_some() => {
+                return Err(Error::Unsupported("a semaphore needs a token for each slot: use a fence table".into()));
+            }
+            Key::Column(..) => {}
+        }
+        let mut fence = Self { row, holder };
+        let mut connection = pool.acquire().await.map_err(Error::store)?;
+        loop {
+            match fence.try_enter(&mut connection).await {
+                Err(error) if is_serialization_failure(&error) => {}
+                result => return result.map(|()| fence),
+            }
+        }
+    }
+
+    /// Checks the token inside `transaction`, and returns the transaction for your queries. They must only read, which
+    /// the fence does not check. Several such transactions can be open concurrently.
+    ///
+    /// # Errors
+    ///
+    /// As for [`enter`](Self::enter). The transaction is rolled back.
+    ///
+    /// # Cancel safety
+    ///
+    /// Dropping the future rolls back the transaction.
+    pub async fn read<'c>(&self, mut transaction: Transaction<'c, DB>) -> Result<Transaction<'c, DB>> {
+        self.check(&mut transaction, DB::LOCK_CLAUSE).await?;
+        Ok(transaction)
+    }
+
+    /// Checks the token inside `transaction`, and returns the transaction for your statements and its commit.
+    ///
+    /// # Errors
+    ///
+    /// As for [`enter`](Self::enter), and [`Error::ReadOnly`] if the lock is shared. The transaction is rolled back.
+    ///
+    /// # Cancel safety
+    ///
+    /// Dropping the future rolls back the transaction.
+    pub async fn write<'c>(&self, mut transaction: Transaction<'c, DB>) -> Result<Transaction<'c, DB>> {
+        self.holder.check_may_write()?;
+        self.raise(&mut transaction).await?;
+        Ok(transaction)
+    }
+
+    /// Reads the row before it changes it, so that a column with other data is not overwritten.
+    async fn try_enter(&mut self, connection: &mut DB::Connection) -> Result<()> {
+        let found = match self.row.key {
+            Key::Name(_) => {
+                let found = self.select_or_insert(connection).await?;
+                self.row.has_written = found.iter().any(|row| DB::integer(row, "written") != Some(Some(NO_COLUMN)));
+                found
+            }
+            Key::Column(..) => self.select(connection, self.row.columns(), "").await?,
+        };
+        let record = self.parse(&found)?;
+        if self.holder.is_reader && !self.row.has_written {
+            return Err(Error::Unsupported(format!(
+                "a shared lock needs the column \"written BIGINT\" in the table {}; for a data table, also call \
+                 TokenRow::with_written",
+                self.row.table,
+            )));
+        }
+        record.check(self.holder)?;
+        self.raise(connection).await
+    }
+
+    async fn select_or_insert(&self, connection: &mut DB::Connection) -> Result<Vec<DB::Row>> {
+        // If the table lacks the column, the name resolves to the outer query's. `SELECT *` would fail on a connection
+        // that has cached the schema from before the column was added.
+        let columns = &format!(
+            "token, (SELECT CAST((SELECT written FROM {} WHERE name = $1) AS BIGINT) \
+             FROM (SELECT {NO_COLUMN} AS written) AS fallback) AS written",
+            self.row.table,
+        );
+        let found = self.select(connection, columns, "").await?;
+        if !found.is_empty() {
+            return Ok(found);
+        }
+        let text = format!("INSERT INTO {} (name, token) VALUES ($1, 0) ON CONFLICT (name) DO NOTHING", self.row.table);
+        DB::change(connection, text, self.row.arguments()?).await.map_err(Error::store)?;
+        self.select(connection, columns, "").await
+    }
+
+    /// Checks and records the token in one statement. A null `token` means 0, and a null `written` equals `token`.
+    async fn raise(&self, connection: &mut DB::Connection) -> Result<()> {
+        let (changes, limit) = match (self.holder.is_reader, self.row.has_written) {
+            (true, _) => (
+                "token = CASE WHEN token > $2 THEN token ELSE $2 END, written = COALESCE(written, token, 0)",
+                "written, token",
+            ),
+            (false, true) => ("token = $2, written = $2", "token"),
+            (false, false) => ("token = $2", "token"),
+        };
+        let (table, key) = (self.row.table, self.row.key_column());
+        let text = format!("UPDATE {table} SET {changes} WHERE {key} = $1 AND COALESCE({limit}, 0) <= $2");
+        let mut arguments = self.row.arguments()?;
+        DB::encode_integer(&mut arguments, self.holder.token.as_i64()).map_err(Error::Store)?;
+        if DB::change(connection, text, arguments).await.map_err(Error::store)? == 1 {
+            return Ok(());
+        }
+        self.check(connection, "").await?;
+        Err(Error::InvalidRecord(format!(
+            "the token in the table {table} was not updated: check triggers and policies"
+        )))
+    }
+
+    async fn check(&self, connection: &mut DB::Connection, lock_clause: &str) -> Result<()> {
+        self.parse(&self.select(connection, self.row.columns(), lock_clause).await?)?.check(self.holder)
+    }
+
+    async fn select(&self, connection: &mut DB::Connection, columns: &str, lock_clause: &str) -> Result<Vec<DB::Row>> {
+        let (table, key) = (self.row.table, self.row.key_column());
+        let text = format!("SELECT {columns} FROM {table} WHERE {key} = $1 LIMIT 2 {lock_clause}");
+        DB::select(connection, text, self.row.arguments()?).await.map_err(Error::store)
+    }
+
+    fn parse(&self, found: &[DB::Row]) -> Result<Record> {
+        let (table, key) = (self.row.table, self.row.key_column());
+        let [row] = found else {
+            let count = if found.is_empty() { "no row" } else { "more than one row" };
+            return Err(Error::InvalidRecord(format!("{count} of the table {table} has the fence's {key}")));
+        };
+        let parse = |column: &str, if_null: Option<FencingToken>| {
+            let token = match DB::integer(row, column) {
+                Some(Some(number)) => u64::try_from(number).ok().and_then(token_or_zero),
+                Some(None) => Some(if_null),
+                None => None,
+            };
+            token
+                .ok_or_else(|| Error::not_a_token(format_args!("the column {table}.{column}, which must be a BIGINT,")))
+        };
+        let token = parse("token", None)?;
+        let written = if self.row.has_written { parse("written", token)? } else { token };
+        Ok(Record { token, written, ..Record::default() })
+    }
+}
+
+impl<DB: SqlDatabase> Clone for SqlFence<DB> {
+    fn clone(&self) -> Self {
+        Self { row: self.row.clone(), holder: self.holder }
+    }
+}
+
+fn is_serialization_failure(error: &Error) -> bool {
+    let Error::Store(error) = error else { return false };
+    let code = error.downcast_ref().and_then(sqlx::Error::as_database_error).and_then(|error| error.code());
+    code.is_some_and(|code| code == SERIALIZATION_FAILURE)
+}

@@ -1,0 +1,100 @@
+use std::fmt;
+use std::sync::Arc;
+
+use sqlx::error::BoxDynError;
+use sqlx::{Arguments, Encode, Type};
+
+use super::database::SqlDatabase;
+use crate::error::{Error, Result};
+
+type EncodeKey<DB> = dyn Fn(&mut <DB as sqlx::Database>::Arguments) -> Result<(), BoxDynError> + Send + Sync;
+
+/// The row whose column `token` stores the token of a [`SqlFence`](crate::SqlFence).
+///
+/// Table and column names are inserted into statements as they are, so they can be quoted or have a schema.
+#[non_exhaustive]
+pub struct TokenRow<DB: SqlDatabase> {
+    pub(super) table: &'static str,
+    pub(super) key: Key<DB>,
+    pub(super) has_written: bool,
+}
+
+pub(super) enum Key<DB: SqlDatabase> {
+    /// The name of a row in a fence table.
+    Name(String),
+    /// A column of an application's table, and its value.
+    Column(&'static str, Arc<EncodeKey<DB>>),
+}
+
+impl<DB: SqlDatabase> TokenRow<DB> {
+    /// Selects the row `name` of a fence table, which is inserted if it is missing. One row can protect any number of
+    /// tables, and they need no new column. Create the table with your other migrations:
+    ///
+    /// ```sql
+    /// CREATE TABLE fences (name TEXT PRIMARY KEY, token BIGINT NOT NULL DEFAULT 0, written BIGINT)
+    /// ```
+    ///
+    /// Only shared locks need the column `written`. It is maintained if it exists.
+    pub fn in_fence_table(table: &'static str, name: impl Into<String>) -> Self {
+        Self { table, key: Key::Name(name.into()), has_written: false }
+    }
+
+    /// Selects the row of an application's table whose unique column `key_column` equals `key`. The table needs a
+    /// column `token BIGINT`, and the row must exist.
+    ///
+    /// Deleting the row deletes its token. Use a fence table for rows that come and go, and for semaphores.
+    pub fn in_data_table<K>(table: &'static str, key_column: &'static str, key: K) -> Self
+    where
+        K: for<'q> Encode<'q, DB> + Type<DB> + Send + Sync + 'static,
+    {
+        let encode: Arc<EncodeKey<DB>> = Arc::new(move |arguments| arguments.add(&key));
+        Self { table, key: Key::Column(key_column, encode), has_written: false }
+    }
+
+    /// Declares that the data table also has the column `written BIGINT`, which shared locks need.
+    ///
+    /// **Writers have to declare it too**, or stale readers are not rejected. It is not detected, because an
+    /// application's column of that name may contain other data.
+    #[must_use]
+    pub fn with_written(mut self) -> Self {
+        self.has_written = true;
+        self
+    }
+
+    pub(super) fn key_column(&self) -> &'static str {
+        match self.key {
+            Key::Name(_) => "name",
+            Key::Column(column, _) => column,
+        }
+    }
+
+    pub(super) fn columns(&self) -> &'static str {
+        if self.has_written { "token, written" } else { "token" }
+    }
+
+    /// Returns a statement's arguments, with the key as `$1`.
+    pub(super) fn arguments(&self) -> Result<DB::Arguments> {
+        let mut arguments = DB::Arguments::default();
+        let result = match &self.key {
+            Key::Name(name) => DB::encode_text(&mut arguments, name),
+            Key::Column(_, encode) => encode(&mut arguments),
+        };
+        result.map(|()| arguments).map_err(Error::Store)
+    }
+}
+
+impl<DB: SqlDatabase> Clone for TokenRow<DB> {
+    fn clone(&self) -> Self {
+        let key = match &self.key {
+            Key::Name(name) => Key::Name(name.clone()),
+            Key::Column(column, encode) => Key::Column(column, Arc::clone(encode)),
+        };
+        Self { key, ..*self }
+    }
+}
+
+impl<DB: SqlDatabase> fmt::Debug for TokenRow<DB> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("TokenRow").field("table", &self.table).finish_non_exhaustive()
+    }
+}

@@ -1,0 +1,45 @@
+//! Lock clients, and leases whose tokens a test chooses.
+use std::sync::Arc;
+
+use lock_core::{Error, FencingToken, Lease, LockClient, LockUrl, MemoryBackend, Mode};
+
+pub(crate) fn connect(url: &str) -> Result<LockClient, Error> {
+    let scheme = url.split(':').next().unwrap();
+    let url: &LockUrl = &url.parse()?;
+    Ok(match scheme {
+        "file" => LockClient::new(lock_file::FileBackend::new(lock_file::FileConfig::from_url(url)?)),
+        "redis" => LockClient::new(lock_redis::RedisBackend::new(lock_redis::RedisConfig::from_url(url)?)),
+        "redlock" => LockClient::new(lock_redlock::RedlockBackend::new(lock_redlock::RedlockConfig::from_url(url)?)),
+        "etcd" => LockClient::new(lock_etcd::EtcdBackend::new(lock_etcd::EtcdConfig::from_url(url)?)),
+        "postgres" => {
+            LockClient::new(lock_postgres::PostgresBackend::new(lock_postgres::PostgresConfig::from_url(url)?))
+        }
+        _ => LockClient::new(lock_zookeeper::ZooKeeperBackend::new(lock_zookeeper::ZooKeeperConfig::from_url(url)?)),
+    })
+}
+
+/// Returns the lease of a released lock. To a fence, it is the lease of a holder that has not noticed its loss.
+async fn lease(token: u64, mode: Mode) -> Arc<Lease> {
+    let locks = LockClient::builder(MemoryBackend::new()).token_offset(token - 1).build();
+    let lock = locks.lock("resource");
+    let lease = if mode == Mode::Shared { lock.shared() } else { lock }.acquire().await.unwrap().lease();
+    assert_eq!(lease.token().as_u64(), token);
+    lease
+}
+
+pub(crate) async fn writer(token: u64) -> Arc<Lease> {
+    lease(token, Mode::Exclusive).await
+}
+
+pub(crate) async fn reader(token: u64) -> Arc<Lease> {
+    lease(token, Mode::Shared).await
+}
+
+/// Returns the rejected token and the newer one.
+#[track_caller]
+pub(crate) fn stale<T>(result: lock_fence::Result<T>) -> [u64; 2] {
+    match result.map(drop) {
+        Err(lock_fence::Error::Stale { token, newer, .. }) => [token, newer].map(FencingToken::as_u64),
+        other => panic!("expected a stale token, got {other:?}"),
+    }
+}

@@ -1,0 +1,124 @@
+//! Tests of every fence on its real store. With [`holder::FLAG`], this program is one lock holder.
+#![allow(clippy::unwrap_used, reason = "a test that fails")]
+
+mod etcd;
+mod file;
+mod holder;
+mod locks;
+mod lost_updates;
+mod object;
+mod redis;
+mod resource;
+mod rules;
+mod sql;
+mod store;
+
+use std::process::ExitCode;
+
+use lock_lab::{ETCD, Extra, POSTGRES, REDIS, SEAWEEDFS, ZOOKEEPER, run_tests_with, tests};
+
+use crate::lost_updates::{no_update_is_lost_with_any_lock_backend, updates_are_lost_only_without_the_fence};
+use crate::store::Store;
+
+fn main() -> ExitCode {
+    if let [_, flag, arguments @ ..] = &Vec::from_iter(std::env::args())[..]
+        && flag == holder::FLAG
+    {
+        return holder::run(arguments);
+    }
+    let local = tests![
+        the_shared_test_passes_on_a_file,
+        the_shared_test_passes_on_a_sqlite_fence_table,
+        the_shared_test_passes_on_a_sqlite_data_table,
+        file::the_token_is_where_other_programs_store_it,
+        file::other_data_in_the_token_file_is_kept,
+        file::a_write_keeps_permissions_and_links_and_leaves_no_temporary_file,
+        file::a_write_waits_for_the_os_lock_and_can_be_cancelled,
+        object::the_rules_hold_in_memory,
+        object::the_format_is_that_of_other_programs_in_memory,
+        object::an_ambiguous_first_line_is_refused_and_kept,
+        object::a_store_that_lacks_or_ignores_conditions_is_refused,
+        sql::sqlite::tables_without_written_work_for_writers,
+        sql::sqlite::unsuitable_rows_are_refused_and_kept,
+        sql::sqlite::a_rejected_transaction_is_rolled_back,
+        sql::sqlite::the_next_holder_waits_for_an_open_transaction,
+    ];
+    let postgres = tests![
+        the_shared_test_passes_on_a_postgres_fence_table,
+        the_shared_test_passes_on_a_postgres_data_table,
+        sql::postgres::tables_without_written_work_for_writers,
+        sql::postgres::unsuitable_rows_are_refused_and_kept,
+        sql::postgres::a_rejected_transaction_is_rolled_back,
+        sql::postgres::the_next_holder_waits_for_an_open_transaction,
+        sql::readers_share_the_row_and_block_a_writer,
+        sql::the_fence_holds_at_repeatable_read,
+    ];
+    let redis = tests![
+        the_shared_test_passes_on_redis,
+        redis::responses_are_those_of_the_pipeline,
+        redis::the_token_survives_commands_that_delete_it_or_fail,
+        redis::bad_input_changes_nothing,
+    ];
+    let etcd = tests![the_shared_test_passes_on_etcd, etcd::the_token_key_is_compatible_and_protected];
+    let s3 = Extra::S3.tests(tests![
+        the_shared_test_passes_on_s3,
+        every_lock_backend_works_with_s3,
+        object::the_format_is_that_of_other_programs_on_s3,
+    ]);
+    let slow = Extra::SLOW.tests(tests![every_lock_backend_works_with_the_other_stores]);
+    let groups: [(_, Vec<_>); 6] = [
+        (None, local.into()),
+        (Some(POSTGRES), postgres.into()),
+        (Some(REDIS), redis.into()),
+        (Some(ETCD), etcd.into()),
+        (Some(SEAWEEDFS), s3.collect()),
+        (Some(ZOOKEEPER), slow.collect()),
+    ];
+    run_tests_with(groups.into_iter().flat_map(|(program, tests)| tests.into_iter().map(move |test| (program, test))))
+}
+
+async fn shared_test(kind: &'static str) {
+    let store = Store::start(kind).await;
+    updates_are_lost_only_without_the_fence(&store).await;
+    rules::check_all(async |name| store.create(name, rules::OLD_DATA).await, !kind.ends_with("_row")).await;
+}
+
+async fn the_shared_test_passes_on_a_file() {
+    shared_test("file").await;
+}
+
+async fn the_shared_test_passes_on_a_sqlite_fence_table() {
+    shared_test("sqlite").await;
+}
+
+async fn the_shared_test_passes_on_a_sqlite_data_table() {
+    shared_test("sqlite_row").await;
+}
+
+async fn the_shared_test_passes_on_a_postgres_fence_table() {
+    shared_test("postgres").await;
+}
+
+async fn the_shared_test_passes_on_a_postgres_data_table() {
+    shared_test("postgres_row").await;
+}
+
+async fn the_shared_test_passes_on_redis() {
+    shared_test("redis").await;
+}
+
+async fn the_shared_test_passes_on_etcd() {
+    shared_test("etcd").await;
+}
+
+async fn the_shared_test_passes_on_s3() {
+    shared_test("s3").await;
+}
+
+async fn every_lock_backend_works_with_s3() {
+    no_update_is_lost_with_any_lock_backend(&["s3"]).await;
+}
+
+async fn every_lock_backend_works_with_the_other_stores() {
+    no_update_is_lost_with_any_lock_backend(&["file", "sqlite", "postgres", "redis", "etcd"]).await;
+}

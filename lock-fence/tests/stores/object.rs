@@ -1,0 +1,146 @@
+use std::fmt;
+use std::sync::Arc;
+
+use futures_util::stream::BoxStream;
+use lock_core::async_trait;
+use lock_fence::{ConditionalStore, Error, ObjectFence};
+use object_store::aws::S3ConditionalPut;
+use object_store::local::LocalFileSystem;
+use object_store::memory::InMemory;
+use object_store::path::Path;
+use object_store::{
+    Attribute, Attributes, CopyOptions, GetOptions, GetResult, ListResult, MultipartUpload, ObjectMeta, ObjectStore,
+    ObjectStoreExt, PutMode, PutMultipartOptions, PutOptions, PutPayload, PutResult, Result,
+};
+
+use crate::locks::{reader, stale, writer};
+use crate::resource::{self, Access, Object, Resource};
+use crate::rules;
+use crate::store::Store;
+
+async fn content(store: &dyn ObjectStore, path: &str) -> Vec<u8> {
+    store.get(&path.into()).await.unwrap().bytes().await.unwrap().into()
+}
+
+pub(crate) async fn the_rules_hold_in_memory() {
+    let create = async |name: &str| {
+        let object = Object::new(InMemory::new(), name.to_owned()).await;
+        object.write(rules::OLD_DATA).await.unwrap();
+        Box::new(object) as Box<dyn Resource>
+    };
+    rules::check_all(create, true).await;
+}
+
+pub(crate) async fn the_format_is_that_of_other_programs_in_memory() {
+    check_format(Arc::new(InMemory::new())).await;
+}
+
+pub(crate) async fn the_format_is_that_of_other_programs_on_s3() {
+    let store = Store::start("s3").await;
+    check_format(Arc::new(resource::s3(store.address()).build().unwrap())).await;
+    let disabled = resource::s3(store.address()).with_conditional_put(S3ConditionalPut::Disabled).build().unwrap();
+    assert!(matches!(ConditionalStore::new(disabled).await, Err(Error::Unsupported(_))));
+}
+
+async fn check_format(objects: Arc<dyn ObjectStore>) {
+    let store = ConditionalStore::new(Arc::clone(&objects)).await.unwrap();
+    assert_eq!(objects.list_with_delimiter(None).await.unwrap().objects, []);
+
+    objects.put(&"order".into(), "00000000000000000007\nnew\n".into()).await.unwrap();
+    assert_eq!(stale(ObjectFence::enter(&store, "order", &*writer(6).await).await), [6, 7]);
+    let fence = ObjectFence::enter(&store, "order", &*writer(8).await).await.unwrap();
+    assert_eq!(content(&objects, "order").await, b"00000000000000000008\nnew\n");
+    // Data that looks like a token line stays data.
+    fence.write("00000000000000000099\n").await.unwrap();
+    assert_eq!(fence.read().await.unwrap(), "00000000000000000099\n");
+
+    // A writer that knows nothing of readers makes them stale.
+    let shared = ObjectFence::enter(&store, "order", &*reader(9).await).await.unwrap();
+    assert!(content(&objects, "order").await.starts_with(b"00000000000000000009 00000000000000000008\n"));
+    objects.put(&"order".into(), "00000000000000000010\n".into()).await.unwrap();
+    assert_eq!(stale(shared.read().await), [9, 10]);
+
+    let old = ObjectFence::enter(&store, "missing", &*writer(1).await).await.unwrap();
+    assert_eq!(old.read().await.unwrap(), "");
+    ObjectFence::enter(&store, "missing", &*writer(2).await).await.unwrap();
+    assert_eq!(stale(old.write("stale").await), [1, 2]);
+
+    let attributes = [(Attribute::ContentType, "text/csv"), (Attribute::Metadata("owner".into()), "billing")];
+    let attributes = Attributes::from_iter(attributes);
+    for data in [&b""[..], b"\n", b"0", b"99999999999999999999\nz", b"\xff\x00\n\xfe"] {
+        objects.put_opts(&"old".into(), data.into(), attributes.clone().into()).await.unwrap();
+        let fence = ObjectFence::enter(&store, "old", &*writer(1).await).await.unwrap();
+        assert_eq!(fence.read().await.unwrap(), data);
+        fence.write("new").await.unwrap();
+        let found = objects.get(&"old".into()).await.unwrap().attributes;
+        assert!(attributes.iter().all(|(name, value)| found.get(name) == Some(value)), "{found:?}");
+    }
+}
+
+pub(crate) async fn an_ambiguous_first_line_is_refused_and_kept() {
+    let objects = Arc::new(InMemory::new());
+    let store = ConditionalStore::new(Arc::clone(&objects)).await.unwrap();
+    let lease = writer(1).await;
+    for data in ["0\n1\n2\n", "00000000000000000007 apples\n"] {
+        objects.put(&"data".into(), data.into()).await.unwrap();
+        assert!(matches!(ObjectFence::enter(&store, "data", &lease).await, Err(Error::InvalidRecord(_))));
+        assert_eq!(content(&objects, "data").await, data.as_bytes());
+
+        objects.put(&"data".into(), format!("00000000000000000000\n{data}").into()).await.unwrap();
+        assert_eq!(ObjectFence::enter(&store, "data", &lease).await.unwrap().read().await.unwrap(), data);
+    }
+}
+
+pub(crate) async fn a_store_that_lacks_or_ignores_conditions_is_refused() {
+    let directory = tempfile::tempdir().unwrap();
+    let stores: [Arc<dyn ObjectStore>; 3] = [
+        Arc::new(LocalFileSystem::new_with_prefix(&directory).unwrap()),
+        Arc::new(Ignoring(|mode| matches!(mode, PutMode::Update(_)), InMemory::new())),
+        Arc::new(Ignoring(|mode| matches!(mode, PutMode::Create), InMemory::new())),
+    ];
+    for store in stores {
+        assert!(matches!(ConditionalStore::new(Arc::clone(&store)).await, Err(Error::Unsupported(_))));
+        assert_eq!(store.list_with_delimiter(None).await.unwrap().objects, []);
+    }
+}
+
+/// A store that ignores some conditions.
+#[derive(Debug)]
+struct Ignoring(fn(&PutMode) -> bool, InMemory);
+
+impl fmt::Display for Ignoring {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.1.fmt(f)
+    }
+}
+
+#[async_trait]
+impl ObjectStore for Ignoring {
+    async fn put_opts(&self, path: &Path, payload: PutPayload, options: PutOptions) -> Result<PutResult> {
+        self.1.put_opts(path, payload, if self.0(&options.mode) { PutOptions::default() } else { options }).await
+    }
+
+    async fn put_multipart_opts(&self, path: &Path, options: PutMultipartOptions) -> Result<Box<dyn MultipartUpload>> {
+        self.1.put_multipart_opts(path, options).await
+    }
+
+    async fn get_opts(&self, path: &Path, options: GetOptions) -> Result<GetResult> {
+        self.1.get_opts(path, options).await
+    }
+
+    fn delete_stream(&self, paths: BoxStream<'static, Result<Path>>) -> BoxStream<'static, Result<Path>> {
+        self.1.delete_stream(paths)
+    }
+
+    fn list(&self, prefix: Option<&Path>) -> BoxStream<'static, Result<ObjectMeta>> {
+        self.1.list(prefix)
+    }
+
+    async fn list_with_delimiter(&self, prefix: Option<&Path>) -> Result<ListResult> {
+        self.1.list_with_delimiter(prefix).await
+    }
+
+    async fn copy_opts(&self, from: &Path, to: &Path, options: CopyOptions) -> Result<()> {
+        self.1.copy_opts(from, to, options).await
+    }
+}
