@@ -69,7 +69,7 @@ pub(crate) async fn open(file: &Path) -> Result<SqlitePool> {
 pub(crate) async fn work(queue: &SqlitePool, lease: &Lease) -> Result<()> {
     // From here on, an earlier holder can no longer change the queue.
     let fence = SqlFence::enter(queue, TokenRow::in_data_table("fence", "id", 1), lease).await?;
-    while let Some((id, job)) = next(queue, &fence).await? {
+    while let Some((id, job)) = next(&fence).await? {
         // Stands in for the real work, which is too slow to run inside a transaction.
         tokio::time::sleep(Duration::from_millis(1)).await;
         finish(queue, &fence, id, &format!("{job} is done")).await?;
@@ -77,8 +77,8 @@ pub(crate) async fn work(queue: &SqlitePool, lease: &Lease) -> Result<()> {
     Ok(())
 }
 
-async fn next(queue: &SqlitePool, fence: &SqlFence<Sqlite>) -> Result<Option<(i64, String)>> {
-    let mut transaction = fence.read(queue.begin().await?).await?;
+async fn next(fence: &SqlFence<Sqlite>) -> Result<Option<(i64, String)>> {
+    let mut transaction = fence.read().await?;
     let job = sqlx::query_as("SELECT id, job FROM jobs ORDER BY id LIMIT 1").fetch_optional(&mut *transaction).await?;
     transaction.commit().await?;
     Ok(job)

@@ -3,7 +3,7 @@ use lock_core::FencingToken;
 /// The result of an operation on a fence.
 pub type Result<T, E = Error> = std::result::Result<T, E>;
 
-/// The reason why an operation on a fence failed. After any error but [`Store`](Self::Store), the data is unchanged.
+/// The reason why an operation on a fence failed.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum Error {
@@ -27,7 +27,7 @@ pub enum Error {
     InvalidRecord(String),
     /// The store or its client failed, so a write may or may not have taken effect.
     ///
-    /// It can be downcast to the client's error type, such as `sqlx::Error` or `std::io::Error`.
+    /// It can be downcast to the client's error type, such as `sqlx::Error` or `std::io::Error`, or to `ObjectError`.
     #[error("the fenced store failed: {0}")]
     Store(#[source] Box<dyn std::error::Error + Send + Sync>),
 }

@@ -23,7 +23,7 @@ pub use crate::etcd::EtcdFence;
 #[cfg(feature = "file")]
 pub use crate::file::FileFence;
 #[cfg(feature = "object-store")]
-pub use crate::object::{ConditionalStore, ObjectFence};
+pub use crate::object::{ConditionalStore, ObjectError, ObjectFence};
 #[cfg(feature = "redis")]
 pub use crate::redis::RedisFence;
 #[cfg(any(feature = "postgres", feature = "sqlite"))]

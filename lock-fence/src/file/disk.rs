@@ -10,7 +10,7 @@ use crate::error::{Error, Result};
 /// Linux's limit on the symbolic links in one path.
 const MAX_LINKS: usize = 40;
 
-/// Returns the absolute path of the file itself, so that all of its names share one token and a link is not replaced.
+/// Returns the absolute path of the file itself, so that a symbolic link shares its token and is not replaced.
 pub(super) fn resolve(path: &Path) -> Result<PathBuf> {
     let mut path = path::absolute(path).map_err(failed(path))?;
     for _ in 0..MAX_LINKS {

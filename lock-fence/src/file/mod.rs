@@ -2,6 +2,7 @@ mod disk;
 mod token_file;
 
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::time::Duration;
 use std::{fs, io};
 
@@ -43,6 +44,7 @@ impl FileFence {
     /// Records the lease's token beside the file at `path`, so that earlier holders are rejected from now on.
     ///
     /// The file need not exist, but its directory must. If `path` is a symbolic link, its target is fenced.
+    /// Every holder needs permission to write `PATH.token`, which is created with the default permissions.
     ///
     /// # Errors
     ///
@@ -84,27 +86,33 @@ impl FileFence {
     ///
     /// # Cancel safety
     ///
-    /// The write may still take effect, but before any later operation on the fence.
+    /// The write may still take effect, but not after a later holder has entered.
     pub async fn write(&self, content: impl Into<Vec<u8>>) -> Result<()> {
         self.holder.check_may_write()?;
         let content = content.into();
         self.run(move |path| replace(path, &content, &with_suffix(path, ".token.new"))).await
     }
 
-    async fn run<T: Send + 'static>(&self, work: impl FnOnce(&Path) -> io::Result<T> + Send + 'static) -> Result<T> {
-        let mut tokens = loop {
-            let path = self.path.clone();
-            match unblock(move || TokenFile::try_lock(&path)).await? {
-                Some(tokens) => break tokens,
+    /// Holds the OS lock only within one blocking task, so that a future which is not polled cannot keep it.
+    async fn run<T, W>(&self, work: W) -> Result<T>
+    where
+        T: Send + 'static,
+        W: Fn(&Path) -> io::Result<T> + Send + Sync + 'static,
+    {
+        let operation = Arc::new((self.clone(), work));
+        loop {
+            let operation = Arc::clone(&operation);
+            let attempt = move || {
+                let (Self { path, holder }, work) = &*operation;
+                let Some(mut tokens) = TokenFile::try_lock(path)? else { return Ok(None) };
+                tokens.admit(*holder)?;
+                work(path).map(Some).map_err(failed(path))
+            };
+            match unblock(attempt).await? {
+                Some(result) => return Ok(result),
                 None => sleep(POLL_INTERVAL).await,
             }
-        };
-        let Self { path, holder } = self.clone();
-        unblock(move || {
-            tokens.admit(holder)?;
-            work(&path).map_err(failed(&path))
-        })
-        .await
+        }
     }
 }
 

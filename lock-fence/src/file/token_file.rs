@@ -2,7 +2,8 @@
 //!
 //! `PATH.token` contains only the token, so that a program without readers or permits needs to know nothing else. If
 //! the record has more, `PATH.token.all` contains all of it. Its `WRITTEN` counts only while its `TOKEN` is the one in
-//! `PATH.token`; otherwise the token is taken to be a writer's.
+//! `PATH.token`; otherwise the token is taken to be a writer's. So a crash between the updates of the two files can
+//! make current readers stale, but admits no stale one.
 use std::fs::{File, TryLockError};
 use std::io::{self, Read, Seek, Write};
 use std::path::{Path, PathBuf};

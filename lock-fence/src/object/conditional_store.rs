@@ -5,6 +5,7 @@ use lock_core::OwnerId;
 use object_store::path::Path;
 use object_store::{Error as StoreError, ObjectStore, ObjectStoreExt, PutMode, UpdateVersion};
 
+use super::error::failed;
 use crate::error::{Error, Result};
 
 /// An object store that has been seen to enforce conditional writes. Create it once, and use it for all fences.
@@ -36,7 +37,7 @@ impl ConditionalStore {
             Err(StoreError::NotImplemented { .. } | StoreError::NotSupported { .. }) => {
                 Err(unsupported("does not support conditional writes"))
             }
-            Err(error) => Err(Error::store(error)),
+            Err(error) => Err(failed(error)),
         }
     }
 }

@@ -1,4 +1,5 @@
 mod conditional_store;
+mod error;
 
 use std::fmt;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -6,10 +7,12 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use bytes::Bytes;
 use lock_core::Lease;
 use object_store::path::Path;
-use object_store::{Attributes, ObjectStoreExt, PutMode, PutOptions, PutPayload, UpdateVersion};
+use object_store::{Attribute, Attributes, ObjectStoreExt, PutMode, PutOptions, PutPayload, UpdateVersion};
 
 pub use self::conditional_store::ConditionalStore;
 use self::conditional_store::is_conflict;
+pub use self::error::ObjectError;
+use self::error::failed;
 use crate::error::{Error, Result};
 use crate::holder::Holder;
 use crate::record::{DIGITS, Record};
@@ -22,7 +25,8 @@ const MAX_ATTEMPTS: usize = 300;
 ///
 /// The object's first line stores the token, because S3 distinguishes versions only by their content. The fence adds
 /// and removes that line, but other programs see it. A new holder downloads and uploads the whole object to enter. The
-/// object keeps its attributes, such as its content type, but not its tags, which `object_store` cannot read.
+/// object keeps its content headers and user metadata. Its tags, ACL, storage class and encryption key are reset to the
+/// defaults, because `object_store` cannot read them.
 ///
 /// ```
 /// # use lock_fence::{ConditionalStore, ObjectFence};
@@ -57,12 +61,14 @@ struct Version {
 impl ObjectFence {
     /// Records the lease's token in the object at `path`, so that earlier holders are rejected from now on.
     ///
-    /// A missing object is created without data. In an object without a token line, all content is data.
+    /// A missing object is created without data. In an object without a token line, all content is data. **A first line
+    /// of 20 digits is taken for a token**, so insert a line of 20 zeros before data that can start with one.
     ///
     /// # Errors
     ///
     /// - [`Error::Stale`] if a later holder has entered.
     /// - [`Error::InvalidRecord`] if the first line could be either a token line or data.
+    /// - [`Error::Unsupported`] if the object has a `Content-Encoding`.
     /// - [`Error::Store`] if a request fails.
     ///
     /// # Cancel safety
@@ -122,11 +128,17 @@ impl ObjectFence {
     async fn get(&self) -> Result<(Version, Bytes)> {
         let found = match self.store.0.get(&self.path).await {
             Err(object_store::Error::NotFound { .. }) => return Ok(Default::default()),
-            found => found.map_err(Error::store)?,
+            found => found.map_err(failed)?,
         };
         let id = UpdateVersion { e_tag: found.meta.e_tag.clone(), version: found.meta.version.clone() };
         let attributes = found.attributes.clone();
-        let (record, data) = self.split(found.bytes().await.map_err(Error::store)?)?;
+        if attributes.get(&Attribute::ContentEncoding).is_some_and(|encoding| encoding.as_ref() != "identity") {
+            let path = self.path.as_ref();
+            return Err(Error::Unsupported(format!(
+                "a token line would break the Content-Encoding of the object {path:?}"
+            )));
+        }
+        let (record, data) = self.split(found.bytes().await.map_err(failed)?)?;
         let version = Version { id: Some(id), record, attributes };
         self.last_seen().clone_from(&version);
         Ok((version, data))
@@ -141,7 +153,7 @@ impl ObjectFence {
         match self.store.0.put_opts(&self.path, payload, options).await {
             Ok(new) => *self.last_seen() = Version { id: Some(new.into()), record, attributes: old.attributes },
             Err(error) if is_conflict(&error) => return Ok(false),
-            Err(error) => return Err(Error::store(error)),
+            Err(error) => return Err(failed(error)),
         }
         Ok(true)
     }

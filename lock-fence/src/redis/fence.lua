@@ -33,7 +33,7 @@ while index <= #ARGV and not failure do
     index = last + 1
 end
 
--- The commands may have deleted or replaced the hash.
+-- The commands may have deleted the hash. If they have replaced it with another type, this and all later calls fail.
 if not is_reader and redis.call('HGET', KEYS[1], 'token') ~= token then
     redis.call('HSET', KEYS[1], 'token', token)
 end

@@ -68,8 +68,10 @@ impl<C: ConnectionLike + Clone> RedisFence<C> {
     ///
     /// As for [`enter`](Self::enter). Also:
     ///
-    /// - [`Error::Unsupported`] if a command has more than 7,900 arguments. No command has run.
-    /// - [`Error::Store`] if a command fails, or the responses cannot be converted to `T`.
+    /// - [`Error::Unsupported`] if a command has more than 7,900 arguments, or is a `SET` of the hash or an `HSET` of
+    ///   its token. No command has run.
+    /// - [`Error::Store`] if a command fails, even with [`Pipeline::ignore_errors`], or if the responses cannot be
+    ///   converted to `T`.
     ///
     /// # Cancel safety
     ///
@@ -96,22 +98,36 @@ impl<C: ConnectionLike + Clone> RedisFence<C> {
         self.read(commands).await
     }
 
+    /// Returns the command's name and arguments, unless the script could apply it only in part or would undo it.
+    fn words<'a>(&self, command: &'a Cmd) -> Result<Vec<&'a [u8]>> {
+        let refuse = |reason: &str| Err(Error::Unsupported(format!("a fenced Redis command {reason}")));
+        let words = command.args_iter().map(|word| if let Arg::Simple(word) = word { Some(word) } else { None });
+        let Some(words) = words.collect::<Option<Vec<_>>>() else { return refuse("needs an explicit cursor") };
+        if words.len() > MAX_WORDS {
+            return refuse(&format!("can have at most {MAX_WORDS} arguments: split it"));
+        }
+        if let [name, key, arguments @ ..] = &words[..]
+            && *key == self.key.as_bytes()
+        {
+            match &name.to_ascii_uppercase()[..] {
+                b"SET" | b"SETEX" | b"PSETEX" | b"MSET" => {
+                    return refuse("cannot replace the hash that stores the token: enter the fence with another key");
+                }
+                b"HSET" | b"HMSET" if arguments.iter().step_by(2).any(|field| field == b"token") => {
+                    return refuse("cannot set the field \"token\", which belongs to the fence");
+                }
+                _ => {}
+            }
+        }
+        Ok(words)
+    }
+
     async fn run(&self, commands: &Pipeline) -> Result<Vec<Value>> {
         let mut script = SCRIPT.key(&self.key);
         script.arg(self.holder.token.as_u64()).arg(if self.holder.is_reader { "reader" } else { "writer" });
         for command in commands.cmd_iter() {
-            let words = command.args_iter();
-            if words.len() > MAX_WORDS {
-                let message = format!("a fenced Redis command can have at most {MAX_WORDS} arguments: split it");
-                return Err(Error::Unsupported(message));
-            }
-            script.arg(words.len());
-            for word in words {
-                script.arg(match word {
-                    Arg::Simple(word) => word,
-                    _ => return Err(Error::Unsupported("a fenced Redis command needs an explicit cursor".into())),
-                });
-            }
+            let words = self.words(command)?;
+            script.arg(words.len()).arg(words);
         }
         let response = script.invoke_async(&mut self.connection.clone()).await;
         let (outcome, value): (String, Value) = response.map_err(Error::store)?;

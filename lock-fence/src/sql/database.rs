@@ -11,8 +11,8 @@ pub trait SqlDatabase: Driver {}
 /// The `text` of a statement consists only of string literals, the crate's and the caller's.
 #[async_trait]
 pub trait Driver: sqlx::Database {
-    /// Makes a `SELECT` hold for all later statements of its transaction.
-    const LOCK_CLAUSE: &str;
+    /// Begins a transaction whose queries all see the snapshot of the first one.
+    const BEGIN_SNAPSHOT: &str;
 
     /// Runs a statement, and returns the number of rows that it changed.
     async fn change(connection: &mut Self::Connection, text: String, arguments: Self::Arguments) -> Result<u64>;
@@ -32,12 +32,12 @@ pub trait Driver: sqlx::Database {
 }
 
 macro_rules! driver {
-    ($database:ty, $lock_clause:literal) => {
+    ($database:ty, $begin_snapshot:literal) => {
         impl SqlDatabase for $database {}
 
         #[async_trait]
         impl Driver for $database {
-            const LOCK_CLAUSE: &str = $lock_clause;
+            const BEGIN_SNAPSHOT: &str = $begin_snapshot;
 
             async fn change(
                 connection: &mut Self::Connection,
@@ -72,8 +72,7 @@ macro_rules! driver {
 }
 
 #[cfg(feature = "postgres")]
-driver!(sqlx::Postgres, "FOR SHARE");
+driver!(sqlx::Postgres, "BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY");
 
-// A transaction's first read fixes its snapshot.
 #[cfg(feature = "sqlite")]
-driver!(sqlx::Sqlite, "");
+driver!(sqlx::Sqlite, "BEGIN");

@@ -19,9 +19,9 @@ const NO_COLUMN: i64 = -1;
 
 /// A fence around SQL tables, which checks the token inside your own transactions. A [`TokenRow`] stores the token.
 ///
-/// A fenced transaction locks that row, so the next holder waits to enter until it has ended, and then sees its
-/// changes. A holder that is paused in a transaction blocks the next one; on PostgreSQL, limit that with
-/// `idle_in_transaction_session_timeout`. Do not wait for a second fenced transaction while one is open.
+/// A write transaction locks that row, so the next holder waits to enter until it has ended, and then sees its changes.
+/// A holder that is paused in one blocks the next holder. On PostgreSQL, `idle_in_transaction_session_timeout` limits
+/// that wait. On SQLite, the wait fails after the connection's `busy_timeout`.
 ///
 /// ```no_run
 /// # use lock_fence::{SqlFence, TokenRow};
@@ -37,6 +37,7 @@ const NO_COLUMN: i64 = -1;
 #[derive(Debug)]
 #[non_exhaustive]
 pub struct SqlFence<DB: SqlDatabase> {
+    pool: Pool<DB>,
     row: TokenRow<DB>,
     holder: Holder,
 }
@@ -65,7 +66,7 @@ impl<DB: SqlDatabase> SqlFence<DB> {
             }
             Key::Column(..) => {}
         }
-        let mut fence = Self { row, holder };
+        let mut fence = Self { pool: pool.clone(), row, holder };
         let mut connection = pool.acquire().await.map_err(Error::store)?;
         loop {
             match fence.try_enter(&mut connection).await {
@@ -75,22 +76,25 @@ impl<DB: SqlDatabase> SqlFence<DB> {
         }
     }
 
-    /// Checks the token inside `transaction`, and returns the transaction for your queries. They must only read, which
-    /// the fence does not check. Several such transactions can be open concurrently.
+    /// Begins a transaction for queries, and checks the token in it.
+    ///
+    /// All of its queries see the snapshot in which the token was checked, so it needs no row lock. On PostgreSQL it is
+    /// read-only. To read and write in one transaction, use [`write`](Self::write).
     ///
     /// # Errors
     ///
-    /// As for [`enter`](Self::enter). The transaction is rolled back.
+    /// As for [`enter`](Self::enter).
     ///
     /// # Cancel safety
     ///
-    /// Dropping the future rolls back the transaction.
-    pub async fn read<'c>(&self, mut transaction: Transaction<'c, DB>) -> Result<Transaction<'c, DB>> {
-        self.check(&mut transaction, DB::LOCK_CLAUSE).await?;
+    /// This method is cancel safe.
+    pub async fn read(&self) -> Result<Transaction<'static, DB>> {
+        let mut transaction = self.pool.begin_with(DB::BEGIN_SNAPSHOT).await.map_err(Error::store)?;
+        self.check(&mut transaction).await?;
         Ok(transaction)
     }
 
-    /// Checks the token inside `transaction`, and returns the transaction for your statements and its commit.
+    /// Checks the token inside your `transaction`, and returns it for your statements and its commit.
     ///
     /// # Errors
     ///
@@ -98,10 +102,17 @@ impl<DB: SqlDatabase> SqlFence<DB> {
     ///
     /// # Cancel safety
     ///
-    /// Dropping the future rolls back the transaction.
+    /// Dropping the future drops the transaction, which sqlx rolls back when it next uses the connection.
     pub async fn write<'c>(&self, mut transaction: Transaction<'c, DB>) -> Result<Transaction<'c, DB>> {
-        self.holder.check_may_write()?;
-        self.raise(&mut transaction).await?;
+        let result = match self.holder.check_may_write() {
+            Ok(()) => self.raise(&mut transaction).await,
+            refused => refused,
+        };
+        if let Err(error) = result {
+            // A dropped transaction on the caller's own connection would keep its locks, and block the next holder.
+            let _ = transaction.rollback().await;
+            return Err(error);
+        }
         Ok(transaction)
     }
 
@@ -113,7 +124,7 @@ impl<DB: SqlDatabase> SqlFence<DB> {
                 self.row.has_written = found.iter().any(|row| DB::integer(row, "written") != Some(Some(NO_COLUMN)));
                 found
             }
-            Key::Column(..) => self.select(connection, self.row.columns(), "").await?,
+            Key::Column(..) => self.select(connection, self.row.columns()).await?,
         };
         let record = self.parse(&found)?;
         if self.holder.is_reader && !self.row.has_written {
@@ -135,13 +146,13 @@ impl<DB: SqlDatabase> SqlFence<DB> {
              FROM (SELECT {NO_COLUMN} AS written) AS fallback) AS written",
             self.row.table,
         );
-        let found = self.select(connection, columns, "").await?;
+        let found = self.select(connection, columns).await?;
         if !found.is_empty() {
             return Ok(found);
         }
         let text = format!("INSERT INTO {} (name, token) VALUES ($1, 0) ON CONFLICT (name) DO NOTHING", self.row.table);
         DB::change(connection, text, self.row.arguments()?).await.map_err(Error::store)?;
-        self.select(connection, columns, "").await
+        self.select(connection, columns).await
     }
 
     /// Checks and records the token in one statement. A null `token` means 0, and a null `written` equals `token`.
@@ -154,26 +165,26 @@ impl<DB: SqlDatabase> SqlFence<DB> {
             (false, true) => ("token = $2, written = $2", "token"),
             (false, false) => ("token = $2", "token"),
         };
-        let (table, key) = (self.row.table, self.row.key_column());
-        let text = format!("UPDATE {table} SET {changes} WHERE {key} = $1 AND COALESCE({limit}, 0) <= $2");
+        let (table, condition) = (self.row.table, self.row.condition());
+        let text = format!("UPDATE {table} SET {changes} WHERE {condition} AND COALESCE({limit}, 0) <= $2");
         let mut arguments = self.row.arguments()?;
         DB::encode_integer(&mut arguments, self.holder.token.as_i64()).map_err(Error::Store)?;
         if DB::change(connection, text, arguments).await.map_err(Error::store)? == 1 {
             return Ok(());
         }
-        self.check(connection, "").await?;
+        self.check(connection).await?;
         Err(Error::InvalidRecord(format!(
             "the token in the table {table} was not updated: check triggers and policies"
         )))
     }
 
-    async fn check(&self, connection: &mut DB::Connection, lock_clause: &str) -> Result<()> {
-        self.parse(&self.select(connection, self.row.columns(), lock_clause).await?)?.check(self.holder)
+    async fn check(&self, connection: &mut DB::Connection) -> Result<()> {
+        self.parse(&self.select(connection, self.row.columns()).await?)?.check(self.holder)
     }
 
-    async fn select(&self, connection: &mut DB::Connection, columns: &str, lock_clause: &str) -> Result<Vec<DB::Row>> {
-        let (table, key) = (self.row.table, self.row.key_column());
-        let text = format!("SELECT {columns} FROM {table} WHERE {key} = $1 LIMIT 2 {lock_clause}");
+    async fn select(&self, connection: &mut DB::Connection, columns: &str) -> Result<Vec<DB::Row>> {
+        let (table, condition) = (self.row.table, self.row.condition());
+        let text = format!("SELECT {columns} FROM {table} WHERE {condition} LIMIT 2");
         DB::select(connection, text, self.row.arguments()?).await.map_err(Error::store)
     }
 
@@ -200,7 +211,7 @@ impl<DB: SqlDatabase> SqlFence<DB> {
 
 impl<DB: SqlDatabase> Clone for SqlFence<DB> {
     fn clone(&self) -> Self {
-        Self { row: self.row.clone(), holder: self.holder }
+        Self { pool: self.pool.clone(), row: self.row.clone(), holder: self.holder }
     }
 }
 

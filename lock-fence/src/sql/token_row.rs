@@ -1,3 +1,4 @@
+use std::any::type_name;
 use std::fmt;
 use std::sync::Arc;
 
@@ -16,6 +17,8 @@ type EncodeKey<DB> = dyn Fn(&mut <DB as sqlx::Database>::Arguments) -> Result<()
 pub struct TokenRow<DB: SqlDatabase> {
     pub(super) table: &'static str,
     pub(super) key: Key<DB>,
+    /// The name of the key's Rust type.
+    key_type: &'static str,
     pub(super) has_written: bool,
 }
 
@@ -36,7 +39,7 @@ impl<DB: SqlDatabase> TokenRow<DB> {
     ///
     /// Only shared locks need the column `written`. It is maintained if it exists.
     pub fn in_fence_table(table: &'static str, name: impl Into<String>) -> Self {
-        Self { table, key: Key::Name(name.into()), has_written: false }
+        Self { table, key: Key::Name(name.into()), key_type: "name", has_written: false }
     }
 
     /// Selects the row of an application's table whose unique column `key_column` equals `key`. The table needs a
@@ -48,7 +51,7 @@ impl<DB: SqlDatabase> TokenRow<DB> {
         K: for<'q> Encode<'q, DB> + Type<DB> + Send + Sync + 'static,
     {
         let encode: Arc<EncodeKey<DB>> = Arc::new(move |arguments| arguments.add(&key));
-        Self { table, key: Key::Column(key_column, encode), has_written: false }
+        Self { table, key: Key::Column(key_column, encode), key_type: type_name::<K>(), has_written: false }
     }
 
     /// Declares that the data table also has the column `written BIGINT`, which shared locks need.
@@ -66,6 +69,12 @@ impl<DB: SqlDatabase> TokenRow<DB> {
             Key::Name(_) => "name",
             Key::Column(column, _) => column,
         }
+    }
+
+    /// Returns the condition that selects the row. It names the key's type, because sqlx caches a prepared statement,
+    /// with the types of its parameters, by its text.
+    pub(super) fn condition(&self) -> String {
+        format!("{} = $1 /* {} */", self.key_column(), self.key_type)
     }
 
     pub(super) fn columns(&self) -> &'static str {

@@ -1,7 +1,7 @@
 use etcd_client::{Compare, CompareOp, DeleteOptions, Txn, TxnOp, TxnOpResponse};
 use lock_fence::{Error, EtcdFence};
 
-use crate::locks::{reader, stale, writer};
+use crate::locks::{permit, reader, stale, writer};
 use crate::resource;
 use crate::store::Store;
 
@@ -33,6 +33,9 @@ pub(crate) async fn the_token_key_is_compatible_and_protected() {
     assert_eq!(get("orders/token").await, b"00000000000000000009 00000000000000000008");
     put("orders/token", "00000000000000000010").await;
     assert_eq!(stale(shared.read("orders/1", None).await), [9, 10]);
+
+    EtcdFence::enter(&etcd, "orders/token", &*permit(3).await).await.unwrap();
+    assert_eq!(get("orders/token/permit/0").await, b"00000000000000000003");
 
     for other in ["", "#secret", "secret"] {
         put("api/token", other).await;

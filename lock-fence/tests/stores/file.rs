@@ -1,11 +1,14 @@
 use std::fs::{self, File, Permissions};
 use std::os::unix::fs::{PermissionsExt, symlink};
+use std::pin::pin;
 use std::time::Duration;
 
+use futures_util::FutureExt;
 use lock_fence::{Error, FileFence};
+use lock_lab::soon;
 use tokio::time::timeout;
 
-use crate::locks::{reader, stale, writer};
+use crate::locks::{permit, reader, stale, writer};
 
 pub(crate) async fn the_token_is_where_other_programs_store_it() {
     let directory = tempfile::tempdir().unwrap();
@@ -18,8 +21,9 @@ pub(crate) async fn the_token_is_where_other_programs_store_it() {
     // A writer that knows nothing of readers is rejected after them, and a later one makes them stale.
     let shared = FileFence::enter(&path, &*reader(9).await).await.unwrap();
     assert_eq!(fs::read_to_string(&token).unwrap(), "00000000000000000009");
+    FileFence::enter(&path, &*permit(3).await).await.unwrap();
     let all = fs::read_to_string(directory.path().join("order.txt.token.all")).unwrap();
-    assert_eq!(all, "00000000000000000009 00000000000000000008");
+    assert_eq!(all, "00000000000000000009 00000000000000000008 0:00000000000000000003");
     fs::write(&token, "00000000000000000010").unwrap();
     assert_eq!(stale(shared.read().await), [9, 10]);
 
@@ -68,6 +72,18 @@ pub(crate) async fn a_write_waits_for_the_os_lock_and_can_be_cancelled() {
     let other = File::open(directory.path().join("data.token")).unwrap();
     other.lock().unwrap();
     assert!(timeout(Duration::from_millis(200), fence.write("cancelled")).await.is_err());
+    assert!(!directory.path().join("data").exists());
     other.unlock().unwrap();
-    assert_eq!(fence.read().await.unwrap(), None);
+    soon(fence.read()).await.unwrap();
+}
+
+pub(crate) async fn a_future_that_is_not_polled_blocks_no_holder() {
+    let directory = tempfile::tempdir().unwrap();
+    let path = directory.path().join("data");
+    let fence = FileFence::enter(&path, &*writer(1).await).await.unwrap();
+    let mut write = pin!(fence.write("old"));
+    let result = write.as_mut().now_or_never();
+    soon(FileFence::enter(&path, &*writer(2).await)).await.unwrap();
+    let was_written = path.exists();
+    assert_eq!(if let Some(result) = result { result } else { write.await }.is_ok(), was_written);
 }

@@ -35,6 +35,12 @@ pub(crate) async fn reader(token: u64) -> Arc<Lease> {
     lease(token, Mode::Shared).await
 }
 
+/// Returns a lease of slot 0.
+pub(crate) async fn permit(token: u64) -> Arc<Lease> {
+    let locks = LockClient::builder(MemoryBackend::new()).token_offset(token - 1).build();
+    locks.semaphore("resource", 1).acquire().await.unwrap().lease()
+}
+
 /// Returns the rejected token and the newer one.
 #[track_caller]
 pub(crate) fn stale<T>(result: lock_fence::Result<T>) -> [u64; 2] {

@@ -3,15 +3,17 @@ use std::sync::Arc;
 
 use futures_util::stream::BoxStream;
 use lock_core::async_trait;
-use lock_fence::{ConditionalStore, Error, ObjectFence};
+use lock_fence::{ConditionalStore, Error, ObjectError, ObjectFence};
 use object_store::aws::S3ConditionalPut;
 use object_store::local::LocalFileSystem;
 use object_store::memory::InMemory;
 use object_store::path::Path;
 use object_store::{
     Attribute, Attributes, CopyOptions, GetOptions, GetResult, ListResult, MultipartUpload, ObjectMeta, ObjectStore,
-    ObjectStoreExt, PutMode, PutMultipartOptions, PutOptions, PutPayload, PutResult, Result,
+    ObjectStoreExt, PutMode, PutMultipartOptions, PutOptions, PutPayload, PutResult, Result, RetryConfig,
 };
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::TcpListener;
 
 use crate::locks::{reader, stale, writer};
 use crate::resource::{self, Access, Object, Resource};
@@ -88,6 +90,42 @@ pub(crate) async fn an_ambiguous_first_line_is_refused_and_kept() {
 
         objects.put(&"data".into(), format!("00000000000000000000\n{data}").into()).await.unwrap();
         assert_eq!(ObjectFence::enter(&store, "data", &lease).await.unwrap().read().await.unwrap(), data);
+    }
+}
+
+pub(crate) async fn an_encoded_object_is_refused_and_kept() {
+    let objects = Arc::new(InMemory::new());
+    let store = ConditionalStore::new(Arc::clone(&objects)).await.unwrap();
+    let attributes = Attributes::from_iter([(Attribute::ContentEncoding, "gzip")]);
+    objects.put_opts(&"data".into(), "compressed".into(), attributes.into()).await.unwrap();
+    assert!(matches!(ObjectFence::enter(&store, "data", &*writer(1).await).await, Err(Error::Unsupported(_))));
+    assert_eq!(content(&objects, "data").await, b"compressed");
+}
+
+pub(crate) async fn errors_omit_the_url_and_the_response() {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let address = listener.local_addr().unwrap();
+    tokio::spawn(async move {
+        let response =
+            "HTTP/1.0 400 Bad Request\r\n\r\n<Error><Code>ExpiredToken</Code><Token-0>secret</Token-0></Error>";
+        while let Ok((mut client, _)) = listener.accept().await {
+            let _ = client.read(&mut [0; 4096]).await;
+            let _ = client.write_all(response.as_bytes()).await;
+            let _ = client.shutdown().await;
+            let _ = client.read_to_end(&mut Vec::new()).await;
+        }
+    });
+    let closed = lock_lab::Port::reserve().unwrap();
+    for (address, summary) in
+        [(address, "HTTP status 400, code ExpiredToken"), (closed.address(), "connection refused")]
+    {
+        let store = resource::s3(address).with_endpoint(format!("http://user:secret@{address}"));
+        let store = store.with_retry(RetryConfig { max_retries: 0, ..RetryConfig::default() }).build().unwrap();
+        let error = ConditionalStore::new(store).await.unwrap_err();
+        assert!(error.to_string().ends_with(summary) && !format!("{error:?}").contains("secret"), "{error:?}");
+        let Error::Store(cause) = error else { panic!("{error}") };
+        assert!(cause.source().is_none());
+        assert!(matches!(cause.downcast_ref::<ObjectError>().unwrap().get_ref(), object_store::Error::Generic { .. }));
     }
 }
 

@@ -3,9 +3,19 @@ use std::collections::HashMap;
 use lock_fence::{Error, RedisFence};
 use redis::{AsyncTypedCommands, pipe};
 
-use crate::locks::{stale, writer};
+use crate::locks::{permit, reader, stale, writer};
 use crate::resource;
 use crate::store::Store;
+
+pub(crate) async fn the_tokens_have_the_documented_format() {
+    let store = Store::start("redis").await;
+    let mut connection = resource::redis(store.address()).await;
+    for lease in [writer(8).await, reader(9).await, permit(3).await] {
+        RedisFence::enter(&connection, "order", &lease).await.unwrap();
+    }
+    assert_eq!(connection.hmget("order", &["token", "token:written"]).await.unwrap(), ["9", "9 8"]);
+    assert_eq!(connection.hget("order/permit/0", "token").await.unwrap().unwrap(), "3");
+}
 
 pub(crate) async fn responses_are_those_of_the_pipeline() {
     let store = Store::start("redis").await;
@@ -33,7 +43,7 @@ pub(crate) async fn the_token_survives_commands_that_delete_it_or_fail() {
     let mut connection = resource::redis(store.address()).await;
     let old = RedisFence::enter(&connection, "order", &*writer(1).await).await.unwrap();
     let new = RedisFence::enter(&connection, "order", &*writer(2).await).await.unwrap();
-    for commands in [pipe().del("order"), pipe().hset("order", "token", 0)] {
+    for commands in [pipe().del("order"), pipe().hincr("order", "token", -2)] {
         new.write::<()>(commands).await.unwrap();
         assert_eq!(stale(old.write::<()>(pipe().set("key", "stale")).await), [1, 2]);
     }
@@ -59,7 +69,10 @@ pub(crate) async fn bad_input_changes_nothing() {
 
     let fence = RedisFence::enter(&connection, "order", &lease).await.unwrap();
     let too_long = pipe().del("string").rpush("list", vec![1; 7899]).clone();
-    assert!(matches!(fence.write::<()>(&too_long).await, Err(Error::Unsupported(_))));
+    for commands in [&too_long, pipe().del("string").set("order", 1), pipe().del("string").hset("order", "token", 9)] {
+        assert!(matches!(fence.write::<()>(commands).await, Err(Error::Unsupported(_))));
+    }
+    fence.write::<()>(pipe().hset("order", "kind", "token").hset("user", "token", "other")).await.unwrap();
     assert_eq!(connection.get("string").await.unwrap().unwrap(), "kept");
     let longest = pipe().rpush("list", vec![1; 7898]).rpush("list", vec![1; 7898]).clone();
     assert_eq!(fence.write::<(u64, u64)>(&longest).await.unwrap(), (7898, 2 * 7898));

@@ -94,10 +94,10 @@ macro_rules! sql_resource {
         #[async_trait]
         impl Access for Sql<$database> {
             async fn read(&self) -> Result<String> {
-                let mut transaction = self.pool.begin().await.map_err(failed)?;
-                if let Some(fence) = &self.fence {
-                    transaction = fence.read(transaction).await?;
-                }
+                let mut transaction = match &self.fence {
+                    Some(fence) => fence.read().await?,
+                    None => self.pool.begin().await.map_err(failed)?,
+                };
                 let select = sqlx::query_scalar("SELECT value FROM data WHERE name = $1").bind(&self.name);
                 let value = select.fetch_one(&mut *transaction).await.map_err(failed)?;
                 transaction.commit().await.map(|()| value).map_err(failed)

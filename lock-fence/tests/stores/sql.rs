@@ -1,13 +1,11 @@
-use std::pin::pin;
 use std::time::Duration;
 
-use lock_core::{LockClient, MemoryBackend};
 use lock_fence::{Error, SqlFence, TokenRow};
 use lock_lab::soon;
 use sqlx::{query_scalar, raw_sql};
 use tokio::time::timeout;
 
-use crate::locks::{reader, stale, writer};
+use crate::locks::{permit, reader, stale, writer};
 use crate::store::Store;
 use crate::{resource, rules};
 
@@ -64,7 +62,10 @@ macro_rules! on_each_database {
                 let unchanged = "SELECT count(*) FROM users, items WHERE users.token = '0secret' AND items.token = 0";
                 assert_eq!(query_scalar(unchanged).fetch_one(&pool).await.ok(), Some(2_i64));
 
-                let permit = LockClient::new(MemoryBackend::new()).semaphore("gpu", 2).acquire().await.unwrap();
+                let permit = permit(3).await;
+                SqlFence::enter(&pool, TokenRow::in_fence_table("fences", "gpu"), &permit).await.unwrap();
+                let rows = sqlx::query_as("SELECT name, token FROM fences").fetch_one(&pool);
+                assert_eq!(rows.await.ok(), Some(("gpu/permit/0".to_owned(), 3_i64)));
                 let in_row = SqlFence::enter(&pool, TokenRow::in_data_table("items", "id", 1), &permit).await;
                 assert!(matches!(in_row, Err(Error::Unsupported(_))), "{in_row:?}");
                 let no_table = SqlFence::enter(&pool, TokenRow::in_fence_table("missing", "gpu"), &permit).await;
@@ -77,7 +78,8 @@ macro_rules! on_each_database {
                 let row = TokenRow::in_fence_table("fences", "orders");
                 let old = SqlFence::enter(&pool, row.clone(), &*writer(1).await).await.unwrap();
                 SqlFence::enter(&pool, row, &*writer(2).await).await.unwrap();
-                let mut transaction = pool.begin().await.unwrap();
+                let mut connection = pool.acquire().await.unwrap();
+                let mut transaction = sqlx::Connection::begin(&mut *connection).await.unwrap();
                 raw_sql("INSERT INTO data (name) VALUES ('stale')").execute(&mut *transaction).await.unwrap();
                 assert_eq!(stale(old.write(transaction).await), [1, 2]);
                 // It would wait for a transaction that is still open, and conflict with a committed one.
@@ -108,20 +110,28 @@ on_each_database! {
     sqlite, async |store: &Store| resource::sqlite(&store.location()).await;
 }
 
-pub(crate) async fn readers_share_the_row_and_block_a_writer() {
+pub(crate) async fn a_read_sees_one_snapshot_and_blocks_no_holder() {
     let store = Store::start("postgres").await;
     let pool = resource::postgres(store.address()).await;
-    let row = TokenRow::in_fence_table("fences", "orders");
-    let first = SqlFence::enter(&pool, row.clone(), &*reader(1).await).await.unwrap();
-    let second = SqlFence::enter(&pool, row.clone(), &*reader(2).await).await.unwrap();
-    let transaction = first.read(pool.begin().await.unwrap()).await.unwrap();
-    soon(second.read(pool.begin().await.unwrap())).await.unwrap().commit().await.unwrap();
+    let resource = store.create("orders", "old").await;
+    let fence = SqlFence::enter(&pool, TokenRow::in_fence_table("fences", "orders"), &*reader(1).await).await.unwrap();
+    let mut transaction = fence.read().await.unwrap();
+    soon(resource.enter(&*reader(2).await)).await.unwrap();
+    soon(resource.enter(&*writer(3).await)).await.unwrap().write("new").await.unwrap();
+    let value: String = query_scalar("SELECT value FROM data").fetch_one(&mut *transaction).await.unwrap();
+    assert_eq!(value, "old");
+    let error = raw_sql("DELETE FROM fences").execute(&mut *transaction).await.unwrap_err();
+    assert!(error.to_string().contains("read-only"), "{error}");
+}
 
-    let lease = writer(3).await;
-    let mut next = pin!(SqlFence::enter(&pool, row, &lease));
-    assert!(timeout(BLOCKED, &mut next).await.is_err());
-    transaction.commit().await.unwrap();
-    next.await.unwrap();
+pub(crate) async fn keys_of_different_types_can_share_a_connection() {
+    let store = Store::start("postgres").await;
+    let options = resource::postgres(store.address()).await.connect_options().as_ref().clone();
+    let pool = sqlx::postgres::PgPoolOptions::new().max_connections(1).connect_with(options).await.unwrap();
+    raw_sql("CREATE TABLE orders AS SELECT 1 AS id, 0 AS token").execute(&pool).await.unwrap();
+    SqlFence::enter(&pool, TokenRow::in_data_table("orders", "id", 1_i32), &*writer(2).await).await.unwrap();
+    let row = TokenRow::in_data_table("orders", "id", 1_i64);
+    assert_eq!(stale(SqlFence::enter(&pool, row, &*writer(1).await).await), [1, 2]);
 }
 
 pub(crate) async fn the_fence_holds_at_repeatable_read() {

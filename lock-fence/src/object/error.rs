@@ -1,0 +1,56 @@
+use std::{fmt, io, iter};
+
+use object_store::Error as StoreError;
+
+use crate::error::Error;
+
+/// The cause of an [`Error::Store`] from an object store.
+///
+/// It prints only a summary. The original error has the request's URL and the response's body, and so can contain a
+/// password or a session token.
+#[non_exhaustive]
+pub struct ObjectError(StoreError);
+
+impl ObjectError {
+    /// Returns the original error. Do not log it.
+    pub fn get_ref(&self) -> &object_store::Error {
+        &self.0
+    }
+}
+
+pub(super) fn failed(error: StoreError) -> Error {
+    Error::store(ObjectError(error))
+}
+
+impl fmt::Display for ObjectError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self.0 {
+            StoreError::NotFound { .. } => "bucket or object not found",
+            StoreError::PermissionDenied { .. } => "permission denied",
+            StoreError::Unauthenticated { .. } => "authentication failed",
+            _ => "request failed",
+        })?;
+        // The types with the status and the body are private.
+        let text = self.0.to_string();
+        for (label, marker) in [("HTTP status", "status code: "), ("code", "<Code>")] {
+            if let Some((_, rest)) = text.split_once(marker) {
+                write!(f, ", {label} {}", rest.split(|c: char| !c.is_ascii_alphanumeric()).next().unwrap_or_default())?;
+            }
+        }
+        let first: &(dyn std::error::Error + 'static) = &self.0;
+        let causes = iter::successors(Some(first), |error| error.source());
+        match causes.filter_map(|cause| cause.downcast_ref::<io::Error>()).last() {
+            Some(cause) => write!(f, ": {}", cause.kind()),
+            None if text.contains("timed out") => f.write_str(": timed out"),
+            None => Ok(()),
+        }
+    }
+}
+
+impl fmt::Debug for ObjectError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_tuple("ObjectError").field(&self.to_string()).finish()
+    }
+}
+
+impl std::error::Error for ObjectError {}
