@@ -45,7 +45,7 @@ pub struct ObjectFence {
     store: ConditionalStore,
     path: Path,
     holder: Holder,
-    /// Saves a write the download of the object. If it is outdated, the write's condition fails.
+    /// Lets a write skip the download of the object. If it is outdated, the write's condition fails.
     last_seen: Arc<Mutex<Version>>,
 }
 
