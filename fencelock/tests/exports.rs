@@ -8,9 +8,10 @@ fn exports(source: &str) -> BTreeSet<&str> {
 }
 
 #[test]
-fn everything_in_the_core_and_config_crates_is_re_exported_unless_deprecated() {
+fn the_core_and_config_items_are_re_exported_unless_deprecated_or_hidden() {
     let core = exports(include_str!("../../lock-core/src/lib.rs"));
     let config = exports(include_str!("../../lock-config/src/lib.rs"));
     let facade = exports(include_str!("../src/lib.rs"));
-    assert_eq!(Vec::from_iter(core.union(&config).filter(|name| !facade.contains(*name))), [&"Ceiling"]);
+    let missing = Vec::from_iter(core.union(&config).filter(|name| !facade.contains(*name)));
+    assert_eq!(missing, [&"Ceiling", &"PeriodicRun"]);
 }

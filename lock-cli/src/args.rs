@@ -20,6 +20,7 @@ use crate::run::args::RunArgs;
     version,
     disable_help_flag = true,
     disable_help_subcommand = true,
+    help_template = "{about}\n{usage-heading} {usage}\n\n{all-args}{after-help}",
     after_help = EXAMPLES,
     after_long_help = STATUSES
 )]
@@ -78,7 +79,7 @@ The exit status of the command, or one of the following:
    75  another client holds the lock (with -n, or after the wait timed out)
    76  unexpected response from the service, or a fencing token went backwards
    77  authentication, TLS or a permission check failed, or a record is damaged
-   78  invalid URL or configuration
+   78  invalid URL, configuration or period, or a recorded period is in the future
   126  the command cannot be executed
   127  the command was not found
 128+n  signal n terminated the command, or lockctl while it was waiting";
@@ -89,6 +90,7 @@ pub(crate) enum Task {
     Inspect(InspectArgs),
     List(ListArgs),
     Release(ReleaseArgs),
+    Reset(ResetArgs),
     Backends(BackendsArgs),
     Doctor(DoctorArgs),
     #[cfg(feature = "conformance")]
@@ -127,7 +129,8 @@ pub(crate) struct ServiceArgs {
 /// Show the holder of a lock
 ///
 /// A shared lock has a line for each reader. Its JSON describes the reader with the lowest fencing token, and has all
-/// of them under the key holders.
+/// of them under the key holders. If the lock is used with `lockctl run --once-per`, another line shows the last period
+/// that ran.
 #[derive(Args, Debug)]
 pub(crate) struct InspectArgs {
     /// Lock name
@@ -147,6 +150,12 @@ pub(crate) struct InspectArgs {
     /// shows the reader with the lowest fencing token.
     #[arg(short, long)]
     pub(crate) follow: bool,
+
+    /// Show only the last period that ran with --once-per
+    ///
+    /// With --json, prints an object with the keys name and last_period, which is the period's start or null.
+    #[arg(long, conflicts_with = "follow")]
+    pub(crate) last_period: bool,
 }
 
 /// List held locks
@@ -191,6 +200,20 @@ pub(crate) struct ReleaseArgs {
     /// Print the result as JSON
     #[arg(long)]
     pub(crate) json: bool,
+}
+
+/// Delete the record of a job's last period
+///
+/// The next `lockctl run --once-per` then runs its command, even if the current period has already had a run. Use it to
+/// repeat a job, or after a host with a wrong clock has recorded a period in the future. The lock and its holder are
+/// not affected. The exit status is 0 even if there was no record.
+#[derive(Args, Debug)]
+pub(crate) struct ResetArgs {
+    /// Lock name
+    pub(crate) name: String,
+
+    #[command(flatten)]
+    pub(crate) service: ServiceArgs,
 }
 
 /// Show the capabilities and guarantees of each backend
@@ -400,6 +423,10 @@ mod tests {
             "lockctl run a -c x true",
             "lockctl run a --also b --permits 2 true",
             "lockctl run a -s --permits 2 true",
+            "lockctl run a --once-per 1h -s true",
+            "lockctl run a --once-per 1h --permits 2 true",
+            "lockctl run a --once-per 1h --also b true",
+            "lockctl run a --record-on-success true",
         ] {
             assert!(parse(line).is_err(), "{line}");
         }

@@ -14,6 +14,7 @@ use crate::commands::inspect::inspect;
 use crate::commands::list::list;
 use crate::commands::manual::{completions, help, man};
 use crate::commands::release::release;
+use crate::commands::reset::reset;
 #[cfg(feature = "postgres")]
 use crate::commands::schema::schema;
 use crate::commands::token_offset::token_offset;
@@ -79,6 +80,7 @@ fn perform(
         Task::Inspect(args) => runtime.block_on(inspect(args, schemes)),
         Task::List(args) => runtime.block_on(list(&args, schemes)),
         Task::Release(args) => runtime.block_on(release(args, schemes)),
+        Task::Reset(args) => runtime.block_on(reset(&args, schemes)),
         Task::Backends(args) => backends(&args, schemes),
         Task::Doctor(args) => runtime.block_on(doctor(&args, schemes)),
         Task::TokenOffset(args) => runtime.block_on(token_offset(&args, schemes)),

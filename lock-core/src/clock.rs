@@ -13,6 +13,11 @@ const JUMP_CHECK: Duration = Duration::from_millis(100);
 /// How much the clocks may differ between two checks before that counts as a jump.
 const JUMP: Duration = Duration::from_millis(20);
 
+/// The wall-clock time at which a clock on tokio's time starts: 2026-01-01T00:00:00Z, where days and weeks of Unix time
+/// begin. It is fixed, so that a test does not depend on when it runs.
+#[cfg(feature = "_clock-hooks")]
+const TOKIO_EPOCH: Duration = Duration::from_secs(1_767_225_600);
+
 /// An instant on the host's boot-time clock, which keeps running during suspend and is independent of the wall clock.
 ///
 /// On Windows it is measured from the first use of a [`Clock`] in the process, not from boot. Values from different
@@ -214,6 +219,7 @@ impl Clock {
     /// - Holder start times ([`About::since`](crate::About::since)), which are informational.
     /// - Fencing tokens on Redis and Redlock. Redis derives them from the server's wall clock. Redlock derives them
     ///   from this clock, corrected by the servers' time if they reject a token.
+    /// - The periods of [`Lock::run_once_per`](crate::Lock::run_once_per).
     /// - Expiry on Redis and Redlock, which follows each server's wall clock. A forward jump expires locks early.
     #[expect(clippy::disallowed_methods, reason = "this is the place to ask")]
     pub fn wall() -> SystemTime {
@@ -221,6 +227,19 @@ impl Clock {
         #[cfg(feature = "_clock-hooks")]
         let now = now + AHEAD.get();
         now
+    }
+
+    /// Returns the wall-clock time since the Unix epoch. Unlike [`wall`](Self::wall), it follows a test's paused time
+    /// and jumps.
+    #[doc(hidden)]
+    #[expect(clippy::disallowed_methods, reason = "this type is the source of time")]
+    pub fn unix_time(&self) -> Duration {
+        let time = match self.source {
+            Source::System => SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default(),
+            #[cfg(feature = "_clock-hooks")]
+            Source::Tokio(start) => TOKIO_EPOCH + start.elapsed(),
+        };
+        time + Duration::from_nanos(self.jumped.load(Ordering::Relaxed))
     }
 }
 

@@ -43,7 +43,8 @@
 //! ```
 //!
 //! [`Semaphore`], [`MultiLock`] and [`Election`] are built on these locks, and work on every backend.
-//! [`Lock::shared`] requests a lock as one of several readers.
+//! [`Lock::shared`] requests a lock as one of several readers, and [`Lock::run_once_per`] runs a scheduled job on one
+//! of several hosts.
 //!
 //! # Logs and metrics
 //!
@@ -63,7 +64,7 @@
 //
 // - `client` has what an application holds, a file for each type: the client, a lock, the guard of a held lock, its lease.
 // - `keeper` is what happens behind that: one task keeps one lock, and asks, waits, extends and releases.
-// - `primitives` builds semaphores, sets of locks and leader election on the client.
+// - `primitives` builds semaphores, sets of locks, leader election and periodic jobs on the client.
 // - `backend` has what a service's crate implements, and the contract for it.
 // - `telemetry` has the log events and the metrics.
 // - `url` reads where a service is and how to use it.
@@ -98,6 +99,8 @@ pub use clock::{BootTime, Clock};
 pub use error::{Error, ErrorKind, Result};
 pub use name::LockName;
 pub use owner::OwnerId;
+#[doc(hidden)]
+pub use primitives::PeriodicRun;
 pub use primitives::{Election, Leader, LeaseSet, LockSet, MultiLock, Observer, Permit, Semaphore};
 #[cfg(feature = "test-util")]
 pub use test_locks::{Op, TestLocks};

@@ -55,6 +55,12 @@ pub enum Op {
     List,
     /// [`Backend::watch_holder`].
     WatchHolder,
+    /// [`Backend::raise_watermark`] to 0.
+    ReadWatermark,
+    /// [`Backend::raise_watermark`] to any other value.
+    RaiseWatermark,
+    /// [`Backend::clear_watermark`].
+    ClearWatermark,
 }
 
 #[derive(Debug, Default)]
@@ -318,6 +324,15 @@ impl Backend for TestLocks {
 
     async fn list(&self, prefix: &str, after: Option<&LockName>) -> Result<Page<Holder>> {
         self.through(Op::List, self.memory.list(prefix, after)).await
+    }
+
+    async fn raise_watermark(&self, name: &LockName, to: u64) -> Result<u64> {
+        let op = if to == 0 { Op::ReadWatermark } else { Op::RaiseWatermark };
+        self.through(op, self.memory.raise_watermark(name, to)).await
+    }
+
+    async fn clear_watermark(&self, name: &LockName) -> Result<()> {
+        self.through(Op::ClearWatermark, self.memory.clear_watermark(name)).await
     }
 
     async fn preflight(&self, ttl: Duration) -> Vec<Finding> {

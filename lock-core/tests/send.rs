@@ -46,6 +46,8 @@ fn every_future_of_a_primitive_is_send(client: &LockClient, set: LockSet, permit
     spawnable(client.semaphore("a", 1).run(async |slot, _| slot));
     spawnable(client.all([client.lock("a")]).run(async |leases| leases.token("a")));
     spawnable(client.election("a").campaign(|lease| async move { lease.token() }));
+    spawnable(client.lock("a").run_once_per(Duration::ZERO, async |lease| lease.token()));
+    spawnable(client.lock("a").succeed_once_per(Duration::ZERO, async |lease| Ok::<_, ()>(lease.token())));
     spawnable(observer.next());
     spawnable(permit.finish());
     spawnable(set.extend(Duration::ZERO));

@@ -12,7 +12,7 @@ use crate::concurrency_limit::ConcurrencyLimit;
 use crate::keys::Keys;
 use crate::leases::{Lease, Leases};
 use crate::members::Members;
-use crate::{EtcdConfig, force_release, inspect, lease_requests, preflight, protocol, watch};
+use crate::{EtcdConfig, force_release, inspect, lease_requests, preflight, protocol, watch, watermark};
 
 /// A lock backend that stores locks in an etcd cluster.
 #[derive(Debug)]
@@ -65,6 +65,7 @@ impl Backend for EtcdBackend {
         capabilities.can_list = true;
         capabilities.can_force_release = true;
         capabilities.can_share = true;
+        capabilities.has_watermarks = true;
         capabilities
     }
 
@@ -106,6 +107,14 @@ impl Backend for EtcdBackend {
 
     async fn list(&self, prefix: &str, after: Option<&LockName>) -> Result<Page<Holder>> {
         inspect::list(self, prefix, after).await
+    }
+
+    async fn raise_watermark(&self, name: &LockName, to: u64) -> Result<u64> {
+        watermark::raise(self, name, to).await
+    }
+
+    async fn clear_watermark(&self, name: &LockName) -> Result<()> {
+        watermark::clear(self, name).await
     }
 
     async fn preflight(&self, _: Duration) -> Vec<Finding> {

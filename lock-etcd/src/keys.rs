@@ -64,6 +64,11 @@ impl Keys {
         format!("{}\nreleased/{owner}", self.prefix)
     }
 
+    /// The key of a watermark.
+    pub(crate) fn watermark(&self, name: &LockName) -> String {
+        format!("{}\nwatermark/{name}", self.prefix)
+    }
+
     /// A key that diagnostics can read with the permissions of the prefix. The prefix itself may be empty.
     pub(crate) fn probe(&self) -> String {
         format!("{}\nprobe", self.prefix)

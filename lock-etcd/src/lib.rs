@@ -47,6 +47,7 @@ mod queue;
 mod stream;
 mod transactions;
 mod watch;
+mod watermark;
 
 pub use backend::EtcdBackend;
 pub use config::EtcdConfig;

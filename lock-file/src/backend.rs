@@ -14,6 +14,7 @@ use crate::config::FileConfig;
 use crate::liveness::holder_life as life;
 use crate::locks::Locks;
 use crate::preflight::preflight;
+use crate::storage::watermarks;
 
 /// A backend that stores locks in a local directory, for mutual exclusion between the processes of one host.
 ///
@@ -77,6 +78,7 @@ impl Backend for FileBackend {
         capabilities.can_list = true;
         capabilities.can_force_release = true;
         capabilities.can_share = true;
+        capabilities.has_watermarks = true;
         capabilities
     }
 
@@ -135,6 +137,16 @@ impl Backend for FileBackend {
     async fn list(&self, prefix: &str, after: Option<&LockName>) -> Result<Page<Holder>> {
         let (prefix, after) = (prefix.to_owned(), after.cloned());
         self.run(None, move |locks| locks.list(&prefix, after.as_ref())).await
+    }
+
+    async fn raise_watermark(&self, name: &LockName, to: u64) -> Result<u64> {
+        let name = name.clone();
+        self.run(None, move |locks| watermarks::raise(&locks.config, &name, to)).await
+    }
+
+    async fn clear_watermark(&self, name: &LockName) -> Result<()> {
+        let name = name.clone();
+        self.run(None, move |locks| watermarks::clear(&locks.config, &name)).await
     }
 
     async fn preflight(&self, _: Duration) -> Vec<Finding> {

@@ -47,6 +47,7 @@ fn main() {
                 "cycle" => cycle(&directory).await,
                 "hold" => hold(&directory).await,
                 "share" => share(&directory).await,
+                "raise" => users::raise_and_clear(&directory).await,
                 "leave" => leave(&directory).await,
                 "fill" => fill(&directory).await,
                 "read" => readers::obey(&directory).await,
@@ -84,6 +85,7 @@ fn main() {
             "two_users_of_a_shared_directory_exclude_each_other",
             two_users_of_a_shared_directory_exclude_each_other,
         ),
+        trial_if(as_root, "two_users_raise_one_watermark", users::two_users_raise_one_watermark),
         trial_if(
             as_root,
             "a_shared_directory_with_wrong_rights_says_how_to_mend_all_of_them",

@@ -11,7 +11,7 @@ use tokio::time::timeout;
 use crate::dial::Dialer;
 use crate::dispatcher::Dispatcher;
 use crate::listener::Listener;
-use crate::{PostgresConfig, inspect, preflight, protocol, watch};
+use crate::{PostgresConfig, inspect, preflight, protocol, watch, watermark};
 
 /// How long `close` waits for the connections to end. Locks do not depend on that.
 const CLOSE_TIMEOUT: Duration = Duration::from_millis(500);
@@ -53,6 +53,7 @@ impl Backend for PostgresBackend {
         capabilities.can_list = true;
         capabilities.can_force_release = true;
         capabilities.can_share = true;
+        capabilities.has_watermarks = true;
         capabilities
     }
 
@@ -94,6 +95,14 @@ impl Backend for PostgresBackend {
 
     async fn list(&self, prefix: &str, after: Option<&LockName>) -> Result<Page<Holder>> {
         inspect::list(&self.dispatcher, &self.dialer.config.schema, prefix, after).await
+    }
+
+    async fn raise_watermark(&self, name: &LockName, to: u64) -> Result<u64> {
+        watermark::raise(&self.dispatcher, &self.dialer, name, to).await
+    }
+
+    async fn clear_watermark(&self, name: &LockName) -> Result<()> {
+        watermark::clear(&self.dispatcher, &self.dialer, name).await
     }
 
     async fn preflight(&self, ttl: Duration) -> Vec<Finding> {

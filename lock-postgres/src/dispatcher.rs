@@ -133,7 +133,12 @@ impl Worker {
                 Some(job) if job.is_cancelled() => {}
                 Some(Job::Operation(operation, reply)) => batch.push((operation, reply)),
                 Some(Job::Query(statement, reply)) if batch.is_empty() => {
-                    return drop(reply.send(self.session.execute(&statement).await));
+                    let result = if statement.creates_schema {
+                        execute_with_schema(&mut self.session, &self.dialer.config.schema, &statement).await
+                    } else {
+                        self.session.execute(&statement).await
+                    };
+                    return drop(reply.send(result));
                 }
                 Some(query) => {
                     self.jobs.push_front(query);

@@ -30,12 +30,22 @@ async fn install(session: &mut Session, schema: &Schema) -> Result<()> {
     }
     let version = session.execute(&Statement::new(format!("SELECT {schema}.lock_schema_version()"))).await?;
     match column(version.first(), 0)? {
-        Schema::VERSION => Ok(()),
+        Schema::VERSION if column(found.first(), 1)? => Ok(()),
+        Schema::VERSION => {
+            let added = session.execute(&Statement::script(schema.watermarks_definition())).await;
+            added.map(drop).map_err(|error| cannot_add_watermarks(schema, &error))
+        }
         other => {
             let message = format!("the schema {schema} has version {other}, which requires a newer client");
             Err(Error::new(ErrorKind::Unsupported, message))
         }
     }
+}
+
+/// The error has no source, because the general hint for a missing permission does not apply.
+fn cannot_add_watermarks(schema: &Schema, error: &Error) -> Error {
+    let fix = "as an administrator, apply the output of `lockctl schema` from the line `-- Watermarks` on";
+    Error::new(error.kind(), format!("cannot add watermarks to the schema {schema}: {error}; {fix}"))
 }
 
 fn incomplete(schema: &Schema, error: &Error) -> Error {

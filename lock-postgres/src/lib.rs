@@ -48,6 +48,7 @@ mod tls;
 mod transport;
 mod url;
 mod watch;
+mod watermark;
 
 pub use backend::PostgresBackend;
 pub use config::PostgresConfig;

@@ -8,7 +8,7 @@ use tokio_postgres::types::Type;
 
 use crate::error::{column, invalid_response};
 use crate::schema::Schema;
-use crate::statement::{RESEND_AFTER, Statement};
+use crate::statement::{RESEND_AFTER, Statement, timeout_setting};
 
 /// However short a TTL is, an earlier copy would mostly add load.
 const MIN_RESEND_AFTER: Duration = Duration::from_millis(100);
@@ -114,7 +114,7 @@ pub(crate) fn call(schema: &Schema, operations: Vec<Operation>, sweep: bool, tim
         .bind(tokens, Type::INT8_ARRAY)
         .bind(abouts, Type::BYTEA_ARRAY)
         .bind(sweep, Type::BOOL)
-        .bind(timeout.as_millis().clamp(1, i32::MAX.unsigned_abs().into()).to_string(), Type::TEXT)
+        .bind(timeout_setting(timeout), Type::TEXT)
 }
 
 /// Decodes the response to a call of `count` operations.

@@ -6,6 +6,11 @@ use tokio_postgres::types::Type;
 
 use crate::statement::Statement;
 
+const LOCKS: &str = include_str!("schema_v1.sql");
+
+/// An addition that clients without watermarks ignore, so it has the same schema version.
+const WATERMARKS: &str = include_str!("watermarks_v1.sql");
+
 /// The name of a schema. `Display` quotes it as an identifier.
 #[derive(Clone, Debug)]
 pub(crate) struct Schema(String);
@@ -29,10 +34,12 @@ impl Schema {
         &self.0
     }
 
-    /// Returns a query that has no row without the schema, and otherwise returns whether it has the lock objects.
+    /// Returns a query that has no row without the schema, and otherwise returns whether it has the objects for locks,
+    /// and those for watermarks.
     pub(crate) fn find(&self) -> Statement {
         let sql = "
-            SELECT EXISTS (SELECT FROM pg_proc WHERE pronamespace = n.oid AND proname = 'lock_schema_version')
+            SELECT EXISTS (SELECT FROM pg_proc WHERE pronamespace = n.oid AND proname = 'lock_schema_version'),
+                EXISTS (SELECT FROM pg_proc WHERE pronamespace = n.oid AND proname = 'lock_write_watermark_v1')
             FROM pg_namespace AS n WHERE nspname = $1";
         Statement::new(sql).bind(self.0.clone(), Type::TEXT)
     }
@@ -40,25 +47,33 @@ impl Schema {
     /// Returns the statements that create the tables and routines. Even `CREATE SCHEMA IF NOT EXISTS` needs a
     /// permission on the database, so it is optional.
     pub(crate) fn definition(&self, creates_schema: bool) -> String {
+        let objects = self.fill_in(&[LOCKS, WATERMARKS].join("\n"));
+        if creates_schema { format!("CREATE SCHEMA IF NOT EXISTS {self};\n\n{objects}") } else { objects }
+    }
+
+    /// Returns the part of the [`definition`](Self::definition) that adds watermarks.
+    pub(crate) fn watermarks_definition(&self) -> String {
+        self.fill_in(WATERMARKS)
+    }
+
+    fn fill_in(&self, sql: &str) -> String {
         let mut tag = String::new();
         while self.0.contains(&format!("${tag}$")) {
             tag.push('q');
         }
-        let objects = include_str!("schema_v1.sql")
-            .replace("@quote@", &format!("${tag}$"))
-            .replace("@schema@", &self.to_string());
-        if creates_schema { format!("CREATE SCHEMA IF NOT EXISTS {self};\n\n{objects}") } else { objects }
+        sql.replace("@quote@", &format!("${tag}$")).replace("@schema@", &self.to_string())
     }
 
     /// Returns the statements that let `role` use locks, one per line.
     pub(crate) fn grants(&self, role: &str) -> String {
         let role = quote(role);
-        let routines = include_str!("schema_v1.sql").lines().filter_map(|line| {
+        let routines = LOCKS.lines().chain(WATERMARKS.lines()).filter_map(|line| {
             let name = line.strip_prefix("CREATE FUNCTION ").or(line.strip_prefix("CREATE PROCEDURE "))?;
             Some(name.strip_prefix("@schema@.")?.split_once('(')?.0)
         });
         let mut objects = vec![format!("USAGE ON SCHEMA {self}")];
         objects.push(format!("SELECT, INSERT, UPDATE, DELETE ON {self}.lock_claims, {self}.lock_stripes"));
+        objects.push(format!("SELECT, INSERT, UPDATE, DELETE ON {self}.lock_watermarks"));
         objects.extend(routines.map(|routine| format!("EXECUTE ON ROUTINE {self}.{routine}")));
         objects.iter().fold("\n".to_owned(), |sql, object| sql + &format!("GRANT {object} TO {role};\n"))
     }

@@ -11,12 +11,20 @@ pub(crate) struct Statement {
     pub(crate) parameters: Vec<(Box<dyn ToSql + Send + Sync>, Type)>,
     /// Whether the SQL has several statements, which run in one transaction and return nothing.
     pub(crate) is_script: bool,
+    /// Whether a query creates the objects that it needs if they are missing.
+    pub(crate) creates_schema: bool,
     pub(crate) resend_after: Duration,
 }
 
 impl Statement {
     pub(crate) fn new(sql: impl Into<String>) -> Self {
-        Self { sql: sql.into(), parameters: Vec::new(), is_script: false, resend_after: RESEND_AFTER }
+        Self {
+            sql: sql.into(),
+            parameters: Vec::new(),
+            is_script: false,
+            creates_schema: false,
+            resend_after: RESEND_AFTER,
+        }
     }
 
     pub(crate) fn script(sql: String) -> Self {
@@ -28,4 +36,9 @@ impl Statement {
         self.parameters.push((Box::new(value), sql_type));
         self
     }
+}
+
+/// Formats a timeout as the value of `lock_timeout`, for which 0 would mean no limit.
+pub(crate) fn timeout_setting(timeout: Duration) -> String {
+    timeout.as_millis().clamp(1, i32::MAX.unsigned_abs().into()).to_string()
 }

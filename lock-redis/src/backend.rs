@@ -71,6 +71,7 @@ impl Backend for RedisBackend {
         capabilities.can_list = !config.is_proxied;
         capabilities.can_force_release = true;
         capabilities.can_share = true;
+        capabilities.has_watermarks = true;
         capabilities
     }
 
@@ -144,6 +145,14 @@ impl Backend for RedisBackend {
             report_progress();
         }
         Ok(Page::last(items))
+    }
+
+    async fn raise_watermark(&self, name: &LockName, to: u64) -> Result<u64> {
+        self.router.on_server_of(name, async |server| server.raise_watermark(name, to).await).await
+    }
+
+    async fn clear_watermark(&self, name: &LockName) -> Result<()> {
+        self.router.on_server_of(name, async |server| server.clear_watermark(name).await).await
     }
 
     async fn preflight(&self, ttl: Duration) -> Vec<Finding> {

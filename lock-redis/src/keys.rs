@@ -63,6 +63,11 @@ impl Keys {
         display_fn(move |f| self.write_start(f, name).and_then(|()| write_all(f, ["writer ", name.as_str()])))
     }
 
+    /// Returns the key of the watermark with a lock's name.
+    pub(crate) fn watermark<'a>(&'a self, name: &'a LockName) -> impl Display + Sync + 'a {
+        display_fn(move |f| self.write_start(f, name).and_then(|()| write_all(f, ["watermark ", name.as_str()])))
+    }
+
     /// Returns a number that is equal for locks that one script can use, or `None` if that is unlikely for any other.
     pub(crate) fn shared_slot(&self, name: &LockName) -> Option<u16> {
         match self.needs_tag {

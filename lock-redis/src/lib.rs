@@ -61,6 +61,7 @@ mod subscriber;
 mod subscriptions;
 mod url;
 mod watch;
+mod watermark;
 
 pub use backend::RedisBackend;
 pub use config::RedisConfig;

@@ -19,7 +19,7 @@ use crate::member::Member;
 use crate::redis::Redis;
 use crate::restore::Restores;
 use crate::tokens::Tokens;
-use crate::{RedlockConfig, inspect, preflight, protocol, watch};
+use crate::{RedlockConfig, inspect, preflight, protocol, watch, watermark};
 
 /// A backend that stores each lock on a quorum (a majority) of independent Redis or Valkey servers.
 ///
@@ -99,6 +99,7 @@ impl<I: Instance> Backend for RedlockBackend<I> {
         capabilities.can_list = true;
         capabilities.can_force_release = true;
         capabilities.can_share = self.can_share();
+        capabilities.has_watermarks = self.members().all(|member| member.instance.has_watermarks());
         capabilities
     }
 
@@ -160,6 +161,14 @@ impl<I: Instance> Backend for RedlockBackend<I> {
     async fn list(&self, prefix: &str, after: Option<&LockName>) -> Result<Page<Holder>> {
         let found = inspect::list(self, prefix).await?.into_iter();
         Ok(Page::last(found.filter(|holder| after.is_none_or(|after| holder.name > *after)).collect()))
+    }
+
+    async fn raise_watermark(&self, name: &LockName, to: u64) -> Result<u64> {
+        watermark::raise(self, name, to).await
+    }
+
+    async fn clear_watermark(&self, name: &LockName) -> Result<()> {
+        watermark::clear(self, name).await
     }
 
     async fn preflight(&self, _: Duration) -> Vec<Finding> {

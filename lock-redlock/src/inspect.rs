@@ -121,7 +121,7 @@ pub(crate) async fn list<I: Instance>(redlock: &RedlockBackend<I>, prefix: &str)
 /// Determining the holder of a lock from the responses of the servers.
 impl<I: Instance> RedlockBackend<I> {
     /// How many servers have not answered. An error if they are too many to tell anything.
-    fn silent<T>(&self, answered: &[Answered<T>]) -> Result<usize> {
+    pub(crate) fn silent<T>(&self, answered: &[Answered<T>]) -> Result<usize> {
         let silent = answered.iter().filter(|answer| !matches!(answer, Some(Ok(_)))).count();
         if self.members.len() - silent >= self.majority() {
             return Ok(silent);

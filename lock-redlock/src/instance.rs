@@ -53,19 +53,37 @@ pub trait Instance: fmt::Debug + fmt::Display + Send + Sync + 'static {
     /// proposals and stamps up to its own `stamp`.
     #[doc(hidden)]
     fn ask_shared(self: Arc<Self>, _: Arc<Request>, _stamp: u64) -> impl Future<Output = Result<Vote>> + Send {
-        async { Err(cannot_share()) }
+        async { Err(unsupported("shared locks")) }
     }
 
     /// Returns this server's holders of a lock that was found to be shared.
     #[doc(hidden)]
     fn holders(self: Arc<Self>, _: LockName) -> impl Future<Output = Result<Vec<Holder>>> + Send {
-        async { Err(cannot_share()) }
+        async { Err(unsupported("shared locks")) }
     }
 
     /// Sets the intent with which a writer blocks new readers, or deletes it.
     #[doc(hidden)]
     fn set_intent(self: Arc<Self>, _: Arc<Claim>, _is_waiting: bool) -> impl Future<Output = Result<Vote>> + Send {
-        async { Err(cannot_share()) }
+        async { Err(unsupported("shared locks")) }
+    }
+
+    /// Returns whether the two methods for watermarks below are implemented.
+    #[doc(hidden)]
+    fn has_watermarks(&self) -> bool {
+        false
+    }
+
+    /// As [`Backend::raise_watermark`](lock_core::Backend::raise_watermark), for this server alone.
+    #[doc(hidden)]
+    fn raise_watermark(self: Arc<Self>, _: LockName, _to: u64) -> impl Future<Output = Result<u64>> + Send {
+        async { Err(unsupported("watermarks")) }
+    }
+
+    /// As [`Backend::clear_watermark`](lock_core::Backend::clear_watermark), for this server alone.
+    #[doc(hidden)]
+    fn clear_watermark(self: Arc<Self>, _: LockName) -> impl Future<Output = Result<()>> + Send {
+        async { Err(unsupported("watermarks")) }
     }
 
     /// As [`Backend::quick_preflight`](lock_core::Backend::quick_preflight), for this server alone.
@@ -110,8 +128,8 @@ pub trait Instance: fmt::Debug + fmt::Display + Send + Sync + 'static {
     }
 }
 
-fn cannot_share() -> Error {
-    Error::new(ErrorKind::Unsupported, "this kind of Redlock server does not support shared locks")
+fn unsupported(what: &str) -> Error {
+    Error::new(ErrorKind::Unsupported, format!("this kind of Redlock server does not support {what}"))
 }
 
 /// A request that is sent to every server.

@@ -47,6 +47,7 @@ mod scripts;
 mod token_floor;
 mod tokens;
 mod watch;
+mod watermark;
 
 pub use backend::RedlockBackend;
 pub use config::RedlockConfig;

@@ -177,6 +177,18 @@ impl Instance for Redis {
         unchecked(&connection, script.map_ok(|()| Answer::Yes(Duration::ZERO))).await
     }
 
+    fn has_watermarks(&self) -> bool {
+        true
+    }
+
+    async fn raise_watermark(self: Arc<Self>, name: LockName, to: u64) -> Result<u64> {
+        self.server.raise_watermark(&name, to).await
+    }
+
+    async fn clear_watermark(self: Arc<Self>, name: LockName) -> Result<()> {
+        self.server.clear_watermark(&name).await
+    }
+
     async fn quick_preflight(self: Arc<Self>) -> Vec<Finding> {
         self.server.run_preflight(true, async |claim| self.try_out(claim).await).await
     }

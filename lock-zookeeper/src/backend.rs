@@ -11,7 +11,7 @@ use tokio::time::timeout;
 use crate::connection::CLOSE_TIMEOUT;
 use crate::containers::Containers;
 use crate::sessions::Sessions;
-use crate::{ZooKeeperConfig, inspect, preflight, protocol, watch};
+use crate::{ZooKeeperConfig, inspect, preflight, protocol, watch, watermark};
 
 /// How many claims of one client ask for their locks at once. The requests of a session are answered one after the
 /// other, and extensions must not have to wait for a crowd.
@@ -64,6 +64,7 @@ impl Backend for ZooKeeperBackend {
         capabilities.can_list = true;
         capabilities.can_force_release = true;
         capabilities.can_share = true;
+        capabilities.has_watermarks = true;
         capabilities
     }
 
@@ -107,6 +108,14 @@ impl Backend for ZooKeeperBackend {
 
     async fn list(&self, prefix: &str, after: Option<&LockName>) -> Result<Page<Holder>> {
         inspect::list(self, prefix, after).await
+    }
+
+    async fn raise_watermark(&self, name: &LockName, to: u64) -> Result<u64> {
+        watermark::raise(self, name, to).await
+    }
+
+    async fn clear_watermark(&self, name: &LockName) -> Result<()> {
+        watermark::clear(self, name).await
     }
 
     async fn preflight(&self, ttl: Duration) -> Vec<Finding> {

@@ -47,6 +47,7 @@ mod sessions;
 mod tls;
 mod tunnel;
 mod watch;
+mod watermark;
 
 pub use backend::ZooKeeperBackend;
 pub use config::{Acl, ZooKeeperConfig};

@@ -63,6 +63,7 @@ fn to_text(promises: &[(&Scheme, Result<Capabilities>)]) -> String {
         row("list", &|promise| yes(promise.can_list)),
         row("force-release", &|promise| yes(promise.can_force_release)),
         row("shared locks", &|promise| yes(promise.can_share)),
+        row("watermarks", &|promise| yes(promise.has_watermarks)),
     ];
     let mut text = table(&rows);
     for (scheme, promise) in promises {

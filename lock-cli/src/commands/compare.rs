@@ -39,6 +39,7 @@ const ASPECTS: &[Aspect] = &[
     ("Locks can be listed", "Supports listing locks", |promised| yes(promised.can_list)),
     ("A lock can be taken away from its holder", "Supports force-release", |promised| yes(promised.can_force_release)),
     ("Supports shared locks", "Supports shared locks", |promised| yes(promised.can_share)),
+    ("Supports watermarks", "Supports watermarks", |promised| yes(promised.has_watermarks)),
 ];
 
 fn yes(yes: bool) -> String {

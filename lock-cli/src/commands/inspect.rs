@@ -1,10 +1,13 @@
+use std::time::SystemTime;
+
+use humantime::format_rfc3339_seconds;
 use lock_config::Schemes;
 use lock_core::internal::quoted;
-use lock_core::{Holder, Leader, Lock};
+use lock_core::{ErrorKind, Holder, Leader, Lock};
 use serde_json::json;
 
 use crate::args::InspectArgs;
-use crate::exit::{Failure, Status};
+use crate::exit::{Failure, Status, say};
 use crate::holder;
 use crate::output::{escape_json, print, print_json, print_while_read, reader_has_gone};
 use crate::service::Service;
@@ -19,16 +22,44 @@ pub(crate) async fn inspect(args: InspectArgs, schemes: &Schemes) -> Result<Stat
             () = reader_has_gone() => Ok(Status::DONE),
         };
     }
+    if args.last_period {
+        return show_last_period(&lock, args.json).await.map(|()| Status::DONE);
+    }
     let holders = lock.holders().await?;
     if args.json {
-        print_json(&holder::lock_to_json(&holders))?;
-    } else if holders.is_empty() {
+        return print_json(&holder::lock_to_json(&holders)).map(|()| Status::DONE);
+    }
+    if holders.is_empty() {
         service.tell_of_missing_directory();
         print(&format!("{}\n", describe(&args.name, None)))?;
     } else {
         print(&String::from_iter(holders.iter().map(|holder| describe(&args.name, Some(holder)) + "\n")))?;
     }
+    match lock.last_period().await {
+        Ok(start @ Some(_)) => print(&describe_period(&args.name, start))?,
+        // A user may be allowed to read only the lock.
+        Err(error) if error.kind() != ErrorKind::Unsupported => {
+            say(format_args!("cannot read the last period: {error}"))
+        }
+        _ => {}
+    }
     Ok(Status::DONE)
+}
+
+async fn show_last_period(lock: &Lock, is_json: bool) -> Result<(), Failure> {
+    let start = lock.last_period().await?;
+    if !is_json {
+        return print(&describe_period(lock.name(), start));
+    }
+    let start = start.map(|start| format_rfc3339_seconds(start).to_string());
+    print_json(&json!({ "name": lock.name(), "last_period": start }))
+}
+
+fn describe_period(name: &str, start: Option<SystemTime>) -> String {
+    match start.map(format_rfc3339_seconds) {
+        Some(start) => format!("{} last ran for the period from {start}\n", quoted(name)),
+        None => format!("{} has no recorded period\n", quoted(name)),
+    }
 }
 
 /// Prints a line for each change, until the reader has gone or an error occurs that a retry cannot fix.

@@ -9,6 +9,7 @@ pub(crate) mod inspect;
 pub(crate) mod list;
 pub(crate) mod manual;
 pub(crate) mod release;
+pub(crate) mod reset;
 #[cfg(feature = "postgres")]
 pub(crate) mod schema;
 pub(crate) mod token_offset;

@@ -8,9 +8,11 @@ use crate::run::signals::Signals;
 use crate::run::target::Target;
 use crate::run::waiting::tell_of_waiting;
 
-/// The locks, or the signal that ended the waiting.
+/// The locks, or why the command is not run.
 pub(crate) enum Acquired {
     Held(Held),
+    /// Only for a periodic job.
+    Skipped,
     Interrupted(Signal),
 }
 
@@ -18,25 +20,37 @@ pub(crate) enum Acquired {
 ///
 /// If a signal interrupts a request, the client cleans up when the caller closes it.
 pub(crate) async fn acquire(args: &RunArgs, target: &Target, signals: &mut Signals) -> Result<Acquired, Failure> {
-    let asking = async {
-        if let Some(held) = acquire_nested(target).await? {
-            return Ok(held);
+    let acquisition = async {
+        let held = tokio::select! {
+            biased;
+            held = request(args, target) => held?,
+            held = tell_of_waiting(target) => Some(held),
+        };
+        let Some(held) = held else { return Ok(Acquired::Skipped) };
+        if let Some(run) = target.periodic_run().filter(|_| !args.record_on_success) {
+            run.record_start(held.first()).await?;
         }
-        let acquired = if args.nonblock { target.try_acquire().await } else { target.acquire().await.map(Some) };
-        match acquired {
-            Ok(Some(held)) => Ok(held),
-            Err(error) if error.kind() != ErrorKind::Timeout => Err(error.into()),
-            Ok(None) | Err(_) => {
-                let is_reported = !is_quiet() && !args.takes_conflict_well();
-                Err(Failure::new(Status::CONTENDED, target.refusal(is_reported).await))
-            }
-        }
+        Ok(Acquired::Held(held))
     };
     tokio::select! {
         biased;
-        held = asking => held.map(Acquired::Held),
+        acquired = acquisition => acquired,
         signal = signals.next_ending() => Ok(Acquired::Interrupted(signal)),
-        held = tell_of_waiting(target) => Ok(Acquired::Held(held)),
+    }
+}
+
+/// Returns `None` if a periodic job is to be skipped.
+async fn request(args: &RunArgs, target: &Target) -> Result<Option<Held>, Failure> {
+    if let Some(held) = acquire_nested(target).await? {
+        return Ok(Some(held));
+    }
+    match if args.nonblock { target.try_acquire().await } else { target.acquire().await } {
+        Ok(held) if held.is_some() || target.periodic_run().is_some() => Ok(held),
+        Err(error) if error.kind() != ErrorKind::Timeout => Err(error.into()),
+        _ => {
+            let is_reported = !is_quiet() && !args.takes_conflict_well();
+            Err(Failure::new(Status::CONTENDED, target.refusal(is_reported).await))
+        }
     }
 }
 

@@ -52,6 +52,8 @@ Show the holder: lockctl inspect backup. Force-release: lockctl release --force"
 #[derive(Args, Debug)]
 #[command(
     override_usage = "lockctl run [OPTIONS] NAME {[--] COMMAND... | -c 'LINE'}",
+    // Without headings and blank lines, the help fits on one screen.
+    help_template = "{about}\n{usage-heading} {usage}\n\n{options}{after-help}",
     after_help = RUN_EXAMPLES,
     after_long_help = STATUSES
 )]
@@ -124,6 +126,26 @@ pub(crate) struct RunArgs {
     /// locks, in the order of the command line and separated by spaces.
     #[arg(long, value_name = "NAME")]
     pub(crate) also: Vec<String>,
+
+    /// Run on one host per period, such as 1h
+    ///
+    /// Records the current period in the service, and skips the command if a run has already recorded it. A run that
+    /// fails counts too. Periods are multiples of TIME since the Unix epoch, in UTC. A run that starts up to 15 s early
+    /// (at most a quarter of TIME) counts for the coming period, whose start is in LOCK_PERIOD as Unix seconds. Use a
+    /// TIME no longer than the shortest interval in the schedule, such as 12h for a daily job in local time.
+    ///
+    /// While the lock is held, lockctl waits until the period is recorded or ends, unless -n or -w limits the wait. A
+    /// skipped run prints nothing and exits with 0, or with the status of -E. `lockctl inspect` shows the last period,
+    /// and `lockctl reset` deletes its record.
+    #[arg(long, value_name = "TIME", value_parser = parse_duration, conflicts_with_all = ["shared", "permits", "also"])]
+    pub(crate) once_per: Option<Duration>,
+
+    /// Record the period only if COMMAND exits with 0
+    ///
+    /// With --once-per, the other hosts wait for the outcome, and the next one retries after a failure or a crash. A
+    /// crash just after a success also repeats the command, so it must be idempotent.
+    #[arg(long, requires = "once_per")]
+    pub(crate) record_on_success: bool,
 
     /// Write Prometheus metrics to this file
     ///

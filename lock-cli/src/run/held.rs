@@ -40,6 +40,10 @@ impl Held {
         variables
     }
 
+    pub(crate) fn first(&self) -> &LockGuard {
+        &self.guards[0]
+    }
+
     /// Returns the lock whose deadline limits the command, with that deadline.
     pub(crate) fn first_to_expire(&self) -> (&LockGuard, BootTime) {
         let deadlines = self.guards.iter().map(|guard| (guard, guard.deadline()));

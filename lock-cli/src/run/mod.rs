@@ -76,7 +76,7 @@ async fn run_guarded(
     // One client for all attempts to connect, so that each benefits from a slow DNS lookup of the one before.
     let locks = service.build(schemes)?;
     // Before connecting, so that the metrics file is complete even if that fails.
-    let mut target = Target::new(&locks, args);
+    let mut target = Target::new(&locks, args)?;
     let connecting = Connecting::begin(&args.name);
     let connected = tokio::select! {
         biased;
@@ -103,9 +103,11 @@ async fn run_locked(
 ) -> Result<Status, Failure> {
     let held = match acquire(args, target, signals).await? {
         Acquired::Held(held) => held,
+        Acquired::Skipped => return Ok(args.conflict_exit_code.map_or(Status::DONE, Status::wanted)),
         Acquired::Interrupted(signal) => return Ok(Status::of_signal(signal.as_raw())),
     };
-    let variables = held.variables(args).into_iter().chain(service.variables());
+    let period = target.periodic_run().map(|run| ("LOCK_PERIOD", Some(run.start().to_string())));
+    let variables = held.variables(args).into_iter().chain(period).chain(service.variables());
     let variables = variables.map(|(name, value)| (name.to_owned(), value)).collect();
     let job = Job { command: args.command(), variables };
     let run_of_command = CommandRun::follow((command, &job), &held, signals, terminal).await;
@@ -115,10 +117,15 @@ async fn run_locked(
     let (name, failure) = match run_of_command.verdict(&job.command, name.as_str()) {
         Err(failure) if failure.status == Status::LOST => (name, failure),
         Err(failure) => return Err(failure),
-        Ok(status) => match held.release().await {
-            Some(gone) => (gone.clone(), lost(gone.as_str(), LossReason::Gone)),
-            None => return Ok(status),
-        },
+        Ok(status) => {
+            if let Some(run) = target.periodic_run().filter(|_| args.record_on_success && status == Status::DONE) {
+                run.record_success(held.first()).await?;
+            }
+            match held.release().await {
+                Some(gone) => (gone.clone(), lost(gone.as_str(), LossReason::Gone)),
+                None => return Ok(status),
+            }
+        }
     };
     let guard = held.into_guard(&name);
     let failure = with_next_holder(failure, &target.lock(&name), &guard.owner().to_string()).await;

@@ -1,8 +1,8 @@
-//! What `lockctl run` acquires: a lock, a set of locks, or a permit of a semaphore.
+//! What `lockctl run` acquires: a lock, a set of locks, a permit of a semaphore, or the lock of a periodic job.
 use std::time::Duration;
 
 use lock_core::internal::quoted;
-use lock_core::{Holder, Lock, LockClient, LockName, Mode, MultiLock, Result, Semaphore};
+use lock_core::{Holder, Lock, LockClient, LockName, Mode, MultiLock, PeriodicRun, Result, Semaphore};
 use rustix::system::uname;
 
 use crate::holder::describe;
@@ -14,6 +14,7 @@ pub(crate) enum Target {
     /// With the locks in the order of the command line.
     Set(MultiLock, Vec<Lock>),
     Semaphore(Semaphore),
+    Periodic(PeriodicRun),
 }
 
 /// Applies the options of the command line to a lock or a semaphore.
@@ -31,16 +32,23 @@ macro_rules! configure {
 }
 
 impl Target {
-    pub(crate) fn new(client: &LockClient, args: &RunArgs) -> Self {
+    pub(crate) fn new(client: &LockClient, args: &RunArgs) -> Result<Self> {
         if let Some(permits) = args.permits {
-            return Self::Semaphore(configure!(client.semaphore(&args.name, permits), args));
+            return Ok(Self::Semaphore(configure!(client.semaphore(&args.name, permits), args)));
         }
         let lock = |name| configure!(if args.shared { client.lock(name).shared() } else { client.lock(name) }, args);
+        if let Some(period) = args.once_per {
+            return PeriodicRun::new(lock(args.name.as_str()), period).map(Self::Periodic);
+        }
         if args.also.is_empty() {
-            return Self::Lock(lock(args.name.as_str()));
+            return Ok(Self::Lock(lock(args.name.as_str())));
         }
         let locks = Vec::from_iter(args.names().map(lock));
-        Self::Set(client.all(locks.clone()), locks)
+        Ok(Self::Set(client.all(locks.clone()), locks))
+    }
+
+    pub(crate) fn periodic_run(&self) -> Option<&PeriodicRun> {
+        if let Self::Periodic(run) = self { Some(run) } else { None }
     }
 
     pub(crate) fn wait(self, wait: Duration) -> Self {
@@ -48,15 +56,18 @@ impl Target {
             Self::Lock(lock) => Self::Lock(lock.wait(wait)),
             Self::Set(set, locks) => Self::Set(set.wait(wait), locks),
             Self::Semaphore(semaphore) => Self::Semaphore(semaphore.wait(wait)),
+            Self::Periodic(run) => Self::Periodic(run.wait(wait)),
         }
     }
 
-    pub(crate) async fn acquire(&self) -> Result<Held> {
-        match self {
-            Self::Lock(lock) => lock.acquire().await.map(Held::from),
-            Self::Set(set, _) => set.acquire().await.map(Held::from),
-            Self::Semaphore(semaphore) => semaphore.acquire().await.map(Held::from),
-        }
+    /// Returns `None` if a periodic job is to be skipped.
+    pub(crate) async fn acquire(&self) -> Result<Option<Held>> {
+        Ok(match self {
+            Self::Lock(lock) => Some(lock.acquire().await?.into()),
+            Self::Set(set, _) => Some(set.acquire().await?.into()),
+            Self::Semaphore(semaphore) => Some(semaphore.acquire().await?.into()),
+            Self::Periodic(run) => run.acquire().await?.map(Held::from),
+        })
     }
 
     pub(crate) async fn try_acquire(&self) -> Result<Option<Held>> {
@@ -64,6 +75,7 @@ impl Target {
             Self::Lock(lock) => lock.try_acquire().await?.map(Held::from),
             Self::Set(set, _) => set.try_acquire().await?.map(Held::from),
             Self::Semaphore(semaphore) => semaphore.try_acquire().await?.map(Held::from),
+            Self::Periodic(run) => run.clone().wait(Duration::ZERO).acquire().await?.map(Held::from),
         })
     }
 
@@ -71,6 +83,7 @@ impl Target {
     pub(crate) fn describe(&self) -> String {
         match self {
             Self::Lock(lock) => format!("lock {}", quoted(lock.name())),
+            Self::Periodic(run) => format!("lock {}", quoted(run.lock().name())),
             Self::Set(_, locks) => {
                 format!("locks {}", Vec::from_iter(locks.iter().map(|lock| quoted(lock.name()))).join(", "))
             }
@@ -149,6 +162,7 @@ impl Target {
     fn locks(&self) -> Vec<Lock> {
         match self {
             Self::Lock(lock) => vec![lock.clone()],
+            Self::Periodic(run) => vec![run.lock().clone()],
             Self::Set(_, locks) => locks.clone(),
             Self::Semaphore(semaphore) => (0..semaphore.permits()).map(|slot| semaphore.slot(slot)).collect(),
         }

@@ -17,6 +17,7 @@ mod store;
 #[path = "../lockctl/support.rs"]
 mod support;
 mod version;
+mod watermarks;
 
 use std::process::ExitCode;
 
@@ -36,6 +37,7 @@ macro_rules! current_version {
             shared::exclude_a_writer(Kind::$kind, Current),
             shared::are_shown_and_force_released(Kind::$kind),
             shared::give_way_to_a_writer(Kind::$kind),
+            watermarks::are_stored_apart_from_locks(Kind::$kind, Current),
         ]
     };
 }
@@ -56,6 +58,7 @@ macro_rules! on_backends {
                 shared::exclude_a_writer(Kind::$kind, Released("064b90e")),
                 shared::contend(Kind::$kind, Released("064b90e")),
                 shared::are_force_released_by(Kind::$kind, Released("064b90e")),
+                watermarks::are_stored_apart_from_locks(Kind::$kind, Released("064b90e")),
             ],
         )),+].concat()
     };

@@ -8,13 +8,15 @@ use lock_postgres::PostgresConfig;
 
 /// Also returns the stripes whose counter is a holder's token.
 const DUMP: &str = r"
-    SELECT json_object_agg(key, value) FROM (
+    SELECT coalesce(json_object_agg(key, value), '{}') FROM (
         SELECT concat_ws(E'\n', 'lock_claims', convert_from(name, 'UTF8'), owner),
             concat_ws(E'\n', ticket, token, is_shared::text, convert_from(about, 'UTF8'))
         FROM fencelock.lock_claims WHERE ticket IS NOT NULL
         UNION ALL
         SELECT concat_ws(E'\n', 'lock_stripes', stripe), counter::text
         FROM fencelock.lock_stripes JOIN fencelock.lock_claims ON token = counter
+        UNION ALL
+        SELECT concat_ws(E'\n', 'lock_watermarks', convert_from(name, 'UTF8')), value::text FROM fencelock.lock_watermarks
     ) AS entries (key, value)";
 
 pub(crate) fn execute(address: SocketAddr, sql: &str) -> String {

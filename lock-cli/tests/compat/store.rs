@@ -3,7 +3,7 @@ use std::any::Any;
 use std::collections::BTreeMap;
 use std::fs;
 use std::net::SocketAddr;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use etcd_client::{GetOptions, PutOptions};
 use redis::Commands;
@@ -129,7 +129,11 @@ fn dump_files(root: &Path) -> Entries {
             }
         }
     }
-    file_store::dump(copy.path()).into_iter().map(|(path, body)| (path.replace('\n', "/"), body)).collect()
+    let records = file_store::dump(copy.path()).into_iter().map(|(path, body)| (path.replace('\n', "/"), body));
+    let watermarks = children(root).filter(|path| name(path) == ".watermarks").flat_map(|path| children(&path));
+    let entry =
+        |file: PathBuf| (file.strip_prefix(root).unwrap().display().to_string(), fs::read_to_string(file).unwrap());
+    records.chain(watermarks.flat_map(|path| children(&path)).map(entry)).collect()
 }
 
 fn redis(address: SocketAddr) -> redis::Connection {

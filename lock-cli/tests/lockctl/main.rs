@@ -9,6 +9,7 @@ mod default_directory;
 mod flock;
 mod loss;
 mod manual;
+mod once_per;
 mod primitives;
 mod run;
 mod show;

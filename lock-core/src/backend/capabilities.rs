@@ -47,6 +47,9 @@ pub struct Capabilities {
     pub can_force_release: bool,
     /// Whether locks can be [shared](crate::Lock::shared).
     pub can_share: bool,
+    /// Whether the backend stores [watermarks](crate::contract#watermarks), which
+    /// [`run_once_per`](crate::Lock::run_once_per) needs.
+    pub has_watermarks: bool,
     /// Whether an extension can block on a service that still serves releases. A release then does not wait for the
     /// claim's pending extension.
     #[doc(hidden)]
@@ -77,6 +80,7 @@ impl Capabilities {
             can_list: false,
             can_force_release: false,
             can_share: false,
+            has_watermarks: false,
             extension_may_block: false,
         }
     }
@@ -109,7 +113,7 @@ impl serde::Serialize for Capabilities {
 
         let millis = |duration: Duration| u64::try_from(duration.as_millis()).unwrap_or(u64::MAX);
         let ttl_per = self.clone().normalized().ttl_per;
-        let mut fields = serializer.serialize_struct("Capabilities", 18)?;
+        let mut fields = serializer.serialize_struct("Capabilities", 19)?;
         fields.serialize_field("scope", self.scope.as_str())?;
         fields.serialize_field("assumption", self.assumption)?;
         fields.serialize_field("expiry_clock", self.expiry_clock.as_str())?;
@@ -127,6 +131,7 @@ impl serde::Serialize for Capabilities {
         fields.serialize_field("can_list", &self.can_list)?;
         fields.serialize_field("can_force_release", &self.can_force_release)?;
         fields.serialize_field("can_share", &self.can_share)?;
+        fields.serialize_field("has_watermarks", &self.has_watermarks)?;
         fields.serialize_field("ceiling", ttl_per.as_str())?;
         fields.end()
     }

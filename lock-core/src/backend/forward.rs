@@ -56,6 +56,14 @@ impl<B: Backend + ?Sized> Backend for Arc<B> {
         (**self).list(prefix, after).await
     }
 
+    async fn raise_watermark(&self, name: &LockName, to: u64) -> Result<u64> {
+        (**self).raise_watermark(name, to).await
+    }
+
+    async fn clear_watermark(&self, name: &LockName) -> Result<()> {
+        (**self).clear_watermark(name).await
+    }
+
     async fn preflight(&self, ttl: Duration) -> Vec<Finding> {
         (**self).preflight(ttl).await
     }

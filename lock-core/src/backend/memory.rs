@@ -38,6 +38,7 @@ struct Locks {
     last_token: u64,
     /// For the observers of free locks, which have no slot.
     next_grant: Option<Arc<Notify>>,
+    watermarks: BTreeMap<LockName, u64>,
 }
 
 #[derive(Default)]
@@ -147,6 +148,7 @@ impl Backend for MemoryBackend {
         capabilities.can_list = true;
         capabilities.can_force_release = true;
         capabilities.can_share = true;
+        capabilities.has_watermarks = true;
         capabilities
     }
 
@@ -291,6 +293,20 @@ impl Backend for MemoryBackend {
         let held = held.filter(|(name, _)| name.as_str().starts_with(prefix));
         let first_grants = held.filter_map(|(_, slot)| slot.grants.iter().find(|granted| granted.until > now));
         Ok(Page::last(first_grants.map(|granted| granted.holder(now)).collect()))
+    }
+
+    async fn raise_watermark(&self, name: &LockName, to: u64) -> Result<u64> {
+        let (mut locks, _) = self.locks();
+        let stored = locks.watermarks.get(name).copied().unwrap_or(0);
+        if to > stored {
+            locks.watermarks.insert(name.clone(), to);
+        }
+        Ok(stored.max(to))
+    }
+
+    async fn clear_watermark(&self, name: &LockName) -> Result<()> {
+        self.locks().0.watermarks.remove(name);
+        Ok(())
     }
 }
 

@@ -151,6 +151,31 @@ pub trait Backend: fmt::Debug + Send + Sync + 'static {
         Err(Error::unsupported("listing locks"))
     }
 
+    /// Atomically raises the watermark `name` to at least `to`, and returns its resulting value. A watermark starts at
+    /// 0, so raising it to 0 reads it. `to` is below 2^53. See [Watermarks](crate::contract#watermarks).
+    ///
+    /// # Errors
+    ///
+    /// The default implementation returns [`Unsupported`](crate::ErrorKind::Unsupported). Otherwise:
+    ///
+    /// - [`Unavailable`](crate::ErrorKind::Unavailable) if it is unknown whether the watermark was raised.
+    /// - [`Denied`](crate::ErrorKind::Denied) if the service rejects the request, or the stored value is invalid.
+    async fn raise_watermark(&self, name: &LockName, to: u64) -> Result<u64> {
+        let _ = (name, to);
+        Err(Error::unsupported("watermarks"))
+    }
+
+    /// Deletes the watermark `name` if it exists, so that it is 0 again.
+    ///
+    /// # Errors
+    ///
+    /// The default implementation returns [`Unsupported`](crate::ErrorKind::Unsupported). Otherwise as for
+    /// [`inspect`](Self::inspect).
+    async fn clear_watermark(&self, name: &LockName) -> Result<()> {
+        let _ = name;
+        Err(Error::unsupported("watermarks"))
+    }
+
     /// Checks whether the service's permissions, settings and version are suitable for locks with this TTL. The default
     /// implementation checks nothing.
     async fn preflight(&self, ttl: Duration) -> Vec<Finding> {

@@ -124,6 +124,14 @@ impl Backend for OffsetTokens {
         Ok(Page { items: items.into_iter().map(|holder| self.holder_here(holder)).collect(), next })
     }
 
+    async fn raise_watermark(&self, name: &LockName, to: u64) -> Result<u64> {
+        self.backend.raise_watermark(name, to).await
+    }
+
+    async fn clear_watermark(&self, name: &LockName) -> Result<()> {
+        self.backend.clear_watermark(name).await
+    }
+
     async fn preflight(&self, ttl: Duration) -> Vec<Finding> {
         self.backend.preflight(ttl).await
     }

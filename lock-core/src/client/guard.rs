@@ -186,9 +186,19 @@ impl LockGuard {
                 format!("lock {name:?}: cannot extend to {ttl:?}: the TTL was fixed at {fixed:?} on acquisition");
             return Err(Error::new(ErrorKind::Unsupported, message));
         }
+        self.request_extension(ttl).await
+    }
+
+    /// Checks that the service still has the grant, by an extension with the current TTL.
+    pub(crate) async fn confirm(&self) -> Result<()> {
+        self.check_not_lost()?;
+        self.request_extension(self.ttl().max(self.shared.capabilities.ttl_min)).await
+    }
+
+    async fn request_extension(&self, ttl: Duration) -> Result<()> {
         match self.ask(|reply| Command::Extend { ttl, reply }) {
-            Some(answer) => answer.await.unwrap_or_else(|_| Err(lease.ended_error())),
-            None => Err(lease.ended_error()),
+            Some(answer) => answer.await.unwrap_or_else(|_| Err(self.lease.ended_error())),
+            None => Err(self.lease.ended_error()),
         }
     }
 

@@ -7,6 +7,7 @@ mod file;
 mod progress;
 mod redact;
 mod text;
+mod watermark;
 
 pub use self::backports::{display_fn, pop_front_if};
 pub use self::blocking::block_on;
@@ -16,4 +17,5 @@ pub(crate) use self::progress::PROGRESS;
 pub use self::progress::report_progress;
 pub use self::redact::{MASK, URL_LIMIT, excerpt, scrub, show_path};
 pub use self::text::{is_invisible, printable, quoted, truncate};
+pub use self::watermark::parse_watermark;
 pub use crate::telemetry::ConnectionLog;

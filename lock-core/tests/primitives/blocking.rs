@@ -2,7 +2,7 @@
 use std::thread;
 use std::time::Duration;
 
-use lock_core::{ErrorKind, Leader, LockClient, MemoryBackend, Release};
+use lock_core::{Clock, ErrorKind, Leader, LockClient, MemoryBackend, Release};
 
 const SHORT: Duration = Duration::from_millis(20);
 
@@ -31,6 +31,19 @@ fn sets_and_observers_work_without_a_runtime() {
     assert!(matches!(observer.next_blocking(), Ok(Some(Leader::Nobody))));
     set.finish_blocking().unwrap();
     assert!(multi.run_blocking(|leases| leases.is_held()).unwrap());
+}
+
+#[test]
+fn periodic_jobs_work_without_a_runtime() {
+    let period = Duration::from_secs(3600);
+    // The clock starts on a period's boundary.
+    let client = LockClient::builder(MemoryBackend::new()).clock(Clock::tokio()).build();
+    let lock = client.lock("a").wait(SHORT * 10);
+    let guard = lock.acquire_blocking().unwrap();
+    assert_eq!(lock.run_once_per_blocking(period, drop).unwrap(), None);
+    guard.finish_blocking().unwrap();
+    assert_eq!(lock.succeed_once_per_blocking(period, |_| Err::<(), ()>(())).unwrap(), Some(Err(())));
+    assert_eq!([(); 2].map(|()| lock.run_once_per_blocking(period, drop).unwrap()), [Some(()), None]);
 }
 
 #[tokio::test]

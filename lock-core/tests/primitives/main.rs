@@ -1,9 +1,10 @@
-//! Semaphores, sets of locks and elections, under a paused clock. Their invariants are in the conformance suite.
+//! The primitives, under a paused clock. Their invariants are in the conformance suite.
 #![cfg(test)]
 
 mod blocking;
 mod elections;
 mod observers;
+mod periodic;
 mod semaphores;
 mod sets;
 

@@ -6,3 +6,4 @@ pub(crate) mod file_system;
 pub(crate) mod lock_directory;
 pub(crate) mod root;
 pub(crate) mod temporaries;
+pub(crate) mod watermarks;

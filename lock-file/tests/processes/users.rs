@@ -88,3 +88,29 @@ pub(crate) fn two_users_of_a_shared_directory_exclude_each_other() {
     let records = fs::read_dir(locks.join("a%2Fb")).unwrap().count();
     assert!(records <= 3, "{records}");
 }
+
+/// Raises a watermark by one and prints it, and then prints why it cannot be cleared.
+pub(crate) async fn raise_and_clear(directory: &Path) {
+    let (backend, name) = (backend(directory), LockName::new("a").unwrap());
+    let stored = backend.raise_watermark(&name, 0).await.unwrap();
+    println!("{}", backend.raise_watermark(&name, stored + 1).await.unwrap());
+    println!("{}", backend.clear_watermark(&name).await.unwrap_err());
+}
+
+pub(crate) fn two_users_raise_one_watermark() {
+    let directory = tempfile::tempdir().unwrap();
+    let other = OtherUser::new(&directory);
+    let locks = directory.path().join("locks");
+    fs::create_dir(&locks).unwrap();
+    fs::set_permissions(&locks, fs::Permissions::from_mode(0o1777)).unwrap();
+    let (backend, name) = (backend(directory.path()), LockName::new("a").unwrap());
+    let raise = |to| runtime().block_on(backend.raise_watermark(&name, to)).unwrap();
+    for value in [1, 3] {
+        assert_eq!(raise(value), value);
+        let mut player = other.plays("raise", directory.path());
+        assert_eq!(player.line(), (value + 1).to_string());
+        assert!(player.line().ends_with("reset the watermark as root"));
+        assert_eq!(raise(0), value + 1);
+    }
+    assert_eq!(fs::read_dir(locks.join(".watermarks/a")).unwrap().count(), 2);
+}

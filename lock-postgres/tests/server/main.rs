@@ -7,6 +7,7 @@ mod doctor;
 mod durability;
 mod schema;
 mod support;
+mod watermarks;
 
 use std::process::ExitCode;
 
@@ -39,6 +40,8 @@ fn main() -> ExitCode {
         schema::clients_can_race_to_create_the_schema,
         schema::expired_rows_are_deleted,
         schema::reading_creates_nothing_and_lists_in_pages,
+        watermarks::an_older_schema_gains_watermarks_on_first_use_or_from_an_administrator,
+        watermarks::a_crash_keeps_a_watermark_despite_asynchronous_commit,
     ];
     let pooled = Extra::POSTGRES.tests(tests![
         access::pgbouncer_errors_are_classified,

@@ -102,6 +102,7 @@ fn main() -> ExitCode {
         replicas::a_client_releases_a_grant_that_was_not_confirmed,
         replicas::a_blocked_wait_does_not_delay_releases_or_inspection,
         replicas::concurrent_grants_share_a_wait,
+        replicas::a_watermark_is_raised_only_with_a_confirmation,
         replicas::a_denied_wait_is_refused_and_leaves_no_lock,
         replicas::both_connections_follow_a_failover_behind_one_address,
         sentinel::any_one_sentinel_is_enough_and_the_keys_are_unchanged,

@@ -145,3 +145,17 @@ pub(crate) async fn both_connections_follow_a_failover_behind_one_address() {
     acquires(&backend, &claim).await;
     assert_eq!(backend.release(&claim).await.unwrap(), Release::Released);
 }
+
+pub(crate) async fn a_watermark_is_raised_only_with_a_confirmation() {
+    let pair = Pair::start().await;
+    let name = claim("a").name;
+    assert_eq!(pair.backend(LONG).raise_watermark(&name, 7).await.unwrap(), 7);
+    let mut replica = plain(pair.replica.address()).await;
+    assert_eq!(redis::cmd("GET").arg("lock:\twatermark a").query_async(&mut replica).await, Ok(7));
+
+    pair.replica.stop().unwrap();
+    // The retry finds the value unchanged, and has a new connection.
+    for _ in 0..2 {
+        assert_unconfirmed(&pair.backend(Duration::from_millis(50)).raise_watermark(&name, 8).await.unwrap_err());
+    }
+}

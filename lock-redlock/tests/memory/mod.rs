@@ -35,6 +35,7 @@ struct Lock {
     shared: SharedRecord,
     /// The time that its remaining TTLs refer to.
     updated: BootTime,
+    watermark: u64,
     about: BTreeMap<OwnerId, String>,
 }
 
@@ -109,7 +110,7 @@ impl Memory {
 impl State {
     /// What is kept of a name, without what has expired.
     fn lock(&mut self, name: &LockName, now: BootTime) -> &mut Lock {
-        let new = || Lock { shared: SharedRecord::default(), updated: now, about: BTreeMap::new() };
+        let new = || Lock { shared: SharedRecord::default(), updated: now, about: BTreeMap::new(), watermark: 0 };
         let lock = self.locks.entry(name.clone()).or_insert_with(new);
         lock.shared.pass(now.since(std::mem::replace(&mut lock.updated, now)));
         lock
@@ -209,6 +210,24 @@ impl Instance for Memory {
         state.lock(&claim.name, now).shared.set_intent(claim.owner, lifetime);
         self.changes.send_replace(());
         Ok(Vote { answer: Answer::Yes(Duration::ZERO), age: now.since(state.started) })
+    }
+
+    fn has_watermarks(&self) -> bool {
+        true
+    }
+
+    async fn raise_watermark(self: Arc<Self>, name: LockName, to: u64) -> Result<u64> {
+        self.arrive().await?;
+        let mut state = self.state();
+        let watermark = &mut state.lock(&name, self.clock.now()).watermark;
+        *watermark = to.max(*watermark);
+        Ok(*watermark)
+    }
+
+    async fn clear_watermark(self: Arc<Self>, name: LockName) -> Result<()> {
+        self.arrive().await?;
+        self.state().lock(&name, self.clock.now()).watermark = 0;
+        Ok(())
     }
 
     async fn inspect(self: Arc<Self>, name: LockName) -> Result<Option<StoredGrant>> {

@@ -10,6 +10,7 @@ mod restores;
 mod scripts;
 mod shared;
 mod support;
+mod watermarks;
 
 use std::process::ExitCode;
 
@@ -62,6 +63,8 @@ fn main() -> ExitCode {
         minority::a_duplicate_that_appears_after_connecting_has_no_vote,
         minority::connecting_leaves_no_keys,
         minority::a_long_scan_lists_what_a_majority_holds,
+        watermarks::a_watermark_survives_a_rolling_restart_if_it_is_read_in_between,
+        watermarks::a_watermark_needs_a_majority_and_its_deletion_all_servers,
     ];
     run_tests(REDIS, tests)
 }

@@ -34,7 +34,12 @@ impl WallClocks {
 
     /// Configures a server to use clock `number`, which shows the real time until an offset is set.
     pub fn for_server(&self, setup: Setup, number: usize) -> Setup {
-        setup.with_env("LD_PRELOAD", self.0.path().join("clock.so")).with_env("LOCK_LAB_CLOCK", self.path(number))
+        self.variables(number).into_iter().fold(setup, |setup, (name, value)| setup.with_env(name, value))
+    }
+
+    /// Returns the environment variables that make any other process use clock `number`.
+    pub fn variables(&self, number: usize) -> [(&'static str, PathBuf); 2] {
+        [("LD_PRELOAD", self.0.path().join("clock.so")), ("LOCK_LAB_CLOCK", self.path(number))]
     }
 
     /// Sets how many seconds a clock is ahead of the real time.

@@ -1,21 +1,29 @@
 //! The jobs of `docs/recipes.md`, as far as they run without cron, systemd and Kubernetes.
 use std::fs;
 use std::process::Stdio;
-use std::time::Duration;
+use std::time::UNIX_EPOCH;
 
+use lock_core::Clock;
+use lock_lab::WallClocks;
 use serde_json::Value;
 use tokio::process::Command;
-use tokio::time::sleep;
 
 use crate::markdown::{blocks, only};
 use crate::terminal::Terminal;
 
-async fn assert_runs(line: &str) {
+/// Starts a job on three hosts in turn, just after midnight.
+async fn assert_runs_once(line: &str) {
     let terminal = Terminal::for_code("").await;
-    let done = terminal.run("sh", line).await;
-    // Cron would send a mail otherwise.
-    assert_eq!((done.status, done.stdout.as_str(), done.stderr.as_str()), (Some(0), "", ""));
-    assert_eq!(terminal.noted("runs"), ["reindex"]);
+    let clocks = WallClocks::new(1).unwrap();
+    let now = Clock::wall().duration_since(UNIX_EPOCH).unwrap().as_secs().cast_signed();
+    clocks.set_offset(0, -(now % 86_400)).unwrap();
+    let exports = clocks.variables(0).map(|(name, value)| format!("export {name}='{}'\n", value.display())).concat();
+    for _ in 0..3 {
+        let done = terminal.run("sh", &format!("{exports}{line}")).await;
+        // Cron would send a mail otherwise.
+        assert_eq!((done.status, done.stdout.as_str(), done.stderr.as_str()), (Some(0), "", ""));
+        assert_eq!(terminal.noted("runs"), ["reindex"]);
+    }
 }
 
 pub(crate) async fn the_line_for_cron_runs() {
@@ -25,27 +33,12 @@ pub(crate) async fn the_line_for_cron_runs() {
     assert!(schedule.chars().all(|sign| "*/ ".contains(sign) || sign.is_ascii_digit()), "{schedule}");
     // Cron would end the line there.
     assert!(!job.contains('%'), "{job}");
-    assert_runs(job).await;
+    assert_runs_once(job).await;
 }
 
 pub(crate) async fn the_systemd_unit_runs_a_short_job_on_one_host_only() {
     let service = blocks("recipes.md", "systemd", "ini").remove(0);
-    let start = service.lines().find_map(|line| line.strip_prefix("ExecStart=")).unwrap();
-    // The first host keeps the lock until the others have had their turn, however slow this machine is.
-    let start = start.replace("sleep 30", "until [ -e done ]; do sleep 0.05; done");
-    let terminal = Terminal::for_code("").await;
-    let late_hosts = async {
-        while terminal.noted("runs").is_empty() {
-            sleep(Duration::from_millis(10)).await;
-        }
-        for _ in 0..2 {
-            terminal.run("sh", &start).await.well();
-        }
-        terminal.write("done", "");
-    };
-    let (first_host, ()) = tokio::join!(terminal.run("sh", &start), late_hosts);
-    first_host.well();
-    assert_eq!(terminal.noted("runs"), ["reindex"]);
+    assert_runs_once(service.lines().find_map(|line| line.strip_prefix("ExecStart=")).unwrap()).await;
 }
 
 pub(crate) async fn systemd_accepts_the_units() {
@@ -73,8 +66,8 @@ pub(crate) async fn systemd_accepts_the_units() {
 
 pub(crate) async fn the_command_of_the_kubernetes_job_runs() {
     let job: Value = serde_saphyr::from_str(&only("recipes.md", "Kubernetes", "yaml")).unwrap();
-    let container = &job["spec"]["template"]["spec"]["containers"][0];
-    let command: Vec<_> = container["command"].as_array().unwrap().iter().map(|word| word.as_str().unwrap()).collect();
-    assert_runs(&command.join(" ")).await;
+    let container = &job["spec"]["jobTemplate"]["spec"]["template"]["spec"]["containers"][0];
+    let words = ["command", "args"].into_iter().flat_map(|key| container[key].as_array().unwrap());
+    assert_runs_once(&Vec::from_iter(words.map(|word| word.as_str().unwrap())).join(" ")).await;
     assert_eq!(container["env"][0]["name"], "LOCK_URL");
 }

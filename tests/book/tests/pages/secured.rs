@@ -216,7 +216,15 @@ pub(crate) async fn the_postgres_example_works_with_tls_and_the_printed_sql() {
     terminal.substitute("psql", admin.get_program().display().to_string());
     terminal.substitute("db.example.com", address.to_string());
     terminal.substitute("$ADMIN_URL", format!("postgres://postgres@{address}/shop"));
-    terminal.run("sh", &blocks("postgres.md", PERMISSIONS, "sh").concat()).await.well();
-    terminal.run("sh", "lockctl run a --url postgres://reports:word@db.example.com/shop true").await.well();
+    let [create, grant, upgrade] = blocks("postgres.md", PERMISSIONS, "sh").try_into().unwrap();
+    terminal.run("sh", &(create + &grant)).await.well();
+    terminal
+        .run("sh", "lockctl run a --once-per 1s --url postgres://reports:word@db.example.com/shop true")
+        .await
+        .well();
+    let downgrade = "DROP TABLE fencelock.lock_watermarks; DROP PROCEDURE fencelock.lock_write_watermark_v1";
+    terminal.run("sh", &format!("psql \"$ADMIN_URL\" -c '{downgrade}'\n{upgrade}")).await.well();
+    let url = "postgres://app@db.example.com/shop?password_file=/run/secrets/postgres";
+    terminal.run("sh", &format!("lockctl run a --once-per 1s --url '{url}' true")).await.well();
     assert_example_works(&terminal, "postgres.md").await;
 }

@@ -81,7 +81,7 @@ impl Terminal {
                 ("PATH", format!("{}:{}", path.join("bin").display(), std::env::var("PATH").unwrap())),
             ],
             directory,
-            places: vec![("/usr/local/bin/", String::new()), ("sleep 30", "sleep 0.1".to_owned())],
+            places: vec![("/usr/local/bin/", String::new())],
             servers: Vec::new(),
         };
         terminal.substitute("/srv/locks", terminal.directory.path().join("shared").display().to_string());

@@ -1,6 +1,7 @@
 //! The cases: a file for each heading of the contract, and one for each thing that applications do with a client.
 mod client;
 mod contract;
+mod periodic;
 mod primitives;
 mod processes;
 mod shared;
@@ -40,6 +41,9 @@ pub fn all() -> impl Iterator<Item = &'static Case> {
         shared::waiting::CASES,
         shared::operations::CASES,
         shared::client::CASES,
+        periodic::watermarks::CASES,
+        periodic::once_per_period::CASES,
+        periodic::processes::CASES,
         processes::CASES,
         stress::CASES,
     ];

@@ -8,7 +8,7 @@ use crate::Seed;
 use crate::history::Line;
 use crate::history::error_kind::kind;
 use crate::process::crowd::Crowd;
-use crate::process::workloads::{Bank, PermitCycles};
+use crate::process::workloads::{Bank, PeriodicJob, PermitCycles};
 
 /// A line on a process's standard input.
 #[derive(Debug, Serialize, Deserialize)]
@@ -38,6 +38,8 @@ pub(crate) enum Task {
     CyclePermits(PermitCycles),
     /// Make `count` transfers, with the randomness of process `number`.
     Transfer { bank: Bank, seed: Seed, number: usize, count: usize },
+    /// Advance the clock to this Unix `time`, and run or skip the job. The log gets `period` and `host`.
+    RunOncePer { job: PeriodicJob, time: Duration, period: u32, host: usize },
     /// End the crowd and close its client.
     EndCrowd,
     /// End like a program that returns from `main`, and give nothing back.

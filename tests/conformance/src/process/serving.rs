@@ -27,6 +27,8 @@ const CLOSING: Duration = Duration::from_secs(15);
 struct Serving {
     backend: Instance,
     client: LockClient,
+    /// The clock of `client`.
+    clock: Clock,
     guard: Arc<Mutex<Option<Arc<LockGuard>>>>,
     end_of_crowd: watch::Sender<bool>,
 }
@@ -40,8 +42,9 @@ pub(crate) fn serve(backend: Instance) -> ExitCode {
         eprintln!("error: cannot set the parent-death signal: {error}");
         return ExitCode::FAILURE;
     }
-    let client = LockClient::new(backend.clone());
-    let serving = Serving { backend, client, guard: Arc::default(), end_of_crowd: watch::Sender::new(false) };
+    let clock = Clock::system();
+    let client = LockClient::builder(backend.clone()).clock(clock.clone()).build();
+    let serving = Serving { backend, client, clock, guard: Arc::default(), end_of_crowd: watch::Sender::new(false) };
     let runtime = Builder::new_current_thread().enable_all().build().expect("failed to build a tokio runtime");
     let (sender, mut orders) = mpsc::unbounded_channel();
     let reader = serving.clone();
@@ -90,6 +93,10 @@ impl Serving {
             }
             Task::Transfer { bank, seed, number, count } => {
                 answer(bank.transfer(&self.client, seed, number, count).await.map(|()| Answer::Done))
+            }
+            Task::RunOncePer { job, time, period, host } => {
+                self.clock.jump(time.saturating_sub(self.clock.unix_time()));
+                answer(job.run(&self.client, period, host).await.map(|()| Answer::Done))
             }
             Task::EndCrowd => {
                 self.end_of_crowd.send_replace(true);

@@ -1,6 +1,7 @@
-//! What a process does with semaphores and sets of locks.
-use std::fs;
-use std::path::PathBuf;
+//! What a process does with semaphores, sets of locks and periodic jobs.
+use std::fs::{self, File};
+use std::io::Write;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use lock_core::{Clock, ErrorKind, LockClient, LockName, Result};
@@ -9,6 +10,28 @@ use tokio::time::sleep;
 
 use crate::Seed;
 use crate::history::{Event, Line, What};
+use crate::trial::watermarks::PERIOD;
+
+/// A directory for the files of a case's processes. It is removed when this is dropped.
+pub(crate) struct Temporary(PathBuf);
+
+impl Temporary {
+    pub(crate) fn create(case: &LockName) -> Self {
+        let path = std::env::temp_dir().join(case.as_str());
+        fs::create_dir(&path).expect("failed to create a temporary directory");
+        Self(path)
+    }
+
+    pub(crate) fn path(&self) -> &Path {
+        &self.0
+    }
+}
+
+impl Drop for Temporary {
+    fn drop(&mut self) {
+        let _ = fs::remove_dir_all(&self.0);
+    }
+}
 
 /// Acquires a permit, holds it and releases it, again and again.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -94,5 +117,36 @@ impl Bank {
 
     fn file(&self, number: usize) -> PathBuf {
         self.directory.join(number.to_string())
+    }
+}
+
+/// A job that appends a line to a log when it starts.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct PeriodicJob {
+    pub(crate) name: LockName,
+    pub(crate) ttl: Duration,
+    pub(crate) duration: Duration,
+    pub(crate) log: PathBuf,
+}
+
+impl PeriodicJob {
+    pub(crate) async fn run(&self, client: &LockClient, period: u32, host: usize) -> Result<()> {
+        let job = async |_| {
+            let log = File::options().append(true).create(true).open(&self.log);
+            let line = format!("{period} {host}\n");
+            log.and_then(|mut log| log.write_all(line.as_bytes())).expect("failed to write a temporary file");
+            sleep(self.duration).await;
+        };
+        client.lock(self.name.as_str()).ttl(self.ttl).run_once_per(PERIOD, job).await.map(drop)
+    }
+
+    /// Returns the period and the host of each run so far.
+    pub(crate) fn runs(&self) -> Vec<(u32, usize)> {
+        let parse = |(period, host): (&str, &str)| period.parse().ok().zip(host.parse().ok());
+        fs::read_to_string(&self.log)
+            .unwrap_or_default()
+            .lines()
+            .filter_map(|line| parse(line.split_once(' ')?))
+            .collect()
     }
 }

@@ -37,6 +37,8 @@ pub enum Need {
     RealTime,
     /// The backend supports shared locks.
     Shared,
+    /// The backend stores watermarks.
+    Watermarks,
 }
 
 /// What a suite has to offer to its cases.
@@ -62,6 +64,7 @@ impl Need {
                 | Self::PushedWakeup
                 | Self::TtlChange
                 | Self::Shared
+                | Self::Watermarks
         )
     }
 
@@ -82,6 +85,7 @@ impl Need {
             Self::Restart => service.restart.is_some(),
             Self::RealTime => !offer.has_paused_time,
             Self::Shared => capabilities.can_share,
+            Self::Watermarks => capabilities.has_watermarks,
         }
     }
 }
@@ -104,6 +108,7 @@ impl fmt::Display for Need {
             Self::Restart => "needs the hook Service::with_restart",
             Self::RealTime => "needs real time instead of paused time",
             Self::Shared => "needs support for shared locks",
+            Self::Watermarks => "needs support for watermarks",
         })
     }
 }

@@ -6,6 +6,7 @@ use lock_core::LockClient;
 
 use crate::suite::failure::Raised;
 use crate::suite::service::{Entry, Link};
+use crate::trial::instance::Instance;
 use crate::{Contender, Trial};
 
 /// The case uses a hook that is not among its needs.
@@ -32,9 +33,14 @@ impl Trial {
         (self.service().restart.as_ref().expect(NEEDED))(()).await;
     }
 
+    /// Returns a backend instance that reaches the service over a separate network. The caller has to close it.
+    pub(crate) fn backend_over_link(&self) -> (Instance, Link) {
+        (self.service().link.as_ref().expect(NEEDED))(self.next_machine())
+    }
+
     /// A contender for the case's lock that reaches the service over a network of its own.
     pub(crate) fn contender_over_link(&self) -> (Contender, Link) {
-        let (backend, link) = (self.service().link.as_ref().expect(NEEDED))(self.next_machine());
+        let (backend, link) = self.backend_over_link();
         self.closes_in_the_end(&backend);
         (Contender::new(self, self.next_contender(), backend, self.name().clone()), link)
     }
@@ -42,7 +48,7 @@ impl Trial {
     /// A client that reaches the service over a network of its own, with [`op_timeout`](Self::op_timeout). It is closed when
     /// the case ends.
     pub(crate) fn client_over_link(&self) -> (LockClient, Link) {
-        let (backend, link) = (self.service().link.as_ref().expect(NEEDED))(self.next_machine());
+        let (backend, link) = self.backend_over_link();
         let client = self.builder(backend).op_timeout(self.op_timeout()).build();
         self.client_closes_in_the_end(&client);
         (client, link)

@@ -109,6 +109,14 @@ impl Backend for Instance {
         self.there(self.backend.list(prefix, after)).await
     }
 
+    async fn raise_watermark(&self, name: &LockName, to: u64) -> Result<u64> {
+        self.there(self.backend.raise_watermark(name, to)).await
+    }
+
+    async fn clear_watermark(&self, name: &LockName) -> Result<()> {
+        self.there(self.backend.clear_watermark(name)).await
+    }
+
     async fn preflight(&self, ttl: Duration) -> Vec<Finding> {
         self.there(self.backend.preflight(ttl)).await
     }

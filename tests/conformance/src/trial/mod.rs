@@ -10,8 +10,9 @@ pub(crate) mod polls;
 pub(crate) mod silence;
 pub(crate) mod story;
 mod times;
+pub(crate) mod watermarks;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::panic::Location;
 use std::sync::atomic::{AtomicU32, AtomicUsize, Ordering};
@@ -55,6 +56,7 @@ pub(crate) struct Trial {
     clients: Arc<Mutex<Vec<LockClient>>>,
     /// Until when each lock was promised to a contender.
     promised: Arc<Mutex<BTreeMap<LockName, BootTime>>>,
+    watermarks: Arc<Mutex<BTreeSet<LockName>>>,
 }
 
 impl Trial {
@@ -79,6 +81,7 @@ impl Trial {
             opened,
             clients,
             promised,
+            watermarks: Arc::default(),
         }
     }
 
@@ -157,6 +160,11 @@ impl Trial {
     /// A client on one more backend instance, which is the case's own to close or drop.
     pub(crate) fn client_unattended(&self) -> LockClient {
         self.builder(self.open_unattended()).build()
+    }
+
+    /// Returns a new clock, which can jump without affecting the case's.
+    pub(crate) fn new_clock(&self) -> Clock {
+        if self.paused_time { Clock::tokio() } else { Clock::system() }
     }
 
     /// A client of its own thread, or where time is paused, on the case's runtime. It waits for an answer for a third of what a
@@ -337,6 +345,7 @@ impl Trial {
         let backends = opened.into_iter().map(|backend| async move { timeout(patience, backend.close()).await });
         backends.collect::<JoinSet<_>>().join_all().await;
         self.clean_up().await;
+        self.clear_watermarks().await;
     }
 }
 

@@ -77,6 +77,14 @@ pub(crate) trait Flaw: Clone + Default + Send + Sync + 'static {
     async fn list(&self, sound: &Remote, prefix: &str, after: Option<&LockName>) -> Result<Page<Holder>> {
         sound.list(prefix, after).await
     }
+
+    async fn raise_watermark(&self, sound: &Remote, name: &LockName, to: u64) -> Result<u64> {
+        sound.raise_watermark(name, to).await
+    }
+
+    async fn clear_watermark(&self, sound: &Remote, name: &LockName) -> Result<()> {
+        sound.clear_watermark(name).await
+    }
 }
 
 /// What the clones of a flaw share.
@@ -203,6 +211,14 @@ impl<F: Flaw> Backend for Flawed<F> {
 
     async fn list(&self, prefix: &str, after: Option<&LockName>) -> Result<Page<Holder>> {
         self.flaw.list(&self.sound, prefix, after).await
+    }
+
+    async fn raise_watermark(&self, name: &LockName, to: u64) -> Result<u64> {
+        self.flaw.raise_watermark(&self.sound, &self.misread(name), to).await
+    }
+
+    async fn clear_watermark(&self, name: &LockName) -> Result<()> {
+        self.flaw.clear_watermark(&self.sound, &self.misread(name)).await
     }
 
     async fn preflight(&self, ttl: Duration) -> Vec<Finding> {

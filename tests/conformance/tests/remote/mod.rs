@@ -289,6 +289,16 @@ impl Backend for Remote {
         self.ask(|memory| async move { memory.list(&prefix, after.as_ref()).await }).await
     }
 
+    async fn raise_watermark(&self, name: &LockName, to: u64) -> Result<u64> {
+        let name = name.clone();
+        self.ask(move |memory| async move { memory.raise_watermark(&name, to).await }).await
+    }
+
+    async fn clear_watermark(&self, name: &LockName) -> Result<()> {
+        let name = name.clone();
+        self.ask(|memory| async move { memory.clear_watermark(&name).await }).await
+    }
+
     async fn preflight(&self, ttl: Duration) -> Vec<Finding> {
         self.memory.preflight(ttl).await
     }

@@ -1,9 +1,7 @@
 //! Semaphores and sets of locks, shared between processes.
 use std::collections::BTreeMap;
-use std::fs;
 use std::ops::Range;
 use std::panic::Location;
-use std::path::PathBuf;
 use std::time::Duration;
 
 use lock_core::{BootTime, LockName};
@@ -15,7 +13,7 @@ use crate::history::{Became, Event, History, Line, ProcessEvent, What};
 use crate::process::Process;
 use crate::process::given_order::GivenOrder;
 use crate::process::orders::{Answer, Task};
-use crate::process::workloads::{Account, Bank, PermitCycles};
+use crate::process::workloads::{Account, Bank, PermitCycles, Temporary};
 use crate::suite::case::cases;
 use crate::suite::failure::{ensure, too_slow};
 use crate::{Seed, Trial};
@@ -167,15 +165,6 @@ async fn twelve_processes_share_three_permits_while_holders_fail(t: &Trial) {
     ensure!(violations.is_empty(), "the history of a slot violates invariants:\n  {}", Violation::summary(&violations));
 }
 
-/// Removes a directory when it is dropped.
-struct Temporary(PathBuf);
-
-impl Drop for Temporary {
-    fn drop(&mut self) {
-        let _ = fs::remove_dir_all(&self.0);
-    }
-}
-
 async fn transfers_between_accounts_finish_and_keep_the_total(t: &Trial) {
     const PROCESSES: usize = 8;
     const TRANSFERS: usize = 20;
@@ -183,11 +172,15 @@ async fn transfers_between_accounts_finish_and_keep_the_total(t: &Trial) {
     const BALANCE: i64 = 1000;
 
     let seed = Seed::from_environment("processes::transfers_between_accounts_finish_and_keep_the_total");
-    let directory = Temporary(std::env::temp_dir().join(t.name().as_str()));
-    fs::create_dir(&directory.0).expect("failed to create a temporary directory");
+    let directory = Temporary::create(t.name());
     let name = t.name().clone();
-    let bank =
-        Bank { name, directory: directory.0.clone(), accounts: ACCOUNTS, ttl: t.long_ttl(), wait: t.patience() * 2 };
+    let bank = Bank {
+        name,
+        directory: directory.path().to_owned(),
+        accounts: ACCOUNTS,
+        ttl: t.long_ttl(),
+        wait: t.patience() * 2,
+    };
     (0..ACCOUNTS).for_each(|number| bank.write(number, Account { balance: BALANCE, transfers: 0 }));
 
     let processes = Vec::from_iter((0..PROCESSES).map(|number| {

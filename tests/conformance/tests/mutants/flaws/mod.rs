@@ -12,6 +12,7 @@ mod shared;
 mod shared_waiting;
 mod tokens;
 mod watching;
+mod watermarks;
 
 pub(crate) use legal::{IsInUse, LEGAL};
 
@@ -32,6 +33,7 @@ pub(crate) fn all() -> impl Iterator<Item = &'static Mutant> {
         primitives::MUTANTS,
         shared::MUTANTS,
         shared_waiting::MUTANTS,
+        watermarks::MUTANTS,
     ];
     files.into_iter().flatten()
 }

@@ -1,0 +1,24 @@
+use humantime::format_rfc3339_seconds;
+use lock_config::Schemes;
+use lock_core::ErrorKind;
+use lock_core::internal::quoted;
+
+use crate::args::ResetArgs;
+use crate::exit::{Failure, Status};
+use crate::output::print;
+use crate::service::Service;
+
+/// Deletes the record of a job's last period. It is not a failure if there is none.
+pub(crate) async fn reset(args: &ResetArgs, schemes: &Schemes) -> Result<Status, Failure> {
+    let lock = Service::find(&args.service)?.open(schemes)?.lock(args.name.as_str());
+    let outcome = match lock.last_period().await {
+        Ok(Some(start)) => format!("was reset; its last period started at {}", format_rfc3339_seconds(start)),
+        Ok(None) => "had no recorded period".to_owned(),
+        // An invalid record has to be deleted too. If a permission is missing instead, the next request fails.
+        Err(error) if error.kind() == ErrorKind::Denied => "was reset".to_owned(),
+        Err(error) => return Err(error.into()),
+    };
+    lock.reset_period().await?;
+    print(&format!("{} {outcome}\n", quoted(&args.name)))?;
+    Ok(Status::DONE)
+}

@@ -1,0 +1,190 @@
+//! The methods of [`Lock`] for jobs that run once per period.
+use std::slice;
+use std::sync::Arc;
+use std::time::{Duration, SystemTime};
+
+use super::PeriodicRun;
+use super::period::start_time;
+use crate::client::run_under;
+use crate::internal::block_on;
+use crate::{Lease, Lock, Result};
+
+impl Lock {
+    /// Runs `body` under the lock, unless a client has already started it in the current period. Returns `None` if the
+    /// run is skipped.
+    ///
+    /// The period is recorded before `body` starts, so the job runs **at most once** per period: a run that fails,
+    /// panics or crashes counts too. To let another client retry, use [`succeed_once_per`](Self::succeed_once_per). The
+    /// guarantee holds as long as the backend keeps mutual exclusion and does not lose the record.
+    ///
+    /// Periods are multiples of `period` since the Unix epoch, in UTC, by this host's clock. A call up to 15 s early
+    /// (at most a quarter of the period) counts for the coming period. This method does not schedule anything: call it
+    /// at least once per period. See `docs/periodic-jobs.md`.
+    ///
+    /// If the lock is held, it waits until the lock is free. It skips the run if the period is recorded meanwhile, or
+    /// when the period or the [`wait`](Self::wait) ends.
+    ///
+    /// # Errors
+    ///
+    /// - [`InvalidConfig`](crate::ErrorKind::InvalidConfig) if the last recorded period starts more than 5 minutes in
+    ///   the future, if the lock is [shared](Self::shared), or if `period` is invalid. It must be whole seconds from
+    ///   1 s to 28 days, or whole days up to 366.
+    /// - [`Unsupported`](crate::ErrorKind::Unsupported) unless the backend
+    ///   [has watermarks](crate::Capabilities::has_watermarks).
+    /// - Otherwise as for [`run`](Self::run), but never [`Timeout`](crate::ErrorKind::Timeout). After an error, the
+    ///   period may be recorded although `body` has not started.
+    ///
+    /// # Cancel safety
+    ///
+    /// Dropping the future drops the body and releases the lock in the background. The period may be recorded.
+    ///
+    /// # Examples
+    ///
+    /// ```
+    /// use std::time::Duration;
+    ///
+    /// # #[tokio::main(flavor = "current_thread", start_paused = true)]
+    /// # async fn main() -> lock_core::Result<()> {
+    /// # let locks = lock_core::TestLocks::new().client();
+    /// let hour = Duration::from_secs(3600);
+    /// assert_eq!(locks.lock("report").run_once_per(hour, async |_lease| "sent").await?, Some("sent"));
+    /// assert_eq!(locks.lock("report").run_once_per(hour, async |_lease| "sent").await?, None);
+    /// # Ok(())
+    /// # }
+    /// ```
+    pub fn run_once_per<F, B, T>(
+        &self,
+        period: Duration,
+        body: F,
+    ) -> impl Future<Output = Result<Option<T>>> + use<F, B, T>
+    where
+        F: FnOnce(Arc<Lease>) -> B,
+        B: Future<Output = T>,
+    {
+        let lock = self.clone();
+        async move {
+            let run = PeriodicRun::new(lock, period)?;
+            let Some(guard) = run.acquire().await? else { return Ok(None) };
+            run.record_start(&guard).await?;
+            let delays_release = run.lock().options.delays_release();
+            run_under(slice::from_ref(&guard), delays_release, || body(guard.lease())).await.map(Some)
+        }
+    }
+
+    /// Like [`run_once_per`](Self::run_once_per), but records the period only after `body` has returned `Ok`.
+    ///
+    /// Other clients wait for the outcome. After a failure, a crash or a loss of the lock, the next one runs the job
+    /// again. It also does so if this client crashes between the success and the record, so the job must be idempotent.
+    ///
+    /// # Errors
+    ///
+    /// As for [`run_once_per`](Self::run_once_per). An error can also mean that `body` has succeeded, and that the
+    /// period could not be recorded. The result of `body` is returned inside the `Option`.
+    ///
+    /// # Cancel safety
+    ///
+    /// Dropping the future drops the body and releases the lock in the background. If the body has succeeded, the
+    /// period may be recorded.
+    ///
+    /// # Examples
+    ///
+    /// ```
+    /// use std::time::Duration;
+    ///
+    /// # #[tokio::main(flavor = "current_thread", start_paused = true)]
+    /// # async fn main() -> lock_core::Result<()> {
+    /// # let locks = lock_core::TestLocks::new().client();
+    /// let send = |result| locks.lock("report").succeed_once_per(Duration::from_secs(3600), async move |_| result);
+    /// assert_eq!(send(Err("no mail server")).await?, Some(Err("no mail server")));
+    /// assert_eq!(send(Ok(())).await?, Some(Ok(())));
+    /// assert_eq!(send(Ok(())).await?, None);
+    /// # Ok(())
+    /// # }
+    /// ```
+    pub fn succeed_once_per<F, B, T, E>(
+        &self,
+        period: Duration,
+        body: F,
+    ) -> impl Future<Output = Result<Option<Result<T, E>>>> + use<F, B, T, E>
+    where
+        F: FnOnce(Arc<Lease>) -> B,
+        B: Future<Output = Result<T, E>>,
+    {
+        let lock = self.clone();
+        async move {
+            let run = PeriodicRun::new(lock, period)?;
+            let Some(guard) = run.acquire().await? else { return Ok(None) };
+            let run_and_record = || async {
+                let result = body(guard.lease()).await;
+                if result.is_ok() {
+                    run.record_success(&guard).await?;
+                }
+                Ok(Some(result))
+            };
+            run_under(slice::from_ref(&guard), run.lock().options.delays_release(), run_and_record).await?
+        }
+    }
+
+    /// Blocks until [`run_once_per`](Self::run_once_per) completes, as [`run_blocking`](Self::run_blocking) does.
+    ///
+    /// # Errors
+    ///
+    /// As for [`run_once_per`](Self::run_once_per), and [`Unsupported`](crate::ErrorKind::Unsupported) in async code.
+    pub fn run_once_per_blocking<T>(&self, period: Duration, body: impl FnOnce(Arc<Lease>) -> T) -> Result<Option<T>> {
+        block_on(self.run_once_per(period, |lease| async { body(lease) }))?
+    }
+
+    /// Blocks until [`succeed_once_per`](Self::succeed_once_per) completes, as [`run_blocking`](Self::run_blocking)
+    /// does.
+    ///
+    /// # Errors
+    ///
+    /// As for [`succeed_once_per`](Self::succeed_once_per), and [`Unsupported`](crate::ErrorKind::Unsupported) in async
+    /// code.
+    pub fn succeed_once_per_blocking<T, E>(
+        &self,
+        period: Duration,
+        body: impl FnOnce(Arc<Lease>) -> Result<T, E>,
+    ) -> Result<Option<Result<T, E>>> {
+        block_on(self.succeed_once_per(period, |lease| async { body(lease) }))?
+    }
+
+    /// Returns the start of the last period that was [recorded](Self::run_once_per) for this name, if any.
+    ///
+    /// # Errors
+    ///
+    /// [`Unsupported`](crate::ErrorKind::Unsupported) unless the backend has watermarks. Otherwise as for
+    /// [`inspect`](Self::inspect).
+    ///
+    /// # Cancel safety
+    ///
+    /// Dropping the future has no effect.
+    pub fn last_period(&self) -> impl Future<Output = Result<Option<SystemTime>>> + Send + use<> {
+        let lock = self.clone();
+        async move {
+            match lock.raise_watermark(0).await? {
+                0 => Ok(None),
+                watermark => start_time(&lock.valid_name()?, watermark).map(Some),
+            }
+        }
+    }
+
+    /// Deletes the record of the [last period](Self::last_period), so that the job can run again in the current one.
+    /// The lock and its holder are not affected.
+    ///
+    /// # Errors
+    ///
+    /// As for [`last_period`](Self::last_period).
+    ///
+    /// # Cancel safety
+    ///
+    /// Once the future has been polled, the request proceeds even if the future is dropped.
+    pub fn reset_period(&self) -> impl Future<Output = Result<()>> + Send + use<> {
+        let client = self.client.clone();
+        let name = self.valid_name();
+        async move {
+            let name = name?;
+            client.ask(async move |backend| backend.clear_watermark(&name).await).await
+        }
+    }
+}

@@ -1,0 +1,124 @@
+//! Which period a time belongs to. All times are measured from the Unix epoch.
+use std::time::{Duration, SystemTime};
+
+use humantime::{format_duration, format_rfc3339_seconds};
+
+use crate::{Error, ErrorKind, LockName, Result};
+
+/// How early a run may start and still count for the coming period, at most. Schedulers fire on whole minutes, so this
+/// leaves a job in a period's last minute 45 s to start.
+const TOLERANCE: Duration = Duration::from_secs(15);
+
+/// How far in the future a recorded period may start before that counts as a wrong clock.
+const MAX_AHEAD: Duration = Duration::from_secs(5 * 60);
+
+const DAY: u64 = 24 * 60 * 60;
+
+/// The last second that RFC 3339 can express.
+const YEAR_9999: u64 = 253_402_300_799;
+
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Period {
+    /// In seconds. It is also the value of the watermark.
+    pub(super) start: u64,
+    /// When runs begin to count for the next period.
+    pub(super) end: Duration,
+}
+
+impl Period {
+    /// Returns the period of this `length` for which a run at `now` counts.
+    pub(super) fn at(now: Duration, length: Duration) -> Result<Self> {
+        check_length(length)?;
+        let tolerance = TOLERANCE.min(length / 4);
+        let time = (now + tolerance).as_secs();
+        let start = time - time % length.as_secs();
+        if start == 0 {
+            let message = "this host's clock shows the first period of 1970; set the clock";
+            return Err(Error::new(ErrorKind::InvalidConfig, message));
+        }
+        Ok(Self { start, end: Duration::from_secs(start) + length - tolerance })
+    }
+
+    /// Returns whether `watermark`, which was read just before `now`, shows that this period has run.
+    pub(super) fn is_recorded(self, name: &LockName, watermark: u64, now: Duration) -> Result<bool> {
+        if Duration::from_secs(watermark) <= now + MAX_AHEAD {
+            return Ok(watermark >= self.start);
+        }
+        let [last, now] = [start_time(name, watermark)?, SystemTime::UNIX_EPOCH + now].map(format_rfc3339_seconds);
+        let message = format!(
+            "the last period of {name:?} starts in the future, at {last}, and this host's time is {now}; correct the \
+             wrong clock, and if it was that of the last run, delete the record with `lockctl reset`"
+        );
+        Err(Error::new(ErrorKind::InvalidConfig, message))
+    }
+}
+
+/// Returns the start of the period that `watermark` records.
+pub(super) fn start_time(name: &LockName, watermark: u64) -> Result<SystemTime> {
+    if watermark > YEAR_9999 {
+        let message = format!("the watermark {watermark} of {name:?} is not a time; delete it with `lockctl reset`");
+        return Err(Error::new(ErrorKind::Denied, message));
+    }
+    Ok(SystemTime::UNIX_EPOCH + Duration::from_secs(watermark))
+}
+
+fn check_length(length: Duration) -> Result<()> {
+    let seconds = length.as_secs();
+    let expected = if !(1..=366 * DAY).contains(&seconds) || length.subsec_nanos() != 0 {
+        "whole seconds, from 1 s to 366 days"
+    } else if seconds > 28 * DAY && !seconds.is_multiple_of(DAY) {
+        // `1month` and `1year` are parsed as averages, which drift against the calendar.
+        "whole days, because periods do not follow the calendar; for a job that starts monthly or yearly, use 1 day"
+    } else {
+        return Ok(());
+    };
+    let message = format!("invalid period {}: expected {expected}", format_duration(length));
+    Err(Error::new(ErrorKind::InvalidConfig, message))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const MIDNIGHT: u64 = 20_000 * DAY;
+
+    #[test]
+    fn a_period_is_entered_early_by_the_tolerance() {
+        for (length, tolerance) in [(1, 250), (20, 5000), (60, 15_000), (DAY, 15_000)] {
+            let period = |now| Period::at(now, Duration::from_secs(length)).unwrap();
+            let first = Duration::from_secs(MIDNIGHT) - Duration::from_millis(tolerance);
+            assert_eq!(period(first).start, MIDNIGHT);
+            let previous = period(first - Duration::from_nanos(1));
+            assert_eq!((previous.start, previous.end), (MIDNIGHT - length, first));
+        }
+    }
+
+    #[test]
+    fn lengths_that_cannot_be_meant_are_refused() {
+        let now = Duration::from_secs(MIDNIGHT);
+        for text in ["0", "500ms", "1.5", "1month", "1year", "367d"] {
+            let error = Period::at(now, crate::internal::parse_duration(text).unwrap()).unwrap_err();
+            assert!(error.to_string().starts_with("invalid period"), "{text}: {error}");
+        }
+        assert!(Period::at(now, Duration::MAX).is_err());
+        for seconds in [1, 36 * 3600, 30 * DAY, 366 * DAY] {
+            Period::at(now, Duration::from_secs(seconds)).unwrap();
+        }
+    }
+
+    #[test]
+    fn a_clock_that_was_never_set_is_an_error_and_not_a_skip() {
+        assert!(Period::at(Duration::from_secs(90), Duration::from_secs(3600)).is_err());
+    }
+
+    #[test]
+    fn a_watermark_may_be_five_minutes_ahead() {
+        let (name, now) = (LockName::new("a").unwrap(), Duration::from_secs(MIDNIGHT));
+        let period = Period::at(now, Duration::from_secs(60)).unwrap();
+        let is_recorded = |watermark| period.is_recorded(&name, watermark, now).map_err(|error| error.kind());
+        assert_eq!([0, MIDNIGHT - 1].map(is_recorded), [Ok(false); 2]);
+        assert_eq!([MIDNIGHT, MIDNIGHT + 300].map(is_recorded), [Ok(true); 2]);
+        assert_eq!([MIDNIGHT + 301, YEAR_9999].map(is_recorded), [Err(ErrorKind::InvalidConfig); 2]);
+        assert_eq!(is_recorded(YEAR_9999 + 1), Err(ErrorKind::Denied));
+    }
+}

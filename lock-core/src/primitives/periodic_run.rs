@@ -1,0 +1,185 @@
+//! The protocol that lets one client run a job in each period.
+//!
+//! The lock's watermark is the start of the last recorded period. A client that finds its period unrecorded while it
+//! holds the lock raises the watermark, and then confirms its grant. So no other client has held the lock between that
+//! read and the write, and every later holder finds the period recorded.
+use std::time::Duration;
+
+use super::period::Period;
+use crate::telemetry::log_event;
+use crate::{Clock, Error, ErrorKind, Lock, LockGuard, Mode, Result};
+
+/// The first and the longest interval between two requests for the watermark.
+const BACKOFF: (Duration, Duration) = (Duration::from_millis(50), Duration::from_secs(2));
+
+/// One client's attempt to run a job in the current period. lockctl uses these steps directly.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct PeriodicRun {
+    lock: Lock,
+    period: Period,
+}
+
+impl PeriodicRun {
+    /// Selects the current period of this `length`.
+    ///
+    /// # Errors
+    ///
+    /// If the length or the lock's settings are invalid, or the backend has no watermarks.
+    pub fn new(lock: Lock, length: Duration) -> Result<Self> {
+        lock.check()?;
+        if lock.mode() != Mode::Exclusive {
+            let message = "a job that runs once per period needs an exclusive lock, not a shared one";
+            return Err(Error::new(ErrorKind::InvalidConfig, message));
+        }
+        if !lock.client.capabilities().has_watermarks {
+            return Err(Error::unsupported("watermarks, which a job needs to run once per period"));
+        }
+        let period = Period::at(lock.client.shared().clock.unix_time(), length)?;
+        Ok(Self { lock: lock.finish_first_attempt(), period })
+    }
+
+    /// Returns the job's lock.
+    pub fn lock(&self) -> &Lock {
+        &self.lock
+    }
+
+    /// Returns the start of the period, in seconds since the Unix epoch.
+    pub fn start(&self) -> u64 {
+        self.period.start
+    }
+
+    /// See [`Lock::wait`].
+    #[must_use]
+    pub fn wait(self, wait: Duration) -> Self {
+        Self { lock: self.lock.wait(wait), ..self }
+    }
+
+    /// Returns the lock if the period has not been recorded, or `None` if this run is to be skipped.
+    ///
+    /// # Errors
+    ///
+    /// As for [`Lock::run_once_per`].
+    ///
+    /// # Cancel safety
+    ///
+    /// As for [`Lock::acquire`].
+    pub async fn acquire(&self) -> Result<Option<LockGuard>> {
+        let reason = match self.acquire_unless_recorded().await {
+            Ok(Some(guard)) => return Ok(Some(guard)),
+            Ok(None) => "recorded",
+            Err(error) if error.kind() == ErrorKind::Timeout => "held",
+            Err(error) => return Err(error),
+        };
+        let name = self.lock.name();
+        log_event!(INFO, "lock.skipped", %name, period = self.start(), %reason, "periodic job skipped");
+        Ok(None)
+    }
+
+    /// Records the period before its job starts. The job may start only if this succeeds.
+    ///
+    /// # Errors
+    ///
+    /// As for [`Lock::run_once_per`].
+    ///
+    /// # Cancel safety
+    ///
+    /// If the future is dropped, the period may or may not be recorded.
+    pub async fn record_start(&self, guard: &LockGuard) -> Result<()> {
+        guard.check_not_lost()?;
+        let recorded = async {
+            self.raise(guard).await?;
+            self.retry(guard, || guard.confirm()).await
+        };
+        recorded.await.map_err(|error| error.in_context("the job was not started, but its period may be recorded"))
+    }
+
+    /// Records the period after its job has succeeded.
+    ///
+    /// # Errors
+    ///
+    /// As for [`Lock::succeed_once_per`].
+    ///
+    /// # Cancel safety
+    ///
+    /// If the future is dropped, the period may or may not be recorded.
+    pub async fn record_success(&self, guard: &LockGuard) -> Result<()> {
+        guard.check_not_lost()?;
+        self.raise(guard)
+            .await
+            .map_err(|error| error.in_context("the job succeeded, but its period may not be recorded"))
+    }
+
+    async fn acquire_unless_recorded(&self) -> Result<Option<LockGuard>> {
+        let wait = self.lock.options.wait.unwrap_or(Duration::MAX);
+        let deadline = self.clock().now() + wait.min(self.period.end.saturating_sub(self.clock().unix_time()));
+        match self.is_recorded().await {
+            Ok(true) => return Ok(None),
+            // The acquisition retries during an outage.
+            Err(error) if !error.is_retryable() || self.clock().now() >= deadline => return Err(error),
+            _ => {}
+        }
+        let guard = tokio::select! {
+            biased;
+            guard = self.lock.clone().wait(deadline.since(self.clock().now())).acquire() => guard?,
+            recorded = self.until_recorded() => return recorded.map(|()| None),
+        };
+        let is_recorded = self.retry(&guard, || self.is_recorded()).await?;
+        Ok((!is_recorded).then_some(guard))
+    }
+
+    /// Polls the watermark, so that a waiter does not wait for the end of another client's run.
+    async fn until_recorded(&self) -> Result<()> {
+        let mut backoff = BACKOFF.0;
+        loop {
+            self.back_off(&mut backoff).await?;
+            match self.is_recorded().await {
+                Ok(true) => return Ok(()),
+                Err(error) if !error.is_retryable() => return Err(error),
+                _ => {}
+            }
+        }
+    }
+
+    async fn is_recorded(&self) -> Result<bool> {
+        let watermark = self.lock.raise_watermark(0).await?;
+        self.period.is_recorded(&self.lock.valid_name()?, watermark, self.clock().unix_time())
+    }
+
+    async fn raise(&self, guard: &LockGuard) -> Result<()> {
+        self.retry(guard, || self.lock.raise_watermark(self.period.start)).await.map(drop)
+    }
+
+    /// Retries `request` during an outage, for one TTL and while the lock is held.
+    async fn retry<T, F: Future<Output = Result<T>>>(&self, guard: &LockGuard, request: impl Fn() -> F) -> Result<T> {
+        let deadline = self.clock().now() + guard.ttl();
+        let mut backoff = BACKOFF.0;
+        loop {
+            match request().await {
+                Err(error) if error.is_retryable() && guard.is_held() && self.clock().now() < deadline => {}
+                result => return result,
+            }
+            self.back_off(&mut backoff).await?;
+        }
+    }
+
+    async fn back_off(&self, backoff: &mut Duration) -> Result<()> {
+        let delay = std::mem::replace(backoff, BACKOFF.1.min(*backoff * 2));
+        let sleep = async move {
+            tokio::time::sleep(delay).await;
+            Ok(())
+        };
+        self.lock.client.in_background(sleep).await
+    }
+
+    fn clock(&self) -> &Clock {
+        &self.lock.client.shared().clock
+    }
+}
+
+impl Lock {
+    pub(super) async fn raise_watermark(&self, to: u64) -> Result<u64> {
+        let name = self.valid_name()?;
+        self.client.ask(async move |backend| backend.raise_watermark(&name, to).await).await
+    }
+}

@@ -1,0 +1,123 @@
+//! Stores each watermark as a directory. Its value is the highest number among the names of its files.
+//!
+//! A client adds a file before it removes lower ones, and never replaces one. So it needs no lock, and no permission on
+//! another user's file. Like the generations of a lock, the files are few enough to be listed by one system call.
+use std::path::PathBuf;
+
+use lock_core::internal::parse_watermark;
+use lock_core::{Error, ErrorKind, LockName, Result};
+use nix::dir::Dir;
+use nix::errno::Errno;
+use nix::sys::stat::Mode;
+use nix::unistd::{UnlinkatFlags, fsync, unlinkat};
+
+use super::directory_name::directory_name;
+use super::root::{DIRECTORY, Root};
+use super::temporaries::Temporaries;
+use crate::config::FileConfig;
+use crate::error::failed;
+
+/// No lock's directory begins with a dot.
+const WATERMARKS: &str = ".watermarks";
+
+const DIGITS: usize = 16;
+
+pub(crate) fn raise(config: &FileConfig, name: &LockName, to: u64) -> Result<u64> {
+    if to == 0 {
+        let Some(root) = Root::open(config)? else { return Ok(0) };
+        return Directory::open(&root, &path_of(name))?.map_or(Ok(0), |mut directory| directory.highest(name));
+    }
+    let root = Root::open_or_create(config)?;
+    let temporaries = Temporaries::open(&root)?;
+    let parent = Directory::open_or_create(&root, &temporaries, WATERMARKS)?;
+    let mut directory = Directory::open_or_create(&root, &temporaries, &path_of(name))?;
+    if directory.highest(name)? < to {
+        // A long name is hashed in the path.
+        temporaries.link(&format!("{name}\n"), true, &directory.entries, &file_name(to))?;
+    }
+    let highest = directory.highest(name)?.max(to);
+    // Another client may have created any of these, and not have synced it yet.
+    directory.sync()?;
+    parent.sync()?;
+    root.persist()?;
+    for lower in directory.files()?.iter().filter(|file| **file < file_name(highest)) {
+        // In a shared directory, another user's file stays until that user raises the watermark.
+        let _ = unlinkat(&directory.entries, lower.as_str(), UnlinkatFlags::NoRemoveDir);
+    }
+    Ok(highest)
+}
+
+pub(crate) fn clear(config: &FileConfig, name: &LockName) -> Result<()> {
+    let Some(root) = Root::open(config)? else { return Ok(()) };
+    let Some(mut directory) = Directory::open(&root, &path_of(name))? else { return Ok(()) };
+    // In ascending order, so that a failure leaves the value unchanged.
+    for file in directory.files()? {
+        match unlinkat(&directory.entries, file.as_str(), UnlinkatFlags::NoRemoveDir) {
+            Ok(()) | Err(Errno::ENOENT) => {}
+            Err(Errno::EPERM) if root.is_shared() => {
+                let path = directory.path.join(file);
+                let message = format!("{} belongs to another user; reset the watermark as root", path.display());
+                return Err(Error::new(ErrorKind::Denied, message));
+            }
+            Err(errno) => return Err(failed("remove", &directory.path.join(file), errno)),
+        }
+    }
+    directory.sync()?;
+    // This fails if another client has just added a file.
+    let _ = unlinkat(&root, path_of(name).as_str(), UnlinkatFlags::RemoveDir);
+    Ok(())
+}
+
+fn path_of(name: &LockName) -> String {
+    format!("{WATERMARKS}/{}", directory_name(name))
+}
+
+fn file_name(value: u64) -> String {
+    format!("{value:0DIGITS$}")
+}
+
+struct Directory {
+    entries: Dir,
+    path: PathBuf,
+}
+
+impl Directory {
+    fn open(root: &Root<'_>, relative: &str) -> Result<Option<Self>> {
+        let path = root.path().join(relative);
+        match Dir::openat(root, relative, DIRECTORY, Mode::empty()) {
+            Ok(entries) => Ok(Some(Self { entries, path })),
+            Err(Errno::ENOENT) => Ok(None),
+            Err(errno) => Err(failed("open", &path, errno)),
+        }
+    }
+
+    fn open_or_create(root: &Root<'_>, temporaries: &Temporaries<'_>, relative: &str) -> Result<Self> {
+        if let Some(directory) = Self::open(root, relative)? {
+            return Ok(directory);
+        }
+        temporaries.directory(relative)?;
+        Self::open(root, relative)?.ok_or_else(|| failed("open", &root.path().join(relative), Errno::ENOENT))
+    }
+
+    /// Returns the names of the files that stand for a value, in ascending order.
+    fn files(&mut self) -> Result<Vec<String>> {
+        let mut files = Vec::new();
+        for entry in self.entries.iter() {
+            let entry = entry.map_err(|errno| failed("list", &self.path, errno))?;
+            let file = entry.file_name().to_string_lossy();
+            if file.len() == DIGITS && file.bytes().all(|byte| byte.is_ascii_digit()) {
+                files.push(file.into_owned());
+            }
+        }
+        files.sort_unstable();
+        Ok(files)
+    }
+
+    fn highest(&mut self, name: &LockName) -> Result<u64> {
+        self.files()?.last().map_or(Ok(0), |file| parse_watermark(name, file.as_bytes()))
+    }
+
+    fn sync(&self) -> Result<()> {
+        fsync(&self.entries).map_err(|errno| failed("sync", &self.path, errno))
+    }
+}

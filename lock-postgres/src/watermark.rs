@@ -1,0 +1,38 @@
+//! Stores each watermark as a row. Only raising one creates the table, which an older schema lacks.
+use lock_core::{LockName, Result};
+use tokio_postgres::Row;
+use tokio_postgres::types::Type;
+
+use crate::dial::Dialer;
+use crate::dispatcher::Dispatcher;
+use crate::error::{column, invalid_response, is_undefined};
+use crate::statement::{Statement, timeout_setting};
+
+pub(crate) async fn raise(dispatcher: &Dispatcher, dialer: &Dialer, name: &LockName, to: u64) -> Result<u64> {
+    if to > 0 {
+        let raise = write(dialer, name, Some(to.cast_signed()));
+        return value(dispatcher.query(Statement { creates_schema: true, ..raise }).await?.first());
+    }
+    let select = Statement::new(format!("SELECT value FROM {}.lock_watermarks WHERE name = $1", dialer.config.schema));
+    let rows = if_defined(dispatcher.query(select.bind(name.as_str().as_bytes().to_vec(), Type::BYTEA)).await)?;
+    if rows.is_empty() { Ok(0) } else { value(rows.first()) }
+}
+
+pub(crate) async fn clear(dispatcher: &Dispatcher, dialer: &Dialer, name: &LockName) -> Result<()> {
+    if_defined(dispatcher.query(write(dialer, name, None)).await).map(drop)
+}
+
+fn write(dialer: &Dialer, name: &LockName, value: Option<i64>) -> Statement {
+    Statement::new(format!("CALL {}.lock_write_watermark_v1($1, $2, $3)", dialer.config.schema))
+        .bind(name.as_str().as_bytes().to_vec(), Type::BYTEA)
+        .bind(timeout_setting(dialer.timeouts.request()), Type::TEXT)
+        .bind(value, Type::INT8)
+}
+
+fn if_defined(result: Result<Vec<Row>>) -> Result<Vec<Row>> {
+    result.or_else(|error| if is_undefined(&error) { Ok(Vec::new()) } else { Err(error) })
+}
+
+fn value(row: Option<&Row>) -> Result<u64> {
+    column::<i64>(row, 0)?.try_into().map_err(|_| invalid_response())
+}

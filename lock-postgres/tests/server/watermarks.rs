@@ -1,0 +1,44 @@
+//! The creation and the durability of watermarks.
+use futures_util::future::join_all;
+use lock_core::{Backend, ErrorKind};
+use lock_lab::Data;
+
+use crate::support::{claim, config, open, sql, start, try_lock, url};
+
+pub(crate) async fn an_older_schema_gains_watermarks_on_first_use_or_from_an_administrator() {
+    let server = start(&[]).await;
+    let name = claim("a").name;
+    sql(&server, "CREATE USER app PASSWORD 'word'").await;
+    let create_older_schema = async |url: &str| {
+        let script = config(url).schema_sql(Some("app"));
+        let (locks, rest) = script.split_at(script.find("\n-- Watermarks").unwrap());
+        let grants = rest.lines().filter(|line| line.starts_with("GRANT") && !line.contains("watermark"));
+        sql(&server, &format!("{locks}{}", String::from_iter(grants))).await;
+        rest.to_owned()
+    };
+
+    let app = format!("postgres://app:word@{}/postgres", server.address());
+    let addition = create_older_schema(&app).await;
+    try_lock(&app).await.unwrap();
+    let backend = open(&app);
+    assert_eq!(backend.raise_watermark(&name, 0).await.unwrap(), 0);
+    backend.clear_watermark(&name).await.unwrap();
+    let error = backend.raise_watermark(&name, 7).await.unwrap_err();
+    assert!(error.kind() == ErrorKind::Denied && error.to_string().contains("`-- Watermarks`"), "{error}");
+    sql(&server, &addition).await;
+    assert_eq!(backend.raise_watermark(&name, 7).await.unwrap(), 7);
+
+    let owner = url(server.address(), "?schema=other&options=-c%20default_transaction_isolation%3Dserializable");
+    create_older_schema(&owner).await;
+    let raise = async |to| open(&owner).raise_watermark(&name, to).await.unwrap();
+    join_all((1..=8).map(raise)).await;
+    assert_eq!(raise(0).await, 8);
+}
+
+pub(crate) async fn a_crash_keeps_a_watermark_despite_asynchronous_commit() {
+    let server = start(&["--synchronous-commit=off", "--wal-writer-delay=10s"]).await;
+    let name = claim("a").name;
+    open(&url(server.address(), "")).raise_watermark(&name, 7).await.unwrap();
+    server.restart(Data::Kept).await.unwrap();
+    assert_eq!(open(&url(server.address(), "")).raise_watermark(&name, 0).await.unwrap(), 7);
+}

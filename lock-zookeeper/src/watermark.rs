@@ -1,0 +1,64 @@
+//! Stores each watermark as a persistent znode, and raises it by compare-and-set on the znode's version.
+use lock_core::internal::parse_watermark;
+use lock_core::{LockName, Result};
+use zookeeper_client::{CreateMode, Error, Stat};
+
+use crate::ZooKeeperBackend;
+use crate::nodes::directory;
+use crate::session::{Retry, Session};
+
+pub(crate) async fn raise(zookeeper: &ZooKeeperBackend, name: &LockName, to: u64) -> Result<u64> {
+    let session = &*zookeeper.sessions.any().await?;
+    let parent = parent(zookeeper);
+    let path = directory(&parent, name);
+    let data = to.to_string();
+    loop {
+        let stored = session.retry_until_ended(|| read(session, &path)).await?;
+        let value = stored.as_ref().map_or(Ok(0), |(data, _)| parse_watermark(name, data))?;
+        if value >= to {
+            return Ok(value);
+        }
+        match write(session, &path, data.as_bytes(), stored.map(|(_, stat)| stat.version)).await? {
+            Some(true) => return Ok(to),
+            Some(false) => {}
+            None => _ = session.create_container(&parent).await?,
+        }
+    }
+}
+
+pub(crate) async fn clear(zookeeper: &ZooKeeperBackend, name: &LockName) -> Result<()> {
+    zookeeper.sessions.any().await?.delete(&directory(&parent(zookeeper), name)).await.map(drop)
+}
+
+/// No lock has this znode, since a `%` in a name is escaped.
+fn parent(zookeeper: &ZooKeeperBackend) -> String {
+    format!("{}/%watermarks", zookeeper.root)
+}
+
+/// Reads a znode as of a time after this call began.
+async fn read(session: &Session, path: &str) -> Result<Option<(Vec<u8>, Stat)>> {
+    let read = session.request(Retry::Yes, |connection| async move {
+        let barrier = connection.barrier();
+        let data = connection.client.get_data(path);
+        barrier.await?;
+        data.await
+    });
+    read.await
+}
+
+/// Replaces this `version` of a znode, or creates it if there is none. Returns `false` after a conflict, and `None` if
+/// the znode or its parent is missing.
+async fn write(session: &Session, path: &str, data: &[u8], version: Option<i32>) -> Result<Option<bool>> {
+    let options = &CreateMode::Persistent.with_acls(session.acls);
+    let write = session.request(Retry::Yes, |connection| async move {
+        let written = match version {
+            Some(_) => connection.client.set_data(path, data, version).await.map(drop),
+            None => connection.client.create(path, data, options).await.map(drop),
+        };
+        match written {
+            Err(Error::BadVersion | Error::NodeExists) => Ok(false),
+            written => written.map(|()| true),
+        }
+    });
+    write.await
+}

@@ -1,0 +1,121 @@
+//! A job that several processes start in each period.
+use std::panic::Location;
+use std::time::Duration;
+
+use lock_core::ErrorKind;
+use tokio::time::sleep;
+
+use crate::process::Process;
+use crate::process::given_order::GivenOrder;
+use crate::process::orders::{Answer, Task};
+use crate::process::workloads::{PeriodicJob, Temporary};
+use crate::suite::case::cases;
+use crate::suite::failure::{ensure, too_slow};
+use crate::trial::watermarks::PERIOD;
+use crate::{Seed, Trial};
+
+cases! { "processes":
+    five_processes_with_skewed_clocks_run_twenty_periods_once_each since 5 needs Watermarks Processes,
+    no_period_runs_twice_while_processes_are_killed since 5 needs Watermarks Processes,
+}
+
+const PERIODS: u32 = 20;
+
+/// How many seconds each host's clock is ahead when the scheduler starts a period.
+const SKEWS: [i64; 5] = [-8, -3, 0, 3, 8];
+
+struct Fleet<'a> {
+    t: &'a Trial,
+    hosts: [Process; SKEWS.len()],
+    job: PeriodicJob,
+    first_period: Duration,
+    _directory: Temporary,
+}
+
+impl<'a> Fleet<'a> {
+    fn new(t: &'a Trial, duration: Duration) -> Self {
+        t.uses_watermark(t.name());
+        let directory = Temporary::create(t.name());
+        let job =
+            PeriodicJob { name: t.name().clone(), ttl: t.steady_ttl(), duration, log: directory.path().join("log") };
+        Self { t, hosts: SKEWS.map(|_| t.process()), job, first_period: t.future_period(), _directory: directory }
+    }
+
+    fn start(&mut self, host: usize, period: u32) -> GivenOrder {
+        let boundary = (self.first_period + PERIOD * period).as_secs();
+        let time = Duration::from_secs(boundary.saturating_add_signed(SKEWS[host]));
+        let task = Task::RunOncePer { job: self.job.clone(), time, period, host };
+        self.hosts[host].gives("run once per period", task).with_patience(self.t.patience() * 2)
+    }
+
+    fn start_all(&mut self, period: u32) -> [GivenOrder; SKEWS.len()] {
+        std::array::from_fn(|host| self.start(host, period))
+    }
+
+    /// Kills a host, and lets its replacement try the same period.
+    fn restart(&mut self, host: usize, period: u32) -> GivenOrder {
+        self.hosts[host].is_killed();
+        self.hosts[host] = self.t.process();
+        self.start(host, period)
+    }
+
+    /// Waits until a host has started the job of `period`, and returns that host.
+    async fn runner(&self, period: u32) -> usize {
+        loop {
+            match self.job.runs().into_iter().find(|run| run.0 == period) {
+                Some((_, host)) => return host,
+                None => sleep(Duration::from_millis(2)).await,
+            }
+        }
+    }
+
+    fn periods(&self) -> Vec<u32> {
+        self.job.runs().into_iter().map(|(period, _)| period).collect()
+    }
+}
+
+async fn finish(orders: [GivenOrder; SKEWS.len()]) {
+    for mut order in orders {
+        match order.answer(Location::caller()).await {
+            Answer::Done => {}
+            Answer::Failed { kind: ErrorKind::Lost, message } => too_slow(message),
+            other => order.fail(Location::caller(), "to run or skip its job", &other),
+        }
+    }
+}
+
+async fn five_processes_with_skewed_clocks_run_twenty_periods_once_each(t: &Trial) {
+    let mut fleet = Fleet::new(t, Duration::ZERO);
+    for period in 0..PERIODS {
+        finish(fleet.start_all(period)).await;
+    }
+    let periods = fleet.periods();
+    ensure!(periods.iter().copied().eq(0..PERIODS), "expected each of {PERIODS} periods to run once, got {periods:?}");
+}
+
+async fn no_period_runs_twice_while_processes_are_killed(t: &Trial) {
+    const JOB_MILLIS: u64 = 30;
+
+    let seed = Seed::from_environment("processes::no_period_runs_twice_while_processes_are_killed");
+    let mut rng = seed.rng(0);
+    let mut fleet = Fleet::new(t, Duration::from_millis(JOB_MILLIS));
+    for period in 0..PERIODS {
+        let mut orders = fleet.start_all(period);
+        // A killed claim blocks the others until it expires, so not every period has one.
+        let victim = match period % 10 {
+            1 => Some(t.soon(fleet.runner(period), "a process to start the job").await),
+            3 | 5 | 7 => {
+                sleep(Duration::from_millis(rng.u64(..JOB_MILLIS))).await;
+                Some(rng.usize(..SKEWS.len()))
+            }
+            _ => None,
+        };
+        if let Some(victim) = victim {
+            orders[victim] = fleet.restart(victim, period);
+        }
+        finish(orders).await;
+        let periods = fleet.periods();
+        ensure!(periods.is_sorted_by(|one, next| one < next), "a period ran twice ({seed}): {periods:?}");
+        ensure!(victim.is_some() || periods.contains(&period), "period {period} did not run ({seed}): {periods:?}");
+    }
+}

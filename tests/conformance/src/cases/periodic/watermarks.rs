@@ -1,0 +1,150 @@
+//! The contract's section on watermarks.
+use lock_core::{Backend, ErrorKind, FencingToken, Restart};
+
+use crate::suite::case::cases;
+use crate::suite::failure::ensure;
+use crate::trial::locking::Ending;
+use crate::{Network, Trial};
+
+cases! { "watermarks":
+    watermarks_are_unsupported_unless_declared since 5,
+    a_watermark_only_increases since 5 needs Watermarks,
+    the_highest_values_are_exact since 5 needs Watermarks,
+    concurrent_raises_keep_the_maximum since 5 needs Watermarks,
+    similar_names_have_separate_watermarks since 5 needs Watermarks,
+    clearing_resets_only_that_watermark since 5 needs Watermarks,
+    a_watermark_outlives_its_client_and_any_lease since 5 needs Watermarks,
+    a_watermark_is_independent_of_its_lock since 5 needs Watermarks,
+    a_watermark_without_a_response_is_not_zero since 5 needs Watermarks Link,
+    a_watermark_survives_a_restart_as_declared since 5 needs Watermarks Restart,
+}
+
+/// Raises the case's watermark from a new client.
+async fn check_raise(t: &Trial, to: u64, expected: u64, when: &str) {
+    let value = t.raises(&t.open(), t.name(), to).await;
+    ensure!(value == expected, "{when}, raising the watermark to {to} returned {value} instead of {expected}");
+}
+
+async fn watermarks_are_unsupported_unless_declared(t: &Trial) {
+    if t.capabilities().has_watermarks {
+        return check_raise(t, 0, 0, "before any write").await;
+    }
+    let backend = t.open();
+    backend.raise_watermark(t.name(), 0).await.fails_as(ErrorKind::Unsupported);
+    backend.clear_watermark(t.name()).await.fails_as(ErrorKind::Unsupported);
+}
+
+async fn a_watermark_only_increases(t: &Trial) {
+    let backends = [t.open(), t.open()];
+    let mut highest = 0;
+    // As text, 9 would be above 10, and 100 below 20.
+    for (to, backend) in [9, 0, 9, 10, 3, 0, 20, 100, 20, 0].into_iter().zip(backends.iter().cycle()) {
+        highest = to.max(highest);
+        let value = t.raises(backend, t.name(), to).await;
+        ensure!(value == highest, "raising the watermark to {to} returned {value} instead of {highest}");
+    }
+}
+
+async fn the_highest_values_are_exact(t: &Trial) {
+    let backend = t.open();
+    for to in [FencingToken::MAX.as_u64() - 1, FencingToken::MAX.as_u64()] {
+        let values = [t.raises(&backend, t.name(), to).await, t.raises(&backend, t.name(), 0).await];
+        ensure!(values == [to; 2], "raising the watermark to {to} and reading it returned {values:?}");
+    }
+}
+
+async fn concurrent_raises_keep_the_maximum(t: &Trial) {
+    const CLIENTS: u64 = 4;
+
+    let backends = Vec::from_iter((0..CLIENTS).map(|_| t.open()));
+    for round in 1..=10 {
+        // The highest value starts first, so that a lower one can overwrite it.
+        let highest = round * CLIENTS;
+        let raises = backends.iter().zip((0..=highest).rev()).map(|(backend, to)| {
+            let (trial, backend) = (t.clone(), backend.clone());
+            t.start_beside(async move { (to, trial.raises(&backend, trial.name(), to).await) })
+        });
+        for (to, value) in t.all(raises).await {
+            ensure!((to..=highest).contains(&value), "raising the watermark to {to} returned {value}");
+        }
+        let value = t.raises(&backends[0], t.name(), 0).await;
+        ensure!(value == highest, "the watermark is {value} after concurrent raises up to {highest}");
+    }
+}
+
+async fn similar_names_have_separate_watermarks(t: &Trial) {
+    let backend = t.open();
+    let long = "é".repeat(200);
+    let ends = ["", "a", "A", "/", "/a", "%2Fa", "/..", " ", "*", "{a}", "'", "🔒", &long, &format!("{long}a")];
+    let names = ends.map(|end| t.name_with(end));
+    for to in [true, false] {
+        for (name, expected) in names.iter().zip(1..) {
+            let value = t.raises(&backend, name, if to { expected } else { 0 }).await;
+            ensure!(value == expected, "the watermark {name:?} is {value} instead of {expected}");
+        }
+    }
+}
+
+async fn clearing_resets_only_that_watermark(t: &Trial) {
+    let backend = t.open();
+    let other = t.name_with("/other");
+    t.answered(|| backend.clear_watermark(t.name())).await;
+    t.raises(&backend, t.name(), 7).await;
+    t.raises(&backend, &other, 8).await;
+    t.answered(|| backend.clear_watermark(t.name())).await;
+    check_raise(t, 0, 0, "after it was cleared").await;
+    let values = [t.raises(&backend, t.name(), 2).await, t.raises(&backend, &other, 0).await];
+    ensure!(values == [2, 8], "expected the watermarks [2, 8] after clearing the first one, got {values:?}");
+}
+
+async fn a_watermark_outlives_its_client_and_any_lease(t: &Trial) {
+    let backend = t.open_unattended();
+    t.raises(&backend, t.name(), 7).await;
+    backend.close().await;
+    let mut holder = t.contender().with_ttl(t.ttl());
+    holder.acquires().await;
+    holder.falls_silent().await;
+    check_raise(t, 0, 7, "after its client has closed and its lock has expired").await;
+}
+
+async fn a_watermark_is_independent_of_its_lock(t: &Trial) {
+    let backend = t.open();
+    t.raises(&backend, t.name(), 7).await;
+    let holder = t.holder().await;
+    ensure!(holder.is_none(), "a watermark is shown as the holder {holder:?}");
+    if t.capabilities().can_list {
+        let listed = t.answered(|| backend.list(t.name().as_str(), None)).await.items;
+        ensure!(listed.is_empty(), "a watermark is listed as {listed:?}");
+    }
+    let mut holder = t.contender();
+    holder.acquires().await;
+    t.answered(|| backend.clear_watermark(t.name())).await;
+    t.raises(&backend, t.name(), 8).await;
+    holder.extends().await;
+    holder.releases().await;
+    if t.capabilities().can_force_release {
+        holder.sibling().acquires().await;
+        t.takes_away(None).await;
+    }
+    check_raise(t, 0, 8, "after its lock was released").await;
+}
+
+async fn a_watermark_without_a_response_is_not_zero(t: &Trial) {
+    let (backend, link) = t.backend_over_link();
+    let client = t.builder(backend.clone()).op_timeout(t.op_timeout()).build();
+    t.client_closes_in_the_end(&client);
+    t.raises(&backend, t.name(), 7).await;
+    link.set(Network::Refused);
+    t.lock_of(&client).last_period().await.fails_as(ErrorKind::Unavailable);
+    t.lock_of(&client).reset_period().await.fails_as(ErrorKind::Unavailable);
+    link.set(Network::Healthy);
+}
+
+async fn a_watermark_survives_a_restart_as_declared(t: &Trial) {
+    if t.capabilities().restart < Restart::TokensNoHolders {
+        return check_raise(t, 7, 7, "on a service that may lose it").await;
+    }
+    t.raises(&t.open(), t.name(), 7).await;
+    t.service_restarts().await;
+    check_raise(t, 0, 7, "after a restart").await;
+}
