@@ -1,11 +1,19 @@
 //! Stores each watermark on every server. Its value is the highest one that a server reports.
 use std::sync::Arc;
+use std::time::Duration;
 
+use futures_util::FutureExt;
 use lock_core::{Error, ErrorKind, LockName, Result};
+use tokio::time::sleep;
 
 use crate::RedlockBackend;
 use crate::answers::Answered;
 use crate::instance::Instance;
+
+/// How long a deletion waits for concurrent reads to write their value back, before it checks its result.
+const WRITE_BACK_TIME: Duration = Duration::from_millis(100);
+
+const MAX_DELETIONS: usize = 5;
 
 pub(crate) async fn raise<I: Instance>(redlock: &RedlockBackend<I>, name: &LockName, to: u64) -> Result<u64> {
     let values = raise_everywhere(redlock, name, to).await?;
@@ -26,16 +34,37 @@ async fn raise_everywhere<I: Instance>(redlock: &RedlockBackend<I>, name: &LockN
     Ok(responses.into_iter().flatten().flatten().collect())
 }
 
-/// Needs every server, since one remaining copy would restore the watermark.
+/// Deletes a watermark until no server has it, since a concurrent read restores it from any remaining copy.
 pub(crate) async fn clear<I: Instance>(redlock: &RedlockBackend<I>, name: &LockName) -> Result<()> {
-    let responses =
-        redlock.ask(|member| Arc::clone(&member.instance).clear_watermark(name.clone()), is_complete, |_| false).await;
-    for (member, response) in redlock.members().zip(responses) {
-        let silent = || Err(Error::new(ErrorKind::Unavailable, format!("{}: no response", member.instance)));
-        let response = response.unwrap_or_else(silent);
-        response.map_err(|error| error.with_possible_effect().in_context("deleting a watermark needs all servers"))?;
+    let exists = |instance: Arc<I>| {
+        instance.raise_watermark(name.clone(), 0).map(|read| match read {
+            // The value may be invalid.
+            Err(error) if error.kind() == ErrorKind::Denied => Ok(true),
+            read => read.map(|value| value > 0),
+        })
+    };
+    let mut context = "the watermark was not deleted, because that needs all servers";
+    for _ in 0..MAX_DELETIONS {
+        if !on_all_servers(redlock, exists).await.map_err(|error| error.in_context(context))?.contains(&true) {
+            return Ok(());
+        }
+        context = "the watermark may be deleted on only some servers";
+        let deleted = on_all_servers(redlock, |instance| instance.clear_watermark(name.clone())).await;
+        deleted.map_err(|error| error.in_context(context))?;
+        sleep(WRITE_BACK_TIME).await;
     }
-    Ok(())
+    Err(Error::new(ErrorKind::Unavailable, "the watermark was deleted, but other clients keep restoring it"))
+}
+
+async fn on_all_servers<I: Instance, T: Send + 'static, F: Future<Output = Result<T>> + Send + 'static>(
+    redlock: &RedlockBackend<I>,
+    request: impl Fn(Arc<I>) -> F,
+) -> Result<Vec<T>> {
+    let responses = redlock.ask(|member| request(Arc::clone(&member.instance)), is_complete, |_| false).await;
+    let results = redlock.members().zip(responses).map(|(member, response)| {
+        response.unwrap_or_else(|| Err(Error::new(ErrorKind::Unavailable, format!("{}: no response", member.instance))))
+    });
+    results.collect::<Result<_>>().map_err(Error::with_possible_effect)
 }
 
 fn is_complete<T>(responses: &[Answered<T>]) -> bool {

@@ -9,8 +9,7 @@ use crate::session::{Retry, Session};
 
 pub(crate) async fn raise(zookeeper: &ZooKeeperBackend, name: &LockName, to: u64) -> Result<u64> {
     let session = &*zookeeper.sessions.any().await?;
-    let parent = parent(zookeeper);
-    let path = directory(&parent, name);
+    let path = path(zookeeper, name);
     let data = to.to_string();
     loop {
         let stored = session.retry_until_ended(|| read(session, &path)).await?;
@@ -21,18 +20,19 @@ pub(crate) async fn raise(zookeeper: &ZooKeeperBackend, name: &LockName, to: u64
         match write(session, &path, data.as_bytes(), stored.map(|(_, stat)| stat.version)).await? {
             Some(true) => return Ok(to),
             Some(false) => {}
-            None => _ = session.create_container(&parent).await?,
+            None => _ = session.create_container(&zookeeper.root).await?,
         }
     }
 }
 
 pub(crate) async fn clear(zookeeper: &ZooKeeperBackend, name: &LockName) -> Result<()> {
-    zookeeper.sessions.any().await?.delete(&directory(&parent(zookeeper), name)).await.map(drop)
+    zookeeper.sessions.any().await?.delete(&path(zookeeper, name)).await.map(drop)
 }
 
-/// No lock has this znode, since a `%` in a name is escaped.
-fn parent(zookeeper: &ZooKeeperBackend) -> String {
-    format!("{}/%watermarks", zookeeper.root)
+/// No lock has this znode, since a `%` in a name is escaped. It is a child of the root, because a common parent would
+/// have the ACL of its first creator, and shut out the other identities that share the root.
+fn path(zookeeper: &ZooKeeperBackend, name: &LockName) -> String {
+    format!("{}/%watermark-{}", zookeeper.root, &directory("", name)[1..])
 }
 
 /// Reads a znode as of a time after this call began.

@@ -37,9 +37,9 @@ pub(crate) async fn inspect(args: InspectArgs, schemes: &Schemes) -> Result<Stat
     }
     match lock.last_period().await {
         Ok(start @ Some(_)) => print(&describe_period(&args.name, start))?,
-        // A user may be allowed to read only the lock.
-        Err(error) if error.kind() != ErrorKind::Unsupported => {
-            say(format_args!("cannot read the last period: {error}"))
+        // A user who has no periodic jobs may lack the permission to read their records.
+        Err(error) if !matches!(error.kind(), ErrorKind::Unsupported | ErrorKind::Denied) => {
+            say(format_args!("cannot read the last period: {error}"));
         }
         _ => {}
     }

@@ -27,8 +27,10 @@ pub(crate) async fn acquire(args: &RunArgs, target: &Target, signals: &mut Signa
             held = tell_of_waiting(target) => Some(held),
         };
         let Some(held) = held else { return Ok(Acquired::Skipped) };
-        if let Some(run) = target.periodic_run().filter(|_| !args.record_on_success) {
-            run.record_start(held.first()).await?;
+        match target.periodic_run() {
+            Some(run) if args.record_on_success => run.check_writable(held.first()).await?,
+            Some(run) => run.record_start(held.first()).await?,
+            None => {}
         }
         Ok(Acquired::Held(held))
     };

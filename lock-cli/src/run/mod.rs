@@ -78,9 +78,10 @@ async fn run_guarded(
     // Before connecting, so that the metrics file is complete even if that fails.
     let mut target = Target::new(&locks, args)?;
     let connecting = Connecting::begin(&args.name);
+    let wait = args.wait.map(|wait| target.periodic_run().map_or(wait, |run| wait.min(run.remaining())));
     let connected = tokio::select! {
         biased;
-        connected = connect(&service, &locks, args.wait, &connecting) => connected,
+        connected = connect(&service, &locks, wait, &connecting) => connected,
         signal = signals.next_ending() => return Ok(Status::of_signal(signal.as_raw())),
     };
     connecting.finish(connected.as_ref().err());

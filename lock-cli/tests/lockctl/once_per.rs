@@ -126,8 +126,9 @@ async fn an_invalid_record_is_an_error_until_it_is_reset() {
         fs::write(hosts.locks.path("locks/.watermarks/job").join(value), "").unwrap();
         let refused = hosts.run_at(HOUR, &[], "echo ran").await;
         assert!(refused.status == Some(77) && refused.stderr.contains("lockctl reset"), "{refused:?}");
-        let inspected = done(&mut hosts.locks.lockctl(&["inspect", "job"])).await;
-        assert!(inspected.status == Some(0) && inspected.stderr.contains("lockctl reset"), "{inspected:?}");
+        assert_eq!(hosts.output(&["inspect", "job"]).await, "\"job\" is free\n");
+        let inspected = done(&mut hosts.locks.lockctl(&["inspect", "job", "--last-period"])).await;
+        assert!(inspected.status == Some(77) && inspected.stderr.contains("lockctl reset"), "{inspected:?}");
         hosts.output(&["reset", "job"]).await;
         assert_outcome(&hosts.run_at(HOUR, &[], "echo ran").await, 0, "ran\n");
     }
@@ -139,4 +140,13 @@ async fn an_invalid_period_is_refused() {
         let refused = done(&mut Locks::new().run("job", &["--once-per", period], "echo ran")).await;
         assert!(refused.status == Some(78) && refused.stderr.contains("invalid period"), "{refused:?}");
     }
+}
+
+#[cfg(feature = "redis")]
+#[tokio::test]
+async fn the_wait_for_the_service_ends_with_the_period() {
+    let silent = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    let locks = Locks::at(format!("redis://{}?connect_timeout=100ms&op_timeout=100ms", silent.local_addr().unwrap()));
+    let failed = done(&mut locks.run("job", &["--once-per", "1s", "--wait", "1h"], "echo ran")).await;
+    assert_eq!((failed.status, &*failed.stdout), (Some(69), ""), "{failed:?}");
 }

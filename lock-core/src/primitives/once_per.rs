@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use super::PeriodicRun;
-use super::period::start_time;
+use super::period::{NO_PERIOD, start_time};
 use crate::client::run_under;
 use crate::internal::block_on;
 use crate::{Lease, Lock, Result};
@@ -114,6 +114,7 @@ impl Lock {
         async move {
             let run = PeriodicRun::new(lock, period)?;
             let Some(guard) = run.acquire().await? else { return Ok(None) };
+            run.check_writable(&guard).await?;
             let run_and_record = || async {
                 let result = body(guard.lease()).await;
                 if result.is_ok() {
@@ -163,7 +164,7 @@ impl Lock {
         let lock = self.clone();
         async move {
             match lock.raise_watermark(0).await? {
-                0 => Ok(None),
+                ..=NO_PERIOD => Ok(None),
                 watermark => start_time(&lock.valid_name()?, watermark).map(Some),
             }
         }

@@ -12,6 +12,9 @@ const TOLERANCE: Duration = Duration::from_secs(15);
 /// How far in the future a recorded period may start before that counts as a wrong clock.
 const MAX_AHEAD: Duration = Duration::from_secs(5 * 60);
 
+/// A watermark that records no period. Writing it shows that a client will be able to record one.
+pub(super) const NO_PERIOD: u64 = 1;
+
 const DAY: u64 = 24 * 60 * 60;
 
 /// The last second that RFC 3339 can express.
@@ -32,7 +35,7 @@ impl Period {
         let tolerance = TOLERANCE.min(length / 4);
         let time = (now + tolerance).as_secs();
         let start = time - time % length.as_secs();
-        if start == 0 {
+        if start <= NO_PERIOD {
             let message = "this host's clock shows the first period of 1970; set the clock";
             return Err(Error::new(ErrorKind::InvalidConfig, message));
         }

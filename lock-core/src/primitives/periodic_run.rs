@@ -5,7 +5,7 @@
 //! read and the write, and every later holder finds the period recorded.
 use std::time::Duration;
 
-use super::period::Period;
+use super::period::{NO_PERIOD, Period};
 use crate::telemetry::log_event;
 use crate::{Clock, Error, ErrorKind, Lock, LockGuard, Mode, Result};
 
@@ -49,6 +49,11 @@ impl PeriodicRun {
         self.period.start
     }
 
+    /// Returns the time until runs count for the next period.
+    pub fn remaining(&self) -> Duration {
+        self.period.end.saturating_sub(self.clock().unix_time())
+    }
+
     /// See [`Lock::wait`].
     #[must_use]
     pub fn wait(self, wait: Duration) -> Self {
@@ -88,10 +93,24 @@ impl PeriodicRun {
     pub async fn record_start(&self, guard: &LockGuard) -> Result<()> {
         guard.check_not_lost()?;
         let recorded = async {
-            self.raise(guard).await?;
+            self.raise(guard, self.period.start).await?;
             self.retry(guard, || guard.confirm()).await
         };
         recorded.await.map_err(|error| error.in_context("the job was not started, but its period may be recorded"))
+    }
+
+    /// Checks that a success could be recorded. Otherwise a missing permission would make every client repeat the job.
+    ///
+    /// # Errors
+    ///
+    /// As for [`Lock::succeed_once_per`].
+    ///
+    /// # Cancel safety
+    ///
+    /// Dropping the future records no period.
+    pub async fn check_writable(&self, guard: &LockGuard) -> Result<()> {
+        let written = self.raise(guard, NO_PERIOD).await;
+        written.map_err(|error| error.in_context("the job was not started, because its period cannot be recorded"))
     }
 
     /// Records the period after its job has succeeded.
@@ -105,14 +124,13 @@ impl PeriodicRun {
     /// If the future is dropped, the period may or may not be recorded.
     pub async fn record_success(&self, guard: &LockGuard) -> Result<()> {
         guard.check_not_lost()?;
-        self.raise(guard)
-            .await
-            .map_err(|error| error.in_context("the job succeeded, but its period may not be recorded"))
+        let recorded = self.raise(guard, self.period.start).await;
+        recorded.map_err(|error| error.in_context("the job succeeded, but its period may not be recorded"))
     }
 
     async fn acquire_unless_recorded(&self) -> Result<Option<LockGuard>> {
         let wait = self.lock.options.wait.unwrap_or(Duration::MAX);
-        let deadline = self.clock().now() + wait.min(self.period.end.saturating_sub(self.clock().unix_time()));
+        let deadline = self.clock().now() + wait.min(self.remaining());
         match self.is_recorded().await {
             Ok(true) => return Ok(None),
             // The acquisition retries during an outage.
@@ -146,8 +164,8 @@ impl PeriodicRun {
         self.period.is_recorded(&self.lock.valid_name()?, watermark, self.clock().unix_time())
     }
 
-    async fn raise(&self, guard: &LockGuard) -> Result<()> {
-        self.retry(guard, || self.lock.raise_watermark(self.period.start)).await.map(drop)
+    async fn raise(&self, guard: &LockGuard, to: u64) -> Result<()> {
+        self.retry(guard, || self.lock.raise_watermark(to)).await.map(drop)
     }
 
     /// Retries `request` during an outage, for one TTL and while the lock is held.

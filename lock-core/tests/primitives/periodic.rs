@@ -101,10 +101,21 @@ async fn a_success_is_recorded_only_under_a_valid_lease() {
     };
     assert_eq!(job(&locks).succeed_once_per(HOUR, outlast_lease).await.unwrap_err().kind(), ErrorKind::Lost);
     assert_eq!(job(&locks).last_period().await.unwrap(), None);
+}
 
-    locks.fail_next(Op::RaiseWatermark, ErrorKind::Denied);
-    let error = job(&locks).succeed_once_per(HOUR, async |_| Ok::<(), ()>(())).await.unwrap_err();
-    assert!(error.to_string().starts_with("the job succeeded, but"), "{error}");
+#[tokio::test(start_paused = true)]
+async fn a_job_whose_success_cannot_be_recorded_is_not_started() {
+    let locks = TestLocks::new();
+    let deny_write = || locks.fail_next(Op::RaiseWatermark, ErrorKind::Denied);
+    let body = async |_| {
+        deny_write();
+        Ok::<(), ()>(())
+    };
+    deny_write();
+    for expected in ["the job was not started", "the job succeeded, but"] {
+        let error = job(&locks).succeed_once_per(HOUR, body).await.unwrap_err();
+        assert!(error.kind() == ErrorKind::Denied && error.to_string().starts_with(expected), "{error}");
+    }
 }
 
 #[tokio::test(start_paused = true)]

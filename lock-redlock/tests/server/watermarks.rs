@@ -24,9 +24,9 @@ pub(crate) async fn a_watermark_needs_a_majority_and_its_deletion_all_servers() 
     let backend = client(servers.each_ref().map(Server::address));
     backend.raise_watermark(&name, 7).await.unwrap();
     servers[0].kill().unwrap();
-    assert_eq!(backend.raise_watermark(&name, 0).await.unwrap(), 7);
     let error = backend.clear_watermark(&name).await.unwrap_err();
     assert!(error.kind() == ErrorKind::Unavailable && error.to_string().contains("needs all servers"), "{error}");
+    assert_eq!(backend.raise_watermark(&name, 0).await.unwrap(), 7);
     servers[1].kill().unwrap();
     assert_eq!(backend.raise_watermark(&name, 0).await.unwrap_err().kind(), ErrorKind::Unavailable);
 }

@@ -31,6 +31,12 @@ pub(crate) async fn clients_with_the_same_login_share_locks() {
         }
     }
     ours.release(&held).await.unwrap();
+
+    // Identities that share an open root have their own watermarks, whichever comes first.
+    for login in ["", "one:hunter3@", "two:hunter3@"] {
+        let name = claim(&format!("job of {login}")).name;
+        assert_eq!(at(&format!("zookeeper://{login}{address}/open")).raise_watermark(&name, 7).await.unwrap(), 7);
+    }
 }
 
 /// Starts a server that requires SASL, with the users `app` and `other`.
