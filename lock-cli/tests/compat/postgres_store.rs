@@ -16,7 +16,8 @@ const DUMP: &str = r"
         SELECT concat_ws(E'\n', 'lock_stripes', stripe), counter::text
         FROM fencelock.lock_stripes JOIN fencelock.lock_claims ON token = counter
         UNION ALL
-        SELECT concat_ws(E'\n', 'lock_watermarks', convert_from(name, 'UTF8')), value::text FROM fencelock.lock_watermarks
+        SELECT concat_ws(E'\n', 'lock_watermarks', convert_from(name, 'UTF8')), value::text
+        FROM fencelock.lock_watermarks
     ) AS entries (key, value)";
 
 pub(crate) fn execute(address: SocketAddr, sql: &str) -> String {

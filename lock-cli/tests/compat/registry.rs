@@ -6,7 +6,10 @@ type Named = (&'static str, Test);
 /// Names each async call after its own text.
 macro_rules! calls {
     ($($call:expr),+ $(,)?) => {
-        [$((&*stringify!($call).replace('\n', " ").replace(" :: ", "::").leak(), (|| Box::pin($call)) as lock_lab::Test)),+]
+        [$((
+            &*stringify!($call).replace('\n', " ").replace(" :: ", "::").leak(),
+            (|| Box::pin($call)) as lock_lab::Test,
+        )),+]
     };
 }
 

@@ -31,6 +31,8 @@ pub fn all() -> impl Iterator<Item = &'static Case> {
         client::limits::CASES,
         client::outage::CASES,
         client::in_doubt::CASES,
+        // A restart waits for all running cases to end, so the cases that need one are adjacent.
+        periodic::watermarks::CASES,
         client::restart::CASES,
         client::crowd::CASES,
         primitives::semaphores::CASES,
@@ -41,7 +43,6 @@ pub fn all() -> impl Iterator<Item = &'static Case> {
         shared::waiting::CASES,
         shared::operations::CASES,
         shared::client::CASES,
-        periodic::watermarks::CASES,
         periodic::once_per_period::CASES,
         periodic::processes::CASES,
         processes::CASES,
