@@ -13,7 +13,8 @@ use crate::support::{Etcd, backend, claim, config};
 /// A server with an operator, and a user who may use all keys that begin with `lock/`.
 async fn with_users() -> Etcd {
     // After a second without a request the client has to log in again.
-    let etcd = Etcd::start_with(&["--auth-token-ttl", "1"]).await;
+    // A login must be cheap, or on a busy machine it can take longer than its token lasts.
+    let etcd = Etcd::start_with(&["--auth-token-ttl", "1", "--bcrypt-cost", "4"]).await;
     enable_auth(&etcd.plain).await.unwrap();
     etcd
 }
