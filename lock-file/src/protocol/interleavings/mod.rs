@@ -179,7 +179,6 @@ fn without_any_of_the_steps_the_lock_is_broken() {
 }
 
 #[test]
-#[ignore = "it is slow; `scripts/test --full` runs it"]
 fn in_no_order_is_a_shared_lock_broken() {
     assert_sound(scenario::shared(), 20);
 }

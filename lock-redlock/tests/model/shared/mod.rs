@@ -34,7 +34,6 @@ fn violation(scenario: Scenario) -> Option<String> {
 }
 
 #[test]
-#[ignore = "it is slow; `scripts/test --full` runs it"]
 fn readers_and_writers_keep_all_properties() {
     let current_writer = Scenario { roles: &[Reader, Writer], ..RESTARTS };
     for scenario in [RESTARTS, current_writer, TOKENS, TTLS, RELEASES, HEALING, FORCED, WAITING, GIVING_UP] {
