@@ -77,9 +77,9 @@ async fn similar_names_have_separate_watermarks(t: &Trial) {
     let long = "é".repeat(200);
     let ends = ["", "a", "A", "/", "/a", "%2Fa", "/..", " ", "*", "{a}", "'", "🔒", &long, &format!("{long}a")];
     let names = ends.map(|end| t.name_with(end));
-    for to in [true, false] {
+    for is_write in [true, false] {
         for (name, expected) in names.iter().zip(1..) {
-            let value = t.raises(&backend, name, if to { expected } else { 0 }).await;
+            let value = t.raises(&backend, name, if is_write { expected } else { 0 }).await;
             ensure!(value == expected, "the watermark {name:?} is {value} instead of {expected}");
         }
     }
