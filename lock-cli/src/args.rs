@@ -6,6 +6,7 @@ use clap::{ArgAction, Args, Command, FromArgMatches, Parser, Subcommand};
 use clap_complete::Shell;
 use lock_core::FencingToken;
 
+use crate::migrate::args::MigrateArgs;
 use crate::run::args::RunArgs;
 
 /// Run commands under locks, and inspect or force-release locks
@@ -20,6 +21,7 @@ use crate::run::args::RunArgs;
     version,
     disable_help_flag = true,
     disable_help_subcommand = true,
+    disable_version_flag = true,
     help_template = "{about}\n{usage-heading} {usage}\n\n{all-args}{after-help}",
     after_help = EXAMPLES,
     after_long_help = STATUSES
@@ -32,6 +34,11 @@ pub(crate) struct Lockctl {
     /// Print help
     #[arg(short, long, global = true, action = ArgAction::HelpShort, hide_short_help = true)]
     help: Option<bool>,
+
+    // Not in the summary, which has to fit on one screen.
+    /// Print version
+    #[arg(short = 'V', long, action = ArgAction::Version, hide_short_help = true)]
+    version: Option<bool>,
 }
 
 impl Lockctl {
@@ -60,7 +67,8 @@ const EXAMPLES: &str = "\
 Skip a job if it is already running   lockctl run -n backup -- ./backup.sh
 Show the holder of a lock             lockctl inspect backup
 Force-release a lock                  lockctl release --force backup
-Read the full manual for run          lockctl man run | man -l -";
+Read the full manual for run          lockctl man run | man -l -
+Print the version                     lockctl --version";
 
 const TOKEN_OFFSET_EXAMPLE: &str = "\
 Example:
@@ -95,6 +103,7 @@ pub(crate) enum Task {
     Doctor(DoctorArgs),
     #[cfg(feature = "conformance")]
     Conformance(ConformanceArgs),
+    Migrate(MigrateArgs),
     TokenOffset(TokenOffsetArgs),
     #[cfg(feature = "postgres")]
     Schema(SchemaArgs),
@@ -120,8 +129,8 @@ pub(crate) struct ServiceArgs {
     /// Configuration file (TOML, JSON or YAML)
     ///
     /// The field url is required. The optional fields are ttl, wait, op_timeout, connect_timeout, label, password_file,
-    /// token_offset and require. The fields may also be nested under `locks`, as in an application's own configuration
-    /// file. LOCK_CONFIG contains either the path of such a file or inline JSON.
+    /// token_offset, require and migrate_to. The fields may also be nested under `locks`, as in an application's own
+    /// configuration file. LOCK_CONFIG contains either the path of such a file or inline JSON.
     #[arg(long, value_name = "FILE")]
     pub(crate) config: Option<String>,
 }
@@ -270,7 +279,7 @@ pub(crate) struct ConformanceArgs {
     pub(crate) more: Vec<OsString>,
 }
 
-/// Compute the token_offset for migrating to a new service
+/// Compute the token_offset for a migration with downtime
 ///
 /// Set the printed number as token_offset in the configuration of the new service. Its fencing tokens are then greater
 /// than every token that the old service has issued, with a margin of 10^12 tokens for those that it issues during the
@@ -279,7 +288,7 @@ pub(crate) struct ConformanceArgs {
 /// switch.
 ///
 /// There is no mutual exclusion between the two services: stop every client of the old service before you start the
-/// first client of the new one.
+/// first client of the new one. To keep the clients running, use `lockctl migrate` instead.
 ///
 /// The old service is selected by --url, --config or the environment. If it has a token_offset itself, use --config, so
 /// that the new offset includes it. This command briefly acquires a lock on each service to read its current token.

@@ -24,6 +24,7 @@ mod config_file;
 mod exit;
 mod holder;
 mod metrics;
+mod migrate;
 mod nested;
 mod output;
 mod program;

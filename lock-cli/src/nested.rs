@@ -59,14 +59,18 @@ fn with_absolute_paths(mut config: Value) -> Value {
     if let Some(file) = config["password_file"].as_str().and_then(absolute) {
         config["password_file"] = file.into();
     }
-    let url = if config.is_object() { config.get_mut("url") } else { Some(&mut config) };
+    resolve_options(config.get_mut("migrate_to"));
+    resolve_options(if config.is_object() { config.get_mut("url") } else { Some(&mut config) });
+    config
+}
+
+fn resolve_options(url: Option<&mut Value>) {
     if let Some(Value::String(url)) = url
         && let Some((location, query)) = url.trim().split_once('?')
     {
         let resolve = |option: &str| absolute_option(option).unwrap_or_else(|| option.to_owned());
         *url = format!("{location}?{}", query.split('&').map(resolve).collect::<Vec<_>>().join("&"));
     }
-    config
 }
 
 fn absolute_option(option: &str) -> Option<String> {

@@ -19,6 +19,7 @@ use crate::commands::reset::reset;
 use crate::commands::schema::schema;
 use crate::commands::token_offset::token_offset;
 use crate::exit::{Failure, Status, say};
+use crate::migrate::migrate;
 use crate::run::run;
 use crate::usage;
 use crate::watchdog::handle::{NAME, Watchdog};
@@ -83,6 +84,7 @@ fn perform(
         Task::Reset(args) => runtime.block_on(reset(&args, schemes)),
         Task::Backends(args) => backends(&args, schemes),
         Task::Doctor(args) => runtime.block_on(doctor(&args, schemes)),
+        Task::Migrate(args) => runtime.block_on(migrate(&args, schemes)),
         Task::TokenOffset(args) => runtime.block_on(token_offset(&args, schemes)),
         #[cfg(feature = "postgres")]
         Task::Schema(args) => schema(&args, schemes),

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use lock_config::{LockConfig, Schemes};
 use lock_core::internal::{read_text, show_path};
+use lock_core::migration::Migration;
 use lock_core::{LockClient, LockClientBuilder, Scope};
 use lock_file::FileConfig;
 use serde::Deserialize;
@@ -106,7 +107,7 @@ impl Service {
     /// Checks the service for a caller that acquires a lock next. File locks skip this, since acquiring one reports
     /// the same errors.
     pub(crate) async fn check(&self, locks: &LockClient) -> Result<(), Failure> {
-        if self.config.url()?.scheme() != "file" {
+        if self.config.url()?.scheme() != "file" || self.source["migrate_to"].is_string() {
             Schemes::check(&self.config, locks).await?;
         }
         Ok(())
@@ -125,9 +126,24 @@ impl Service {
         Ok(self.config.url()?)
     }
 
+    /// Opens the migration that the configuration describes. It has to be closed.
+    pub(crate) fn migration(&self, schemes: &Schemes) -> Result<Migration, Failure> {
+        self.open(schemes)?;
+        schemes.migration(&self.config)?.ok_or_else(|| {
+            let message = "the configuration has no migrate_to; pass the file that has both url and migrate_to with \
+                           --config, and unset LOCK_URL";
+            Failure::new(Status::CONFIG, message)
+        })
+    }
+
+    /// Returns the URL or the table that configures the service, with its secrets.
+    pub(crate) fn source(&self) -> &Value {
+        &self.source
+    }
+
     /// The URL, with its secrets masked.
     pub(crate) fn address(&self) -> Result<String, Failure> {
-        Ok(format!("{:#}", self.config.url()?))
+        Ok(self.config.address()?)
     }
 
     /// Warns if the directory for the locks does not exist. It may be a typing error.

@@ -55,12 +55,13 @@ pub struct LockConfig(Result<Fields>);
 #[derive(Clone, Debug)]
 pub(crate) struct Fields {
     pub(crate) url: LockUrl,
+    pub(crate) migrate_to: Option<LockUrl>,
     ttl: Option<Duration>,
     wait: Option<Duration>,
     op_timeout: Option<Duration>,
     connect_timeout: Option<Duration>,
     label: Option<String>,
-    token_offset: u64,
+    pub(crate) token_offset: u64,
     pub(crate) require: Vec<Requirement>,
 }
 
@@ -124,6 +125,22 @@ impl LockConfig {
         Self(self.0.map(|fields| Fields { url: fields.url.with_credentials(provider), ..fields }))
     }
 
+    /// Like [`with_credentials`](Self::with_credentials), for the service that `migrate_to` names. It has no effect
+    /// without that field.
+    #[must_use]
+    pub fn with_migration_credentials(self, provider: CredentialsProvider) -> Self {
+        let authenticate = |url: LockUrl| url.with_credentials(provider);
+        Self(self.0.map(|fields| Fields { migrate_to: fields.migrate_to.map(authenticate), ..fields }))
+    }
+
+    /// Returns the URL of the service, followed by `migrate_to` if that is set. Secrets are masked.
+    #[doc(hidden)]
+    pub fn address(&self) -> Result<String> {
+        let fields = self.0.as_ref().map_err(Clone::clone)?;
+        let target = fields.migrate_to.as_ref().map(|url| format!(" migrating to {url:#}"));
+        Ok(format!("{:#}{}", fields.url, target.unwrap_or_default()))
+    }
+
     pub(crate) fn into_fields(self) -> Result<Fields> {
         self.0
     }
@@ -132,12 +149,21 @@ impl LockConfig {
 impl Fields {
     fn at(url: LockUrl) -> Self {
         let (ttl, wait, op_timeout, connect_timeout, label) = Default::default();
-        Self { url, ttl, wait, op_timeout, connect_timeout, label, token_offset: 0, require: Vec::new() }
+        Self {
+            url,
+            migrate_to: None,
+            ttl,
+            wait,
+            op_timeout,
+            connect_timeout,
+            label,
+            token_offset: 0,
+            require: Vec::new(),
+        }
     }
 
-    /// Applies the settings of the client.
-    pub(crate) fn apply(self, mut client: LockClientBuilder) -> LockClientBuilder {
-        client = client.token_offset(self.token_offset);
+    /// Applies the settings of the client, except for the token offset.
+    pub(crate) fn apply(&self, mut client: LockClientBuilder) -> LockClientBuilder {
         if let Some(ttl) = self.ttl {
             client = client.ttl(ttl);
         }
@@ -150,7 +176,7 @@ impl Fields {
         if let Some(connect_timeout) = self.connect_timeout {
             client = client.connect_timeout(connect_timeout);
         }
-        if let Some(label) = self.label {
+        if let Some(label) = &self.label {
             client = client.label(label);
         }
         client
@@ -207,7 +233,8 @@ impl<'de> Deserialize<'de> for LockConfig {
 }
 
 /// The names of the fields, as errors list them.
-const FIELDS: &str = "url, ttl, wait, op_timeout, connect_timeout, label, password_file, token_offset, require";
+const FIELDS: &str =
+    "url, ttl, wait, op_timeout, connect_timeout, label, password_file, token_offset, require, migrate_to";
 
 fn read(table: Vec<(String, Value)>) -> Result<Fields> {
     let url = match table.iter().find(|(field, _)| field == "url") {
@@ -237,6 +264,7 @@ fn read(table: Vec<(String, Value)>) -> Result<Fields> {
             ("password_file", Value::Text(file)) => fields.url = fields.url.with_option("password_file", file)?,
             ("password_file", _) => return Err(wrong("password_file", &value, "a file path as a string")),
             ("token_offset", _) => fields.token_offset = token_offset(&value)?,
+            ("migrate_to", _) => fields.migrate_to = Some(migration_target(&value)?),
             ("require", _) => fields.require = requirements(&value)?,
             _ => return Err(invalid(format!("unknown field \"{}\": expected one of {FIELDS}", excerpt(&field)))),
         }
@@ -256,6 +284,13 @@ fn duration(field: &str, value: &Value) -> Result<Duration> {
 fn timeout(field: &str, value: &Value) -> Result<Duration> {
     let timeout = duration(field, value)?;
     if timeout.is_zero() { Err(wrong(field, value, "a positive duration")) } else { Ok(timeout) }
+}
+
+fn migration_target(value: &Value) -> Result<LockUrl> {
+    match value {
+        Value::Text(url) => parse_url(url).map_err(|error| error.in_context("migrate_to")),
+        other => Err(wrong("migrate_to", other, "the URL of the new service, such as \"etcd://localhost\"")),
+    }
 }
 
 fn token_offset(value: &Value) -> Result<u64> {

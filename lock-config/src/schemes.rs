@@ -1,7 +1,8 @@
 use lock_core::internal::{URL_LIMIT, block_on, excerpt, truncate};
+use lock_core::migration::Migration;
 use lock_core::{Backend, Capabilities, Error, ErrorKind, Level, LockClient, LockClientBuilder, LockUrl, Result};
 
-use crate::config::invalid;
+use crate::config::{Fields, invalid};
 use crate::equivalent::with_equivalent;
 use crate::requirement::Requirement;
 use crate::{LockConfig, Scheme, builtin};
@@ -75,13 +76,41 @@ impl Schemes {
     /// backend lacks a required guarantee. If the backend rejects the URL, returns the backend's error.
     pub fn builder(&self, config: impl Into<LockConfig>) -> Result<LockClientBuilder> {
         let fields = config.into().into_fields()?;
-        let backend = self.scheme_of(&fields.url)?.builder(&fields.url)?;
-        for needed in &fields.require {
-            self.check_promise(*needed, &backend.capabilities(), fields.url.scheme())?;
-        }
-        let client = fields.apply(backend);
+        let client = match self.migration_services(&fields)? {
+            Some((services, kinds)) => Migration::builder(services, &kinds, fields.token_offset)?,
+            None => self.service(&fields.url, &fields)?.token_offset(fields.token_offset),
+        };
         client.check()?;
         Ok(client)
+    }
+
+    /// Opens the migration that `config` describes, for lockctl. Returns `None` if it has no `migrate_to`.
+    #[doc(hidden)]
+    pub fn migration(&self, config: &LockConfig) -> Result<Option<Migration>> {
+        let fields = config.clone().into_fields()?;
+        let services = self.migration_services(&fields)?;
+        services.map(|(services, kinds)| Migration::new(services, &kinds, fields.token_offset)).transpose()
+    }
+
+    /// Returns builders for the old and the new service, and a name for their kinds that does not depend on aliases.
+    fn migration_services(&self, fields: &Fields) -> Result<Option<([LockClientBuilder; 2], String)>> {
+        let Some(target) = &fields.migrate_to else { return Ok(None) };
+        if *target == fields.url {
+            return Err(invalid("migrate_to is the same as url; to finish a migration, remove migrate_to"));
+        }
+        let old = self.service(&fields.url, fields)?;
+        let new = self.service(target, fields).map_err(|error| error.in_context("migrate_to"))?;
+        let kinds = format!("{}-{}", self.scheme_of(&fields.url)?.name(), self.scheme_of(target)?.name());
+        Ok(Some(([old, new], kinds)))
+    }
+
+    /// Returns a builder for one service, without the token offset.
+    fn service(&self, url: &LockUrl, fields: &Fields) -> Result<LockClientBuilder> {
+        let backend = self.scheme_of(url)?.builder(url)?;
+        for needed in &fields.require {
+            self.check_promise(*needed, &backend.capabilities(), url.scheme())?;
+        }
+        Ok(fields.apply(backend))
     }
 
     fn scheme_of(&self, url: &LockUrl) -> Result<&Scheme> {
@@ -169,7 +198,7 @@ impl Schemes {
     /// Runs the check of [`connect`](Self::connect) on a client that was built from `config`.
     #[doc(hidden)]
     pub async fn check(config: &LockConfig, locks: &LockClient) -> Result<()> {
-        let url = truncate(&format!("{:#}", config.url()?), URL_LIMIT);
+        let url = truncate(&config.address()?, URL_LIMIT);
         for finding in locks.quick_preflight().await.map_err(|error| error.in_context(&url))? {
             let (check, found) = (finding.check, finding.found.as_str());
             let (consequence, remedy) = (finding.consequence.as_str(), finding.remedy.as_str());

@@ -66,6 +66,7 @@
 // - `keeper` is what happens behind that: one task keeps one lock, and asks, waits, extends and releases.
 // - `primitives` builds semaphores, sets of locks, leader election and periodic jobs on the client.
 // - `backend` has what a service's crate implements, and the contract for it.
+// - `migration` has the backend that holds each lock on two services, and the switch between them.
 // - `telemetry` has the log events and the metrics.
 // - `url` reads where a service is and how to use it.
 //
@@ -77,6 +78,8 @@ mod error;
 #[doc(hidden)]
 pub mod internal;
 mod keeper;
+#[doc(hidden)]
+pub mod migration;
 mod name;
 mod owner;
 mod primitives;

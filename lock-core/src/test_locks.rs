@@ -51,7 +51,7 @@ pub enum Op {
     Watch,
     /// [`Backend::force_release`].
     ForceRelease,
-    /// [`Backend::list`].
+    /// [`Backend::list`] and [`Backend::list_watermarks`].
     List,
     /// [`Backend::watch_holder`].
     WatchHolder,
@@ -333,6 +333,10 @@ impl Backend for TestLocks {
 
     async fn clear_watermark(&self, name: &LockName) -> Result<()> {
         self.through(Op::ClearWatermark, self.memory.clear_watermark(name)).await
+    }
+
+    async fn list_watermarks(&self, after: Option<&LockName>) -> Result<Page<LockName>> {
+        self.through(Op::List, self.memory.list_watermarks(after)).await
     }
 
     async fn preflight(&self, ttl: Duration) -> Vec<Finding> {

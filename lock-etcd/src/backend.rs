@@ -117,6 +117,10 @@ impl Backend for EtcdBackend {
         watermark::clear(self, name).await
     }
 
+    async fn list_watermarks(&self, after: Option<&LockName>) -> Result<Page<LockName>> {
+        watermark::list(self, after).await
+    }
+
     async fn preflight(&self, _: Duration) -> Vec<Finding> {
         preflight::preflight(self).await
     }

@@ -66,7 +66,12 @@ impl Keys {
 
     /// The key of a watermark.
     pub(crate) fn watermark(&self, name: &LockName) -> String {
-        format!("{}\nwatermark/{name}", self.prefix)
+        self.watermarks() + name.as_str()
+    }
+
+    /// The common prefix of the keys of all watermarks.
+    pub(crate) fn watermarks(&self) -> String {
+        format!("{}\nwatermark/", self.prefix)
     }
 
     /// A key that diagnostics can read with the permissions of the prefix. The prefix itself may be empty.

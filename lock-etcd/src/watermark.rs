@@ -3,10 +3,12 @@
 //! Each write requires the revision that was read, so a delayed or resent one has no effect.
 use etcd_client::{Compare, CompareOp, GetOptions, KeyValue, Txn, TxnOp};
 use lock_core::internal::parse_watermark;
-use lock_core::{Error, LockName, Result};
+use lock_core::{Error, LockName, Page, Result};
 
 use crate::EtcdBackend;
 use crate::members::PATIENCE;
+
+const PAGE_SIZE: i64 = 1000;
 
 pub(crate) async fn raise(etcd: &EtcdBackend, name: &LockName, to: u64) -> Result<u64> {
     let key = etcd.keys.watermark(name);
@@ -33,6 +35,18 @@ pub(crate) async fn clear(etcd: &EtcdBackend, name: &LockName) -> Result<()> {
         }
     }
     Ok(())
+}
+
+pub(crate) async fn list(etcd: &EtcdBackend, after: Option<&LockName>) -> Result<Page<LockName>> {
+    let prefix = etcd.keys.watermarks();
+    let start = format!("{prefix}{}\0", after.map_or("", LockName::as_str));
+    // UTF-8 has no byte 0xff.
+    let options = GetOptions::new().with_range([prefix.as_bytes(), &[0xff]].concat());
+    let response = etcd.get(&start, options.with_keys_only().with_limit(PAGE_SIZE)).await?;
+    let name = |stored: &KeyValue| LockName::new(stored.key_str().ok()?.strip_prefix(&prefix)?).ok();
+    let mut page = Page::last(Vec::from_iter(response.kvs().iter().filter_map(name)));
+    page.next = page.items.last().filter(|_| response.more()).cloned();
+    Ok(page)
 }
 
 async fn read(etcd: &EtcdBackend, key: &str) -> Result<Option<KeyValue>> {

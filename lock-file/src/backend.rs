@@ -2,6 +2,7 @@ use std::future::pending;
 use std::sync::Arc;
 use std::time::Duration;
 
+use lock_core::internal::names_after;
 use lock_core::{
     Attempt, Backend, Capabilities, Claim, Error, ErrorKind, ExpiryClock, Extension, Fencing, FencingToken, Finding,
     Holder, LockName, Notice, Order, Page, Release, Restart, Result, Scope, TtlChange, Watching, async_trait,
@@ -147,6 +148,11 @@ impl Backend for FileBackend {
     async fn clear_watermark(&self, name: &LockName) -> Result<()> {
         let name = name.clone();
         self.run(None, move |locks| watermarks::clear(&locks.config, &name)).await
+    }
+
+    async fn list_watermarks(&self, after: Option<&LockName>) -> Result<Page<LockName>> {
+        let names = self.run(None, |locks| watermarks::list(&locks.config)).await?;
+        Ok(names_after(names, after))
     }
 
     async fn preflight(&self, _: Duration) -> Vec<Finding> {

@@ -105,6 +105,10 @@ impl Backend for PostgresBackend {
         watermark::clear(&self.dispatcher, &self.dialer, name).await
     }
 
+    async fn list_watermarks(&self, after: Option<&LockName>) -> Result<Page<LockName>> {
+        watermark::list(&self.dispatcher, &self.dialer, after).await
+    }
+
     async fn preflight(&self, ttl: Duration) -> Vec<Finding> {
         let mut findings = self.quick_preflight(ttl).await;
         if findings.iter().all(|finding| finding.error.is_none()) {

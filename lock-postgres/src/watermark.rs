@@ -1,5 +1,5 @@
 //! Stores each watermark as a row. Only raising one creates the table, which an older schema lacks.
-use lock_core::{LockName, Result};
+use lock_core::{LockName, Page, Result};
 use tokio_postgres::Row;
 use tokio_postgres::types::Type;
 
@@ -7,6 +7,8 @@ use crate::dial::Dialer;
 use crate::dispatcher::Dispatcher;
 use crate::error::{column, invalid_response, is_undefined};
 use crate::statement::{Statement, timeout_setting};
+
+const PAGE_SIZE: usize = 1000;
 
 pub(crate) async fn raise(dispatcher: &Dispatcher, dialer: &Dialer, name: &LockName, to: u64) -> Result<u64> {
     if to > 0 {
@@ -20,6 +22,18 @@ pub(crate) async fn raise(dispatcher: &Dispatcher, dialer: &Dialer, name: &LockN
 
 pub(crate) async fn clear(dispatcher: &Dispatcher, dialer: &Dialer, name: &LockName) -> Result<()> {
     if_defined(dispatcher.query(write(dialer, name, None)).await).map(drop)
+}
+
+pub(crate) async fn list(dispatcher: &Dispatcher, dialer: &Dialer, after: Option<&LockName>) -> Result<Page<LockName>> {
+    let schema = &dialer.config.schema;
+    let select = format!("SELECT name FROM {schema}.lock_watermarks WHERE name > $1 ORDER BY name LIMIT {PAGE_SIZE}");
+    let after = after.map_or("", LockName::as_str).as_bytes().to_vec();
+    let rows = if_defined(dispatcher.query(Statement::new(select).bind(after, Type::BYTEA)).await)?;
+    let names = rows.iter().map(|row| column::<Vec<u8>>(Some(row), 0)).collect::<Result<Vec<_>>>()?;
+    let names = names.into_iter().filter_map(|name| LockName::new(String::from_utf8(name).ok()?).ok());
+    let mut page = Page::last(Vec::from_iter(names));
+    page.next = page.items.last().filter(|_| rows.len() == PAGE_SIZE).cloned();
+    Ok(page)
 }
 
 fn write(dialer: &Dialer, name: &LockName, value: Option<i64>) -> Statement {

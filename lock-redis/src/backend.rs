@@ -3,7 +3,7 @@ use std::future::pending;
 use std::time::Duration;
 
 use futures_util::future::try_join_all;
-use lock_core::internal::report_progress;
+use lock_core::internal::{names_after, report_progress};
 use lock_core::{
     Attempt, Backend, Capabilities, Claim, Error, ErrorKind, ExpiryClock, Extension, Fencing, FencingToken, Finding,
     Holder, Level, LockName, Mode, Notice, Order, Page, Release, Restart, Result, Scope, Timeouts, TtlChange, Watching,
@@ -153,6 +153,13 @@ impl Backend for RedisBackend {
 
     async fn clear_watermark(&self, name: &LockName) -> Result<()> {
         self.router.on_server_of(name, async |server| server.clear_watermark(name).await).await
+    }
+
+    async fn list_watermarks(&self, after: Option<&LockName>) -> Result<Page<LockName>> {
+        if self.router.config().is_proxied {
+            return Err(Error::new(ErrorKind::Unsupported, "listing watermarks is not supported with proxy=true"));
+        }
+        Ok(names_after(self.router.list_watermarks().await?, after))
     }
 
     async fn preflight(&self, ttl: Duration) -> Vec<Finding> {

@@ -38,22 +38,11 @@ impl Server {
     pub async fn list(&self, beginning: &str) -> Result<Vec<(LockName, StoredGrant)>> {
         self.check_not_sharded().await?;
         let pattern = self.keys().pattern(beginning);
-        // SCAN has had TYPE since Redis 6, like RESP3.
-        let can_filter = !self.config().uses_resp2();
-        let args: &[Word<'_>] = if can_filter { &[] } else { &[&"MGET"] };
+        // Without SCAN's TYPE, the script has to skip keys of other types.
+        let args: &[Word<'_>] = if self.config().uses_resp2() { &[&"MGET"] } else { &[] };
         let (mut cursor, mut found) = ("0".to_owned(), BTreeMap::new());
         loop {
-            let mut scan = redis::cmd("SCAN");
-            scan.arg(&cursor).arg("MATCH").arg(&pattern).arg("COUNT").arg(SCANNED);
-            if can_filter {
-                scan.arg("TYPE").arg("string");
-            }
-            let connection = self.connection().await?;
-            let (next, keys): (String, Vec<Vec<u8>>) = match connection.send(&scan, PATIENCE).await {
-                Ok(answer) => redis::from_redis_value(answer).map_err(|error| classify(error.into()))?,
-                Err(error) => return Err(connection.explain(error, &pattern)),
-            };
-            report_progress();
+            let (next, keys) = self.scan(&cursor, &pattern).await?;
             let names = keys.iter().filter_map(|key| self.keys().name(key)).collect::<Vec<_>>();
             // In a cluster, a script can read only one slot.
             let batch = if self.config().role().is_in_cluster() { 1 } else { usize::MAX };
@@ -67,6 +56,20 @@ impl Server {
         }
     }
 
+    /// Runs one step of a scan for string keys. Returns the next cursor and the keys.
+    pub(crate) async fn scan(&self, cursor: &str, pattern: &str) -> Result<(String, Vec<Vec<u8>>)> {
+        let mut scan = redis::cmd("SCAN");
+        scan.arg(cursor).arg("MATCH").arg(pattern).arg("COUNT").arg(SCANNED);
+        // SCAN has had TYPE since Redis 6, like RESP3.
+        if !self.config().uses_resp2() {
+            scan.arg("TYPE").arg("string");
+        }
+        let connection = self.connection().await?;
+        let response = connection.send(&scan, PATIENCE).await.map_err(|error| connection.explain(error, &pattern))?;
+        report_progress();
+        redis::from_redis_value(response).map_err(|error| classify(error.into()))
+    }
+
     /// Returns the grants of those locks that are still held.
     async fn read(&self, names: &[LockName], args: &[Word<'_>]) -> Result<Vec<(LockName, StoredGrant)>> {
         let keys = names.iter().map(|name| self.keys().lock(name)).collect::<Vec<_>>();
@@ -78,7 +81,7 @@ impl Server {
     /// Fails on a cluster node that is used as a single server, where `SCAN` would silently return only a part.
     ///
     /// These two keys are in different slots, unless the prefix has a hash tag. A node that serves it has all locks.
-    async fn check_not_sharded(&self) -> Result<()> {
+    pub(crate) async fn check_not_sharded(&self) -> Result<()> {
         if self.config().role() != Role::Any {
             return Ok(());
         }

@@ -101,6 +101,19 @@ impl Keys {
         pattern + "*"
     }
 
+    /// Returns a pattern that matches the keys of all watermarks, with or without a hash tag.
+    pub(crate) fn watermark_pattern(&self) -> String {
+        self.pattern("\t") + "watermark *"
+    }
+
+    /// Returns the name of the watermark with this key, if it is one.
+    pub(crate) fn watermark_name(&self, key: &[u8]) -> Option<LockName> {
+        let key = std::str::from_utf8(key).ok()?;
+        let name = LockName::new(key.strip_prefix(&self.prefix)?.split_once("watermark ")?.1).ok()?;
+        let expected = self.watermark(&name).to_string();
+        (key == expected).then_some(name)
+    }
+
     /// The name of the lock with this key, if it is one.
     pub(crate) fn name(&self, key: &[u8]) -> Option<LockName> {
         let name = std::str::from_utf8(key).ok()?.strip_prefix(&self.prefix)?;

@@ -91,6 +91,14 @@ impl Router {
         }
     }
 
+    pub(crate) async fn list_watermarks(&self) -> Result<Vec<LockName>> {
+        match self {
+            Self::Single(server) => server.list_watermarks().await,
+            Self::Sentinel(sentinels) => sentinels.on_primary(async |server| server.list_watermarks().await).await,
+            Self::Cluster(cluster) => cluster.list_watermarks().await,
+        }
+    }
+
     /// Checks every primary. Unless it `is_quick`, it also checks the topology, such as the duration of a failover.
     pub(crate) async fn preflight(
         &self,

@@ -1,4 +1,4 @@
-//! Raises and clears watermarks on one server.
+//! Raises, clears and lists watermarks on one server.
 use std::sync::LazyLock;
 
 use lock_core::internal::parse_watermark;
@@ -26,6 +26,23 @@ impl Server {
     #[doc(hidden)]
     pub async fn clear_watermark(&self, name: &LockName) -> Result<()> {
         self.run_on_watermark(name, &[], true).await.map(drop)
+    }
+
+    /// Returns the names of this server's watermarks, in any order and possibly repeated.
+    #[doc(hidden)]
+    pub async fn list_watermarks(&self) -> Result<Vec<LockName>> {
+        self.check_not_sharded().await?;
+        let pattern = self.keys().watermark_pattern();
+        let mut cursor = "0".to_owned();
+        let mut names = Vec::new();
+        loop {
+            let (next, keys) = self.scan(&cursor, &pattern).await?;
+            names.extend(keys.iter().filter_map(|key| self.keys().watermark_name(key)));
+            if next == "0" {
+                return Ok(names);
+            }
+            cursor = next;
+        }
     }
 
     /// The script has a single key, so it works through a proxy and while its slot migrates. With `replicas`, a write

@@ -26,7 +26,8 @@ const EXPECTED_SKIPS: [&str; 13] = [
 ];
 
 /// A proxy forwards neither `SCAN` nor `SUBSCRIBE`.
-const PROXY_SKIPS: [&str; 19] = [
+const PROXY_SKIPS: [&str; 20] = [
+    "watermarks::all_watermarks_are_listed",
     "10_honest_errors::a_listing_without_an_answer_is_not_empty",
     "looking::a_listing_goes_on_after_a_name",
     "looking::held_locks_are_listed_in_the_order_of_their_names",

@@ -171,6 +171,10 @@ impl<I: Instance> Backend for RedlockBackend<I> {
         watermark::clear(self, name).await
     }
 
+    async fn list_watermarks(&self, after: Option<&LockName>) -> Result<Page<LockName>> {
+        watermark::list(self, after).await
+    }
+
     async fn preflight(&self, _: Duration) -> Vec<Finding> {
         preflight::preflight(self).await
     }

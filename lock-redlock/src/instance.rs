@@ -68,7 +68,7 @@ pub trait Instance: fmt::Debug + fmt::Display + Send + Sync + 'static {
         async { Err(unsupported("shared locks")) }
     }
 
-    /// Returns whether the two methods for watermarks below are implemented.
+    /// Returns whether the three methods for watermarks below are implemented.
     #[doc(hidden)]
     fn has_watermarks(&self) -> bool {
         false
@@ -83,6 +83,12 @@ pub trait Instance: fmt::Debug + fmt::Display + Send + Sync + 'static {
     /// As [`Backend::clear_watermark`](lock_core::Backend::clear_watermark), for this server alone.
     #[doc(hidden)]
     fn clear_watermark(self: Arc<Self>, _: LockName) -> impl Future<Output = Result<()>> + Send {
+        async { Err(unsupported("watermarks")) }
+    }
+
+    /// Returns the names of this server's watermarks, in any order.
+    #[doc(hidden)]
+    fn list_watermarks(self: Arc<Self>) -> impl Future<Output = Result<Vec<LockName>>> + Send {
         async { Err(unsupported("watermarks")) }
     }
 

@@ -189,6 +189,10 @@ impl Instance for Redis {
         self.server.clear_watermark(&name).await
     }
 
+    async fn list_watermarks(self: Arc<Self>) -> Result<Vec<LockName>> {
+        self.server.list_watermarks().await
+    }
+
     async fn quick_preflight(self: Arc<Self>) -> Vec<Finding> {
         self.server.run_preflight(true, async |claim| self.try_out(claim).await).await
     }

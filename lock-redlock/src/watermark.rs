@@ -3,7 +3,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::FutureExt;
-use lock_core::{Error, ErrorKind, LockName, Result};
+use futures_util::future::join_all;
+use lock_core::internal::names_after;
+use lock_core::{Error, ErrorKind, LockName, Page, Result};
 use tokio::time::sleep;
 
 use crate::RedlockBackend;
@@ -54,6 +56,14 @@ pub(crate) async fn clear<I: Instance>(redlock: &RedlockBackend<I>, name: &LockN
         sleep(WRITE_BACK_TIME).await;
     }
     Err(Error::new(ErrorKind::Unavailable, "the watermark was deleted, but other clients keep restoring it"))
+}
+
+/// Waits for every server that responds, since one of them may have the only copy of a watermark.
+pub(crate) async fn list<I: Instance>(redlock: &RedlockBackend<I>, after: Option<&LockName>) -> Result<Page<LockName>> {
+    let scans =
+        join_all(redlock.members().map(|member| Arc::clone(&member.instance).list_watermarks().map(Some))).await;
+    redlock.silent(&scans)?;
+    Ok(names_after(scans.into_iter().flatten().flatten().flatten(), after))
 }
 
 async fn on_all_servers<I: Instance, T: Send + 'static, F: Future<Output = Result<T>> + Send + 'static>(

@@ -118,6 +118,10 @@ impl Backend for ZooKeeperBackend {
         watermark::clear(self, name).await
     }
 
+    async fn list_watermarks(&self, after: Option<&LockName>) -> Result<Page<LockName>> {
+        watermark::list(self, after).await
+    }
+
     async fn preflight(&self, ttl: Duration) -> Vec<Finding> {
         preflight::preflight(self, ttl).await
     }

@@ -1,11 +1,13 @@
 //! Stores each watermark as a persistent znode, and raises it by compare-and-set on the znode's version.
-use lock_core::internal::parse_watermark;
-use lock_core::{LockName, Result};
+use lock_core::internal::{names_after, parse_watermark};
+use lock_core::{LockName, Page, Result};
 use zookeeper_client::{CreateMode, Error, Stat};
 
 use crate::ZooKeeperBackend;
-use crate::nodes::directory;
+use crate::nodes::{directory, lock_name};
 use crate::session::{Retry, Session};
+
+const PREFIX: &str = "%watermark-";
 
 pub(crate) async fn raise(zookeeper: &ZooKeeperBackend, name: &LockName, to: u64) -> Result<u64> {
     let session = &*zookeeper.sessions.any().await?;
@@ -29,10 +31,17 @@ pub(crate) async fn clear(zookeeper: &ZooKeeperBackend, name: &LockName) -> Resu
     zookeeper.sessions.any().await?.delete(&path(zookeeper, name)).await.map(drop)
 }
 
+pub(crate) async fn list(zookeeper: &ZooKeeperBackend, after: Option<&LockName>) -> Result<Page<LockName>> {
+    let session = zookeeper.sessions.any().await?;
+    let root = if zookeeper.root.is_empty() { "/" } else { &zookeeper.root };
+    let nodes = session.retry_until_ended(|| session.list_now(root)).await?;
+    Ok(names_after(nodes.iter().filter_map(|node| lock_name(node.strip_prefix(PREFIX)?)), after))
+}
+
 /// No lock has this znode, since a `%` in a name is escaped. It is a child of the root, because a common parent would
 /// have the ACL of its first creator, and shut out the other identities that share the root.
 fn path(zookeeper: &ZooKeeperBackend, name: &LockName) -> String {
-    format!("{}/%watermark-{}", zookeeper.root, &directory("", name)[1..])
+    format!("{}/{PREFIX}{}", zookeeper.root, &directory("", name)[1..])
 }
 
 /// Reads a znode as of a time after this call began.

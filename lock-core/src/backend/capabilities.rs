@@ -54,6 +54,8 @@ pub struct Capabilities {
     /// claim's pending extension.
     #[doc(hidden)]
     pub extension_may_block: bool,
+    /// Whether a claim must not be retried after an error. The core then releases it, and continues with a new one.
+    pub(crate) needs_new_claim_after_error: bool,
 }
 
 impl Capabilities {
@@ -82,6 +84,7 @@ impl Capabilities {
             can_share: false,
             has_watermarks: false,
             extension_may_block: false,
+            needs_new_claim_after_error: false,
         }
     }
 

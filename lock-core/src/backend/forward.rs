@@ -64,6 +64,10 @@ impl<B: Backend + ?Sized> Backend for Arc<B> {
         (**self).clear_watermark(name).await
     }
 
+    async fn list_watermarks(&self, after: Option<&LockName>) -> Result<Page<LockName>> {
+        (**self).list_watermarks(after).await
+    }
+
     async fn preflight(&self, ttl: Duration) -> Vec<Finding> {
         (**self).preflight(ttl).await
     }

@@ -7,7 +7,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use tokio::sync::Notify;
 
-use crate::internal::pop_front_if;
+use crate::internal::{names_after, pop_front_if};
 use crate::{
     Attempt, Backend, BootTime, Capabilities, Claim, Clock, Contention, Error, ErrorKind, ExpiryClock, Extension,
     Fencing, FencingToken, Grant, Holder, LockName, Mode, Notice, Order, OwnerId, Page, Place, Release, Result, Scope,
@@ -307,6 +307,10 @@ impl Backend for MemoryBackend {
     async fn clear_watermark(&self, name: &LockName) -> Result<()> {
         self.locks().0.watermarks.remove(name);
         Ok(())
+    }
+
+    async fn list_watermarks(&self, after: Option<&LockName>) -> Result<Page<LockName>> {
+        Ok(names_after(self.locks().0.watermarks.keys().cloned(), after))
     }
 }
 

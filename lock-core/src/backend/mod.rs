@@ -176,6 +176,18 @@ pub trait Backend: fmt::Debug + Send + Sync + 'static {
         Err(Error::unsupported("watermarks"))
     }
 
+    /// Returns one page of the names of all watermarks, sorted. If `after` is set, the page starts after that name.
+    /// `lockctl migrate switch` uses it to copy the watermarks to another service.
+    ///
+    /// # Errors
+    ///
+    /// The default implementation returns [`Unsupported`](crate::ErrorKind::Unsupported). Otherwise as for
+    /// [`inspect`](Self::inspect).
+    async fn list_watermarks(&self, after: Option<&LockName>) -> Result<Page<LockName>> {
+        let _ = after;
+        Err(Error::unsupported("listing watermarks"))
+    }
+
     /// Checks whether the service's permissions, settings and version are suitable for locks with this TTL. The default
     /// implementation checks nothing.
     async fn preflight(&self, ttl: Duration) -> Vec<Finding> {

@@ -132,6 +132,10 @@ impl Backend for OffsetTokens {
         self.backend.clear_watermark(name).await
     }
 
+    async fn list_watermarks(&self, after: Option<&LockName>) -> Result<Page<LockName>> {
+        self.backend.list_watermarks(after).await
+    }
+
     async fn preflight(&self, ttl: Duration) -> Vec<Finding> {
         self.backend.preflight(ttl).await
     }

@@ -33,6 +33,20 @@ impl LockClientBuilder {
         }
     }
 
+    /// Returns a builder for the backend that `join` makes of both backends, with the longer of their timeouts.
+    pub(crate) fn combine(
+        self,
+        other: Self,
+        join: impl FnOnce(Arc<dyn Backend>, Arc<dyn Backend>) -> Arc<dyn Backend>,
+    ) -> Self {
+        Self {
+            backend: join(self.backend, other.backend),
+            op_timeout: self.op_timeout.max(other.op_timeout),
+            connect_timeout: self.connect_timeout.max(other.connect_timeout),
+            ..self
+        }
+    }
+
     /// Sets the timeout for one call to the service.
     ///
     /// The default is 5 s, which is longer than a leader election in etcd or ZooKeeper, and short enough for several

@@ -22,7 +22,7 @@ use tokio::sync::{Notify, oneshot};
 
 use crate::internal::PROGRESS;
 use crate::keeper::{Background, Shared, Timer};
-use crate::{Backend, Capabilities, Error, ErrorKind, Finding, Holder, LockName, Result};
+use crate::{Backend, Capabilities, Error, ErrorKind, Finding, Holder, LockName, Page, Result};
 
 pub(crate) use self::acquire::Attempts;
 pub use self::builder::LockClientBuilder;
@@ -143,14 +143,23 @@ impl LockClient {
     /// # }
     /// ```
     pub fn list(&self, prefix: &str) -> impl Future<Output = Result<Vec<Holder>>> + Send + use<> {
-        self.clone().list_pages(prefix.to_owned())
+        let client = self.clone();
+        let prefix = Arc::<str>::from(prefix);
+        let read_page = move |backend: Arc<dyn Backend>, after: Option<LockName>| {
+            let prefix = Arc::clone(&prefix);
+            async move { backend.list(&prefix, after.as_ref()).await }
+        };
+        async move { client.collect_pages(read_page).await }
     }
 
-    async fn list_pages(self, prefix: String) -> Result<Vec<Holder>> {
+    /// Reads a whole listing. `read_page` receives the cursor.
+    pub(crate) async fn collect_pages<T: Send + 'static, F: Future<Output = Result<Page<T>>> + Send + 'static>(
+        &self,
+        read_page: impl Fn(Arc<dyn Backend>, Option<LockName>) -> F,
+    ) -> Result<Vec<T>> {
         let (mut found, mut after) = (Vec::new(), None);
         loop {
-            let (prefix, from) = (prefix.clone(), after.clone());
-            let page = self.ask(async move |backend| backend.list(&prefix, from.as_ref()).await).await?;
+            let page = self.ask(|backend| read_page(backend, after.clone())).await?;
             found.extend(page.items);
             match page.next {
                 Some(next) if after.as_ref().is_some_and(|after| next <= *after) => {

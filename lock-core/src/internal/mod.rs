@@ -17,5 +17,5 @@ pub(crate) use self::progress::PROGRESS;
 pub use self::progress::report_progress;
 pub use self::redact::{MASK, URL_LIMIT, excerpt, scrub, show_path};
 pub use self::text::{is_invisible, printable, quoted, truncate};
-pub use self::watermark::parse_watermark;
+pub use self::watermark::{names_after, parse_watermark};
 pub use crate::telemetry::ConnectionLog;

@@ -1,4 +1,12 @@
-use crate::{Error, ErrorKind, FencingToken, LockName, Result};
+use std::collections::BTreeSet;
+
+use crate::{Error, ErrorKind, FencingToken, LockName, Page, Result};
+
+/// Returns the distinct `names` that follow `after`, as the only page of a listing.
+pub fn names_after(names: impl IntoIterator<Item = LockName>, after: Option<&LockName>) -> Page<LockName> {
+    let names = names.into_iter().filter(|name| after.is_none_or(|after| name > after));
+    Page::last(BTreeSet::from_iter(names).into_iter().collect())
+}
 
 /// Parses a watermark that is stored as decimal digits.
 ///

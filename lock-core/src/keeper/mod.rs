@@ -37,6 +37,7 @@ pub(crate) use self::asking::no_answer;
 pub(crate) use self::background::Background;
 pub(crate) use self::caller::{Caller, Outcome};
 pub(crate) use self::commands::{Command, Commands};
+pub(crate) use self::highest_tokens::HighestTokens;
 pub(crate) use self::local_queue::Ticket;
 pub(crate) use self::shared::{Shared, jittered};
 pub(crate) use self::waiting::HINT_PAUSE;

@@ -106,6 +106,9 @@ impl Keeper {
                 Ok(Attempt::Contended(contention)) => waiting.contended(&contention),
                 Err(error) if error.kind().is_transient() => {
                     self.shared.log.acquire_failed(&self.claim, &error);
+                    if self.shared.capabilities.needs_new_claim_after_error {
+                        self.start_anew();
+                    }
                     waiting.unanswered(Some(error));
                 }
                 Err(error) => {
@@ -126,11 +129,13 @@ impl Keeper {
 
     /// Goes on with a new claim, and releases the old one meanwhile: a release is a claim's last word.
     fn start_anew(&mut self) {
-        let beside = self.shared.queues.beside(&self.claim.name, self.claim.mode);
-        let mut old =
-            Self::new(Arc::clone(&self.shared), self.claim.clone(), beside, self.options, self.metrics.clone());
-        (old.traces, old.free_by) = (true, self.free_by);
-        tokio::spawn(async move { old.release(None).await });
+        if self.traces {
+            let beside = self.shared.queues.beside(&self.claim.name, self.claim.mode);
+            let mut old =
+                Self::new(Arc::clone(&self.shared), self.claim.clone(), beside, self.options, self.metrics.clone());
+            (old.traces, old.free_by) = (true, self.free_by);
+            tokio::spawn(async move { old.release(None).await });
+        }
         self.claim.owner = self.shared.new_owner();
         (self.claim.unsure, self.claim.token, self.claim.place) = (false, None, None);
         self.traces = false;

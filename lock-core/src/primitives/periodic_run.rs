@@ -196,7 +196,7 @@ impl PeriodicRun {
 }
 
 impl Lock {
-    pub(super) async fn raise_watermark(&self, to: u64) -> Result<u64> {
+    pub(crate) async fn raise_watermark(&self, to: u64) -> Result<u64> {
         let name = self.valid_name()?;
         self.client.ask(async move |backend| backend.raise_watermark(&name, to).await).await
     }

@@ -4,14 +4,14 @@
 //! another user's file. Like the generations of a lock, the files are few enough to be listed by one system call.
 use std::path::PathBuf;
 
-use lock_core::internal::parse_watermark;
+use lock_core::internal::{parse_watermark, read_text};
 use lock_core::{Error, ErrorKind, LockName, Result};
 use nix::dir::Dir;
 use nix::errno::Errno;
 use nix::sys::stat::Mode;
 use nix::unistd::{UnlinkatFlags, fsync, unlinkat};
 
-use super::directory_name::directory_name;
+use super::directory_name::{Named, directory_name};
 use super::root::{DIRECTORY, Root};
 use super::temporaries::Temporaries;
 use crate::config::FileConfig;
@@ -68,6 +68,24 @@ pub(crate) fn clear(config: &FileConfig, name: &LockName) -> Result<()> {
     Ok(())
 }
 
+pub(crate) fn list(config: &FileConfig) -> Result<Vec<LockName>> {
+    let Some(root) = Root::open(config)? else { return Ok(Vec::new()) };
+    let Some(mut parent) = Directory::open(&root, WATERMARKS)? else { return Ok(Vec::new()) };
+    let mut names = Vec::new();
+    for entry in parent.entry_names()? {
+        match Named::from_directory(entry.as_bytes()) {
+            Named::Lock(name) => names.push(name),
+            Named::Hashed(hashed) => {
+                if let Some(mut directory) = Directory::open(&root, &format!("{WATERMARKS}/{hashed}"))? {
+                    names.extend(directory.stored_name()?);
+                }
+            }
+            Named::Foreign => {}
+        }
+    }
+    Ok(names)
+}
+
 fn path_of(name: &LockName) -> String {
     format!("{WATERMARKS}/{}", directory_name(name))
 }
@@ -99,18 +117,31 @@ impl Directory {
         Self::open(root, relative)?.ok_or_else(|| failed("open", &root.path().join(relative), Errno::ENOENT))
     }
 
+    fn entry_names(&mut self) -> Result<Vec<String>> {
+        let names = self.entries.iter().map(|entry| Ok(entry?.file_name().to_string_lossy().into_owned()));
+        names.collect::<nix::Result<_>>().map_err(|errno| failed("list", &self.path, errno))
+    }
+
     /// Returns the names of the files that stand for a value, in ascending order.
     fn files(&mut self) -> Result<Vec<String>> {
-        let mut files = Vec::new();
-        for entry in self.entries.iter() {
-            let entry = entry.map_err(|errno| failed("list", &self.path, errno))?;
-            let file = entry.file_name().to_string_lossy();
-            if file.len() == DIGITS && file.bytes().all(|byte| byte.is_ascii_digit()) {
-                files.push(file.into_owned());
-            }
-        }
+        let mut files = self.entry_names()?;
+        files.retain(|file| file.len() == DIGITS && file.bytes().all(|byte| byte.is_ascii_digit()));
         files.sort_unstable();
         Ok(files)
+    }
+
+    /// Reads the watermark's name from its highest file.
+    fn stored_name(&mut self) -> Result<Option<LockName>> {
+        while let Some(file) = self.files()?.pop() {
+            let path = self.path.join(&file);
+            match read_text(&path) {
+                Ok(text) => return Ok(LockName::new(text.trim_end_matches('\n')).ok()),
+                // Another client has raised the watermark meanwhile.
+                Err(_) if !self.files()?.contains(&file) => {}
+                Err(error) => return Err(Error::new(ErrorKind::Denied, format!("{}: {error}", path.display()))),
+            }
+        }
+        Ok(None)
     }
 
     fn highest(&mut self, name: &LockName) -> Result<u64> {

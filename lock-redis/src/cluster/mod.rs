@@ -7,6 +7,7 @@ mod node;
 mod responses;
 mod slot_map;
 
+use std::collections::BTreeMap;
 use std::future::pending;
 use std::sync::Arc;
 use std::time::Duration;
@@ -102,7 +103,12 @@ impl Cluster {
     }
 
     pub(crate) async fn list(&self, beginning: &str) -> Result<Vec<(LockName, StoredGrant)>> {
-        list::list(&self.map, beginning).await
+        let locks = list::on_primaries(&self.map, async |server| server.list(beginning).await).await?;
+        Ok(BTreeMap::from_iter(locks).into_iter().collect())
+    }
+
+    pub(crate) async fn list_watermarks(&self) -> Result<Vec<LockName>> {
+        list::on_primaries(&self.map, async |server| server.list_watermarks().await).await
     }
 
     pub(crate) async fn preflight(

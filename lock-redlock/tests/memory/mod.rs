@@ -230,6 +230,11 @@ impl Instance for Memory {
         Ok(())
     }
 
+    async fn list_watermarks(self: Arc<Self>) -> Result<Vec<LockName>> {
+        self.arrive().await?;
+        Ok(self.state().locks.iter().filter(|(_, lock)| lock.watermark > 0).map(|(name, _)| name.clone()).collect())
+    }
+
     async fn inspect(self: Arc<Self>, name: LockName) -> Result<Option<StoredGrant>> {
         self.arrive().await?;
         Ok(self.stored(&name))

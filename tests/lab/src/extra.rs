@@ -12,6 +12,8 @@ impl Extra {
     pub const BROWSER: Self = Self("browser");
     /// Tests that need Java clients, Python clients or Consul.
     pub const INTEROP: Self = Self("interop");
+    /// Tests that migrate between several services.
+    pub const MIGRATION: Self = Self("migration");
     /// Tests that need PgBouncer.
     pub const POSTGRES: Self = Self("postgres");
     /// Tests that need the lockctl of an earlier release.
@@ -43,8 +45,16 @@ impl Extra {
 
     /// Returns why this run skips the test `name`, if it does. Only groups that the script knows can be skipped.
     pub(crate) fn reason_to_skip(name: &str) -> Option<String> {
-        let groups =
-            [Self::BROWSER, Self::INTEROP, Self::POSTGRES, Self::RELEASES, Self::S3, Self::SLOW, Self::TOPOLOGIES];
+        let groups = [
+            Self::BROWSER,
+            Self::INTEROP,
+            Self::MIGRATION,
+            Self::POSTGRES,
+            Self::RELEASES,
+            Self::S3,
+            Self::SLOW,
+            Self::TOPOLOGIES,
+        ];
         let group = groups.into_iter().find(|group| name.starts_with(&group.tag("")))?;
         (!Self::enabled()).then(|| format!("run scripts/test --full {}", group.0))
     }

@@ -57,7 +57,7 @@ pub(crate) type Connect = Box<dyn Fn(&str) -> Instance + Send + Sync>;
 
 impl Suite {
     /// The latest suite version in this release of the crate.
-    pub const VERSION: u32 = 5;
+    pub const VERSION: u32 = 6;
 
     /// Creates a suite for a backend whose service is already running.
     ///

@@ -117,6 +117,10 @@ impl Backend for Instance {
         self.there(self.backend.clear_watermark(name)).await
     }
 
+    async fn list_watermarks(&self, after: Option<&LockName>) -> Result<Page<LockName>> {
+        self.there(self.backend.list_watermarks(after)).await
+    }
+
     async fn preflight(&self, ttl: Duration) -> Vec<Finding> {
         self.there(self.backend.preflight(ttl)).await
     }

@@ -85,6 +85,10 @@ pub(crate) trait Flaw: Clone + Default + Send + Sync + 'static {
     async fn clear_watermark(&self, sound: &Remote, name: &LockName) -> Result<()> {
         sound.clear_watermark(name).await
     }
+
+    async fn list_watermarks(&self, sound: &Remote, after: Option<&LockName>) -> Result<Page<LockName>> {
+        sound.list_watermarks(after).await
+    }
 }
 
 /// What the clones of a flaw share.
@@ -219,6 +223,10 @@ impl<F: Flaw> Backend for Flawed<F> {
 
     async fn clear_watermark(&self, name: &LockName) -> Result<()> {
         self.flaw.clear_watermark(&self.sound, &self.misread(name)).await
+    }
+
+    async fn list_watermarks(&self, after: Option<&LockName>) -> Result<Page<LockName>> {
+        self.flaw.list_watermarks(&self.sound, after).await
     }
 
     async fn preflight(&self, ttl: Duration) -> Vec<Finding> {

@@ -27,7 +27,15 @@ pub(crate) fn remote_with_relay<B: Backend>(
     over: impl Fn(Remote) -> B + Clone + Send + Sync + 'static,
     relay: fn(Network) -> Option<Network>,
 ) -> Service {
-    let store = MemoryBackend::with_clock(Clock::tokio());
+    remote_in(MemoryBackend::with_clock(Clock::tokio()), over, relay)
+}
+
+/// The same, with the locks in `store`.
+pub(crate) fn remote_in<B: Backend>(
+    store: MemoryBackend,
+    over: impl Fn(Remote) -> B + Clone + Send + Sync + 'static,
+    relay: fn(Network) -> Option<Network>,
+) -> Service {
     // What a restart breaks is under way everywhere.
     let restarts = watch::Sender::new(0_u64);
     let connect = {
@@ -297,6 +305,11 @@ impl Backend for Remote {
     async fn clear_watermark(&self, name: &LockName) -> Result<()> {
         let name = name.clone();
         self.ask(|memory| async move { memory.clear_watermark(&name).await }).await
+    }
+
+    async fn list_watermarks(&self, after: Option<&LockName>) -> Result<Page<LockName>> {
+        let after = after.cloned();
+        self.ask(|memory| async move { memory.list_watermarks(after.as_ref()).await }).await
     }
 
     async fn preflight(&self, ttl: Duration) -> Vec<Finding> {

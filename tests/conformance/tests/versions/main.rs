@@ -19,6 +19,13 @@ const VERSIONS: [&str; Suite::VERSION as usize] = [
     concat!(include_str!("1.txt"), include_str!("3.txt")),
     concat!(include_str!("1.txt"), include_str!("3.txt"), include_str!("4.txt")),
     concat!(include_str!("1.txt"), include_str!("3.txt"), include_str!("4.txt"), include_str!("5.txt")),
+    concat!(
+        include_str!("1.txt"),
+        include_str!("3.txt"),
+        include_str!("4.txt"),
+        include_str!("5.txt"),
+        include_str!("6.txt")
+    ),
 ];
 
 const DELAYED_REQUEST: &str = "5_no_resurrection::an_ask_over_an_old_connection_does_not_land_after_the_release";

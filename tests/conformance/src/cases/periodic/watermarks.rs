@@ -1,5 +1,5 @@
 //! The contract's section on watermarks.
-use lock_core::{Backend, ErrorKind, FencingToken, Restart};
+use lock_core::{Backend, ErrorKind, FencingToken, LockName, Restart};
 
 use crate::suite::case::cases;
 use crate::suite::failure::ensure;
@@ -12,6 +12,7 @@ cases! { "watermarks":
     the_highest_values_are_exact since 5 needs Watermarks,
     concurrent_raises_keep_the_maximum since 5 needs Watermarks,
     similar_names_have_separate_watermarks since 5 needs Watermarks,
+    all_watermarks_are_listed since 6 needs Watermarks List,
     clearing_resets_only_that_watermark since 5 needs Watermarks,
     a_watermark_outlives_its_client_and_any_lease since 5 needs Watermarks,
     a_watermark_is_independent_of_its_lock since 5 needs Watermarks,
@@ -72,16 +73,42 @@ async fn concurrent_raises_keep_the_maximum(t: &Trial) {
     }
 }
 
-async fn similar_names_have_separate_watermarks(t: &Trial) {
-    let backend = t.open();
+fn similar_names(t: &Trial) -> Vec<LockName> {
     let long = "é".repeat(200);
     let ends = ["", "a", "A", "/", "/a", "%2Fa", "/..", " ", "*", "{a}", "'", "🔒", &long, &format!("{long}a")];
-    let names = ends.map(|end| t.name_with(end));
+    ends.map(|end| t.name_with(end)).into()
+}
+
+async fn similar_names_have_separate_watermarks(t: &Trial) {
+    let backend = t.open();
+    let names = similar_names(t);
     for is_write in [true, false] {
         for (name, expected) in names.iter().zip(1..) {
             let value = t.raises(&backend, name, if is_write { expected } else { 0 }).await;
             ensure!(value == expected, "the watermark {name:?} is {value} instead of {expected}");
         }
+    }
+}
+
+async fn all_watermarks_are_listed(t: &Trial) {
+    let backend = t.open();
+    let mut names = similar_names(t);
+    names.sort();
+    for name in &names {
+        t.raises(&backend, name, 7).await;
+    }
+    for (mut after, expected) in [(None, &names[..]), (Some(names[3].clone()), &names[4..])] {
+        let mut listed = Vec::new();
+        loop {
+            let page = t.answered(|| backend.list_watermarks(after.as_ref())).await;
+            listed.extend(page.items.into_iter().filter(|name| name.as_str().starts_with(t.name().as_str())));
+            if page.next.is_none() {
+                break;
+            }
+            ensure!(page.next > after, "the listing of watermarks did not advance after {after:?}");
+            after = page.next;
+        }
+        ensure!(listed == expected, "expected the watermarks {expected:?}, got {listed:?}");
     }
 }
 

@@ -3,7 +3,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use lock_conformance::Service;
-use lock_core::{Backend, Capabilities, Claim, LockName, Release, Restart, Result, async_trait};
+use lock_core::{Backend, Capabilities, Claim, LockName, Page, Release, Restart, Result, async_trait};
 use tokio::time::sleep;
 
 use crate::mutant::{Flaw, Notes, mutants};
@@ -16,6 +16,7 @@ mutants! {
     RoundsAWatermark: "watermarks::the_highest_values_are_exact",
     RaisesInTwoSteps: "watermarks::concurrent_raises_keep_the_maximum",
     IgnoresTheCaseOfAWatermark: "watermarks::similar_names_have_separate_watermarks",
+    ListsOnlyPlainNames: "watermarks::all_watermarks_are_listed",
     ClearsByPrefix: "watermarks::clearing_resets_only_that_watermark",
     ClearsNothing: "once_per_period::a_period_in_the_future_is_an_error_until_it_is_reset",
     ExpiresAWatermark: "watermarks::a_watermark_outlives_its_client_and_any_lease",
@@ -92,6 +93,18 @@ struct IgnoresTheCaseOfAWatermark;
 impl Flaw for IgnoresTheCaseOfAWatermark {
     async fn raise_watermark(&self, sound: &Remote, name: &LockName, to: u64) -> Result<u64> {
         sound.raise_watermark(&LockName::new(name.as_str().to_lowercase())?, to).await
+    }
+}
+
+#[derive(Clone, Default)]
+struct ListsOnlyPlainNames;
+
+#[async_trait]
+impl Flaw for ListsOnlyPlainNames {
+    async fn list_watermarks(&self, sound: &Remote, after: Option<&LockName>) -> Result<Page<LockName>> {
+        let mut page = sound.list_watermarks(after).await?;
+        page.items.retain(|name| name.as_str().is_ascii());
+        Ok(page)
     }
 }
 

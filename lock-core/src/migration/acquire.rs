@@ -1,0 +1,150 @@
+//! Acquires, extends and releases a lock on both services.
+//!
+//! A client acquires the old service's lock and then the new one's, in this order in every phase. It then reads the
+//! record, and confirms both grants. So no other client has held the lock since that read, and every later holder reads
+//! the same record or a newer one. `tests/migration/model.rs` checks this.
+//!
+//! After any error the core replaces the claim. Otherwise a claim could keep the new service's lock while it waits for
+//! the old one's, and deadlock with another.
+use futures_util::future::{join, try_join};
+
+use super::services::{Service, Services};
+use super::state::{Side, State};
+use crate::{Attempt, Claim, Contention, Error, ErrorKind, Extension, Grant, Release, Result};
+
+impl Services {
+    pub(super) async fn acquire(&self, claim: &Claim) -> Result<Attempt> {
+        let mut state = State::of(claim);
+        if let Some(contention) = self.acquire_on(&self.old, &mut state.old, claim).await? {
+            // Otherwise an outage of the new service would look like contention.
+            let probe = self.new.raise_watermark(&self.id.name, 0).await;
+            probe.map_err(|error| if claim.may_queue { error.with_possible_effect() } else { error })?;
+            return Ok(refusal(claim, &state, contention));
+        }
+        let may_be_on_new = claim.unsure || state.new.is_some();
+        match self.acquire_on(&self.new, &mut state.new, claim).await {
+            Ok(None) => self.grant(claim, state).await.map(Attempt::Granted).map_err(Error::with_possible_effect),
+            Ok(Some(contention)) => {
+                if !claim.may_queue {
+                    self.release_old(claim, &state).await?;
+                }
+                Ok(refusal(claim, &state, contention))
+            }
+            // This leaves the core nothing to clean up on a service that is down.
+            Err(error) if error.had_no_effect() && !may_be_on_new => {
+                self.release_old(claim, &state).await.and(Err(error))
+            }
+            Err(error) => Err(error.with_possible_effect()),
+        }
+    }
+
+    /// Acquires the lock on one service, or extends it if the claim has it. Returns `None` if the claim now has it.
+    async fn acquire_on(
+        &self,
+        service: &Service,
+        side: &mut Option<Side>,
+        claim: &Claim,
+    ) -> Result<Option<Contention>> {
+        // After an earlier request, the highest token may be the claim's own.
+        let above = || service.highest_tokens.get(&claim.name).filter(|_| !claim.unsure);
+        let side = side.get_or_insert_with(|| Side { above: above(), ..Side::default() });
+        let was_granted = claim.token.is_some();
+        let claim = side.claim(claim, &self.id);
+        if side.token.is_some() {
+            match service.backend.extend(&claim).await.map_err(|error| service.error(error))? {
+                Extension::Extended { place, .. } => side.place = place,
+                Extension::Lost if was_granted => return Ok(Some(Contention::default())),
+                Extension::Lost => return Err(lost_early()),
+            }
+            return Ok(None);
+        }
+        match claim.try_acquire_on(&*service.backend).await.map_err(|error| service.error(error))? {
+            Attempt::Granted(grant) => {
+                service.highest_tokens.note(&claim.name, grant.token);
+                side.token = Some(grant.token);
+                side.place = grant.place;
+                Ok(None)
+            }
+            Attempt::Contended(contention) => {
+                side.place.clone_from(&contention.place);
+                Ok(Some(contention))
+            }
+        }
+    }
+
+    /// Chooses the token of a claim that both services have granted.
+    async fn grant(&self, claim: &Claim, state: State) -> Result<Grant> {
+        let record = self.id.record(self.raise_watermark(&self.id.name, 0).await?);
+        let [active, _] = record.active_first([&state.old, &state.new]);
+        let token = match claim.token {
+            Some(first) => first,
+            None => {
+                record.token(active.as_ref().and_then(|side| side.token).expect("both services have granted it"))?
+            }
+        };
+        token.check_rise(claim.above)?;
+        match self.extend(claim, state).await? {
+            Extension::Extended { ttl, place } => Ok(Grant { token, ttl, place }),
+            Extension::Lost => Err(lost_early()),
+        }
+    }
+
+    /// Returns as soon as either grant is known to be lost, even if the other service is unresponsive.
+    pub(super) async fn extend(&self, claim: &Claim, state: State) -> Result<Extension> {
+        let extend = async |service: &Service, side: Option<Side>| {
+            let side = side.unwrap_or_default();
+            match service.backend.extend(&side.claim(claim, &self.id)).await {
+                Ok(Extension::Extended { ttl, place }) => Ok(Ok((ttl, Side { place, ..side }))),
+                Ok(Extension::Lost) => Err(Extension::Lost),
+                Err(error) => Ok(Err(service.error(error))),
+            }
+        };
+        match try_join(extend(&self.old, state.old), extend(&self.new, state.new)).await {
+            Ok((old, new)) => {
+                let [(old_ttl, old), (new_ttl, new)] = combine(old, new)?;
+                Ok(Extension::extended_at(old_ttl.min(new_ttl), State { old: Some(old), new: Some(new) }.to_place()))
+            }
+            Err(lost) => Ok(lost),
+        }
+    }
+
+    /// Releases concurrently, so that a service that is down does not delay the other.
+    pub(super) async fn release(&self, claim: &Claim) -> Result<Release> {
+        let state = State::of(claim);
+        if state.old.is_some() && state.new.is_none() && !claim.unsure {
+            return self.release_old(claim, &state).await;
+        }
+        let [old, new] = state.claims(claim, &self.id);
+        let (old, new) = join(self.old.backend.release(&old), self.new.backend.release(&new)).await;
+        let both = combine(old.map_err(|error| self.old.error(error)), new.map_err(|error| self.new.error(error)))?;
+        Ok(if both == [Release::Released; 2] { Release::Released } else { Release::NotHeld })
+    }
+
+    async fn release_old(&self, claim: &Claim, state: &State) -> Result<Release> {
+        let [old, _] = state.claims(claim, &self.id);
+        self.old.backend.release(&old).await.map_err(|error| self.old.error(error).with_possible_effect())
+    }
+}
+
+/// The token of a refusal is dropped, since it may be from the inactive service.
+fn refusal(claim: &Claim, state: &State, contention: Contention) -> Attempt {
+    let place = claim.may_queue.then(|| state.to_place());
+    Attempt::Contended(Contention { retry_after: contention.retry_after, token: None, place })
+}
+
+/// Of two errors, it returns one that leads to a retry.
+fn combine<T>(old: Result<T>, new: Result<T>) -> Result<[T; 2]> {
+    match (old, new) {
+        (Ok(old), Ok(new)) => Ok([old, new]),
+        (Err(old), Err(new)) => {
+            let had_no_effect = old.had_no_effect() && new.had_no_effect();
+            let error = if old.is_retryable() { old } else { new };
+            Err(if had_no_effect { error } else { error.with_possible_effect() })
+        }
+        (Err(error), Ok(_)) | (Ok(_), Err(error)) => Err(error.with_possible_effect()),
+    }
+}
+
+fn lost_early() -> Error {
+    Error::new(ErrorKind::Unavailable, "the lock was lost on one service before both had confirmed it")
+}

@@ -1,0 +1,39 @@
+//! The guarantees of a lock that is held on two services.
+use crate::{Capabilities, ExpiryClock, Fencing, Notice, Order, Restart, TtlChange, TtlPer};
+
+const ASSUMPTION: &str = "both services meet their own assumptions, and no client uses only the old service while \
+                          another uses only the new one";
+
+/// Returns the weaker of each guarantee.
+pub(super) fn weaker(old: &Capabilities, new: &Capabilities) -> Capabilities {
+    let mut both = Capabilities::new(old.scope.min(new.scope), ASSUMPTION);
+    both.expiry_clock = match (old.expiry_clock, new.expiry_clock) {
+        (ExpiryClock::ServerMonotonic, other) | (other, ExpiryClock::ServerMonotonic) => other,
+        (old, new) => common(old, new, ExpiryClock::ServerWall),
+    };
+    both.expiry_slack = old.expiry_slack.max(new.expiry_slack);
+    both.expiry_slack_percent = old.expiry_slack_percent.max(new.expiry_slack_percent);
+    both.ttl_per = common(old.ttl_per, new.ttl_per, TtlPer::Session);
+    both.ttl_min = old.ttl_min.max(new.ttl_min);
+    both.ttl_max = old.ttl_max.min(new.ttl_max);
+    both.ttl_change = common(old.ttl_change, new.ttl_change, TtlChange::Fixed);
+    // Tokens also depend on the record, which one of the services has to keep.
+    if old.restart.max(new.restart) >= Restart::TokensNoHolders {
+        both.fencing = common(old.fencing, new.fencing, Fencing::BestEffort);
+    }
+    both.order = common(old.order, new.order, Order::None);
+    both.wakeup = common(old.wakeup, new.wakeup, Notice::Poll);
+    both.loss = common(old.loss, new.loss, Notice::Poll);
+    both.restart = old.restart.min(new.restart);
+    both.can_list = old.can_list && new.can_list;
+    both.can_force_release = old.can_force_release && new.can_force_release;
+    both.can_share = old.can_share && new.can_share;
+    both.has_watermarks = old.has_watermarks && new.has_watermarks;
+    both.extension_may_block = old.extension_may_block || new.extension_may_block;
+    both.needs_new_claim_after_error = true;
+    both
+}
+
+fn common<T: PartialEq>(old: T, new: T, weakest: T) -> T {
+    if old == new { old } else { weakest }
+}

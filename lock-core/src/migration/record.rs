@@ -1,0 +1,137 @@
+//! The watermark that says which service's fencing tokens are in use. Both services store it.
+use std::fmt;
+
+use super::offset::MARGIN;
+use crate::{Error, ErrorKind, FencingToken, Holder, LockName, Result};
+
+/// The prefix of the names of all records.
+const PREFIX: &str = "lockctl/migration/";
+
+/// Exceeds every offset divided by [`MARGIN`], so that a later switch always has a higher watermark.
+const SWITCH_UNIT: u64 = 10_000;
+
+/// A watermark that records no switch. Writing it shows that a client is able to record one.
+pub(super) const NO_SWITCH: u64 = 1;
+
+/// How far a migration has come.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Phase {
+    /// Clients use the old service's tokens, with the configured offset.
+    NotSwitched,
+    /// Clients use the new service's tokens, with the recorded offset.
+    Switched,
+    /// Clients use the old service's tokens again, with the recorded offset.
+    SwitchedBack,
+}
+
+impl fmt::Display for Phase {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.pad(match self {
+            Self::NotSwitched => "not-switched",
+            Self::Switched => "switched",
+            Self::SwitchedBack => "switched-back",
+        })
+    }
+}
+
+/// Identifies a migration.
+#[derive(Clone, Debug)]
+pub(super) struct Id {
+    /// The name of its watermark.
+    pub(super) name: LockName,
+    /// The old service's configured offset.
+    token_offset: u64,
+}
+
+impl Id {
+    /// The offset is part of the name, so that a later migration between the same kinds of service has its own record.
+    pub(super) fn new(kinds: &str, token_offset: u64) -> Result<Self> {
+        Ok(Self { name: LockName::new(format!("{PREFIX}{kinds}/{token_offset}"))?, token_offset })
+    }
+
+    /// Returns whether the watermark `name` is the record of a migration that began with this offset.
+    pub(super) fn began_with(name: &LockName, token_offset: u64) -> bool {
+        name.as_str().starts_with(PREFIX) && name.as_str().ends_with(&format!("/{token_offset}"))
+    }
+
+    /// Returns the label that a claim stores. Its marker shows that the client takes part in this migration.
+    pub(super) fn mark(&self, label: Option<&str>) -> String {
+        label.map_or_else(|| format!("[{}]", self.name), |label| format!("[{}] {label}", self.name))
+    }
+
+    /// Removes the marker from a holder's label, and returns whether it had one.
+    pub(super) fn unmark(&self, holder: &mut Holder) -> bool {
+        let Some(rest) = holder.label.as_deref().and_then(|label| label.strip_prefix(&self.mark(None))) else {
+            return false;
+        };
+        holder.label = rest.strip_prefix(' ').map(str::to_owned);
+        true
+    }
+
+    pub(super) fn record(&self, watermark: u64) -> Record {
+        match watermark / SWITCH_UNIT {
+            0 => Record { switches: 0, offset: self.token_offset },
+            switches => Record { switches, offset: watermark % SWITCH_UNIT * MARGIN },
+        }
+    }
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Record {
+    /// How often the migration has been switched, in either direction.
+    pub(super) switches: u64,
+    /// What is added to the active service's tokens.
+    pub(super) offset: u64,
+}
+
+impl Record {
+    pub(super) fn watermark(self) -> u64 {
+        self.switches * SWITCH_UNIT + self.offset / MARGIN
+    }
+
+    pub(super) fn phase(self) -> Phase {
+        match self.switches {
+            0 => Phase::NotSwitched,
+            switches if switches % 2 == 1 => Phase::Switched,
+            _ => Phase::SwitchedBack,
+        }
+    }
+
+    /// Takes something of the old and of the new service. Returns that of the service whose tokens are in use first.
+    pub(super) fn active_first<T>(self, [old, new]: [T; 2]) -> [T; 2] {
+        if self.phase() == Phase::Switched { [new, old] } else { [old, new] }
+    }
+
+    /// Converts a token of the active service to the one that the application sees.
+    pub(super) fn token(self, token: FencingToken) -> Result<FencingToken> {
+        FencingToken::new(token.as_u64().saturating_add(self.offset)).map_err(|_| {
+            let message = format!("fencing token {token} plus offset {} exceeds {}", self.offset, FencingToken::MAX);
+            Error::new(ErrorKind::InvalidConfig, message)
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Clients of different releases share this format.
+    #[test]
+    fn the_stored_format_is_fixed() {
+        let id = Id::new("redis-etcd", 7).unwrap();
+        assert_eq!(id.name.as_str(), "lockctl/migration/redis-etcd/7");
+        assert_eq!(id.mark(Some("job")), "[lockctl/migration/redis-etcd/7] job");
+        for (watermark, phase, offset) in [
+            (0, Phase::NotSwitched, 7),
+            (NO_SWITCH, Phase::NotSwitched, 7),
+            (11_800, Phase::Switched, 1_800_000_000_000_000),
+            (20_002, Phase::SwitchedBack, 2_000_000_000_000),
+            (30_000, Phase::Switched, 0),
+        ] {
+            let record = id.record(watermark);
+            assert_eq!((record.phase(), record.offset), (phase, offset));
+            assert!(phase == Phase::NotSwitched || record.watermark() == watermark);
+        }
+    }
+}

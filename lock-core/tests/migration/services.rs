@@ -1,0 +1,71 @@
+//! Two services in memory, and the clients of each step.
+use std::time::Duration;
+
+use lock_core::migration::{Migration, MigrationStatus};
+use lock_core::{Backend, Claim, Clock, FencingToken, LockClient, LockClientBuilder, LockName, TestLocks};
+use tokio::runtime::Handle;
+
+pub(crate) const TTL: Duration = Duration::from_secs(30);
+pub(crate) const SECOND: Duration = Duration::from_secs(1);
+
+/// The old service's tokens start here, as those of Redis do.
+const OLD_TOKENS: u64 = 1_800_000_000_000_000;
+
+pub(crate) struct Services {
+    pub(crate) old: TestLocks,
+    pub(crate) new: TestLocks,
+    /// Shared by all clients, so that they agree on the period.
+    clock: Clock,
+}
+
+impl Services {
+    pub(crate) async fn new() -> Self {
+        let old = TestLocks::new();
+        let mut claim = Claim::on_trial();
+        claim.above = FencingToken::new(OLD_TOKENS).ok();
+        claim.try_out(&old).await.unwrap();
+        Self { clock: old.clock().clone(), old, new: TestLocks::new() }
+    }
+
+    fn builders(&self) -> [LockClientBuilder; 2] {
+        [&self.old, &self.new]
+            .map(|locks| LockClient::builder(locks.clone()).clock(self.clock.clone()).on_runtime(Handle::current()))
+    }
+
+    pub(crate) fn old_only(&self, token_offset: u64) -> LockClient {
+        let [old, _] = self.builders();
+        old.token_offset(token_offset).build()
+    }
+
+    pub(crate) fn new_only(&self, token_offset: u64) -> LockClient {
+        let [_, new] = self.builders();
+        new.token_offset(token_offset).build()
+    }
+
+    pub(crate) fn both(&self) -> LockClient {
+        Migration::builder(self.builders(), "memory", 0).unwrap().build()
+    }
+
+    pub(crate) fn operator(&self) -> Migration {
+        Migration::new(self.builders(), "memory", 0).unwrap()
+    }
+
+    pub(crate) async fn switch(&self) -> MigrationStatus {
+        self.operator().switch(false, false).await.unwrap()
+    }
+
+    /// Returns whether the old and the new service have a holder of the lock `a`.
+    pub(crate) async fn held(&self) -> [bool; 2] {
+        let name = name("a");
+        [self.old.inspect(&name).await.unwrap().is_some(), self.new.inspect(&name).await.unwrap().is_some()]
+    }
+}
+
+pub(crate) fn name(name: &str) -> LockName {
+    LockName::new(name).unwrap()
+}
+
+/// Acquires and releases the lock `a`.
+pub(crate) async fn token(locks: &LockClient) -> FencingToken {
+    locks.lock("a").run(async |lease| lease.token()).await.unwrap()
+}

@@ -1,0 +1,52 @@
+//! The composite backend of a migration passes the whole suite, with the faults on either one of its services.
+mod remote;
+
+use std::process::ExitCode;
+use std::task::{Context, Waker};
+
+use lock_conformance::{Service, Suite};
+use lock_core::migration::Migration;
+use lock_core::{Backend, Clock, LockClient, LockName, MemoryBackend};
+
+use crate::remote::remote_in;
+
+const TOKEN_OFFSET: u64 = 1000;
+
+/// The record of one switch, with an offset of 2 * 10^12.
+const SWITCHED: u64 = 10_002;
+
+fn main() -> ExitCode {
+    let suites = [
+        ("faulty old service", false, 0),
+        ("faulty new service", true, 0),
+        ("faulty old service, switched", false, SWITCHED),
+        ("faulty new service, switched", true, SWITCHED),
+    ];
+    Suite::run_together(suites.map(|(name, is_new_faulty, record)| {
+        let start = move || Ok::<_, String>(service(is_new_faulty, record));
+        Suite::starting(name, start).with_paused_time().with_version(Suite::VERSION)
+    }))
+}
+
+fn service(is_new_faulty: bool, record: u64) -> Service {
+    let stores = [(); 2].map(|()| MemoryBackend::with_clock(Clock::tokio()));
+    let [healthy, faulty] = stores.clone();
+    let name = LockName::new(format!("lockctl/migration/memory/{TOKEN_OFFSET}")).expect("the name is valid");
+    let raised = healthy.raise_watermark(&name, record).as_mut().poll(&mut Context::from_waker(Waker::noop()));
+    assert!(raised.is_ready());
+    let combine = move |faulty| {
+        let mut services = [LockClient::builder(faulty), LockClient::builder(healthy.clone())];
+        if is_new_faulty {
+            services.reverse();
+        }
+        Migration::builder(services, "memory", TOKEN_OFFSET).expect("both have watermarks").into_backend()
+    };
+    remote_in(faulty, combine, Some).with_evict(move |name| {
+        let stores = stores.clone();
+        async move {
+            for store in stores {
+                store.force_release(&name, None).await.expect("the memory backend does not fail");
+            }
+        }
+    })
+}
