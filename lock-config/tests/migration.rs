@@ -12,6 +12,31 @@ use lock_lab::{Data, Extra, REDIS_DURABLE, Server, ServerError, etcd, link, post
 use serde_json::json;
 use tokio::runtime::Runtime;
 
+/// Skipped if either service is Redis or Redlock.
+const NEED_FIFO: [&str; 13] = [
+    "2_floor::a_grant_to_a_waiter_lives_as_long_as_promised",
+    "3_ceiling::a_place_in_the_queue_ends_of_itself",
+    "3_ceiling::a_place_that_is_asked_for_again_lives_on",
+    "4_idempotence::asking_again_keeps_one_place_in_the_queue",
+    "6_own_only::leaving_the_queue_leaves_the_other_waiters_alone",
+    "6_own_only::a_lock_that_is_taken_away_leaves_the_waiters_their_places",
+    "7_no_trace::a_refused_try_does_not_stand_before_a_waiter",
+    "7_no_trace::a_try_does_not_overtake_a_waiter",
+    "7_no_trace::waiters_are_served_in_order",
+    "7_no_trace::waiters_for_names_that_are_almost_the_same_are_independent",
+    "watching::a_place_that_is_gone_calls_at_once",
+    "watching::the_next_in_the_queue_is_called",
+    "processes::waiters_of_several_processes_are_served_in_order",
+];
+
+/// Skipped if either service is ZooKeeper.
+const NEED_TTL_CHANGE: [&str; 4] = [
+    "4_idempotence::an_ask_for_less_shortens_nothing",
+    "4_idempotence::an_extension_by_less_shortens_nothing",
+    "looking::what_is_left_after_an_extension_is_shown",
+    "client_holding::a_lock_can_be_extended_to_a_longer_ttl",
+];
+
 #[derive(Clone, Copy, Debug)]
 enum Kind {
     Redis,
@@ -44,15 +69,16 @@ impl Kind {
 
 fn main() -> ExitCode {
     let migrations = [
-        ([Kind::Redis, Kind::Etcd], false),
-        ([Kind::Etcd, Kind::Postgres], true),
-        ([Kind::Postgres, Kind::Redis], true),
-        ([Kind::Redlock, Kind::ZooKeeper], true),
+        ([Kind::Redis, Kind::Etcd], false, NEED_FIFO.to_vec()),
+        ([Kind::Etcd, Kind::Postgres], true, Vec::new()),
+        ([Kind::Postgres, Kind::Redis], true, NEED_FIFO.to_vec()),
+        ([Kind::Redlock, Kind::ZooKeeper], true, [&NEED_FIFO[..], &NEED_TTL_CHANGE].concat()),
     ];
-    let suites = migrations.into_iter().filter(|_| Extra::enabled()).map(|(kinds @ [old, new], is_switched)| {
+    let suites = migrations.into_iter().filter(|_| Extra::enabled()).map(|(kinds @ [old, new], is_switched, skips)| {
         let name = format!("{old:?} to {new:?}{}", if is_switched { ", switched" } else { "" });
         Suite::starting(Extra::MIGRATION.tag(&name), move || start(kinds, is_switched))
             .with_processes(backend)
+            .with_expected_skips(skips)
             .with_parallelism(8)
             .with_version(Suite::VERSION)
     });

@@ -63,7 +63,7 @@ pub(crate) fn compare(names: &[String], schemes: &Schemes, as_json: bool) -> Res
         text += &format!("\n{title}\n  {from:width$}  {old}\n  {to:width$}  {new}\n");
     }
     text += "\nAll other guarantees are the same. Fencing tokens are not comparable across services: to keep them\n\
-             increasing, set the token_offset that `lockctl token-offset` prints.\n";
+             increasing, use `lockctl migrate`, or set the token_offset that `lockctl token-offset` prints.\n";
     print(&text)?;
     Ok(Status::DONE)
 }

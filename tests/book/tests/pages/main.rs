@@ -56,6 +56,7 @@ fn main() -> ExitCode {
         scripts::the_install_commands_are_those_of_the_readme,
         scripts::the_commands_of_the_comparison_run,
         scripts::locks_that_are_held_for_too_long_are_found,
+        scripts::the_steps_of_a_migration_run,
         scripts::fencing_tokens_go_on_rising_after_a_move,
         scripts::a_lock_is_taken_away_from_the_holder_that_was_seen,
     ];

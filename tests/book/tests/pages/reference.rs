@@ -76,8 +76,10 @@ pub(crate) async fn every_scheme_and_url_option_is_on_its_backends_page() {
 
 pub(crate) async fn every_configuration_field_is_documented_and_in_the_example() {
     assert_eq!(documented("configuration.md", "Fields", "field", None), fields());
-    let example: toml::Table = only("configuration.md", "Fields", "toml").parse().unwrap();
-    assert_eq!(Names::from_iter(example["locks"].as_table().unwrap().keys().cloned()), fields());
+    let examples = [only("configuration.md", "Fields", "toml"), only("migration.md", "Between backends", "toml")];
+    let examples = examples.map(|example| example.parse::<toml::Table>().unwrap());
+    let shown = examples.iter().flat_map(|example| example["locks"].as_table().unwrap().keys().cloned());
+    assert_eq!(Names::from_iter(shown), fields());
 }
 
 pub(crate) async fn every_requirement_is_documented() {

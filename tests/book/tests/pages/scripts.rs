@@ -81,10 +81,23 @@ pub(crate) async fn locks_that_are_held_for_too_long_are_found() {
     assert!(found.starts_with("reindex on ") && found.ends_with(", nightly\n"), "{found}");
 }
 
-pub(crate) async fn fencing_tokens_go_on_rising_after_a_move() {
-    let steps = blocks("migration.md", "Between backends", "sh");
-    let step = steps.iter().find(|step| step.contains("token-offset")).unwrap();
+pub(crate) async fn the_steps_of_a_migration_run() {
     let settings = only("migration.md", "Between backends", "toml");
+    let terminal = Terminal::for_code(&settings).await;
+    terminal.write("locks.toml", &terminal.localize(&settings));
+    for step in blocks("migration.md", "Between backends", "sh") {
+        let done = terminal.run("sh", &step).await;
+        let has_warning = done.status == Some(1) && step.starts_with("lockctl doctor");
+        assert!((done.status == Some(0) || has_warning) && done.stderr.is_empty(), "{step}\n{done:#?}");
+    }
+    assert!(terminal.noted("new.toml").iter().any(|line| line.starts_with("url = \"etcd://")));
+    assert_eq!(terminal.noted("runs"), ["reindex"]);
+}
+
+pub(crate) async fn fencing_tokens_go_on_rising_after_a_move() {
+    let steps = blocks("migration.md", "With downtime", "sh");
+    let step = steps.iter().find(|step| step.contains("token-offset")).unwrap();
+    let settings = only("migration.md", "With downtime", "toml");
     let terminal = Terminal::for_code(step).await;
     let token = async |options: &str| -> u64 {
         let script = format!("lockctl run {options} reindex -- sh -c 'echo $LOCK_TOKEN'");

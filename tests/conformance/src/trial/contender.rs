@@ -297,8 +297,8 @@ impl Contender {
             Ok(answer) => Told { answer, sent: told.sent, answered: told.answered },
             Err(error) => {
                 let message = format!("{self} expected {what} to succeed, got error {:?}: {error}", error.kind());
-                // An error that comes at once is not due to a slow machine.
-                if told.answered.since(told.sent) < OVERDUE {
+                // An error that comes at once is not due to a slow machine. After the TTL, a grant may have expired.
+                if told.answered.since(told.sent) < OVERDUE.min(self.claim.ttl) {
                     fail(at, Evidence::Answer, message);
                 }
                 fail_with_error(error.kind(), at, message)
