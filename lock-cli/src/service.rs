@@ -131,7 +131,7 @@ impl Service {
         self.open(schemes)?;
         schemes.migration(&self.config)?.ok_or_else(|| {
             let message = "the configuration has no migrate_to; pass the file that has both url and migrate_to with \
-                           --config, and unset LOCK_URL";
+                           --config, and without --url";
             Failure::new(Status::CONFIG, message)
         })
     }

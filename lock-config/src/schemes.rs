@@ -96,7 +96,10 @@ impl Schemes {
     fn migration_services(&self, fields: &Fields) -> Result<Option<([LockClientBuilder; 2], String)>> {
         let Some(target) = &fields.migrate_to else { return Ok(None) };
         if *target == fields.url {
-            return Err(invalid("migrate_to is the same as url; to finish a migration, remove migrate_to"));
+            return Err(invalid(
+                "migrate_to is the same as url, which has to stay the old service; to finish a migration, use the \
+                 configuration that `lockctl migrate switch` prints",
+            ));
         }
         let old = self.service(&fields.url, fields)?;
         let new = self.service(target, fields).map_err(|error| error.in_context("migrate_to"))?;

@@ -69,10 +69,18 @@ async fn status(args: &MigrateArgs, service: &Service, migration: &Migration) ->
 
 async fn switch(args: &MigrateArgs, service: &Service, migration: &Migration) -> Result<(), Failure> {
     let is_done = (migration.status().await?.phase == Phase::Switched) != args.back;
-    if !is_done && !args.force {
-        check_holders(migration).await?;
+    if !args.force {
+        // After the switch, clients may use the target alone.
+        check_holders(migration, is_done.then_some(if args.back { "old" } else { "new" })).await?;
     }
-    let status = migration.switch(args.back, args.force).await.map_err(|error| {
+    let mut switched = migration.switch(args.back, false).await;
+    if args.force
+        && let Some(error) = switched.as_ref().err().filter(|error| error.kind() == ErrorKind::Unsupported)
+    {
+        say(format_args!("{error}; not copying the records of periodic jobs, so keep migrate_to until each has run"));
+        switched = migration.switch(args.back, true).await;
+    }
+    let status = switched.map_err(|error| {
         let advice = match error.kind() {
             ErrorKind::Unsupported => "; see --force in lockctl man migrate",
             ErrorKind::Unavailable | ErrorKind::Lost => "; the switch may have taken effect, so run it again",
@@ -80,6 +88,9 @@ async fn switch(args: &MigrateArgs, service: &Service, migration: &Migration) ->
         };
         Failure::new(Status::of(error.kind()), format!("{error}{advice}"))
     })?;
+    if status.phase == Phase::NotSwitched {
+        say(format_args!("there is no switch to undo"));
+    }
     let config = FinalConfig::new(service.source(), status, args.show_secrets);
     if config.is_masked {
         say(format_args!("replace {MASK} in the printed URL, or run this again with --show-secrets"));
@@ -91,14 +102,17 @@ async fn switch(args: &MigrateArgs, service: &Service, migration: &Migration) ->
     print(&format!("# Phase: {phase}. To finish, give every client this configuration.\n{}", config.to_toml()))
 }
 
-async fn check_holders(migration: &Migration) -> Result<(), Failure> {
-    let holders = single_holders(migration).await.map_err(|error| {
+/// Fails if a holder uses only one service, unless that is the `allowed` one.
+async fn check_holders(migration: &Migration, allowed: Option<&str>) -> Result<(), Failure> {
+    let outcome = if allowed.is_some() { "not safe to finish" } else { "not switched" };
+    let mut holders = single_holders(migration).await.map_err(|error| {
         let advice = if error.is_retryable() { "" } else { "; --force skips this check" };
-        Failure::new(Status::of(error.kind()), format!("not switched: cannot list the holders: {error}{advice}"))
+        Failure::new(Status::of(error.kind()), format!("{outcome}: cannot list the holders: {error}{advice}"))
     })?;
+    holders.retain(|(service, _)| Some(*service) != allowed);
     let Some(first) = holders.first() else { return Ok(()) };
     let others = if holders.len() > 1 { " (lockctl migrate status shows more)" } else { "" };
-    let message = format!("not switched: {}{others}; give that client this configuration", describe_single(first));
+    let message = format!("{outcome}: {}{others}; give that client this configuration", describe_single(first));
     Err(Failure::new(Status::CONTENDED, message))
 }
 

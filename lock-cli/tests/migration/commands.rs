@@ -58,6 +58,15 @@ pub(crate) async fn a_switch_waits_for_holders_of_one_service() {
     output(&both, &["migrate", "switch"]).await;
     assert_eq!(json(&both, &["migrate", "status"]).await["phase"], "switched");
     assert_eq!(run(&both, &["run", "-n", "b", "true"]).await.status, Some(75));
+
+    let new = json(&both, &["migrate", "switch"]).await;
+    let mut moved = command(&new, &["run", "c", "sh", "-c", "echo; exec sleep 1000"]).spawn().unwrap();
+    Output::of(&mut moved).line().await;
+    output(&both, &["migrate", "switch"]).await;
+    assert_eq!(run(&both, &["migrate", "switch", "--back"]).await.status, Some(75));
+    let _forgotten = old.holder("a", &[]).await;
+    assert_eq!(run(&both, &["migrate", "switch"]).await.status, Some(75));
+    output(&both, &["migrate", "switch", "--force"]).await;
 }
 
 pub(crate) async fn the_printed_configurations_continue_the_tokens() {
@@ -130,4 +139,6 @@ pub(crate) async fn a_wrong_configuration_is_explained() {
         let done = run(&json!({ "url": old.url(), "migrate_to": target }), &["migrate", "switch"]).await;
         assert!(done.status == Some(78) && done.stderr.contains(expected), "{done:?}");
     }
+    let doctor = run(&json!({ "url": old.url(), "migrate_to": format!("{}/.", old.url()) }), &["doctor"]).await;
+    assert!(doctor.status == Some(78) && doctor.stdout.contains("name the same service"), "{doctor:?}");
 }

@@ -54,8 +54,9 @@ pub struct Capabilities {
     /// claim's pending extension.
     #[doc(hidden)]
     pub extension_may_block: bool,
-    /// Whether a claim must not be retried after an error. The core then releases it, and continues with a new one.
-    pub(crate) needs_new_claim_after_error: bool,
+    /// Whether a failed or pending acquire may hold a part of the lock. The core then replaces the claim after an
+    /// error, and does not wait for a slow call that no caller needs.
+    pub(crate) has_partial_grants: bool,
 }
 
 impl Capabilities {
@@ -84,7 +85,7 @@ impl Capabilities {
             can_share: false,
             has_watermarks: false,
             extension_may_block: false,
-            needs_new_claim_after_error: false,
+            has_partial_grants: false,
         }
     }
 

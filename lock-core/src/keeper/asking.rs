@@ -47,6 +47,7 @@ impl Keeper {
         let request = self.metrics.begin_request(Operation::Acquire);
         let answer = {
             let (mut call, mut slow) = (pin!(self.claim.try_acquire_on(&*shared.backend)), None);
+            let mut is_abandoned = false;
             loop {
                 let next = if slow.is_none() { overdue } else { limit };
                 tokio::select! {
@@ -69,6 +70,10 @@ impl Keeper {
                 if let Some(gave_up) = caller.gave_up() {
                     caller.tell_why(gave_up, self.heard.trouble());
                     self.kept.begin_cleanup();
+                    is_abandoned = true;
+                }
+                if is_abandoned && slow.is_some() && shared.capabilities.has_partial_grants {
+                    break Err(silent(shared.overdue()));
                 }
             }
         };

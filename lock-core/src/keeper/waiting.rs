@@ -106,7 +106,7 @@ impl Keeper {
                 Ok(Attempt::Contended(contention)) => waiting.contended(&contention),
                 Err(error) if error.kind().is_transient() => {
                     self.shared.log.acquire_failed(&self.claim, &error);
-                    if self.shared.capabilities.needs_new_claim_after_error {
+                    if self.shared.capabilities.has_partial_grants {
                         self.start_anew();
                     }
                     waiting.unanswered(Some(error));

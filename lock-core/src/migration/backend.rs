@@ -9,9 +9,10 @@ use super::capabilities::weaker;
 use super::record::NO_SWITCH;
 use super::services::Services;
 use super::state::State;
+use crate::internal::report_progress;
 use crate::{
-    Attempt, Backend, Capabilities, Claim, Extension, FencingToken, Finding, Holder, Level, LockName, Page, Release,
-    Result, Timeouts, Watching,
+    Attempt, Backend, Capabilities, Claim, Error, ErrorKind, Extension, FencingToken, Finding, Holder, Level, LockName,
+    Page, Release, Result, Timeouts, Watching,
 };
 
 #[derive(Debug)]
@@ -30,11 +31,29 @@ impl MigrationBackend {
         findings.collect()
     }
 
+    /// Does not repair a copy, since the other one may be the record of another migration.
     async fn check_record(&self) -> Finding {
         let id = &self.0.id;
-        match self.0.raise_watermark(&id.name, NO_SWITCH).await {
-            Ok(watermark) => Finding::good("migration", id.record(watermark).phase().to_string()),
+        match self.0.on_both(|backend| backend.raise_watermark(&id.name, NO_SWITCH)).await {
+            Ok([old, new]) => Finding::good("migration", id.record(old.max(new)).phase().to_string()),
             Err(error) => Finding::refused("migration", error, "let this client read and write watermarks on both"),
+        }
+    }
+
+    /// Fails if a lock on the old service is also visible on the new one.
+    async fn check_distinct(&self) -> Result<()> {
+        let mut claim = Claim::on_trial();
+        if let Attempt::Granted(grant) = self.0.old.backend.try_acquire(&claim).await? {
+            (claim.token, claim.place) = (Some(grant.token), grant.place);
+        }
+        report_progress();
+        let seen = self.0.new.backend.inspect(&claim.name).await;
+        report_progress();
+        self.0.old.backend.release(&claim).await?;
+        report_progress();
+        match seen? {
+            Some(_) => Err(Error::new(ErrorKind::InvalidConfig, "url and migrate_to name the same service")),
+            None => Ok(()),
         }
     }
 }
@@ -120,7 +139,10 @@ impl Backend for MigrationBackend {
         let mut findings =
             self.findings(join(self.0.old.backend.preflight(ttl), self.0.new.backend.preflight(ttl)).await);
         if findings.iter().all(|finding| finding.level != Level::Refused) {
-            findings.push(self.check_record().await);
+            findings.push(match self.check_distinct().await {
+                Ok(()) => self.check_record().await,
+                Err(error) => Finding::refused("migration", error, "check that the two URLs reach different services"),
+            });
         }
         findings
     }

@@ -13,6 +13,7 @@ mod holders;
 mod offset;
 mod record;
 mod services;
+mod single_holders;
 mod state;
 mod switch;
 

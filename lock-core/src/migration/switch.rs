@@ -9,11 +9,15 @@ use super::backend::MigrationBackend;
 use super::offset::{MARGIN, offset_between};
 use super::record::{Id, NO_SWITCH, Phase, Record};
 use super::services::{ROLES, Services};
+use super::single_holders::Snapshot;
 use crate::{Error, ErrorKind, Holder, LockClient, LockClientBuilder, LockGuard, LockName, Mode, Result};
 
 /// The lock that serializes switches, and whose grants show each service's current token.
 const SWITCH_LOCK: &str = "lockctl/migration";
 const SWITCH_LOCK_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// How long a client may have one of its two locks before it is reported.
+const PAIRING_DELAY: Duration = Duration::from_secs(1);
 
 const CONCURRENT_COPIES: usize = 32;
 
@@ -81,44 +85,35 @@ impl Migration {
         self.raise_record(0).await.map(Into::into)
     }
 
-    /// Returns the current holders on the old and on the new service whose clients are not in this migration.
+    /// Returns the current holders on the old and on the new service that do not hold the lock on the other.
     ///
     /// # Errors
     ///
     /// If either service fails, or cannot list its locks.
     pub async fn single_service_holders(&self) -> Result<[Vec<Holder>; 2]> {
-        self.on_both(async |client| {
-            let mut holders = Vec::new();
-            for first in client.list("").await?.into_iter().filter(|holder| holder.name.as_str() != SWITCH_LOCK) {
-                match first.mode {
-                    Mode::Exclusive => holders.push(first),
-                    Mode::Shared => holders.extend(client.lock(first.name).holders().await?),
-                }
-            }
-            holders.retain_mut(|holder| !self.id.unmark(holder));
-            Ok(holders)
-        })
-        .await
+        let first = self.snapshot().await?;
+        if first.unpaired.iter().all(Vec::is_empty) {
+            return Ok(first.outsiders);
+        }
+        tokio::time::sleep(PAIRING_DELAY).await;
+        Ok(self.snapshot().await?.into_single_holders(&first))
     }
 
     /// Makes clients use the new service's tokens, or the old one's again if `is_back`. If they already do, this only
-    /// completes an interrupted switch. With `may_skip_copy`, it tolerates a service that cannot list its watermarks.
+    /// completes an interrupted switch. It first copies the watermarks to that service, unless `skips_copy`.
     ///
     /// The caller has to ensure that no client uses only one service.
     ///
     /// # Errors
     ///
     /// If either service fails, or no offset is possible. The switch may have taken effect.
-    pub async fn switch(&self, is_back: bool, may_skip_copy: bool) -> Result<MigrationStatus> {
+    pub async fn switch(&self, is_back: bool, skips_copy: bool) -> Result<MigrationStatus> {
         let guards = [self.acquire_switch_lock(0).await?, self.acquire_switch_lock(1).await?];
         // A switch that one service rejects would leave clients unable to repair that copy.
         let mut record = self.raise_record(NO_SWITCH).await?;
+        let [from, to] = if is_back { [1, 0] } else { [0, 1] };
+        let names = if skips_copy { Vec::new() } else { self.copy_watermarks(from, to).await? };
         if (record.phase() == Phase::Switched) == is_back {
-            let [from, to] = record.active_first([0, 1]);
-            let names = match self.copy_watermarks(from, to).await {
-                Err(error) if error.kind() == ErrorKind::Unsupported && may_skip_copy => Vec::new(),
-                names => names?,
-            };
             let mut offset = offset_between(record.token(guards[from].token())?, guards[to].token())?;
             // A later migration from this service must not find an earlier one's record.
             while names.iter().chain([&self.id.name]).any(|name| Id::began_with(name, offset)) {
@@ -138,6 +133,20 @@ impl Migration {
     /// Closes both clients.
     pub async fn close(&self, timeout: Duration) {
         join(self.clients[0].close(timeout), self.clients[1].close(timeout)).await;
+    }
+
+    async fn snapshot(&self) -> Result<Snapshot> {
+        let holders = self.on_both(async |client| {
+            let mut holders = Vec::new();
+            for first in client.list("").await?.into_iter().filter(|holder| holder.name.as_str() != SWITCH_LOCK) {
+                match first.mode {
+                    Mode::Exclusive => holders.push(first),
+                    Mode::Shared => holders.extend(client.lock(first.name).holders().await?),
+                }
+            }
+            Ok(holders)
+        });
+        Ok(Snapshot::new(holders.await?, &self.id))
     }
 
     async fn acquire_switch_lock(&self, side: usize) -> Result<LockGuard> {

@@ -127,3 +127,16 @@ async fn an_interrupted_switch_is_completed_with_its_own_offset() {
     assert_eq!(services.switch().await.token_offset, 1_900_000_000_000_000);
     assert_eq!(services.new.raise_watermark(&record, 0).await.unwrap(), 11_900);
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_client_that_closes_while_the_new_service_hangs_releases_the_old_lock() {
+    let services = Services::new().await;
+    REQUESTS.into_iter().for_each(|op| services.new.hang(op));
+    let locks = services.both();
+    let waiter = tokio::spawn(locks.lock("a").acquire());
+    sleep(SECOND / 10).await;
+    assert_eq!(services.held().await, [true, false]);
+    locks.close(SECOND).await;
+    assert_eq!(services.held().await, [false; 2]);
+    assert_eq!(waiter.await.unwrap().unwrap_err().kind(), ErrorKind::Closed);
+}

@@ -27,6 +27,11 @@ impl Services {
         Self { clock: old.clock().clone(), old, new: TestLocks::new() }
     }
 
+    /// Replaces the old service with that of `other`.
+    pub(crate) fn with_old(self, other: &Self) -> Self {
+        Self { old: other.old.clone(), ..self }
+    }
+
     fn builders(&self) -> [LockClientBuilder; 2] {
         [&self.old, &self.new]
             .map(|locks| LockClient::builder(locks.clone()).clock(self.clock.clone()).on_runtime(Handle::current()))

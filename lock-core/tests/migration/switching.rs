@@ -124,3 +124,25 @@ async fn only_holders_of_other_configurations_are_reported() {
     let names = holders.map(|holders| Vec::from_iter(holders.into_iter().map(|holder| holder.name)));
     assert_eq!(names, [[name("shared")], [name("a")]]);
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_holder_that_migrates_to_another_service_is_reported_but_a_slow_acquire_is_not() {
+    let services = Services::new().await;
+    let mistaken = Services::new().await.with_old(&services);
+    let _guard = mistaken.both().lock("a").await.unwrap();
+    services.new.delay_next(Op::TryAcquire, SECOND / 2);
+    let _slow = tokio::spawn(services.both().lock("slow").acquire());
+    tokio::time::sleep(SECOND / 10).await;
+    let holders = services.operator().single_service_holders().await.unwrap();
+    let names = holders.map(|holders| Vec::from_iter(holders.into_iter().map(|holder| holder.name)));
+    assert_eq!(names, [vec![name("a")], vec![]]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_repeated_switch_copies_the_watermarks_again() {
+    let services = Services::new().await;
+    services.switch().await;
+    services.old.raise_watermark(&name("job"), 7).await.unwrap();
+    services.switch().await;
+    assert_eq!(services.new.raise_watermark(&name("job"), 0).await.unwrap(), 7);
+}
