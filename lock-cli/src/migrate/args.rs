@@ -8,7 +8,7 @@ const STEPS: &str = "\
 2. Run: lockctl migrate switch --config FILE
 3. Give every client the configuration that it prints.";
 
-/// Move clients to another service without downtime
+/// Move clients to a new service without downtime
 ///
 /// A client whose configuration has migrate_to holds each lock on both services, so it has mutual exclusion with
 /// clients of either one. Once every client has that configuration, `switch` copies the records of periodic jobs and
