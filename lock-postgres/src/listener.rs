@@ -88,7 +88,7 @@ impl Listener {
         let channel = format!("{CHANNEL}_{}", OwnerId::random());
         self.run_script(&mut receiver, format!("UNLISTEN *; LISTEN {channel}")).await?;
         self.dispatcher.query(Statement::new("SELECT pg_notify($1, '')").bind(channel.clone(), Type::TEXT)).await?;
-        let is_delivered = timeout(DELIVERY_TIMEOUT, receiver.notifications.recv()).await.is_ok();
+        let is_delivered = timeout(DELIVERY_TIMEOUT, receiver.receives_on(&channel)).await.unwrap_or(false);
         let listen = if is_delivered { format!("; LISTEN {CHANNEL}") } else { String::new() };
         self.run_script(&mut receiver, format!("UNLISTEN {channel}{listen}")).await?;
         Ok(is_delivered.then_some(receiver))
@@ -142,6 +142,19 @@ impl Listener {
 
     fn state(&self) -> MutexGuard<'_, State> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Receiver {
+    /// Waits for a notification on `channel`, and returns `false` if the connection closes first. A pooler can also
+    /// forward notifications for other clients, which prove nothing.
+    async fn receives_on(&mut self, channel: &str) -> bool {
+        while let Some(notification) = self.notifications.recv().await {
+            if notification.channel() == channel {
+                return true;
+            }
+        }
+        false
     }
 }
 

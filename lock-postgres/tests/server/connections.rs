@@ -1,12 +1,14 @@
 //! Connections, notifications and resent requests.
 use std::future::poll_fn;
+use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
 use lock_core::{Backend, ErrorKind, Extension, Level, LockClient, OwnerId, Release, Timeouts, Watching};
 use lock_lab::{Relay, Server, acquires, is_refused, pgbouncer, soon};
-use tokio::net::TcpStream;
+use tokio::io::{AsyncReadExt, AsyncWriteExt, copy};
+use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 use tokio_postgres::{AsyncMessage, NoTls};
@@ -102,6 +104,43 @@ pub(crate) async fn waiters_poll_through_pgbouncer() {
     };
     soon(async { tokio::join!(backend.watch(&waiter, Watching::Turn), release) }).await;
     acquires(&backend, &mut waiter).await;
+}
+
+/// PgBouncer forwards a notification to whichever client has the server connection at that moment.
+pub(crate) async fn a_notification_for_another_client_does_not_stop_the_polling() {
+    let server = start(&[]).await;
+    let pooler = Server::start(|port| pgbouncer(port, server.address())).await.unwrap();
+    let target = pooler.address();
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let url = url(listener.local_addr().unwrap(), "?sslmode=disable");
+    tokio::spawn(async move {
+        while let Ok((client, _)) = listener.accept().await {
+            tokio::spawn(add_notifications(client, target));
+        }
+    });
+    let notifications = finding(&url, "notifications").await;
+    assert!(notifications.level == Level::Note && notifications.found.contains("pooler"), "{notifications:?}");
+}
+
+/// Forwards a connection, and inserts a notification on the channel `other` after each `CommandComplete`.
+async fn add_notifications(mut client: TcpStream, server: SocketAddr) -> io::Result<()> {
+    let mut server = TcpStream::connect(server).await?;
+    let (mut requests, mut to_client) = client.split();
+    let (mut responses, mut to_server) = server.split();
+    let respond = async {
+        loop {
+            let kind = responses.read_u8().await?;
+            let length = responses.read_u32().await?;
+            let mut body = vec![0; length as usize - 4];
+            responses.read_exact(&mut body).await?;
+            let notification: &[u8] = if kind == b'C' { b"A\0\0\0\x0f\0\0\0\x01other\0\0" } else { b"" };
+            to_client.write_all(&[&[kind][..], &length.to_be_bytes(), &body, notification].concat()).await?;
+        }
+    };
+    tokio::select! {
+        result = copy(&mut requests, &mut to_server) => result.map(drop),
+        result = respond => result,
+    }
 }
 
 pub(crate) async fn opposite_orders_in_concurrent_batches_do_not_deadlock() {

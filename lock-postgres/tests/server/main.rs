@@ -47,6 +47,7 @@ fn main() -> ExitCode {
         access::pgbouncer_errors_are_classified,
         connections::retries_through_pgbouncer_do_not_accumulate_server_processes,
         connections::waiters_poll_through_pgbouncer,
+        connections::a_notification_for_another_client_does_not_stop_the_polling,
     ]);
     let direct = direct.into_iter().map(|test| (Some(POSTGRES), test));
     run_tests_with(direct.chain(pooled.map(|test| (Some(PGBOUNCER), test))))
