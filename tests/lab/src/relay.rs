@@ -7,6 +7,7 @@ use std::task::Poll;
 use std::time::Duration;
 
 use rustix::net::sockopt::set_socket_linger;
+use rustix::net::{Shutdown, shutdown};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
 use tokio::task::{AbortHandle, JoinSet};
@@ -117,7 +118,11 @@ impl Relay {
 
     /// Refuses new connections, as if no server were running. Existing connections are unaffected.
     pub fn refuse(&self) {
-        self.network.listener().take();
+        let mut slot = self.network.listener();
+        if let Some(listener) = slot.take() {
+            // A child process has a copy of the socket until it calls exec, so closing it may not stop the listening.
+            let _ = shutdown(&listener, Shutdown::Read);
+        }
     }
 
     /// Truncates a response: forwards `bytes` more response bytes, then resets the connection that carried the last
@@ -217,4 +222,21 @@ async fn accept(network: Arc<Network>) {
 pub(crate) fn reset_on_close(socket: &impl AsFd) {
     // It can't fail on an open socket.
     let _ = set_socket_linger(socket, Some(Duration::ZERO));
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn a_copy_of_the_listening_socket_prevents_neither_refusing_nor_healing() {
+        let target = Port::reserve().unwrap();
+        let relay = Relay::to(target.address()).await.unwrap();
+        let _copy = relay.network.listener().as_ref().unwrap().as_fd().try_clone_to_owned().unwrap();
+        relay.refuse();
+        let error = TcpStream::connect(relay.address()).await.unwrap_err();
+        assert_eq!(error.kind(), io::ErrorKind::ConnectionRefused);
+        relay.heal();
+        assert!(relay.network.port.is_taken());
+    }
 }
