@@ -26,9 +26,10 @@ fn main() -> ExitCode {
             ("five servers, one silent", Trouble::OneSilent),
         ];
         // The suites share one pool of threads.
-        suites.extend(
-            five.map(|(name, trouble)| suite(&Extra::TOPOLOGIES.tag(name), start::<5>(trouble)).with_parallelism(5)),
-        );
+        suites.extend(five.map(|(name, trouble)| {
+            let suite = suite(&Extra::TOPOLOGIES.tag(name), start::<5>(trouble)).with_parallelism(5);
+            if trouble == Trouble::None { suite } else { suite.with_degraded_service() }
+        }));
     }
     Suite::run_together(suites)
 }

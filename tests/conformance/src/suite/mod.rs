@@ -42,6 +42,7 @@ pub struct Suite {
     pub(crate) connect: Option<Connect>,
     pub(crate) expected_skips: Vec<String>,
     pub(crate) is_in_use: bool,
+    is_degraded: bool,
     pub(crate) version: u32,
     pub(crate) at_once: usize,
     pace: Pace,
@@ -95,6 +96,7 @@ impl Suite {
             connect: None,
             expected_skips: Vec::new(),
             is_in_use: false,
+            is_degraded: false,
             version: 1,
             at_once: AT_ONCE,
             pace: Pace::from_environment(),
@@ -122,6 +124,15 @@ impl Suite {
     #[must_use]
     pub fn with_service_in_use(mut self) -> Self {
         self.is_in_use = true;
+        self
+    }
+
+    /// Marks the service as degraded: a minority of its servers is down for the whole run.
+    ///
+    /// The suite then skips the cases that delete a watermark, which a backend may refuse until all servers respond.
+    #[must_use]
+    pub fn with_degraded_service(mut self) -> Self {
+        self.is_degraded = true;
         self
     }
 
@@ -260,6 +271,7 @@ impl Suite {
             has_processes,
             has_paused_time: self.paused_time,
             is_in_use: self.is_in_use,
+            is_degraded: self.is_degraded,
         }))
     }
 

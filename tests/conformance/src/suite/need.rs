@@ -39,6 +39,9 @@ pub enum Need {
     Shared,
     /// The backend stores watermarks.
     Watermarks,
+    /// All servers of the service are up: [`Suite::with_degraded_service`](crate::Suite::with_degraded_service) is not
+    /// set.
+    AllServers,
 }
 
 /// What a suite has to offer to its cases.
@@ -49,6 +52,7 @@ pub(crate) struct Offer<'a> {
     pub(crate) has_processes: bool,
     pub(crate) has_paused_time: bool,
     pub(crate) is_in_use: bool,
+    pub(crate) is_degraded: bool,
 }
 
 impl Need {
@@ -86,6 +90,7 @@ impl Need {
             Self::RealTime => !offer.has_paused_time,
             Self::Shared => capabilities.can_share,
             Self::Watermarks => capabilities.has_watermarks,
+            Self::AllServers => !offer.is_degraded,
         }
     }
 }
@@ -109,6 +114,7 @@ impl fmt::Display for Need {
             Self::RealTime => "needs real time instead of paused time",
             Self::Shared => "needs support for shared locks",
             Self::Watermarks => "needs support for watermarks",
+            Self::AllServers => "needs all servers to be up",
         })
     }
 }

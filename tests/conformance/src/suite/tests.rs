@@ -33,6 +33,13 @@ fn a_case_of_a_later_version_is_skipped_until_it_is_asked_for() {
 }
 
 #[test]
+fn a_case_that_needs_all_servers_is_skipped_only_on_a_degraded_service() {
+    let needs_all = case(&[Need::AllServers], |_| Box::pin(async {}));
+    assert!(matches!(memory().with_degraded_service().outcome(&needs_all), Outcome::Skipped(_)));
+    assert!(matches!(memory().outcome(&needs_all), Outcome::Passed));
+}
+
+#[test]
 fn a_case_that_needs_a_hook_is_skipped_without_it() {
     let needs_a_hook = case(&[Need::Evict], |_| Box::pin(async {}));
     match memory().outcome(&needs_a_hook) {
