@@ -83,7 +83,11 @@ async fn losing_one_lock_loses_the_set(t: &Trial) {
     let [first, second] = &names(t);
     let held = set(t, [first, second]).ttl(t.double_ttl()).acquire().await.succeeds();
     let rival = lock(t, second);
-    rival.is_refused().await;
+    let tried = rival.try_acquire().await.succeeds();
+    if !held.is_held() {
+        too_slow("the set expired before a rival had tried one of its locks");
+    }
+    ensure!(tried.is_none(), "a lock of a held set was granted: {tried:?}");
     t.service_forgets_the_holder().await;
     let (name, reason) = t.soon(held.lost(), "the loss notification").await;
     if name != *first {
