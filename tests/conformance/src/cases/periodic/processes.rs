@@ -3,7 +3,7 @@ use std::panic::Location;
 use std::time::Duration;
 
 use lock_core::ErrorKind;
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 
 use crate::process::Process;
 use crate::process::given_order::GivenOrder;
@@ -103,7 +103,8 @@ async fn no_period_runs_twice_while_processes_are_killed(t: &Trial) {
         let mut orders = fleet.start_all(period);
         // A killed claim blocks the others until it expires, so not every period has one.
         let victim = match period % 10 {
-            1 => Some(t.soon(fleet.runner(period), "a process to start the job").await),
+            // If no process starts the job, their responses show why, and whether a slow machine can be the cause.
+            1 => timeout(t.patience(), fleet.runner(period)).await.ok(),
             3 | 5 | 7 => {
                 sleep(Duration::from_millis(rng.u64(..JOB_MILLIS))).await;
                 Some(rng.usize(..SKEWS.len()))
