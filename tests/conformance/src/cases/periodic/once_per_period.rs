@@ -9,7 +9,7 @@ use tokio::sync::oneshot;
 use crate::Trial;
 use crate::suite::case::cases;
 use crate::suite::failure::ensure;
-use crate::trial::locking::Ending;
+use crate::trial::locking::{Ending, Locking};
 use crate::trial::watermarks::PERIOD;
 
 cases! { "once_per_period":
@@ -65,6 +65,8 @@ async fn hosts_with_different_clocks_run_each_period_once(t: &Trial) {
         let count = runs.iter().filter(|has_run| **has_run).count();
         ensure!(count == 1, "period {number} ran {count} times");
         ensure!(number % 2 == 0 || runs[0], "a host whose clock is 10 s behind skipped period {number}");
+        // A host may still be releasing the lock. It would stop retrying once its clock is past the TTL.
+        t.lock().can_be_had().await;
     }
 }
 
