@@ -77,7 +77,6 @@ mod tests {
             has_processes: false,
             has_paused_time: true,
             is_in_use: true,
-            is_degraded: false,
         };
         for number in 1..=10 {
             let group = format!("{number}_");

@@ -34,6 +34,13 @@ const AT_ONCE: usize = 16;
 /// How often a case is tried on a machine that is too slow for its times, with doubled times each time.
 const TRIES: usize = 4;
 
+/// The cases that delete a watermark. This is not a [`Need`], because the needs of a released case never change.
+const CASES_FOR_ALL_SERVERS: [&str; 3] = [
+    "once_per_period::a_period_in_the_future_is_an_error_until_it_is_reset",
+    "watermarks::a_watermark_is_independent_of_its_lock",
+    "watermarks::clearing_resets_only_that_watermark",
+];
+
 /// The conformance suite, configured for one backend.
 pub struct Suite {
     pub(crate) name: String,
@@ -244,6 +251,9 @@ impl Suite {
             let newer = format!("needs suite version {}, but this run uses version {}", case.since, self.version);
             return Ok(Some(newer));
         }
+        if self.is_degraded && CASES_FOR_ALL_SERVERS.contains(&case.name().as_str()) {
+            return Ok(Some("needs all servers to be up".to_owned()));
+        }
         self.offers(|offer| case.skipped_by(offer))
     }
 
@@ -271,7 +281,6 @@ impl Suite {
             has_processes,
             has_paused_time: self.paused_time,
             is_in_use: self.is_in_use,
-            is_degraded: self.is_degraded,
         }))
     }
 

@@ -39,9 +39,6 @@ pub enum Need {
     Shared,
     /// The backend stores watermarks.
     Watermarks,
-    /// All servers of the service are up: [`Suite::with_degraded_service`](crate::Suite::with_degraded_service) is not
-    /// set.
-    AllServers,
 }
 
 /// What a suite has to offer to its cases.
@@ -52,7 +49,6 @@ pub(crate) struct Offer<'a> {
     pub(crate) has_processes: bool,
     pub(crate) has_paused_time: bool,
     pub(crate) is_in_use: bool,
-    pub(crate) is_degraded: bool,
 }
 
 impl Need {
@@ -90,7 +86,6 @@ impl Need {
             Self::RealTime => !offer.has_paused_time,
             Self::Shared => capabilities.can_share,
             Self::Watermarks => capabilities.has_watermarks,
-            Self::AllServers => !offer.is_degraded,
         }
     }
 }
@@ -114,7 +109,6 @@ impl fmt::Display for Need {
             Self::RealTime => "needs real time instead of paused time",
             Self::Shared => "needs support for shared locks",
             Self::Watermarks => "needs support for watermarks",
-            Self::AllServers => "needs all servers to be up",
         })
     }
 }

@@ -33,10 +33,13 @@ fn a_case_of_a_later_version_is_skipped_until_it_is_asked_for() {
 }
 
 #[test]
-fn a_case_that_needs_all_servers_is_skipped_only_on_a_degraded_service() {
-    let needs_all = case(&[Need::AllServers], |_| Box::pin(async {}));
-    assert!(matches!(memory().with_degraded_service().outcome(&needs_all), Outcome::Skipped(_)));
-    assert!(matches!(memory().outcome(&needs_all), Outcome::Passed));
+fn a_degraded_service_skips_only_the_cases_that_need_all_servers() {
+    let healthy = memory().with_version(Suite::VERSION);
+    let degraded = memory().with_version(Suite::VERSION).with_degraded_service();
+    let affected = crate::cases().filter(|case| degraded.skips(case) != healthy.skips(case));
+    let mut names: Vec<_> = affected.map(Case::name).collect();
+    names.sort();
+    assert_eq!(names, super::CASES_FOR_ALL_SERVERS);
 }
 
 #[test]

@@ -16,7 +16,7 @@ cases! { "once_per_period":
     hosts_with_different_clocks_run_each_period_once since 5 needs Watermarks,
     a_run_that_never_finishes_counts since 5 needs Watermarks,
     a_failed_run_is_retried_if_only_a_success_counts since 5 needs Watermarks,
-    a_period_in_the_future_is_an_error_until_it_is_reset since 5 needs Watermarks AllServers,
+    a_period_in_the_future_is_an_error_until_it_is_reset since 5 needs Watermarks,
 }
 
 const SECOND: Duration = Duration::from_secs(1);

@@ -13,9 +13,9 @@ cases! { "watermarks":
     concurrent_raises_keep_the_maximum since 5 needs Watermarks,
     similar_names_have_separate_watermarks since 5 needs Watermarks,
     all_watermarks_are_listed since 6 needs Watermarks List,
-    clearing_resets_only_that_watermark since 5 needs Watermarks AllServers,
+    clearing_resets_only_that_watermark since 5 needs Watermarks,
     a_watermark_outlives_its_client_and_any_lease since 5 needs Watermarks,
-    a_watermark_is_independent_of_its_lock since 5 needs Watermarks AllServers,
+    a_watermark_is_independent_of_its_lock since 5 needs Watermarks,
     a_watermark_without_a_response_is_not_zero since 5 needs Watermarks Link,
     a_watermark_survives_a_restart_as_declared since 5 needs Watermarks Restart,
 }
