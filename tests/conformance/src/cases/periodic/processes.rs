@@ -115,6 +115,7 @@ async fn no_period_runs_twice_while_processes_are_killed(t: &Trial) {
             orders[victim] = fleet.restart(victim, period);
         }
         finish(orders).await;
+        ensure!(period % 10 != 1 || victim.is_some(), "no process started the job within {:?} ({seed})", t.patience());
         let periods = fleet.periods();
         ensure!(periods.is_sorted_by(|one, next| one < next), "a period ran twice ({seed}): {periods:?}");
         ensure!(victim.is_some() || periods.contains(&period), "period {period} did not run ({seed}): {periods:?}");
