@@ -4,7 +4,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::process;
 
-use rustix::process::Pid;
+use rustix::process::{Pid, PidfdFlags, Signal, kill_process, pidfd_open, pidfd_send_signal};
 
 /// What `/proc` tells of a process. An id is 0 if it is outside of this pid namespace.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -31,13 +31,29 @@ pub(crate) enum Reach {
 
 impl Process {
     /// None when it is outside of this pid namespace.
-    pub(crate) fn id(&self) -> Option<Pid> {
+    fn id(&self) -> Option<Pid> {
         Pid::from_raw(self.id)
     }
 
     /// Its process group; None when that is outside of this pid namespace.
     pub(crate) fn group(&self) -> Option<Pid> {
         Pid::from_raw(self.group)
+    }
+
+    /// Sends a signal, and returns whether it was sent. It is not if the process is another user's, or has been reaped:
+    /// its ID may then belong to a process that started later.
+    pub(crate) fn signal(&self, signal: Signal) -> bool {
+        let Some(id) = self.id() else { return false };
+        // The descriptor keeps referring to the process that the check sees, however long this thread is paused.
+        let descriptor = pidfd_open(id, PidfdFlags::empty());
+        if read(self.id).is_none_or(|current| current.started != self.started) {
+            return false;
+        }
+        match descriptor {
+            Ok(descriptor) => pidfd_send_signal(descriptor, signal).is_ok(),
+            // Linux before 5.3 and some seccomp profiles lack the call.
+            Err(_) => kill_process(id, signal).is_ok(),
+        }
     }
 }
 
@@ -150,6 +166,8 @@ pub(crate) fn own_group() -> Option<Pid> {
 
 #[cfg(test)]
 mod tests {
+    use std::os::unix::process::ExitStatusExt;
+
     use super::*;
 
     fn process(id: i32, parent: i32, group: i32, session: i32) -> Process {
@@ -165,6 +183,16 @@ mod tests {
         let own = i32::try_from(process::id()).unwrap();
         assert_eq!(read(own).map(|process| process.id), Some(own));
         assert_eq!(read(i32::MAX), None);
+    }
+
+    #[test]
+    fn a_later_process_with_the_same_id_is_not_signalled() {
+        let mut child = process::Command::new("sleep").arg("60").spawn().unwrap();
+        let current = read(child.id().cast_signed()).unwrap();
+        let earlier = Process { started: current.started - 1, ..current.clone() };
+        let sent = [earlier.signal(Signal::KILL), current.signal(Signal::TERM)];
+        assert_eq!((sent, child.wait().unwrap().signal()), ([false, true], Some(Signal::TERM.as_raw())));
+        assert!(!current.signal(Signal::KILL));
     }
 
     #[test]

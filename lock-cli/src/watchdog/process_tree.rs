@@ -5,9 +5,7 @@ use std::process::{Child, Command};
 use std::time::Duration;
 
 use rustix::io::Errno;
-use rustix::process::{
-    Pid, Signal, WaitOptions, WaitStatus, getpid, kill_process, kill_process_group, set_child_subreaper, wait,
-};
+use rustix::process::{Pid, Signal, WaitOptions, WaitStatus, getpid, kill_process_group, set_child_subreaper, wait};
 
 use crate::watchdog::descendants::{Process, Reach, descendants};
 use crate::watchdog::messages::{Ended, Job};
@@ -91,9 +89,8 @@ impl ProcessTree {
     pub(crate) fn terminate(&self) -> Vec<Process> {
         let reached = self.send(Signal::TERM);
         self.hand_on(Signal::CONT);
-        for id in reached.iter().filter_map(Process::id) {
-            // The process may have exited already.
-            let _ = kill_process(id, Signal::CONT);
+        for process in &reached {
+            process.signal(Signal::CONT);
         }
         reached
     }
@@ -156,7 +153,7 @@ fn send(signal: Signal, reached: Option<Pid>, reach: Reach, since: u64) -> Vec<P
     let mut members = descendants(reach, since).unwrap_or_default();
     members.retain(|member| reached.is_none() || member.group() != reached);
     // It fails when the member has ended meanwhile or is another user's; `is_gone` will tell.
-    members.retain(|member| member.id().is_some_and(|id| kill_process(id, signal).is_ok()));
+    members.retain(|member| member.signal(signal));
     members
 }
 

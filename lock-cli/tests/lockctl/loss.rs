@@ -1,29 +1,30 @@
 //! The command ends when its lock does, whatever has happened to lockctl.
 
 use std::fs;
+use std::os::fd::OwnedFd;
 use std::process::Stdio;
 use std::time::Duration;
 
 use lock_core::Clock;
-use rustix::process::{Pid, Resource, Rlimit, Signal, kill_process, prlimit};
+use rustix::process::{Pid, PidfdFlags, Resource, Rlimit, Signal, pidfd_open, pidfd_send_signal, prlimit};
 use tokio::process::Command;
 
 use crate::support::{Locks, Output, PATIENCE, STAY, done, finished, lives, parent, pid, send, state, until};
 
 /// A stopped process, which is continued when this is dropped. Otherwise nothing could end the command of a stopped
 /// watchdog.
-struct Stopped(Pid);
+struct Stopped(OwnedFd);
 
 impl Stopped {
     fn new(pid: Pid) -> Self {
         send(Signal::STOP, pid);
-        Self(pid)
+        Self(pidfd_open(pid, PidfdFlags::empty()).unwrap())
     }
 }
 
 impl Drop for Stopped {
     fn drop(&mut self) {
-        let _ = kill_process(self.0, Signal::CONT);
+        let _ = pidfd_send_signal(&self.0, Signal::CONT);
     }
 }
 

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use lock_core::{BootTime, Clock};
 use rustix::net::{SendAncillaryBuffer, SendAncillaryMessage, SendFlags, sendmsg};
-use rustix::process::{Pid, Signal, kill_process_group};
+use rustix::process::{Pid, Signal, kill_process_group, test_kill_process_group};
 use tokio::io::{AsyncBufReadExt, BufReader, Lines};
 use tokio::process::Child;
 
@@ -227,7 +227,7 @@ async fn what_the_command_leaves_in_its_group_is_ended_before_its_end_is_reporte
     assert!(ends.starts_with("ends-rest sleep (process "), "{ends}");
     assert_eq!(watchdog.report().await, "exited 0");
     assert!(!members.into_iter().any(lives));
-    assert!(kill_process_group(group, Signal::KILL).is_err(), "nobody is left to be waited for either");
+    assert!(test_kill_process_group(group).is_err(), "nobody is left to be waited for either");
     watchdog.ends().await;
 }
 
