@@ -30,6 +30,7 @@ use tokio::time::{sleep, timeout};
 use self::times::MANY;
 use crate::suite::failure::{Evidence, fail, too_slow};
 use crate::trial::instance::Instance;
+use crate::trial::locking::Locking;
 use crate::trial::story::Story;
 use crate::{Contender, Pace, Service};
 
@@ -181,6 +182,14 @@ impl Trial {
     /// The case's lock, from a client of its own. Its lease outlives the case, and its wait ends in a failure.
     pub(crate) fn lock(&self) -> Lock {
         self.lock_of(&self.client())
+    }
+
+    /// Like [`lock`](Self::lock) for a lock that is held, from a client that has already connected. Connecting can take
+    /// longer than a short wait, which then ends in `Unavailable`.
+    pub(crate) async fn contended_lock(&self) -> Lock {
+        let lock = self.lock();
+        lock.is_refused().await;
+        lock
     }
 
     /// The case's lock, from this client.

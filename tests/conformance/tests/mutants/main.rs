@@ -34,7 +34,15 @@ fn main() -> ExitCode {
         Trial::test(format!("{name}::passes_every_case"), move || passes_every_case(name, *start))
     });
     let in_use = Trial::test("IsInUse::has_no_lock_of_others_touched", no_lock_of_others_is_touched);
-    let conclusion = libtest_mimic::run(&arguments, caught.chain(passing).chain([in_use]).collect());
+    let connecting = Trial::test("ConnectsSlowly::passes_the_cases_of_short_waits", || {
+        let has_short_wait = |case: &str| case.starts_with("client_waiting::") || case.starts_with("client_holding::");
+        passes_cases("ConnectsSlowly", with_flaw::<flaws::ConnectsSlowly>, has_short_wait)
+    });
+    let overloaded = Trial::test("IsOverloaded::passes_the_cases_of_notified_readers", || {
+        passes_cases("IsOverloaded", with_flaw::<flaws::IsOverloaded>, |case| case.contains("readers_are_notified"))
+    });
+    let trials = caught.chain(passing).chain([in_use, connecting, overloaded]);
+    let conclusion = libtest_mimic::run(&arguments, trials.collect());
     let table = table.lock().unwrap_or_else(PoisonError::into_inner);
     if !arguments.list {
         println!("{table}");
@@ -91,4 +99,13 @@ fn no_lock_of_others_is_touched() -> Result<(), Failed> {
         }
     }
     Ok(())
+}
+
+fn passes_cases(name: &str, start: Start, is_selected: impl Fn(&str) -> bool) -> Result<(), Failed> {
+    let outcomes = outcomes(name, start, is_selected);
+    assert!(!outcomes.is_empty(), "no case is selected");
+    match outcomes.into_iter().find(|(_, outcome)| !matches!(outcome, Outcome::Passed | Outcome::Skipped(_))) {
+        Some((case, outcome)) => Err(format!("{case}: {outcome:?}").into()),
+        None => Ok(()),
+    }
 }

@@ -16,9 +16,12 @@ use crate::remote::{Remote, remote};
 /// A clone is the same flaw at the same service. [`opened`](Self::opened) begins with the private state of a new
 /// instance.
 #[async_trait]
-pub(crate) trait Flaw: Clone + Default + Send + Sync + 'static {
+pub(crate) trait Flaw: Send + Sync + 'static {
     /// The flaw in one more instance.
-    fn opened(&self) -> Self {
+    fn opened(&self) -> Self
+    where
+        Self: Clone,
+    {
         self.clone()
     }
 
@@ -133,10 +136,15 @@ pub(crate) fn outcomes(backend: &str, start: Start, tried: impl Fn(&str) -> bool
 }
 
 /// Locks in memory, behind a backend with this flaw.
-pub(crate) fn with_flaw<F: Flaw>() -> Service {
+pub(crate) fn with_flaw<F: Flaw + Clone + Default>() -> Service {
     let flaw = F::default();
     let each = flaw.clone();
-    flaw.behind(remote(move |sound| Flawed { flaw: each.opened(), sound }))
+    flaw.behind(flawed(Arc::new(move || Box::new(each.opened()))))
+}
+
+/// This is not generic, so that the backend and its service are compiled once instead of for each flaw.
+fn flawed(open: Arc<dyn Fn() -> Box<dyn Flaw> + Send + Sync>) -> Service {
+    remote(move |sound| Flawed { flaw: open(), sound })
 }
 
 /// The flaws of a file, each with the case that names it.
@@ -153,12 +161,12 @@ macro_rules! mutants {
 }
 pub(crate) use mutants;
 
-struct Flawed<F> {
-    flaw: F,
+struct Flawed {
+    flaw: Box<dyn Flaw>,
     sound: Remote,
 }
 
-impl<F: Flaw> Flawed<F> {
+impl Flawed {
     fn misread(&self, name: &LockName) -> LockName {
         LockName::new(self.flaw.reads(name.as_str())).expect("a flaw takes a name for another name")
     }
@@ -172,7 +180,7 @@ impl<F: Flaw> Flawed<F> {
 
 #[async_trait]
 #[deny(clippy::missing_trait_methods, reason = "a default would stand in for what it forwards to")]
-impl<F: Flaw> Backend for Flawed<F> {
+impl Backend for Flawed {
     fn capabilities(&self) -> Capabilities {
         self.flaw.promises(self.sound.capabilities())
     }
@@ -250,7 +258,7 @@ impl<F: Flaw> Backend for Flawed<F> {
     }
 }
 
-impl<F> fmt::Debug for Flawed<F> {
+impl fmt::Debug for Flawed {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Flawed").field("sound", &self.sound).finish_non_exhaustive()
     }

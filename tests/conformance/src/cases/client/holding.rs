@@ -169,7 +169,7 @@ async fn a_body_gives_its_value_and_the_lock_back(t: &Trial) {
 async fn a_body_does_not_run_without_the_lock(t: &Trial) {
     let guard = t.lock().acquires().await;
     let mut ran = false;
-    let ended = t.lock().wait(t.ttl() / 4).run(async |_| ran = true).await;
+    let ended = t.contended_lock().await.wait(t.ttl() / 4).run(async |_| ran = true).await;
     ensure!(!ran, "the closure ran while {guard:?} was held");
     match ended {
         Err(error) if error.kind() == ErrorKind::Unavailable => too_slow(error),

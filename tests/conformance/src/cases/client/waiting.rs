@@ -49,8 +49,9 @@ async fn a_waiter_gets_the_whole_ttl_when_a_lease_ran_out(t: &Trial) {
 async fn a_wait_that_is_over_is_a_timeout_and_not_before(t: &Trial) {
     let guard = t.lock().acquires().await;
     for wait in [t.ttl() / 4, t.ttl()] {
+        let waiter = t.contended_lock().await;
         let begin = t.clock().now();
-        t.lock().times_out_after(wait).await;
+        waiter.times_out_after(wait).await;
         let took = t.clock().now().since(begin);
         ensure!(took >= wait, "a wait of {wait:?} timed out after only {took:?}");
         ensure!(took < wait + t.patience() / 2, "a wait of {wait:?} took {took:?}");
@@ -60,8 +61,8 @@ async fn a_wait_that_is_over_is_a_timeout_and_not_before(t: &Trial) {
 
 /// Field case A29. The same client and another one get the lock as soon as it is free.
 async fn a_wait_that_is_over_leaves_nothing_behind(t: &Trial) {
-    let (holder, waiter) = (t.lock(), t.lock());
-    let guard = holder.acquires().await;
+    let guard = t.lock().acquires().await;
+    let waiter = t.contended_lock().await;
     waiter.times_out_after(t.ttl() / 2).await;
     guard.releases().await;
     for next in [waiter, t.lock()] {

@@ -99,11 +99,15 @@ async fn a_queue_of_writer_reader_and_writer_drains(t: &Trial) {
 }
 
 /// Refuses each waiter, and checks that after `event` each one is notified and granted the lock, which it keeps.
-async fn are_notified_by(t: &Trial, mut waiters: Vec<Contender>, event: impl Future<Output = ()>) {
-    for waiter in &mut waiters {
-        waiter.is_refused().await;
-    }
-    let waiting = Vec::from_iter(waiters.into_iter().map(|mut waiter| {
+async fn are_notified_by(t: &Trial, waiters: Vec<Contender>, event: impl Future<Output = ()>) {
+    // Concurrently: nothing renews their entries in the queue, which a backend may drop after a few seconds.
+    let refusals = waiters.into_iter().map(|mut waiter| {
+        tokio::spawn(async move {
+            waiter.is_refused().await;
+            waiter
+        })
+    });
+    let waiting = Vec::from_iter(t.all(refusals).await.into_iter().map(|mut waiter| {
         let (patience, backoff) = (t.patience(), t.ttl() / 10);
         tokio::spawn(async move {
             loop {

@@ -1,10 +1,12 @@
 //! What is odd but no flaw: a backend that does it passes every case.
 use std::future::pending;
+use std::sync::Arc;
 use std::time::Duration;
 
 use lock_core::{
     Attempt, Backend, Capabilities, Claim, Extension, Holder, LockName, Notice, Release, Result, Watching, async_trait,
 };
+use tokio::sync::OnceCell;
 use tokio::time::sleep;
 
 use crate::mutant::{Flaw, Start, with_flaw};
@@ -18,6 +20,38 @@ pub(crate) const LEGAL: &[(&str, Start)] = &[
     ("IsFarAway", with_flaw::<IsFarAway>),
     ("ShowsNoLabelOrToken", with_flaw::<ShowsNoLabelOrToken>),
 ];
+
+/// The first request of an instance takes longer than a short wait, as with Sentinel on a busy machine.
+#[derive(Clone, Default)]
+pub(crate) struct ConnectsSlowly(Arc<OnceCell<()>>);
+
+#[async_trait]
+impl Flaw for ConnectsSlowly {
+    fn opened(&self) -> Self {
+        Self::default()
+    }
+
+    async fn try_acquire(&self, sound: &Remote, claim: &Claim) -> Result<Attempt> {
+        self.0.get_or_init(|| sleep(Duration::from_secs(1))).await;
+        sound.try_acquire(claim).await
+    }
+}
+
+/// An overloaded service. Like Redis, it forgets a waiter 6 s after its last request.
+#[derive(Clone, Default)]
+pub(crate) struct IsOverloaded;
+
+#[async_trait]
+impl Flaw for IsOverloaded {
+    async fn try_acquire(&self, sound: &Remote, claim: &Claim) -> Result<Attempt> {
+        sleep(Duration::from_secs(3)).await;
+        let mut claim = claim.clone();
+        if claim.may_queue {
+            claim.ttl = claim.ttl.min(Duration::from_secs(6));
+        }
+        sound.try_acquire(&claim).await
+    }
+}
 
 /// Each watch returns at once. A hint too many only costs a request.
 #[derive(Clone, Default)]

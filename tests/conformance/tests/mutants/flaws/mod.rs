@@ -14,7 +14,7 @@ mod tokens;
 mod watching;
 mod watermarks;
 
-pub(crate) use legal::{IsInUse, LEGAL};
+pub(crate) use legal::{ConnectsSlowly, IsInUse, IsOverloaded, LEGAL};
 
 use crate::mutant::Mutant;
 
