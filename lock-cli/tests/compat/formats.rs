@@ -11,12 +11,12 @@ use regex::{Captures, Regex};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use crate::deployment::{Deployment, Kind};
-use crate::file_store::{PIPE, SLOT, deadline};
-use crate::job::{Job, LABEL, assert_holders};
-use crate::store::{Entries, dump, load};
+use super::file_store::{PIPE, SLOT, deadline};
+use super::store::{Entries, dump, load};
+use crate::support::deployment::{Deployment, Kind};
 use crate::support::done;
-use crate::version::Version;
+use crate::support::job::{Job, LABEL, assert_holders};
+use crate::support::version::Version;
 
 /// Returns the formats that `version` reads. It writes the last one.
 fn formats(kind: Kind, version: Version) -> &'static [&'static str] {

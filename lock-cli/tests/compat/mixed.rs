@@ -4,10 +4,10 @@ use std::time::Duration;
 
 use lock_lab::SentinelGroup;
 
-use crate::deployment::{Deployment, Kind};
-use crate::job::{Job, assert_holders};
+use crate::support::deployment::{Deployment, Kind};
+use crate::support::job::{Job, assert_holders};
+use crate::support::version::Version;
 use crate::support::{Locks, done, finished};
-use crate::version::Version;
 
 async fn start(kind: Kind, release: Version) -> (Deployment, Locks, Locks) {
     let deployment = Deployment::start(kind).await;

@@ -5,10 +5,10 @@ use rustix::process::{Signal, kill_process};
 use serde_json::{Value, json};
 use tokio::time::sleep;
 
-use crate::deployment::{Deployment, Kind};
-use crate::job::{Job, assert_holders};
+use crate::support::deployment::{Deployment, Kind};
+use crate::support::job::{Job, assert_holders};
+use crate::support::version::Version;
 use crate::support::{Done, Locks, below, done, finished, pid};
-use crate::version::Version;
 
 async fn assert_refused(locks: &Locks, options: &[&str]) -> Done {
     let refused = done(&mut locks.run("a", options, "echo ran")).await;

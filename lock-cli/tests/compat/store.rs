@@ -9,8 +9,8 @@ use etcd_client::{GetOptions, PutOptions};
 use redis::Commands;
 use zookeeper_client::{Acls, CreateMode};
 
-use crate::deployment::{Deployment, Kind};
-use crate::{file_store, postgres_store};
+use super::{file_store, postgres_store};
+use crate::support::deployment::{Deployment, Kind};
 
 /// Keys, znodes, rows or files, with their contents.
 pub(crate) type Entries = BTreeMap<String, String>;

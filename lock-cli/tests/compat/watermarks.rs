@@ -4,10 +4,10 @@ use std::fs;
 use serde::Deserialize;
 use serde_json::json;
 
-use crate::deployment::{Deployment, Kind};
-use crate::store::{Entries, dump};
+use super::store::{Entries, dump};
+use crate::support::deployment::{Deployment, Kind};
 use crate::support::done;
-use crate::version::Version;
+use crate::support::version::Version;
 
 #[derive(Deserialize)]
 struct Fixture {

@@ -6,9 +6,9 @@ use lock_core::Clock;
 use rustix::process::Signal;
 use tokio::process::{Child, Command};
 
-use crate::service::{assert_failed, assert_ran};
+use crate::support::service::{assert_failed, assert_ran};
+use crate::support::version::Version::{self, Current};
 use crate::support::{Locks, Output, below, done, finished, pid, send, until};
-use crate::version::Version::{self, Current};
 
 /// Returns whether this user can create the namespaces. In CI, the tests run regardless.
 pub(crate) fn are_permitted() -> bool {

@@ -9,8 +9,8 @@ use lock_lab::{Relay, Setup, psql};
 use tempfile::NamedTempFile;
 use tokio::time::sleep;
 
-use crate::deployment::Kind;
-use crate::service::{Security, Service};
+use crate::support::deployment::Kind;
+use crate::support::service::{Security, Service};
 use crate::support::{PATIENCE, within};
 
 /// A service with the users `root`, whose password is "fixed", and `app`, whose password is "first".

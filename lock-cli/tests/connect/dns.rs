@@ -10,8 +10,8 @@ use tokio::process::{Child, Command};
 use tokio::task::JoinSet;
 use tokio::time::sleep;
 
-use crate::deployment::Kind;
-use crate::service::{self, Certificate, Service, assert_ran};
+use crate::support::deployment::Kind;
+use crate::support::service::{self, Certificate, Service, assert_ran};
 use crate::support::{Locks, Output, done, finished};
 
 const NAME: &str = "locks.test";

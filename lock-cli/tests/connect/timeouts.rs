@@ -8,8 +8,8 @@ use tokio::net::TcpListener;
 use tokio::task::JoinSet;
 use tokio::time::sleep;
 
-use crate::deployment::Kind;
-use crate::service::{Certificate, Service, assert_failed, assert_ran, forward};
+use crate::support::deployment::Kind;
+use crate::support::service::{Certificate, Service, assert_failed, assert_ran, forward};
 use crate::support::{Locks, PATIENCE, done, within};
 
 /// Longer than the default `op_timeout`.

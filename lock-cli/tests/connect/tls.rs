@@ -2,8 +2,8 @@
 use lock_config::LockConfig;
 use lock_core::ErrorKind;
 
-use crate::deployment::Kind;
-use crate::service::{Certificate, Security, Service, assert_failed, assert_ran};
+use crate::support::deployment::Kind;
+use crate::support::service::{Certificate, Security, Service, assert_failed, assert_ran};
 use crate::support::{Locks, done};
 
 pub(crate) async fn a_self_signed_certificate_is_trusted(kind: Kind) {

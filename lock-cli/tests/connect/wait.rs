@@ -6,8 +6,8 @@ use lock_lab::Relay;
 use serde_json::json;
 use tokio::time::sleep;
 
-use crate::deployment::Kind;
-use crate::service::{Service, assert_failed, assert_ran};
+use crate::support::deployment::Kind;
+use crate::support::service::{Service, assert_failed, assert_ran};
 use crate::support::{Locks, done};
 
 pub(crate) async fn a_job_may_start_before_its_service(kind: Kind) {

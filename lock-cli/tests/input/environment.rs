@@ -1,8 +1,8 @@
 //! Which of the flags and variables selects the service.
 use serde_json::json;
 
-use crate::shell::Shell;
-use crate::version::Version;
+use crate::support::shell::Shell;
+use crate::support::version::Version;
 
 pub(crate) async fn an_empty_variable_never_selects_local_locks() {
     let shell = Shell::new();

@@ -1,7 +1,7 @@
 //! Configuration files as editors save them, and the limits on their size.
 use serde_json::Value;
 
-use crate::shell::Shell;
+use crate::support::shell::Shell;
 
 const LIST: &str = r#"lockctl list --config "$1""#;
 

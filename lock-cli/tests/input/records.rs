@@ -4,10 +4,10 @@ use std::fs;
 use fastrand::Rng;
 use serde_json::Value;
 
-use crate::deployment::{Deployment, Kind};
-use crate::shell::Shell;
-use crate::store::{self, Entries};
-use crate::version::Version::Current;
+use crate::compat::store::{self, Entries};
+use crate::support::deployment::{Deployment, Kind};
+use crate::support::shell::Shell;
+use crate::support::version::Version::Current;
 
 const OWNER: &str = "0123456789abcdef0123456789abcdef";
 

@@ -2,9 +2,9 @@
 use fastrand::Rng;
 use lock_lab::{Server, redis};
 
-use crate::deployment::{Deployment, Kind};
-use crate::postgres_store::execute;
-use crate::shell::Shell;
+use crate::compat::postgres_store::execute;
+use crate::support::deployment::{Deployment, Kind};
+use crate::support::shell::Shell;
 
 /// The places where users put a password. `HOST` requires one, and `ECHO` echoes the arguments of `HELLO`.
 const URLS: &[&str] = &[

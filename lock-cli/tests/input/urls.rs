@@ -1,9 +1,9 @@
 //! A pasted URL reaches the same locks as the clean one, or is refused with the correct form.
-use crate::deployment::{Deployment, Kind};
-use crate::job::Job;
-use crate::shell::Shell;
 use crate::support::Locks;
-use crate::version::Version::{Current, Released};
+use crate::support::deployment::{Deployment, Kind};
+use crate::support::job::Job;
+use crate::support::shell::Shell;
+use crate::support::version::Version::{Current, Released};
 
 /// Returns what is appended to a backend's URL, the cause in the error, and the end of the literal form.
 fn ambiguous_suffixes(kind: Kind) -> Vec<(&'static str, &'static str, &'static str)> {

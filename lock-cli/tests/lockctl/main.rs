@@ -7,6 +7,7 @@ mod conformance;
 mod counter;
 mod default_directory;
 mod flock;
+mod install;
 mod loss;
 mod manual;
 mod once_per;
@@ -14,6 +15,7 @@ mod primitives;
 mod run;
 mod show;
 mod status;
+#[path = "../support/mod.rs"]
 mod support;
 mod terminal;
 mod waiting;

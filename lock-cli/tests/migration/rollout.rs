@@ -12,10 +12,10 @@ use tokio::process::{Child, Command};
 use tokio::sync::oneshot;
 use tokio::time::sleep;
 
-use crate::commands::json;
-use crate::counter::{Counter, Request};
+use super::commands::json;
+use super::counter::{Counter, Request};
+use super::worker::CONFIG;
 use crate::support::{PATIENCE, catches, pid, send, until, within};
-use crate::worker::CONFIG;
 
 const WORKERS: usize = 8;
 const TTL: &str = "2s";

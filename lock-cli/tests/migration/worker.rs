@@ -9,7 +9,7 @@ use lock_config::LockConfig;
 use lock_core::Lease;
 use signal_hook::consts::SIGTERM;
 
-use crate::counter::Request;
+use super::counter::Request;
 
 /// The variable that makes this program a worker. It contains the configuration.
 pub(crate) const CONFIG: &str = "MIGRATION_TEST_CONFIG";

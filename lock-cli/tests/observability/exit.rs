@@ -5,8 +5,8 @@ use std::time::Duration;
 use lock_config::{LockConfig, connect};
 use tokio::process::Command;
 
-use crate::deployment::{Deployment, Kind};
-use crate::service::Service;
+use crate::support::deployment::{Deployment, Kind};
+use crate::support::service::Service;
 use crate::support::{Output, done, finished};
 
 pub(crate) const SCENARIO: &str = "EXIT_TEST_SCENARIO";

@@ -7,8 +7,8 @@ use lock_lab::Relay;
 use serde_json::json;
 
 use crate::captured::CapturedLog;
-use crate::deployment::Kind;
-use crate::service::Service;
+use crate::support::deployment::Kind;
+use crate::support::service::Service;
 use crate::support::{PATIENCE, within};
 
 pub(crate) static LOG: LazyLock<CapturedLog> = LazyLock::new(CapturedLog::default);

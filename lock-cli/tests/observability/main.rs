@@ -1,21 +1,14 @@
 //! Metrics and logs during real outages, `--metrics-file`, and releases at the end of `main`.
+//!
+//! This is a separate program, because its tests search the output of the global subscriber.
 #![cfg(test)]
-#![allow(dead_code, reason = "the modules with a path are shared with other test programs")]
 
-#[path = "../../../lock-core/tests/captured/mod.rs"]
+#[path = "../../../lock-core/tests/logs/captured.rs"]
 mod captured;
-#[path = "../compat/deployment.rs"]
-mod deployment;
-#[path = "../compat/registry.rs"]
-mod registry;
 #[path = "../../../lock-core/tests/metrics/scrape.rs"]
 mod scrape;
-#[path = "../connect/service.rs"]
-mod service;
-#[path = "../lockctl/support.rs"]
+#[path = "../support/mod.rs"]
 mod support;
-#[path = "../compat/version.rs"]
-mod version;
 
 mod exit;
 mod logs;
@@ -27,8 +20,8 @@ use std::process::ExitCode;
 
 use lock_lab::{REDIS, run_tests_with, tests};
 
-use crate::deployment::Kind::{Etcd, File, Postgres, Redis, Redlock, ZooKeeper};
-use crate::registry::{calls, needing};
+use crate::support::deployment::Kind::{Etcd, File, Postgres, Redis, Redlock, ZooKeeper};
+use crate::support::registry::{calls, needing};
 
 fn main() -> ExitCode {
     if let Ok(scenario) = std::env::var(exit::SCENARIO) {

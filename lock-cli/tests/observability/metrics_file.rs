@@ -6,10 +6,10 @@ use std::path::Path;
 use lock_lab::Port;
 use rustix::process::Signal;
 
-use crate::deployment::Kind;
 use crate::logs::take_down;
 use crate::scrape::Scrape;
-use crate::service::Service;
+use crate::support::deployment::Kind;
+use crate::support::service::Service;
 use crate::support::{Done, Locks, done, finished, pid, send, until};
 
 fn read(path: &Path) -> Scrape {

@@ -7,9 +7,9 @@ use lock_lab::Relay;
 use serde_json::{Value, json};
 use tokio::time::timeout;
 
-use crate::deployment::{Deployment, Kind};
 use crate::logs::take_down;
-use crate::service::Service;
+use crate::support::deployment::{Deployment, Kind};
+use crate::support::service::Service;
 use crate::support::{Locks, Output, PATIENCE, within};
 
 /// Checks that `watch_holder` waits until `change` has happened, and that it returns for a stale `seen`.

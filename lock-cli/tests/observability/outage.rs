@@ -11,10 +11,10 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::task::JoinSet;
 
-use crate::deployment::Kind;
 use crate::logs::take_down;
 use crate::scrape::Scrape;
-use crate::service::Service;
+use crate::support::deployment::Kind;
+use crate::support::service::Service;
 use crate::support::{PATIENCE, within};
 
 const TTL: Duration = Duration::from_secs(6);

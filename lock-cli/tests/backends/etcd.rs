@@ -1,0 +1,21 @@
+//! lockctl over a real etcd cluster.
+
+use lock_lab::Server;
+
+use super::cluster::{at, start};
+use crate::support::deployment::Kind;
+
+pub(super) async fn the_doctor_says_what_an_old_version_means() {
+    let servers = start(Kind::Etcd).await;
+    let (finding, status) = at(Kind::Etcd, servers.each_ref().map(Server::address)).diagnosis("version").await;
+    // That is Debian's version. A newer one needs no fix.
+    let is_old = finding["found"] == "etcd 3.4.23";
+    let level = if is_old { "warning" } else { "good" };
+    assert_eq!((&finding["level"], status), (&level.into(), i32::from(is_old)), "{finding}");
+    assert_eq!(
+        finding["consequence"].as_str().unwrap().contains("revoke the leases of held locks"),
+        is_old,
+        "{finding}"
+    );
+    assert_eq!(finding["remedy"].as_str().unwrap().contains("3.4.31"), is_old, "{finding}");
+}

@@ -1,0 +1,65 @@
+//! lockctl on each network backend, with holders and servers that are killed, paused and partitioned.
+mod cluster;
+mod etcd;
+mod outage;
+mod redis;
+mod redlock;
+mod zookeeper;
+
+use lock_config::Schemes;
+use lock_lab::{ETCD, Extra, REDIS, ZOOKEEPER, tests};
+
+use crate::support::deployment::Kind::{Etcd, ZooKeeper};
+use crate::support::registry::{Tests, calls, needing};
+
+/// Returns the schemes of this program when it acts as lockctl.
+pub(crate) fn schemes() -> Schemes {
+    outage::with_dead_services(Schemes::builtin().with("redlock", redlock::with_short_leases))
+}
+
+pub(crate) fn tests() -> Tests {
+    macro_rules! on_three_servers {
+        ($kind:ident) => {
+            needing(
+                $kind.program(),
+                calls![cluster::the_suite_runs_on_an_operators_servers($kind)].into_iter().chain(
+                    Extra::TOPOLOGIES.tests(calls![
+                        cluster::the_count_comes_out_right_while_a_server_dies($kind),
+                        cluster::the_count_comes_out_right_even_if_holders_are_killed($kind),
+                        cluster::the_command_of_a_stopped_holder_is_dead_before_the_next_one_runs($kind),
+                        cluster::the_command_of_a_holder_that_is_cut_off_is_dead_before_the_next_one_runs($kind),
+                    ]),
+                ),
+                [],
+            )
+        };
+    }
+    let local = tests![
+        outage::what_was_refused_leaves_nothing_to_be_told,
+        outage::what_may_have_happened_is_told,
+        outage::whoever_waits_for_a_free_lock_is_told_what_is_in_the_way,
+    ];
+    let on_redis = tests![
+        redis::processes_that_count_under_a_lock_come_out_right,
+        redis::the_count_comes_out_right_even_if_holders_are_killed,
+        redis::the_command_of_a_stopped_holder_is_dead_before_the_next_one_runs,
+        redis::the_command_of_a_holder_that_is_cut_off_is_dead_before_the_next_one_runs,
+        redis::tokens_rise_over_lost_data,
+        redis::each_trouble_has_its_status_and_no_output_has_the_password,
+        redis::the_suite_runs_on_an_operators_server,
+        redis::fencing_tokens_go_on_rising_when_locks_move_to_another_service_and_back,
+        redis::the_doctor_says_what_is_wrong_with_a_server_and_what_it_means,
+        redlock::the_count_comes_out_right_while_one_server_after_the_other_dies,
+        redlock::new_servers_are_all_that_it_takes,
+        redlock::the_suite_runs_on_an_operators_servers,
+    ];
+    [
+        needing(None, local, []),
+        needing(Some(REDIS), on_redis, []),
+        needing(Some(ETCD), tests![etcd::the_doctor_says_what_an_old_version_means], []),
+        needing(Some(ZOOKEEPER), tests![zookeeper::the_doctor_says_what_a_short_session_means], []),
+        on_three_servers!(Etcd),
+        on_three_servers!(ZooKeeper),
+    ]
+    .concat()
+}

@@ -1,0 +1,98 @@
+//! lockctl when its service dies while it waits.
+use std::process::{Command, Output};
+use std::time::Duration;
+
+use lock_config::Schemes;
+use lock_core::{
+    Attempt, Backend, Capabilities, Claim, Error, ErrorKind, Extension, Finding, Holder, LockName, LockUrl, Release,
+    Result, Scope, async_trait,
+};
+
+use crate::support::BE_LOCKCTL;
+
+/// A service that was there at first, and has granted nothing since.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Dead {
+    /// It refuses connections, so that nothing can have happened.
+    Refusing,
+    Silent,
+    /// It still tells who has a lock, and nobody has.
+    Loading,
+}
+
+impl Dead {
+    fn answer<T>(self) -> Result<T> {
+        let error = |message| Error::new(ErrorKind::Unavailable, message);
+        Err(match self {
+            Self::Refusing => error("connection refused").without_effect(),
+            Self::Silent => error("no answer"),
+            Self::Loading => error("it is loading its data").without_effect(),
+        })
+    }
+}
+
+#[async_trait]
+impl Backend for Dead {
+    fn capabilities(&self) -> Capabilities {
+        Capabilities::new(Scope::Network, "nothing")
+    }
+
+    async fn preflight(&self, _: Duration) -> Vec<Finding> {
+        vec![Finding::good("connection", "accepted")]
+    }
+
+    async fn try_acquire(&self, _: &Claim) -> Result<Attempt> {
+        self.answer()
+    }
+
+    async fn extend(&self, _: &Claim) -> Result<Extension> {
+        self.answer()
+    }
+
+    async fn release(&self, _: &Claim) -> Result<Release> {
+        self.answer()
+    }
+
+    async fn inspect(&self, _: &LockName) -> Result<Option<Holder>> {
+        if *self == Self::Loading { Ok(None) } else { self.answer() }
+    }
+}
+
+/// A `lockctl run` that waits this long for a lock of the service at this URL.
+fn waits_at(url: &str, wait: &str) -> Output {
+    let mut lockctl = Command::new(std::env::current_exe().expect("this program has a path"));
+    lockctl.args(["run", "a", "--wait", wait, "--", "true"]).env("LOCK_URL", url).env(BE_LOCKCTL, "");
+    lockctl.output().expect("this program can be started again")
+}
+
+/// It also exits at once: it would say so if it had waited in vain for the clean-up.
+pub(super) async fn what_was_refused_leaves_nothing_to_be_told() {
+    let done = waits_at("refusing:", "100ms");
+    let told = String::from_utf8_lossy(&done.stderr);
+    assert_eq!((done.status.code(), told.lines().count()), (Some(69), 1), "{told}");
+    assert!(told.contains("connection refused"), "{told}");
+}
+
+pub(super) async fn what_may_have_happened_is_told() {
+    let done = waits_at("silent:", "100ms");
+    let told = String::from_utf8_lossy(&done.stderr);
+    assert_eq!(done.status.code(), Some(69), "{told}");
+    assert!(told.contains("may still have a claim on lock \"a\""), "{told}");
+}
+
+pub(super) async fn whoever_waits_for_a_free_lock_is_told_what_is_in_the_way() {
+    let done = waits_at("loading:", "5s");
+    let told = String::from_utf8_lossy(&done.stderr);
+    assert_eq!(done.status.code(), Some(69), "{told}");
+    assert!(
+        told.starts_with("lockctl: still waiting, although the lock is free: lock \"a\": it is loading its data"),
+        "{told}"
+    );
+}
+
+/// Adds a scheme for each way in which a service can be dead.
+pub(super) fn with_dead_services(schemes: Schemes) -> Schemes {
+    let dead = |dead: Dead| move |url: &LockUrl| url.settings().finish().map(|()| dead);
+    let schemes = schemes.with("refusing", dead(Dead::Refusing)).with("silent", dead(Dead::Silent));
+    schemes.with("loading", dead(Dead::Loading))
+}

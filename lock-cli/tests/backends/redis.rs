@@ -1,0 +1,160 @@
+//! lockctl over a real Redis: processes that count, holders that are killed, stopped and cut off, a server that forgets.
+
+use std::fs;
+use std::net::SocketAddr;
+
+use lock_lab::{Data, Relay, Server, redis};
+use rustix::process::Signal;
+use serde_json::json;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::TcpStream;
+
+use crate::support::counter::{PROCESSES, ROUNDS, count};
+use crate::support::{Locks, done, finished, pid, send};
+
+async fn start() -> Server {
+    Server::start(redis).await.unwrap()
+}
+
+fn at(address: SocketAddr) -> Locks {
+    Locks::at(format!("redis://{address}"))
+}
+
+/// One command of an operator.
+async fn tell(server: &Server, command: &str) {
+    let mut connection = TcpStream::connect(server.address()).await.unwrap();
+    connection.write_all(format!("{command}\r\nQUIT\r\n").as_bytes()).await.unwrap();
+    let mut answer = String::new();
+    connection.read_to_string(&mut answer).await.unwrap();
+    assert!(answer.starts_with('+') || answer.starts_with(':'), "{command}: {answer}");
+}
+
+pub(super) async fn processes_that_count_under_a_lock_come_out_right() {
+    let server = start().await;
+    count(&at(server.address()), "30s", |_| false).await.assert_exclusive(PROCESSES * ROUNDS);
+}
+
+pub(super) async fn the_count_comes_out_right_even_if_holders_are_killed() {
+    let server = start().await;
+    let count = count(&at(server.address()), "1s", |run| run % 20 == 19).await;
+    count.assert_exclusive(PROCESSES * ROUNDS * 19 / 20);
+}
+
+pub(super) async fn the_command_of_a_stopped_holder_is_dead_before_the_next_one_runs() {
+    let server = start().await;
+    let locks = at(server.address());
+    let (holder, members) = locks.holder("a", &["--ttl", "2s"]).await;
+    send(Signal::STOP, pid(&holder));
+    locks.next_runs_alone(members).await;
+    send(Signal::CONT, pid(&holder));
+    assert_eq!(finished(holder).await.status, Some(70));
+}
+
+pub(super) async fn the_command_of_a_holder_that_is_cut_off_is_dead_before_the_next_one_runs() {
+    let server = start().await;
+    let relay = Relay::to(server.address()).await.unwrap();
+    let (holder, members) = at(relay.address()).holder("a", &["--ttl", "2s"]).await;
+    relay.black_hole();
+    at(server.address()).next_runs_alone(members).await;
+    assert_eq!(finished(holder).await.status, Some(70));
+}
+
+pub(super) async fn tokens_rise_over_lost_data() {
+    let server = start().await;
+    let locks = at(server.address());
+    let mut tokens = Vec::new();
+    for loss in ["nothing", "FLUSHALL", "restart"] {
+        match loss {
+            "nothing" => {}
+            "restart" => server.restart(Data::Lost).await.unwrap(),
+            command => tell(&server, command).await,
+        }
+        let done = done(&mut locks.run("a", &[], "echo $LOCK_TOKEN")).await;
+        tokens.push(done.stdout.trim_end().parse::<u64>().unwrap());
+    }
+    assert!(tokens.is_sorted_by(|earlier, later| earlier < later), "{tokens:?}");
+}
+
+pub(super) async fn each_trouble_has_its_status_and_no_output_has_the_password() {
+    let server = start().await;
+    tell(&server, "ACL SETUSER ann on >hunter2 ~* &* +@all").await;
+    tell(&server, "ACL SETUSER bob on >hunter2 ~* &* +@all -del").await;
+    tell(&server, "ACL SETUSER default off").await;
+    let (address, dead) = (server.address(), start().await);
+    dead.kill().unwrap();
+    for (url, status) in [
+        (format!("redis://ann:hunter2@{address}"), 0),
+        (format!("redis://ann:hunter2@{}", dead.address()), 69),
+        (format!("redis://bob:hunter2@{address}"), 77),
+        (format!("redis://ann:hunter2x@{address}"), 77),
+        (format!("redis://ann:hunter2@{address},{address}"), 78),
+        (format!("redis://ann:hunter2@{address}/x"), 78),
+    ] {
+        let locks = Locks::at(&url);
+        let run = done(&mut locks.run("a", &[], "true")).await;
+        assert_eq!(run.status, Some(status), "{url}: {run:?}");
+        for done in [run, done(&mut locks.lockctl(&["inspect", "a"])).await, done(&mut locks.lockctl(&["list"])).await]
+        {
+            assert!(!done.stderr.contains("hunter2") && !done.stdout.contains("hunter2"), "{url}: {done:?}");
+        }
+    }
+}
+
+pub(super) async fn the_doctor_says_what_is_wrong_with_a_server_and_what_it_means() {
+    let (server, replica) = (start().await, start().await);
+    let (address, primary) = (server.address(), server.address().to_string().replace(':', " "));
+    tell(&replica, &format!("REPLICAOF {primary}")).await;
+    tell(&server, "ACL SETUSER ann on >hunter2 ~* &* +@all -publish").await;
+    tell(&server, "CONFIG SET maxmemory 100mb").await;
+    for (url, check, level, consequence, remedy, status) in [
+        (format!("redis://{address}"), "eviction", "good", "", "", 0),
+        (
+            format!("redis://ann:hunter2@{address}"),
+            "notification",
+            "warning",
+            "a waiter may notice a release only at",
+            "publish",
+            1,
+        ),
+        (format!("redis://{}", replica.address()), "role", "refused", "it cannot grant locks", "use a primary", 69),
+    ] {
+        let (finding, ended) = Locks::at(url).diagnosis(check).await;
+        assert_eq!((&finding["level"], ended), (&json!(level), status), "{finding}");
+        assert!(finding["consequence"].as_str().unwrap().contains(consequence), "{finding}");
+        assert!(finding["remedy"].as_str().unwrap().contains(remedy), "{finding}");
+        assert!(!finding.to_string().contains("hunter2"), "{finding}");
+    }
+    tell(&server, "CONFIG SET maxmemory-policy volatile-lru").await;
+    for (options, level, status) in [("", "refused", 78), ("?eviction=allowed", "warning", 1)] {
+        let (finding, ended) = Locks::at(format!("redis://{address}{options}")).diagnosis("eviction").await;
+        assert_eq!((&finding["level"], ended), (&json!(level), status), "{finding}");
+        assert_eq!(finding["consequence"], "a held lock may be evicted, which allows two concurrent holders");
+        assert!(finding["remedy"].as_str().unwrap().contains("noeviction"), "{finding}");
+    }
+}
+
+pub(super) async fn fencing_tokens_go_on_rising_when_locks_move_to_another_service_and_back() {
+    let (server, elsewhere) = (start().await, Locks::new());
+    let redis = format!("redis://{}", server.address());
+    let (config, mut last) = (elsewhere.path("locks.toml"), 0);
+    let mut offset = 0_u64;
+    for (url, next) in
+        [(redis.as_str(), elsewhere.url()), (elsewhere.url(), redis.as_str()), (redis.as_str(), elsewhere.url())]
+    {
+        fs::write(&config, format!("url = '{url}'\ntoken_offset = {offset}\n")).unwrap();
+        let options = ["--config", config.to_str().unwrap()];
+        for name in ["a", "a", "b"] {
+            let done = done(&mut elsewhere.run(name, &options, "echo $LOCK_TOKEN")).await;
+            let token = done.stdout.trim_end().parse::<u64>().unwrap_or_else(|_| panic!("{done:?}"));
+            assert!(token > last || name == "b", "{url}, lock {name}: {token} came after {last}");
+            last = last.max(token);
+        }
+        let done = done(elsewhere.lockctl(&["token-offset", "--to", next]).args(options)).await;
+        offset = done.stdout.trim_end().parse().unwrap_or_else(|_| panic!("{done:?}"));
+    }
+}
+
+pub(super) async fn the_suite_runs_on_an_operators_server() {
+    let server = start().await;
+    at(server.address()).conform().await;
+}

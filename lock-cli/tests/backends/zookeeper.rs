@@ -1,0 +1,21 @@
+//! lockctl over a real ZooKeeper ensemble.
+
+use lock_lab::Server;
+
+use super::cluster::{at, start};
+use crate::support::deployment::Kind;
+use crate::support::done;
+
+pub(super) async fn the_doctor_says_what_a_short_session_means() {
+    let servers = start(Kind::ZooKeeper).await;
+    let locks = at(Kind::ZooKeeper, servers.each_ref().map(Server::address));
+    // By default the servers allow 24 s.
+    let (finding, status) = locks.diagnosis("ttl").await;
+    assert_eq!((&finding["level"], status), (&"warning".into(), 1), "{finding}");
+    assert!(finding["consequence"].as_str().unwrap().contains("a TTL of 30s is reduced to 24s"), "{finding}");
+    assert!(finding["remedy"].as_str().unwrap().contains("maxSessionTimeout=50000"), "{finding}");
+    let config = locks.path("locks.toml");
+    std::fs::write(&config, format!("url = '{}'\nttl = '20s'\n", locks.url())).unwrap();
+    let doctor = done(&mut locks.lockctl(&["doctor", "--config", config.to_str().unwrap()])).await;
+    assert_eq!(doctor.status, Some(0), "{doctor:?}");
+}

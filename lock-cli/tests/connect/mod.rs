@@ -1,0 +1,85 @@
+//! Connecting over slow networks, through DNS and TLS, with rotating credentials, and from containers.
+
+mod containers;
+mod credentials;
+mod dns;
+mod timeouts;
+mod tls;
+mod wait;
+
+use lock_lab::{Extra, REDIS, ZOOKEEPER, tests};
+
+use crate::support::deployment::Kind::{Etcd, Postgres, Redis, Redlock, ZooKeeper};
+use crate::support::registry::{Tests, calls, needing};
+use crate::support::version::Version::{Current, Released};
+
+pub(crate) fn tests() -> Tests {
+    let local = tests![
+        containers::lockctl_is_position_independent,
+        credentials::a_provider_is_refused_where_it_would_be_ignored,
+        timeouts::invalid_timeouts_are_refused,
+        tls::invalid_options_are_refused,
+    ];
+    let on_redis = tests![
+        dns::a_replica_is_skipped_and_a_second_primary_reported,
+        dns::a_rotation_does_not_wait_for_a_bad_address,
+        timeouts::a_write_pause_is_not_a_dead_connection,
+        tls::ssl_cert_reqs_has_the_spellings_of_redis_py,
+        wait::a_permanent_error_is_not_retried,
+        wait::time_spent_connecting_counts_against_the_wait,
+    ];
+    let mut groups = vec![
+        needing(None, local, []),
+        needing(Some(REDIS), on_redis, []),
+        needing(Some(ZOOKEEPER), tests![tls::zookeeper_explains_what_its_client_cannot_do], []),
+    ];
+    if containers::are_permitted() {
+        let current = tests![
+            containers::readers_share_a_lock_across_time_namespaces,
+            containers::a_paused_holder_expires_on_time_in_any_time_namespace,
+            containers::a_reboot_frees_the_lock_of_a_renamed_container,
+            containers::a_sweep_spares_fresh_files_of_other_time_namespaces,
+            containers::process_1_reaps_orphans,
+        ];
+        groups.push(needing(None, current, []));
+        groups.push(needing(
+            None,
+            calls![containers::time_namespaces_wait_for_each_other(Current)],
+            calls![
+                containers::time_namespaces_wait_for_each_other(Released("064b90e")),
+                containers::a_release_reads_the_record_of_a_time_namespace(Released("064b90e")),
+            ],
+        ));
+    }
+    macro_rules! on_backends {
+        ($($kind:ident),+ => $call:path) => {
+            groups.extend([$(needing($kind.program(), calls![$call($kind)], [])),+])
+        };
+        ($($call:path),+ $(,)?) => {
+            $(on_backends!(Redis, Etcd, Postgres => $call);)+
+            $(groups.push(needing(Redlock.program(), Extra::SLOW.tests(calls![$call(Redlock)]), []));)+
+            $(groups.push(needing(ZooKeeper.program(), Extra::SLOW.tests(calls![$call(ZooKeeper)]), []));)+
+        };
+    }
+    on_backends!(Redis, Redlock, Etcd, Postgres => tls::a_self_signed_certificate_is_trusted);
+    on_backends!(Redis, Redlock, Etcd, Postgres => tls::the_name_can_be_overridden_or_ignored);
+    on_backends!(Redis, Redlock, Etcd, Postgres => dns::a_bad_address_is_skipped_with_tls);
+    on_backends!(Redis, Etcd => tls::a_plain_url_for_a_tls_port_gets_a_hint);
+    on_backends![
+        credentials::a_provider_is_called_for_each_connection,
+        credentials::a_waiter_survives_a_lagging_password_file,
+        dns::a_bad_address_is_skipped,
+        dns::a_holder_follows_a_change_of_address,
+        dns::a_lost_query_is_repeated,
+        dns::a_slow_lookup_fits_the_default_timeouts,
+        timeouts::a_dead_connection_is_replaced_despite_long_timeouts,
+        timeouts::a_long_op_timeout_outlasts_a_stall,
+        timeouts::a_slow_handshake_may_take_the_connect_timeout,
+        timeouts::connect_timeout_limits_connecting,
+        timeouts::defaults_work_over_tls_at_300_ms,
+        tls::errors_are_sentences,
+        wait::a_job_may_start_before_its_service,
+        wait::a_short_wait_acquires_a_free_lock,
+    ];
+    groups.concat()
+}

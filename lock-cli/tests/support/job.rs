@@ -1,0 +1,64 @@
+//! A `lockctl run` that holds its lock until the test ends it.
+use std::process::Stdio;
+
+use nix::unistd::gethostname;
+use serde_json::{Value, json};
+use tokio::process::Child;
+
+use super::{Locks, Output, finished};
+
+pub(crate) const LABEL: &str = "nightly import, 100% ü";
+
+pub(crate) struct Job {
+    pub(crate) child: Child,
+    pub(crate) token: u64,
+    /// The fields that `inspect --json` must report.
+    pub(crate) holder: Value,
+}
+
+impl Job {
+    /// Returns once the lock is acquired.
+    pub(crate) async fn start(locks: &Locks, name: &str) -> Self {
+        Self::start_in_mode(locks, name, "-x").await
+    }
+
+    pub(crate) async fn start_shared(locks: &Locks, name: &str) -> Self {
+        Self::start_in_mode(locks, name, "-s").await
+    }
+
+    async fn start_in_mode(locks: &Locks, name: &str, mode: &str) -> Self {
+        let mut run = locks.run(name, &[mode, "--ttl", "20s", "--label", LABEL], "echo $LOCK_OWNER $LOCK_TOKEN; cat");
+        let mut child = run.stdin(Stdio::piped()).spawn().unwrap();
+        let line = Output::of(&mut child).line().await;
+        let (owner, token) = line.split_once(' ').unwrap();
+        let token = token.parse().unwrap();
+        let holder = json!({
+            "name": name, "owner": owner, "token": token, "label": LABEL,
+            "host": gethostname().unwrap().to_str(), "pid": child.id(),
+        });
+        Self { child, token, holder }
+    }
+
+    /// Ends the command, and asserts that it held the lock to the end.
+    pub(crate) async fn finish(mut self) {
+        drop(self.child.stdin.take());
+        let done = finished(self.child).await;
+        assert_eq!(done.status, Some(0), "{done:?}");
+    }
+}
+
+/// Asserts that `list` shows exactly these holders, and that `inspect` shows each of them.
+pub(crate) async fn assert_holders(locks: &Locks, expected: &[&Value]) {
+    let listed = locks.json(&["list", "--json"]).await;
+    assert_eq!(listed.as_array().unwrap().len(), expected.len(), "{listed:#}");
+    for (index, holder) in expected.iter().enumerate() {
+        for shown in [&listed[index], &locks.inspect(holder["name"].as_str().unwrap()).await] {
+            for (field, value) in holder.as_object().unwrap() {
+                assert_eq!(&shown[field], value, "{field} in {shown:#}");
+            }
+            assert!(shown["since"].is_string(), "{shown:#}");
+            // ZooKeeper does not expose the remaining time of a session.
+            assert!(shown["remaining_ms"].is_u64() || locks.url().starts_with("zookeeper"), "{shown:#}");
+        }
+    }
+}

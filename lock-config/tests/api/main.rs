@@ -1,0 +1,6 @@
+//! URLs, configurations and connecting, without servers.
+#![cfg(test)]
+
+mod blocking;
+mod schemes;
+mod settings;

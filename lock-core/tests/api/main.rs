@@ -1,0 +1,26 @@
+//! The public API. Tests that need global state are separate programs.
+#![cfg(test)]
+
+mod blocking;
+mod cancellation;
+mod claims;
+mod closing;
+mod extending;
+mod finishing;
+mod futures;
+mod holding;
+mod memory;
+mod migration;
+mod odd_services;
+mod outages;
+mod own_thread;
+mod primitives;
+mod releasing;
+mod retries;
+mod running;
+mod scripted;
+mod send;
+mod shared;
+mod url;
+mod waiting;
+mod watches;

@@ -1,0 +1,75 @@
+use std::cell::RefCell;
+use std::future::pending;
+use std::time::Duration;
+
+use lock_core::{ErrorKind, LockClient, Op, TestLocks};
+use tokio::runtime::Handle;
+use tokio::time::{sleep, timeout};
+
+use super::{SECOND, settle};
+
+#[tokio::test(start_paused = true)]
+async fn the_work_runs_once_for_each_term_until_it_completes() {
+    let locks = TestLocks::new();
+    let terms = RefCell::new(Vec::new());
+    let campaign = locks.client().election("leader").campaign(|lease| {
+        terms.borrow_mut().push(lease.token().as_u64());
+        sleep(SECOND * 10)
+    });
+    let depose = async {
+        sleep(SECOND).await;
+        locks.evict("leader").await;
+        sleep(SECOND).await;
+        locks.clock().jump(SECOND * 60);
+    };
+    assert_eq!(tokio::join!(campaign, depose).0.unwrap(), Some(()));
+    assert_eq!(*terms.borrow(), [1, 2, 3]);
+    assert_eq!(locks.client().list("").await.unwrap(), []);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_candidate_outlasts_an_outage_and_the_clients_default_wait() {
+    let locks = TestLocks::new();
+    let client = LockClient::builder(locks.clone()).clock(locks.clock().clone()).wait(Duration::ZERO);
+    let election = client.on_runtime(Handle::current()).build().election("leader");
+    let campaign = tokio::spawn(election.campaign(|_| pending::<()>()));
+    settle().await;
+    assert!(election.is_leader());
+    [Op::Extend, Op::TryAcquire, Op::Release].into_iter().for_each(|op| locks.hang(op));
+    sleep(SECOND * 600).await;
+    assert!(!election.is_leader() && !campaign.is_finished());
+    locks.heal();
+    sleep(SECOND * 10).await;
+    assert!(election.is_leader());
+}
+
+#[tokio::test(start_paused = true)]
+async fn resigning_ends_a_term_a_wait_and_a_later_campaign() {
+    let locks = TestLocks::new();
+    let [leader, waiter] = [(); 2].map(|()| locks.client().election("leader"));
+    let leading = tokio::spawn(leader.campaign(|_| pending::<()>()));
+    settle().await;
+    let waiting = tokio::spawn(waiter.campaign(|_| pending::<()>()));
+    settle().await;
+    waiter.resign();
+    assert_eq!(waiting.await.unwrap().unwrap(), None);
+    leader.clone().resign();
+    assert_eq!(leading.await.unwrap().unwrap(), None);
+    assert_eq!(locks.client().list("").await.unwrap(), []);
+
+    let requests = locks.calls(Op::TryAcquire);
+    assert_eq!(leader.campaign(|_| async {}).await.unwrap(), None);
+    assert_eq!(locks.calls(Op::TryAcquire), requests);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_rejection_or_a_closed_client_ends_the_campaign() {
+    let locks = TestLocks::new();
+    let client = locks.client();
+    locks.fail_next(Op::TryAcquire, ErrorKind::Denied);
+    assert_eq!(client.election("leader").campaign(|_| async {}).await.unwrap_err().kind(), ErrorKind::Denied);
+    let campaign = tokio::spawn(client.election("leader").campaign(|_| pending::<()>()));
+    settle().await;
+    client.close(SECOND).await;
+    assert_eq!(timeout(SECOND, campaign).await.unwrap().unwrap().unwrap_err().kind(), ErrorKind::Closed);
+}

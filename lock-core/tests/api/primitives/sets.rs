@@ -1,0 +1,120 @@
+use std::future::pending;
+use std::time::Duration;
+
+use lock_core::{ErrorKind, LockClient, LossReason, MultiLock, Op, Release, TestLocks};
+use tokio::time::{Instant, sleep};
+
+use super::{SECOND, settle};
+
+fn all(client: &LockClient, names: &[&str]) -> MultiLock {
+    client.all(names.iter().map(|name| client.lock(*name)))
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_invalid_set_is_refused_before_any_lock_is_requested() {
+    let locks = TestLocks::new();
+    let client = locks.client();
+    for (set, message) in [
+        (vec![], "expected at least one lock"),
+        (vec![client.lock("a"), client.lock("b\n")], "control character"),
+        (vec![client.lock("a"), client.lock("b").ttl(Duration::ZERO)], "invalid TTL"),
+        (vec![client.lock("a"), locks.client().lock("a")], "belongs to another client"),
+    ] {
+        let error = client.all(set).await.unwrap_err();
+        assert!(error.to_string().contains(message), "{error}");
+    }
+    assert_eq!(locks.calls(Op::TryAcquire), 0);
+}
+
+#[tokio::test(start_paused = true)]
+async fn duplicates_are_merged_and_each_lock_keeps_its_options_and_token() {
+    let locks = TestLocks::new();
+    let client = locks.client();
+    let set = client.all([client.lock("b").ttl(SECOND * 10), client.lock("a"), client.lock("b")]).await.unwrap();
+    let leases = Vec::from_iter(set.iter().map(|lease| (lease.name().as_str(), lease.ttl().as_secs())));
+    assert_eq!(leases, [("a", 30), ("b", 10)]);
+    assert_eq!(set.token("b"), client.lock("b").inspect().await.unwrap().unwrap().token);
+    assert_eq!(set.token("c"), None);
+    assert!(set.remaining() <= SECOND * 10);
+    set.extend(SECOND * 60).await.unwrap();
+    assert!(set.remaining() > SECOND * 59);
+    assert_eq!([set.release().await.unwrap(), set.release().await.unwrap()], [Release::Released, Release::NotHeld]);
+    assert_eq!(client.list("").await.unwrap(), []);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_refused_set_has_released_its_locks_when_it_returns() {
+    let locks = TestLocks::new();
+    let _blocker = locks.hold_elsewhere("c").await;
+    let set = all(&locks.client(), &["c", "b", "a"]).min_hold(SECOND * 20);
+    assert!(set.try_acquire().await.unwrap().is_none());
+    assert_eq!(locks.calls(Op::Release), 2);
+    for wait in [Duration::ZERO, SECOND] {
+        let error = set.clone().wait(wait).await.unwrap_err();
+        assert!(error.kind() == ErrorKind::Timeout && error.to_string().starts_with(r#"lock "c""#), "{error}");
+        drop(locks.hold_elsewhere("a").await);
+        settle().await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_shortest_wait_is_the_deadline_even_if_releases_hang() {
+    let locks = TestLocks::new();
+    let client = locks.client();
+    let _blocker = locks.hold_elsewhere("b").await;
+    locks.hang(Op::Release);
+    let started = Instant::now();
+    let error = client.all([client.lock("a").wait(SECOND * 3), client.lock("b")]).await.unwrap_err();
+    assert_eq!(error.kind(), ErrorKind::Timeout);
+    assert!((SECOND * 3..SECOND * 4).contains(&started.elapsed()), "{:?}", started.elapsed());
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_deadline_between_two_locks_is_a_timeout_and_not_an_outage() {
+    let locks = TestLocks::new();
+    (0..2).for_each(|_| locks.delay_next(Op::TryAcquire, SECOND / 10));
+    let tried = all(&locks.client(), &["a", "b"]).try_acquire_for(SECOND * 15 / 100).await;
+    assert!(tried.unwrap().is_none());
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_other_locks_stay_held_until_a_lost_set_is_released() {
+    let locks = TestLocks::new();
+    let client = locks.client();
+    let set = all(&client, &["a", "b"]).await.unwrap();
+    locks.evict("b").await;
+    let (name, reason) = set.lost().await;
+    assert_eq!((name.as_str(), reason, set.is_held(), set.remaining()), ("b", LossReason::Gone, false, Duration::ZERO));
+    sleep(SECOND * 100).await;
+    assert!(client.lock("a").inspect().await.unwrap().is_some());
+    let error = set.finish().await.unwrap_err();
+    assert!(error.kind() == ErrorKind::Lost && error.to_string().starts_with(r#"lock "b""#), "{error}");
+    assert_eq!(client.list("").await.unwrap(), []);
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_loss_of_any_lock_drops_the_body() {
+    for name in ["a", "b"] {
+        let locks = TestLocks::new();
+        let running = tokio::spawn(all(&locks.client(), &["a", "b"]).run(|_| pending::<()>()));
+        settle().await;
+        locks.evict(name).await;
+        assert_eq!(running.await.unwrap().unwrap_err().kind(), ErrorKind::Lost);
+        settle().await;
+        assert_eq!(locks.client().list("").await.unwrap(), []);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn leases_that_expire_during_the_wait_are_acquired_again() {
+    let locks = TestLocks::new();
+    let blocker = locks.hold_elsewhere("b").await;
+    let set = all(&locks.client(), &["a", "b"]).auto_extend(false).ttl(SECOND * 4);
+    assert_eq!(set.clone().wait(SECOND * 10).await.unwrap_err().kind(), ErrorKind::Timeout);
+    // The deadline falls between a loss and the next start.
+    assert_eq!(set.clone().wait(SECOND * 4).await.unwrap_err().kind(), ErrorKind::Timeout);
+    let waiting = tokio::spawn(set.acquire());
+    sleep(SECOND * 10).await;
+    drop(blocker);
+    assert!(waiting.await.unwrap().unwrap().is_held());
+}

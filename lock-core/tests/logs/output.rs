@@ -1,0 +1,80 @@
+//! What the default subscriber prints when things go wrong. Under a paused clock.
+use std::time::Duration;
+
+use crate::captured::CapturedLog;
+use lock_core::{ErrorKind, Op, TestLocks};
+use tokio::time::{sleep, timeout};
+
+const OUTAGE: Duration = Duration::from_secs(200);
+
+#[tokio::test(start_paused = true)]
+async fn an_outage_is_logged_unlike_contention_and_at_a_limited_rate() {
+    let log = CapturedLog::default();
+    let _logging = tracing::subscriber::set_default(log.subscriber());
+    let service = TestLocks::new();
+    let locks = service.client();
+    let _other = service.hold_elsewhere("a").await;
+    timeout(OUTAGE, locks.lock("a")).await.unwrap_err();
+    assert_eq!(log.events("lock.waiting", "another client holds it").len(), 3);
+    assert_eq!(log.lines().len(), 3);
+
+    service.hang(Op::TryAcquire);
+    let waiters = Vec::from_iter((0..100).map(|number| tokio::spawn(locks.lock(number.to_string()).acquire())));
+    sleep(OUTAGE).await;
+    let unavailable = log.events("lock.unavailable", "no response from the service within 5s");
+    assert!((7..=10).contains(&unavailable.len()), "{unavailable:#?}");
+    assert!(unavailable[0].contains("WARN") && unavailable[0].ends_with("suppressed=0"), "{unavailable:#?}");
+    assert!(!unavailable[3].ends_with("suppressed=0"), "{unavailable:#?}");
+    assert_eq!(log.events("lock.waiting", "waiting for the lock service").len(), 300);
+
+    service.heal();
+    for waiter in waiters {
+        waiter.await.unwrap().unwrap().finish().await.unwrap();
+    }
+    assert_eq!(log.events("lock.recovered", "").len(), 1);
+}
+
+#[tokio::test(start_paused = true)]
+async fn polling_during_an_outage_does_not_flood_the_log() {
+    let log = CapturedLog::default();
+    let _logging = tracing::subscriber::set_default(log.subscriber());
+    let service = TestLocks::new();
+    let lock = service.client().lock("a");
+    for _ in 0..100 {
+        service.fail_next(Op::TryAcquire, ErrorKind::Unavailable);
+        lock.try_acquire().await.unwrap_err();
+    }
+    assert_eq!(log.events("lock.not_acquired", "").len(), 3);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_wait_for_this_clients_own_lock_is_logged_as_such() {
+    let log = CapturedLog::default();
+    let _logging = tracing::subscriber::set_default(log.subscriber());
+    let lock = TestLocks::new().client().lock("a");
+    let _guard = lock.acquire().await.unwrap();
+    timeout(OUTAGE, lock).await.unwrap_err();
+    assert_eq!(log.events("lock.waiting", "not re-entrant").len(), 3);
+}
+
+#[tokio::test(start_paused = true)]
+async fn failed_releases_and_extensions_are_logged() {
+    let log = CapturedLog::default();
+    let _logging = tracing::subscriber::set_default(log.subscriber());
+    let service = TestLocks::new();
+    let locks = service.client();
+    service.fail_next(Op::Release, ErrorKind::Denied);
+    locks.lock("a").run(|_| async {}).await.unwrap();
+    assert_eq!(log.events("lock.release_failed", "name=a").len(), 1);
+    assert_eq!(log.events("lock.release_failed", "will_retry=false").len(), 1);
+
+    service.fail_next(Op::Release, ErrorKind::Unavailable);
+    drop(locks.lock("b").await.unwrap());
+    let guard = locks.lock("c").await.unwrap();
+    service.hang(Op::Extend);
+    guard.lost().await;
+    assert_eq!(log.events("lock.release_failed", "will_retry=true").len(), 1);
+    for event in ["lock.extension_failed", "lock.at_risk", "lock.lost"] {
+        assert!(!log.events(event, "name=c").is_empty(), "{event}: {:#?}", log.lines());
+    }
+}

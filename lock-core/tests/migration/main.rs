@@ -1,7 +1,0 @@
-//! Migration between two services: the protocol's model, and its implementation on a simulated clock.
-#![cfg(test)]
-
-mod failures;
-mod model;
-mod services;
-mod switching;

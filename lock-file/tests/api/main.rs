@@ -1,0 +1,7 @@
+//! The backend on real files, within one process.
+#![cfg(test)]
+
+mod backend;
+mod directory;
+mod lab;
+mod shared;
