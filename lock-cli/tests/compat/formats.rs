@@ -1,6 +1,6 @@
-//! lockctl reads every released format, and writes the newest one.
+//! lockctl reads every released format of a lock, and writes the newest one.
 //!
-//! `fixtures/<scheme>/<release>.toml` has what a service stores for a few locks. Values that differ between runs are
+//! `fixtures/<scheme>/<format>.toml` has what a service stores for a few locks. Values that differ between runs are
 //! `<placeholders>`.
 use std::fs;
 use std::os::unix::fs::MetadataExt;
@@ -10,29 +10,33 @@ use lock_core::Clock;
 use regex::{Captures, Regex};
 use serde::Deserialize;
 use serde_json::{Value, json};
+use tokio::time::sleep;
 
 use super::file_store::{PIPE, SLOT, deadline};
-use super::store::{Entries, dump, load};
+use super::store::{Entries, dump, load, read_fixture};
 use crate::support::deployment::{Deployment, Kind};
-use crate::support::done;
 use crate::support::job::{Job, LABEL, assert_holders};
 use crate::support::version::Version;
+use crate::support::{PATIENCE, done};
 
-/// Returns the formats that `version` reads. It writes the last one.
-fn formats(kind: Kind, version: Version) -> &'static [&'static str] {
-    match (kind, version) {
-        (Kind::File, Version::Released("064b90e") | Version::Current) => &["37a5ff3", "064b90e"],
-        (Kind::Postgres, Version::Current) => &["schema-1"],
-        (Kind::Redlock, Version::Current) => &["064b90e", "fence-fraction"],
-        (Kind::Redlock, Version::Released("064b90e")) => &["fence-fraction", "064b90e"],
-        (_, Version::Released("064b90e") | Version::Current) => &["064b90e"],
-        (_, Version::Released(commit)) => panic!("the formats of {commit} are not listed"),
+/// Returns the formats that `version` only reads, and those that it also writes.
+fn formats(kind: Kind, version: Version) -> [&'static [&'static str]; 2] {
+    match version {
+        Version::Released("064b90e") => match kind {
+            Kind::File => [&["37a5ff3"], &["064b90e"]],
+            Kind::Redlock => [&["fence-fraction"], &["064b90e"]],
+            _ => [&[], &["064b90e"]],
+        },
+        Version::Released("98077d3") | Version::Current => match kind {
+            Kind::File => [&["37a5ff3"], &["064b90e", "shared", "waiter"]],
+            Kind::Redis => [&[], &["064b90e", "shared", "waiter", "semaphore"]],
+            Kind::RedisCluster => [&["intent"], &["98077d3"]],
+            Kind::Redlock => [&["064b90e"], &["fence-fraction", "shared", "waiter"]],
+            Kind::Etcd | Kind::ZooKeeper => [&[], &["064b90e", "shared"]],
+            Kind::Postgres => [&[], &["schema-1", "shared", "waiter"]],
+        },
+        Version::Released(commit) => panic!("the formats of {commit} are not listed"),
     }
-}
-
-/// Returns the format of shared locks, if `version` has them.
-fn shared_format(version: Version) -> &'static [&'static str] {
-    if matches!(version, Version::Current) { &["shared"] } else { &[] }
 }
 
 #[derive(Deserialize)]
@@ -50,73 +54,100 @@ struct StoredLock {
     free: bool,
     #[serde(default)]
     shared: bool,
+    /// The semaphore whose only permit this lock is.
+    semaphore: Option<String>,
+    /// Whether another client waits for the lock, or for the permit.
+    #[serde(default)]
+    has_waiter: bool,
     entries: Entries,
 }
 
-fn fixture(kind: Kind, release: &str) -> Vec<StoredLock> {
-    let path = format!("{}/tests/compat/fixtures/{}/{release}.toml", env!("CARGO_MANIFEST_DIR"), kind.scheme());
-    toml::from_str::<Fixture>(&fs::read_to_string(path).unwrap()).unwrap().lock
+impl StoredLock {
+    /// Returns the name with which `lockctl run` acquires this lock, and its option for exclusive access.
+    fn target(&self) -> (&str, &'static str) {
+        self.semaphore.as_deref().map_or((&self.name, "-x"), |semaphore| (semaphore, "--permits=1"))
+    }
 }
 
-/// A stored holder is reported in full and excludes other clients. The next token is above the stored one.
+fn locks_in(kind: Kind, formats: &[&str]) -> Vec<StoredLock> {
+    formats.iter().flat_map(|format| toml::from_str::<Fixture>(&read_fixture(kind, format)).unwrap().lock).collect()
+}
+
+/// A stored holder is reported in full and excludes other clients. The next token is above the stored one. A stored
+/// writer that waits blocks new readers.
 pub(crate) async fn are_read(kind: Kind, version: Version) {
-    for lock in formats(kind, version).iter().chain(shared_format(version)).flat_map(|release| fixture(kind, release)) {
-        let StoredLock { name, url_suffix, free, shared, entries } = lock;
-        let deployment = Deployment::start(kind).await.with_url_suffix(url_suffix);
+    for lock in locks_in(kind, &formats(kind, version).concat()) {
+        let deployment = Deployment::start(kind).await.with_url_suffix(lock.url_suffix.clone());
         let locks = deployment.lockctl(version);
+        let (name, exclusive) = lock.target();
         // Ahead of the clock, so that the next token has to come from the stored data.
         let token = (Clock::wall() + Duration::from_secs(5)).duration_since(UNIX_EPOCH).unwrap().as_micros();
         let mut holder = json!({
-            "name": name, "owner": "0123456789abcdef0123456789abcdef", "token": token, "label": LABEL,
+            "name": lock.name, "owner": "0123456789abcdef0123456789abcdef", "token": token, "label": LABEL,
             "host": "app-3", "pid": 4711, "since": "2023-11-14T22:13:20Z",
         });
         let example = |template: &str| fill(template, |name| placeholder(name, &holder).0);
-        let entries = entries.iter().map(|(key, value)| (example(key), example(value))).collect();
+        let entries = lock.entries.iter().map(|(key, value)| (example(key), example(value))).collect();
         let loaded = load(&deployment, &entries).await;
         if let Some(token) = loaded.token {
             holder["token"] = token.into();
         }
 
-        if !free {
-            assert_holders(&locks, &[&holder]).await;
-            let refused = done(&mut locks.run(&name, &["-n"], "true")).await;
+        if !lock.free {
+            let mode = if lock.shared && lock.has_waiter { "-s" } else { exclusive };
+            let refused = done(&mut locks.run(name, &["-n", mode], "true")).await;
             assert_eq!(refused.status, Some(75), "{refused:?}");
-            if shared {
-                Job::start_shared(&locks, &name).await.finish().await;
+            if lock.has_waiter {
+                assert_eq!(locks.inspect(&lock.name).await["token"], holder["token"]);
+                continue;
             }
-            assert_eq!(locks.json(&["release", &name, "--force", "--json"]).await["released"], true);
+            assert_holders(&locks, &[&holder]).await;
+            if lock.shared {
+                Job::start_shared(&locks, name).await.finish().await;
+            }
+            assert_eq!(locks.json(&["release", &lock.name, "--force", "--json"]).await["released"], true);
         }
         assert_holders(&locks, &[]).await;
-        let next = Job::start(&locks, &name).await;
+        let next = Job::start_with(&locks, name, &[exclusive]).await;
         assert!(next.token > holder["token"].as_u64().unwrap(), "token {} after {holder}", next.token);
         next.finish().await;
     }
 }
 
-/// A held lock is stored exactly as in the newest fixture.
+/// A held lock and its waiter are stored exactly as in the fixtures.
 pub(crate) async fn are_written(kind: Kind, version: Version) {
-    let written = formats(kind, version).last().into_iter().chain(shared_format(version));
-    for lock in written.flat_map(|format| fixture(kind, format)).filter(|lock| !lock.free) {
-        let deployment = Deployment::start(kind).await.with_url_suffix(lock.url_suffix);
+    for lock in locks_in(kind, formats(kind, version)[1]).into_iter().filter(|lock| !lock.free) {
+        let deployment = Deployment::start(kind).await.with_url_suffix(lock.url_suffix.clone());
         let locks = deployment.lockctl(version);
-        let job = if lock.shared {
-            Job::start_shared(&locks, &lock.name).await
-        } else {
-            Job::start(&locks, &lock.name).await
-        };
-        let owner = job.holder["owner"].as_str().unwrap();
-        // The owner is filled in first, since it affects the order.
-        let text = |entries: Entries| {
-            let entries = Entries::from_iter(entries.into_iter().map(|(key, it)| (key.replace("<owner>", owner), it)));
-            entries.iter().map(|(key, value)| format!("{key} = {value}\n")).collect()
-        };
-        let stored: String = text(dump(&deployment).await);
-        let expected: String = text(lock.entries);
-        let pattern = fill(&regex::escape(&expected), |name| placeholder(name, &job.holder).1);
-        let matches = Regex::new(&format!("^{pattern}$")).unwrap().is_match(&stored);
-        assert!(matches, "the stored format has changed; expected:\n{expected}\nfound:\n{stored}");
+        let (name, exclusive) = lock.target();
+        let job = Job::start_with(&locks, name, &[if lock.shared { "-s" } else { exclusive }]).await;
+        let _waiter = lock.has_waiter.then(|| locks.run(name, &[exclusive, "--ttl", "20s"], "true").spawn().unwrap());
+        // Only the stored data shows when the waiter has arrived.
+        let clock = Clock::system();
+        let deadline = clock.now() + if lock.has_waiter { PATIENCE } else { Duration::ZERO };
+        loop {
+            let stored = dump(&deployment).await;
+            if matches(&stored, &lock.entries, &job.holder) {
+                break;
+            }
+            assert!(clock.now() < deadline, "the stored format has changed from {:#?} to {stored:#?}", lock.entries);
+            sleep(Duration::from_millis(50)).await;
+        }
         job.finish().await;
     }
+}
+
+/// Returns whether each expected entry is stored once, and nothing else.
+fn matches(stored: &Entries, expected: &Entries, holder: &Value) -> bool {
+    let text = |(key, value)| format!("{key} = {value}");
+    let mut rest = Vec::from_iter(stored.iter().map(text));
+    let are_found = expected.iter().map(text).all(|entry| {
+        let pattern = fill(&regex::escape(&entry), |name| placeholder(name, holder).1);
+        let pattern = Regex::new(&format!("^{pattern}$")).unwrap();
+        rest.extract_if(.., |entry| pattern.is_match(entry)).count() == 1
+    });
+    // The preflight checks of a cluster leave a token in a random slot of each shard.
+    are_found && rest.iter().all(|entry| entry.contains("}highest token = "))
 }
 
 fn fill(template: &str, value: impl Fn(&str) -> String) -> String {
@@ -149,6 +180,11 @@ fn placeholder(name: &str, holder: &Value) -> (String, String) {
         "nonce" => like(&"00000000000000ff", "[0-9a-f]{16}"),
         "pipe" => like(&PIPE, r"\S+"),
         "slot" => like(&SLOT, r"\d+"),
+        "waiter" => like(&"fedcba9876543210fedcba9876543210", "[0-9a-f]{32}"),
+        "waiter_pid" => like(&4712, r"\d+"),
+        "waiter_client" => like(&"00000000000000ff", r"\S+"),
+        // A ticket or a token, from the server's clock.
+        "later_us" => like(&(token + 1), r"\d{16}"),
         _ => panic!("unknown placeholder <{name}>"),
     }
 }

@@ -7,9 +7,9 @@ use lock_lab::SentinelGroup;
 use crate::support::deployment::{Deployment, Kind};
 use crate::support::job::{Job, assert_holders};
 use crate::support::version::Version;
-use crate::support::{Locks, done, finished};
+use crate::support::{Locks, assert_refused, done, finished};
 
-async fn start(kind: Kind, release: Version) -> (Deployment, Locks, Locks) {
+pub(super) async fn start(kind: Kind, release: Version) -> (Deployment, Locks, Locks) {
     let deployment = Deployment::start(kind).await;
     let old = deployment.lockctl(release);
     let new = deployment.lockctl(Version::Current);
@@ -34,8 +34,7 @@ async fn hand_over_between(old: &Locks, new: &Locks) {
     for waiter in [new, old, new] {
         let token = holder.token;
         let release = async {
-            let refused = done(&mut waiter.run("a", &["-n"], "echo ran")).await;
-            assert_eq!((refused.status, refused.stdout.as_str()), (Some(75), ""), "{refused:?}");
+            assert_refused(waiter, &["-n"]).await;
             holder.finish().await;
         };
         (holder, ()) = tokio::join!(Job::start(waiter, "a"), release);

@@ -1,84 +1,110 @@
 //! Compatibility with earlier releases: lockctl's interface, the stored formats, and mixed-version operation.
 //!
 //! The pins and fixtures also run against the released binaries, which shows that they describe those releases.
-
 mod file_store;
 mod formats;
+mod interface;
 mod interface_064b90e;
+mod migration;
 mod mixed;
-mod postgres_store;
+pub(crate) mod postgres_store;
+mod primitives;
 mod shared;
-mod store;
+pub(crate) mod store;
 mod watermarks;
 
-use lock_lab::{POSTGRES, REDIS, tests};
+use lock_lab::{REDIS, tests};
 
 use crate::support::Locks;
 use crate::support::deployment::Kind;
 use crate::support::registry::{Tests, calls, needing};
 use crate::support::version::Version::{Current, Released};
 
-/// The tests that every backend runs.
+/// The tests that need no released binary.
 macro_rules! current_version {
-    ($kind:ident) => {
-        calls![
-            formats::are_read(Kind::$kind, Current),
-            formats::are_written(Kind::$kind, Current),
-            shared::exclude_a_writer(Kind::$kind, Current),
-            shared::are_shown_and_force_released(Kind::$kind),
-            shared::give_way_to_a_writer(Kind::$kind),
-            watermarks::are_stored_apart_from_locks(Kind::$kind, Current),
-        ]
-    };
-}
-
-/// Adds the tests against a release.
-macro_rules! on_backends {
     ($($kind:ident),+) => {
         [$(needing(
             Kind::$kind.program(),
-            current_version!($kind),
             calls![
-                formats::are_read(Kind::$kind, Released("064b90e")),
-                formats::are_written(Kind::$kind, Released("064b90e")),
-                mixed::hand_over(Kind::$kind, Released("064b90e")),
-                mixed::contend(Kind::$kind, Released("064b90e")),
-                mixed::list_and_inspect(Kind::$kind, Released("064b90e")),
-                mixed::force_release(Kind::$kind, Released("064b90e")),
-                shared::exclude_a_writer(Kind::$kind, Released("064b90e")),
-                shared::contend(Kind::$kind, Released("064b90e")),
-                shared::are_force_released_by(Kind::$kind, Released("064b90e")),
-                watermarks::are_stored_apart_from_locks(Kind::$kind, Released("064b90e")),
+                formats::are_read(Kind::$kind, Current),
+                formats::are_written(Kind::$kind, Current),
+                shared::exclude_a_writer(Kind::$kind, Current),
+                shared::are_shown_and_force_released(Kind::$kind),
+                shared::give_way_to_a_writer(Kind::$kind),
+                watermarks::are_stored_apart_from_locks(Kind::$kind, Current),
             ],
+            [],
         )),+].concat()
     };
 }
 
+/// The tests that every release runs on each of its backends, and `$more` of them.
+macro_rules! with_release {
+    ($release:literal on $($kind:ident),+: $more:tt) => {
+        [$(with_release!(@one $release, $kind, $more)),+].concat()
+    };
+    (@one $release:literal, $kind:ident, [$($more:path),+]) => {
+        needing(
+            Kind::$kind.program(),
+            [],
+            calls![
+                formats::are_read(Kind::$kind, Released($release)),
+                formats::are_written(Kind::$kind, Released($release)),
+                mixed::hand_over(Kind::$kind, Released($release)),
+                mixed::contend(Kind::$kind, Released($release)),
+                mixed::list_and_inspect(Kind::$kind, Released($release)),
+                mixed::force_release(Kind::$kind, Released($release)),
+                shared::exclude_a_writer(Kind::$kind, Released($release)),
+                shared::contend(Kind::$kind, Released($release)),
+                watermarks::are_stored_apart_from_locks(Kind::$kind, Released($release)),
+                $($more(Kind::$kind, Released($release))),+
+            ],
+        )
+    };
+}
+
 pub(crate) fn tests() -> Tests {
-    let interface = needing(
+    let on_redis = needing(
         Some(REDIS),
         calls![
             interface_064b90e::flags(Current),
             interface_064b90e::exit_statuses(Current),
             interface_064b90e::json_fields(Current),
+            migration::records_are_read(Current),
+            migration::records_are_written(Current),
         ],
         calls![
             interface_064b90e::flags(Released("064b90e")),
             interface_064b90e::exit_statuses(Released("064b90e")),
             interface_064b90e::json_fields(Released("064b90e")),
+            migration::records_are_read(Released("98077d3")),
+            migration::records_are_written(Released("98077d3")),
+            mixed::hand_over_with_sentinel(Kind::Redis, Released("064b90e")),
+            mixed::hand_over_with_sentinel(Kind::Redis, Released("98077d3")),
         ],
     );
-    let restored = needing(None, tests![backends_report_ceiling_beside_ttl_per], []);
-    let sentinel = needing(Some(REDIS), [], calls![mixed::hand_over_with_sentinel(Kind::Redis, Released("064b90e"))]);
-    let file = needing(
+    let local = needing(
         None,
-        calls![shared::are_refused_for_a_paused_writer(Kind::File)],
-        calls![shared::a_dead_reader_blocks(Kind::File, Released("064b90e"))],
+        calls![interface::is_kept("98077d3", Current), shared::are_refused_for_a_paused_writer(Kind::File)],
+        calls![
+            interface::is_kept("98077d3", Released("98077d3")),
+            shared::a_dead_reader_blocks(Kind::File, Released("064b90e")),
+        ],
     );
-    let backends = on_backends!(File, Redis, Redlock, Etcd, ZooKeeper);
-    // No release has this backend yet.
-    let postgres = needing(Some(POSTGRES), current_version!(Postgres), []);
-    [interface, restored, sentinel, file, backends, postgres].concat()
+    [
+        on_redis,
+        local,
+        needing(None, tests![backends_report_ceiling_beside_ttl_per], []),
+        current_version!(File, Redis, RedisCluster, Redlock, Etcd, ZooKeeper, Postgres),
+        with_release!("064b90e" on File, Redis, Redlock, Etcd, ZooKeeper: [shared::are_force_released_by]),
+        with_release!("98077d3" on File, Redis, RedisCluster, Redlock, Etcd, ZooKeeper, Postgres: [
+            primitives::readers_share_a_lock,
+            primitives::permits_have_one_limit,
+            primitives::a_period_runs_once,
+            migration::is_shared_with
+        ]),
+    ]
+    .concat()
 }
 
 async fn backends_report_ceiling_beside_ttl_per() {

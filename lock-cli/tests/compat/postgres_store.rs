@@ -10,7 +10,7 @@ use lock_postgres::PostgresConfig;
 const DUMP: &str = r"
     SELECT coalesce(json_object_agg(key, value), '{}') FROM (
         SELECT concat_ws(E'\n', 'lock_claims', convert_from(name, 'UTF8'), owner),
-            concat_ws(E'\n', ticket, token, is_shared::text, convert_from(about, 'UTF8'))
+            concat_ws(E'\n', ticket, coalesce(token::text, 'NULL'), is_shared::text, convert_from(about, 'UTF8'))
         FROM fencelock.lock_claims WHERE ticket IS NOT NULL
         UNION ALL
         SELECT concat_ws(E'\n', 'lock_stripes', stripe), counter::text

@@ -1,4 +1,4 @@
-//! `lockctl run -s`, alone and beside a release that knows only exclusive locks.
+//! `lockctl run -s`, alone and beside a release.
 use std::time::Duration;
 
 use rustix::process::{Signal, kill_process};
@@ -8,13 +8,7 @@ use tokio::time::sleep;
 use crate::support::deployment::{Deployment, Kind};
 use crate::support::job::{Job, assert_holders};
 use crate::support::version::Version;
-use crate::support::{Done, Locks, below, done, finished, pid};
-
-async fn assert_refused(locks: &Locks, options: &[&str]) -> Done {
-    let refused = done(&mut locks.run("a", options, "echo ran")).await;
-    assert_eq!((refused.status, refused.stdout.as_str()), (Some(75), ""), "{refused:?}");
-    refused
-}
+use crate::support::{Locks, assert_refused, below, done, finished, pid};
 
 async fn start_readers(locks: &Locks) -> [Job; 2] {
     [Job::start_shared(locks, "a").await, Job::start_shared(locks, "a").await]

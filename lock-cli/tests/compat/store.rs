@@ -12,7 +12,8 @@ use zookeeper_client::{Acls, CreateMode};
 use super::{file_store, postgres_store};
 use crate::support::deployment::{Deployment, Kind};
 
-/// Keys, znodes, rows or files, with their contents.
+/// Keys, znodes, rows or files, with their contents. On Redis, a line feed separates a hash from a field, and a carriage
+/// return a sorted set from a member.
 pub(crate) type Entries = BTreeMap<String, String>;
 
 const TTL_SECONDS: u32 = 300;
@@ -25,6 +26,12 @@ pub(crate) struct Loaded {
     _holder: Option<Box<dyn Any>>,
 }
 
+/// Returns the text of `fixtures/<scheme>/<format>.toml`.
+pub(crate) fn read_fixture(kind: Kind, format: &str) -> String {
+    let path = format!("{}/tests/compat/fixtures/{}/{format}.toml", env!("CARGO_MANIFEST_DIR"), kind.scheme());
+    fs::read_to_string(path).unwrap()
+}
+
 /// Stores the entries of a lock.
 pub(crate) async fn load(deployment: &Deployment, entries: &Entries) -> Loaded {
     let addresses = deployment.addresses();
@@ -32,15 +39,10 @@ pub(crate) async fn load(deployment: &Deployment, entries: &Entries) -> Loaded {
     match deployment.kind {
         Kind::File => loaded._holder = Some(Box::new(file_store::load(&deployment.directory(), entries))),
         Kind::Postgres => postgres_store::load(addresses[0], entries),
-        Kind::Redis | Kind::Redlock => {
+        Kind::Redis | Kind::RedisCluster | Kind::Redlock => {
             for mut connection in addresses.into_iter().map(redis) {
                 for (key, value) in entries {
-                    let mut pipeline = redis::pipe();
-                    match key.split_once('\n') {
-                        Some((key, field)) => pipeline.hset(key, field, value).expire(key, TTL_SECONDS.into()),
-                        None => pipeline.set_ex(key, value, TTL_SECONDS.into()),
-                    };
-                    pipeline.exec(&mut connection).unwrap();
+                    load_key(&mut connection, key, value);
                 }
             }
         }
@@ -73,15 +75,10 @@ pub(crate) async fn dump(deployment: &Deployment) -> Entries {
     match deployment.kind {
         Kind::File => entries = dump_files(&deployment.directory()),
         Kind::Postgres => entries = postgres_store::dump(addresses[0]),
-        Kind::Redis | Kind::Redlock => {
+        Kind::Redis | Kind::RedisCluster | Kind::Redlock => {
             for mut connection in addresses.into_iter().map(redis) {
                 for key in connection.keys::<_, Vec<String>>("*").unwrap() {
-                    if let Ok(fields) = connection.hgetall::<_, Entries>(&key) {
-                        entries.extend(fields.into_iter().map(|(field, value)| (format!("{key}\n{field}"), value)));
-                        continue;
-                    }
-                    let value: Option<String> = connection.get(&key).unwrap();
-                    entries.extend(value.map(|value| (key, value)));
+                    entries.extend(dump_key(&mut connection, key));
                 }
             }
         }
@@ -109,6 +106,29 @@ pub(crate) async fn dump(deployment: &Deployment) -> Entries {
     // A tombstone depends on timing, and concerns only the client that wrote it.
     entries.retain(|key, _| !key.contains("trial of ") && !key.contains("released"));
     entries
+}
+
+fn load_key(connection: &mut redis::Connection, key: &str, value: &str) {
+    let mut pipeline = redis::pipe();
+    match (key.split_once('\n'), key.split_once('\r')) {
+        (Some((key, field)), _) => pipeline.hset(key, field, value).expire(key, TTL_SECONDS.into()),
+        (_, Some((key, member))) => pipeline.zadd(key, member, value).expire(key, TTL_SECONDS.into()),
+        _ => pipeline.set_ex(key, value, TTL_SECONDS.into()),
+    };
+    // In a cluster, one node stores the key, and the others redirect.
+    if let Err(error) = pipeline.exec(connection) {
+        assert!(error.to_string().contains("Moved"), "{error}");
+    }
+}
+
+fn dump_key(connection: &mut redis::Connection, key: String) -> Entries {
+    let (separator, parts): (char, Vec<(String, String)>) =
+        match connection.key_type::<_, String>(&key).unwrap().as_str() {
+            "hash" => ('\n', connection.hgetall(&key).unwrap()),
+            "zset" => ('\r', connection.zrange_withscores(&key, 0, -1).unwrap()),
+            _ => return Entries::from_iter(connection.get::<_, Option<String>>(&key).unwrap().map(|it| (key, it))),
+        };
+    parts.into_iter().map(|(part, value)| (format!("{key}{separator}{part}"), value)).collect()
 }
 
 /// Extends [`file_store::dump`], which knows no subdirectories of a lock, by reading a flat copy.

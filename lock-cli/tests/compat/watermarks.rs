@@ -1,10 +1,8 @@
 //! The stored format of watermarks, which releases without them ignore.
-use std::fs;
-
 use serde::Deserialize;
 use serde_json::json;
 
-use super::store::{Entries, dump};
+use super::store::{Entries, dump, read_fixture};
 use crate::support::deployment::{Deployment, Kind};
 use crate::support::done;
 use crate::support::version::Version;
@@ -15,16 +13,17 @@ struct Fixture {
     entries: Entries,
 }
 
+pub(super) async fn stored_watermarks(deployment: &Deployment) -> Entries {
+    dump(deployment).await.into_iter().filter(|(key, _)| key.contains("watermark")).collect()
+}
+
 /// A watermark is stored exactly as in the fixture. `version` does not show it, and its locks leave it alone.
 pub(crate) async fn are_stored_apart_from_locks(kind: Kind, version: Version) {
-    let path = format!("{}/tests/compat/fixtures/{}/watermark.toml", env!("CARGO_MANIFEST_DIR"), kind.scheme());
     let deployment = Deployment::start(kind).await;
     let new = deployment.lockctl(Version::Current);
     let other = deployment.lockctl(version);
-    let fixture = fs::read_to_string(path).unwrap();
+    let fixture = read_fixture(kind, "watermark");
     let name = toml::from_str::<Fixture>(&fixture).unwrap().name;
-    let watermarks =
-        async || Entries::from_iter(dump(&deployment).await.into_iter().filter(|(key, _)| key.contains("watermark")));
 
     let run = done(&mut new.run(&name, &["--once-per", "1d"], "echo $LOCK_PERIOD")).await;
     assert_eq!(run.status, Some(0), "{run:?}");
@@ -33,8 +32,8 @@ pub(crate) async fn are_stored_apart_from_locks(kind: Kind, version: Version) {
     assert_eq!(done(&mut other.run(&name, &["-n"], "echo ran")).await.stdout, "ran\n");
     assert_eq!(other.json(&["release", &name, "--force", "--json"]).await["released"], false);
     let expected: Fixture = toml::from_str(&fixture.replace("<period>", run.stdout.trim())).unwrap();
-    assert_eq!(watermarks().await, expected.entries);
+    assert_eq!(stored_watermarks(&deployment).await, expected.entries);
 
     assert_eq!(done(&mut new.lockctl(&["reset", &name])).await.status, Some(0));
-    assert_eq!(watermarks().await, Entries::new());
+    assert_eq!(stored_watermarks(&deployment).await, Entries::new());
 }

@@ -44,7 +44,7 @@ fn damaged_lock(kind: Kind, name: &str, rng: &mut Rng) -> Entries {
         Kind::Redis | Kind::Redlock if is_held => {
             [(format!("lock:{name}"), format!("{} {} {about}", field(OWNER), field("5")))].into()
         }
-        Kind::Redis => [("lock:\thighest token".to_owned(), field("5").to_owned())].into(),
+        Kind::Redis | Kind::RedisCluster => [("lock:\thighest token".to_owned(), field("5").to_owned())].into(),
         Kind::Redlock => [(format!("lock:\tfence {name}"), field("5").to_owned())].into(),
         Kind::Etcd => [(format!("lock/{name}/{}", field(OWNER)), about)].into(),
         Kind::ZooKeeper => {

@@ -36,7 +36,7 @@ fn ambiguous_suffixes(kind: Kind) -> Vec<(&'static str, &'static str, &'static s
     ];
     match kind {
         Kind::File => [&path[..], &[("/a,file:/b", "one location", "/a%2Cfile:/b")]].concat(),
-        Kind::Redis | Kind::Redlock => prefix.into(),
+        Kind::Redis | Kind::RedisCluster | Kind::Redlock => prefix.into(),
         Kind::Etcd => [
             &path[..],
             &hosts,
@@ -61,7 +61,7 @@ pub(crate) async fn reach_the_same_lock_or_are_refused(kind: Kind) {
         Kind::File => vec![format!("{clean}?shared=false ")],
         Kind::Etcd | Kind::Postgres => vec![format!("{clean}? ")],
         Kind::ZooKeeper => vec![clean.replace("zookeeper:", "zk:"), format!("{clean}?acl=open ")],
-        Kind::Redis | Kind::Redlock => vec![
+        Kind::Redis | Kind::RedisCluster | Kind::Redlock => vec![
             clean.replace("redis:", "valkey:"),
             format!("{clean} "),
             format!("{clean}?db=1"),

@@ -2,7 +2,7 @@
 use std::net::SocketAddr;
 use std::path::PathBuf;
 
-use lock_lab::{ETCD, POSTGRES, Program, REDIS, Server, ZOOKEEPER, etcd, postgres, redis, zookeeper};
+use lock_lab::{ETCD, POSTGRES, Program, REDIS, RedisCluster, Server, ZOOKEEPER, etcd, postgres, redis, zookeeper};
 use tempfile::TempDir;
 
 use super::Locks;
@@ -12,6 +12,7 @@ use super::version::Version;
 pub(crate) enum Kind {
     File,
     Redis,
+    RedisCluster,
     Redlock,
     Etcd,
     ZooKeeper,
@@ -20,13 +21,13 @@ pub(crate) enum Kind {
 
 impl Kind {
     pub(crate) fn scheme(self) -> String {
-        format!("{self:?}").to_lowercase()
+        format!("{self:?}").to_lowercase().replace("cluster", "+cluster")
     }
 
     pub(crate) fn program(self) -> Option<Program> {
         match self {
             Self::File => None,
-            Self::Redis | Self::Redlock => Some(REDIS),
+            Self::Redis | Self::RedisCluster | Self::Redlock => Some(REDIS),
             Self::Etcd => Some(ETCD),
             Self::ZooKeeper => Some(ZOOKEEPER),
             Self::Postgres => Some(POSTGRES),
@@ -49,20 +50,25 @@ pub(crate) struct Deployment {
     /// A path or options for the URL.
     url_suffix: String,
     servers: Vec<Server>,
+    cluster: Option<RedisCluster>,
     temporary: TempDir,
 }
 
 impl Deployment {
     pub(crate) async fn start(kind: Kind) -> Self {
         let servers = match kind {
-            Kind::File => Vec::new(),
+            Kind::File | Kind::RedisCluster => Vec::new(),
             Kind::Redis => vec![Server::start(redis).await.unwrap()],
             Kind::Redlock => Server::start_together(|ports: [_; 3]| ports.map(redis)).await.unwrap().into(),
             Kind::Etcd => Server::start_together(|[a, b]| etcd([a], [b])).await.unwrap().into(),
             Kind::ZooKeeper => Server::start_together(|[a, b, c]| zookeeper([a], [b], [c])).await.unwrap().into(),
             Kind::Postgres => vec![Server::start(postgres).await.unwrap()],
         };
-        Self { kind, url_suffix: String::new(), servers, temporary: TempDir::new().unwrap() }
+        let cluster = match kind {
+            Kind::RedisCluster => Some(RedisCluster::start(3, 0, |setup, _| setup).await.unwrap()),
+            _ => None,
+        };
+        Self { kind, url_suffix: String::new(), servers, cluster, temporary: TempDir::new().unwrap() }
     }
 
     pub(crate) fn with_url_suffix(self, url_suffix: String) -> Self {
@@ -70,7 +76,7 @@ impl Deployment {
     }
 
     pub(crate) fn addresses(&self) -> Vec<SocketAddr> {
-        self.servers.iter().map(Server::address).collect()
+        self.cluster.as_ref().map_or(&self.servers[..], RedisCluster::servers).iter().map(Server::address).collect()
     }
 
     /// Returns the directory of the file backend.

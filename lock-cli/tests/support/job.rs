@@ -19,19 +19,23 @@ pub(crate) struct Job {
 impl Job {
     /// Returns once the lock is acquired.
     pub(crate) async fn start(locks: &Locks, name: &str) -> Self {
-        Self::start_in_mode(locks, name, "-x").await
+        Self::start_with(locks, name, &["-x"]).await
     }
 
     pub(crate) async fn start_shared(locks: &Locks, name: &str) -> Self {
-        Self::start_in_mode(locks, name, "-s").await
+        Self::start_with(locks, name, &["-s"]).await
     }
 
-    async fn start_in_mode(locks: &Locks, name: &str, mode: &str) -> Self {
-        let mut run = locks.run(name, &[mode, "--ttl", "20s", "--label", LABEL], "echo $LOCK_OWNER $LOCK_TOKEN; cat");
+    /// With `--permits`, the holder has the name of its slot's lock.
+    pub(crate) async fn start_with(locks: &Locks, name: &str, options: &[&str]) -> Self {
+        let options = [options, &["--ttl", "20s", "--label", LABEL]].concat();
+        let mut run = locks.run(name, &options, "echo $LOCK_OWNER $LOCK_TOKEN ${LOCK_SLOT:+/permit/$LOCK_SLOT}; cat");
         let mut child = run.stdin(Stdio::piped()).spawn().unwrap();
         let line = Output::of(&mut child).line().await;
-        let (owner, token) = line.split_once(' ').unwrap();
-        let token = token.parse().unwrap();
+        let mut words = line.split(' ');
+        let owner = words.next().unwrap();
+        let token = words.next().unwrap().parse().unwrap();
+        let name = name.to_owned() + words.next().unwrap_or_default();
         let holder = json!({
             "name": name, "owner": owner, "token": token, "label": LABEL,
             "host": gethostname().unwrap().to_str(), "pid": child.id(),

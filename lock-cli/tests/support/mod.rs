@@ -155,6 +155,13 @@ impl Locks {
     }
 }
 
+/// Asserts that a run of the lock "a" with these options fails because of contention.
+pub(crate) async fn assert_refused(locks: &Locks, options: &[&str]) -> Done {
+    let refused = done(&mut locks.run("a", options, "echo ran")).await;
+    assert_eq!((refused.status, refused.stdout.as_str()), (Some(75), ""), "{refused:?}");
+    refused
+}
+
 /// What has become of a process.
 #[derive(Debug)]
 pub(crate) struct Done {

@@ -7,12 +7,18 @@ use lock_lab::soon;
 use tempfile::TempDir;
 use tokio::process::Command;
 
+use super::version::Version;
+
 pub(crate) struct Shell(TempDir);
 
 impl Shell {
     pub(crate) fn new() -> Self {
+        Self::with_lockctl(Version::Current)
+    }
+
+    pub(crate) fn with_lockctl(version: Version) -> Self {
         let directory = TempDir::new().unwrap();
-        symlink(env!("CARGO_BIN_EXE_lockctl"), directory.path().join("lockctl")).unwrap();
+        symlink(version.binary(), directory.path().join("lockctl")).unwrap();
         Self(directory)
     }
 

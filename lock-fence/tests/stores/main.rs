@@ -3,6 +3,7 @@
 
 mod etcd;
 mod file;
+mod formats;
 mod holder;
 mod locks;
 mod lost_updates;
@@ -30,6 +31,9 @@ fn main() -> ExitCode {
         the_shared_test_passes_on_a_file,
         the_shared_test_passes_on_a_sqlite_fence_table,
         the_shared_test_passes_on_a_sqlite_data_table,
+        formats::are_kept_in_files,
+        formats::are_kept_in_objects,
+        formats::are_kept_in_sqlite,
         file::the_token_is_where_other_programs_store_it,
         file::other_data_in_the_token_file_is_kept,
         file::a_write_keeps_permissions_and_links_and_leaves_no_temporary_file,
@@ -49,6 +53,7 @@ fn main() -> ExitCode {
     let postgres = tests![
         the_shared_test_passes_on_a_postgres_fence_table,
         the_shared_test_passes_on_a_postgres_data_table,
+        formats::are_kept_in_postgres,
         sql::postgres::tables_without_written_work_for_writers,
         sql::postgres::unsuitable_rows_are_refused_and_kept,
         sql::postgres::a_rejected_transaction_is_rolled_back,
@@ -59,12 +64,17 @@ fn main() -> ExitCode {
     ];
     let redis = tests![
         the_shared_test_passes_on_redis,
+        formats::are_kept_in_redis,
         redis::the_tokens_have_the_documented_format,
         redis::responses_are_those_of_the_pipeline,
         redis::the_token_survives_commands_that_delete_it_or_fail,
         redis::bad_input_changes_nothing,
     ];
-    let etcd = tests![the_shared_test_passes_on_etcd, etcd::the_token_key_is_compatible_and_protected];
+    let etcd = tests![
+        the_shared_test_passes_on_etcd,
+        formats::are_kept_in_etcd,
+        etcd::the_token_key_is_compatible_and_protected
+    ];
     let s3 = Extra::S3.tests(tests![
         the_shared_test_passes_on_s3,
         every_lock_backend_works_with_s3,

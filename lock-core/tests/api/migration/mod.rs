@@ -1,6 +1,5 @@
-//! Migration between two services: the protocol's model, and its implementation on a simulated clock.
+//! Migration between two services, on a simulated clock. The protocol's model is in `tests/models`.
 
 mod failures;
-mod model;
 mod services;
 mod switching;

@@ -4,7 +4,7 @@ use std::time::Duration;
 use lock_core::OwnerId;
 use lock_redlock::rules::{Action, Decision, Grant, SharedRecord};
 
-use crate::state::LEASE;
+use crate::redlock::state::LEASE;
 
 pub(super) const CLIENTS: usize = 3;
 

@@ -4,7 +4,7 @@ use lock_redlock::majority::{Votes, majority};
 use lock_redlock::rules::{Action, Decision, Grant};
 use stateright::{Model, Property};
 
-use crate::state::{CLIENTS, Client, LEASE, Round, Server, State};
+use crate::redlock::state::{CLIENTS, Client, LEASE, Round, Server, State};
 
 /// A step in microseconds, as tokens count.
 pub(crate) const STEP: u64 = 30_000_000;

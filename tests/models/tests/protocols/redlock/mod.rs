@@ -3,7 +3,6 @@
 //!
 //! Servers restart without their data again and again, but never a majority of them within one lease. What is sent
 //! may get lost or arrive late. Time goes in steps, and the longest lease has two of them.
-#![allow(clippy::unwrap_used, reason = "a test that fails")]
 
 mod protocol;
 mod shared;
@@ -11,7 +10,7 @@ mod state;
 
 use stateright::{Checker, HasDiscoveries, Model};
 
-use crate::protocol::{Flaw, Redlock, Watched};
+use crate::redlock::protocol::{Flaw, Redlock, Watched};
 
 /// Checks everything that can happen. `None` if nothing goes wrong.
 fn violation(model: Redlock) -> Option<String> {

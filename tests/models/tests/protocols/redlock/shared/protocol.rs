@@ -4,8 +4,8 @@ use lock_redlock::rules::{Action, Decision, Grant};
 use stateright::{Model, Property};
 
 use super::server::{CLIENTS, Flaw, Server, duration, owner};
-use crate::protocol::STEP;
-use crate::state::LEASE;
+use crate::redlock::protocol::STEP;
+use crate::redlock::state::LEASE;
 
 const SERVERS: usize = 3;
 
