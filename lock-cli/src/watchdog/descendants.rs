@@ -4,6 +4,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::process;
 
+use rustix::io::Errno;
 use rustix::process::{Pid, PidfdFlags, Signal, kill_process, pidfd_open, pidfd_send_signal};
 
 /// What `/proc` tells of a process. An id is 0 if it is outside of this pid namespace.
@@ -49,9 +50,10 @@ impl Process {
         if read(self.id).is_none_or(|current| current.started != self.started) {
             return false;
         }
-        match descriptor {
-            Ok(descriptor) => pidfd_send_signal(descriptor, signal).is_ok(),
-            // Linux before 5.3 and some seccomp profiles lack the call.
+        match descriptor.and_then(|descriptor| pidfd_send_signal(descriptor, signal)) {
+            Ok(()) => true,
+            Err(Errno::SRCH) => false,
+            // Linux before 5.3 and some seccomp profiles lack either call.
             Err(_) => kill_process(id, signal).is_ok(),
         }
     }

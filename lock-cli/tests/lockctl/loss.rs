@@ -2,6 +2,7 @@
 
 use std::fs;
 use std::os::fd::OwnedFd;
+use std::path::PathBuf;
 use std::process::Stdio;
 use std::time::Duration;
 
@@ -99,11 +100,7 @@ async fn the_command_of_a_killed_watchdog_is_killed_and_the_lock_given_back() {
 #[tokio::test]
 async fn a_watchdog_is_not_signalled_after_it_has_been_reaped() {
     let locks = Locks::new();
-    let (source, library) = (locks.path("kill_log.c"), locks.path("kill_log.so"));
-    fs::write(&source, include_str!("kill_log.c")).unwrap();
-    let mut cc = Command::new("cc");
-    cc.args(["-Wall", "-Werror", "-shared", "-fPIC", "-o"]).args([&library, &source]);
-    assert!(cc.status().await.unwrap().success());
+    let library = compile(&locks, include_str!("kill_log.c"), &["-shared", "-fPIC"]).await;
 
     let mut holder = locks.run("a", &["--ttl", "1h"], &format!("trap 'echo $PPID' USR1; {STAY}"));
     let mut holder = holder.env("LD_PRELOAD", library).spawn().unwrap();
@@ -222,4 +219,32 @@ async fn a_lease_is_extended_for_as_long_as_the_command_runs() {
     let locks = Locks::new();
     let done = done(&mut locks.run("a", &["--ttl", "3s"], "sleep 4; exit 3")).await;
     assert_eq!((done.status, done.stderr.as_str()), (Some(3), ""));
+}
+
+/// Old kernels and seccomp profiles lack either call, or both.
+#[tokio::test]
+async fn a_process_in_another_session_is_killed_without_process_descriptors() {
+    let locks = Locks::new();
+    let launcher = compile(&locks, include_str!("without_syscall.c"), &[]).await;
+    let restricted = Locks::at(locks.url()).by(launcher);
+    for call in [nix::libc::SYS_pidfd_open, nix::libc::SYS_pidfd_send_signal] {
+        let script = "setsid sh -c 'echo $$; exec sleep 60' & wait";
+        let run = [&call.to_string(), env!("CARGO_BIN_EXE_lockctl"), "run", "a", "sh", "-c", script];
+        let mut holder = restricted.lockctl(&run).spawn().unwrap();
+        let daemon = Output::of(&mut holder).pids().await[0];
+        assert_eq!(done(&mut locks.lockctl(&["release", "a", "--force"])).await.status, Some(0));
+        assert_eq!(finished(holder).await.status, Some(70));
+        assert!(!lives(daemon));
+    }
+}
+
+/// Compiles C code, and returns the path of the result.
+async fn compile(locks: &Locks, code: &str, options: &[&str]) -> PathBuf {
+    let source = locks.path("source.c");
+    let output = locks.path("compiled");
+    fs::write(&source, code).unwrap();
+    let mut cc = Command::new("cc");
+    cc.args(["-Wall", "-Werror"]).args(options).arg("-o").args([&output, &source]);
+    assert!(cc.status().await.unwrap().success());
+    output
 }
