@@ -223,6 +223,8 @@ async fn nobody_is_told_to_change_what_a_machine_relies_on() {
 async fn what_killed_processes_left_behind_is_removed_in_the_end() {
     let (lab, held) = (Lab::new(), claim("a"));
     granted(lab.backend().try_acquire(&held).await);
+    // Any test that closes a backend removes this process's pipes that have no grant.
+    granted(lab.backend().try_acquire(&claim("b")).await);
     let boot = fs::read_to_string("/proc/sys/kernel/random/boot_id").unwrap();
     let now = Clock::system().now().since_boot().as_secs();
     let fresh = lab.path(&format!(".tmp/{}.{now}.1", boot.trim()));
