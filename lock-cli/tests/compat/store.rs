@@ -12,8 +12,8 @@ use zookeeper_client::{Acls, CreateMode};
 use super::{file_store, postgres_store};
 use crate::support::deployment::{Deployment, Kind};
 
-/// Keys, znodes, rows or files, with their contents. On Redis, a line feed separates a hash from a field, and a carriage
-/// return a sorted set from a member.
+/// Keys, znodes, rows or files, with their contents. On Redis, a line feed separates a hash from a field, and a
+/// carriage return a sorted set from a member.
 pub(crate) type Entries = BTreeMap<String, String>;
 
 const TTL_SECONDS: u32 = 300;

@@ -36,7 +36,10 @@ pub(crate) fn tests() -> Tests {
         needing(
             None,
             calls![environment::only_inherited_requirements_are_dropped(Current)],
-            calls![environment::only_inherited_requirements_are_dropped(Released("064b90e"))],
+            calls![
+                environment::only_inherited_requirements_are_dropped(Released("064b90e")),
+                environment::only_inherited_requirements_are_dropped(Released("98077d3"))
+            ],
         ),
     ];
     macro_rules! on_backends {

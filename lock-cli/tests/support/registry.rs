@@ -10,7 +10,7 @@ pub(crate) type Tests = Vec<(Option<Program>, Named)>;
 macro_rules! calls {
     ($($call:expr),+ $(,)?) => {
         [$((
-            &*stringify!($call).replace('\n', " ").replace(" :: ", "::").leak(),
+            &*stringify!($call).replace('\n', " ").replace(" :: ", "::").replace(" (", "(").leak(),
             (|| Box::pin($call)) as lock_lab::Test,
         )),+]
     };

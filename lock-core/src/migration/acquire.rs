@@ -2,7 +2,7 @@
 //!
 //! A client acquires the old service's lock and then the new one's, in this order in every phase. It then reads the
 //! record, and confirms both grants. So no other client has held the lock since that read, and every later holder reads
-//! the same record or a newer one. `tests/migration/model.rs` checks this.
+//! the same record or a newer one. A model in `tests/models` checks this.
 //!
 //! After any error the core replaces the claim. Otherwise a claim could keep the new service's lock while it waits for
 //! the old one's, and deadlock with another.

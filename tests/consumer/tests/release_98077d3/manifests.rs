@@ -29,6 +29,11 @@ fn manifest(directory: &str) -> Table {
     fs::read_to_string(path).unwrap().parse().unwrap()
 }
 
+fn enables(manifest: &Table, feature: &str, other: &str) -> bool {
+    let listed = manifest["features"].get(feature).and_then(|list| list.as_array()).into_iter().flatten();
+    feature == other || listed.filter_map(|name| name.as_str()).any(|name| enables(manifest, name, other))
+}
+
 #[test]
 fn every_feature_exists_and_the_default_ones_stay_on() {
     for (name, default, optional) in CRATES {
@@ -37,8 +42,7 @@ fn every_feature_exists_and_the_default_ones_stay_on() {
             assert!(manifest["features"].get(feature).is_some(), "{name} has no feature {feature}");
         }
         for feature in default.split_whitespace() {
-            let is_on = manifest["features"]["default"].as_array().unwrap().contains(&feature.into());
-            assert!(is_on, "{feature} is not a default feature of {name}");
+            assert!(enables(&manifest, "default", feature), "{feature} is not a default feature of {name}");
         }
     }
 }

@@ -13,7 +13,7 @@ use super::send;
 const _: fn(&Lease) -> Mode = Lease::mode;
 const _: fn(&Lease) -> Option<usize> = Lease::slot;
 
-assert_impl_all!(Lock: IntoFuture);
+assert_impl_all!(Lock: IntoFuture<Output = Result<LockGuard>>);
 
 fn lock_acquire(this: &Lock) -> impl Future<Output = Result<LockGuard>> + Send + use<> {
     Lock::acquire(this)

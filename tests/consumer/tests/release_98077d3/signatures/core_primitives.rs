@@ -59,7 +59,7 @@ fn lease_set_lost(this: &LeaseSet) -> impl Future<Output = (LockName, LossReason
     LeaseSet::lost(this)
 }
 
-assert_impl_all!(LockSet: Debug, Deref, Send, Sync, Unpin);
+assert_impl_all!(LockSet: Debug, Deref<Target = LeaseSet>, Send, Sync, Unpin);
 const _: fn(&LockSet) -> LeaseSet = LockSet::leases;
 const _: fn(LockSet) -> Vec<LockGuard> = LockSet::into_guards;
 
@@ -78,7 +78,7 @@ async fn lock_set_release(this: &LockSet) -> Result<Release> {
 const _: fn(LockSet) -> Result<()> = LockSet::finish_blocking;
 const _: fn(&LockSet) -> Result<Release> = LockSet::release_blocking;
 
-assert_impl_all!(MultiLock: Clone, Debug, IntoFuture, Send, Sync, Unpin);
+assert_impl_all!(MultiLock: Clone, Debug, IntoFuture<Output = Result<LockSet>>, Send, Sync, Unpin);
 const _: fn(MultiLock, Duration) -> MultiLock = MultiLock::ttl;
 const _: fn(MultiLock, Duration) -> MultiLock = MultiLock::wait;
 
@@ -121,7 +121,7 @@ const _: fn(&MultiLock) -> Result<LockSet> = MultiLock::acquire_blocking;
 const _: fn(&MultiLock) -> Result<Option<LockSet>> = MultiLock::try_acquire_blocking;
 const _: fn(&MultiLock, Duration) -> Result<Option<LockSet>> = MultiLock::try_acquire_for_blocking;
 
-assert_impl_all!(Observer: Debug, Send, Stream, Unpin);
+assert_impl_all!(Observer: Debug, Send, Stream<Item = Leader>, Unpin);
 
 async fn observer_next(this: &mut Observer) -> Option<Leader> {
     send(Observer::next(this)).await
@@ -129,7 +129,7 @@ async fn observer_next(this: &mut Observer) -> Option<Leader> {
 
 const _: fn(&mut Observer) -> Result<Option<Leader>> = Observer::next_blocking;
 
-assert_impl_all!(Permit: Debug, Deref, Send, Sync, Unpin);
+assert_impl_all!(Permit: Debug, Deref<Target = LockGuard>, Send, Sync, Unpin);
 const _: fn(&Permit) -> usize = Permit::slot;
 
 async fn permit_finish(this: Permit) -> Result<()> {
@@ -138,7 +138,7 @@ async fn permit_finish(this: Permit) -> Result<()> {
 
 const _: fn(Permit) -> Result<()> = Permit::finish_blocking;
 
-assert_impl_all!(Semaphore: Clone, Debug, IntoFuture, Send, Sync, Unpin);
+assert_impl_all!(Semaphore: Clone, Debug, IntoFuture<Output = Result<Permit>>, Send, Sync, Unpin);
 const _: usize = Semaphore::MAX_PERMITS;
 const _: fn(&Semaphore) -> &str = Semaphore::name;
 const _: fn(&Semaphore) -> usize = Semaphore::permits;
