@@ -59,6 +59,7 @@ mod slot;
 mod stored_grant;
 mod subscriber;
 mod subscriptions;
+mod unwind_safety;
 mod url;
 mod watch;
 mod watermark;
