@@ -1,4 +1,4 @@
-//! What is odd but no flaw: a backend that does it passes every case.
+//! Unusual but correct backends. Those in [`LEGAL`] pass every case, and the others have their own tests.
 use std::future::pending;
 use std::sync::Arc;
 use std::time::Duration;
