@@ -1,4 +1,4 @@
-//! A pinned certificate needs no chain, but still needs its key and a current validity period.
+//! A pinned certificate needs no chain, but still needs a current validity period. Every certificate needs its key.
 #![cfg(test)]
 
 use std::fs;
@@ -26,12 +26,16 @@ fn file(text: &str) -> NamedTempFile {
 
 /// Connects with each TLS version to a server that presents the pinned `certificate` and signs with `key`.
 async fn connect(certificate: &str, key: &KeyPair) -> Vec<Result<Stream>> {
+    let ca = file(certificate);
+    connect_with(&Tls::new().with_ca(ca.path()), certificate, key).await
+}
+
+async fn connect_with(tls: &Tls, certificate: &str, key: &KeyPair) -> Vec<Result<Stream>> {
     let provider = Arc::new(aws_lc_rs::default_provider());
     let key = provider.key_provider.load_private_key(PrivateKeyDer::try_from(key.serialize_der()).unwrap()).unwrap();
     let chain = vec![CertificateDer::from_pem_slice(certificate.as_bytes()).unwrap()];
     let identity = Arc::new(SingleCertAndKey::from(CertifiedKey::new(chain, key)));
-    let ca = file(certificate);
-    let client = TlsClient::load(Some(&Tls::new().with_ca(ca.path())), "db.test").await.unwrap();
+    let client = TlsClient::load(Some(tls), "db.test").await.unwrap();
     let mut results = Vec::new();
     for version in [&TLS12, &TLS13] {
         let config = ServerConfig::builder_with_provider(Arc::clone(&provider)).with_protocol_versions(&[version]);
@@ -66,11 +70,15 @@ fn signed_request(key: &KeyPair) -> String {
 async fn the_server_must_have_the_key() {
     let key = KeyPair::generate().unwrap();
     for certificate in [authority(&key, 2000, 4000), signed_request(&key)] {
-        for result in connect(&certificate, &key).await {
-            assert!(result.is_ok(), "{result:?}");
-        }
-        for result in connect(&certificate, &KeyPair::generate().unwrap()).await {
-            assert!(lock_net::is_tls_failure(&result.unwrap_err()));
+        let ca = file(&certificate);
+        for tls in [Tls::new().with_ca(ca.path()), Tls::new().without_verification()] {
+            for result in connect_with(&tls, &certificate, &key).await {
+                assert!(result.is_ok(), "{result:?}");
+            }
+            for result in connect_with(&tls, &certificate, &KeyPair::generate().unwrap()).await {
+                let error = result.unwrap_err();
+                assert!(lock_net::is_tls_failure(&error) && error.to_string().contains("match the key"), "{error}");
+            }
         }
     }
 }

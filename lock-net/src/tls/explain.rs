@@ -5,6 +5,8 @@ use lock_core::internal::{URL_LIMIT, truncate};
 use lock_core::{Error, ErrorKind};
 use rustls::{AlertDescription as Alert, CertificateError as Invalid};
 
+use super::verifier::WRONG_KEY;
+
 /// Returns the failure that an error of a TLS stream contains, if it is about TLS.
 pub(crate) fn tls_failure(error: &io::Error) -> Option<Error> {
     let cause = error.get_ref()?.downcast_ref::<rustls::Error>()?;
@@ -54,6 +56,9 @@ fn defect(invalid: &Invalid) -> String {
         Invalid::UnknownRevocationStatus => "is not covered by the revocation lists in the ca= file",
         Invalid::NotValidYet | Invalid::NotValidYetContext { .. } => "is not valid yet; check this host's clock",
         Invalid::InvalidPurpose | Invalid::InvalidPurposeContext { .. } => "is not issued for server authentication",
+        _ if *invalid == WRONG_KEY => {
+            "does not match the key that signed the handshake, or has an RSA key of less than 2048 bits"
+        }
         _ if is("CaUsedAsEndEntity") => {
             "is marked as an authority, as self-signed ones often are; set ca= to that certificate (for ZooKeeper, \
              reissue it with CA:FALSE)"

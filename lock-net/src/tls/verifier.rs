@@ -7,7 +7,6 @@ use rustls::crypto::{WebPkiSupportedAlgorithms, verify_tls12_signature, verify_t
 use rustls::pki_types::{CertificateDer, ServerName, SignatureVerificationAlgorithm, UnixTime};
 use rustls::server::ParsedCertificate;
 use rustls::{CertificateError, DigitallySignedStruct, Error, RootCertStore, SignatureScheme};
-use x509_cert::Version;
 use x509_cert::certificate::{CertificateInner, Raw};
 use x509_cert::der::Decode;
 use x509_cert::der::oid::db::rfc5280::ID_KP_SERVER_AUTH;
@@ -16,6 +15,9 @@ use x509_cert::ext::pkix::{ExtendedKeyUsage, SubjectAltName};
 /// The lenient profile accepts what OpenSSL does, such as a serial number of more than 20 bytes.
 type Certificate = CertificateInner<Raw>;
 
+/// The error for a handshake that the certificate's key has not signed.
+pub(super) const WRONG_KEY: CertificateError = CertificateError::ApplicationVerificationFailure;
+
 /// The verification of rustls, extended by pinning.
 ///
 /// rustls rejects most self-signed certificates: `openssl req -x509` marks them as authorities, may write version 1,
@@ -23,7 +25,7 @@ type Certificate = CertificateInner<Raw>;
 /// has the key, needs no chain.
 #[derive(Clone, Debug)]
 pub(super) struct Verifier {
-    /// `None` turns verification off.
+    /// `None` accepts any certificate. The server still has to prove that it has the key, which channel binding assumes.
     pub(super) roots: Option<Arc<RootCertStore>>,
     pub(super) pinned: Vec<CertificateDer<'static>>,
     pub(super) checks_name: bool,
@@ -35,7 +37,8 @@ impl Verifier {
         self.pinned.iter().find(|pinned| *pinned == der).and_then(|pinned| Certificate::from_der(pinned).ok())
     }
 
-    /// Verifies a handshake signature with `standard`, unless rustls cannot parse the certificate.
+    /// Verifies a handshake signature with `standard`. rustls cannot parse every certificate that is pinned or
+    /// unverified, so for those it is enough that the signature matches the bare key.
     fn verify_signature(
         &self,
         message: &[u8],
@@ -43,14 +46,26 @@ impl Verifier {
         signed: &DigitallySignedStruct,
         standard: impl FnOnce() -> Result<HandshakeSignatureValid, Error>,
     ) -> Result<HandshakeSignatureValid, Error> {
-        // A signature by an unverified key proves nothing.
-        if self.roots.is_none() {
-            return Ok(HandshakeSignatureValid::assertion());
-        }
-        let Some(certificate) = self.pinned(der).filter(|pinned| pinned.tbs_certificate().version() != Version::V3)
-        else {
-            return standard();
+        let needs_no_chain = self.roots.is_none() || self.pinned.contains(der);
+        let result = match Certificate::from_der(der) {
+            Ok(certificate) if needs_no_chain && ParsedCertificate::try_from(der).is_err() => {
+                self.verify_with_key(message, &certificate, signed)
+            }
+            _ => standard(),
         };
+        result.map_err(|error| match error {
+            // rustls reports a bad signature of a certificate in the same way.
+            Error::InvalidCertificate(CertificateError::BadSignature) => WRONG_KEY.into(),
+            error => error,
+        })
+    }
+
+    fn verify_with_key(
+        &self,
+        message: &[u8],
+        certificate: &Certificate,
+        signed: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, Error> {
         let key = certificate.tbs_certificate().subject_public_key_info().subject_public_key.raw_bytes();
         let verifies = |algorithm: &&dyn SignatureVerificationAlgorithm| {
             algorithm.verify_signature(key, message, signed.signature()).is_ok()
