@@ -59,7 +59,7 @@ impl FileFence {
     pub async fn enter(path: impl AsRef<Path>, lease: &Lease) -> Result<Self> {
         let path = path.as_ref().to_owned();
         let fence = Self { path: unblock(move || resolve(&path)).await?, holder: Holder::of(lease) };
-        fence.run(|_| Ok(())).await?;
+        fence.run(|_, tokens| tokens.sync()).await?;
         Ok(fence)
     }
 
@@ -73,7 +73,7 @@ impl FileFence {
     ///
     /// This method is cancel safe.
     pub async fn read(&self) -> Result<Option<Vec<u8>>> {
-        self.run(|path| if_exists(fs::read(path))).await
+        self.run(|path, _| if_exists(fs::read(path))).await
     }
 
     /// Checks the token, and replaces the file atomically and durably.
@@ -90,14 +90,14 @@ impl FileFence {
     pub async fn write(&self, content: impl Into<Vec<u8>>) -> Result<()> {
         self.holder.check_may_write()?;
         let content = content.into();
-        self.run(move |path| replace(path, &content, &with_suffix(path, ".token.new"))).await
+        self.run(move |path, _| replace(path, &content, &with_suffix(path, ".token.new"))).await
     }
 
     /// Holds the OS lock only within one blocking task, so that a future which is not polled cannot keep it.
     async fn run<T, W>(&self, work: W) -> Result<T>
     where
         T: Send + 'static,
-        W: Fn(&Path) -> io::Result<T> + Send + Sync + 'static,
+        W: Fn(&Path, &TokenFile) -> io::Result<T> + Send + Sync + 'static,
     {
         let operation = Arc::new((self.clone(), work));
         loop {
@@ -106,7 +106,7 @@ impl FileFence {
                 let (Self { path, holder }, work) = &*operation;
                 let Some(mut tokens) = TokenFile::try_lock(path)? else { return Ok(None) };
                 tokens.admit(*holder)?;
-                work(path).map(Some).map_err(failed(path))
+                work(path, &tokens).map(Some).map_err(failed(path))
             };
             match unblock(attempt).await? {
                 Some(result) => return Ok(result),

@@ -35,7 +35,7 @@ impl TokenFile {
         }
     }
 
-    /// Checks the holder's token, and records it durably.
+    /// Checks the holder's token, and records it.
     pub(super) fn admit(&mut self, holder: Holder) -> Result<()> {
         let all_path = with_suffix(&self.path, ".all");
         let token = read(&self.file, &self.path)?.token;
@@ -50,16 +50,21 @@ impl TokenFile {
             replace(&all_path, new.to_string().as_bytes(), &temporary).map_err(failed(&all_path))?;
         }
         if new.token != token {
-            self.overwrite(&padded(new.token), token.is_none()).map_err(failed(&self.path))?;
+            self.overwrite(&padded(new.token)).map_err(failed(&self.path))?;
         }
         Ok(())
     }
 
-    fn overwrite(&mut self, token: &str, is_new: bool) -> io::Result<()> {
+    fn overwrite(&mut self, token: &str) -> io::Result<()> {
         self.file.rewind()?;
         self.file.write_all(token.as_bytes())?;
+        self.sync()
+    }
+
+    /// Makes the record durable. An unchanged one needs this too, if the attempt that wrote it was interrupted.
+    pub(super) fn sync(&self) -> io::Result<()> {
         self.file.sync_data()?;
-        if is_new { sync_directory_of(&self.path) } else { Ok(()) }
+        sync_directory_of(&self.path)
     }
 }
 

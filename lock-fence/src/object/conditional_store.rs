@@ -1,6 +1,7 @@
 use std::fmt;
 use std::sync::Arc;
 
+use futures_util::future::join_all;
 use lock_core::OwnerId;
 use object_store::path::Path;
 use object_store::{Error as StoreError, ObjectStore, ObjectStoreExt, PutMode, UpdateVersion};
@@ -8,32 +9,60 @@ use object_store::{Error as StoreError, ObjectStore, ObjectStoreExt, PutMode, Up
 use super::error::failed;
 use crate::error::{Error, Result};
 
+/// The size of an overlapping write. Its upload has to last until the server has begun the other one.
+const RACE_BYTES: usize = 1 << 20;
+
 /// An object store that has been seen to enforce conditional writes. Create it once, and use it for all fences.
+///
+/// A fence assumes that the store **checks a condition atomically with the write**, once the whole body has arrived.
 #[derive(Clone)]
 #[non_exhaustive]
 pub struct ConditionalStore(pub(super) Arc<dyn ObjectStore>);
 
 impl ConditionalStore {
-    /// Checks that `store` enforces conditional writes. Some S3-compatible servers accept a condition and ignore it.
+    /// Checks that `store` enforces conditional writes. Some S3-compatible servers accept a condition and ignore it,
+    /// and some check it only when a request begins.
     ///
-    /// The check writes an object `.fence-probe-RANDOM` four times, and then tries to delete it. If the credentials
+    /// The check writes four objects named `.fence-probe-RANDOM`, and then tries to delete them. It uploads 6 MiB in
+    /// overlapping writes, which can reveal that a store is not atomic, but cannot prove that it is. If the credentials
     /// cover only a prefix, pass an [`object_store::prefix::PrefixStore`].
     ///
     /// # Errors
     ///
-    /// - [`Error::Unsupported`] if the store lacks conditional writes, as `LocalFileSystem` does, or ignores them.
+    /// - [`Error::Unsupported`] if the store lacks conditional writes, as `LocalFileSystem` does, or fails the check.
     /// - [`Error::Store`] if a request fails.
     ///
     /// # Cancel safety
     ///
-    /// The probe object may remain.
+    /// A probe object may remain.
     pub async fn new(store: impl ObjectStore) -> Result<Self> {
+        Probe::Conditions.run(&store).await?;
+        let races = [Probe::RaceToCreate, Probe::RaceToReplace, Probe::RaceToReplace];
+        join_all(races.map(|race| race.run(&store))).await.into_iter().collect::<Result<()>>()?;
+        Ok(Self(Arc::new(store)))
+    }
+}
+
+#[derive(Clone, Copy)]
+enum Probe {
+    Conditions,
+    RaceToCreate,
+    RaceToReplace,
+}
+
+impl Probe {
+    async fn run(self, store: &dyn ObjectStore) -> Result<()> {
         let path = Path::from(format!(".fence-probe-{}", OwnerId::random()));
-        let result = enforces_conditions(&store, &path).await;
+        let overlaps = "accepts overlapping writes that have the same condition";
+        let (passed, fault) = match self {
+            Self::Conditions => (enforces_conditions(store, &path).await, "ignores the conditions of writes"),
+            Self::RaceToCreate => (is_atomic(store, &path, false).await, overlaps),
+            Self::RaceToReplace => (is_atomic(store, &path, true).await, overlaps),
+        };
         let _ = store.delete(&path).await;
-        match result {
-            Ok(true) => Ok(Self(Arc::new(store))),
-            Ok(false) => Err(unsupported("ignores the conditions of writes")),
+        match passed {
+            Ok(true) => Ok(()),
+            Ok(false) => Err(unsupported(fault)),
             Err(StoreError::NotImplemented { .. } | StoreError::NotSupported { .. }) => {
                 Err(unsupported("does not support conditional writes"))
             }
@@ -58,6 +87,18 @@ async fn enforces_conditions(store: &dyn ObjectStore, path: &Path) -> object_sto
         }
     }
     Ok(true)
+}
+
+/// Returns whether at most one of two overlapping writes with the same condition succeeds.
+async fn is_atomic(store: &dyn ObjectStore, path: &Path, replaces: bool) -> object_store::Result<bool> {
+    let mode = if replaces {
+        PutMode::Update(store.put_opts(path, "0".into(), PutMode::Create.into()).await?.into())
+    } else {
+        PutMode::Create
+    };
+    let writes = [1, 2].map(|byte| store.put_opts(path, vec![byte; RACE_BYTES].into(), mode.clone().into()));
+    let others = join_all(writes).await.into_iter().filter(|result| !result.as_ref().is_err_and(is_conflict));
+    Ok(others.collect::<object_store::Result<Vec<_>>>()?.len() < 2)
 }
 
 pub(super) fn is_conflict(error: &StoreError) -> bool {

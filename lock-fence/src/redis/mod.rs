@@ -43,7 +43,8 @@ pub struct RedisFence<C> {
 impl<C: ConnectionLike + Clone> RedisFence<C> {
     /// Records the lease's token in the hash `key`, so that earlier holders are rejected from now on.
     ///
-    /// The fence lasts only as long as the hash, which must not expire or be evicted.
+    /// The fence lasts only as long as the hash, which must not expire or be evicted. It survives a crash of the server
+    /// only with `appendonly yes` and `appendfsync always`, and a failover only if the replica has received it.
     ///
     /// # Errors
     ///

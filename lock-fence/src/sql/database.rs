@@ -1,4 +1,4 @@
-//! What differs between the databases.
+//! The interface to a database.
 use lock_core::async_trait;
 use sqlx::error::BoxDynError;
 use sqlx::{Arguments, AssertSqlSafe, Column, Result, Row, query_with};
@@ -13,6 +13,13 @@ pub trait SqlDatabase: Driver {}
 pub trait Driver: sqlx::Database {
     /// Begins a transaction whose queries all see the snapshot of the first one.
     const BEGIN_SNAPSHOT: &str;
+
+    /// Wraps a query so that the primary executes it. If a standby does, each row has `is_standby` = 1.
+    fn on_primary(query: String) -> String;
+
+    /// Runs an `UPDATE` like [`change`](Self::change), and commits it durably whatever the connection's settings are.
+    async fn update_durably(connection: &mut Self::Connection, text: String, arguments: Self::Arguments)
+    -> Result<u64>;
 
     /// Runs a statement, and returns the number of rows that it changed.
     async fn change(connection: &mut Self::Connection, text: String, arguments: Self::Arguments) -> Result<u64>;
@@ -32,12 +39,24 @@ pub trait Driver: sqlx::Database {
 }
 
 macro_rules! driver {
-    ($database:ty, $begin_snapshot:literal) => {
+    ($database:ty, $dialect:ident) => {
         impl SqlDatabase for $database {}
 
         #[async_trait]
         impl Driver for $database {
-            const BEGIN_SNAPSHOT: &str = $begin_snapshot;
+            const BEGIN_SNAPSHOT: &str = super::$dialect::BEGIN_SNAPSHOT;
+
+            fn on_primary(query: String) -> String {
+                super::$dialect::on_primary(query)
+            }
+
+            async fn update_durably(
+                connection: &mut Self::Connection,
+                text: String,
+                arguments: Self::Arguments,
+            ) -> Result<u64> {
+                super::$dialect::update_durably(connection, text, arguments).await
+            }
 
             async fn change(
                 connection: &mut Self::Connection,
@@ -72,7 +91,7 @@ macro_rules! driver {
 }
 
 #[cfg(feature = "postgres")]
-driver!(sqlx::Postgres, "BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY");
+driver!(sqlx::Postgres, postgres);
 
 #[cfg(feature = "sqlite")]
-driver!(sqlx::Sqlite, "BEGIN");
+driver!(sqlx::Sqlite, sqlite);

@@ -1,4 +1,8 @@
 mod database;
+#[cfg(feature = "postgres")]
+mod postgres;
+#[cfg(feature = "sqlite")]
+mod sqlite;
 mod token_row;
 
 use lock_core::{FencingToken, Lease};
@@ -45,7 +49,9 @@ pub struct SqlFence<DB: SqlDatabase> {
 impl<DB: SqlDatabase> SqlFence<DB> {
     /// Records the lease's token in `row`, so that earlier holders are rejected from now on.
     ///
-    /// It takes a pool and not a transaction, because a rollback would admit them again.
+    /// It takes a pool and not a transaction, because a rollback would admit them again. For the same reason, its
+    /// commit waits for the disk and for the synchronous standbys, whatever `synchronous_commit` or SQLite's
+    /// `synchronous` is set to.
     ///
     /// # Errors
     ///
@@ -79,7 +85,7 @@ impl<DB: SqlDatabase> SqlFence<DB> {
     /// Begins a transaction for queries, and checks the token in it.
     ///
     /// All of its queries see the snapshot in which the token was checked, so it needs no row lock. On PostgreSQL it is
-    /// read-only. To read and write in one transaction, use [`write`](Self::write).
+    /// read-only, and runs on the primary. To read and write in one transaction, use [`write`](Self::write).
     ///
     /// # Errors
     ///
@@ -104,11 +110,13 @@ impl<DB: SqlDatabase> SqlFence<DB> {
     ///
     /// Dropping the future drops the transaction, which sqlx rolls back when it next uses the connection.
     pub async fn write<'c>(&self, mut transaction: Transaction<'c, DB>) -> Result<Transaction<'c, DB>> {
-        let result = match self.holder.check_may_write() {
-            Ok(()) => self.raise(&mut transaction).await,
-            refused => refused,
+        let result = async {
+            self.holder.check_may_write()?;
+            let (text, arguments) = self.update()?;
+            let changed = DB::change(&mut transaction, text, arguments).await;
+            self.check_updated(&mut transaction, changed).await
         };
-        if let Err(error) = result {
+        if let Err(error) = result.await {
             // A dropped transaction on the caller's own connection would keep its locks, and block the next holder.
             let _ = transaction.rollback().await;
             return Err(error);
@@ -135,7 +143,9 @@ impl<DB: SqlDatabase> SqlFence<DB> {
             )));
         }
         record.check(self.holder)?;
-        self.raise(connection).await
+        let (text, arguments) = self.update()?;
+        let changed = DB::update_durably(connection, text, arguments).await;
+        self.check_updated(connection, changed).await
     }
 
     async fn select_or_insert(&self, connection: &mut DB::Connection) -> Result<Vec<DB::Row>> {
@@ -155,8 +165,9 @@ impl<DB: SqlDatabase> SqlFence<DB> {
         self.select(connection, columns).await
     }
 
-    /// Checks and records the token in one statement. A null `token` means 0, and a null `written` equals `token`.
-    async fn raise(&self, connection: &mut DB::Connection) -> Result<()> {
+    /// Returns the statement that checks and records the token. A null `token` means 0, and a null `written` equals
+    /// `token`.
+    fn update(&self) -> Result<(String, DB::Arguments)> {
         let (changes, limit) = match (self.holder.is_reader, self.row.has_written) {
             (true, _) => (
                 "token = CASE WHEN token > $2 THEN token ELSE $2 END, written = COALESCE(written, token, 0)",
@@ -169,10 +180,16 @@ impl<DB: SqlDatabase> SqlFence<DB> {
         let text = format!("UPDATE {table} SET {changes} WHERE {condition} AND COALESCE({limit}, 0) <= $2");
         let mut arguments = self.row.arguments()?;
         DB::encode_integer(&mut arguments, self.holder.token.as_i64()).map_err(Error::Store)?;
-        if DB::change(connection, text, arguments).await.map_err(Error::store)? == 1 {
+        Ok((text, arguments))
+    }
+
+    /// Finds out why the [`update`](Self::update) has not changed exactly one row, if so.
+    async fn check_updated(&self, connection: &mut DB::Connection, changed: sqlx::Result<u64>) -> Result<()> {
+        if changed.map_err(Error::store)? == 1 {
             return Ok(());
         }
         self.check(connection).await?;
+        let table = self.row.table;
         Err(Error::InvalidRecord(format!(
             "the token in the table {table} was not updated: check triggers and policies"
         )))
@@ -184,8 +201,12 @@ impl<DB: SqlDatabase> SqlFence<DB> {
 
     async fn select(&self, connection: &mut DB::Connection, columns: &str) -> Result<Vec<DB::Row>> {
         let (table, condition) = (self.row.table, self.row.condition());
-        let text = format!("SELECT {columns} FROM {table} WHERE {condition} LIMIT 2");
-        DB::select(connection, text, self.row.arguments()?).await.map_err(Error::store)
+        let text = DB::on_primary(format!("SELECT {columns} FROM {table} WHERE {condition} LIMIT 2"));
+        let found = DB::select(connection, text, self.row.arguments()?).await.map_err(Error::store)?;
+        if found.iter().any(|row| DB::integer(row, "is_standby") == Some(Some(1))) {
+            return Err(Error::store("the query reached a standby, whose data may be stale; connect to the primary"));
+        }
+        Ok(found)
     }
 
     fn parse(&self, found: &[DB::Row]) -> Result<Record> {

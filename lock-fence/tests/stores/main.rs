@@ -1,6 +1,7 @@
 //! Tests of every fence on its real store. With [`holder::FLAG`], this program is one lock holder.
 #![allow(clippy::unwrap_used, reason = "a test that fails")]
 
+mod durability;
 mod etcd;
 mod file;
 mod formats;
@@ -16,7 +17,7 @@ mod store;
 
 use std::process::ExitCode;
 
-use lock_lab::{ETCD, Extra, POSTGRES, REDIS, SEAWEEDFS, ZOOKEEPER, run_tests_with, tests};
+use lock_lab::{ETCD, Extra, PGPOOL, POSTGRES, REDIS, SEAWEEDFS, ZOOKEEPER, run_tests_with, tests};
 
 use crate::lost_updates::{no_update_is_lost_with_any_lock_backend, updates_are_lost_only_without_the_fence};
 use crate::store::Store;
@@ -45,6 +46,8 @@ fn main() -> ExitCode {
         object::an_encoded_object_is_refused_and_kept,
         object::errors_omit_the_url_and_the_response,
         object::a_store_that_lacks_or_ignores_conditions_is_refused,
+        object::a_store_that_checks_a_condition_before_the_upload_is_refused,
+        durability::sqlite_syncs_the_token_whatever_the_setting,
         sql::sqlite::tables_without_written_work_for_writers,
         sql::sqlite::unsuitable_rows_are_refused_and_kept,
         sql::sqlite::a_rejected_transaction_is_rolled_back,
@@ -61,7 +64,10 @@ fn main() -> ExitCode {
         sql::a_read_sees_one_snapshot_and_blocks_no_holder,
         sql::keys_of_different_types_can_share_a_connection,
         sql::the_fence_holds_at_repeatable_read,
+        durability::a_crash_keeps_the_token_despite_asynchronous_commit,
+        durability::a_read_on_a_standby_fails,
     ];
+    let pooled = Extra::POSTGRES.tests(tests![durability::reads_reach_the_primary_through_pgpool]);
     let redis = tests![
         the_shared_test_passes_on_redis,
         formats::are_kept_in_redis,
@@ -81,9 +87,10 @@ fn main() -> ExitCode {
         object::the_format_is_that_of_other_programs_on_s3,
     ]);
     let slow = Extra::SLOW.tests(tests![every_lock_backend_works_with_the_other_stores]);
-    let groups: [(_, Vec<_>); 6] = [
+    let groups: [(_, Vec<_>); 7] = [
         (None, local.into()),
         (Some(POSTGRES), postgres.into()),
+        (Some(PGPOOL), pooled.collect()),
         (Some(REDIS), redis.into()),
         (Some(ETCD), etcd.into()),
         (Some(SEAWEEDFS), s3.collect()),

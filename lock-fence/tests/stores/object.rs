@@ -131,54 +131,76 @@ pub(crate) async fn errors_omit_the_url_and_the_response() {
 
 pub(crate) async fn a_store_that_lacks_or_ignores_conditions_is_refused() {
     let directory = tempfile::tempdir().unwrap();
-    let stores: [Arc<dyn ObjectStore>; 3] = [
-        Arc::new(LocalFileSystem::new_with_prefix(&directory).unwrap()),
-        Arc::new(Ignoring(|mode| matches!(mode, PutMode::Update(_)), InMemory::new())),
-        Arc::new(Ignoring(|mode| matches!(mode, PutMode::Create), InMemory::new())),
-    ];
-    for store in stores {
-        assert!(matches!(ConditionalStore::new(Arc::clone(&store)).await, Err(Error::Unsupported(_))));
-        assert_eq!(store.list_with_delimiter(None).await.unwrap().objects, []);
+    assert_refused(LocalFileSystem::new_with_prefix(&directory).unwrap(), "does not support").await;
+    for applies in CONDITIONS {
+        assert_refused(Faulty { applies, checks_early: false, objects: InMemory::new() }, "ignores").await;
     }
 }
 
-/// A store that ignores some conditions.
-#[derive(Debug)]
-struct Ignoring(fn(&PutMode) -> bool, InMemory);
+pub(crate) async fn a_store_that_checks_a_condition_before_the_upload_is_refused() {
+    for applies in CONDITIONS {
+        assert_refused(Faulty { applies, checks_early: true, objects: InMemory::new() }, "overlapping").await;
+    }
+}
 
-impl fmt::Display for Ignoring {
+async fn assert_refused(store: impl ObjectStore, reason: &str) {
+    let store = Arc::new(store);
+    let error = ConditionalStore::new(Arc::clone(&store)).await.unwrap_err();
+    assert!(matches!(&error, Error::Unsupported(message) if message.contains(reason)), "{error}");
+    assert_eq!(store.list_with_delimiter(None).await.unwrap().objects, []);
+}
+
+const CONDITIONS: [fn(&PutMode) -> bool; 2] =
+    [|mode| matches!(mode, PutMode::Update(_)), |mode| matches!(mode, PutMode::Create)];
+
+/// A store that ignores some conditions, or checks them only when a request begins.
+#[derive(Debug)]
+struct Faulty {
+    applies: fn(&PutMode) -> bool,
+    checks_early: bool,
+    objects: InMemory,
+}
+
+impl fmt::Display for Faulty {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.1.fmt(f)
+        self.objects.fmt(f)
     }
 }
 
 #[async_trait]
-impl ObjectStore for Ignoring {
+impl ObjectStore for Faulty {
     async fn put_opts(&self, path: &Path, payload: PutPayload, options: PutOptions) -> Result<PutResult> {
-        self.1.put_opts(path, payload, if self.0(&options.mode) { PutOptions::default() } else { options }).await
+        if !(self.applies)(&options.mode) {
+            return self.objects.put_opts(path, payload, options).await;
+        }
+        if self.checks_early {
+            self.objects.fork().put_opts(path, payload.clone(), options).await?;
+            tokio::task::yield_now().await;
+        }
+        self.objects.put(path, payload).await
     }
 
     async fn put_multipart_opts(&self, path: &Path, options: PutMultipartOptions) -> Result<Box<dyn MultipartUpload>> {
-        self.1.put_multipart_opts(path, options).await
+        self.objects.put_multipart_opts(path, options).await
     }
 
     async fn get_opts(&self, path: &Path, options: GetOptions) -> Result<GetResult> {
-        self.1.get_opts(path, options).await
+        self.objects.get_opts(path, options).await
     }
 
     fn delete_stream(&self, paths: BoxStream<'static, Result<Path>>) -> BoxStream<'static, Result<Path>> {
-        self.1.delete_stream(paths)
+        self.objects.delete_stream(paths)
     }
 
     fn list(&self, prefix: Option<&Path>) -> BoxStream<'static, Result<ObjectMeta>> {
-        self.1.list(prefix)
+        self.objects.list(prefix)
     }
 
     async fn list_with_delimiter(&self, prefix: Option<&Path>) -> Result<ListResult> {
-        self.1.list_with_delimiter(prefix).await
+        self.objects.list_with_delimiter(prefix).await
     }
 
     async fn copy_opts(&self, from: &Path, to: &Path, options: CopyOptions) -> Result<()> {
-        self.1.copy_opts(from, to, options).await
+        self.objects.copy_opts(from, to, options).await
     }
 }

@@ -54,7 +54,7 @@ pub use extra::Extra;
 pub use flow::{Direction, Flow};
 pub use link::link;
 pub use port::Port;
-pub use postgres::{PGBOUNCER, POSTGRES, pgbouncer, postgres, postgres_standby, psql};
+pub use postgres::{PGBOUNCER, PGPOOL, POSTGRES, pgbouncer, pgpool, postgres, postgres_standby, psql};
 pub use probe::Probe;
 pub use program::Program;
 pub use python_package::python_package;

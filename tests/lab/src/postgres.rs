@@ -8,10 +8,13 @@ use crate::{Port, Probe, Program, Setup};
 /// The connection pooler PgBouncer.
 pub const PGBOUNCER: Program = Program { name: "/usr/sbin/pgbouncer", package: "pgbouncer" };
 
+/// The load balancer Pgpool-II.
+pub const PGPOOL: Program = Program { name: "/usr/sbin/pgpool", package: "pgpool2" };
+
 /// The PostgreSQL server.
 pub const POSTGRES: Program = Program { name: "postgres", package: "postgresql" };
 
-/// Both programs refuse to run as root. A change of the user clears the signal that ends them with the test.
+/// PostgreSQL and PgBouncer refuse to run as root. A change of the user clears the signal that ends them with the test.
 const AS_ORDINARY_USER: &str = r#"
     user=
     if [ "$(id -u)" -eq 0 ]; then
@@ -96,6 +99,29 @@ pub fn pgbouncer(port: Port, server: SocketAddr) -> Setup {
         .with_file("users", "\"postgres\" \"\"\n")
         .with_probe(probe());
     setup.launcher = Some([AS_ORDINARY_USER, EXECUTE].concat());
+    setup
+}
+
+/// Returns the setup for a Pgpool-II that sends every query that it considers read-only to `standby`, however far that
+/// lags. It accepts 16 clients.
+pub fn pgpool(port: Port, primary: SocketAddr, standby: SocketAddr) -> Setup {
+    let mut settings = format!(
+        "backend_clustering_mode = 'streaming_replication'\nlisten_addresses = '127.0.0.1'\nport = {}\n\
+         socket_dir = '.'\npcp_listen_addresses = ''\npcp_socket_dir = '.'\npid_file_name = 'pid'\nlogdir = '.'\n\
+         pool_passwd = ''\nnum_init_children = 16\nsr_check_user = 'postgres'\nsr_check_period = 0\n",
+        port.number(),
+    );
+    for (index, server) in [primary, standby].into_iter().enumerate() {
+        let (host, port) = (server.ip(), server.port());
+        settings += &format!("backend_hostname{index} = '{host}'\nbackend_port{index} = {port}\n");
+        settings += &format!("backend_weight{index} = {index}\n");
+    }
+    let mut setup = Setup::new(PGPOOL, port)
+        .with_args(["-n", "-f", "pgpool.conf", "-F", "pcp.conf"])
+        .with_file("pgpool.conf", settings)
+        .with_file("pcp.conf", "")
+        .with_probe(probe());
+    setup.has_workers = true;
     setup
 }
 

@@ -1,0 +1,21 @@
+//! PostgreSQL's part of [`Driver`](super::database::Driver).
+use sqlx::postgres::PgArguments;
+use sqlx::{AssertSqlSafe, PgConnection, Result, query_with};
+
+/// A pooler may send a transaction that begins as read-only to a standby.
+pub(super) const BEGIN_SNAPSHOT: &str = "BEGIN ISOLATION LEVEL REPEATABLE READ READ WRITE; SET TRANSACTION READ ONLY";
+
+/// Poolers send a query with a locking clause to the primary. The clause does not apply to a `WITH` query, so it locks
+/// nothing.
+pub(super) fn on_primary(query: String) -> String {
+    format!("WITH found AS ({query}) SELECT *, pg_is_in_recovery()::int AS is_standby FROM found FOR SHARE")
+}
+
+/// The setting lasts until the statement has committed.
+pub(super) async fn update_durably(connection: &mut PgConnection, text: String, arguments: PgArguments) -> Result<u64> {
+    let text = format!(
+        "{text} RETURNING CASE WHEN current_setting('synchronous_commit') <> 'remote_apply' \
+         THEN set_config('synchronous_commit', 'on', true) END"
+    );
+    Ok(query_with(AssertSqlSafe(text), arguments).execute(connection).await?.rows_affected())
+}
