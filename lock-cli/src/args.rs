@@ -242,6 +242,9 @@ pub(crate) struct BackendsArgs {
 /// Prints the result of each check and, for each problem, its impact and how to fix it. The exit status is 0 if all
 /// checks pass, and 1 if locks work but a check produced a warning. Otherwise it is the status with which `lockctl run`
 /// would fail on this service.
+///
+/// The checks acquire and release a test lock, which creates what any first lock creates. On PostgreSQL that is the
+/// schema with the lock tables, unless the URL has `create_schema=false`.
 #[derive(Args, Debug)]
 pub(crate) struct DoctorArgs {
     #[command(flatten)]

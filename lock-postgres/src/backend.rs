@@ -109,12 +109,8 @@ impl Backend for PostgresBackend {
         watermark::list(&self.dispatcher, &self.dialer, after).await
     }
 
-    async fn preflight(&self, ttl: Duration) -> Vec<Finding> {
-        let mut findings = self.quick_preflight(ttl).await;
-        if findings.iter().all(|finding| finding.error.is_none()) {
-            findings.extend(preflight::connection_checks(&self.dialer, &self.listener).await);
-        }
-        findings
+    async fn preflight(&self, _: Duration) -> Vec<Finding> {
+        preflight::all_checks(self, &self.dialer, &self.dispatcher, &self.listener).await
     }
 
     async fn quick_preflight(&self, _: Duration) -> Vec<Finding> {
@@ -134,7 +130,7 @@ impl Backend for PostgresBackend {
     }
 
     fn needs_connection(&self) -> bool {
-        !self.dispatcher.is_connected()
+        self.dispatcher.server().is_none()
     }
 }
 

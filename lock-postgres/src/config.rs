@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use lock_core::{Address, Password, Result, Secret, Tls};
 
-use crate::schema::Schema;
+use crate::schema::{Part, Schema};
 use crate::tls::TlsPolicy;
 
 /// Configuration for a [`PostgresBackend`](crate::PostgresBackend): servers, database, TLS, authentication and schema.
@@ -19,6 +19,10 @@ pub struct PostgresConfig {
     pub(crate) password: Option<Password>,
     pub(crate) tls: TlsPolicy,
     pub(crate) schema: Schema,
+    /// Whether the schema was chosen for locks, and is neither the default nor from another driver's option.
+    pub(crate) is_schema_chosen: bool,
+    pub(crate) creates_schema: bool,
+    pub(crate) reads_environment: bool,
     pub(crate) listens: bool,
     pub(crate) application_name: String,
     /// libpq's `options`: command-line options for the server process.
@@ -57,6 +61,9 @@ impl PostgresConfig {
             password: None,
             tls: TlsPolicy::preferred(),
             schema: Schema::default(),
+            is_schema_chosen: false,
+            creates_schema: true,
+            reads_environment: true,
             listens: true,
             application_name: "fencelock".to_owned(),
             options: None,
@@ -83,19 +90,19 @@ impl PostgresConfig {
     }
 
     /// Requires TLS with these settings. By default, as in libpq, the client uses TLS if the server offers it, and does
-    /// not verify the certificate.
+    /// not verify the certificate, unless `PGSSLMODE` demands more.
     ///
     /// URL: `sslmode=verify-full`, with the options `sslrootcert`, `sslcert` and `sslkey`.
     #[must_use]
     pub fn with_tls(mut self, tls: Tls) -> Self {
-        self.tls = TlsPolicy::required(tls);
+        self.tls = TlsPolicy { has_mode: true, has_roots: true, ..TlsPolicy::required(tls) };
         self
     }
 
     /// Sets the schema of the lock tables. Its name is case-sensitive. The default,
     /// [`DEFAULT_SCHEMA`](Self::DEFAULT_SCHEMA), keeps them separate from the application's tables.
     ///
-    /// URL: the option `schema`.
+    /// URL: the option `lock_schema`.
     ///
     /// # Errors
     ///
@@ -103,7 +110,27 @@ impl PostgresConfig {
     /// contains a control character or starts with `pg_`.
     pub fn with_schema(mut self, name: &str) -> Result<Self> {
         self.schema = Schema::new(name)?;
+        self.is_schema_chosen = true;
         Ok(self)
+    }
+
+    /// Forbids the client to create or upgrade the schema. While the schema is missing, as during a restore, an acquire
+    /// fails with [`Denied`](lock_core::ErrorKind::Denied).
+    ///
+    /// URL: the option `create_schema=false`.
+    #[must_use]
+    pub fn without_schema_creation(mut self) -> Self {
+        self.creates_schema = false;
+        self
+    }
+
+    /// Ignores libpq's environment variables. By default, those that demand security apply, such as `PGSSLMODE`.
+    ///
+    /// URL: the option `pg_env=false`.
+    #[must_use]
+    pub fn without_environment(mut self) -> Self {
+        self.reads_environment = false;
+        self
     }
 
     /// Makes waiters poll instead of using `LISTEN`, which saves a connection. By default they poll only where
@@ -121,7 +148,7 @@ impl PostgresConfig {
     pub fn schema_sql(&self, role: Option<&str>) -> String {
         let role = role.or(self.user.as_ref().map(Secret::expose));
         let grants = role.map(|role| self.schema.grants(role)).unwrap_or_default();
-        self.schema.definition(true) + &grants
+        self.schema.definition(Part::Everything, true) + &grants
     }
 }
 

@@ -24,10 +24,16 @@ pub(crate) type Notifications = mpsc::UnboundedSender<Notification>;
 
 /// A connection that executes one statement at a time, so that a warning belongs to a known statement.
 pub(crate) struct Connection {
-    pub(crate) server: String,
+    pub(crate) server: Arc<str>,
     pub(crate) status: StreamStatus,
     /// The duration of the last statement.
     pub(crate) latency: Duration,
+    /// The duration of the last statement that is known to have waited for its commit.
+    pub(crate) commit_latency: Duration,
+    /// Whether one server process is known to execute all statements, so that they can be prepared.
+    pub(crate) is_direct: bool,
+    /// The last frequent statement, and its SQL.
+    prepared: Option<(String, tokio_postgres::Statement)>,
     client: Client,
     /// Whether the server has stopped waiting for a standby. It reports that as a warning, and then as a success.
     is_unreplicated: Arc<AtomicBool>,
@@ -37,16 +43,24 @@ pub(crate) struct Connection {
 impl Connection {
     /// Returns the connection, and the task that does its I/O.
     pub(crate) fn new(
-        server: String,
+        server: Arc<str>,
         status: StreamStatus,
         (client, mut socket): (Client, tokio_postgres::Connection<Transport, Transport>),
         notifications: Option<Notifications>,
     ) -> (Self, impl Future<Output = ()>) {
         let is_unreplicated = Arc::new(AtomicBool::new(false));
         let (on_drop, dropped) = oneshot::channel();
-        let latency = Duration::ZERO;
-        let connection =
-            Self { server, status, latency, client, is_unreplicated: Arc::clone(&is_unreplicated), _on_drop: on_drop };
+        let connection = Self {
+            server,
+            status,
+            latency: Duration::ZERO,
+            commit_latency: Duration::ZERO,
+            is_direct: false,
+            prepared: None,
+            client,
+            is_unreplicated: Arc::clone(&is_unreplicated),
+            _on_drop: on_drop,
+        };
         let task = async move {
             let mut io = pin!(async {
                 // A notice is handled before the responses that follow it are delivered.
@@ -68,13 +82,14 @@ impl Connection {
         (connection, task)
     }
 
-    /// Executes an unnamed statement in one round trip. The caller has to drop the connection if there is no response
-    /// within `limit`.
+    /// Executes a statement. The caller has to drop the connection if there is no response within `limit`.
     pub(crate) async fn execute(&mut self, statement: &Statement, limit: Duration) -> Result<Vec<Row>> {
         let started = Instant::now();
         let sql = abandoned::tag(&statement.sql, limit);
         let result = if statement.is_script {
             self.client.batch_execute(&sql).await.map(|()| Vec::new())
+        } else if statement.is_frequent && self.is_direct {
+            self.execute_prepared(sql, statement).await
         } else {
             let parameters = statement.parameters.iter();
             let parameters = parameters.map(|(value, sql_type)| (&**value as &(dyn ToSql + Sync), sql_type.clone()));
@@ -85,6 +100,24 @@ impl Connection {
             return Err(Error::new(ErrorKind::Unavailable, "no synchronous standby has confirmed the commit"));
         }
         result.map_err(classify)
+    }
+
+    /// A statement that fails is prepared again, because its procedure may have been replaced.
+    async fn execute_prepared(
+        &mut self,
+        sql: String,
+        statement: &Statement,
+    ) -> Result<Vec<Row>, tokio_postgres::Error> {
+        let prepared = if let Some((_, prepared)) = self.prepared.take().filter(|(last, _)| *last == sql) {
+            prepared
+        } else {
+            let types = Vec::from_iter(statement.parameters.iter().map(|(_, sql_type)| sql_type.clone()));
+            self.client.prepare_typed(&sql, &types).await?
+        };
+        let values = Vec::from_iter(statement.parameters.iter().map(|(value, _)| &**value as &(dyn ToSql + Sync)));
+        let rows = self.client.query(&prepared, &values).await?;
+        self.prepared = Some((sql, prepared));
+        Ok(rows)
     }
 
     pub(crate) fn is_closed(&self) -> bool {

@@ -1,27 +1,24 @@
-//! Finds the primary, and opens an authenticated connection to it.
+//! Opens an authenticated connection to the primary.
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::time::Duration;
 
 use lock_core::{Error, ErrorKind, Result};
-use lock_net::{
-    Authenticator, ConnectionLog, Deadline, Login, RemoteHost, SharedTimeouts, Stream, first_success, is_tls_failure,
-};
-use tokio::time::sleep;
-use tokio_postgres::config::SslMode;
+use lock_net::{Authenticator, ConnectionLog, Deadline, Login, RemoteHost, SharedTimeouts, Stream, is_tls_failure};
+use tokio::sync::watch;
+use tokio::time::Instant;
+use tokio_postgres::config::{ChannelBinding, SslMode};
 use tokio_postgres::error::SqlState;
 use tokio_util::task::TaskTracker;
 
 use crate::config::Endpoint;
 use crate::connection::{Connection, Notifications};
-use crate::error::{classify_startup, column, has_code};
+use crate::environment::Environment;
+use crate::error::{classify_startup, column, has_code, is_connection_limit, not_primary};
 use crate::statement::Statement;
-use crate::tls::Handshake;
+use crate::tls::{Handshake, TlsPolicy};
 use crate::transport::Transport;
-use crate::{PostgresConfig, abandoned};
-
-/// How often the other hosts are retried while one is unresponsive. One of them may have been promoted meanwhile.
-const RETRY_INTERVAL: Duration = Duration::from_secs(1);
+use crate::{PostgresConfig, abandoned, primary};
 
 /// The oldest supported major version.
 const MIN_VERSION: i32 = 13;
@@ -29,7 +26,10 @@ const MIN_VERSION: i32 = 13;
 /// The settings and tasks that all connections of a backend share.
 pub(crate) struct Dialer {
     pub(crate) config: PostgresConfig,
+    pub(crate) environment: Environment,
     pub(crate) timeouts: SharedTimeouts,
+    /// When a connection was last refused because the server or the role had too many.
+    pub(crate) limit_reached: watch::Sender<Option<Instant>>,
     pub(crate) log: ConnectionLog,
     /// The I/O tasks of the connections.
     pub(crate) tasks: TaskTracker,
@@ -51,6 +51,7 @@ enum Socket {
 /// The parameters of one attempt to connect.
 #[derive(Clone, Copy)]
 struct Attempt<'a> {
+    tls: &'a TlsPolicy,
     login: Option<&'a Login>,
     notifications: Option<&'a Notifications>,
     deadline: Deadline,
@@ -63,7 +64,9 @@ impl Dialer {
             Endpoint::Unix(path) => Host::Unix(path),
         });
         Self {
+            environment: Environment::of(&config),
             timeouts: SharedTimeouts::default(),
+            limit_reached: watch::Sender::default(),
             log: ConnectionLog::default(),
             tasks: TaskTracker::new(),
             hosts: hosts.collect(),
@@ -72,48 +75,41 @@ impl Dialer {
         }
     }
 
-    /// Connects to the first host that accepts writes.
+    /// Connects to the primary.
     pub(crate) async fn dial(&self, notifications: Option<&Notifications>) -> Result<Connection> {
         let connect = async |login: Option<Login>| {
-            let attempt = Attempt { login: login.as_ref(), notifications, deadline: self.timeouts.connect_deadline() };
-            self.open_any(attempt).await
+            let attempt = self.attempt(login.as_ref(), notifications)?;
+            primary::find(self.hosts.len(), |index| self.open_host(index, attempt)).await
         };
-        let connected = self.authenticator.authenticate(&self.timeouts, connect).await;
-        connected.inspect_err(|error| self.log.failed(error)).map_err(Error::without_effect)
+        self.authenticator.authenticate(&self.timeouts, connect).await.map_err(|error| {
+            if is_connection_limit(&error) {
+                self.limit_reached.send_replace(Some(Instant::now()));
+            }
+            let error = self.environment.explain(error);
+            self.log.failed(&error);
+            error.without_effect()
+        })
     }
 
     /// Connects to the host with this index, if it accepts writes.
     pub(crate) async fn dial_host(&self, index: usize) -> Result<Connection> {
-        let login = self.authenticator.accepted();
-        let deadline = self.timeouts.connect_deadline();
-        self.open_host(index, Attempt { login: login.as_ref(), notifications: None, deadline }).await
+        self.open_host(index, self.attempt(self.authenticator.accepted().as_ref(), None)?).await
     }
 
-    async fn open_any(&self, attempt: Attempt<'_>) -> Result<Connection> {
-        let round = || {
-            let attempts = (0..self.hosts.len()).map(|index| self.open_host(index, attempt));
-            first_success(attempts.collect(), RemoteHost::ATTEMPT_DELAY)
-        };
-        let retries = async {
-            loop {
-                sleep(RETRY_INTERVAL).await;
-                if let Ok(Ok(connection)) = tokio::time::timeout(RETRY_INTERVAL * 2, round()).await {
-                    return connection;
-                }
-            }
-        };
-        tokio::select! {
-            biased;
-            result = round() => result.map_err(summarize),
-            connection = retries, if self.hosts.len() > 1 => Ok(connection),
-        }
+    fn attempt<'a>(
+        &'a self,
+        login: Option<&'a Login>,
+        notifications: Option<&'a Notifications>,
+    ) -> Result<Attempt<'a>> {
+        let tls = self.environment.tls.as_ref().map_err(Error::clone)?;
+        Ok(Attempt { tls, login, notifications, deadline: self.timeouts.connect_deadline() })
     }
 
     async fn open_host(&self, index: usize, attempt: Attempt<'_>) -> Result<Connection> {
         let server = &self.config.endpoints[index].to_string();
         let opened = match &self.hosts[index] {
             Host::Tcp(host) => {
-                let handshake = &self.config.tls.load(&host.address().host).await?;
+                let handshake = &attempt.tls.load(&host.address().host).await?;
                 let open = |address, _| self.open_socket(server, Socket::Tcp(address), handshake, attempt);
                 host.connect(attempt.deadline, open).await
             }
@@ -123,7 +119,12 @@ impl Dialer {
                 attempt.deadline.run("the server", open).await
             }
         };
-        opened.map_err(|error| self.authenticator.explain(error, attempt.login).in_context(context(server)))
+        let explain = |error| {
+            // The server has accepted the role, so that is no misplaced password, and the database can be named.
+            let is_safe = attempt.login.is_none() && has_code(&error, &[SqlState::INVALID_CATALOG_NAME]);
+            if is_safe { error } else { self.authenticator.explain(error, attempt.login) }
+        };
+        opened.map_err(|error| explain(error).in_context(context(server)))
     }
 
     /// Opens a TCP connection. If TLS is optional and fails, or `pg_hba.conf` rejects it, retries without TLS.
@@ -134,7 +135,7 @@ impl Dialer {
         handshake: &Handshake,
         attempt: Attempt<'_>,
     ) -> Result<Connection> {
-        let is_optional = handshake.is_enabled() && !self.config.tls.is_required;
+        let is_optional = handshake.is_enabled() && !attempt.tls.is_required;
         let is_rejection = |error: &Error| has_code(error, &[SqlState::INVALID_AUTHORIZATION_SPECIFICATION]);
         match self.open(server, socket.clone(), handshake.clone(), attempt).await {
             Err(first) if is_optional && (is_tls_failure(&first) || is_rejection(&first)) => {
@@ -146,38 +147,44 @@ impl Dialer {
     }
 
     async fn open(&self, server: &str, socket: Socket, tls: Handshake, attempt: Attempt<'_>) -> Result<Connection> {
+        let startup = self.startup(attempt, &tls)?;
         let stream = socket.connect().await?;
         let status = stream.status();
-        let started = self.startup(attempt.login, &tls).connect_raw(Transport::new(stream), tls).await;
+        let local_address = stream.local_address();
+        let started = startup.connect_raw(Transport::new(stream), tls).await;
         let started =
             started.map_err(|error| status.failure().filter(is_tls_failure).unwrap_or(classify_startup(error)))?;
-        let (mut connection, task) =
-            Connection::new(server.to_owned(), status, started, attempt.notifications.cloned());
+        let (mut connection, task) = Connection::new(server.into(), status, started, attempt.notifications.cloned());
         self.tasks.spawn(task);
-        check_server(&mut connection, self.timeouts.request()).await?;
+        check_server(&mut connection, local_address, self.timeouts.request()).await?;
         Ok(connection)
     }
 
-    fn startup(&self, login: Option<&Login>, tls: &Handshake) -> tokio_postgres::Config {
+    fn startup(
+        &self,
+        Attempt { tls, login, .. }: Attempt<'_>,
+        handshake: &Handshake,
+    ) -> Result<tokio_postgres::Config> {
         let config = &self.config;
         let mut startup = tokio_postgres::Config::new();
         startup.dbname(config.database.expose()).application_name(&config.application_name);
-        if let Some(user) = login.and_then(|login| login.user.as_ref()).or(config.user.as_ref()) {
-            startup.user(user.expose());
-        }
+        match login.and_then(|login| login.user.as_ref()).or(config.user.as_ref()) {
+            Some(user) => startup.user(user.expose()),
+            None => startup.user(system_user()?),
+        };
         if let Some(login) = login {
             startup.password(login.password.expose());
         }
         if let Some(options) = &config.options {
             startup.options(options.expose());
         }
-        startup.ssl_negotiation(config.tls.negotiation).channel_binding(config.tls.channel_binding);
-        startup.ssl_mode(match (tls.is_enabled(), config.tls.is_required) {
+        startup.ssl_negotiation(tls.negotiation).channel_binding(tls.channel_binding.unwrap_or(ChannelBinding::Prefer));
+        startup.ssl_mode(match (handshake.is_enabled(), tls.is_required) {
             (false, _) => SslMode::Disable,
             (true, false) => SslMode::Prefer,
             (true, true) => SslMode::Require,
         });
-        startup
+        Ok(startup)
     }
 }
 
@@ -195,33 +202,29 @@ pub(crate) fn context(server: &str) -> String {
     format!("PostgreSQL at {server}")
 }
 
-async fn check_server(connection: &mut Connection, limit: Duration) -> Result<()> {
+fn system_user() -> Result<String> {
+    let message = "missing user: the operating system has no name for this process's user; set one in the URL";
+    whoami::username().map_err(|_| Error::new(ErrorKind::InvalidConfig, message))
+}
+
+async fn check_server(connection: &mut Connection, local_address: Option<SocketAddr>, limit: Duration) -> Result<()> {
     let sql = "SELECT current_setting('transaction_read_only')::bool, current_setting('server_version_num')::int, \
-               current_setting('synchronous_standby_names') <> ''";
-    let rows = connection.execute(&Statement::new(sql), limit).await?;
+               current_setting('synchronous_standby_names') <> '', inet_client_addr(), inet_client_port()";
+    let rows = connection.execute(&Statement::select_anywhere(sql), limit).await?;
     let version = column::<i32>(rows.first(), 1)? / 10_000;
     if version < MIN_VERSION {
         let message = format!("unsupported version {version}: expected {MIN_VERSION} or newer");
         return Err(Error::new(ErrorKind::Unsupported, message));
     }
     if column(rows.first(), 0)? {
-        return Err(Error::new(ErrorKind::Unavailable, "the server is a standby or read-only; locks need the primary"));
+        return Err(not_primary());
     }
+    // Behind a pooler, the server sees the pooler's address.
+    let seen = (column(rows.first(), 3)?, column(rows.first(), 4)?);
+    connection.is_direct = local_address.is_some_and(|local| seen == (Some(local.ip()), Some(i32::from(local.port()))));
     if column(rows.first(), 2)? {
         // Locks also work for a role that lacks the permission.
-        let _ = connection.execute(&Statement::new(abandoned::CANCEL), limit).await;
+        let _ = connection.execute(&Statement::select(abandoned::CANCEL), limit).await;
     }
     Ok(())
-}
-
-/// Combines the errors of all hosts. A TLS failure is permanent only if every host has one.
-fn summarize(mut errors: Vec<Error>) -> Error {
-    let all_fail_tls = errors.iter().all(is_tls_failure);
-    let is_permanent = |error: &Error| !error.is_retryable() && (all_fail_tls || !is_tls_failure(error));
-    match errors.iter().position(is_permanent) {
-        Some(index) => errors.swap_remove(index),
-        None if errors.is_empty() => Error::new(ErrorKind::InvalidConfig, "no PostgreSQL server is configured"),
-        None if errors.len() == 1 => errors.swap_remove(0),
-        None => Error::new(ErrorKind::Unavailable, Vec::from_iter(errors.iter().map(Error::to_string)).join("; ")),
-    }
 }

@@ -13,6 +13,10 @@ pub(crate) fn classify(error: tokio_postgres::Error) -> Error {
         return Error::new(ErrorKind::Unavailable, message).with_source(error);
     };
     let code = response.code().code();
+    if *response.code() == SqlState::ACTIVE_SQL_TRANSACTION {
+        // See `Statement::select`.
+        return not_primary().with_source(error);
+    }
     let kind = match (code.get(..2).unwrap_or_default(), code) {
         ("28", _) | (_, "42501") => ErrorKind::Denied,
         ("3D", _) => ErrorKind::InvalidConfig,
@@ -22,6 +26,15 @@ pub(crate) fn classify(error: tokio_postgres::Error) -> Error {
         _ => ErrorKind::Unexpected,
     };
     Error::new(kind, format!("{} (SQLSTATE {code})", response.message())).with_source(error)
+}
+
+pub(crate) fn not_primary() -> Error {
+    Error::new(ErrorKind::Unavailable, "the server is a standby or read-only; locks need the primary")
+}
+
+/// Returns whether a server or PgBouncer has refused a connection because of a limit. The error may describe several.
+pub(crate) fn is_connection_limit(error: &Error) -> bool {
+    ["(SQLSTATE 53300)", "no more connections allowed"].iter().any(|phrase| error.to_string().contains(phrase))
 }
 
 /// PgBouncer reports all its errors as protocol violations.

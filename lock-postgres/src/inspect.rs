@@ -1,12 +1,12 @@
 //! Inspect, list and force-release.
 use std::time::Duration;
 
-use lock_core::{Error, ErrorKind, FencingToken, Holder, LockName, Mode, OwnerId, Page, Release, Result};
+use lock_core::{FencingToken, Holder, LockName, Mode, OwnerId, Page, Release, Result};
 use tokio_postgres::Row;
 use tokio_postgres::types::Type;
 
 use crate::dispatcher::Dispatcher;
-use crate::error::{column, is_undefined};
+use crate::error::column;
 use crate::operation::{Action, Operation};
 use crate::protocol::release_result;
 use crate::schema::Schema;
@@ -29,8 +29,9 @@ pub(crate) async fn holders(
     let sql =
         format!("SELECT {COLUMNS} FROM {schema}.lock_claims WHERE {IS_HELD} AND name = $1 ORDER BY token LIMIT $2");
     let statement =
-        || Statement::new(&sql).bind(name.as_str().as_bytes().to_vec(), Type::BYTEA).bind(limit, Type::INT8);
-    read(dispatcher, schema, statement).await?.iter().filter_map(|row| holder(row).transpose()).collect()
+        || Statement::select(&sql).bind(name.as_str().as_bytes().to_vec(), Type::BYTEA).bind(limit, Type::INT8);
+    let rows = dispatcher.query_if(|layout| layout.has_locks, statement).await?;
+    rows.iter().filter_map(|row| holder(row).transpose()).collect()
 }
 
 pub(crate) async fn list(
@@ -45,12 +46,12 @@ pub(crate) async fn list(
     );
     // UTF-8 never contains 0xff.
     let statement = || {
-        Statement::new(&sql)
+        Statement::select(&sql)
             .bind(prefix.as_bytes().to_vec(), Type::BYTEA)
             .bind([prefix.as_bytes(), &[0xff]].concat(), Type::BYTEA)
             .bind(after.map_or("", LockName::as_str).as_bytes().to_vec(), Type::BYTEA)
     };
-    let rows = read(dispatcher, schema, statement).await?;
+    let rows = dispatcher.query_if(|layout| layout.has_locks, statement).await?;
     let holders: Vec<Holder> = rows.iter().filter_map(|row| holder(row).transpose()).collect::<Result<_>>()?;
     Ok(match holders.last().map(|last| last.name.clone()) {
         Some(last) if rows.len() == PAGE_SIZE => Page::and_more(holders, last),
@@ -65,23 +66,6 @@ pub(crate) async fn force_release(
 ) -> Result<Release> {
     let request_id = OwnerId::random().to_string();
     release_result(&dispatcher.execute(Operation::new(name, request_id, Action::ForceRelease { only })).await?)
-}
-
-/// Reads rows without creating the schema. If it does not exist, no lock is held.
-async fn read(dispatcher: &Dispatcher, schema: &Schema, statement: impl Fn() -> Statement) -> Result<Vec<Row>> {
-    match dispatcher.query(statement()).await {
-        Err(error) if is_undefined(&error) => {}
-        result => return result,
-    }
-    let found = dispatcher.query(schema.find()).await?;
-    if found.is_empty() || !column::<bool>(found.first(), 0)? {
-        return Ok(Vec::new());
-    }
-    // Another client may have just created it.
-    dispatcher.query(statement()).await.map_err(|error| {
-        let message = format!("{error}; the schema {schema} is incomplete, or requires a newer client");
-        if is_undefined(&error) { Error::new(ErrorKind::Unsupported, message) } else { error }
-    })
 }
 
 /// Returns `None` for a row that has no valid lock name.

@@ -1,54 +1,161 @@
-//! Creates the schema on first use.
+//! Creates the schema, or its missing parts, for the first operation that writes.
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
 use lock_core::{Error, ErrorKind, Result};
+use tokio::time::Instant;
 use tokio_postgres::Row;
 
+use crate::PostgresConfig;
 use crate::error::{column, is_undefined};
-use crate::schema::Schema;
+use crate::layout::Layout;
+use crate::schema::{Part, Procedure, Schema};
 use crate::session::Session;
 use crate::statement::Statement;
 
-/// Executes a statement that needs the schema. If the schema is missing, creates it and executes the statement again.
-pub(crate) async fn execute_with_schema(session: &mut Session, schema: &Schema, call: &Statement) -> Result<Vec<Row>> {
-    match session.execute(call).await {
-        Err(error) if is_undefined(&error) => {}
-        result => return result,
-    }
-    // If clients race, the catalog's unique indexes make the others wait for the winner's transaction, and then fail.
-    // So an error counts only if the schema is still missing.
-    let installed = install(session, schema).await;
-    match session.execute(call).await {
-        Err(error) if is_undefined(&error) => Err(installed.err().unwrap_or_else(|| incomplete(schema, &error))),
-        result => result,
-    }
+/// How often a client that has only the first procedure checks whether it can use the second one.
+const RECHECK_INTERVAL: Duration = Duration::from_secs(60);
+
+pub(crate) struct Installer {
+    schema: Schema,
+    is_permitted: bool,
+    state: Mutex<State>,
 }
 
-async fn install(session: &mut Session, schema: &Schema) -> Result<()> {
-    let found = session.execute(&schema.find()).await?;
-    if found.is_empty() || !column::<bool>(found.first(), 0)? {
-        let created = session.execute(&Statement::script(schema.definition(found.is_empty()))).await;
-        return created.map(drop).map_err(|error| error.in_context(format_args!("cannot create the schema {schema}")));
+#[derive(Clone, Default)]
+pub(crate) struct State {
+    /// The procedure in use, once the schema is known to exist.
+    pub(crate) procedure: Option<Procedure>,
+    /// What this client has created.
+    pub(crate) created: Vec<Part>,
+    next_upgrade: Option<Instant>,
+}
+
+impl Installer {
+    pub(crate) fn new(config: &PostgresConfig) -> Self {
+        Self { schema: config.schema.clone(), is_permitted: config.creates_schema, state: Mutex::default() }
     }
-    let version = session.execute(&Statement::new(format!("SELECT {schema}.lock_schema_version()"))).await?;
-    match column(version.first(), 0)? {
-        Schema::VERSION if column(found.first(), 1)? => Ok(()),
-        Schema::VERSION => {
-            let added = session.execute(&Statement::script(schema.watermarks_definition())).await;
-            added.map(drop).map_err(|error| cannot_add_watermarks(schema, &error))
+
+    pub(crate) fn state(&self) -> MutexGuard<'_, State> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Calls the newest procedure with the parameters of `call`. Returns `None` if the schema does not exist and the
+    /// call does not create it.
+    pub(crate) async fn call(&self, session: &mut Session, mut call: Statement) -> Result<Option<Vec<Row>>> {
+        let mut is_retry = false;
+        loop {
+            let Some(procedure) = self.procedure(session, call.creates_schema).await? else { return Ok(None) };
+            call.sql = self.schema.call(procedure);
+            match session.execute(&call).await {
+                Err(error) if is_undefined(&error) && is_retry => return Err(self.explain(session, &error).await),
+                Err(error) if is_undefined(&error) => self.state().procedure = None,
+                result => return result.map(Some),
+            }
+            is_retry = true;
         }
-        other => {
-            let message = format!("the schema {schema} has version {other}, which requires a newer client");
-            Err(Error::new(ErrorKind::Unsupported, message))
+    }
+
+    /// Executes a statement that writes a watermark, after creating what it needs.
+    pub(crate) async fn write_watermark(&self, session: &mut Session, statement: &Statement) -> Result<Vec<Row>> {
+        match session.execute(statement).await {
+            Err(error) if is_undefined(&error) => {}
+            result => return result,
+        }
+        let mut layout = self.layout(session).await?;
+        if !layout.has_locks {
+            layout = self.create(session, layout, Part::Everything).await?;
+        }
+        if !layout.has_watermarks && self.version(session).await? == Schema::VERSION {
+            self.create(session, layout, Part::Watermarks).await?;
+        }
+        match session.execute(statement).await {
+            Err(error) if is_undefined(&error) => Err(self.explain(session, &error).await),
+            result => result,
         }
     }
-}
 
-/// The error has no source, because the general hint for a missing permission does not apply.
-fn cannot_add_watermarks(schema: &Schema, error: &Error) -> Error {
-    let fix = "as an administrator, apply the output of `lockctl schema` from the line `-- Watermarks` on";
-    Error::new(error.kind(), format!("cannot add watermarks to the schema {schema}: {error}; {fix}"))
-}
+    async fn procedure(&self, session: &mut Session, creates: bool) -> Result<Option<Procedure>> {
+        let State { procedure, next_upgrade, .. } = *self.state();
+        let upgrades = creates && next_upgrade.is_none_or(|next| next <= Instant::now());
+        if procedure == Some(Procedure::Second) || (procedure.is_some() && !upgrades) {
+            return Ok(procedure);
+        }
+        let mut layout = self.layout(session).await?;
+        if creates && !layout.has_locks {
+            layout = self.create(session, layout, Part::Everything).await?;
+        } else if upgrades && layout.can_upgrade {
+            // Locks also work without it.
+            layout = self.create(session, layout, Part::SecondProcedure).await.unwrap_or(layout);
+        }
+        let mut state = self.state();
+        state.procedure = layout.has_locks.then_some(layout.procedure);
+        if upgrades {
+            state.next_upgrade = Some(Instant::now() + RECHECK_INTERVAL);
+        }
+        Ok(state.procedure)
+    }
 
-fn incomplete(schema: &Schema, error: &Error) -> Error {
-    let fix = "create the missing objects as in the output of `lockctl schema`";
-    Error::new(ErrorKind::Denied, format!("{error}; the schema {schema} is incomplete: {fix}"))
+    async fn create(&self, session: &mut Session, layout: Layout, part: Part) -> Result<Layout> {
+        let created = self.try_create(session, layout, part).await;
+        // If clients race, the catalog's unique indexes make the others wait for the winner's transaction, and then
+        // fail. So an error counts only if the part is still missing.
+        let layout = self.layout(session).await?;
+        match (created, part) {
+            (Ok(()), _) => self.state().created.push(part),
+            (Err(error), Part::Everything) if !layout.has_locks => {
+                return Err(error.in_context(format_args!("cannot create the schema {}", self.schema)));
+            }
+            (Err(error), Part::Watermarks) if !layout.has_watermarks => {
+                // The error has no source, because the general hint for a missing permission does not apply.
+                let fix = "as an administrator, apply the output of `lockctl schema` from the line `-- Watermarks` on";
+                let message = format!("cannot add watermarks to the schema {}: {error}; {fix}", self.schema);
+                return Err(Error::new(error.kind(), message));
+            }
+            (Err(_), _) => {}
+        }
+        Ok(layout)
+    }
+
+    async fn try_create(&self, session: &mut Session, layout: Layout, part: Part) -> Result<()> {
+        let denied = |message: String| Err(Error::new(ErrorKind::Denied, message));
+        if !self.is_permitted {
+            return denied("create_schema=false forbids it; restore it, or apply the SQL of `lockctl schema`".into());
+        }
+        if part != Part::SecondProcedure
+            && let Some(publication) = session.execute(&layout.publications(&self.schema)).await?.first()
+        {
+            return denied(format!(
+                "the publication {:?} would include the new tables, and a subscriber that lacks them stops \
+                 replicating; apply the SQL of `lockctl schema` to each subscriber and then to this database, or keep \
+                 the locks in another database",
+                column::<&str>(Some(publication), 0)?,
+            ));
+        }
+        session.execute(&Statement::script(self.schema.definition(part, !layout.has_schema))).await.map(drop)
+    }
+
+    /// Explains why an object is missing from a schema that exists.
+    async fn explain(&self, session: &mut Session, error: &Error) -> Error {
+        let schema = &self.schema;
+        match self.version(session).await {
+            Ok(version) if version != Schema::VERSION => {
+                let message = format!("the schema {schema} has version {version}, which requires a newer client");
+                Error::new(ErrorKind::Unsupported, message)
+            }
+            _ => {
+                let fix = "create the missing objects as in the output of `lockctl schema`";
+                Error::new(ErrorKind::Denied, format!("{error}; the schema {schema} is incomplete: {fix}"))
+            }
+        }
+    }
+
+    async fn layout(&self, session: &mut Session) -> Result<Layout> {
+        Layout::parse(&session.execute(&Layout::query(&self.schema)).await?)
+    }
+
+    async fn version(&self, session: &mut Session) -> Result<i32> {
+        let query = Statement::select(&format!("SELECT {}.lock_schema_version()", self.schema));
+        column(session.execute(&query).await?.first(), 0)
+    }
 }

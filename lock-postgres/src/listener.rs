@@ -6,7 +6,7 @@ use std::time::Duration;
 use lock_core::{Error, ErrorKind, OwnerId, Result};
 use tokio::sync::{mpsc, watch};
 use tokio::task::AbortHandle;
-use tokio::time::{Instant, sleep, timeout, timeout_at};
+use tokio::time::{Instant, sleep, sleep_until, timeout, timeout_at};
 use tokio_postgres::Notification;
 use tokio_postgres::types::Type;
 
@@ -26,6 +26,9 @@ const PING_INTERVAL: Duration = Duration::from_secs(15);
 
 const RETRY_AFTER_FAILURE: Duration = Duration::from_secs(1);
 const RETRY_WITHOUT_DELIVERY: Duration = Duration::from_secs(300);
+
+/// How long the client does without this connection after it has reached a connection limit. A holder may need it.
+const RETRY_AFTER_LIMIT: Duration = Duration::from_secs(300);
 
 pub(crate) struct Listener {
     dialer: Arc<Dialer>,
@@ -80,6 +83,10 @@ impl Listener {
     /// Opens a connection, and returns it if a notification from the other connection arrives on it. Behind a pooler
     /// in transaction mode, `LISTEN` succeeds and delivers nothing.
     pub(crate) async fn connect(&self) -> Result<Option<Receiver>> {
+        if self.dispatcher.server().is_none() {
+            // If the server has room for only one connection, requests need it.
+            self.dispatcher.query(Statement::select("SELECT")).await?;
+        }
         let (sender, notifications) = mpsc::unbounded_channel();
         let mut receiver = Receiver { connection: self.dialer.dial(Some(&sender)).await?, notifications };
         drop(sender);
@@ -87,7 +94,7 @@ impl Listener {
         // next check on that server connection removes it.
         let channel = format!("{CHANNEL}_{}", OwnerId::random());
         self.run_script(&mut receiver, format!("UNLISTEN *; LISTEN {channel}")).await?;
-        self.dispatcher.query(Statement::new("SELECT pg_notify($1, '')").bind(channel.clone(), Type::TEXT)).await?;
+        self.dispatcher.query(Statement::select("SELECT pg_notify($1, '')").bind(channel.clone(), Type::TEXT)).await?;
         let is_delivered = timeout(DELIVERY_TIMEOUT, receiver.receives_on(&channel)).await.unwrap_or(false);
         let listen = if is_delivered { format!("; LISTEN {CHANNEL}") } else { String::new() };
         self.run_script(&mut receiver, format!("UNLISTEN {channel}{listen}")).await?;
@@ -95,16 +102,18 @@ impl Listener {
     }
 
     async fn run(self: Arc<Self>) {
+        let mut limit_reached = self.dialer.limit_reached.subscribe();
         loop {
-            match self.connect().await {
-                Ok(Some(receiver)) => {
-                    self.set_listening(true);
-                    self.receive(receiver).await;
-                    self.set_listening(false);
-                    sleep(RETRY_AFTER_FAILURE).await;
-                }
-                Ok(None) => sleep(RETRY_WITHOUT_DELIVERY).await,
-                Err(_) => sleep(RETRY_AFTER_FAILURE).await,
+            let resume_at = limit_reached.borrow_and_update().map(|reached| reached + RETRY_AFTER_LIMIT);
+            if let Some(resume_at) = resume_at.filter(|resume_at| *resume_at > Instant::now()) {
+                sleep_until(resume_at).await;
+            } else {
+                let backoff = tokio::select! {
+                    backoff = self.listen() => backoff,
+                    _ = limit_reached.changed() => Duration::ZERO,
+                };
+                self.set_listening(false);
+                sleep(backoff).await;
             }
             let mut state = self.state();
             if state.topics.is_empty() {
@@ -114,8 +123,22 @@ impl Listener {
         }
     }
 
-    /// Wakes the watches until the connection fails or is no longer needed.
+    /// Returns how long to wait before the next attempt.
+    async fn listen(&self) -> Duration {
+        match self.connect().await {
+            Ok(Some(receiver)) => {
+                self.set_listening(true);
+                self.receive(receiver).await;
+                RETRY_AFTER_FAILURE
+            }
+            Ok(None) => RETRY_WITHOUT_DELIVERY,
+            Err(_) => RETRY_AFTER_FAILURE,
+        }
+    }
+
+    /// Wakes the watches until the connection fails or is no longer needed, or requests go to another server.
     async fn receive(&self, mut receiver: Receiver) {
+        let first_server = self.dispatcher.server();
         loop {
             let next_ping = Instant::now() + PING_INTERVAL;
             while let Ok(notification) = timeout_at(next_ping, receiver.notifications.recv()).await {
@@ -124,7 +147,9 @@ impl Listener {
                     topic.send_replace(());
                 }
             }
-            if self.state().topics.is_empty() || self.run_script(&mut receiver, "SELECT".to_owned()).await.is_err() {
+            let has_moved = self.dispatcher.server().is_some_and(|server| Some(server) != first_server);
+            let is_obsolete = has_moved || self.state().topics.is_empty();
+            if is_obsolete || self.run_script(&mut receiver, "SELECT".to_owned()).await.is_err() {
                 return;
             }
         }

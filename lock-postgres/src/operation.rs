@@ -1,4 +1,4 @@
-//! The arguments and results of the procedure `lock_execute_v1` in `schema_v1.sql`.
+//! The arguments and results of the procedures in `schema_v1.sql` and `execute_v2.sql`.
 use std::time::Duration;
 
 use crc::{CRC_32_ISO_HDLC, Crc};
@@ -7,13 +7,13 @@ use tokio_postgres::Row;
 use tokio_postgres::types::Type;
 
 use crate::error::{column, invalid_response};
-use crate::schema::Schema;
 use crate::statement::{RESEND_AFTER, Statement, timeout_setting};
 
 /// However short a TTL is, an earlier copy would mostly add load.
 const MIN_RESEND_AFTER: Duration = Duration::from_millis(100);
 
 /// One operation on one lock.
+#[derive(Clone)]
 pub(crate) struct Operation {
     pub(crate) stripe: i32,
     name: LockName,
@@ -22,6 +22,7 @@ pub(crate) struct Operation {
     action: Action,
 }
 
+#[derive(Clone)]
 pub(crate) enum Action {
     Acquire { ttl: Duration, may_queue: bool, above: Option<FencingToken>, about: String },
     Extend { ttl: Duration },
@@ -59,6 +60,8 @@ pub(crate) enum Status {
     Succeeded,
     AlreadyReleased,
     TokensExhausted,
+    /// An extension was skipped, and has to be sent again.
+    RowIsLocked,
 }
 
 /// Returns the stripe of a name. This is a part of the stored format: clients that differ here have no mutual
@@ -80,13 +83,35 @@ impl Operation {
     pub(crate) fn is_acquire(&self) -> bool {
         matches!(self.action, Action::Acquire { .. })
     }
+
+    pub(crate) fn is_extension(&self) -> bool {
+        matches!(self.action, Action::Extend { .. })
+    }
+
+    /// Returns how long the response may be late.
+    pub(crate) fn resend_after(&self) -> Duration {
+        match self.action {
+            Action::Acquire { ttl, .. } | Action::Extend { ttl } => (ttl / 5).clamp(MIN_RESEND_AFTER, RESEND_AFTER),
+            _ => RESEND_AFTER,
+        }
+    }
+
+    fn creates_schema(&self) -> bool {
+        matches!(self.action, Action::Acquire { .. } | Action::Release { needs_tombstone: true })
+    }
+
+    /// Returns the outcome in a database without the schema, where every lock is free.
+    pub(crate) fn outcome_without_schema(&self) -> Outcome {
+        let has_occurred = matches!(self.action, Action::Watch { .. }) && !self.owner.is_empty();
+        let status = if has_occurred { Status::Succeeded } else { Status::Refused };
+        Outcome { status, token: None, remaining: Duration::ZERO, ticket: 0, was_resent: false }
+    }
 }
 
-/// Returns the call that executes `operations`, which must be sorted by stripe to prevent deadlocks. With `sweep`, it
-/// also deletes expired rows. `timeout` limits each wait for another transaction.
-pub(crate) fn call(schema: &Schema, operations: Vec<Operation>, sweep: bool, timeout: Duration) -> Statement {
-    let mut resend_after = RESEND_AFTER;
-    let columns = operations.into_iter().map(|Operation { stripe, name, owner, is_shared, action }| {
+/// Returns the parameters of the call that executes `operations`, which must be sorted by stripe to prevent deadlocks.
+/// With `sweep`, it also deletes expired rows. `timeout` limits each wait for another transaction.
+pub(crate) fn call(operations: &[Operation], sweep: bool, timeout: Duration) -> Statement {
+    let columns = operations.iter().cloned().map(|Operation { stripe, name, owner, is_shared, action }| {
         let (kind, flag, ttl, token, about) = match action {
             Action::Acquire { ttl, may_queue, above, about } => ("acquire", may_queue, Some(ttl), above, about),
             Action::Extend { ttl } => ("extend", false, Some(ttl), None, String::new()),
@@ -94,7 +119,6 @@ pub(crate) fn call(schema: &Schema, operations: Vec<Operation>, sweep: bool, tim
             Action::ForceRelease { only } => ("force-release", false, None, only, String::new()),
             Action::Watch { event, is_listening } => (event.as_str(), is_listening, None, None, String::new()),
         };
-        resend_after = ttl.map_or(resend_after, |ttl| (ttl / 5).clamp(MIN_RESEND_AFTER, resend_after));
         let micros = i64::try_from(ttl.unwrap_or_default().as_nanos().div_ceil(1000)).unwrap_or(i64::MAX);
         let token = token.map_or(0, |token| token.as_u64().cast_signed());
         (kind, stripe, name.as_str().as_bytes().to_vec(), owner, is_shared, flag, micros, token, about.into_bytes())
@@ -102,8 +126,9 @@ pub(crate) fn call(schema: &Schema, operations: Vec<Operation>, sweep: bool, tim
     type Columns<A, B, C, D, E, F, G, H, I> = (Vec<A>, Vec<B>, Vec<C>, Vec<D>, Vec<E>, Vec<F>, Vec<G>, Vec<H>, Vec<I>);
     let (kinds, stripes, names, owners, are_shared, flags, ttls, tokens, abouts): Columns<_, _, _, _, _, _, _, _, _> =
         columns.collect();
-    let sql = format!("CALL {schema}.lock_execute_v1($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, NULL)");
-    Statement { resend_after, ..Statement::new(sql) }
+    let resend_after = operations.iter().map(Operation::resend_after).min().unwrap_or(RESEND_AFTER);
+    let creates_schema = operations.iter().any(Operation::creates_schema);
+    Statement { resend_after, creates_schema, is_frequent: true, ..Statement::new("") }
         .bind(kinds, Type::TEXT_ARRAY)
         .bind(stripes, Type::INT4_ARRAY)
         .bind(names, Type::BYTEA_ARRAY)
@@ -126,6 +151,7 @@ pub(crate) fn outcomes(rows: &[Row], count: usize, was_resent: bool) -> Result<V
             1 => Status::Succeeded,
             2 => Status::AlreadyReleased,
             3 => Status::TokensExhausted,
+            4 => Status::RowIsLocked,
             _ => return Err(invalid_response()),
         };
         let token = u64::try_from(token).ok().and_then(|token| FencingToken::new(token).ok());

@@ -3,12 +3,27 @@ use lock_core::{Backend, Claim, ErrorKind, Finding};
 use lock_net::verification_warning;
 use tokio::time::timeout;
 
+use crate::PostgresConfig;
 use crate::dial::Dialer;
 use crate::dispatcher::Dispatcher;
 use crate::error::column;
+use crate::install::Installer;
 use crate::listener::Listener;
+use crate::schema::{Part, Procedure};
 use crate::settings::Settings;
 use crate::statement::Statement;
+
+/// The oldest snapshot that keeps the dead rows of at least 5,000 transactions: their number, and what holds it.
+/// `xact_start` is NULL for the sessions of other roles, and `usesysid` for autovacuum, which keeps no rows.
+const OLD_SNAPSHOT: &str = "
+    SELECT * FROM (
+        SELECT greatest(age(backend_xmin), age(backend_xid)), 'process ' || pid FROM pg_stat_activity
+        WHERE (datname = current_database() OR datname IS NULL) AND usesysid IS NOT NULL AND pid <> pg_backend_pid()
+            AND coalesce(xact_start < now() - interval '2 seconds', true)
+        UNION ALL SELECT age(xmin), 'the replication slot ' || slot_name FROM pg_replication_slots
+        UNION ALL SELECT age(transaction), 'a prepared transaction' FROM pg_prepared_xacts
+        WHERE database = current_database()
+    ) AS snapshots (age, holder) WHERE age >= 5000 ORDER BY age DESC LIMIT 1";
 
 /// Checks the settings, and acquires, extends and releases a lock, which creates the schema.
 pub(crate) async fn essential_checks(backend: &dyn Backend, dialer: &Dialer, dispatcher: &Dispatcher) -> Vec<Finding> {
@@ -25,20 +40,79 @@ pub(crate) async fn essential_checks(backend: &dyn Backend, dialer: &Dialer, dis
         }
         Err(error) => Finding::refused("rights", error, ""),
     });
+    findings.extend(installation(config, &dispatcher.installer));
+    findings.extend(other_schemas(config, &settings.other_schemas));
     // Optional TLS is no weaker than plain text, which gets no warning on any backend.
-    findings.extend(verification_warning(config.tls.settings.as_ref()).filter(|_| config.tls.is_required).map(
-        |mut warning| {
-            "set sslmode=verify-full, with sslrootcert= for a private authority".clone_into(&mut warning.remedy);
-            warning
-        },
-    ));
+    let required_tls = dialer.environment.tls.as_ref().ok().filter(|tls| tls.is_required);
+    findings.extend(verification_warning(required_tls.and_then(|tls| tls.settings.as_ref())).map(|mut warning| {
+        "set sslmode=verify-full, with sslrootcert= for a private authority".clone_into(&mut warning.remedy);
+        warning
+    }));
+    findings.extend(dialer.environment.findings());
     findings
 }
 
-/// Runs the checks that need other connections.
-pub(crate) async fn connection_checks(dialer: &Dialer, listener: &Listener) -> Vec<Finding> {
-    let (notifications, hosts) = tokio::join!(notifications(dialer, listener), primaries(dialer));
-    [notifications].into_iter().chain(hosts).collect()
+/// Also runs the checks that are slow or need other connections.
+pub(crate) async fn all_checks(
+    backend: &dyn Backend,
+    dialer: &Dialer,
+    dispatcher: &Dispatcher,
+    listener: &Listener,
+) -> Vec<Finding> {
+    let mut findings = essential_checks(backend, dialer, dispatcher).await;
+    match findings.iter().find(|finding| finding.error.is_some()).map(|finding| finding.check) {
+        Some("connection") => {}
+        // A second primary may be the cause.
+        Some(_) => findings.extend(primaries(dialer).await),
+        None => {
+            let (snapshot, notifications, hosts) =
+                tokio::join!(old_snapshot(dispatcher), notifications(dialer, listener), primaries(dialer));
+            findings.extend([snapshot, Some(notifications), hosts].into_iter().flatten());
+        }
+    }
+    findings
+}
+
+/// Reports what this client has created, and a procedure that it lacks.
+fn installation(config: &PostgresConfig, installer: &Installer) -> Vec<Finding> {
+    let schema = &config.schema;
+    let state = installer.state();
+    let mut findings = Vec::from_iter(state.created.iter().map(|part| {
+        let objects = match part {
+            Part::Everything => "the tables lock_claims, lock_stripes and lock_watermarks, and their routines,",
+            Part::Watermarks => "the table lock_watermarks and its procedure",
+            Part::SecondProcedure => "the procedure lock_execute_v2",
+        };
+        Finding::good("schema", format!("created {objects} in {schema}"))
+    }));
+    if state.procedure == Some(Procedure::First) {
+        let found = format!("{schema} lacks the procedure lock_execute_v2, or this role may not execute it");
+        let mut note = Finding::note("schema", found, "locks are slower, and waiters can delay a holder's extensions");
+        "as an administrator, apply the output of `lockctl schema` from the line `-- Second procedure` on"
+            .clone_into(&mut note.remedy);
+        findings.push(note);
+    }
+    findings
+}
+
+fn other_schemas(config: &PostgresConfig, others: &[String]) -> Option<Finding> {
+    let found = format!("this client uses {}, but lock tables also exist in {}", config.schema, others.join(", "));
+    let consequence = "clients that use different schemas have no mutual exclusion";
+    let remedy = "if they should share locks, give all the same lock_schema= and drop the unused tables; otherwise set \
+                  lock_schema= to confirm this one";
+    match others {
+        [] => None,
+        _ if config.is_schema_chosen => Some(Finding::note("schemas", found, consequence)),
+        _ => Some(Finding::warning("schemas", found, consequence, remedy)),
+    }
+}
+
+/// Returns `None` also if the role may not read the statistics.
+async fn old_snapshot(dispatcher: &Dispatcher) -> Option<Finding> {
+    let rows = dispatcher.query(Statement::select(OLD_SNAPSHOT)).await.ok()?;
+    let (age, holder) = (column::<i32>(rows.first(), 0).ok()?, column::<&str>(rows.first(), 1).ok()?);
+    let found = format!("{holder} holds a snapshot that is {age} transactions old");
+    Some(Finding::note("snapshot", found, "until it ends, each acquisition makes that lock slower"))
 }
 
 async fn notifications(dialer: &Dialer, listener: &Listener) -> Finding {
@@ -64,7 +138,7 @@ async fn primaries(dialer: &Dialer) -> Option<Finding> {
     let start_time = async |index: usize| {
         let mut connection = dialer.dial_host(index).await.ok()?;
         let sql = "SELECT date_part('epoch', pg_postmaster_start_time())::text";
-        column::<String>(connection.execute(&Statement::new(sql), limit).await.ok()?.first(), 0).ok()
+        column::<String>(connection.execute(&Statement::select(sql), limit).await.ok()?.first(), 0).ok()
     };
     let start_times = join_all((0..hosts.len()).map(|index| timeout(limit, start_time(index)))).await;
     let writable = Vec::from_iter(hosts.iter().zip(start_times).filter_map(|(host, time)| Some((host, time.ok()??))));

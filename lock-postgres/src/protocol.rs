@@ -1,4 +1,4 @@
-//! Acquire, extend and release. Their logic is in `schema_v1.sql`.
+//! Acquire, extend and release. Their logic is in `schema_v1.sql` and `execute_v2.sql`.
 use lock_core::{Attempt, Claim, Contention, Error, ErrorKind, Extension, FencingToken, Grant, Place, Release, Result};
 
 use crate::dispatcher::Dispatcher;
@@ -44,11 +44,12 @@ pub(crate) async fn acquire(dispatcher: &Dispatcher, claim: &Claim) -> Result<At
             Err(Error::new(ErrorKind::Unexpected, "this claim was already released; retry with a new owner"))
         }
         Status::TokensExhausted => Err(exhausted()),
+        Status::RowIsLocked => Err(invalid_response()),
     }
 }
 
 pub(crate) async fn extend(dispatcher: &Dispatcher, claim: &Claim) -> Result<Extension> {
-    let outcome = dispatcher.execute(Operation::of(claim, Action::Extend { ttl: claim.ttl })).await?;
+    let outcome = dispatcher.extend(Operation::of(claim, Action::Extend { ttl: claim.ttl })).await?;
     Ok(match (outcome.status, claim.place.clone()) {
         (Status::Succeeded, Some(place)) => Extension::extended_at(outcome.remaining, place),
         (Status::Succeeded, None) => Extension::extended(outcome.remaining),

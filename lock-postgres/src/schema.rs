@@ -2,14 +2,29 @@
 use std::fmt;
 
 use lock_core::{Error, ErrorKind, Result};
-use tokio_postgres::types::Type;
-
-use crate::statement::Statement;
 
 const LOCKS: &str = include_str!("schema_v1.sql");
 
-/// An addition that clients without watermarks ignore, so it has the same schema version.
+// Older clients ignore these two additions, so the schema has the same version with and without them.
 const WATERMARKS: &str = include_str!("watermarks_v1.sql");
+const SECOND_PROCEDURE: &str = include_str!("execute_v2.sql");
+
+/// The objects that are created together.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Part {
+    Everything,
+    Watermarks,
+    SecondProcedure,
+}
+
+/// The procedures that execute lock operations. They have the same parameters, and clients of both exclude each other.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Procedure {
+    /// `lock_execute_v1`
+    First,
+    /// `lock_execute_v2`
+    Second,
+}
 
 /// The name of a schema. `Display` quotes it as an identifier.
 #[derive(Clone, Debug)]
@@ -34,26 +49,17 @@ impl Schema {
         &self.0
     }
 
-    /// Returns a query that has no row without the schema, and otherwise returns whether it has the objects for locks,
-    /// and those for watermarks.
-    pub(crate) fn find(&self) -> Statement {
-        let sql = "
-            SELECT EXISTS (SELECT FROM pg_proc WHERE pronamespace = n.oid AND proname = 'lock_schema_version'),
-                EXISTS (SELECT FROM pg_proc WHERE pronamespace = n.oid AND proname = 'lock_write_watermark_v1')
-            FROM pg_namespace AS n WHERE nspname = $1";
-        Statement::new(sql).bind(self.0.clone(), Type::TEXT)
+    /// Returns the SQL that calls `procedure`.
+    pub(crate) fn call(&self, procedure: Procedure) -> String {
+        let version = if procedure == Procedure::First { 1 } else { 2 };
+        format!("CALL {self}.lock_execute_v{version}($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, NULL)")
     }
 
-    /// Returns the statements that create the tables and routines. Even `CREATE SCHEMA IF NOT EXISTS` needs a
-    /// permission on the database, so it is optional.
-    pub(crate) fn definition(&self, creates_schema: bool) -> String {
-        let objects = self.fill_in(&[LOCKS, WATERMARKS].join("\n"));
+    /// Returns the statements that create tables and routines. Even `CREATE SCHEMA IF NOT EXISTS` needs a permission on
+    /// the database, so it is optional.
+    pub(crate) fn definition(&self, part: Part, creates_schema: bool) -> String {
+        let objects = self.fill_in(&part.sql());
         if creates_schema { format!("CREATE SCHEMA IF NOT EXISTS {self};\n\n{objects}") } else { objects }
-    }
-
-    /// Returns the part of the [`definition`](Self::definition) that adds watermarks.
-    pub(crate) fn watermarks_definition(&self) -> String {
-        self.fill_in(WATERMARKS)
     }
 
     fn fill_in(&self, sql: &str) -> String {
@@ -67,15 +73,24 @@ impl Schema {
     /// Returns the statements that let `role` use locks, one per line.
     pub(crate) fn grants(&self, role: &str) -> String {
         let role = quote(role);
-        let routines = LOCKS.lines().chain(WATERMARKS.lines()).filter_map(|line| {
-            let name = line.strip_prefix("CREATE FUNCTION ").or(line.strip_prefix("CREATE PROCEDURE "))?;
-            Some(name.strip_prefix("@schema@.")?.split_once('(')?.0)
-        });
+        let sql = Part::Everything.sql();
+        let definitions = sql.lines().filter(|line| line.starts_with("CREATE ") && !line.starts_with("CREATE TABLE"));
+        let routines = definitions.filter_map(|line| Some(line.split_once("@schema@.")?.1.split_once('(')?.0));
         let mut objects = vec![format!("USAGE ON SCHEMA {self}")];
         objects.push(format!("SELECT, INSERT, UPDATE, DELETE ON {self}.lock_claims, {self}.lock_stripes"));
         objects.push(format!("SELECT, INSERT, UPDATE, DELETE ON {self}.lock_watermarks"));
         objects.extend(routines.map(|routine| format!("EXECUTE ON ROUTINE {self}.{routine}")));
         objects.iter().fold("\n".to_owned(), |sql, object| sql + &format!("GRANT {object} TO {role};\n"))
+    }
+}
+
+impl Part {
+    fn sql(self) -> String {
+        match self {
+            Self::Everything => [LOCKS, WATERMARKS, SECOND_PROCEDURE].join("\n"),
+            Self::Watermarks => WATERMARKS.to_owned(),
+            Self::SecondProcedure => SECOND_PROCEDURE.to_owned(),
+        }
     }
 }
 

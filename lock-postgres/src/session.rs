@@ -20,17 +20,30 @@ pub(crate) struct Session {
     resends: AtomicU64,
 }
 
-/// Reports whether a session has an open connection.
+/// Reports a session's open connection.
 #[derive(Clone, Default)]
-pub(crate) struct SessionStatus(Arc<Mutex<Option<StreamStatus>>>);
+pub(crate) struct SessionStatus {
+    connection: Arc<Mutex<Option<Peer>>>,
+    /// Whether new connections are logged. Those of a spare session would look like reconnects.
+    is_logged: bool,
+}
+
+type Peer = (Arc<str>, StreamStatus);
 
 impl SessionStatus {
-    pub(crate) fn is_connected(&self) -> bool {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).as_ref().is_some_and(|stream| !stream.is_closed())
+    pub(crate) fn logged() -> Self {
+        Self { is_logged: true, ..Self::default() }
+    }
+
+    /// Returns the server, if the connection is open.
+    pub(crate) fn server(&self) -> Option<Arc<str>> {
+        let connection = self.connection.lock().unwrap_or_else(PoisonError::into_inner);
+        connection.as_ref().filter(|(_, stream)| !stream.is_closed()).map(|(server, _)| Arc::clone(server))
     }
 
     fn set(&self, connection: Option<&Connection>) {
-        *self.0.lock().unwrap_or_else(PoisonError::into_inner) = connection.map(|it| it.status.clone());
+        let peer = connection.map(|it| (Arc::clone(&it.server), it.status.clone()));
+        *self.connection.lock().unwrap_or_else(PoisonError::into_inner) = peer;
     }
 }
 
@@ -44,6 +57,13 @@ impl Session {
         self.resends.load(Ordering::Relaxed)
     }
 
+    /// Notes that the last statement has waited for its commit, so that a later one may take as long.
+    pub(crate) fn record_commit(&mut self) {
+        if let Some(connection) = &mut self.connection {
+            connection.commit_latency = connection.latency;
+        }
+    }
+
     /// Opens a connection, unless there is one.
     pub(crate) async fn connect(&mut self) -> Result<()> {
         self.connection = Some(self.take_connection().await?);
@@ -55,17 +75,23 @@ impl Session {
             return Ok(connection);
         }
         let connection = self.dialer.dial(None).await?;
-        self.dialer.log.connected(&connection.server);
+        self.log_connected(&connection);
         self.status.set(Some(&connection));
         Ok(connection)
+    }
+
+    fn log_connected(&self, connection: &Connection) {
+        if self.status.is_logged {
+            self.dialer.log.connected(&connection.server);
+        }
     }
 
     /// Executes a statement. If the connection fails or the response is overdue, sends a copy over a new connection,
     /// and keeps the one that responds first.
     pub(crate) async fn execute(&mut self, statement: &Statement) -> Result<Vec<Row>> {
         let first = self.take_connection().await?;
-        let server = first.server.clone();
-        let overdue = statement.resend_after + first.latency;
+        let server = Arc::clone(&first.server);
+        let overdue = statement.resend_after + first.latency.max(first.commit_latency);
         let limit = self.dialer.timeouts.request();
         let send = async |connection: Option<Connection>| {
             let is_copy = connection.is_none();
@@ -85,7 +111,7 @@ impl Session {
         let result = match timeout(limit, first_success(vec![send(Some(first)), send(None)], overdue)).await {
             Ok(Ok((connection, is_copy, result))) => {
                 if is_copy {
-                    self.dialer.log.connected(&connection.server);
+                    self.log_connected(&connection);
                 }
                 self.connection = Some(connection);
                 result
@@ -104,5 +130,5 @@ impl Session {
 /// Returns whether the server is closing the connection, or is no longer the primary.
 fn needs_new_connection(error: &Error) -> bool {
     let is_fatal = response(error).is_some_and(|response| response.parsed_severity() == Some(Severity::Fatal));
-    is_fatal || has_code(error, &[SqlState::READ_ONLY_SQL_TRANSACTION])
+    is_fatal || has_code(error, &[SqlState::READ_ONLY_SQL_TRANSACTION, SqlState::ACTIVE_SQL_TRANSACTION])
 }

@@ -21,6 +21,10 @@ const QUERY: &str = "
             SELECT coalesce(sync_state, '') FROM pg_stat_replication
             WHERE application_name NOT IN ('pg_basebackup', 'pg_receivewal')
                 AND NOT EXISTS (SELECT FROM pg_replication_slots WHERE active_pid = pid AND slot_type = 'logical')
+        ),
+        ARRAY(
+            SELECT quote_ident(nspname) FROM pg_class JOIN pg_namespace ON relnamespace = pg_namespace.oid
+            WHERE relname = 'lock_stripes' AND nspname <> $1 ORDER BY nspname
         )";
 
 const FAILOVER_RISK: &str = "promoting a standby that lags can lose held locks, and produce two concurrent holders";
@@ -35,11 +39,13 @@ pub(crate) struct Settings {
     has_unlogged_table: bool,
     /// The `sync_state` of each connected standby.
     standbys: Vec<String>,
+    /// The other schemas that have lock tables.
+    pub(crate) other_schemas: Vec<String>,
 }
 
 impl Settings {
     pub(crate) async fn read(dispatcher: &Dispatcher, schema: &Schema) -> Result<Self> {
-        let rows = dispatcher.query(Statement::new(QUERY).bind(schema.name().to_owned(), Type::TEXT)).await?;
+        let rows = dispatcher.query(Statement::select(QUERY).bind(schema.name().to_owned(), Type::TEXT)).await?;
         let row: Option<&Row> = rows.first();
         let is_on = |index| column::<&str>(row, index).map(|value| value == "on");
         Ok(Self {
@@ -51,6 +57,7 @@ impl Settings {
             waits_for_standby: !column::<&str>(row, 5)?.is_empty(),
             has_unlogged_table: column(row, 6)?,
             standbys: column(row, 7)?,
+            other_schemas: column(row, 8)?,
         })
     }
 
@@ -76,10 +83,10 @@ impl Settings {
         } else if !self.has_full_page_writes {
             Finding::note("durability", "full_page_writes is off", "crash safety requires atomic page writes")
         } else if matches!(self.synchronous_commit.as_str(), "on" | "remote_apply") {
-            Finding::good("durability", "each commit is written to disk")
+            Finding::good("durability", "each grant and extension is written to disk")
         } else {
             let found = format!("synchronous_commit is {}", self.synchronous_commit);
-            Finding::note("durability", found, "lock operations override it with on, and wait for the commit")
+            Finding::note("durability", found, "grants and extensions override it with on, and wait for the commit")
         }
     }
 

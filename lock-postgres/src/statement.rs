@@ -11,8 +11,10 @@ pub(crate) struct Statement {
     pub(crate) parameters: Vec<(Box<dyn ToSql + Send + Sync>, Type)>,
     /// Whether the SQL has several statements, which run in one transaction and return nothing.
     pub(crate) is_script: bool,
-    /// Whether a query creates the objects that it needs if they are missing.
+    /// Whether the objects that it needs are created if they are missing.
     pub(crate) creates_schema: bool,
+    /// Whether it is sent often enough to be prepared.
+    pub(crate) is_frequent: bool,
     pub(crate) resend_after: Duration,
 }
 
@@ -23,8 +25,25 @@ impl Statement {
             parameters: Vec::new(),
             is_script: false,
             creates_schema: false,
+            is_frequent: false,
             resend_after: RESEND_AFTER,
         }
+    }
+
+    /// Returns a query that only the primary can execute. Elsewhere it fails with SQLSTATE 25001.
+    pub(crate) fn select(query: &str) -> Self {
+        Self::routed(query, "(SELECT set_config('transaction_read_only', 'off', true)) IS NOT NULL")
+    }
+
+    /// Returns a query that a pooler sends to the primary, and that a standby can also execute.
+    pub(crate) fn select_anywhere(query: &str) -> Self {
+        Self::routed(query, "true")
+    }
+
+    /// Poolers send a query with a locking clause to the primary. The clause does not apply to a `WITH` query, so it
+    /// locks nothing and needs no permission.
+    fn routed(query: &str, condition: &str) -> Self {
+        Self::new(format!("WITH found AS ({query}) SELECT * FROM found WHERE {condition} FOR SHARE"))
     }
 
     pub(crate) fn script(sql: String) -> Self {

@@ -1,4 +1,5 @@
 //! libpq's TLS modes, on the TLS of `lock-net`.
+use std::path::PathBuf;
 use std::pin::Pin;
 
 use lock_core::{Error, ErrorKind, Result, Tls};
@@ -15,8 +16,22 @@ pub(crate) struct TlsPolicy {
     pub(crate) settings: Option<Tls>,
     pub(crate) is_required: bool,
     pub(crate) checks_name: bool,
-    pub(crate) channel_binding: ChannelBinding,
+    /// `None` means `prefer`, unless the environment sets it.
+    pub(crate) channel_binding: Option<ChannelBinding>,
     pub(crate) negotiation: SslNegotiation,
+    /// Whether the configuration sets the mode, so that the environment does not.
+    pub(crate) has_mode: bool,
+    /// The same for the trusted certificates.
+    pub(crate) has_roots: bool,
+}
+
+/// What a policy guarantees, from the weakest to the strongest.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Security {
+    Optional,
+    Encrypted,
+    VerifiedChain,
+    VerifiedName,
 }
 
 impl TlsPolicy {
@@ -25,8 +40,10 @@ impl TlsPolicy {
             settings: None,
             is_required: false,
             checks_name: true,
-            channel_binding: ChannelBinding::Prefer,
+            channel_binding: None,
             negotiation: SslNegotiation::Postgres,
+            has_mode: false,
+            has_roots: false,
         }
     }
 
@@ -36,6 +53,27 @@ impl TlsPolicy {
 
     pub(crate) fn required(tls: Tls) -> Self {
         Self { settings: Some(tls), is_required: true, ..Self::disabled() }
+    }
+
+    pub(crate) fn security(&self) -> Security {
+        match self.settings.as_ref().filter(|_| self.is_required) {
+            None => Security::Optional,
+            Some(tls) if !tls.verifies_server() => Security::Encrypted,
+            Some(_) if self.checks_name => Security::VerifiedName,
+            Some(_) => Security::VerifiedChain,
+        }
+    }
+
+    /// Returns this policy with mandatory TLS of this `security`. Without `ca`, it trusts the system's roots.
+    pub(crate) fn requiring(&self, security: Security, ca: Option<PathBuf>) -> Self {
+        let old = self.settings.clone().unwrap_or_default();
+        let mut tls = ca.into_iter().fold(Tls::new(), Tls::with_ca);
+        tls = old.server_name().into_iter().fold(tls, Tls::with_server_name);
+        if let Some((certificate, key)) = old.identity() {
+            tls = tls.with_identity(certificate, key);
+        }
+        let settings = Some(if security > Security::Encrypted { tls } else { tls.without_verification() });
+        Self { settings, is_required: true, checks_name: security == Security::VerifiedName, ..*self }
     }
 
     /// Reads the certificates for a connection to `host`.

@@ -81,9 +81,13 @@ impl PostgresConfig {
             (password, option) => password.or(option.map(|option| Password::Given(Secret::new(option)))),
         };
         config.tls = tls(settings)?;
-        if let Some(schema) = settings.text("schema") {
+        let own_schema = settings.text("lock_schema");
+        if let Some(schema) = own_schema.or(settings.text("schema")) {
             config = config.with_schema(schema).map_err(|error| settings.invalid(error))?;
         }
+        config.is_schema_chosen = own_schema.is_some();
+        config.creates_schema = settings.flag("create_schema")?.unwrap_or(true);
+        config.reads_environment = settings.flag("pg_env")?.unwrap_or(true);
         let is_pooled = settings.flag("pgbouncer")?.unwrap_or(false);
         config.listens = settings.flag("notify")?.unwrap_or(!is_pooled);
         if let Some(name) = settings.text("application_name").or(settings.text("fallback_application_name")) {
@@ -178,6 +182,7 @@ fn tls(settings: &mut Settings<'_>) -> Result<TlsPolicy> {
         _ if verifies.is_some() || own_ca.or(server_name).is_some() || ca == Some("system") => Some("verify-full"),
         _ => None,
     };
+    let has_mode = mode.or(switch).or(implied).is_some();
     let mode = match (mode.or(switch), implied) {
         (None | Some("require"), Some(implied)) => implied,
         (Some("verify-ca"), _) if verifies.is_none() && server_name.is_none() && ca != Some("system") => "verify-ca",
@@ -199,11 +204,14 @@ fn tls(settings: &mut Settings<'_>) -> Result<TlsPolicy> {
         (_, None) => TlsPolicy::preferred(),
     };
     policy.settings.as_ref().map_or(Ok(()), check_tls)?;
-    policy.channel_binding = match choice(settings, "channel_binding", &["disable", "prefer", "require"])? {
-        Some("disable") => ChannelBinding::Disable,
-        Some("require") => ChannelBinding::Require,
+    policy.has_mode = has_mode;
+    policy.has_roots = ca.is_some() || mode == "no-verify";
+    let binding = choice(settings, "channel_binding", &["disable", "prefer", "require"])?;
+    policy.channel_binding = binding.map(|binding| match binding {
+        "disable" => ChannelBinding::Disable,
+        "require" => ChannelBinding::Require,
         _ => ChannelBinding::Prefer,
-    };
+    });
     if choice(settings, "sslnegotiation", &["postgres", "direct"])? == Some("direct") {
         if !policy.is_required {
             return Err(settings.invalid("sslnegotiation=direct requires sslmode=require or stronger"));
@@ -305,6 +313,7 @@ mod tests {
             ("postgres://db/shop?target_session_attrs=standby", "expected any, read-write"),
             ("postgres://db/shop?schema=pg_temp", "invalid schema"),
             ("postgres://db/shop?schema=", "invalid schema"),
+            ("postgres://db/shop?schema=app&lock_schema=", "invalid schema"),
             ("postgres://db/shop?shema=s3cret", "unknown option \"shema\""),
         ] {
             let error = read(url).expect_err(url);

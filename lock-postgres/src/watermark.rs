@@ -5,7 +5,7 @@ use tokio_postgres::types::Type;
 
 use crate::dial::Dialer;
 use crate::dispatcher::Dispatcher;
-use crate::error::{column, invalid_response, is_undefined};
+use crate::error::{column, invalid_response};
 use crate::statement::{Statement, timeout_setting};
 
 const PAGE_SIZE: usize = 1000;
@@ -15,20 +15,21 @@ pub(crate) async fn raise(dispatcher: &Dispatcher, dialer: &Dialer, name: &LockN
         let raise = write(dialer, name, Some(to.cast_signed()));
         return value(dispatcher.query(Statement { creates_schema: true, ..raise }).await?.first());
     }
-    let select = Statement::new(format!("SELECT value FROM {}.lock_watermarks WHERE name = $1", dialer.config.schema));
-    let rows = if_defined(dispatcher.query(select.bind(name.as_str().as_bytes().to_vec(), Type::BYTEA)).await)?;
+    let sql = format!("SELECT value FROM {}.lock_watermarks WHERE name = $1", dialer.config.schema);
+    let rows =
+        query(dispatcher, || Statement::select(&sql).bind(name.as_str().as_bytes().to_vec(), Type::BYTEA)).await?;
     if rows.is_empty() { Ok(0) } else { value(rows.first()) }
 }
 
 pub(crate) async fn clear(dispatcher: &Dispatcher, dialer: &Dialer, name: &LockName) -> Result<()> {
-    if_defined(dispatcher.query(write(dialer, name, None)).await).map(drop)
+    query(dispatcher, || write(dialer, name, None)).await.map(drop)
 }
 
 pub(crate) async fn list(dispatcher: &Dispatcher, dialer: &Dialer, after: Option<&LockName>) -> Result<Page<LockName>> {
     let schema = &dialer.config.schema;
     let select = format!("SELECT name FROM {schema}.lock_watermarks WHERE name > $1 ORDER BY name LIMIT {PAGE_SIZE}");
-    let after = after.map_or("", LockName::as_str).as_bytes().to_vec();
-    let rows = if_defined(dispatcher.query(Statement::new(select).bind(after, Type::BYTEA)).await)?;
+    let after = after.map_or("", LockName::as_str).as_bytes();
+    let rows = query(dispatcher, || Statement::select(&select).bind(after.to_vec(), Type::BYTEA)).await?;
     let names = rows.iter().map(|row| column::<Vec<u8>>(Some(row), 0)).collect::<Result<Vec<_>>>()?;
     let names = names.into_iter().filter_map(|name| LockName::new(String::from_utf8(name).ok()?).ok());
     let mut page = Page::last(Vec::from_iter(names));
@@ -43,8 +44,8 @@ fn write(dialer: &Dialer, name: &LockName, value: Option<i64>) -> Statement {
         .bind(value, Type::INT8)
 }
 
-fn if_defined(result: Result<Vec<Row>>) -> Result<Vec<Row>> {
-    result.or_else(|error| if is_undefined(&error) { Ok(Vec::new()) } else { Err(error) })
+async fn query(dispatcher: &Dispatcher, statement: impl Fn() -> Statement) -> Result<Vec<Row>> {
+    dispatcher.query_if(|layout| layout.has_watermarks, statement).await
 }
 
 fn value(row: Option<&Row>) -> Result<u64> {

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use lock_conformance::{Entry, Service, Suite};
 use lock_core::LockName;
-use lock_lab::{Data, Extra, PGBOUNCER, POSTGRES, Program, Server, link, pgbouncer, postgres};
+use lock_lab::{Data, Extra, PGBOUNCER, POSTGRES, Program, Server, link, pgbouncer, postgres, psql};
 use lock_postgres::{PostgresBackend, PostgresConfig};
 use tokio::net::TcpStream;
 use tokio::runtime::Runtime;
@@ -16,12 +16,21 @@ use tokio_postgres::{NoTls, Row};
 const UNSAFE_DEFAULTS: [&str; 4] =
     ["-c", "default_transaction_isolation=repeatable read", "-c", "synchronous_commit=off"];
 
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Access {
+    Direct,
+    Pooled,
+    /// The schema lacks the second procedure, and the clients may not add it.
+    FirstProcedure,
+}
+
 fn main() -> ExitCode {
-    let mut suites = vec![suite("postgres", POSTGRES, || start(&UNSAFE_DEFAULTS, false))];
+    let mut suites = vec![suite("postgres", POSTGRES, || start(&UNSAFE_DEFAULTS, Access::Direct))];
     if Extra::enabled() {
         let serializable = ["-c", "default_transaction_isolation=serializable"];
-        suites.push(suite(&Extra::POSTGRES.tag("default settings"), POSTGRES, || start(&[], false)));
-        suites.push(suite(&Extra::POSTGRES.tag("pgbouncer"), PGBOUNCER, move || start(&serializable, true)));
+        suites.push(suite(&Extra::POSTGRES.tag("default settings"), POSTGRES, || start(&[], Access::Direct)));
+        suites.push(suite(&Extra::POSTGRES.tag("pgbouncer"), PGBOUNCER, move || start(&serializable, Access::Pooled)));
+        suites.push(suite(&Extra::POSTGRES.tag("first procedure"), POSTGRES, || start(&[], Access::FirstProcedure)));
     }
     Suite::run_together(suites)
 }
@@ -34,16 +43,15 @@ fn suite(name: &str, program: Program, start: impl Fn() -> Result<Service, Strin
         .with_version(Suite::VERSION)
 }
 
-fn url(address: SocketAddr) -> String {
-    format!("postgres://postgres@{address}")
-}
-
 fn backend(url: &str) -> PostgresBackend {
     let config = PostgresConfig::from_url(&url.parse().expect("the URL is valid"));
     PostgresBackend::new(config.expect("the options are valid"))
 }
 
-fn start(args: &[&str], is_pooled: bool) -> Result<Service, String> {
+fn start(args: &[&str], access: Access) -> Result<Service, String> {
+    let is_pooled = access == Access::Pooled;
+    let options = if access == Access::FirstProcedure { "?create_schema=false" } else { "" };
+    let url = move |address: SocketAddr| format!("postgres://postgres@{address}{options}");
     let servers = Runtime::new().expect("failed to build a tokio runtime").block_on(async {
         let server = Server::start(|port| postgres(port).with_args(args)).await?;
         let pooler =
@@ -52,6 +60,11 @@ fn start(args: &[&str], is_pooled: bool) -> Result<Service, String> {
     });
     let servers = Arc::new(servers.map_err(|error: lock_lab::ServerError| error.to_string())?);
     let direct = servers.0.address();
+    if access == Access::FirstProcedure {
+        let schema = PostgresConfig::new([("unused", 1)], "unused").schema_sql(None);
+        let created = psql(direct).args(["-c", &schema, "-c", "DROP PROCEDURE fencelock.lock_execute_v2"]).status();
+        assert!(created.expect("failed to run psql").success());
+    }
     let address = servers.1.as_ref().map_or(direct, Server::address);
     Ok(Service::new(move || backend(&url(address)))
         .with_address(url(address))

@@ -3,11 +3,12 @@
 mod containers;
 mod credentials;
 mod dns;
+mod environment;
 mod timeouts;
 mod tls;
 mod wait;
 
-use lock_lab::{Extra, REDIS, ZOOKEEPER, tests};
+use lock_lab::{Extra, POSTGRES, REDIS, ZOOKEEPER, tests};
 
 use crate::support::deployment::Kind::{Etcd, Postgres, Redis, Redlock, ZooKeeper};
 use crate::support::registry::{Tests, calls, needing};
@@ -28,7 +29,12 @@ pub(crate) fn tests() -> Tests {
         wait::a_permanent_error_is_not_retried,
         wait::time_spent_connecting_counts_against_the_wait,
     ];
+    let on_postgres = tests![
+        environment::a_failed_login_mentions_pgpassword,
+        environment::pgsslmode_applies_unless_the_url_overrides_it,
+    ];
     let mut groups = vec![
+        needing(Some(POSTGRES), on_postgres, []),
         needing(None, local, []),
         needing(Some(REDIS), on_redis, []),
         needing(Some(ZOOKEEPER), tests![tls::zookeeper_explains_what_its_client_cannot_do], []),
@@ -42,6 +48,7 @@ pub(crate) fn tests() -> Tests {
             containers::process_1_reaps_orphans,
         ];
         groups.push(needing(None, current, []));
+        groups.push(needing(Some(POSTGRES), tests![environment::a_nameless_user_is_asked_for_one], []));
         groups.push(needing(
             None,
             calls![containers::time_namespaces_wait_for_each_other(Current)],

@@ -92,6 +92,32 @@ pub(crate) async fn channel_binding_works_and_can_be_required() {
     }
 }
 
+pub(crate) async fn a_server_without_its_key_is_refused() {
+    let directory = TempDir::new().unwrap();
+    let openssl = |arguments: &str| {
+        let output = Command::new("openssl").args(arguments.split(' ')).current_dir(&directory).output().unwrap();
+        assert!(output.status.success(), "{output:?}");
+        output.stdout
+    };
+    openssl("ecparam -name prime256v1 -genkey -noout -out key.pem");
+    openssl("req -x509 -key key.pem -subj /CN=db -out cert.pem");
+    // This changes the private number. The server compares only the public one with its certificate.
+    let mut key = openssl("ec -in key.pem -outform DER");
+    key[20] ^= 0xff;
+    fs::write(directory.path().join("key.der"), key).unwrap();
+    openssl("ec -inform DER -in key.der -out key.pem");
+    let server = start_with_tls(&directory, "host all all all scram-sha-256").await;
+    let url = format!("postgres://app:word@{}/postgres?channel_binding=require", server.address());
+    assert_fails(&format!("{url}&sslmode=require"), ErrorKind::Denied, "does not match the key").await;
+    assert_fails(&url, ErrorKind::Denied, "channel binding").await;
+}
+
+pub(crate) async fn a_missing_database_is_named() {
+    let server = start(&[]).await;
+    let url = format!("postgres://postgres@{}/postgres_production", server.address());
+    assert_fails(&url, ErrorKind::InvalidConfig, "database \"postgres_production\"").await;
+}
+
 pub(crate) async fn optional_tls_falls_back_to_plain_text() {
     let server = start_with_tls(&certificates(), "hostnossl all all all scram-sha-256").await;
     let app = format!("postgres://app:word@{}/postgres", server.address());

@@ -11,12 +11,10 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt, copy};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
+use tokio::time::sleep;
 use tokio_postgres::{AsyncMessage, NoTls};
 
-use crate::support::{claim, client, finding, is_held, open, sql, start, try_lock, until, url};
-
-/// Counts the server processes of the clients under test.
-const PROCESSES: &str = "SELECT count(*) FROM pg_stat_activity WHERE application_name = 'fencelock'";
+use crate::support::{PROCESSES, claim, client, finding, is_held, open, sql, start, try_lock, until, url};
 
 pub(crate) async fn a_client_has_two_connections_for_any_number_of_tasks() {
     let server = start(&[]).await;
@@ -48,6 +46,58 @@ pub(crate) async fn an_operation_is_one_statement() {
     // On a busy machine, a statement may be resent over a new connection, which has its own first statement.
     let connections = log.matches("transaction_read_only").count();
     assert!((3..=3 + 2 * connections).contains(&log.matches("LOG:").count()), "{log}");
+}
+
+/// A pooler could hand a prepared statement to another client, or lose it.
+pub(crate) async fn statements_are_prepared_only_without_a_proxy() {
+    let server = start(&["--log-statement=all"]).await;
+    let relay = Relay::to(server.address()).await.unwrap();
+    for (address, is_prepared) in [(server.address(), true), (relay.address(), false)] {
+        let before = server.output().unwrap().len();
+        try_lock(&url(address, "")).await.unwrap();
+        let log = server.output().unwrap().split_off(before);
+        let calls = Vec::from_iter(log.lines().filter(|line| line.contains("*/ CALL ")));
+        assert!(!calls.is_empty() && calls.iter().all(|call| call.contains("<unnamed>") != is_prepared), "{log}");
+    }
+}
+
+pub(crate) async fn a_listener_leaves_the_last_connections_to_requests() {
+    let server = start(&[]).await;
+    sql(&server, "CREATE USER app PASSWORD 'word' CONNECTION LIMIT 1; CREATE SCHEMA fencelock AUTHORIZATION app").await;
+    let backend = open(&format!("postgres://app:word@{}/postgres", server.address()));
+    let [mut holder, mut waiter] = ["a"; 2].map(claim);
+    waiter.may_queue = true;
+    acquires(&backend, &mut holder).await;
+    is_refused(&backend, &mut waiter).await;
+    let release = async {
+        soon(async {
+            while !server.output().unwrap().contains("too many connections") {
+                sleep(Duration::from_millis(20)).await;
+            }
+        })
+        .await;
+        sql(&server, "ALTER ROLE app CONNECTION LIMIT 10").await;
+        // Longer than the backoff after other failures.
+        sleep(Duration::from_millis(2500)).await;
+        assert_eq!(sql(&server, &format!("{PROCESSES} AND query LIKE '%LISTEN%'")).await, "0");
+        backend.release(&holder).await.unwrap();
+    };
+    soon(async { tokio::join!(backend.watch(&waiter, Watching::Turn), release) }).await;
+    acquires(&backend, &mut waiter).await;
+}
+
+pub(crate) async fn a_listener_gives_its_connection_up_for_requests() {
+    let server = start(&[]).await;
+    sql(&server, "CREATE USER app PASSWORD 'word'; CREATE SCHEMA fencelock AUTHORIZATION app").await;
+    let lock = client(&format!("postgres://app:word@{}/postgres", server.address())).lock("a");
+    let _guard = lock.acquire().await.unwrap();
+    until(&server, &format!("SELECT ({PROCESSES} AND query LIKE '%; LISTEN fencelock') = 1")).await;
+    sql(&server, "ALTER ROLE app CONNECTION LIMIT 1").await;
+    let requests = "SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE usename = 'app' AND query !~ 'LISTEN'";
+    sql(&server, requests).await;
+    until(&server, &format!("SELECT ({PROCESSES} AND query LIKE '%LISTEN%') = 0")).await;
+    soon(async { while lock.inspect().await.is_err() {} }).await;
+    assert!(lock.inspect().await.unwrap().is_some());
 }
 
 pub(crate) async fn a_release_notifies_only_the_next_waiter() {
@@ -98,7 +148,7 @@ pub(crate) async fn waiters_poll_through_pgbouncer() {
     is_refused(&backend, &mut waiter).await;
     let release = async {
         // Longer than the check of the notifications.
-        tokio::time::sleep(Duration::from_secs(2)).await;
+        sleep(Duration::from_secs(2)).await;
         assert_eq!(sql(&server, "SELECT count(*) FROM fencelock.lock_claims WHERE is_watched").await, "0");
         backend.release(&holder).await.unwrap();
     };

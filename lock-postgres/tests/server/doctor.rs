@@ -1,20 +1,15 @@
 //! The preflight checks.
 use lock_core::{Backend, Level};
-use lock_lab::USUAL_TTL;
+use lock_lab::{USUAL_TTL, acquires};
 
-use crate::support::{finding, open, sql, start, start_standby, until, url};
-
-async fn assert_finds(url: &str, check: &str, level: Level, text: &str) {
-    let finding = finding(url, check).await;
-    assert!(finding.level == level && finding.found.contains(text), "{finding:?}");
-}
+use crate::support::{assert_finds, claim, is_held, open, sql, start, start_standby, until, url};
 
 pub(crate) async fn settings_that_weaken_locks_are_reported() {
     let server = start(&[]).await;
     let plain = url(server.address(), "");
     let findings = open(&plain).preflight(USUAL_TTL).await;
     let checks = Vec::from_iter(findings.iter().filter(|it| it.level == Level::Good).map(|it| it.check));
-    assert_eq!(checks, ["version", "durability", "standbys", "rights", "notifications"], "{findings:#?}");
+    assert_eq!(checks, ["version", "durability", "standbys", "rights", "schema", "notifications"], "{findings:#?}");
 
     let asynchronous = url(server.address(), "?options=-c%20synchronous_commit%3Doff");
     assert_finds(&asynchronous, "durability", Level::Note, "synchronous_commit is off").await;
@@ -47,4 +42,20 @@ pub(crate) async fn standbys_and_a_second_primary_are_reported() {
     let other = start(&[]).await;
     let both = format!("postgres://postgres@{},{}/postgres", other.address(), standby.address());
     assert_finds(&both, "hosts", Level::Warning, "several servers accept writes").await;
+}
+
+pub(crate) async fn lock_tables_in_another_schema_are_reported() {
+    let server = start(&[]).await;
+    let [plain, prisma, both] =
+        ["", "?schema=public", "?schema=public&lock_schema=fencelock"].map(|options| url(server.address(), options));
+    acquires(&open(&prisma), &mut claim("a")).await;
+    acquires(&open(&plain), &mut claim("a")).await;
+    // These are the checks that a connecting client logs.
+    let findings = open(&plain).quick_preflight(USUAL_TTL).await;
+    assert!(findings.iter().any(|it| it.level == Level::Warning && it.found.ends_with("in public")), "{findings:#?}");
+    assert_finds(&prisma, "schemas", Level::Warning, "also exist in fencelock").await;
+
+    assert_finds(&both, "schemas", Level::Note, "uses \"fencelock\"").await;
+    acquires(&open(&plain), &mut claim("b")).await;
+    assert!(is_held(&open(&both), "b").await);
 }

@@ -1,8 +1,10 @@
 //! Crashes and failovers.
-use lock_core::{Backend, ErrorKind};
-use lock_lab::{Data, Server, WallClocks, acquires, postgres};
+use std::time::Duration;
 
-use crate::support::{claim, is_held, open, sql, start, start_standby, until, url};
+use lock_core::{Backend, ErrorKind};
+use lock_lab::{Data, Server, WallClocks, acquires, postgres, soon};
+
+use crate::support::{claim, client, is_held, open, sql, start, start_standby, until, url};
 
 pub(crate) async fn a_crash_keeps_locks_and_tokens_despite_asynchronous_commit() {
     let clocks = WallClocks::new(1).unwrap();
@@ -10,6 +12,8 @@ pub(crate) async fn a_crash_keeps_locks_and_tokens_despite_asynchronous_commit()
     let server = Server::start(|port| clocks.for_server(postgres(port).with_args(settings), 0)).await.unwrap();
     let backend = open(&url(server.address(), ""));
     let mut released = claim("released");
+    // The release of a long lease is durable.
+    released.ttl = Duration::from_secs(600);
     acquires(&backend, &mut claim("held")).await;
     let before = acquires(&backend, &mut released).await.token;
     backend.release(&released).await.unwrap();
@@ -20,6 +24,20 @@ pub(crate) async fn a_crash_keeps_locks_and_tokens_despite_asynchronous_commit()
     let backend = open(&url(server.address(), ""));
     assert!(is_held(&backend, "held").await);
     assert!(acquires(&backend, &mut claim("released")).await.token > before);
+}
+
+/// Whether the release reaches the disk before the crash is up to the server.
+pub(crate) async fn a_release_that_a_crash_undoes_blocks_the_lock_until_its_expiry_at_most() {
+    let server = start(&["--wal-writer-delay=10s"]).await;
+    let url = url(server.address(), "");
+    let (backend, mut released) = (open(&url), claim("a"));
+    released.ttl = Duration::from_secs(2);
+    let before = acquires(&backend, &mut released).await.token;
+    backend.release(&released).await.unwrap();
+    server.restart(Data::Kept).await.unwrap();
+    let outlives = "SELECT count(*) FROM fencelock.lock_claims WHERE expires_at > now() + '2 seconds'";
+    assert_eq!(sql(&server, outlives).await, "0");
+    assert!(soon(client(&url).lock("a").acquire()).await.unwrap().token() > before);
 }
 
 pub(crate) async fn tokens_increase_after_promotion_of_a_lagging_standby() {

@@ -1,11 +1,13 @@
 //! Creation, permissions, quoting and cleanup.
 use std::time::Duration;
 
-use lock_core::{Backend, ErrorKind};
-use lock_lab::acquires;
+use lock_core::{Backend, ErrorKind, Extension, Level};
+use lock_lab::{USUAL_TTL, acquires};
 use tokio::task::JoinSet;
 
-use crate::support::{claim, client, config, open, sql, start, try_lock, until, url};
+use crate::support::{
+    assert_finds, claim, client, config, is_held, open, split_schema, sql, start, try_lock, until, url,
+};
 
 pub(crate) async fn clients_can_race_to_create_the_schema() {
     let server = start(&[]).await;
@@ -43,6 +45,45 @@ pub(crate) async fn a_role_without_ddl_permission_works_after_the_printed_sql() 
     try_lock(&other).await.unwrap();
 }
 
+pub(crate) async fn a_schema_gains_the_second_procedure_and_works_without_it() {
+    let server = start(&[]).await;
+    sql(&server, "CREATE USER app PASSWORD 'word'; ALTER DEFAULT PRIVILEGES REVOKE EXECUTE ON ROUTINES FROM PUBLIC")
+        .await;
+    let [owner, app] = ["postgres", "app:word"].map(|user| format!("postgres://{user}@{}/postgres", server.address()));
+    let (released, addition) = split_schema(&app, "-- Second procedure");
+    sql(&server, &released).await;
+    let (old, mut held) = (open(&app), claim("a"));
+    let token = acquires(&old, &mut held).await.token;
+    for url in [&app, &format!("{owner}?create_schema=false")] {
+        assert_finds(url, "schema", Level::Note, "lacks the procedure").await;
+    }
+
+    assert_finds(&owner, "schema", Level::Good, "created the procedure lock_execute_v2").await;
+    assert_finds(&app, "schema", Level::Note, "may not execute it").await;
+    let new = open(&owner);
+    assert!(is_held(&new, "a").await);
+    assert!(matches!(old.extend(&held).await, Ok(Extension::Extended { .. })));
+    old.release(&held).await.unwrap();
+    assert!(acquires(&new, &mut claim("a")).await.token > token);
+    assert!(is_held(&old, "a").await);
+
+    sql(&server, &addition).await;
+    let findings = open(&app).preflight(USUAL_TTL).await;
+    assert!(findings.iter().all(|it| it.check != "schema" && it.level == Level::Good), "{findings:#?}");
+}
+
+pub(crate) async fn a_client_outlives_its_schema() {
+    let server = start(&[]).await;
+    let backend = open(&url(server.address(), ""));
+    let mut held = claim("a");
+    acquires(&backend, &mut held).await;
+    sql(&server, "DROP SCHEMA fencelock CASCADE").await;
+    assert_eq!(backend.extend(&held).await.unwrap(), Extension::Lost);
+    acquires(&backend, &mut claim("a")).await;
+    sql(&server, &format!("DROP SCHEMA fencelock CASCADE; {}", config("postgres://a/b").schema_sql(None))).await;
+    acquires(&backend, &mut claim("a")).await;
+}
+
 pub(crate) async fn a_role_needs_only_its_own_empty_schema() {
     let server = start(&[]).await;
     sql(&server, "CREATE USER app PASSWORD 'word'; CREATE SCHEMA fencelock AUTHORIZATION app").await;
@@ -71,7 +112,7 @@ pub(crate) async fn a_newer_or_incomplete_schema_is_explained() {
     sql(&server, &format!("{set_version} 2'")).await;
     try_lock(&url).await.unwrap();
 
-    sql(&server, "DROP PROCEDURE fencelock.lock_execute_v1").await;
+    sql(&server, "DROP PROCEDURE fencelock.lock_execute_v1, fencelock.lock_execute_v2").await;
     let error = try_lock(&url).await.unwrap_err();
     assert!(error.kind() == ErrorKind::Unsupported && error.to_string().contains("version 2"), "{error}");
 
@@ -105,12 +146,9 @@ pub(crate) async fn expired_rows_are_deleted() {
     assert_eq!(sql(&server, names).await, "held");
 }
 
-pub(crate) async fn reading_creates_nothing_and_lists_in_pages() {
+pub(crate) async fn locks_are_listed_in_pages() {
     let server = start(&[]).await;
     let locks = client(&url(server.address(), ""));
-    assert!(locks.list("").await.unwrap().is_empty() && locks.lock("a").inspect().await.unwrap().is_none());
-    assert_eq!(sql(&server, "SELECT to_regnamespace('fencelock')").await, "");
-
     let _guard = locks.lock("a").acquire().await.unwrap();
     let readers = "INSERT INTO fencelock.lock_claims SELECT convert_to('b' || n / 2, 'UTF8'), n, now() + '1 hour', \
                    n + 1, n + 1, true FROM generate_series(0, 4999) AS n";

@@ -1,11 +1,16 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use lock_core::{Attempt, Backend, Claim, Error, Finding, LockClient};
+use lock_core::{Attempt, Backend, Claim, Error, Finding, Level, LockClient};
 use lock_lab::{Relay, Server, USUAL_TTL, postgres, postgres_standby, psql, soon};
 use lock_postgres::{PostgresBackend, PostgresConfig};
+use tokio::net::TcpStream;
 use tokio::task::spawn_blocking;
 use tokio::time::sleep;
+use tokio_postgres::{Client, NoTls};
+
+/// Counts the server processes of the clients under test.
+pub(crate) const PROCESSES: &str = "SELECT count(*) FROM pg_stat_activity WHERE application_name = 'fencelock'";
 
 pub(crate) async fn start(args: &[&str]) -> Server {
     Server::start(|port| postgres(port).with_args(args)).await.unwrap()
@@ -51,6 +56,36 @@ pub(crate) async fn is_held(backend: &PostgresBackend, name: &str) -> bool {
 pub(crate) async fn finding(url: &str, check: &str) -> Finding {
     let findings = open(url).preflight(USUAL_TTL).await;
     findings.iter().find(|finding| finding.check == check).unwrap_or_else(|| panic!("{findings:#?}")).clone()
+}
+
+pub(crate) async fn assert_finds(url: &str, check: &str, level: Level, text: &str) {
+    let finding = finding(url, check).await;
+    assert!(finding.level == level && finding.found.contains(text), "{finding:?}");
+}
+
+/// Returns the part of the schema's SQL that precedes the line `end`, with its grants for `app`, and the rest.
+pub(crate) fn split_schema(url: &str, end: &str) -> (String, String) {
+    let script = config(url).schema_sql(Some("app"));
+    let (older, rest) = script.split_at(script.find(&format!("\n{end}")).unwrap());
+    let is_defined = |word: &str| !word.starts_with("lock_") || older.contains(word);
+    let grants = rest.lines().filter(|line| line.starts_with("GRANT") && line.split([' ', '.', ',']).all(is_defined));
+    (format!("{older}{}", String::from_iter(grants)), rest.to_owned())
+}
+
+/// Opens a session of the superuser that has executed `sql`.
+pub(crate) async fn session(server: &Server, sql: &str) -> Client {
+    let stream = TcpStream::connect(server.address()).await.unwrap();
+    let (client, connection) = tokio_postgres::Config::new().user("postgres").connect_raw(stream, NoTls).await.unwrap();
+    tokio::spawn(connection);
+    client.batch_execute(sql).await.unwrap();
+    client
+}
+
+/// Changes a setting, and waits until new sessions have it. Existing ones get it before their next statement.
+pub(crate) async fn set(server: &Server, name: &str, value: &str) {
+    sql(server, &format!("ALTER SYSTEM SET {name} = '{value}'")).await;
+    sql(server, "SELECT pg_reload_conf()").await;
+    until(server, &format!("SELECT current_setting('{name}') = '{value}'")).await;
 }
 
 /// Executes SQL as the superuser, and returns its output.

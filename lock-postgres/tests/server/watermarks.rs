@@ -3,18 +3,16 @@ use futures_util::future::join_all;
 use lock_core::{Backend, ErrorKind};
 use lock_lab::Data;
 
-use crate::support::{claim, config, open, sql, start, try_lock, url};
+use crate::support::{claim, open, split_schema, sql, start, try_lock, url};
 
 pub(crate) async fn an_older_schema_gains_watermarks_on_first_use_or_from_an_administrator() {
     let server = start(&[]).await;
     let name = claim("a").name;
     sql(&server, "CREATE USER app PASSWORD 'word'").await;
     let create_older_schema = async |url: &str| {
-        let script = config(url).schema_sql(Some("app"));
-        let (locks, rest) = script.split_at(script.find("\n-- Watermarks").unwrap());
-        let grants = rest.lines().filter(|line| line.starts_with("GRANT") && !line.contains("watermark"));
-        sql(&server, &format!("{locks}{}", String::from_iter(grants))).await;
-        rest.to_owned()
+        let (older, addition) = split_schema(url, "-- Watermarks");
+        sql(&server, &older).await;
+        addition
     };
 
     let app = format!("postgres://app:word@{}/postgres", server.address());

@@ -222,8 +222,11 @@ pub(crate) async fn the_postgres_example_works_with_tls_and_the_printed_sql() {
         .run("sh", "lockctl run a --once-per 1s --url postgres://reports:word@db.example.com/shop true")
         .await
         .well();
-    let downgrade = "DROP TABLE fencelock.lock_watermarks; DROP PROCEDURE fencelock.lock_write_watermark_v1";
-    terminal.run("sh", &format!("psql \"$ADMIN_URL\" -c '{downgrade}'\n{upgrade}")).await.well();
+    let downgrade = "DROP TABLE fencelock.lock_watermarks; \
+                     DROP PROCEDURE fencelock.lock_write_watermark_v1, fencelock.lock_execute_v2";
+    let upgrade = upgrade.replace("-- Second procedure", "-- Watermarks") + &upgrade;
+    let check = "psql \"$ADMIN_URL\" -c \"SELECT 'fencelock.lock_execute_v2'::regproc\"";
+    terminal.run("sh", &format!("psql \"$ADMIN_URL\" -c '{downgrade}'\n{upgrade}\n{check}")).await.well();
     let url = "postgres://app@db.example.com/shop?password_file=/run/secrets/postgres";
     terminal.run("sh", &format!("lockctl run a --once-per 1s --url '{url}' true")).await.well();
     assert_example_works(&terminal, "postgres.md").await;

@@ -1,0 +1,64 @@
+//! Which of the lock objects exist in the database.
+use lock_core::Result;
+use tokio_postgres::Row;
+use tokio_postgres::types::Type;
+
+use crate::error::column;
+use crate::schema::{Procedure, Schema};
+use crate::statement::Statement;
+
+/// Needs no permission, and has one row even without the schema.
+const QUERY: &str = "
+    SELECT n.oid IS NOT NULL, coalesce(has_schema_privilege(n.oid, 'CREATE'), false),
+        ARRAY(SELECT proname::text FROM pg_proc WHERE pronamespace = n.oid AND proname = ANY ($2::name[])),
+        EXISTS (
+            SELECT FROM pg_proc WHERE pronamespace = n.oid AND proname = 'lock_execute_v2'
+                AND has_function_privilege(oid, 'EXECUTE')
+        ),
+        to_regclass('pg_catalog.pg_publication_namespace') IS NOT NULL
+    FROM (SELECT) AS always LEFT JOIN pg_namespace AS n ON nspname = $1";
+
+/// One routine of each part of the schema.
+const ROUTINES: [&str; 4] = ["lock_schema_version", "lock_write_watermark_v1", "lock_execute_v1", "lock_execute_v2"];
+
+#[derive(Clone, Copy)]
+pub(crate) struct Layout {
+    pub(crate) has_schema: bool,
+    pub(crate) has_locks: bool,
+    pub(crate) has_watermarks: bool,
+    /// Whether the schema has only the first procedure, and the role may add the second one.
+    pub(crate) can_upgrade: bool,
+    /// The newest procedure that the role may call.
+    pub(crate) procedure: Procedure,
+    /// Whether the server supports publications `FOR TABLES IN SCHEMA`.
+    can_publish_schemas: bool,
+}
+
+impl Layout {
+    pub(crate) fn query(schema: &Schema) -> Statement {
+        Statement::select(QUERY).bind(schema.name().to_owned(), Type::TEXT).bind(ROUTINES.to_vec(), Type::TEXT_ARRAY)
+    }
+
+    pub(crate) fn parse(rows: &[Row]) -> Result<Self> {
+        let row = rows.first();
+        let found: Vec<&str> = column(row, 2)?;
+        let [has_locks, has_watermarks, has_first, has_second] = ROUTINES.map(|routine| found.contains(&routine));
+        Ok(Self {
+            has_schema: column(row, 0)?,
+            has_locks,
+            has_watermarks,
+            can_upgrade: has_first && !has_second && column(row, 1)?,
+            procedure: if column(row, 3)? { Procedure::Second } else { Procedure::First },
+            can_publish_schemas: column(row, 4)?,
+        })
+    }
+
+    /// Returns a query for the names of the publications that would include a new table in `schema`.
+    pub(crate) fn publications(&self, schema: &Schema) -> Statement {
+        let by_schema = "
+            SELECT pnpubid FROM pg_publication_namespace JOIN pg_namespace AS n ON n.oid = pnnspid WHERE nspname = $1";
+        let by_schema = if self.can_publish_schemas { by_schema } else { "NULL" };
+        let sql = format!("SELECT pubname::text FROM pg_publication WHERE puballtables OR oid IN ({by_schema})");
+        Statement::select(&sql).bind(schema.name().to_owned(), Type::TEXT)
+    }
+}

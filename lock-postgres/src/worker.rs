@@ -1,0 +1,175 @@
+//! Sends the requests of all tasks over one session. Operations that arrive during a request share the next one, and
+//! so share its commit.
+use std::collections::VecDeque;
+use std::sync::Arc;
+use std::time::Duration;
+
+use lock_core::{Error, Result};
+use tokio::sync::{mpsc, oneshot, watch};
+use tokio::time::Instant;
+use tokio_postgres::Row;
+
+use crate::dial::Dialer;
+use crate::install::Installer;
+use crate::operation::{Operation, Outcome, Status, call, outcomes};
+use crate::session::{Session, SessionStatus};
+use crate::statement::Statement;
+
+/// The most operations in one transaction, which blocks other clients on their stripes until it commits.
+const MAX_BATCH: usize = 256;
+
+/// How often a client that acquires locks deletes expired rows.
+const SWEEP_INTERVAL: Duration = Duration::from_secs(10);
+
+pub(crate) type Reply<T> = oneshot::Sender<Result<T>>;
+
+/// The queue of a worker. Once it is dropped, the worker finishes its jobs and closes its connection.
+pub(crate) type Queue = mpsc::UnboundedSender<Job>;
+
+pub(crate) enum Job {
+    Operation(Operation, Reply<Outcome>),
+    Query(Statement, Reply<Vec<Row>>),
+}
+
+/// What a worker reports about itself.
+#[derive(Clone, Default)]
+pub(crate) struct WorkerStatus {
+    pub(crate) session: SessionStatus,
+    /// Whether a request is in flight that is not for extensions. It may be waiting for other clients.
+    pub(crate) is_busy: watch::Sender<bool>,
+}
+
+pub(crate) struct Worker {
+    dialer: Arc<Dialer>,
+    installer: Arc<Installer>,
+    session: Session,
+    is_busy: watch::Sender<bool>,
+    /// Extensions have their own batches, which lock no stripe.
+    extensions: VecDeque<Job>,
+    others: VecDeque<Job>,
+    next_sweep: Instant,
+}
+
+impl Job {
+    fn is_cancelled(&self) -> bool {
+        match self {
+            Self::Operation(_, reply) => reply.is_closed(),
+            Self::Query(_, reply) => reply.is_closed(),
+        }
+    }
+
+    fn fail(self, error: Error) {
+        match self {
+            Self::Operation(_, reply) => drop(reply.send(Err(error))),
+            Self::Query(_, reply) => drop(reply.send(Err(error))),
+        }
+    }
+}
+
+impl Worker {
+    pub(crate) fn start(dialer: &Arc<Dialer>, installer: &Arc<Installer>, status: WorkerStatus) -> Queue {
+        let (sender, receiver) = mpsc::unbounded_channel();
+        let worker = Self {
+            dialer: Arc::clone(dialer),
+            installer: Arc::clone(installer),
+            session: Session::new(Arc::clone(dialer), status.session),
+            is_busy: status.is_busy,
+            extensions: VecDeque::new(),
+            others: VecDeque::new(),
+            next_sweep: Instant::now(),
+        };
+        dialer.tasks.spawn(worker.run(receiver));
+        sender
+    }
+
+    /// Extensions and other jobs take turns, so that neither can starve.
+    async fn run(mut self, mut queue: mpsc::UnboundedReceiver<Job>) {
+        let mut has_extended = false;
+        loop {
+            if self.extensions.is_empty() && self.others.is_empty() {
+                let Some(job) = queue.recv().await else { return };
+                self.push(job);
+            }
+            // Connecting comes first, so that a job that is cancelled meanwhile is not sent.
+            let connected = self.session.connect().await;
+            while let Ok(job) = queue.try_recv() {
+                self.push(job);
+            }
+            if let Err(error) = connected {
+                self.extensions.drain(..).chain(self.others.drain(..)).for_each(|job| job.fail(error.clone()));
+                continue;
+            }
+            has_extended = self.others.is_empty() || !(has_extended || self.extensions.is_empty());
+            self.is_busy.send_replace(!has_extended);
+            self.send_next(has_extended).await;
+            self.is_busy.send_replace(false);
+        }
+    }
+
+    fn push(&mut self, job: Job) {
+        let is_extension = matches!(&job, Job::Operation(operation, _) if operation.is_extension());
+        if is_extension { self.extensions.push_back(job) } else { self.others.push_back(job) }
+    }
+
+    /// Sends the first query, or the operations up to the next query.
+    async fn send_next(&mut self, extends: bool) {
+        let jobs = if extends { &mut self.extensions } else { &mut self.others };
+        let mut batch = Vec::new();
+        while batch.len() < MAX_BATCH {
+            match jobs.pop_front() {
+                None => break,
+                Some(job) if job.is_cancelled() => {}
+                Some(Job::Operation(operation, reply)) => batch.push((operation, reply)),
+                Some(Job::Query(statement, reply)) if batch.is_empty() => {
+                    let result = if statement.creates_schema {
+                        self.installer.write_watermark(&mut self.session, &statement).await
+                    } else {
+                        self.session.execute(&statement).await
+                    };
+                    return drop(reply.send(result));
+                }
+                Some(query) => {
+                    jobs.push_front(query);
+                    break;
+                }
+            }
+        }
+        if !batch.is_empty() {
+            self.send_batch(batch).await;
+        }
+    }
+
+    async fn send_batch(&mut self, mut batch: Vec<(Operation, Reply<Outcome>)>) {
+        batch.sort_by_key(|(operation, _)| operation.stripe);
+        let (operations, replies): (Vec<_>, Vec<_>) = batch.into_iter().unzip();
+        let outcomes = match self.execute(&operations).await {
+            Ok(outcomes) => outcomes,
+            Err(error) => return replies.into_iter().for_each(|reply| drop(reply.send(Err(error.clone())))),
+        };
+        for ((operation, reply), outcome) in operations.into_iter().zip(replies).zip(outcomes) {
+            if outcome.status == Status::Succeeded && (operation.is_acquire() || operation.is_extension()) {
+                self.session.record_commit();
+            }
+            match outcome.status {
+                Status::RowIsLocked => self.extensions.push_back(Job::Operation(operation, reply)),
+                _ => drop(reply.send(Ok(outcome))),
+            }
+        }
+    }
+
+    async fn execute(&mut self, operations: &[Operation]) -> Result<Vec<Outcome>> {
+        let sweep = Instant::now() >= self.next_sweep && operations.iter().any(Operation::is_acquire);
+        if sweep {
+            self.next_sweep = Instant::now() + SWEEP_INTERVAL;
+        }
+        let resends = self.session.resends();
+        let result =
+            self.installer.call(&mut self.session, call(operations, sweep, self.dialer.timeouts.request())).await;
+        let was_resent = self.session.resends() != resends;
+        let result = result.and_then(|rows| match rows {
+            Some(rows) => outcomes(&rows, operations.len(), was_resent),
+            None => Ok(operations.iter().map(Operation::outcome_without_schema).collect()),
+        });
+        result.map_err(|error| if was_resent { error.with_possible_effect() } else { error })
+    }
+}

@@ -1,0 +1,155 @@
+//! What waits for what: holders, waiters, commits and old snapshots.
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use lock_core::{Attempt, Backend, Extension, Level, Release, Result, Timeouts};
+use lock_lab::{Server, acquires, is_refused, soon};
+use tokio::task::JoinSet;
+
+use crate::support::{PROCESSES, assert_finds, claim, open, session, set, sql, start, try_lock, until, url};
+
+async fn until_one_waits_for(server: &Server, event: &str) {
+    until(server, &format!("SELECT ({PROCESSES} AND wait_event = '{event}') > 0")).await;
+}
+
+fn assert_extended(result: &Result<Extension>) {
+    assert!(matches!(result, Ok(Extension::Extended { .. })), "{result:?}");
+}
+
+pub(crate) async fn an_extension_waits_for_no_waiter() {
+    let server = start(&[]).await;
+    let backend = open(&url(server.address(), ""));
+    let mut timeouts = Timeouts::default();
+    timeouts.op_timeout = Duration::from_secs(3600);
+    backend.set_timeouts(timeouts);
+    let [mut holder, waiter] = ["a"; 2].map(claim);
+    acquires(&backend, &mut holder).await;
+    // 579 is the stripe of "a".
+    let other_waiter = session(&server, "SELECT pg_advisory_lock(1819239275, 579)").await;
+    assert_extended(&soon(backend.extend(&holder)).await);
+
+    // Now the client's own connection is blocked too.
+    let extend = async {
+        until_one_waits_for(&server, "advisory").await;
+        assert_extended(&soon(backend.extend(&holder)).await);
+        drop(other_waiter);
+    };
+    let (attempt, ()) = tokio::join!(backend.try_acquire(&waiter), extend);
+    assert!(matches!(attempt, Ok(Attempt::Contended(_))), "{attempt:?}");
+    until(&server, &format!("SELECT ({PROCESSES}) = 1")).await;
+}
+
+/// Without its synchronous standby, the server never finishes a durable commit.
+pub(crate) async fn only_what_a_crash_must_not_undo_waits_for_its_commit() {
+    let server = start(&[]).await;
+    let url = url(server.address(), "");
+    let backend = open(&url);
+    let mut claims = ["short", "long", "unsure", "extended", "forced"].map(claim);
+    for claim in &mut claims {
+        claim.ttl = Duration::from_secs(if claim.name.as_str() == "short" { 60 } else { 600 });
+        acquires(&backend, claim).await;
+    }
+    let [short, long, mut unsure, extended, forced] = claims;
+    unsure.unsure = true;
+    sql(&server, "UPDATE fencelock.lock_claims SET expires_at = now() + '50 s' WHERE name = 'unsure'").await;
+    set(&server, "synchronous_standby_names", "missing").await;
+
+    let [granted, extending, releasing, burying, forcing] = [(); 5].map(|()| open(&url));
+    let mut durable = JoinSet::new();
+    durable.spawn(async move { granted.try_acquire(&claim("new")).await.map(drop) });
+    until_one_waits_for(&server, "SyncRep").await;
+    durable.spawn(async move { extending.extend(&extended).await.map(drop) });
+    durable.spawn(async move { releasing.release(&long).await.map(drop) });
+    durable.spawn(async move { burying.release(&unsure).await.map(drop) });
+    durable.spawn(async move { forcing.force_release(&forced.name, None).await.map(drop) });
+
+    let mut waiter = claim("short");
+    waiter.may_queue = true;
+    for _ in 0..2 {
+        is_refused(&backend, &mut waiter).await;
+    }
+    assert_eq!(backend.release(&short).await.unwrap(), Release::Released);
+    let results = durable.join_all().await;
+    assert!(results.iter().all(Result::is_err), "{results:?}");
+}
+
+/// The extension has begun in time, and commits after the old expiry.
+pub(crate) async fn an_acquire_cannot_overtake_an_extension() {
+    let server = start(&[]).await;
+    let backend = open(&url(server.address(), ""));
+    let [mut holder, next] = ["a"; 2].map(claim);
+    acquires(&backend, &mut holder).await;
+    sql(&server, "UPDATE fencelock.lock_claims SET expires_at = now() WHERE name = 'a'").await;
+    let extend = format!("BEGIN; SELECT fencelock.lock_extend('a', '{}', now() - interval '1 h', '2 h')", holder.owner);
+    let extension = session(&server, &extend).await;
+    let commit = async {
+        until_one_waits_for(&server, "transactionid").await;
+        extension.batch_execute("COMMIT").await.unwrap();
+    };
+    let (attempt, ()) = tokio::join!(backend.try_acquire(&next), commit);
+    assert!(matches!(attempt, Ok(Attempt::Contended(_))), "{attempt:?}");
+}
+
+/// Otherwise it could deadlock with a batch that locks the same rows in another order.
+pub(crate) async fn a_batch_of_extensions_holds_no_row_while_it_waits() {
+    let server = start(&[]).await;
+    let backend = Arc::new(open(&url(server.address(), "")));
+    let mut claims = Vec::from_iter((0..50).map(|number| claim(&number.to_string())));
+    join_all(claims.iter_mut().map(|claim| acquires(&backend, claim))).await;
+    let lock_rows = "SELECT FROM fencelock.lock_claims WHERE name IN ('47', '48', '49') FOR UPDATE";
+    let other = session(&server, &format!("BEGIN; {lock_rows}")).await;
+    let lock_all_rows = async {
+        until_one_waits_for(&server, "transactionid").await;
+        let all = "SET LOCAL deadlock_timeout = '1 h'; SELECT FROM fencelock.lock_claims FOR UPDATE; COMMIT";
+        other.batch_execute(all).await.unwrap();
+    };
+    let (results, ()) = tokio::join!(join_all(claims.iter().map(|claim| backend.extend(claim))), lock_all_rows);
+    results.iter().for_each(assert_extended);
+    assert!(!server.output().unwrap().contains("deadlock detected"));
+}
+
+/// Runs 100 cycles on the lock `hot`, and returns how many heap pages and index entries each has read.
+async fn cost_of_a_cycle(server: &Server) -> [u64; 2] {
+    let counters = "SELECT pg_stat_get_tuples_deleted(oid), pg_stat_get_blocks_fetched(oid), \
+                    pg_stat_get_tuples_returned('fencelock.lock_claims_pkey'::regclass) \
+                    FROM pg_class WHERE relname = 'lock_claims'";
+    let read = async || Vec::from_iter(sql(server, counters).await.split('|').map(|it| it.parse::<u64>().unwrap()));
+    let before = read().await;
+    let backend = open(&url(server.address(), ""));
+    for _ in 0..100 {
+        let mut claim = claim("hot");
+        acquires(&backend, &mut claim).await;
+        backend.release(&claim).await.unwrap();
+    }
+    // A process reports its counters when it exits.
+    backend.close().await;
+    soon(async { while read().await[0] < before[0] + 100 {} }).await;
+    let after = read().await;
+    [1, 2].map(|index| (after[index] - before[index]) / 100)
+}
+
+pub(crate) async fn an_old_snapshot_is_reported_and_costs_no_page_per_dead_row() {
+    let server = start(&["--autovacuum=off", "--fsync=off"]).await;
+    let url = url(server.address(), "");
+    try_lock(&url).await.unwrap();
+    let report = session(&server, "BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT pg_sleep(2)").await;
+    let earlier_cycles = "DO $$ BEGIN FOR i IN 1..5000 LOOP
+        INSERT INTO fencelock.lock_claims VALUES ('hot', md5(i::text), now());
+        DELETE FROM fencelock.lock_claims WHERE name = 'hot' AND owner = md5(i::text);
+        COMMIT;
+    END LOOP; END $$";
+    sql(&server, earlier_cycles).await;
+    until(&server, "SELECT pg_stat_get_tuples_deleted('fencelock.lock_claims'::regclass) > 5000").await;
+    let [pages, _] = cost_of_a_cycle(&server).await;
+    assert!(pages < 1500, "{pages}");
+    assert_finds(&url, "snapshot", Level::Note, "transactions old").await;
+
+    // Without the snapshot, one of the next requests marks the dead rows.
+    report.batch_execute("COMMIT").await.unwrap();
+    for _ in 0..3 {
+        cost_of_a_cycle(&server).await;
+    }
+    let [_, entries] = cost_of_a_cycle(&server).await;
+    assert!(entries < 1500, "{entries}");
+}

@@ -1,0 +1,68 @@
+//! Requests reach the primary, and no other server.
+use lock_core::{Backend, ErrorKind, Extension, Level};
+use lock_lab::{Server, acquires, pgpool};
+
+use crate::support::{assert_finds, claim, is_held, open, set, sql, start, start_standby, try_lock, until, url};
+
+pub(crate) async fn a_promoted_standby_is_preferred_to_the_old_primary() {
+    let old = start(&[]).await;
+    try_lock(&url(old.address(), "")).await.unwrap();
+    let (new, _replication) = start_standby(&old).await;
+    set(&old, "synchronous_standby_names", "standby").await;
+    until(&old, "SELECT sync_state = 'sync' FROM pg_stat_replication").await;
+    let both = format!("postgres://postgres@{},{}/postgres", old.address(), new.address());
+    let (backend, mut held) = (open(&both), claim("a"));
+    acquires(&backend, &mut held).await;
+
+    sql(&new, "SELECT pg_promote()").await;
+    until(&old, "SELECT count(*) = 0 FROM pg_stat_replication").await;
+    let extension = backend.extend(&held).await;
+    assert!(matches!(extension, Ok(Extension::Extended { .. })), "{extension:?}");
+    acquires(&open(&both), &mut claim("b")).await;
+    assert!(is_held(&open(&url(new.address(), "")), "b").await);
+    assert_finds(&both, "hosts", Level::Warning, "several servers accept writes").await;
+    // The hosts are also compared if the test lock fails.
+    let failing = format!("{both}?lock_schema=missing&create_schema=false");
+    assert_finds(&failing, "hosts", Level::Warning, "several servers accept writes").await;
+}
+
+/// A read-only session stands in for a standby to which a pooler sends the query.
+pub(crate) async fn a_read_fails_unless_it_reaches_the_primary() {
+    let server = start(&[]).await;
+    try_lock(&url(server.address(), "")).await.unwrap();
+    let name = claim("a").name;
+    let backends = ["", "?schema=missing"].map(|options| [(); 4].map(|()| open(&url(server.address(), options))));
+    for backend in backends.as_flattened() {
+        backend.inspect(&name).await.unwrap();
+    }
+    set(&server, "default_transaction_read_only", "on").await;
+    for [first, second, third, fourth] in &backends {
+        let errors = [
+            first.raise_watermark(&name, 0).await.unwrap_err(),
+            second.list_watermarks(None).await.unwrap_err(),
+            third.inspect(&name).await.unwrap_err(),
+            fourth.list("", None).await.unwrap_err(),
+        ];
+        for error in errors {
+            assert!(error.kind() == ErrorKind::Unavailable && error.to_string().contains("is a standby"), "{error}");
+        }
+    }
+}
+
+pub(crate) async fn reads_reach_the_primary_through_pgpool() {
+    let primary = start(&[]).await;
+    let (standby, replication) = start_standby(&primary).await;
+    replication.black_hole();
+    let pooler = Server::start(|port| pgpool(port, primary.address(), standby.address())).await.unwrap();
+    assert_eq!(sql(&pooler, "SELECT current_setting('transaction_read_only')").await, "on");
+
+    let url = url(pooler.address(), "");
+    let (backend, name) = (open(&url), claim("a").name);
+    acquires(&backend, &mut claim("a")).await;
+    backend.raise_watermark(&name, 7).await.unwrap();
+    assert_eq!(backend.raise_watermark(&name, 0).await.unwrap(), 7);
+    assert_eq!(backend.list_watermarks(None).await.unwrap().items.len(), 1);
+    assert!(backend.inspect(&name).await.unwrap().is_some());
+    assert_eq!(backend.list("", None).await.unwrap().items.len(), 1);
+    assert_finds(&url, "standbys", Level::Warning, "asynchronous standbys").await;
+}
