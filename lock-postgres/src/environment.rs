@@ -11,7 +11,7 @@ use crate::PostgresConfig;
 use crate::config::Endpoint;
 use crate::tls::{Security, TlsPolicy};
 
-const OPT_OUT: &str = "add pg_env=false to the URL to ignore the PG* variables";
+const OPT_OUT: &str = "if the PG* variables are meant only for other programs, add pg_env=false to the URL";
 
 /// The effect of the variables on one configuration.
 pub(crate) struct Environment {
@@ -156,7 +156,7 @@ impl Environment {
             (true, sources, _) if !sources.is_empty() => {
                 format!("this client does not read {sources}: put the password into the URL, or set password_file=")
             }
-            (false, _, applied) if !applied.is_empty() => format!("the environment sets {applied}: {OPT_OUT}"),
+            (false, _, applied) if !applied.is_empty() => format!("the environment sets {applied}; {OPT_OUT}"),
             _ => return error,
         };
         error.with_rejection_hint(Some(&hint))
@@ -164,7 +164,7 @@ impl Environment {
 
     pub(crate) fn findings(&self) -> impl Iterator<Item = Finding> {
         let consequence = "lock connections can be less secure than those of other PostgreSQL clients";
-        let remedy = format!("put the intended TLS options into the URL and unset the variable, or {OPT_OUT}");
+        let remedy = format!("put the intended TLS options into the URL; {OPT_OUT}");
         let applied = (!self.applied.is_empty()).then(|| format!("connections follow {}", self.applied.join(" and ")));
         let ignored = self.ignored.iter().map(move |it| Finding::warning("environment", *it, consequence, &remedy));
         applied.map(|found| Finding::good("environment", found)).into_iter().chain(ignored)
@@ -172,7 +172,7 @@ impl Environment {
 }
 
 fn refused(reason: &str) -> Error {
-    Error::new(ErrorKind::InvalidConfig, format!("{reason}; change the environment, or {OPT_OUT}"))
+    Error::new(ErrorKind::InvalidConfig, format!("{reason}; {OPT_OUT}"))
 }
 
 #[cfg(test)]

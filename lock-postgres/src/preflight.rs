@@ -38,6 +38,9 @@ pub(crate) async fn essential_checks(backend: &dyn Backend, dialer: &Dialer, dis
         Err(error) if error.kind() == ErrorKind::Unavailable && settings.waits_for_standby => {
             Finding::refused("standbys", error, "check the standbys in synchronous_standby_names")
         }
+        Err(error) if error.kind() == ErrorKind::Denied && dispatcher.installer.state().procedure.is_none() => {
+            Finding::refused("rights", error, "an administrator has to prepare the schema")
+        }
         Err(error) => Finding::refused("rights", error, ""),
     });
     findings.extend(installation(config, &dispatcher.installer));

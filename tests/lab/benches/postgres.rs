@@ -16,7 +16,7 @@ use lock_lab::{Server, pgbouncer, postgres};
 use lock_postgres::{PostgresBackend, PostgresConfig};
 use tokio::net::TcpStream;
 use tokio::runtime::{Handle, Runtime};
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 use tokio_postgres::types::Type;
 use tokio_postgres::{Client, NoTls};
 
@@ -39,10 +39,13 @@ fn benchmark() {
     let runs = |part: &str| only.as_ref().is_none_or(|only| only == part);
     Runtime::new().unwrap().block_on(async {
         if runs("uncontended") {
-            uncontended(Server::start(postgres).await.unwrap().address()).await;
+            uncontended(&Server::start(postgres).await.unwrap()).await;
         }
         if runs("hand-off") {
             hand_overs(Server::start(postgres).await.unwrap().address()).await;
+        }
+        if runs("snapshot") {
+            old_snapshot(Server::start(postgres).await.unwrap().address()).await;
         }
         if runs("size") {
             let server = Server::start(|port| postgres(port).with_args(["-c", "autovacuum_naptime=1"])).await.unwrap();
@@ -65,7 +68,10 @@ fn open(address: SocketAddr) -> PostgresBackend {
 }
 
 /// Every contestant has one connection. On it, the plain statements of concurrent tasks are pipelined.
-async fn uncontended(address: SocketAddr) {
+async fn uncontended(server: &Server) {
+    let address = server.address();
+    let socket = format!("postgres://postgres@?host={}&port={}", server.directory().display(), address.port());
+    let socket = PostgresBackend::new(PostgresConfig::from_url(&socket.parse().unwrap()).unwrap());
     let client = Arc::new(connect(address).await);
     client.batch_execute("CREATE TABLE plain (name text PRIMARY KEY, owner text, expires timestamptz)").await.unwrap();
     let statements = Arc::new([client.prepare(INSERT).await.unwrap(), client.prepare(DELETE).await.unwrap()]);
@@ -89,6 +95,7 @@ async fn uncontended(address: SocketAddr) {
         }),
         Contestant::of_client("on_runtime", LockClient::builder(open(address)).on_runtime(Handle::current()).build()),
         Contestant::of_client("default client", LockClient::new(open(address))),
+        Contestant::of_client("default client, unnamed over a Unix socket", LockClient::new(socket)),
     ];
     compare(&contestants, 0, TURNS).await;
 }
@@ -104,6 +111,29 @@ async fn hand_overs(address: SocketAddr) {
         }
     };
     hand_over(&[&sides("direct", address), &sides("through PgBouncer", pooler.address())], HOLDS).await;
+}
+
+/// Prints the mean time of a cycle on one name, as the cycles under one snapshot accumulate.
+async fn old_snapshot(address: SocketAddr) {
+    let lock = LockClient::new(open(address)).lock("a");
+    let mean_of = async |cycles: u32| {
+        let started = Instant::now();
+        for _ in 0..cycles {
+            lock.acquire().await.unwrap().release().await.unwrap();
+        }
+        started.elapsed() / cycles
+    };
+    mean_of(1000).await;
+    let usual = mean_of(1000).await;
+    println!("\n{}", heads_of("cycles under a snapshot", ["time of a cycle".to_owned()]));
+    println!("| none | {usual:.2?} |");
+    let report = connect(address).await;
+    report.batch_execute("BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT").await.unwrap();
+    for round in 1..=4 {
+        mean_of(9000).await;
+        let time = mean_of(1000).await;
+        println!("| {} | {time:.2?} ({:.1}) |", round * 10_000, time.div_duration_f64(usual));
+    }
 }
 
 /// Prints the size of the tables and their indexes as 16 tasks use distinct names. Every tenth lock is abandoned.
