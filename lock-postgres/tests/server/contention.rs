@@ -97,8 +97,8 @@ pub(crate) async fn a_batch_of_extensions_holds_no_row_while_it_waits() {
     let backend = Arc::new(open(&url(server.address(), "")));
     let mut claims = Vec::from_iter((0..50).map(|number| claim(&number.to_string())));
     join_all(claims.iter_mut().map(|claim| acquires(&backend, claim))).await;
-    let lock_rows = "SELECT FROM fencelock.lock_claims WHERE name IN ('47', '48', '49') FOR UPDATE";
-    let other = session(&server, &format!("BEGIN; {lock_rows}")).await;
+    // "31" has the highest stripe, so it is the last of its batch.
+    let other = session(&server, "BEGIN; SELECT FROM fencelock.lock_claims WHERE name = '31' FOR UPDATE").await;
     let lock_all_rows = async {
         until_one_waits_for(&server, "transactionid").await;
         let all = "SET LOCAL deadlock_timeout = '1 h'; SELECT FROM fencelock.lock_claims FOR UPDATE; COMMIT";

@@ -108,7 +108,8 @@ pub fn pgpool(port: Port, primary: SocketAddr, standby: SocketAddr) -> Setup {
     let mut settings = format!(
         "backend_clustering_mode = 'streaming_replication'\nlisten_addresses = '127.0.0.1'\nport = {}\n\
          socket_dir = '.'\npcp_listen_addresses = ''\npcp_socket_dir = '.'\npid_file_name = 'pid'\nlogdir = '.'\n\
-         pool_passwd = ''\nnum_init_children = 16\nsr_check_user = 'postgres'\nsr_check_period = 0\n",
+         pool_passwd = ''\nnum_init_children = 16\nsr_check_user = 'postgres'\nsr_check_period = 0\n\
+         allow_sql_comments = on\n",
         port.number(),
     );
     for (index, server) in [primary, standby].into_iter().enumerate() {
