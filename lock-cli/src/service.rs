@@ -4,7 +4,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use lock_config::{LockConfig, Schemes};
-use lock_core::internal::{read_text, show_path};
+use lock_core::internal::{printable, read_text, show_path};
 use lock_core::migration::Migration;
 use lock_core::{LockClient, LockClientBuilder, Scope};
 use lock_file::FileConfig;
@@ -20,6 +20,10 @@ use crate::nested::{self, CONFIG, URL};
 /// How long lockctl stays to give its locks back: long enough for a service that is restarting, and short enough after
 /// Ctrl-C. Anything that is left ends by its ttl.
 pub(crate) const CLOSE_WITHIN: Duration = Duration::from_secs(3);
+
+/// The preflight warnings that `run` prints. They are about the job's own URL and environment, which a doctor in
+/// another shell may not share.
+const PRINTED_CHECKS: [&str; 2] = ["environment", "schemas"];
 
 /// The default service.
 const DEFAULT: &str = "file:";
@@ -108,7 +112,10 @@ impl Service {
     /// the same errors.
     pub(crate) async fn check(&self, locks: &LockClient) -> Result<(), Failure> {
         if self.config.url()?.scheme() != "file" || self.source["migrate_to"].is_string() {
-            Schemes::check(&self.config, locks).await?;
+            let warnings = Schemes::check(&self.config, locks).await?;
+            for warning in warnings.iter().filter(|warning| PRINTED_CHECKS.contains(&warning.check)) {
+                say(format_args!("warning: {}; {}", printable(&warning.found), warning.remedy));
+            }
         }
         Ok(())
     }

@@ -1,6 +1,8 @@
 use lock_core::internal::{URL_LIMIT, block_on, excerpt, truncate};
 use lock_core::migration::Migration;
-use lock_core::{Backend, Capabilities, Error, ErrorKind, Level, LockClient, LockClientBuilder, LockUrl, Result};
+use lock_core::{
+    Backend, Capabilities, Error, ErrorKind, Finding, Level, LockClient, LockClientBuilder, LockUrl, Result,
+};
 
 use crate::config::{Fields, invalid};
 use crate::equivalent::with_equivalent;
@@ -198,9 +200,10 @@ impl Schemes {
         Ok(locks)
     }
 
-    /// Runs the check of [`connect`](Self::connect) on a client that was built from `config`.
+    /// Runs the check of [`connect`](Self::connect) on a client that was built from `config`. Returns the warnings.
     #[doc(hidden)]
-    pub async fn check(config: &LockConfig, locks: &LockClient) -> Result<()> {
+    pub async fn check(config: &LockConfig, locks: &LockClient) -> Result<Vec<Finding>> {
+        let mut warnings = Vec::new();
         let url = truncate(&config.address()?, URL_LIMIT);
         for finding in locks.quick_preflight().await.map_err(|error| error.in_context(&url))? {
             let (check, found) = (finding.check, finding.found.as_str());
@@ -210,12 +213,12 @@ impl Schemes {
                     name: "lock.finding", tracing::Level::WARN, event = "lock.finding", %url, check, found, consequence,
                     remedy, "preflight check reported a warning"
                 );
-            }
-            if let Some(error) = finding.into_error() {
+                warnings.push(finding);
+            } else if let Some(error) = finding.into_error() {
                 return Err(error.in_context(url));
             }
         }
-        Ok(())
+        Ok(warnings)
     }
 }
 

@@ -2,6 +2,10 @@ use std::io;
 
 use lock_core::{Error, ErrorKind};
 
+/// The cause of a handshake that the certificate's key has not signed.
+#[cfg(feature = "_tls")]
+pub(crate) const WRONG_KEY: rustls::CertificateError = rustls::CertificateError::ApplicationVerificationFailure;
+
 /// Converts the error of a socket.
 pub fn io_error(error: io::Error) -> Error {
     let is_forbidden = error.kind() == io::ErrorKind::PermissionDenied;
@@ -31,6 +35,14 @@ pub fn is_tls_failure(error: &Error) -> bool {
 #[cfg(not(feature = "_tls"))]
 pub fn is_tls_failure(_error: &Error) -> bool {
     false
+}
+
+/// Returns whether the server has not proved that it has its certificate's key.
+pub fn is_bad_signature(error: &Error) -> bool {
+    #[cfg(feature = "_tls")]
+    return source(error) == Some(&rustls::Error::InvalidCertificate(WRONG_KEY));
+    #[cfg(not(feature = "_tls"))]
+    is_tls_failure(error)
 }
 
 fn source<T: std::error::Error + 'static>(error: &Error) -> Option<&T> {

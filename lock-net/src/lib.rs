@@ -11,7 +11,7 @@ mod timeouts;
 mod tls;
 
 pub use auth::{Authenticator, Login};
-pub use error::{io_error, is_connection_refused, is_connection_reset, is_tls_failure};
+pub use error::{io_error, is_bad_signature, is_connection_refused, is_connection_reset, is_tls_failure};
 pub use host::RemoteHost;
 pub use lock_core::internal::ConnectionLog;
 pub use race::first_success;

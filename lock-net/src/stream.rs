@@ -21,7 +21,7 @@ impl<T: AsyncRead + AsyncWrite + Send + Unpin> Io for T {}
 pub struct Stream {
     io: Box<dyn Io>,
     status: StreamStatus,
-    local_address: Option<SocketAddr>,
+    addresses: Option<[SocketAddr; 2]>,
     /// Whether it has no TLS and has received nothing yet.
     may_need_tls: bool,
 }
@@ -53,12 +53,12 @@ impl Stream {
         let tcp = TcpStream::connect(address).await.map_err(io_error)?;
         // Nagle's algorithm would hold back a request until the previous one is acknowledged.
         tcp.set_nodelay(true).map_err(io_error)?;
-        let local_address = tcp.local_addr().ok();
+        let addresses = tcp.local_addr().ok().map(|local| [local, address]);
         let io: Box<dyn Io> = match tls {
             Some(tls) => Box::new(tls.handshake(tcp).await?),
             None => Box::new(tcp),
         };
-        Ok(Self { io, status: StreamStatus::default(), local_address, may_need_tls: tls.is_none() })
+        Ok(Self { io, status: StreamStatus::default(), addresses, may_need_tls: tls.is_none() })
     }
 
     /// Connects to a Unix socket.
@@ -69,12 +69,9 @@ impl Stream {
     pub async fn connect_unix(path: &Path) -> Result<Self> {
         #[cfg(unix)]
         return match tokio::net::UnixStream::connect(path).await {
-            Ok(socket) => Ok(Self {
-                io: Box::new(socket),
-                status: StreamStatus::default(),
-                local_address: None,
-                may_need_tls: false,
-            }),
+            Ok(socket) => {
+                Ok(Self { io: Box::new(socket), status: StreamStatus::default(), addresses: None, may_need_tls: false })
+            }
             Err(error) => Err(io_error(error)),
         };
         #[cfg(not(unix))]
@@ -95,9 +92,9 @@ impl Stream {
         Ok((self, certificate))
     }
 
-    /// Returns this end's address, unless it is a Unix socket.
-    pub fn local_address(&self) -> Option<SocketAddr> {
-        self.local_address
+    /// Returns the addresses of this end and of the server, unless it is a Unix socket.
+    pub fn addresses(&self) -> Option<[SocketAddr; 2]> {
+        self.addresses
     }
 
     /// Returns a handle that outlives the stream.

@@ -4,7 +4,9 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use lock_core::{Error, ErrorKind, Result};
-use lock_net::{Authenticator, ConnectionLog, Deadline, Login, RemoteHost, SharedTimeouts, Stream, is_tls_failure};
+use lock_net::{
+    Authenticator, ConnectionLog, Deadline, Login, RemoteHost, SharedTimeouts, Stream, is_bad_signature, is_tls_failure,
+};
 use tokio::sync::watch;
 use tokio::time::Instant;
 use tokio_postgres::config::{ChannelBinding, SslMode};
@@ -77,11 +79,15 @@ impl Dialer {
 
     /// Connects to the primary.
     pub(crate) async fn dial(&self, notifications: Option<&Notifications>) -> Result<Connection> {
-        let connect = async |login: Option<Login>| {
+        let find = async |login: Option<Login>| {
             let attempt = self.attempt(login.as_ref(), notifications)?;
-            primary::find(self.hosts.len(), |index| self.open_host(index, attempt)).await
+            primary::find_writable(self.hosts.len(), |index| self.open_host(index, attempt)).await
         };
-        self.authenticator.authenticate(&self.timeouts, connect).await.map_err(|error| {
+        let connect = async {
+            let writable = self.authenticator.authenticate(&self.timeouts, find).await?;
+            primary::choose(writable, self.timeouts.request()).await
+        };
+        connect.await.map_err(|error| {
             if is_connection_limit(&error) {
                 self.limit_reached.send_replace(Some(Instant::now()));
             }
@@ -127,7 +133,8 @@ impl Dialer {
         opened.map_err(|error| explain(error).in_context(context(server)))
     }
 
-    /// Opens a TCP connection. If TLS is optional and fails, or `pg_hba.conf` rejects it, retries without TLS.
+    /// Opens a TCP connection. If TLS is optional and fails, or `pg_hba.conf` rejects it, retries without TLS. A bad
+    /// signature is final: it may only be too weak for rustls, and plain text would be weaker still.
     async fn open_socket(
         &self,
         server: &str,
@@ -138,7 +145,9 @@ impl Dialer {
         let is_optional = handshake.is_enabled() && !attempt.tls.is_required;
         let is_rejection = |error: &Error| has_code(error, &[SqlState::INVALID_AUTHORIZATION_SPECIFICATION]);
         match self.open(server, socket.clone(), handshake.clone(), attempt).await {
-            Err(first) if is_optional && (is_tls_failure(&first) || is_rejection(&first)) => {
+            Err(first)
+                if is_optional && !is_bad_signature(&first) && (is_tls_failure(&first) || is_rejection(&first)) =>
+            {
                 let second = self.open(server, socket, Handshake::default(), attempt).await;
                 second.map_err(|second| if is_rejection(&second) { first } else { second })
             }
@@ -150,13 +159,13 @@ impl Dialer {
         let startup = self.startup(attempt, &tls)?;
         let stream = socket.connect().await?;
         let status = stream.status();
-        let local_address = stream.local_address();
+        let addresses = stream.addresses();
         let started = startup.connect_raw(Transport::new(stream), tls).await;
         let started =
             started.map_err(|error| status.failure().filter(is_tls_failure).unwrap_or(classify_startup(error)))?;
         let (mut connection, task) = Connection::new(server.into(), status, started, attempt.notifications.cloned());
         self.tasks.spawn(task);
-        check_server(&mut connection, local_address, self.timeouts.request()).await?;
+        check_server(&mut connection, addresses, self.timeouts.request()).await?;
         Ok(connection)
     }
 
@@ -207,9 +216,10 @@ fn system_user() -> Result<String> {
     whoami::username().map_err(|_| Error::new(ErrorKind::InvalidConfig, message))
 }
 
-async fn check_server(connection: &mut Connection, local_address: Option<SocketAddr>, limit: Duration) -> Result<()> {
+async fn check_server(connection: &mut Connection, addresses: Option<[SocketAddr; 2]>, limit: Duration) -> Result<()> {
     let sql = "SELECT current_setting('transaction_read_only')::bool, current_setting('server_version_num')::int, \
-               current_setting('synchronous_standby_names') <> '', inet_client_addr(), inet_client_port()";
+               current_setting('synchronous_standby_names') <> '', \
+               inet_client_addr(), inet_client_port(), inet_server_addr(), inet_server_port()";
     let rows = connection.execute(&Statement::select_anywhere(sql), limit).await?;
     let version = column::<i32>(rows.first(), 1)? / 10_000;
     if version < MIN_VERSION {
@@ -219,9 +229,10 @@ async fn check_server(connection: &mut Connection, local_address: Option<SocketA
     if column(rows.first(), 0)? {
         return Err(not_primary());
     }
-    // Behind a pooler, the server sees the pooler's address.
-    let seen = (column(rows.first(), 3)?, column(rows.first(), 4)?);
-    connection.is_direct = local_address.is_some_and(|local| seen == (Some(local.ip()), Some(i32::from(local.port()))));
+    // Behind a pooler, the server has a connection with other addresses.
+    let address = |index| Ok::<_, Error>((column(rows.first(), index)?, column(rows.first(), index + 1)?));
+    let own = addresses.map(|both| both.map(|address| (Some(address.ip()), Some(i32::from(address.port())))));
+    connection.is_direct = own == Some([address(3)?, address(5)?]);
     if column(rows.first(), 2)? {
         // Locks also work for a role that lacks the permission.
         let _ = connection.execute(&Statement::select(abandoned::CANCEL), limit).await;

@@ -82,7 +82,10 @@ impl Environment {
         let has_tcp = config.endpoints.iter().any(|endpoint| matches!(endpoint, Endpoint::Tcp(_)));
         let has_socket = config.endpoints.iter().any(|endpoint| matches!(endpoint, Endpoint::Unix(_)));
         let mut policy = if has_tcp { self.raise_security(&config.tls, variables)? } else { config.tls.clone() };
-        if variables.is("PGCHANNELBINDING", "require") {
+        let is_valid = ["disable", "prefer", "require"].iter().any(|value| variables.is("PGCHANNELBINDING", value));
+        if variables.get("PGCHANNELBINDING").is_some() && !is_valid {
+            return Err(refused("PGCHANNELBINDING has an invalid value"));
+        } else if variables.is("PGCHANNELBINDING", "require") {
             match policy.channel_binding {
                 None => self.applied.push("PGCHANNELBINDING"),
                 Some(ChannelBinding::Require) => {}
@@ -122,20 +125,26 @@ impl Environment {
             self.applied.push(variable);
         }
         let mut ca = configured.settings.as_ref().and_then(|tls| tls.ca()).map(PathBuf::from);
-        let root = variables.get("PGSSLROOTCERT").filter(|_| !configured.has_roots);
-        match root.map(PathBuf::from) {
-            Some(root) if root.as_os_str() == "system" && (!configured.has_mode || security > Security::Optional) => {
+        // libpq's default file counts only where the environment has set the mode.
+        let default =
+            variables.file(".postgresql/root.crt", "postgresql/root.crt").filter(|_| !self.applied.is_empty());
+        let root = variables.get("PGSSLROOTCERT").map(|root| (PathBuf::from(root), "PGSSLROOTCERT"));
+        match root.or(default.map(|file| (file, "~/.postgresql/root.crt"))).filter(|_| !configured.has_roots) {
+            Some((root, source))
+                if root.as_os_str() == "system" && (!configured.has_mode || security > Security::Optional) =>
+            {
                 security = Security::VerifiedName;
-                self.applied.push("PGSSLROOTCERT");
+                self.applied.push(source);
             }
             // With `require`, libpq verifies the chain if the file exists.
-            Some(root) if security > Security::Encrypted || (security == Security::Encrypted && root.exists()) => {
+            Some((root, source))
+                if security > Security::Encrypted || (security == Security::Encrypted && root.exists()) =>
+            {
                 security = security.max(Security::VerifiedChain);
                 ca = Some(root);
-                self.applied.push("PGSSLROOTCERT");
+                self.applied.push(source);
             }
-            _ if self.applied.is_empty() || security < Security::VerifiedChain => {}
-            _ => ca = ca.or_else(|| variables.file(".postgresql/root.crt", "postgresql/root.crt")),
+            _ => {}
         }
         if self.applied.is_empty() {
             return Ok(configured.clone());
@@ -233,6 +242,7 @@ mod tests {
         for (options, variable) in [
             ("", "PGSSLMODE=s3cret"),
             ("", "PGSSLMODE=verify-ca"),
+            ("", "PGCHANNELBINDING=required"),
             ("", "PGREQUIREAUTH=scram-sha-256"),
             ("", "PGGSSENCMODE=require"),
             ("", "PGSSLCERTMODE=require"),
@@ -255,9 +265,10 @@ mod tests {
         fs::create_dir(root.parent().unwrap()).unwrap();
         fs::write(&root, "").unwrap();
         fs::write(home.path().join(".pgpass"), "").unwrap();
-        let environment = environment("", &format!("HOME={} PGSSLMODE=verify-full", home.path().display()));
+        let environment = environment("", &format!("HOME={} PGSSLMODE=require", home.path().display()));
         let error = environment.explain(Error::new(ErrorKind::Denied, "the server requires a password"));
         assert!(error.to_string().contains("does not read ~/.pgpass"), "{error}");
-        assert_eq!(environment.tls.unwrap().settings.unwrap().ca(), Some(&*root));
+        let policy = environment.tls.unwrap();
+        assert_eq!((policy.security(), policy.settings.unwrap().ca()), (Security::VerifiedChain, Some(&*root)));
     }
 }

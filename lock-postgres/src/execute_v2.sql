@@ -40,11 +40,14 @@ BEGIN
         set_config('enable_indexscan', 'off', true),
         CASE WHEN current_setting('enable_bitmapscan') = 'off' THEN set_config('enable_bitmapscan', 'on', true) END
     );
+    -- All stripes come first, so that no holder's row is locked while the batch waits for one.
     FOR i IN 1..cardinality(_operations) LOOP
         -- A watch needs the stripe only if it requests notifications from other claims.
         IF _operations[i] IN ('acquire', 'release', 'force-release') OR (_flags[i] AND _operations[i] <> 'loss') THEN
             _ignored := pg_advisory_xact_lock(1819239275, _stripes[i]);
         END IF;
+    END LOOP;
+    FOR i IN 1..cardinality(_operations) LOOP
         _now := clock_timestamp();
         IF _operations[i] = 'acquire' THEN
             _result := @schema@.lock_acquire(

@@ -82,7 +82,11 @@ impl Installer {
             return Ok(procedure);
         }
         let mut layout = self.layout(session).await?;
-        if creates && !layout.has_locks {
+        if layout.is_subscribed {
+            let reason = "locking there can stop the replication; use the publisher, or another lock_schema=";
+            let message = format!("the tables in {} belong to a subscription, and {reason}", self.schema);
+            return if creates { Err(Error::new(ErrorKind::Denied, message)) } else { Ok(Some(layout.procedure)) };
+        } else if creates && !layout.has_locks {
             layout = self.create(session, layout, Part::Everything).await?;
         } else if upgrades && layout.can_upgrade {
             // Locks also work without it.

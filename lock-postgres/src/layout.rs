@@ -9,25 +9,37 @@ use crate::statement::Statement;
 
 /// Needs no permission, and has one row even without the schema.
 const QUERY: &str = "
-    SELECT n.oid IS NOT NULL, coalesce(has_schema_privilege(n.oid, 'CREATE'), false),
+    SELECT n.oid IS NOT NULL,
+        EXISTS (
+            SELECT FROM pg_proc WHERE pronamespace = n.oid AND proname = 'lock_execute_v1'
+                AND pg_get_userbyid(proowner) = current_user AND has_schema_privilege(n.oid, 'CREATE')
+        ),
         ARRAY(SELECT proname::text FROM pg_proc WHERE pronamespace = n.oid AND proname = ANY ($2::name[])),
         EXISTS (
             SELECT FROM pg_proc WHERE pronamespace = n.oid AND proname = 'lock_execute_v2'
                 AND has_function_privilege(oid, 'EXECUTE')
         ),
-        to_regclass('pg_catalog.pg_publication_namespace') IS NOT NULL
+        to_regclass('pg_catalog.pg_publication_namespace') IS NOT NULL,
+        EXISTS (
+            SELECT FROM pg_class AS c JOIN pg_subscription_rel ON srrelid = c.oid
+                JOIN pg_stat_subscription ON subid = srsubid JOIN pg_subscription USING (subname)
+            WHERE relnamespace = n.oid AND relname = 'lock_stripes' AND subenabled
+        )
     FROM (SELECT) AS always LEFT JOIN pg_namespace AS n ON nspname = $1";
 
 /// One routine of each part of the schema.
-const ROUTINES: [&str; 4] = ["lock_schema_version", "lock_write_watermark_v1", "lock_execute_v1", "lock_execute_v2"];
+const ROUTINES: [&str; 3] = ["lock_schema_version", "lock_write_watermark_v1", "lock_execute_v2"];
 
 #[derive(Clone, Copy)]
 pub(crate) struct Layout {
     pub(crate) has_schema: bool,
     pub(crate) has_locks: bool,
     pub(crate) has_watermarks: bool,
-    /// Whether the schema has only the first procedure, and the role may add the second one.
+    /// Whether the schema has only the first procedure, and the role may add the second one. It has to own the first,
+    /// because other roles execute what it creates.
     pub(crate) can_upgrade: bool,
+    /// Whether logical replication writes to the lock tables.
+    pub(crate) is_subscribed: bool,
     /// The newest procedure that the role may call.
     pub(crate) procedure: Procedure,
     /// Whether the server supports publications `FOR TABLES IN SCHEMA`.
@@ -42,14 +54,15 @@ impl Layout {
     pub(crate) fn parse(rows: &[Row]) -> Result<Self> {
         let row = rows.first();
         let found: Vec<&str> = column(row, 2)?;
-        let [has_locks, has_watermarks, has_first, has_second] = ROUTINES.map(|routine| found.contains(&routine));
+        let [has_locks, has_watermarks, has_second] = ROUTINES.map(|routine| found.contains(&routine));
         Ok(Self {
             has_schema: column(row, 0)?,
             has_locks,
             has_watermarks,
-            can_upgrade: has_first && !has_second && column(row, 1)?,
+            can_upgrade: !has_second && column(row, 1)?,
             procedure: if column(row, 3)? { Procedure::Second } else { Procedure::First },
             can_publish_schemas: column(row, 4)?,
+            is_subscribed: column(row, 5)?,
         })
     }
 

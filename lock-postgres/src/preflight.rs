@@ -9,6 +9,7 @@ use crate::dispatcher::Dispatcher;
 use crate::error::column;
 use crate::install::Installer;
 use crate::listener::Listener;
+use crate::primary::TWO_PRIMARIES;
 use crate::schema::{Part, Procedure};
 use crate::settings::Settings;
 use crate::statement::Statement;
@@ -63,8 +64,8 @@ pub(crate) async fn all_checks(
     listener: &Listener,
 ) -> Vec<Finding> {
     let mut findings = essential_checks(backend, dialer, dispatcher).await;
-    match findings.iter().find(|finding| finding.error.is_some()).map(|finding| finding.check) {
-        Some("connection") => {}
+    match findings.iter().find(|finding| finding.error.is_some()) {
+        Some(refusal) if refusal.check == "connection" && !refusal.found.contains(TWO_PRIMARIES) => {}
         // A second primary may be the cause.
         Some(_) => findings.extend(primaries(dialer).await),
         None => {
@@ -150,7 +151,7 @@ async fn primaries(dialer: &Dialer) -> Option<Finding> {
         [] => Finding::note("hosts", "the hosts did not respond", "they were not compared"),
         [(_, first), others @ ..] if others.iter().any(|(_, other)| other != first) => Finding::warning(
             "hosts",
-            format!("several servers accept writes: {names}"),
+            format!("{TWO_PRIMARIES}: {names}"),
             "clients on different servers have no mutual exclusion",
             "list only one primary and its standbys",
         ),

@@ -15,32 +15,48 @@ use crate::statement::Statement;
 /// How often the other hosts are retried while one is unresponsive. One of them may have been promoted meanwhile.
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Returns the ID of the cluster, and the server's timeline as eight hexadecimal digits.
-const TIMELINE: &str =
-    "SELECT system_identifier, left(pg_walfile_name(pg_current_wal_lsn()), 8) FROM pg_control_system()";
+/// The start of the error for a promoted standby whose old primary can still commit.
+pub(crate) const TWO_PRIMARIES: &str = "several servers accept writes";
 
-/// Returns a connection to the primary. `open` connects to the host with an index, if it accepts writes.
-pub(crate) async fn find<F>(hosts: usize, open: impl Fn(usize) -> F) -> Result<Connection>
+/// The columns of a [`Candidate`]. Without `pg_read_all_stats`, `sync_state` is NULL.
+const CANDIDATE: &str = "
+    SELECT system_identifier, left(pg_walfile_name(pg_current_wal_lsn()), 8),
+        current_setting('synchronous_standby_names') = ''
+            OR EXISTS (SELECT FROM pg_stat_replication WHERE sync_state IS DISTINCT FROM 'async')
+    FROM pg_control_system()";
+
+/// A server that accepts writes.
+struct Candidate {
+    cluster: i64,
+    /// Eight hexadecimal digits. Each promotion increases it.
+    timeline: String,
+    /// `false` if it certainly waits for a synchronous standby that it does not have.
+    can_commit: bool,
+}
+
+/// Returns a connection to each host that accepts writes, in the configured order. `open` connects to the host with an
+/// index, and fails for a standby.
+pub(crate) async fn find_writable<F>(hosts: usize, open: impl Fn(usize) -> F) -> Result<Vec<Connection>>
 where
     F: Future<Output = Result<Connection>>,
 {
     let retries = async {
         loop {
             sleep(RETRY_INTERVAL).await;
-            if let Ok(Ok(connection)) = timeout(RETRY_INTERVAL * 2, try_all(hosts, &open)).await {
-                return connection;
+            if let Ok(Ok(writable)) = timeout(RETRY_INTERVAL * 2, try_all(hosts, &open)).await {
+                return writable;
             }
         }
     };
     tokio::select! {
         biased;
         result = try_all(hosts, &open) => result,
-        connection = retries, if hosts > 1 => Ok(connection),
+        writable = retries, if hosts > 1 => Ok(writable),
     }
 }
 
 /// Once a host has accepted, the others get as long again, because an old primary also accepts writes.
-async fn try_all<F>(hosts: usize, open: &impl Fn(usize) -> F) -> Result<Connection>
+async fn try_all<F>(hosts: usize, open: &impl Fn(usize) -> F) -> Result<Vec<Connection>>
 where
     F: Future<Output = Result<Connection>>,
 {
@@ -54,28 +70,41 @@ where
             None => return Err(summarize(errors)),
         }
     };
-    let grace = started.elapsed().max(RemoteHost::ATTEMPT_DELAY);
-    let deadline = Instant::now() + grace;
+    let deadline = Instant::now() + started.elapsed().max(RemoteHost::ATTEMPT_DELAY);
     while let Ok(Some((index, result))) = timeout_at(deadline, attempts.next()).await {
         writable.extend(result.ok().map(|connection| (index, connection)));
     }
     writable.sort_by_key(|(index, _)| *index);
-    let mut connections = Vec::from_iter(writable.into_iter().map(|(_, connection)| connection));
-    let chosen = if connections.len() > 1 { last_promoted(&mut connections, grace * 2).await } else { 0 };
-    Ok(connections.swap_remove(chosen))
+    Ok(writable.into_iter().map(|(_, connection)| connection).collect())
 }
 
-/// Returns the index of the server with the highest timeline, which each promotion increases. Among equals, unrelated
-/// servers and those that do not report one, the first wins.
-async fn last_promoted(connections: &mut [Connection], limit: Duration) -> usize {
-    let timeline = async |connection: &mut Connection| {
-        let rows = timeout(limit, connection.execute(&Statement::select(TIMELINE), limit)).await.ok()?.ok()?;
-        Some((column::<i64>(rows.first(), 0).ok()?, column::<String>(rows.first(), 1).ok()?))
-    };
-    let timelines = join_all(connections.iter_mut().map(timeline)).await;
-    let known = Vec::from_iter(timelines.iter().enumerate().filter_map(|(index, it)| Some((index, it.as_ref()?))));
-    let related = known.iter().filter(|(_, (cluster, _))| *cluster == known[0].1.0);
-    related.rev().max_by_key(|(_, (_, timeline))| timeline).map_or(0, |(index, _)| *index)
+/// Returns the connection to the server that was promoted last. Among equals, as with two poolers for one server, and
+/// among unrelated servers, the first wins.
+///
+/// Fails if an earlier primary can still commit. It may have holders that the promoted server does not know of.
+pub(crate) async fn choose(mut writable: Vec<Connection>, limit: Duration) -> Result<Connection> {
+    if writable.len() == 1 {
+        return Ok(writable.remove(0));
+    }
+    let responses = timeout(limit, join_all(writable.iter_mut().map(|connection| describe(connection, limit)))).await;
+    let responses =
+        responses.map_err(|_| Error::new(ErrorKind::Unavailable, "no response from one of the primaries"))?;
+    // Some services do not have these functions.
+    let Ok(candidates) = responses.into_iter().collect::<Result<Vec<_>>>() else { return Ok(writable.remove(0)) };
+    let related = Vec::from_iter(candidates.iter().enumerate().filter(|(_, it)| it.cluster == candidates[0].cluster));
+    let (chosen, newest) = *related.iter().rev().max_by_key(|(_, it)| &it.timeline).expect("the first is related");
+    if let Some((old, _)) = related.iter().find(|(_, it)| it.timeline < newest.timeline && it.can_commit) {
+        let (old, new) = (&writable[*old].server, &writable[chosen].server);
+        let message = format!("{TWO_PRIMARIES}: {new} was promoted, but {old} still commits; stop one of them");
+        return Err(Error::new(ErrorKind::Unavailable, message));
+    }
+    Ok(writable.remove(chosen))
+}
+
+async fn describe(connection: &mut Connection, limit: Duration) -> Result<Candidate> {
+    let rows = connection.execute(&Statement::select(CANDIDATE), limit).await?;
+    let row = rows.first();
+    Ok(Candidate { cluster: column(row, 0)?, timeline: column(row, 1)?, can_commit: column(row, 2)? })
 }
 
 /// Combines the errors of all hosts. A TLS failure is permanent only if every host has one.

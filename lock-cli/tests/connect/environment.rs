@@ -19,6 +19,8 @@ pub(crate) async fn pgsslmode_applies_unless_the_url_overrides_it() {
     assert_ran(&run(&plain.url("?pg_env=false"), &strict).await);
     let doctor = done(Locks::at(plain.url("?sslmode=disable")).lockctl(&["doctor"]).envs(strict)).await;
     assert!(doctor.status == Some(1) && doctor.stdout.contains("weaker than PGSSLMODE"), "{}", doctor.stdout);
+    let warned = run(&plain.url("?sslmode=disable"), &strict).await;
+    assert!(warned.status == Some(0) && warned.stderr.contains("weaker than PGSSLMODE"), "{warned:?}");
     assert_failed(&run(&plain.url(""), &[("PGREQUIREAUTH", "scram-sha-256")]).await, 78, "PGREQUIREAUTH");
 
     let certificate = Certificate::self_signed(&["subjectAltName=IP:127.0.0.1"]).await;
@@ -26,6 +28,14 @@ pub(crate) async fn pgsslmode_applies_unless_the_url_overrides_it() {
     let url = format!("postgres://postgres@{}/postgres", secure.servers[0].address());
     assert_failed(&run(&url, &strict).await, 77, "the server's certificate");
     assert_ran(&run(&url, &[strict[0], ("PGSSLROOTCERT", &certificate.path())]).await);
+}
+
+pub(crate) async fn a_job_is_warned_about_locks_in_another_schema() {
+    let service = Service::start(Kind::Postgres).await;
+    assert_eq!(service.run("?schema=public", &[]).await.stderr, "");
+    let warned = service.run("", &[]).await;
+    assert!(warned.status == Some(0) && warned.stderr.contains("lock tables also exist in public"), "{warned:?}");
+    assert_eq!(service.run("?schema=public&lock_schema=fencelock", &[]).await.stderr, "");
 }
 
 pub(crate) async fn a_failed_login_mentions_pgpassword() {

@@ -31,6 +31,7 @@ pub(crate) fn tests() -> Tests {
     ];
     let on_postgres = tests![
         environment::a_failed_login_mentions_pgpassword,
+        environment::a_job_is_warned_about_locks_in_another_schema,
         environment::pgsslmode_applies_unless_the_url_overrides_it,
     ];
     let mut groups = vec![

@@ -24,8 +24,9 @@ impl ConditionalStore {
     /// and some check it only when a request begins.
     ///
     /// The check writes four objects named `.fence-probe-RANDOM`, and then tries to delete them. It uploads 6 MiB in
-    /// overlapping writes, which can reveal that a store is not atomic, but cannot prove that it is. If the credentials
-    /// cover only a prefix, pass an [`object_store::prefix::PrefixStore`].
+    /// overlapping writes, which can reveal that a store is not atomic, but cannot prove that it is. A versioned bucket
+    /// keeps those writes until a lifecycle rule deletes them. If the credentials cover only a prefix, pass an
+    /// [`object_store::prefix::PrefixStore`].
     ///
     /// # Errors
     ///

@@ -51,7 +51,7 @@ impl<DB: SqlDatabase> SqlFence<DB> {
     ///
     /// It takes a pool and not a transaction, because a rollback would admit them again. For the same reason, its
     /// commit waits for the disk and for the synchronous standbys, whatever `synchronous_commit` or SQLite's
-    /// `synchronous` is set to.
+    /// `synchronous` is set to. It also succeeds if an administrator cancels the wait for a standby.
     ///
     /// # Errors
     ///

@@ -5,7 +5,7 @@ use lock_core::internal::{URL_LIMIT, truncate};
 use lock_core::{Error, ErrorKind};
 use rustls::{AlertDescription as Alert, CertificateError as Invalid};
 
-use super::verifier::WRONG_KEY;
+use crate::error::WRONG_KEY;
 
 /// Returns the failure that an error of a TLS stream contains, if it is about TLS.
 pub(crate) fn tls_failure(error: &io::Error) -> Option<Error> {

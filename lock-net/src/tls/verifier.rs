@@ -12,11 +12,10 @@ use x509_cert::der::Decode;
 use x509_cert::der::oid::db::rfc5280::ID_KP_SERVER_AUTH;
 use x509_cert::ext::pkix::{ExtendedKeyUsage, SubjectAltName};
 
+use crate::error::WRONG_KEY;
+
 /// The lenient profile accepts what OpenSSL does, such as a serial number of more than 20 bytes.
 type Certificate = CertificateInner<Raw>;
-
-/// The error for a handshake that the certificate's key has not signed.
-pub(super) const WRONG_KEY: CertificateError = CertificateError::ApplicationVerificationFailure;
 
 /// The verification of rustls, extended by pinning.
 ///
@@ -25,7 +24,7 @@ pub(super) const WRONG_KEY: CertificateError = CertificateError::ApplicationVeri
 /// has the key, needs no chain.
 #[derive(Clone, Debug)]
 pub(super) struct Verifier {
-    /// `None` accepts any certificate. The server still has to prove that it has the key, which channel binding assumes.
+    /// `None` accepts any certificate. The server must still have its key, which channel binding assumes.
     pub(super) roots: Option<Arc<RootCertStore>>,
     pub(super) pinned: Vec<CertificateDer<'static>>,
     pub(super) checks_name: bool,

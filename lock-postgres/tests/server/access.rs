@@ -109,7 +109,8 @@ pub(crate) async fn a_server_without_its_key_is_refused() {
     let server = start_with_tls(&directory, "host all all all scram-sha-256").await;
     let url = format!("postgres://app:word@{}/postgres?channel_binding=require", server.address());
     assert_fails(&format!("{url}&sslmode=require"), ErrorKind::Denied, "does not match the key").await;
-    assert_fails(&url, ErrorKind::Denied, "channel binding").await;
+    // Optional TLS does not fall back to plain text either.
+    assert_fails(url.split_once('?').unwrap().0, ErrorKind::Denied, "does not match the key").await;
 }
 
 pub(crate) async fn a_missing_database_is_named() {

@@ -29,7 +29,21 @@ pub(crate) async fn an_extension_waits_for_no_waiter() {
     let other_waiter = session(&server, "SELECT pg_advisory_lock(1819239275, 579)").await;
     assert_extended(&soon(backend.extend(&holder)).await);
 
+    drop(other_waiter);
+
+    // This waiter requests a notification from the holder, and its batch also needs a stripe that is locked.
+    let other_waiter = session(&server, "SELECT pg_advisory_lock(1819239275, 1000)").await;
+    let batch = "CALL fencelock.lock_execute_v2('{vacancy, acquire}', '{579, 1000}', '{a, b}', '{x, x}', '{f, f}', \
+                 '{t, t}', '{0, 1}', '{0, 0}', '{x, x}', false, '1h', NULL)";
+    let extend = async {
+        until(&server, "SELECT count(*) = 1 FROM pg_stat_activity WHERE wait_event = 'advisory'").await;
+        assert_extended(&soon(backend.extend(&holder)).await);
+        drop(other_waiter);
+    };
+    tokio::join!(sql(&server, batch), extend);
+
     // Now the client's own connection is blocked too.
+    let other_waiter = session(&server, "SELECT pg_advisory_lock(1819239275, 579)").await;
     let extend = async {
         until_one_waits_for(&server, "advisory").await;
         assert_extended(&soon(backend.extend(&holder)).await);

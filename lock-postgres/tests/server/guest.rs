@@ -5,7 +5,7 @@ use lock_core::{Backend, Error, ErrorKind, Level, Release};
 use lock_lab::{Server, acquires, soon};
 use tokio::time::timeout;
 
-use crate::support::{assert_finds, claim, config, open, split_schema, sql, start, try_lock, url};
+use crate::support::{assert_finds, claim, config, open, split_schema, sql, start, try_lock, until, url};
 
 async fn assert_no_tables(server: &Server) {
     assert_eq!(sql(server, "SELECT count(*) FROM pg_tables WHERE tablename LIKE 'lock%'").await, "0");
@@ -58,6 +58,25 @@ pub(crate) async fn no_table_is_created_in_a_publication() {
     assert_denied(open(&url).raise_watermark(&name, 7).await, "each subscriber");
     sql(&server, &watermarks).await;
     assert_eq!(open(&url).raise_watermark(&name, 7).await.unwrap(), 7);
+}
+
+/// A row that a client inserts there conflicts with the one that the publisher sends later.
+pub(crate) async fn no_lock_is_acquired_in_the_tables_of_a_subscription() {
+    let (publisher, subscriber) = tokio::join!(start(&["--wal-level=logical"]), start(&[]));
+    let app = format!("postgres://app:word@{}/postgres", subscriber.address());
+    for server in [&publisher, &subscriber] {
+        sql(server, &format!("CREATE USER app PASSWORD 'word'; {}", config(&app).schema_sql(None))).await;
+    }
+    sql(&publisher, "CREATE PUBLICATION copy FOR ALL TABLES").await;
+    let source = url(publisher.address(), "");
+    sql(&subscriber, &format!("CREATE SUBSCRIPTION copy CONNECTION '{source}' PUBLICATION copy")).await;
+    assert_finds(&app, "rights", Level::Refused, "belong to a subscription").await;
+    assert_eq!(sql(&subscriber, "SELECT count(*) FROM fencelock.lock_stripes").await, "0");
+    acquires(&open(&source), &mut claim("a")).await;
+    until(&subscriber, "SELECT count(*) = 1 FROM fencelock.lock_claims").await;
+
+    sql(&subscriber, "ALTER SUBSCRIPTION copy DISABLE").await;
+    try_lock(&app).await.unwrap();
 }
 
 pub(crate) async fn an_option_forbids_creation() {

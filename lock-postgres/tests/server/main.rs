@@ -49,6 +49,7 @@ fn main() -> ExitCode {
         durability::a_release_that_a_crash_undoes_blocks_the_lock_until_its_expiry_at_most,
         durability::tokens_increase_after_promotion_of_a_lagging_standby,
         guest::an_option_forbids_creation,
+        guest::no_lock_is_acquired_in_the_tables_of_a_subscription,
         guest::no_table_is_created_in_a_publication,
         guest::only_an_acquire_or_a_watermark_creates_the_schema,
         schema::a_client_outlives_its_schema,
@@ -62,6 +63,7 @@ fn main() -> ExitCode {
         schema::locks_are_listed_in_pages,
         standbys::a_promoted_standby_is_preferred_to_the_old_primary,
         standbys::a_read_fails_unless_it_reaches_the_primary,
+        standbys::no_lock_is_granted_while_the_old_primary_still_commits,
         watermarks::an_older_schema_gains_watermarks_on_first_use_or_from_an_administrator,
         watermarks::a_crash_keeps_a_watermark_despite_asynchronous_commit,
     ];

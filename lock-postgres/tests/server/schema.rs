@@ -51,7 +51,7 @@ pub(crate) async fn a_schema_gains_the_second_procedure_and_works_without_it() {
         .await;
     let [owner, app] = ["postgres", "app:word"].map(|user| format!("postgres://{user}@{}/postgres", server.address()));
     let (released, addition) = split_schema(&app, "-- Second procedure");
-    sql(&server, &released).await;
+    sql(&server, &format!("{released} GRANT CREATE ON SCHEMA fencelock TO app")).await;
     let (old, mut held) = (open(&app), claim("a"));
     let token = acquires(&old, &mut held).await.token;
     for url in [&app, &format!("{owner}?create_schema=false")] {

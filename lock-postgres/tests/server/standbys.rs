@@ -26,6 +26,26 @@ pub(crate) async fn a_promoted_standby_is_preferred_to_the_old_primary() {
     assert_finds(&failing, "hosts", Level::Warning, "several servers accept writes").await;
 }
 
+/// Neither server knows the other's holders.
+pub(crate) async fn no_lock_is_granted_while_the_old_primary_still_commits() {
+    let old = start(&[]).await;
+    sql(&old, "CREATE USER app PASSWORD 'word'; CREATE SCHEMA fencelock AUTHORIZATION app").await;
+    let (new, _replication) = start_standby(&old).await;
+    sql(&new, "SELECT pg_promote()").await;
+    let list = |first: &Server, second: &Server| {
+        format!("postgres://app:word@{},{}/postgres", first.address(), second.address())
+    };
+    for both in [list(&old, &new), list(&new, &old)] {
+        let error = try_lock(&both).await.unwrap_err();
+        let cause = format!("{} still commits", old.address());
+        assert!(error.kind() == ErrorKind::Unavailable && error.to_string().contains(&cause), "{error}");
+        assert_finds(&both, "hosts", Level::Warning, "several servers accept writes").await;
+    }
+    try_lock(&list(&old, &old)).await.unwrap();
+    old.kill().unwrap();
+    try_lock(&list(&old, &new)).await.unwrap();
+}
+
 /// A read-only session stands in for a standby to which a pooler sends the query.
 pub(crate) async fn a_read_fails_unless_it_reaches_the_primary() {
     let server = start(&[]).await;
