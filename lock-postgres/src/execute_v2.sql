@@ -24,22 +24,23 @@ BEGIN
         COMMIT;
         SET TRANSACTION ISOLATION LEVEL READ COMMITTED;
     END IF;
-    -- Under an old snapshot, a bitmap scan passes a lock's dead rows several times faster than an index scan. But only
-    -- an index scan marks those that no snapshot needs, so that later scans skip them. Some requests start with one.
-    IF random() < 0.03 THEN
-        PERFORM set_config('enable_indexscan', 'on', true), set_config('enable_bitmapscan', 'off', true),
-            set_config('enable_seqscan', 'off', true), set_config('lock_timeout', _timeout, true);
-        PERFORM FROM @schema@.lock_claims WHERE name = ANY (_names);
-    END IF;
     _ignored := concat(
         -- A process that waits for a lock does not notice that its client has given up.
         set_config('lock_timeout', _timeout, true),
         -- The statistics of these tables are always out of date.
         set_config('plan_cache_mode', 'force_generic_plan', true),
-        set_config('enable_seqscan', 'off', true),
-        set_config('enable_indexscan', 'off', true),
-        CASE WHEN current_setting('enable_bitmapscan') = 'off' THEN set_config('enable_bitmapscan', 'on', true) END
+        set_config('enable_seqscan', 'off', true)
     );
+    -- The other operations read all rows of a lock. Under an old snapshot, a bitmap scan passes the dead ones several
+    -- times faster than an index scan. But only an index scan marks those that no snapshot needs, so that later scans
+    -- skip them, and so some requests start with one.
+    IF NOT _operations <@ '{release, extend}' THEN
+        IF random() < 0.05 THEN
+            _ignored := set_config('enable_bitmapscan', 'off', true);
+            PERFORM FROM @schema@.lock_claims WHERE name = ANY (_names);
+        END IF;
+        _ignored := concat(set_config('enable_bitmapscan', 'on', true), set_config('enable_indexscan', 'off', true));
+    END IF;
     -- All stripes come first, so that no holder's row is locked while the batch waits for one.
     FOR i IN 1..cardinality(_operations) LOOP
         -- A watch needs the stripe only if it requests notifications from other claims.
@@ -63,6 +64,7 @@ BEGIN
             -- If a crash undoes the release, the row blocks the lock until it expires.
             _is_durable := _is_durable OR _flags[i] OR (FOUND AND _expires_at > _now + interval '1 minute');
             IF _is_watched THEN
+                _ignored := set_config('enable_indexscan', 'off', true);
                 PERFORM @schema@.lock_notify(_stripes[i], _names[i], _now);
             END IF;
             IF _flags[i] THEN

@@ -74,7 +74,8 @@ impl Session {
         if let Some(connection) = self.connection.take().filter(|connection| !connection.is_closed()) {
             return Ok(connection);
         }
-        let connection = self.dialer.dial(None).await?;
+        // Each request would otherwise copy this large future.
+        let connection = Box::pin(self.dialer.dial(None)).await?;
         self.log_connected(&connection);
         self.status.set(Some(&connection));
         Ok(connection)
@@ -97,7 +98,7 @@ impl Session {
             let is_copy = connection.is_none();
             let mut connection = match connection {
                 Some(connection) => connection,
-                None => self.dialer.dial(None).await?,
+                None => Box::pin(self.dialer.dial(None)).await?,
             };
             self.resends.fetch_add(u64::from(is_copy), Ordering::Relaxed);
             let result = connection.execute(statement, limit).await;
