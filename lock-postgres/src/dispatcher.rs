@@ -41,7 +41,6 @@ impl Dispatcher {
         let overtake = async {
             sleep(operation.resend_after()).await;
             let _ = self.status.is_busy.subscribe().wait_for(|is_busy| *is_busy).await;
-
             submit(self.spare(), |reply| Job::Operation(operation.clone(), reply)).await
         };
         tokio::select! {

@@ -24,6 +24,7 @@ const QUERY: &str = "
             SELECT FROM pg_class AS c JOIN pg_subscription_rel ON srrelid = c.oid
                 JOIN pg_stat_subscription ON subid = srsubid JOIN pg_subscription USING (subname)
             WHERE relnamespace = n.oid AND relname = 'lock_stripes' AND subenabled
+                AND subdbid = (SELECT oid FROM pg_database WHERE datname = current_database())
         )
     FROM (SELECT) AS always LEFT JOIN pg_namespace AS n ON nspname = $1";
 

@@ -74,7 +74,8 @@ fn main() -> ExitCode {
         connections::a_notification_for_another_client_does_not_stop_the_polling,
     ]);
     let balanced = Extra::POSTGRES.tests(tests![standbys::reads_reach_the_primary_through_pgpool]);
-    let direct = direct.into_iter().map(|test| (Some(POSTGRES), test));
+    let slow = Extra::POSTGRES.tests(tests![standbys::the_listener_follows_the_requests_to_a_promoted_standby]);
+    let direct = direct.into_iter().chain(slow).map(|test| (Some(POSTGRES), test));
     let pooled = pooled.map(|test| (Some(PGBOUNCER), test)).chain(balanced.map(|test| (Some(PGPOOL), test)));
     run_tests_with(direct.chain(pooled))
 }

@@ -1,16 +1,26 @@
 //! Requests reach the primary, and no other server.
-use lock_core::{Backend, ErrorKind, Extension, Level};
-use lock_lab::{Server, acquires, pgpool};
+use std::time::Duration;
 
-use crate::support::{assert_finds, claim, is_held, open, set, sql, start, start_standby, try_lock, until, url};
+use lock_core::{Backend, ErrorKind, Extension, Level};
+use lock_lab::{Relay, Server, acquires, pgpool};
+
+use crate::support::{
+    PROCESSES, assert_finds, claim, client, is_held, open, set, sql, start, start_standby, try_lock, until, url,
+};
+
+/// Returns a primary, its synchronous standby, and a URL for both.
+async fn start_pair() -> (Server, (Server, Relay), String) {
+    let primary = start(&[]).await;
+    try_lock(&url(primary.address(), "")).await.unwrap();
+    let standby = start_standby(&primary).await;
+    set(&primary, "synchronous_standby_names", "standby").await;
+    until(&primary, "SELECT sync_state = 'sync' FROM pg_stat_replication").await;
+    let both = format!("postgres://postgres@{},{}/postgres", primary.address(), standby.0.address());
+    (primary, standby, both)
+}
 
 pub(crate) async fn a_promoted_standby_is_preferred_to_the_old_primary() {
-    let old = start(&[]).await;
-    try_lock(&url(old.address(), "")).await.unwrap();
-    let (new, _replication) = start_standby(&old).await;
-    set(&old, "synchronous_standby_names", "standby").await;
-    until(&old, "SELECT sync_state = 'sync' FROM pg_stat_replication").await;
-    let both = format!("postgres://postgres@{},{}/postgres", old.address(), new.address());
+    let (old, (new, _replication), both) = start_pair().await;
     let (backend, mut held) = (open(&both), claim("a"));
     acquires(&backend, &mut held).await;
 
@@ -24,6 +34,16 @@ pub(crate) async fn a_promoted_standby_is_preferred_to_the_old_primary() {
     // The hosts are also compared if the test lock fails.
     let failing = format!("{both}?lock_schema=missing&create_schema=false");
     assert_finds(&failing, "hosts", Level::Warning, "several servers accept writes").await;
+}
+
+pub(crate) async fn the_listener_follows_the_requests_to_a_promoted_standby() {
+    let (old, (new, _replication), both) = start_pair().await;
+    let guard = client(&both).lock("a").ttl(Duration::from_secs(600)).acquire().await.unwrap();
+    let is_listening = format!("SELECT ({PROCESSES} AND query LIKE '%; LISTEN fencelock') = 1");
+    until(&old, &is_listening).await;
+    sql(&new, "SELECT pg_promote()").await;
+    guard.extend(guard.ttl()).await.unwrap();
+    until(&new, &is_listening).await;
 }
 
 /// Neither server knows the other's holders.
