@@ -5,7 +5,7 @@ use futures_util::StreamExt;
 use futures_util::future::join_all;
 use futures_util::stream::FuturesUnordered;
 use lock_core::{Error, ErrorKind, Result};
-use lock_net::{RemoteHost, is_tls_failure};
+use lock_net::is_tls_failure;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use crate::connection::Connection;
@@ -14,6 +14,10 @@ use crate::statement::Statement;
 
 /// How often the other hosts are retried while one is unresponsive. One of them may have been promoted meanwhile.
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
+
+/// How long the other hosts may take at least, once one has accepted. A busy primary must not go unnoticed, but an
+/// unresponsive host delays each new connection by this much.
+const GRACE: Duration = Duration::from_secs(1);
 
 /// The start of the error for a promoted standby whose old primary can still commit.
 pub(crate) const TWO_PRIMARIES: &str = "several servers accept writes";
@@ -43,7 +47,7 @@ where
     let retries = async {
         loop {
             sleep(RETRY_INTERVAL).await;
-            if let Ok(Ok(writable)) = timeout(RETRY_INTERVAL * 2, try_all(hosts, &open)).await {
+            if let Ok(Ok(writable)) = timeout((RETRY_INTERVAL + GRACE) * 2, try_all(hosts, &open)).await {
                 return writable;
             }
         }
@@ -70,7 +74,7 @@ where
             None => return Err(summarize(errors)),
         }
     };
-    let deadline = Instant::now() + started.elapsed().max(RemoteHost::ATTEMPT_DELAY);
+    let deadline = Instant::now() + started.elapsed().max(GRACE);
     while let Ok(Some((index, result))) = timeout_at(deadline, attempts.next()).await {
         writable.extend(result.ok().map(|connection| (index, connection)));
     }

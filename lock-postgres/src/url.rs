@@ -323,6 +323,12 @@ mod tests {
     }
 
     #[test]
+    fn messages_show_the_options_that_select_the_locks() {
+        let url = "postgres://db/shop?create_schema=false&lock_schema=locks&pg_env=false";
+        assert_eq!(url.parse::<LockUrl>().unwrap().to_string(), url);
+    }
+
+    #[test]
     fn debug_output_has_no_secret() {
         for url in ["postgres://s3cret@db", "postgres://app@db?password=s3cret&options=-c%20key%3Ds3cret"] {
             assert!(!format!("{:?}", read(url).unwrap()).contains("s3cret"), "{url}");

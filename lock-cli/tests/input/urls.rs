@@ -104,6 +104,7 @@ pub(crate) async fn postgres_urls_reach_the_same_lock_or_are_refused() {
     for (suffix, message) in [
         ("x", "does not exist"),
         ("?schema=$APP", "variable"),
+        ("?lock_schema=$APP", "variable"),
         ("?schema='fencelock'", "quotation mark"),
         ("?schema=fencelock?sslmode=disable", "?name=value&name=value"),
         ("?options=-c%20no_such_setting%3D1", "no_such_setting"),

@@ -9,7 +9,8 @@ use crate::LockUrl;
 use crate::internal::{URL_LIMIT, is_invisible};
 
 /// The options whose value is a single name or path. Those of other backends may be lists or nested URLs.
-const SINGLE_VALUED: [&str; 7] = ["prefix", "schema", "ca", "cert", "key", "password_file", "sentinel_password_file"];
+const SINGLE_VALUED: [&str; 8] =
+    ["prefix", "schema", "lock_schema", "ca", "cert", "key", "password_file", "sentinel_password_file"];
 
 /// The characters that separate hosts and options in the syntax of other tools.
 const SEPARATORS: [char; 6] = [',', ';', ' ', '&', '?', '|'];
