@@ -27,7 +27,7 @@ groups:
           severity: warning
         annotations:
           summary: "{{ $labels.instance }} cannot extend its leases"
-          description: Its locks are lost if this lasts for a TTL. Check the lock service and the network.
+          description: It can lose a lock after a third of the TTL. Check the lock service and the network.
 
       # Closing the client is a regular shutdown.
       - alert: LockLost

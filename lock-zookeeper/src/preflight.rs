@@ -3,6 +3,7 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use lock_core::internal::report_progress;
+use lock_core::internal::tolerated_outage;
 use lock_core::{Address, Attempt, Claim, Error, ErrorKind, Finding, Result};
 use tokio::time::Instant;
 
@@ -152,7 +153,8 @@ fn longest(allowed: Duration, ttl: Duration) -> Finding {
         return Finding::good("ttl", found);
     }
     let consequence = format!(
-        "a TTL of {ttl:?} is reduced to {allowed:?}: a holder that is partitioned for that long loses its lock"
+        "a TTL of {ttl:?} is reduced to {allowed:?}: an outage of more than {:.1?} can stop a holder",
+        tolerated_outage(allowed)
     );
     // A session lasts 5/3 of the TTL. Rounding down would suggest a limit that is still too low.
     let session = (ttl * 5 / 3).as_nanos().div_ceil(1_000_000);

@@ -1,13 +1,9 @@
 use std::time::Duration;
 
 use lock_core::BootTime;
+use lock_core::internal::stop_margin;
 
-/// The command is asked to end (SIGTERM) when a fifth of the ttl is left and no extension has come, but not earlier than five
-/// seconds before the deadline. Extensions are tried from a third of the ttl on, so most of a ttl has gone without a yes.
-const TERM_FRACTION: u32 = 5;
-const TERM_AT_MOST: Duration = Duration::from_secs(5);
-
-/// It is killed (SIGKILL) when a tenth is left, but not earlier than one second before: the rest is for the kernel, which
+/// The command gets SIGKILL when a tenth of the TTL is left, and at most 1 s. The rest is for the kernel, which
 /// needs milliseconds to end a group of processes and more on a machine that is short of memory.
 const KILL_FRACTION: u32 = 10;
 const KILL_AT_MOST: Duration = Duration::from_secs(1);
@@ -43,7 +39,7 @@ pub(crate) enum Step {
 impl Termination {
     /// For a lease of `ttl` that ends at `deadline`: nobody is left in the group when the deadline comes.
     pub(crate) fn before(deadline: BootTime, ttl: Duration) -> Self {
-        let at = deadline - (ttl / TERM_FRACTION).min(TERM_AT_MOST);
+        let at = deadline - stop_margin(ttl);
         Self { step: Step::Term, at, kill_at: deadline - (ttl / KILL_FRACTION).min(KILL_AT_MOST) }
     }
 

@@ -101,7 +101,7 @@ impl Lock {
     /// Sets the TTL: how long the service keeps a grant that is not extended.
     ///
     /// The TTL determines how long a crashed holder blocks other clients, and a live holder survives an outage of up
-    /// to 2/3 of it. The default is the client's TTL, which is 30 s unless configured: long enough for a brief outage,
+    /// to half of it. The default is the client's TTL, which is 30 s unless configured: long enough for a brief outage,
     /// and short enough for prompt recovery from a crash.
     pub fn ttl(mut self, ttl: Duration) -> Self {
         self.options.ttl = Some(ttl);

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use lock_core::internal::{stop_margin, tolerated_outage, ttl_for_outage};
 use lock_core::{ErrorKind, LockGuard, Op, Release, TestLocks};
 use tokio::time::{Instant, sleep, timeout};
 
@@ -99,4 +100,33 @@ async fn a_release_is_answered_even_if_an_extension_follows_during_min_hold() {
     assert!(start.elapsed() >= TTL * 2);
     // It came first or second.
     assert!(extending.is_finished());
+}
+
+/// Each outage begins with an extension that is due, after several others with their random delays.
+#[tokio::test(start_paused = true)]
+async fn a_tolerated_outage_ends_before_lockctl_would_stop_its_command() {
+    for ttl in [2, 10, 25, 30, 64, 600].map(Duration::from_secs) {
+        let outage = tolerated_outage(ttl);
+        assert!(outage > ttl / 3 && ttl_for_outage(outage) == ttl, "{outage:?} of {ttl:?}");
+        let locks = TestLocks::new();
+        let guard = locks.client().lock("a").ttl(ttl).acquire().await.unwrap();
+        let step = ttl / 1000;
+        let mut least = ttl;
+        for _ in 0..30 {
+            let before = locks.calls(Op::Extend);
+            (0..1000).for_each(|_| locks.fail_next(Op::Extend, ErrorKind::Unavailable));
+            while locks.calls(Op::Extend) == before {
+                sleep(step).await;
+            }
+            sleep(outage - step).await;
+            locks.heal();
+            while guard.remaining() < ttl * 9 / 10 {
+                least = least.min(guard.remaining());
+                assert!(least > stop_margin(ttl), "{least:?} of {ttl:?}");
+                sleep(step).await;
+            }
+        }
+        // The advice is not needlessly cautious.
+        assert!(least < stop_margin(ttl) + ttl / 10, "{least:?} of {ttl:?}");
+    }
 }
