@@ -1,6 +1,6 @@
--- Grants the lock if it is free, or extends the claim's grant. Follows queue.lua.
+-- Grants the lock if it is free, or extends the claim's grant. Follows primary.lua and queue.lua.
 --
--- Returns the lock's value and its remaining time in ms, or nothing if an extension finds it free. For a lock that is
+-- Returns the lock's value and its remaining time in ms, or nothing if an extension finds no grant. For a lock that is
 -- reserved for another waiter, these are nil and the time until a check. A refusal by the queue also has the claim's
 -- ticket and the two flags of queue.request, or the queue's error.
 --
@@ -15,7 +15,8 @@ if is_own then
     -- This writes even if the expiry is unchanged: WAIT confirms only what this connection has written.
     left = math.max(left, ttl)
     redis.call('PEXPIRE', KEYS[1], string.format('%.0f', left))
-elseif #KEYS == 1 and not held then
+elseif #KEYS == 1 then
+    require_primary(KEYS[1])
     return {}
 elseif is_released and not held then
     return redis.error_reply('RELEASED the claim was already released; a new attempt needs a new owner')

@@ -196,20 +196,31 @@ fn assumption(config: &RedisConfig) -> &'static str {
              flush or eviction), and no server's clock is set forward"
         }
         (Endpoint::Cluster { .. }, 0) => {
-            "the primaries keep their data (no restart, failover, flush or eviction), and no server's clock is set \
-             forward"
+            "the primaries keep their data (no restart, failover, flush or eviction), no server's clock is set \
+             forward or is ahead of another's, and most of the seeds that respond are in the cluster"
         }
         (Endpoint::Cluster { .. }, _) => {
-            "a failover promotes a replica that has confirmed the grant, no shard fails over while slots migrate to \
-             or from it, the servers keep their data (no restart, flush or eviction), and no server's clock is set \
-             forward or is ahead of its primary's"
+            "the replica that a failover promotes has confirmed every grant and extension of the old primary, no \
+             shard fails over while slots migrate to or from it, the servers keep their data (no restart, flush or \
+             eviction), no server's clock is set forward or is ahead of another's, and most of the seeds that respond \
+             are in the cluster"
+        }
+        (Endpoint::Sentinel(_), 0) => {
+            "the server keeps its data (no restart, failover, flush or eviction), its clock is not set forward, and \
+             most of the sentinels that respond monitor it"
+        }
+        (Endpoint::Sentinel(_), _) => {
+            "the replica that a failover promotes has confirmed every grant and extension of the old primary, the \
+             servers keep their data (no restart, flush or eviction), and no server's clock is set forward or is \
+             ahead of the primary's. With Sentinel, most of the sentinels that respond must also monitor these servers"
         }
         (_, 0) => {
             "the server keeps its data (no restart, failover, flush or eviction), and its clock is not set forward"
         }
         _ => {
-            "a failover promotes a replica that has confirmed the grant, the servers keep their data (no restart, \
-             flush or eviction), and no server's clock is set forward or is ahead of the primary's"
+            "the replica that a failover promotes has confirmed every grant and extension of the old primary, the \
+             servers keep their data (no restart, flush or eviction), and no server's clock is set forward or is \
+             ahead of the primary's"
         }
     }
 }

@@ -45,6 +45,8 @@ pub(crate) enum Role {
     Any,
     /// The primary that the sentinels have named.
     Primary,
+    /// One of its replicas, which only the preflight connects to.
+    Replica,
     Sentinel,
     /// A node of a cluster.
     Node,

@@ -4,7 +4,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, PoisonError, RwLock};
 use std::time::Duration;
 
-use futures_util::future::join_all;
+use futures_util::future::{BoxFuture, OptionFuture, join_all};
 use lock_core::internal::{URL_LIMIT, quoted, truncate};
 use lock_core::{Error, ErrorKind, Result};
 use redis::aio::MultiplexedConnection;
@@ -37,6 +37,9 @@ pub fn patience(ttl: Duration) -> Duration {
     PATIENCE.min(ttl / 5)
 }
 
+/// Fails if a new connection leads to another server than the one that was expected at its address.
+pub(crate) type IdentityCheck = Arc<dyn Fn(Arc<Connection>) -> BoxFuture<'static, Result<()>> + Send + Sync>;
+
 /// A multiplexed connection to one server, and its Pub/Sub subscriptions.
 pub struct Connection {
     endpoint: Endpoint,
@@ -47,6 +50,8 @@ pub struct Connection {
     subscriber: OnceCell<Subscriber>,
     /// Whether a check is under way that the server still answers.
     is_tried: AtomicBool,
+    /// Whether the server was a replica when the connection was opened. It may be a writable one.
+    is_replica: AtomicBool,
     liveness: Liveness,
     /// Set once the server has responded on a new connection while this one was stalled.
     dead: OnceCell<()>,
@@ -65,30 +70,47 @@ pub struct Connection {
 }
 
 impl Connection {
-    pub(crate) async fn open(dialer: Arc<Dialer>) -> Result<Arc<Self>> {
-        let connection = Self::connect(&dialer).await.inspect_err(|error| dialer.log.failed(error))?;
+    /// Connects, and fails unless the server passes `check`.
+    pub(crate) async fn open(dialer: Arc<Dialer>, check: Option<IdentityCheck>) -> Result<Arc<Self>> {
+        let connection = Self::connect(&dialer, check).await.inspect_err(|error| dialer.log.failed(error))?;
         // With the address, the log shows a failover behind one host name.
         let address = connection.wire.address;
         dialer.log.connected(address.map_or_else(|| dialer.config.endpoint.to_string(), |it| it.to_string()));
         Ok(connection)
     }
 
-    async fn connect(dialer: &Arc<Dialer>) -> Result<Arc<Self>> {
-        let config = &dialer.config;
-        let wire = dialer.dial().await?;
-        let for_grants = match config.replicas {
-            0 => None,
-            _ => Some(Self::new(Arc::clone(dialer), dialer.dial().await?, None)),
+    async fn connect(dialer: &Arc<Dialer>, check: Option<IdentityCheck>) -> Result<Arc<Self>> {
+        let connect_one = async |for_grants| {
+            let connection = Self::new(Arc::clone(dialer), dialer.dial().await?, for_grants);
+            let identity = OptionFuture::from(check.as_ref().map(|check| check(Arc::clone(&connection))));
+            let (role, identity) = tokio::join!(connection.check_role(), identity);
+            let result = role.and(identity.unwrap_or(Ok(())));
+            result.map(|()| connection).map_err(|error| error.without_effect().in_context(&dialer.config.endpoint))
         };
-        let connection = Self::new(Arc::clone(dialer), wire, for_grants);
-        if config.role() == Role::Primary {
-            let unusable = |error: Error| error.without_effect().in_context(&config.endpoint);
-            if connection.is_replica().await.map_err(unusable)? {
-                let message = "the sentinels name this server, but it is not a primary; a failover may be in progress";
-                return Err(unusable(Error::new(ErrorKind::Unavailable, message)));
-            }
+        let for_grants = if dialer.config.replicas > 0 { Some(connect_one(None).await?) } else { None };
+        connect_one(for_grants).await
+    }
+
+    /// A connection to a replica can only show the locks that it has. It is not reused, since the address may soon lead
+    /// to a primary. Within a cluster, a replica redirects every request.
+    async fn check_role(self: &Arc<Self>) -> Result<()> {
+        let role = self.config().role();
+        if !matches!(role, Role::Any | Role::Primary) || self.config().is_proxied || !self.reports_replica().await? {
+            return Ok(());
         }
-        Ok(connection)
+        if role == Role::Primary {
+            let message = "the sentinels name this server, but it is not a primary; a failover may be in progress";
+            return Err(Error::new(ErrorKind::Unavailable, message));
+        }
+        self.is_replica.store(true, Ordering::Relaxed);
+        self.subscriptions.end();
+        Ok(())
+    }
+
+    /// Fails if the server was a replica when the connection was opened. The scripts detect a later demotion.
+    pub(crate) fn require_primary(&self) -> Result<(), Unanswered> {
+        let is_replica = self.both().any(|connection| connection.is_replica.load(Ordering::Relaxed));
+        if is_replica { Err(Unanswered::Replica) } else { Ok(()) }
     }
 
     fn new(dialer: Arc<Dialer>, wire: Wire, for_grants: Option<Arc<Self>>) -> Arc<Self> {
@@ -99,6 +121,7 @@ impl Connection {
             wire,
             subscriber: OnceCell::new(),
             is_tried: AtomicBool::new(false),
+            is_replica: AtomicBool::new(false),
             liveness: Liveness::new(),
             loaded: RwLock::default(),
             dead: OnceCell::new(),
@@ -119,8 +142,8 @@ impl Connection {
     }
 
     /// Opens a new connection, unless this one has only stalled and responds first.
-    pub(crate) async fn recover_or_replace(self: Arc<Self>) -> Result<Arc<Self>> {
-        let mut open = pin!(Self::open(Arc::clone(&self.dialer)));
+    pub(crate) async fn recover_or_replace(self: Arc<Self>, check: Option<IdentityCheck>) -> Result<Arc<Self>> {
+        let mut open = pin!(Self::open(Arc::clone(&self.dialer), check));
         let recovered = join_all(self.both().map(|connection| connection.liveness.recovered()));
         let opened = tokio::select! {
             biased;
@@ -181,6 +204,9 @@ impl Connection {
         write: impl Fn(&mut Words),
         patience: Duration,
     ) -> Result<Value, Unanswered> {
+        if !script.runs_on_replica {
+            self.require_primary()?;
+        }
         let must_load =
             || script.is_eager && !self.loaded.read().unwrap_or_else(PoisonError::into_inner).contains(&script.hash);
         let command = script.command(must_load(), claims, &write);

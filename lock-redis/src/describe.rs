@@ -37,29 +37,29 @@ impl Connection {
         Ok(u64::from(seconds) * 1_000_000 + u64::from(micros))
     }
 
-    /// With RESP2, returns `false` if `INFO` is denied. A replica rejects every grant in any case.
-    pub(crate) async fn is_replica(self: &Arc<Self>) -> Result<bool> {
-        if !self.config().uses_resp2() {
-            return Ok(self.hello("role").await? != "master");
-        }
-        match self.info(Some("replication")).await {
-            Err(error) if error.kind() == ErrorKind::Denied => Ok(false),
-            info => Ok(info?.get("role") == Some("slave")),
+    /// Returns whether the server is a replica outside a cluster, or `false` if it does not report its role.
+    pub(crate) async fn reports_replica(self: &Arc<Self>) -> Result<bool> {
+        match self.mode_and_role().await {
+            Ok([mode, role]) => Ok(mode != "cluster" && matches!(role.as_str(), "replica" | "slave")),
+            Err(error) if error.kind() == ErrorKind::Unavailable => Err(error),
+            Err(_) => Ok(false),
         }
     }
 
-    /// Returns `standalone`, `cluster` or `sentinel`, or `None` if the server does not report its mode.
+    /// Returns `standalone`, `cluster` or `sentinel`, or `None` if the request fails.
     pub(crate) async fn mode(self: &Arc<Self>) -> Option<String> {
-        if !self.config().uses_resp2() {
-            return self.hello("mode").await.ok();
-        }
-        let info = self.info(Some("server")).await.ok()?;
-        info.get("redis_mode").or(info.get("server_mode")).map(str::to_owned)
+        self.mode_and_role().await.ok().map(|[mode, _]| mode)
     }
 
-    /// Reads a field of the response to `HELLO`, which every authenticated user may send.
-    async fn hello(self: &Arc<Self>, field: &str) -> Result<String> {
+    /// With RESP3, this uses `HELLO`, which every authenticated user may send. A missing field is empty.
+    async fn mode_and_role(self: &Arc<Self>) -> Result<[String; 2]> {
+        if self.config().uses_resp2() {
+            let info = self.info(None).await?;
+            let mode = info.get("redis_mode").or(info.get("server_mode"));
+            return Ok([mode, info.get("role")].map(|field| field.unwrap_or_default().to_owned()));
+        }
         let mut fields: HashMap<String, Value> = self.query(redis::cmd("HELLO").arg(3)).await?;
-        Ok(fields.remove(field).and_then(|value| redis::from_redis_value(value).ok()).unwrap_or_default())
+        let mut text = |field: &str| redis::from_redis_value(fields.remove(field)?).ok();
+        Ok(["mode", "role"].map(|field| text(field).unwrap_or_default()))
     }
 }

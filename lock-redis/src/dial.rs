@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
+use futures_util::TryFutureExt;
 use futures_util::future::{BoxFuture, join_all};
 use lock_core::internal::ConnectionLog;
 use lock_core::{Address, Error, ErrorKind, Result, Secret, Tls};
@@ -21,6 +22,18 @@ use crate::info::Info;
 /// address may by mistake be another server, with other locks.
 const ATTEMPT_DELAY: Duration = Duration::from_secs(1);
 
+/// How long a new client waits at most for a majority of its sentinels or seeds, once one has responded. That one may
+/// be wrong, and nearer than the others.
+const MAJORITY_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// Where an address came from that is not in the URL.
+#[derive(Clone, Copy)]
+pub(crate) struct Announcer {
+    pub(crate) name: &'static str,
+    /// How to make it announce another address.
+    pub(crate) settings: &'static str,
+}
+
 /// Returns a future that looks for a failover, and resolves once the server has been replaced.
 pub(crate) type FailoverCheck = Box<dyn Fn() -> BoxFuture<'static, ()> + Send + Sync>;
 
@@ -30,6 +43,7 @@ pub(crate) struct Dialer {
     pub(crate) timeouts: SharedTimeouts,
     pub(crate) log: Arc<ConnectionLog>,
     pub(crate) failover_check: Option<FailoverCheck>,
+    pub(crate) announcer: Option<Announcer>,
     target: Target,
     authenticator: Arc<Authenticator>,
     is_for_redlock: bool,
@@ -57,6 +71,7 @@ impl Dialer {
             timeouts: SharedTimeouts::default(),
             log: Arc::default(),
             failover_check: None,
+            announcer: None,
             is_for_redlock: false,
             config,
         }
@@ -75,10 +90,14 @@ impl Dialer {
         Self {
             timeouts: self.timeouts.clone(),
             // A shared log reports each other server as a failover.
-            log: if role.is_in_cluster() { Arc::default() } else { Arc::clone(&self.log) },
+            log: if role == Role::Primary { Arc::clone(&self.log) } else { Arc::default() },
             authenticator: Arc::clone(&self.authenticator),
             ..Self::new(RedisConfig { endpoint, ..self.config.clone() })
         }
+    }
+
+    pub(crate) fn majority_timeout(&self) -> Duration {
+        MAJORITY_TIMEOUT.min(self.timeouts.request() / 2)
     }
 
     /// Resolves if a failover replaces the server. Only a request that waits for a connection or is overdue polls this.
@@ -90,9 +109,19 @@ impl Dialer {
     }
 
     pub(crate) async fn dial(&self) -> Result<Wire> {
-        let wire = self.authenticator.authenticate(&self.timeouts, |login| self.open(login)).await;
+        let open = |login| self.open(login).map_err(|error| self.with_origin(error));
+        let wire = self.authenticator.authenticate(&self.timeouts, open).await;
         // No command about a lock was sent.
         wire.map_err(|error| error.without_effect().in_context(format_args!("connecting to {}", self.config.endpoint)))
+    }
+
+    fn with_origin(&self, error: Error) -> Error {
+        let Some(Announcer { name, settings }) = self.announcer.filter(|_| error.kind() == ErrorKind::Unavailable)
+        else {
+            return error;
+        };
+        let origin = format!("{name} announced this address; behind NAT or port mapping, {settings}");
+        Error::new(error.kind(), format!("{error}; {origin}"))
     }
 
     /// Opens a connection for subscriptions to the server that `wire` is connected to.

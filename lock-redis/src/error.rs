@@ -81,6 +81,8 @@ pub(crate) enum Unanswered {
     Disconnected,
     /// A failover has replaced the unresponsive server.
     Replaced,
+    /// The request needs a primary.
+    Replica,
 }
 
 impl From<Unanswered> for Error {
@@ -90,6 +92,10 @@ impl From<Unanswered> for Error {
             Unanswered::Timeout(limit) => Self::new(ErrorKind::Unavailable, format!("no response within {limit:?}")),
             Unanswered::Disconnected => Self::new(ErrorKind::Unavailable, "the connection was lost"),
             Unanswered::Replaced => Self::new(ErrorKind::Unavailable, "a failover replaced this primary"),
+            Unanswered::Replica => {
+                Self::new(ErrorKind::Unavailable, "the server is a replica; this request needs the primary")
+                    .without_effect()
+            }
         }
     }
 }

@@ -46,6 +46,10 @@ impl<'a> ErrorResponse<'a> {
         phrases.iter().any(|phrase| message.starts_with(phrase))
     }
 
+    fn mentions(self, phrases: &[&str]) -> bool {
+        phrases.iter().any(|phrase| self.message.contains(phrase))
+    }
+
     /// Returns whether the server or a proxy does not know `command`, which is in lower case and may be a prefix.
     pub(crate) fn is_unknown_command(self, command: &str) -> bool {
         // Older versions of Envoy respond with "unsupported command 'NAME'".
@@ -65,12 +69,11 @@ impl<'a> ErrorResponse<'a> {
 
     /// Converts a response to `HELLO`, `AUTH` or `SELECT`.
     pub(crate) fn to_handshake_error(self) -> Error {
-        let mentions = |phrases: &[&str]| phrases.iter().any(|phrase| self.message.contains(phrase));
         let (kind, remedy) = match self.code {
             // The client crate reports every error of a SELECT as ERR.
-            "ERR" if mentions(&["no permissions"]) => PERMISSION,
-            "ERR" if mentions(&["invalid password", "without any password", "no password is set"]) => CREDENTIALS,
-            "ERR" if mentions(&["DB index", "out of range"]) => {
+            "ERR" if self.mentions(&["no permissions"]) => PERMISSION,
+            "ERR" if self.mentions(&["invalid password", "without any password", "no password is set"]) => CREDENTIALS,
+            "ERR" if self.mentions(&["DB index", "out of range"]) => {
                 (ErrorKind::InvalidConfig, "; the database does not exist on this server")
             }
             _ => return self.to_error(),
@@ -83,10 +86,8 @@ impl<'a> ErrorResponse<'a> {
         match self.rejection() {
             // No script fails in one of these ways after it has acquired a lock.
             Some((kind, remedy)) => Error::new(kind, text + remedy).without_effect(),
-            // The script's slot has begun to migrate, or the cluster has failed, since the server accepted it.
-            None if self.is_from_script
-                && (self.message.contains("non local key") || self.message.contains("cluster is down")) =>
-            {
+            // A key of a migrating slot has expired, or the cluster has failed, since the server accepted the script.
+            None if self.is_from_script && self.mentions(&["non local key", "rehashing", "cluster is down"]) => {
                 Error::new(ErrorKind::Unavailable, text)
             }
             None if self.is_from_script => Error::new(ErrorKind::Unexpected, text),
@@ -106,7 +107,8 @@ impl<'a> ErrorResponse<'a> {
             "ASK" | "MOVED" => TRANSIENT,
             "CROSSSLOT" => (ErrorKind::Unsupported, ""),
             "BUSY" | "CLUSTERDOWN" | "LOADING" | "MASTERDOWN" | "MISCONF" | "NOREPLICAS" | "NOSCRIPT" | "OOM"
-            | "READONLY" | "TRYAGAIN" => TRANSIENT,
+            | "TRYAGAIN" => TRANSIENT,
+            "READONLY" => (ErrorKind::Unavailable, "; this request needs the primary"),
             "NOPROTO" => (ErrorKind::Unsupported, "; the server requires another protocol version"),
             // The codes of the lock scripts.
             "RELEASED" | "NOTOKEN" => (ErrorKind::Unexpected, ""),

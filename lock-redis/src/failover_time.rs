@@ -2,19 +2,42 @@
 use std::time::Duration;
 
 use lock_core::Finding;
+use lock_core::internal::{tolerated_outage, ttl_for_outage};
 
 pub(crate) const RISK: &str = "a holder may lose its lock when the primary fails";
 
-/// The percentage of its TTL that a lease has left, at least, when an extension is due.
-const REMAINING_PERCENT: u32 = 60;
+/// How long a replica may need before it confirms writes of the new primary. A full resynchronization starts only after
+/// `repl-diskless-sync-delay`, which is 5 s by default.
+const RESYNCHRONIZATION: Duration = Duration::from_secs(6);
 
-/// `setting` is the name and the value of the server's setting that determines the failover's `duration`.
-pub(crate) fn finding(duration: Duration, (setting, value): (&str, u32), ttl: Duration) -> Finding {
-    let needed = Duration::from_secs((duration * 100 / REMAINING_PERCENT).as_secs_f64().ceil() as u64);
-    let found = format!("takes up to about {duration:?} ({setting} is {value})");
-    if ttl >= needed {
-        return Finding::good("failover", format!("{found}, which fits in the TTL of {ttl:?}"));
+/// What determines the duration of a failover.
+pub(crate) struct Failover {
+    /// The time until a replica is promoted.
+    pub(crate) promotion: Duration,
+    /// The name and the value of the server's setting from which that time follows.
+    pub(crate) setting: (&'static str, u32),
+    /// How many replicas have to confirm an extension.
+    pub(crate) required: u32,
+    /// How many replicas a primary has at least, if that is known.
+    pub(crate) replicas: Option<u32>,
+}
+
+impl Failover {
+    pub(crate) fn finding(&self, ttl: Duration) -> Finding {
+        let Self { promotion, setting: (setting, value), required, replicas } = *self;
+        let duration = promotion + if required > 0 { RESYNCHRONIZATION } else { Duration::ZERO };
+        let found = format!("takes up to about {duration:?} ({setting} is {value})");
+        if duration > tolerated_outage(ttl) {
+            let found = format!("{found}, which is too long for the TTL of {ttl:?}");
+            let remedy = format!("use a TTL of at least {:?}, or lower {setting}", ttl_for_outage(duration));
+            return Finding::warning("failover", found, RISK, remedy);
+        }
+        let found = format!("{found}, which fits in the TTL of {ttl:?}");
+        if required > 0 && replicas.is_some_and(|replicas| replicas <= required) {
+            let found = format!("{found}, but leaves too few replicas for replicas={required}");
+            let consequence = "holders lose their locks unless the old primary rejoins within that time";
+            return Finding::note("failover", found, consequence);
+        }
+        Finding::good("failover", found)
     }
-    let found = format!("{found}, which is too long for the TTL of {ttl:?}");
-    Finding::warning("failover", found, RISK, format!("use a TTL of at least {needed:?}, or lower {setting}"))
 }

@@ -155,7 +155,7 @@ impl Handshake<'_> {
             },
             Role::Any => "for a proxy such as twemproxy or Envoy, add the option proxy=true",
             Role::Node => "for a proxy such as twemproxy or Envoy, use redis://host:port?proxy=true",
-            Role::Primary | Role::Sentinel | Role::Importer => return error,
+            Role::Primary | Role::Replica | Role::Sentinel | Role::Importer => return error,
         };
         Error::new(error.kind(), format!("{error}; {hint}"))
     }

@@ -48,6 +48,7 @@ mod protocol;
 mod queue;
 mod replication;
 mod router;
+mod scan;
 mod script;
 mod sentinel;
 mod sentinel_config;
@@ -59,6 +60,7 @@ mod slot;
 mod stored_grant;
 mod subscriber;
 mod subscriptions;
+mod survey;
 mod unwind_safety;
 mod url;
 mod watch;
@@ -76,6 +78,8 @@ pub mod parts {
     pub use crate::connection::{Connection, patience};
     pub use crate::error::unexpected;
     pub use crate::keys::Keys;
+    #[doc(hidden)]
+    pub use crate::script::PRIMARY_LUA;
     pub use crate::script::{Script, Word, millis};
     pub use crate::server::Server;
     pub use crate::server_run::ServerRun;

@@ -11,15 +11,13 @@ use crate::error::unexpected;
 use crate::error_response::is_denied_or_missing;
 use crate::keys::RELEASED_FOR;
 use crate::queue::{ANY_TICKET, Counts, Position, ticket_of};
-use crate::script::{Script, Word, millis};
+use crate::script::{Script, Word, millis, script};
 use crate::server::{Server, values};
 use crate::shared::{SHARED, has_intent};
 use crate::stored_grant::StoredGrant;
 
-static ACQUIRE: LazyLock<Script> =
-    LazyLock::new(|| Script::new(concat!(include_str!("queue.lua"), include_str!("acquire.lua"))));
-static RELEASE: LazyLock<Script> =
-    LazyLock::new(|| Script::new(concat!(include_str!("queue.lua"), include_str!("release.lua"))));
+static ACQUIRE: LazyLock<Script> = script!("primary.lua", "queue.lua", "acquire.lua");
+static RELEASE: LazyLock<Script> = script!("primary.lua", "queue.lua", "release.lua");
 
 /// The result of one acquire request.
 struct Response {

@@ -1,5 +1,5 @@
 -- Deletes the lock if its value matches, removes the claim from the queue, and notifies the waiters. Returns 1 if it
--- deleted the lock. Follows queue.lua.
+-- deleted the lock. Follows primary.lua and queue.lua.
 --
 -- KEYS: the lock; with a queue, the turn and the queue; if a request may still be in flight, the claim's tombstone
 -- ARGV: the pattern for the value, the tombstone's lifetime in ms, the owner, the claim's ticket
@@ -10,7 +10,10 @@ if matches then
     redis.call('DEL', KEYS[1])
     -- For the clients that do not use the queue. The lock is released even without the permission to publish.
     redis.pcall('PUBLISH', KEYS[1], '')
-elseif held == 'shared' and (ARGV[4] or '') ~= '' then
+else
+    require_primary(KEYS[1])
+end
+if not matches and held == 'shared' and (ARGV[4] or '') ~= '' then
     -- The writer's entry may have blocked readers that are not in the queue.
     redis.pcall('PUBLISH', KEYS[1], '')
 end

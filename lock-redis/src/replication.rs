@@ -102,7 +102,8 @@ pub(crate) fn coverage(required: u32, info: Option<&Info>) -> Finding {
         Some(connected) if required < connected => Finding::warning(
             "replicas",
             format!("replicas={required} does not cover all {connected} connected replicas"),
-            "a failover may promote a replica that lacks a confirmed grant, which allows two concurrent holders",
+            "a failover may promote a replica that lacks a grant, or another replica may keep confirming the old \
+             primary's extensions; either allows two concurrent holders",
             format!("set replicas={connected}, which makes locks unavailable while any server is down"),
         ),
         Some(_) => Finding::note(

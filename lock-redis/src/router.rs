@@ -2,7 +2,7 @@
 use std::future::pending;
 use std::time::Duration;
 
-use lock_core::{Claim, Finding, LockName, Release, Result, Timeouts, Watching};
+use lock_core::{Claim, Error, ErrorKind, Finding, LockName, Release, Result, Timeouts, Watching};
 
 use crate::cluster::Cluster;
 use crate::config::{Endpoint, RedisConfig};
@@ -113,7 +113,13 @@ impl Router {
                     async { if is_quick { Vec::new() } else { sentinels.check(ttl).await } },
                     sentinels.on_primary(async |server| Ok(server.run_preflight(is_quick, try_out).await)),
                 );
-                [topology, primary.unwrap_or_else(|error| vec![Finding::refused("connection", error, "")])].concat()
+                let refusal = |error: Error| {
+                    let is_outage = error.kind() == ErrorKind::Unavailable;
+                    let remedy =
+                        if is_outage { "check that the listed sentinels are reachable, and agree" } else { "" };
+                    vec![Finding::refused("connection", error, remedy)]
+                };
+                [topology, primary.unwrap_or_else(refusal)].concat()
             }
             Self::Cluster(cluster) => cluster.preflight(ttl, is_quick, try_out).await,
         }

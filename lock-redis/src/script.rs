@@ -13,7 +13,20 @@ pub struct Script {
     code: &'static str,
     pub(crate) hash: String,
     pub(crate) is_eager: bool,
+    pub(crate) runs_on_replica: bool,
 }
+
+/// The Lua function `require_primary`, for the scripts of Redlock.
+#[doc(hidden)]
+pub const PRIMARY_LUA: &str = include_str!("primary.lua");
+
+/// Returns a lazily created script that consists of these files.
+macro_rules! script {
+    ($($file:literal),+) => {
+        std::sync::LazyLock::new(|| $crate::script::Script::new(concat!($(include_str!($file)),+)))
+    };
+}
+pub(crate) use script;
 
 /// A key or an argument of a script, encoded with its `Display` implementation.
 pub type Word<'a> = &'a (dyn fmt::Display + Sync);
@@ -24,7 +37,7 @@ const USUAL: usize = 512;
 impl Script {
     /// Creates a script from its Lua source code.
     pub fn new(code: &'static str) -> Self {
-        Self { code, hash: redis::Script::new(code).get_hash().to_owned(), is_eager: false }
+        Self { code, hash: redis::Script::new(code).get_hash().to_owned(), is_eager: false, runs_on_replica: false }
     }
 
     /// Like [`new`](Self::new), but each connection sends the code until it has run once. The script then also takes
@@ -32,6 +45,11 @@ impl Script {
     #[doc(hidden)]
     pub fn eager(code: &'static str) -> Self {
         Self { is_eager: true, ..Self::new(code) }
+    }
+
+    /// Like [`new`](Self::new), for a script that shows holders. Its caller must not trust a replica that has none.
+    pub(crate) fn inspecting(code: &'static str) -> Self {
+        Self { runs_on_replica: true, ..Self::new(code) }
     }
 
     /// Returns `EVALSHA`, or `EVAL` if it is to be sent `with_code`. `write` adds the number of keys, the keys and the

@@ -9,7 +9,7 @@ use tokio::sync::watch;
 
 use crate::RedisConfig;
 use crate::batch::Batches;
-use crate::connection::Connection;
+use crate::connection::{Connection, IdentityCheck};
 use crate::dial::Dialer;
 use crate::error::{Unanswered, unexpected};
 use crate::keys::Keys;
@@ -21,6 +21,7 @@ use crate::script::{Script, Word};
 /// It connects on the first request, and reconnects if the connection fails or becomes unresponsive.
 pub struct Server {
     pub(crate) dialer: Arc<Dialer>,
+    identity_check: Option<IdentityCheck>,
     keys: Keys,
     pub(crate) batches: Batches,
     pub(crate) queues: Queues,
@@ -44,10 +45,16 @@ impl Server {
         Self {
             keys,
             dialer: Arc::new(dialer),
+            identity_check: None,
             batches: Batches::default(),
             queues: Queues::new(),
             dialed: Mutex::new(None),
         }
+    }
+
+    /// Returns a client that uses a new connection only if it passes `check`.
+    pub(crate) fn with_identity_check(self, check: IdentityCheck) -> Self {
+        Self { identity_check: Some(check), ..self }
     }
 
     pub(crate) fn config(&self) -> &RedisConfig {
@@ -166,12 +173,13 @@ impl Server {
         }
         let (sender, dialed) = watch::channel(None);
         let dialer = Arc::clone(&self.dialer);
+        let check = self.identity_check.clone();
         let previous = kept.as_ref().and_then(|dialed| dialed.borrow().clone()?.ok());
         // In a task: the caller that needed it first may go away, and others wait for it too.
         tokio::spawn(async move {
             let connection = match previous {
-                Some(previous) => previous.recover_or_replace().await,
-                None => Connection::open(dialer).await,
+                Some(previous) => previous.recover_or_replace(check).await,
+                None => Connection::open(dialer, check).await,
             };
             sender.send_replace(Some(connection))
         });

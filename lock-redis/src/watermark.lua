@@ -1,4 +1,5 @@
 -- Raises a watermark, and returns its value as a string. An invalid value is returned and left unchanged.
+-- Follows primary.lua.
 --
 -- KEYS: the watermark
 -- ARGV: the value to raise it to, which is 0 for a read, or nothing to delete it
@@ -13,5 +14,7 @@ if ARGV[1] ~= '0' and value:find('^%d+$') then
     end
     -- This writes even if the value is unchanged: WAIT confirms only what this connection has written.
     redis.call('SET', KEYS[1], value)
+else
+    require_primary(KEYS[1])
 end
 return value:sub(1, 64)

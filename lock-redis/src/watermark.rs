@@ -7,10 +7,11 @@ use redis::Value;
 
 use crate::connection::PATIENCE;
 use crate::error::unexpected;
-use crate::script::{Script, Word};
+use crate::scan::Scan;
+use crate::script::{Script, Word, script};
 use crate::server::Server;
 
-static WATERMARK: LazyLock<Script> = LazyLock::new(|| Script::new(include_str!("watermark.lua")));
+static WATERMARK: LazyLock<Script> = script!("primary.lua", "watermark.lua");
 
 impl Server {
     /// As [`Backend::raise_watermark`](lock_core::Backend::raise_watermark).
@@ -31,18 +32,12 @@ impl Server {
     /// Returns the names of this server's watermarks, in any order and possibly repeated.
     #[doc(hidden)]
     pub async fn list_watermarks(&self) -> Result<Vec<LockName>> {
-        self.check_not_sharded().await?;
-        let pattern = self.keys().watermark_pattern();
-        let mut cursor = "0".to_owned();
+        let mut scan = Scan::start(self.connection().await?, self.keys().watermark_pattern()).await?;
         let mut names = Vec::new();
-        loop {
-            let (next, keys) = self.scan(&cursor, &pattern).await?;
+        while let Some(keys) = scan.next().await? {
             names.extend(keys.iter().filter_map(|key| self.keys().watermark_name(key)));
-            if next == "0" {
-                return Ok(names);
-            }
-            cursor = next;
         }
+        Ok(names)
     }
 
     /// The script has a single key, so it works through a proxy and while its slot migrates. With `replicas`, a write

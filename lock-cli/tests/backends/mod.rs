@@ -4,6 +4,7 @@ mod etcd;
 mod outage;
 mod redis;
 mod redlock;
+mod sentinel;
 mod zookeeper;
 
 use lock_config::Schemes;
@@ -56,6 +57,11 @@ pub(crate) fn tests() -> Tests {
     [
         needing(None, local, []),
         needing(Some(REDIS), on_redis, []),
+        needing(
+            Some(REDIS),
+            Extra::TOPOLOGIES.tests(tests![sentinel::a_command_survives_a_failover_with_the_ttl_that_doctor_advises]),
+            [],
+        ),
         needing(Some(ETCD), tests![etcd::the_doctor_says_what_an_old_version_means], []),
         needing(Some(ZOOKEEPER), tests![zookeeper::the_doctor_says_what_a_short_session_means], []),
         on_three_servers!(Etcd),

@@ -28,6 +28,22 @@ pub(crate) async fn readers_share_a_lock(kind: Kind, release: Version) {
     }
 }
 
+/// From 33 readers on, the current version adds a field to their hash on Redis, which the release has to ignore.
+pub(crate) async fn many_readers_share_a_lock(kind: Kind, release: Version) {
+    let (_deployment, old, new) = start(kind, release).await;
+    let mut readers = Vec::new();
+    for locks in [&new; 34].into_iter().chain([&old, &new]) {
+        readers.push(Job::start_shared(locks, "a").await);
+    }
+    while let Some(reader) = readers.pop() {
+        for locks in [&old, &new] {
+            assert_eq!(locks.inspect("a").await["holders"].as_array().unwrap().len(), readers.len() + 1);
+        }
+        reader.finish().await;
+    }
+    assert!(old.inspect("a").await.is_null());
+}
+
 /// Both versions draw on the same permits, and a waiter gets the slot that the other version releases.
 pub(crate) async fn permits_have_one_limit(kind: Kind, release: Version) {
     const PERMITS: &str = "--permits=2";

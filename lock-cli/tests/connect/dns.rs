@@ -141,10 +141,11 @@ pub(crate) async fn a_replica_is_skipped_and_a_second_primary_reported() {
     send(&other, &format!("REPLICAOF 127.0.0.1 {}", service.servers[0].address().port()));
     dns.assert_runs(&service, "").await;
     assert_eq!(doctor().await.status, Some(0));
-    // Without a primary, the replica can still be read.
+    // Without a primary, the replica cannot prove that a lock is free.
     dns.set(0, "127.0.0.2 127.0.0.4");
     let inspected = done(&mut dns.lockctl(&service, "", &["inspect", "a"])).await;
-    assert!(inspected.status == Some(0) || inspected.stderr.contains("LOADING"), "{inspected:?}");
+    let is_explained = ["replica", "LOADING"].iter().any(|reason| inspected.stderr.contains(reason));
+    assert!(inspected.status == Some(69) && is_explained, "{inspected:?}");
 }
 
 pub(crate) async fn a_rotation_does_not_wait_for_a_bad_address() {

@@ -3,24 +3,27 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures_util::future::join_all;
+use futures_util::future::{join_all, select_ok};
 use lock_core::internal::{URL_LIMIT, report_progress, truncate};
 use lock_core::{Address, Claim, Error, ErrorKind, Finding, Level, Result};
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 
-use super::node::Node;
-use super::responses::{SlotRange, is_try_again};
-use super::slot_map::SlotMap;
+use super::membership::is_other_cluster;
+use super::node::{ANNOUNCER, Node};
+use super::responses::{SlotRange, is_try_again, nodes_without_slots};
+use super::slot_map::{SlotMap, distinct};
 use crate::error::Unanswered;
-use crate::failover_time;
-use crate::info::Info;
+use crate::failover_time::{self, Failover};
+use crate::survey::Survey;
 
 /// How long a quick preflight waits for the other primaries, after the first one has passed.
 const QUICK_GRACE: Duration = Duration::from_secs(1);
 
 /// How long an election and the announcement of its result take, after the failure is known.
 const ELECTION: Duration = Duration::from_secs(3);
+
+const NODE_TIMEOUT: &str = "cluster-node-timeout";
 
 /// A quick preflight only warns about unavailable primaries if another one passes, so that its locks remain usable.
 pub(super) async fn findings(
@@ -31,6 +34,7 @@ pub(super) async fn findings(
 ) -> Vec<Finding> {
     let ranges = match map.refresh().await {
         Ok(ranges) => ranges,
+        Err(error) if is_other_cluster(&error) && !is_quick => return vec![mixed_seeds(&error)],
         Err(error) => return vec![Finding::refused("connection", error, "")],
     };
     report_progress();
@@ -99,47 +103,63 @@ fn merge<'a>(primaries: impl ExactSizeIterator<Item = (&'a Address, Vec<Finding>
 
 async fn topology(map: &Arc<SlotMap>, ranges: &[SlotRange], ttl: Duration, limit: Duration) -> Vec<Finding> {
     let primaries = Vec::from_iter(map.primaries(ranges).into_iter().map(|(node, _)| node));
-    let (seeds, shards, resharding, failover) = tokio::join!(
-        seeds(map, ranges, limit),
-        shards(&primaries, limit),
+    let (seeds, survey, counts, resharding, node_timeout) = tokio::join!(
+        seeds(map, limit),
+        survey(map, ranges, limit),
+        join_all(primaries.iter().map(|node| count_replicas(node, limit))),
         resharding(&primaries, limit),
-        failover(&primaries, ttl, limit)
+        node_timeout(&primaries, limit)
     );
-    vec![seeds, shards, resharding, failover]
+    let shards = shards(&primaries, &counts);
+    let shards = survey.unreachable(&shards.found, ANNOUNCER).unwrap_or(shards);
+    let failover = failover(node_timeout, map.dialer.config.replicas, counts.into_iter().flatten().min(), ttl);
+    vec![seeds, shards, survey.clocks(ttl), resharding, failover]
 }
 
-/// Clients that start from seeds in different clusters would not exclude each other.
-async fn seeds(map: &Arc<SlotMap>, ranges: &[SlotRange], limit: Duration) -> Finding {
-    let is_known = |range: &SlotRange| ranges.iter().any(|known| known.primary_id == range.primary_id);
+/// Surveys every node that has not failed, since resharding or a failover can give it locks.
+async fn survey(map: &Arc<SlotMap>, ranges: &[SlotRange], limit: Duration) -> Survey {
+    let primaries = Vec::from_iter(distinct(ranges.iter().map(|range| &range.primary)).iter().map(|it| map.node(it)));
+    let lists = primaries.iter().map(|node| Box::pin(within(limit, node, node.query::<String>(&["CLUSTER", "NODES"]))));
+    let unlisted = select_ok(lists).await.map(|(nodes, _)| nodes_without_slots(&nodes, ranges)).unwrap_or_default();
+    report_progress();
+    let listed = ranges.iter().flat_map(SlotRange::addresses);
+    let nodes = Vec::from_iter(distinct(listed.chain(&unlisted)).iter().map(|address| map.node(address)));
+    let survey = Survey::run(&Vec::from_iter(nodes.iter().map(|node| (&node.address, &node.server))), limit).await;
+    report_progress();
+    survey
+}
+
+async fn seeds(map: &Arc<SlotMap>, limit: Duration) -> Finding {
     let responses = join_all(map.seeds.iter().map(|seed| async move {
         let node = map.node(seed);
         within(limit, &node, node.slot_ranges()).await
     }));
-    let mut problems = Vec::new();
-    for (seed, response) in map.seeds.iter().zip(responses.await) {
-        match response {
-            Ok(ranges) if ranges.iter().any(is_known) => {}
-            Ok(_) => {
-                let error = Error::new(ErrorKind::InvalidConfig, format!("{seed} belongs to another cluster"));
-                return Finding::refused("seeds", error, "list the nodes of one cluster")
-                    .with_consequence("clients in different clusters can hold the same lock concurrently");
-            }
-            Err(error) => problems.push(error.to_string()),
-        }
+    let errors = Vec::from_iter(responses.await.into_iter().filter_map(Result::err));
+    if let Some(error) = errors.iter().find(|error| is_other_cluster(error)) {
+        return mixed_seeds(error);
     }
-    if problems.is_empty() {
+    if errors.is_empty() {
         return Finding::good("seeds", format!("{} responded, and all are in one cluster", map.seeds.len()));
     }
-    Finding::warning("seeds", problems.join("; "), "a new client needs a working seed", "fix or remove these seeds")
+    let found = Vec::from_iter(errors.iter().map(ToString::to_string)).join("; ");
+    Finding::warning("seeds", found, "a new client needs a working seed", "fix or remove these seeds")
 }
 
-/// `CLUSTER SLOTS` omits the replicas of a new cluster, so this reads them from `INFO`.
-async fn shards(primaries: &[Arc<Node>], limit: Duration) -> Finding {
-    let read = async |node: &Node| node.server.connection().await?.info(Some("replication")).await;
-    let infos = join_all(primaries.iter().map(|node| within(limit, node, read(node)))).await;
+fn mixed_seeds(error: &Error) -> Finding {
+    Finding::refused("seeds", Error::new(ErrorKind::InvalidConfig, error.to_string()), "list the nodes of one cluster")
+        .with_consequence("clients that reach different clusters can hold the same lock concurrently")
+}
+
+async fn count_replicas(primary: &Node, limit: Duration) -> Option<u32> {
+    let read = async { primary.server.connection().await?.info(Some("replication")).await };
+    within(limit, primary, read).await.ok()?.get("connected_slaves")?.parse().ok()
+}
+
+/// `counts` are the numbers of the primaries' replicas.
+fn shards(primaries: &[Arc<Node>], counts: &[Option<u32>]) -> Finding {
     let all = Vec::from_iter(primaries.iter().map(|node| node.address.to_string()));
-    let is_alone = |info: &Result<Info>| info.as_ref().is_ok_and(|info| info.get("connected_slaves") == Some("0"));
-    let alone = Vec::from_iter(all.iter().zip(&infos).filter(|(_, info)| is_alone(info)).map(|(it, _)| it.clone()));
+    let alone =
+        Vec::from_iter(all.iter().zip(counts).filter(|(_, count)| **count == Some(0)).map(|(it, _)| it.clone()));
     let found = format!("the locks are on {}", list(&all));
     if alone.is_empty() {
         return Finding::good("topology", found);
@@ -173,21 +193,21 @@ async fn resharding(primaries: &[Arc<Node>], limit: Duration) -> Finding {
     }
 }
 
-async fn failover(primaries: &[Arc<Node>], ttl: Duration, limit: Duration) -> Finding {
-    const SETTING: &str = "cluster-node-timeout";
-
-    let read = async |node: &Node| node.query::<HashMap<String, u32>>(&["CONFIG", "GET", SETTING]).await;
+/// Returns the longest timeout of any primary, in milliseconds.
+async fn node_timeout(primaries: &[Arc<Node>], limit: Duration) -> Option<u32> {
+    let read = async |node: &Node| node.query::<HashMap<String, u32>>(&["CONFIG", "GET", NODE_TIMEOUT]).await;
     let settings = join_all(primaries.iter().map(|node| within(limit, node, read(node)))).await;
-    let Some(millis) = settings.iter().flatten().filter_map(|settings| settings.get(SETTING)).max() else {
-        return Finding::note(
-            "failover",
-            format!("not checked: CONFIG GET does not report {SETTING}"),
-            failover_time::RISK,
-        );
+    settings.iter().flatten().filter_map(|settings| settings.get(NODE_TIMEOUT).copied()).max()
+}
+
+fn failover(node_timeout: Option<u32>, required: u32, replicas: Option<u32>, ttl: Duration) -> Finding {
+    let Some(millis) = node_timeout else {
+        let found = format!("not checked: CONFIG GET does not report {NODE_TIMEOUT}");
+        return Finding::note("failover", found, failover_time::RISK);
     };
     // A node may be pinged only half a timeout after its last response.
-    let duration = Duration::from_millis((*millis).into()) * 3 / 2 + ELECTION;
-    failover_time::finding(duration, (SETTING, *millis), ttl)
+    let promotion = Duration::from_millis(millis.into()) * 3 / 2 + ELECTION;
+    Failover { promotion, setting: (NODE_TIMEOUT, millis), required, replicas }.finding(ttl)
 }
 
 async fn within<T>(limit: Duration, node: &Node, request: impl Future<Output = Result<T>>) -> Result<T> {

@@ -3,8 +3,10 @@
 //! The cluster client of the `redis` crate is not used, because it resends requests whose response was lost.
 mod checks;
 mod list;
+mod membership;
 mod node;
 mod responses;
+mod seeds;
 mod slot_map;
 
 use std::collections::BTreeMap;
@@ -61,8 +63,11 @@ impl Cluster {
         let mut is_importing = false;
         let mut attempts = 1..;
         loop {
-            let error = match request(if is_importing { &node.importer } else { &node.server }).await {
+            let server = if is_importing { &node.importer } else { &node.server };
+            let error = match node.run(server, request).await {
                 Err(error) if error.kind() == ErrorKind::Unavailable && !responses::is_try_again(&error) => error,
+                // The server that has rejected the connection may have been given the address of a removed node.
+                Err(error) if error.had_no_effect() && server.needs_connection() => error,
                 result => return result,
             };
             if !error.had_no_effect() || attempts.next() == Some(ATTEMPTS) {

@@ -1,5 +1,6 @@
 //! Parses what nodes report about slots: `CLUSTER SLOTS`, `CLUSTER NODES` and redirects.
 use std::collections::HashMap;
+use std::net::IpAddr;
 use std::ops::RangeInclusive;
 
 use lock_core::{Address, Error, ErrorKind, Result};
@@ -15,9 +16,17 @@ const FIRST_SLOT_FIELD: usize = 8;
 pub(super) struct SlotRange {
     pub(super) slots: RangeInclusive<u16>,
     pub(super) primary: Address,
-    pub(super) primary_id: String,
     /// Those that have not failed, and have replicated something.
     pub(super) replicas: Vec<Address>,
+    /// Those of the [`addresses`](Self::addresses).
+    pub(super) node_ids: Vec<String>,
+}
+
+impl SlotRange {
+    /// Returns the primary and its replicas.
+    pub(super) fn addresses(&self) -> impl Iterator<Item = &Address> {
+        [&self.primary].into_iter().chain(&self.replicas)
+    }
 }
 
 /// Parses the response of the node `responder` to `CLUSTER SLOTS`. A range without a known address is omitted.
@@ -28,8 +37,9 @@ pub(super) fn slot_ranges(response: &[Vec<Value>], responder: &Address) -> Resul
         let [first, last, primary, replicas @ ..] = &entry[..] else { return Err(invalid()) };
         let (first, last) = number(first).zip(number(last)).filter(|(_, last)| *last < SLOTS).ok_or_else(invalid)?;
         if let Some((primary, primary_id)) = node(primary, responder) {
-            let replicas = replicas.iter().filter_map(|replica| Some(node(replica, responder)?.0)).collect();
-            ranges.push(SlotRange { slots: first..=last, primary, primary_id, replicas });
+            let (replicas, mut node_ids): (_, Vec<_>) = replicas.iter().filter_map(|it| node(it, responder)).unzip();
+            node_ids.insert(0, primary_id);
+            ranges.push(SlotRange { slots: first..=last, primary, replicas, node_ids });
         }
     }
     Ok(ranges)
@@ -91,6 +101,21 @@ pub(super) fn is_try_again(error: &Error) -> bool {
 
 fn response(error: &Error) -> Option<&RedisError> {
     std::error::Error::source(error)?.downcast_ref()
+}
+
+/// Returns the working nodes in a response to `CLUSTER NODES` that `ranges` omits: empty primaries and new replicas.
+pub(super) fn nodes_without_slots(response: &str, ranges: &[SlotRange]) -> Vec<Address> {
+    let uses_host_names = ranges.iter().any(|range| range.primary.host.parse::<IpAddr>().is_err());
+    let parse = |line: &str| {
+        // `ID IP:PORT@BUS_PORT[,HOST_NAME[,...]] FLAGS ...`
+        let [id, endpoint, flags, ..] = Vec::from_iter(line.split(' '))[..] else { return None };
+        let is_listed = ranges.iter().flat_map(|range| &range.node_ids).any(|listed| listed == id);
+        let is_working = !flags.split(',').any(|flag| matches!(flag, "fail" | "handshake" | "noaddr"));
+        let (ip, port) = endpoint.split('@').next()?.rsplit_once(':')?;
+        let name = endpoint.split(',').nth(1).filter(|name| uses_host_names && !name.is_empty());
+        (is_working && !is_listed && !ip.is_empty()).then_some((name.unwrap_or(ip), port.parse().ok()?).into())
+    };
+    response.lines().filter_map(parse).collect()
 }
 
 /// What a node reports about itself. Only the two nodes of a migration know about it.
@@ -160,6 +185,17 @@ mod tests {
         assert_eq!(parse(16383, Value::Nil).unwrap()[0].primary, ("seed", 2).into());
         assert_eq!(parse(1, Value::BulkString("?".into())).unwrap(), []);
         assert_eq!(parse(16384, Value::Nil).unwrap_err().kind(), ErrorKind::Unexpected);
+    }
+
+    #[test]
+    fn a_node_without_slots_is_addressed_like_the_others() {
+        let nodes = "a 10.0.0.1:1@2,one master - 0\nb fd00::2:3@4,two,shard-id=c master - 0\nc 10.0.0.3:5@6 slave a 0\n\
+                     d 10.0.0.4:7@8 slave,fail a 0\n";
+        for (host, expected) in [("10.0.0.1", "fd00::2"), ("one", "two")] {
+            let listed =
+                SlotRange { slots: 0..=1, primary: (host, 1).into(), replicas: vec![], node_ids: vec!["a".into()] };
+            assert_eq!(nodes_without_slots(nodes, &[listed]), [(expected, 3).into(), ("10.0.0.3", 5).into()]);
+        }
     }
 
     #[test]

@@ -10,8 +10,10 @@ use lock_core::{Address, Error, ErrorKind, Result};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, sleep_until};
 
+use super::membership::{Members, is_other_cluster};
 use super::node::Node;
 use super::responses::SlotRange;
+use super::seeds::{self, Agreement};
 use crate::dial::Dialer;
 use crate::slot::{SLOTS, common, hash_tag, slot_of};
 
@@ -20,9 +22,6 @@ const REFRESH_INTERVAL: Duration = Duration::from_millis(100);
 
 /// How long a refresh waits for one node before it also queries the next.
 const NODE_DELAY: Duration = Duration::from_millis(250);
-
-/// The number of nodes whose errors a message includes.
-const REPORTED_ERRORS: usize = 3;
 
 /// The result of a refresh, or `None` while it is in progress. Its task ends when the last receiver is dropped.
 type Refresh = watch::Receiver<Option<Result<Arc<[SlotRange]>>>>;
@@ -39,6 +38,8 @@ pub(super) struct SlotMap {
 struct State {
     /// The result of the last successful refresh, in the order of the slots, with the node of each primary.
     ranges: Vec<(SlotRange, Arc<Node>)>,
+    /// The nodes in those ranges.
+    members: Members,
     /// The redirects since then.
     moved: BTreeMap<u16, Arc<Node>>,
     /// The primaries, and the nodes that were used since the last refresh.
@@ -57,9 +58,8 @@ impl State {
         if let Some(node) = self.nodes.iter().find(|node| node.address == *address) {
             return Arc::clone(node);
         }
-        let weak = Arc::downgrade(map);
-        let refresh = move || _ = weak.upgrade().map(|map| map.begin_refresh());
-        let node = Arc::new(Node::new(address.clone(), &map.dialer, refresh));
+        let node = map.new_node(address);
+        node.set_cluster(&self.members);
         self.nodes.push(Arc::clone(&node));
         node
     }
@@ -67,7 +67,7 @@ impl State {
 
 impl SlotMap {
     pub(super) fn new(seeds: Vec<Address>, dialer: Dialer) -> Self {
-        Self { dialer, seeds, state: Mutex::default() }
+        Self { dialer, seeds: distinct(seeds.iter()), state: Mutex::default() }
     }
 
     pub(super) fn owner(&self, slot: u16) -> Option<Arc<Node>> {
@@ -80,6 +80,12 @@ impl SlotMap {
 
     pub(super) fn node(self: &Arc<Self>, address: &Address) -> Arc<Node> {
         self.state().node(address, self)
+    }
+
+    fn new_node(self: &Arc<Self>, address: &Address) -> Arc<Node> {
+        let weak = Arc::downgrade(self);
+        let refresh = move || _ = weak.upgrade().map(|map| map.begin_refresh());
+        Arc::new(Node::new(address.clone(), self.seeds.contains(address), &self.dialer, refresh))
     }
 
     /// Returns the slots that can have locks: all, or that of the prefix's hash tag.
@@ -145,16 +151,32 @@ impl SlotMap {
             tokio::select! {
                 biased;
                 () = sender.closed() => {}
-                result = map.query_nodes() => {
-                    _ = sender.send_replace(Some(result.inspect(|ranges| map.apply(ranges))));
-                }
+                result = map.update() => drop(sender.send_replace(Some(result))),
             }
         });
         state.refresh.insert((start, refresh)).1.clone()
     }
 
-    /// Returns the first valid response of the candidates.
-    async fn query_nodes(self: &Arc<Self>) -> Result<Arc<[SlotRange]>> {
+    /// Reads the slots from a node of the known cluster. If only others respond, starts over from the seeds.
+    async fn update(self: &Arc<Self>) -> Result<Arc<[SlotRange]>> {
+        let members = self.state().members.clone();
+        if !members.is_empty() {
+            match self.query_nodes().await {
+                Ok(ranges) => return Ok(self.apply(ranges)),
+                Err(errors) if !errors.iter().any(is_other_cluster) => return Err(seeds::combine(&errors)),
+                Err(_) => {}
+            }
+        }
+        let new_node = |address: &Address| self.new_node(address);
+        let Agreement { nodes, ranges } =
+            seeds::discover(&self.seeds, &members, new_node, self.dialer.majority_timeout()).await?;
+        let previous = std::mem::replace(&mut self.state().nodes, nodes);
+        previous.iter().for_each(|node| node.mark_replaced());
+        Ok(self.apply(ranges))
+    }
+
+    /// Returns the first valid response of the candidates, or all their errors.
+    async fn query_nodes(self: &Arc<Self>) -> Result<Vec<SlotRange>, Vec<Error>> {
         let mut candidates = self.candidates().into_iter().peekable();
         let mut queries = FuturesUnordered::new();
         let mut errors = Vec::new();
@@ -162,9 +184,9 @@ impl SlotMap {
             queries.extend(candidates.next().map(|address| async move { self.node(&address).slot_ranges().await }));
             tokio::select! {
                 result = queries.next() => match result {
-                    Some(Ok(ranges)) => return Ok(ranges.into()),
+                    Some(Ok(ranges)) => return Ok(ranges),
                     Some(Err(error)) => errors.push(error),
-                    None => return Err(combine(&errors)),
+                    None => return Err(errors),
                 },
                 () = sleep(NODE_DELAY), if candidates.peek().is_some() => {}
             }
@@ -182,9 +204,11 @@ impl SlotMap {
         distinct(candidates.iter().chain(state.ranges.iter().flat_map(|(range, _)| &range.replicas)).chain(&self.seeds))
     }
 
-    fn apply(self: &Arc<Self>, ranges: &[SlotRange]) {
+    fn apply(self: &Arc<Self>, reported: Vec<SlotRange>) -> Arc<[SlotRange]> {
         let state = &mut *self.state();
-        let mut ranges = Vec::from_iter(ranges.iter().map(|it| (it.clone(), state.node(&it.primary, self))));
+        state.members = Members::of(&reported);
+        state.nodes.iter().for_each(|node| node.set_cluster(&state.members));
+        let mut ranges = Vec::from_iter(reported.iter().map(|it| (it.clone(), state.node(&it.primary, self))));
         ranges.sort_by_key(|(range, _)| *range.slots.start());
         let previous = std::mem::replace(&mut state.ranges, ranges);
         state.moved.clear();
@@ -196,6 +220,7 @@ impl SlotMap {
                 node.mark_replaced();
             }
         }
+        reported.into()
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
@@ -204,7 +229,7 @@ impl SlotMap {
 }
 
 /// Removes duplicates, and keeps the order.
-fn distinct<'a>(addresses: impl Iterator<Item = &'a Address>) -> Vec<Address> {
+pub(super) fn distinct<'a>(addresses: impl Iterator<Item = &'a Address>) -> Vec<Address> {
     let mut distinct = Vec::new();
     for address in addresses {
         if !distinct.contains(address) {
@@ -212,17 +237,4 @@ fn distinct<'a>(addresses: impl Iterator<Item = &'a Address>) -> Vec<Address> {
         }
     }
     distinct
-}
-
-/// Returns one error for a refresh that failed on every node. It is retryable unless a majority rejected the client.
-fn combine(errors: &[Error]) -> Error {
-    let rejections = Vec::from_iter(errors.iter().filter(|error| error.kind() != ErrorKind::Unavailable));
-    if errors.is_empty() {
-        Error::new(ErrorKind::InvalidConfig, "missing seeds: expected at least one address")
-    } else if rejections.len() > errors.len() / 2 {
-        rejections[0].clone()
-    } else {
-        let messages = Vec::from_iter(errors.iter().take(REPORTED_ERRORS).map(ToString::to_string)).join("; ");
-        Error::new(ErrorKind::Unavailable, format!("no node reported the slots: {messages}"))
-    }
 }

@@ -1,43 +1,66 @@
 //! The preflight checks of the sentinels and of the topology that they report.
-use std::str::FromStr;
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use lock_core::{Address, Error, ErrorKind, Finding, Level};
+use lock_core::internal::report_progress;
+use lock_core::{Error, ErrorKind, Finding, Result};
 use tokio::time::timeout;
 
-use super::client::{Fields, Sentinel, View};
-use crate::failover_time;
+use super::client::{ANNOUNCER, Fields, Sentinel, View, address_of, number, sighting, text};
+use super::identity;
+use crate::config::{Endpoint, Role};
+use crate::dial::Dialer;
+use crate::failover_time::{self, Failover};
+use crate::server::Server;
+use crate::survey::Survey;
 
 /// How long the sentinels need after `down-after-milliseconds`. Detection, agreement and promotion each take up to one
 /// of their 1 s periods.
 const ELECTION: Duration = Duration::from_secs(3);
 
-/// How long a replica may need before it confirms writes of the new primary. A full resynchronization starts only after
-/// `repl-diskless-sync-delay`, which is 5 s by default.
-const RESYNCHRONIZATION: Duration = Duration::from_secs(6);
-
-/// Returns no findings if no sentinel responds within `limit`. The connection's finding reports that.
-pub(super) async fn findings(sentinels: &[Sentinel], ttl: Duration, replicas: u32, limit: Duration) -> Vec<Finding> {
+/// Returns no findings if there is no `primary`. The connection's finding reports that.
+pub(super) async fn findings(
+    sentinels: &[Sentinel],
+    dialer: &Dialer,
+    primary: impl Future<Output = Result<Arc<Server>>>,
+    ttl: Duration,
+) -> Vec<Finding> {
+    let limit = dialer.timeouts.request() / 2;
     let view = async |sentinel: &Sentinel| {
         let unresponsive = || Error::new(ErrorKind::Unavailable, format!("no response within {limit:?}"));
         timeout(limit, sentinel.view()).await.map_err(|_| unresponsive().in_context(sentinel.address()))?
     };
+    let (primary, results) = tokio::join!(primary, join_all(sentinels.iter().map(view)));
+    report_progress();
+    let Ok(primary) = primary else { return Vec::new() };
     let mut views = Vec::new();
     let mut problems = Vec::new();
-    for (sentinel, result) in sentinels.iter().zip(join_all(sentinels.iter().map(view)).await) {
+    for (sentinel, result) in sentinels.iter().zip(results) {
         match result {
             Ok(view) => views.push((sentinel, view)),
             Err(error) => problems.push(error.to_string()),
         }
     }
-    let Some((_, newest)) = views.iter().max_by_key(|(_, view)| view.primary.epoch) else { return Vec::new() };
-    for (sentinel, view) in views.iter().filter(|(_, view)| view.primary.address != newest.primary.address) {
+    let is_followed = |view: &View| match &primary.config().endpoint {
+        Endpoint::Tcp { server, .. } => *server == view.primary.address,
+        _ => false,
+    };
+    let Some((_, followed)) = views.iter().max_by_key(|(_, view)| (is_followed(view), view.primary.epoch)) else {
+        return Vec::new();
+    };
+    for (sentinel, view) in views.iter().filter(|(_, view)| !view.primary.is_same_server(&followed.primary)) {
         problems.push(format!("{} names {} as the primary", sentinel.address(), view.primary.address));
     }
     let down_after = views.iter().filter_map(|(_, view)| number(&view.service, "down-after-milliseconds")).max();
-    let mut findings =
-        vec![agreement(views.len(), &problems, newest), topology(newest), failover(down_after, ttl, replicas, newest)];
+    let survey = survey(&primary, followed, dialer, limit).await;
+    let topology = topology(followed);
+    let mut findings = vec![
+        agreement(views.len(), &problems, followed),
+        survey.unreachable(&topology.found, ANNOUNCER).unwrap_or(topology),
+        survey.clocks(ttl),
+        failover(down_after, ttl, dialer.config.replicas, followed),
+    ];
     if views.iter().any(|(_, view)| !view.can_subscribe) {
         findings.push(Finding::warning(
             "events",
@@ -47,6 +70,20 @@ pub(super) async fn findings(sentinels: &[Sentinel], ttl: Duration, replicas: u3
         ));
     }
     findings
+}
+
+/// Surveys the primary, and the replicas that may be promoted.
+async fn survey(primary: &Server, view: &View, dialer: &Dialer, limit: Duration) -> Survey {
+    let is_promotable = |replica: &&Fields| matches!(state(replica), ReplicaState::Ready | ReplicaState::Disconnected);
+    let replicas = Vec::from_iter(view.replicas.iter().flatten().filter(is_promotable).map(|replica| {
+        let mut dialer = dialer.for_server(address_of(replica), Role::Replica);
+        dialer.config.replicas = 0;
+        let seen = sighting(replica, view.read_at);
+        let check = identity::check(move || Vec::from_iter(seen.clone()));
+        (address_of(replica), Server::with_dialer(dialer).with_identity_check(check))
+    }));
+    let replicas = replicas.iter().map(|(address, server)| (address, server));
+    Survey::run(&Vec::from_iter([(&view.primary.address, primary)].into_iter().chain(replicas)), limit).await
 }
 
 fn agreement(responding: usize, problems: &[String], view: &View) -> Finding {
@@ -123,14 +160,13 @@ fn state(replica: &Fields) -> ReplicaState {
 }
 
 fn describe(replica: &Fields) -> String {
-    let address = Address::from((text(replica, "ip"), number(replica, "port").unwrap_or(0)));
     let remark = match state(replica) {
         ReplicaState::Ready => "",
         ReplicaState::Down => " (down)",
         ReplicaState::NeverPromoted => " (priority 0)",
         ReplicaState::Disconnected => " (disconnected from the primary)",
     };
-    format!("replica {address}{remark}")
+    format!("replica {}{remark}", address_of(replica))
 }
 
 /// `required` is the number of replicas that have to confirm an extension.
@@ -139,31 +175,15 @@ fn failover(down_after_ms: Option<u32>, ttl: Duration, required: u32, view: &Vie
         let found = "not checked: the sentinels omit down-after-milliseconds";
         return Finding::note("failover", found, failover_time::RISK);
     };
-    let resynchronization = if required > 0 { RESYNCHRONIZATION } else { Duration::ZERO };
-    let duration = Duration::from_millis(down_after_ms.into()) + ELECTION + resynchronization;
-    let finding = failover_time::finding(duration, ("down-after-milliseconds", down_after_ms), ttl);
-    let has_no_spare = number(&view.service, "num-slaves").is_some_and(|replicas: u32| replicas <= required);
-    if finding.level == Level::Good && required > 0 && has_no_spare {
-        let found = format!("{}, but leaves too few replicas for replicas={required}", finding.found);
-        return Finding::note(
-            "failover",
-            found,
-            "holders lose their locks unless the old primary rejoins within the TTL",
-        );
-    }
-    finding
-}
-
-fn text<'a>(fields: &'a Fields, name: &str) -> &'a str {
-    fields.get(name).map_or("", String::as_str)
-}
-
-fn number<T: FromStr>(fields: &Fields, name: &str) -> Option<T> {
-    text(fields, name).parse().ok()
+    let promotion = Duration::from_millis(down_after_ms.into()) + ELECTION;
+    let setting = ("down-after-milliseconds", down_after_ms);
+    Failover { promotion, setting, required, replicas: number(&view.service, "num-slaves") }.finding(ttl)
 }
 
 #[cfg(test)]
 mod tests {
+    use lock_core::{Clock, Level};
+
     use super::super::client::Primary;
     use super::*;
 
@@ -174,19 +194,26 @@ mod tests {
     /// `others` are both the replicas and the other sentinels.
     fn view(service: &str, others: &[&str]) -> View {
         let listed = || Ok(others.iter().copied().map(fields).collect());
-        let primary = Primary { address: ("a", 1).into(), epoch: 0 };
-        View { primary, service: fields(service), replicas: listed(), peers: listed(), can_subscribe: true }
+        let primary = Primary { address: ("a", 1).into(), epoch: 0, sighting: None, servers: None };
+        View {
+            primary,
+            service: fields(service),
+            replicas: listed(),
+            peers: listed(),
+            can_subscribe: true,
+            read_at: Clock::system().now(),
+        }
     }
 
     #[test]
     fn a_failover_has_to_fit_in_what_is_left_of_the_ttl() {
         let view = view("num-slaves=2", &[]);
         for (ttl, required, level) in [
-            (54, 0, Level::Warning),
-            (55, 0, Level::Good),
-            (64, 1, Level::Warning),
-            (65, 1, Level::Good),
-            (65, 2, Level::Note),
+            (63, 0, Level::Warning),
+            (64, 0, Level::Good),
+            (73, 1, Level::Warning),
+            (74, 1, Level::Good),
+            (74, 2, Level::Note),
         ] {
             assert_eq!(failover(Some(30_000), Duration::from_secs(ttl), required, &view).level, level, "{ttl}");
         }

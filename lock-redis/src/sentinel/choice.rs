@@ -1,7 +1,8 @@
 //! Decides which server is the primary when the sentinels disagree.
-use lock_core::{Error, ErrorKind, Result};
+use lock_core::{Address, Error, ErrorKind, Result};
 
 use super::client::Primary;
+use super::identity::Sighting;
 
 /// What each sentinel has reported.
 #[derive(Debug)]
@@ -9,14 +10,16 @@ pub(super) struct Reports(Vec<Report>);
 
 #[derive(Clone, Debug, Default)]
 struct Report {
-    /// `None` before the first report.
-    latest: Option<Result<Primary>>,
+    /// The primary that it has named last, even if it has failed since.
+    named: Option<Primary>,
+    failure: Option<Error>,
     highest_epoch: u64,
 }
 
 impl Report {
+    /// Returns the primary that it names now.
     fn primary(&self) -> Option<&Primary> {
-        self.latest.as_ref()?.as_ref().ok()
+        self.named.as_ref().filter(|_| self.failure.is_none())
     }
 }
 
@@ -27,29 +30,61 @@ impl Reports {
 
     pub(super) fn set(&mut self, sentinel: usize, latest: Result<Primary>) {
         let report = &mut self.0[sentinel];
-        report.highest_epoch = report.highest_epoch.max(latest.as_ref().map_or(0, |primary| primary.epoch));
-        report.latest = Some(latest);
+        report.failure = latest.as_ref().err().cloned();
+        if let Ok(primary) = latest {
+            report.highest_epoch = report.highest_epoch.max(primary.epoch);
+            report.named = Some(primary);
+        }
     }
 
-    /// Returns whether a majority has named a primary, or all sentinels have reported.
+    pub(super) fn have_a_primary(&self) -> bool {
+        self.named_now().next().is_some()
+    }
+
+    /// Returns whether a majority agrees on a primary, or all sentinels have reported.
     pub(super) fn are_sufficient(&self) -> bool {
-        self.is_majority(self.0.iter().filter_map(Report::primary).count())
-            || self.0.iter().all(|report| report.latest.is_some())
+        self.named_now().any(|primary| self.is_majority(votes(primary, self.named_now())))
+            || self.0.iter().all(|report| report.named.is_some() || report.failure.is_some())
     }
 
-    /// Returns the primary to use, or `None` to keep `current`.
+    /// Returns the primary to use, `None` to keep `current`, or an error if none can be trusted.
     ///
-    /// Each failover increases the epoch, so the highest one wins, as it does among the sentinels. A sentinel that has
-    /// never reached the current epoch has missed a failover, and is ignored. One that has reached it and now reports a
-    /// lower epoch was reconfigured, and still counts.
-    pub(super) fn choose(&self, current: Option<&Primary>) -> Option<Primary> {
+    /// Each failover increases the epoch, so the highest one wins, as it does among the sentinels. Within an epoch, a
+    /// primary needs more votes than any other. A sentinel that has failed keeps its last vote, so that a client does
+    /// not move to a stray server just because it has lost contact with the others.
+    ///
+    /// A sentinel that has never reached the current epoch has missed a failover, and is ignored. One that has reached
+    /// it and now reports a lower epoch was reconfigured, and still counts.
+    pub(super) fn choose(&self, current: Option<&Primary>) -> Result<Option<Primary>> {
         let is_informed = |report: &&Report| current.is_none_or(|current| report.highest_epoch >= current.epoch);
-        let named = || self.0.iter().filter(is_informed).filter_map(Report::primary);
-        let rank = |primary: &&Primary| {
-            let votes = named().filter(|other| other.address == primary.address).count();
-            (primary.epoch, votes, current.is_some_and(|current| current.address == primary.address))
-        };
-        named().max_by_key(rank).cloned()
+        let is_current = |primary: &Primary| current.is_some_and(|current| current.address == primary.address);
+        let now = || self.0.iter().filter(is_informed).filter_map(Report::primary);
+        let last = || self.0.iter().filter(is_informed).filter_map(|report| report.named.as_ref());
+        let rank = |it: &&Primary| (it.epoch, votes(it, now()), votes(it, last()), is_current(it));
+        let Some(best) = now().max_by_key(rank) else { return Ok(None) };
+        for rival in last().filter(|rival| !rival.is_same_server(best)) {
+            let margin = votes(best, last()).cmp(&votes(rival, last()));
+            if rival.epoch >= best.epoch && margin.is_le() {
+                return Err(conflict(best, rival));
+            }
+            // The epoch of another deployment, which uses the same service name, proves no failover.
+            let is_outvoted = match best.is_related(rival) {
+                Some(is_related) => !is_related && margin.is_lt(),
+                // After a real failover, the sentinels that still respond adopt the new epoch within moments.
+                None => votes(best, now()) < votes(rival, now()),
+            };
+            if is_outvoted && !is_current(best) {
+                return if is_current(rival) { Ok(None) } else { Err(conflict(best, rival)) };
+            }
+        }
+        Ok(Some(best.clone()))
+    }
+
+    /// Returns what the sentinels have seen at `address`. Those that have failed count only if all have.
+    pub(super) fn sightings(&self, address: &Address) -> Vec<Sighting> {
+        let is_stale = |report: &Report| report.failure.is_some() && self.have_a_primary();
+        let named = self.0.iter().filter(|report| !is_stale(report)).filter_map(|report| report.named.as_ref());
+        named.filter(|primary| primary.address == *address).filter_map(|primary| primary.sighting.clone()).collect()
     }
 
     /// Returns an error if every sentinel has failed. It is retryable unless a majority has rejected the client.
@@ -57,7 +92,7 @@ impl Reports {
         if self.0.is_empty() {
             return Some(Error::new(ErrorKind::InvalidConfig, "missing sentinels: expected at least one address"));
         }
-        let errors = self.0.iter().map(|report| report.latest.as_ref()?.as_ref().err()).collect::<Option<Vec<_>>>()?;
+        let errors = self.0.iter().map(|report| report.failure.as_ref()).collect::<Option<Vec<_>>>()?;
         let mut rejections = errors.iter().copied().filter(|error| error.kind() != ErrorKind::Unavailable);
         if self.is_majority(rejections.clone().count()) {
             return rejections.next().cloned();
@@ -66,18 +101,39 @@ impl Reports {
         Some(Error::new(ErrorKind::Unavailable, format!("no sentinel named a primary: {messages}")))
     }
 
+    fn named_now(&self) -> impl Iterator<Item = &Primary> {
+        self.0.iter().filter_map(Report::primary)
+    }
+
     fn is_majority(&self, count: usize) -> bool {
         count > self.0.len() / 2
     }
+}
+
+fn votes<'a>(primary: &Primary, named: impl Iterator<Item = &'a Primary>) -> usize {
+    named.filter(|other| other.is_same_server(primary)).count()
+}
+
+fn conflict(one: &Primary, other: &Primary) -> Error {
+    let [one, other] = [one, other].map(|primary| format!("{} (epoch {})", primary.address, primary.epoch));
+    let message = format!("the sentinels disagree about the primary: {one} or {other}; restore or reconfigure them");
+    Error::new(ErrorKind::Unavailable, message)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    /// `b2` is the server `b` in epoch 2.
+    /// `b2` is the server `b` in epoch 2. `a` to `c` are related, and `x` is not. The sentinels of `u` list no servers.
     fn primary(text: &str) -> Primary {
-        Primary { address: (&text[..1], 6379).into(), epoch: text[1..].parse().unwrap() }
+        let address = |name: &str| Address::from((name, 6379));
+        let (name, epoch) = text.split_at(1);
+        let servers = match name {
+            "u" => None,
+            "x" => Some(vec![address(name)]),
+            _ => Some(["a", "b", "c"].map(address).into()),
+        };
+        Primary { address: address(name), epoch: epoch.parse().unwrap(), sighting: None, servers }
     }
 
     /// Each word has the successive reports of one sentinel.
@@ -96,22 +152,71 @@ mod tests {
         reports
     }
 
+    /// Checks each case with the sentinels in every position.
+    fn assert_choices(cases: &[(Option<&str>, &str, &str)]) {
+        for (current, reported, expected) in cases {
+            let mut reports = reports(reported);
+            for _ in 0..reports.0.len() {
+                reports.0.rotate_left(1);
+                let chosen = match reports.choose(current.map(primary).as_ref()) {
+                    Ok(Some(chosen)) => format!("{}{}", chosen.address.host, chosen.epoch),
+                    Ok(None) => "unchanged".to_owned(),
+                    Err(_) => "conflict".to_owned(),
+                };
+                assert_eq!(chosen, *expected, "{current:?}: {reported}");
+            }
+        }
+    }
+
     #[test]
     fn the_highest_epoch_wins_and_only_a_reconfigured_sentinel_can_lower_it() {
-        for (current, reported, expected) in [
-            (None, "a0 b1 a0", Some("b1")),
-            (None, "down pending a0", Some("a0")),
-            (None, "a0 a0 b0", Some("a0")),
-            (None, "down denied pending", None),
-            (Some("a0"), "a0 b1 a0", Some("b1")),
-            (Some("a0"), "a0 down b0", Some("a0")),
-            (Some("b1"), "b1>down a0 a0", None),
-            (Some("b1"), "b1>down b1>down b1>down", None),
-            (Some("b1"), "b1 b1>a0 b1>a0", Some("b1")),
-            (Some("b1"), "b1>down b1>down b1>down>c0", Some("c0")),
-        ] {
-            let chosen = reports(reported).choose(current.map(primary).as_ref());
-            assert_eq!(chosen, expected.map(primary), "{current:?}: {reported}");
+        assert_choices(&[
+            (None, "a0 b1 a0", "b1"),
+            (None, "x0 down b1", "b1"),
+            (None, "down pending a0", "a0"),
+            (None, "down denied pending", "unchanged"),
+            (Some("a0"), "a0 b1 a0", "b1"),
+            (Some("a0"), "a0>down a0>b1 a0>down", "b1"),
+            (Some("b1"), "b1>down a0 a0", "unchanged"),
+            (Some("b1"), "b1>down b1>down b1>down", "unchanged"),
+            (Some("b1"), "b1 b1>x0 b1>x0", "b1"),
+            (Some("b1"), "b1>down b1>down>x0 b1>down>x0", "x0"),
+            (Some("b1"), "b1>x0 down", "x0"),
+        ]);
+    }
+
+    #[test]
+    fn within_an_epoch_a_primary_needs_the_most_votes() {
+        assert_choices(&[
+            (None, "a0 a0 x0", "a0"),
+            (None, "a0 down x0", "conflict"),
+            (None, "a0 pending x0", "conflict"),
+            (None, "a0 b0 c0", "conflict"),
+            (Some("x0"), "down>a0 down x0", "conflict"),
+            (Some("x0"), "down>a0 down>a0 x0", "a0"),
+            (Some("a0"), "a0 a0>down x0", "a0"),
+            (Some("a0"), "a0>down a0>down x0", "conflict"),
+            (Some("a0"), "a0 a0>down a0>down x0 x0", "conflict"),
+            (Some("b1"), "b1>down b1>down b1>down>x0", "conflict"),
+        ]);
+    }
+
+    #[test]
+    fn an_unrelated_epoch_does_not_beat_more_votes() {
+        assert_choices(&[
+            (None, "a0 a0 x9", "conflict"),
+            (Some("a0"), "a0 a0 x9", "unchanged"),
+            (Some("a0"), "a0 a0>down x9", "unchanged"),
+            (Some("a0"), "a0 a0 a0>u1", "unchanged"),
+            (Some("a0"), "a0 a0>u1 a0>u1", "u1"),
+            (Some("a0"), "a0>down a0>down a0>u1", "u1"),
+        ]);
+    }
+
+    #[test]
+    fn a_new_client_waits_for_agreement() {
+        for (reported, expected) in [("a0 x0 pending", false), ("a0 a0 pending", true), ("a0 x0 down", true)] {
+            assert_eq!(reports(reported).are_sufficient(), expected, "{reported}");
         }
     }
 

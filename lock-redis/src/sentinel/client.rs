@@ -1,17 +1,19 @@
 //! The requests to one sentinel.
 use std::collections::HashMap;
 use std::future::pending;
+use std::str::FromStr;
 use std::sync::Arc;
 use std::time::Duration;
 
 use lock_core::internal::{URL_LIMIT, excerpt, truncate};
-use lock_core::{Address, Error, ErrorKind, Result};
+use lock_core::{Address, BootTime, Clock, Error, ErrorKind, Result};
 use redis::FromRedisValue;
 use tokio::time::sleep;
 
+use super::identity::Sighting;
 use crate::config::{Endpoint, RedisConfig, Role};
 use crate::connection::Connection;
-use crate::dial::Dialer;
+use crate::dial::{Announcer, Dialer};
 use crate::sentinel_config::SentinelConfig;
 use crate::server::Server;
 use crate::subscriptions::Subscription;
@@ -23,15 +25,39 @@ const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// only when it has reconfigured all replicas.
 const EVENTS: [&str; 2] = ["+switch-master", "+promoted-slave"];
 
+pub(super) const ANNOUNCER: Announcer = Announcer {
+    name: "the sentinels",
+    settings: "use a reachable one in \"sentinel monitor\", and set replica-announce-ip and replica-announce-port",
+};
+
 /// What a sentinel reports about a primary, a replica or another sentinel.
 pub(super) type Fields = HashMap<String, String>;
 
 /// The server that a sentinel names as the primary.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug)]
 pub(super) struct Primary {
     pub(super) address: Address,
     /// The sentinel's `config-epoch`.
     pub(super) epoch: u64,
+    pub(super) sighting: Option<Sighting>,
+    /// All servers of the service, if the sentinel has listed them. A former primary remains one of them.
+    pub(super) servers: Option<Vec<Address>>,
+}
+
+impl Primary {
+    pub(super) fn is_same_server(&self, other: &Self) -> bool {
+        let sightings = self.sighting.as_ref().zip(other.sighting.as_ref());
+        self.address == other.address || sightings.is_some_and(|(one, other)| one.run_id == other.run_id)
+    }
+
+    /// Returns whether both are servers of one deployment, or `None` if a sentinel has not listed its servers.
+    pub(super) fn is_related(&self, other: &Self) -> Option<bool> {
+        let knows = |one: &Self, other: &Self| Some(one.servers.as_ref()?.contains(&other.address));
+        match (knows(self, other), knows(other, self)) {
+            (Some(true), _) | (_, Some(true)) => Some(true),
+            (one, other) => one.and(other),
+        }
+    }
 }
 
 pub(super) struct Sentinel {
@@ -46,6 +72,8 @@ pub(super) struct View {
     pub(super) replicas: Result<Vec<Fields>>,
     pub(super) peers: Result<Vec<Fields>>,
     pub(super) can_subscribe: bool,
+    /// When the requests were sent.
+    pub(super) read_at: BootTime,
 }
 
 impl Sentinel {
@@ -79,9 +107,16 @@ impl Sentinel {
     async fn follow_connection(&self, report: impl Fn(Result<Primary>)) -> Result<()> {
         let connection = self.server.connection().await?;
         let [mut switch, mut promotion] = subscribe(&connection).await;
+        let mut listed = None;
         while !connection.has_ended() {
             let found = self.primary(&connection).await.inspect_err(|error| self.server.dialer.log.failed(error));
-            report(Ok(found?.0));
+            let (mut primary, service) = found?;
+            let version = (address_of(&service), primary.epoch, number::<usize>(&service, "num-slaves"));
+            if listed.as_ref().is_none_or(|(listed, _)| *listed != version) {
+                listed = Some((version, self.servers(&connection, &service).await));
+            }
+            primary.servers = listed.as_ref().and_then(|(_, servers)| servers.clone());
+            report(Ok(primary));
             tokio::select! {
                 () = sleep(POLL_INTERVAL) => {}
                 () = next_event(&mut switch) => {}
@@ -93,6 +128,7 @@ impl Sentinel {
 
     pub(super) async fn view(&self) -> Result<View> {
         let connection = self.server.connection().await?;
+        let read_at = Clock::system().now();
         let (found, replicas, peers, subscriptions) = tokio::join!(
             self.primary(&connection),
             self.query(&connection, "REPLICAS"),
@@ -100,18 +136,36 @@ impl Sentinel {
             subscribe(&connection)
         );
         let (primary, service) = found?;
-        Ok(View { primary, service, replicas, peers, can_subscribe: subscriptions.iter().all(Option::is_some) })
+        Ok(View {
+            primary,
+            service,
+            replicas,
+            peers,
+            can_subscribe: subscriptions.iter().all(Option::is_some),
+            read_at,
+        })
     }
 
     async fn primary(&self, connection: &Arc<Connection>) -> Result<(Primary, Fields)> {
+        let read_at = Clock::system().now();
         // The epoch is read first, so that it is never newer than the address. During a failover, this response can
         // have the new epoch and the old address.
         let service: Result<Fields> = self.query(connection, "MASTER").await;
         let address: Option<(String, u16)> = self.query(connection, "GET-MASTER-ADDR-BY-NAME").await?;
         let Some(address) = address else { return Err(self.unknown_service(connection).await) };
         let service = service?;
-        let epoch = service.get("config-epoch").and_then(|epoch| epoch.parse().ok()).unwrap_or(0);
-        Ok((Primary { address: address.into(), epoch }, service))
+        let address = Address::from(address);
+        let epoch = number(&service, "config-epoch").unwrap_or(0);
+        let sighting = sighting(&service, read_at).filter(|_| address_of(&service) == address);
+        Ok((Primary { address, epoch, sighting, servers: None }, service))
+    }
+
+    /// Returns `None` if the request is denied, or a replica is not announced.
+    async fn servers(&self, connection: &Arc<Connection>, service: &Fields) -> Option<Vec<Address>> {
+        let count = number(service, "num-slaves")?;
+        let replicas: Vec<Fields> =
+            if count == 0 { Vec::new() } else { self.query(connection, "REPLICAS").await.ok()? };
+        (replicas.len() >= count).then(|| replicas.iter().chain([service]).map(address_of).collect())
     }
 
     async fn query<T: FromRedisValue>(&self, connection: &Arc<Connection>, subcommand: &str) -> Result<T> {
@@ -133,6 +187,24 @@ impl Sentinel {
         let message = format!("unknown service \"{}\": expected {expected}", excerpt(&self.service));
         Error::new(ErrorKind::InvalidConfig, message).in_context(self.address())
     }
+}
+
+pub(super) fn text<'a>(fields: &'a Fields, name: &str) -> &'a str {
+    fields.get(name).map_or("", String::as_str)
+}
+
+pub(super) fn number<T: FromStr>(fields: &Fields, name: &str) -> Option<T> {
+    text(fields, name).parse().ok()
+}
+
+pub(super) fn address_of(instance: &Fields) -> Address {
+    (text(instance, "ip"), number(instance, "port").unwrap_or(0)).into()
+}
+
+/// Returns `None` if the sentinel has not reached the server yet.
+pub(super) fn sighting(instance: &Fields, read_at: BootTime) -> Option<Sighting> {
+    let run_id = instance.get("runid").filter(|id| !id.is_empty())?.clone();
+    Some(Sighting { run_id, at: read_at - Duration::from_millis(number(instance, "info-refresh")?) })
 }
 
 /// Returns the names of the services that a sentinel monitors, or none if the request fails.

@@ -19,7 +19,7 @@ pub(crate) async fn check(server: &Server) -> Option<Finding> {
     // A sentinel rejects SELECT.
     let mut dialer = Dialer::new(config.clone().with_database(0).with_replicas(0));
     dialer.timeouts = server.dialer.timeouts.clone();
-    let connection = Connection::open(Arc::new(dialer)).await.ok()?;
+    let connection = Connection::open(Arc::new(dialer), None).await.ok()?;
     if connection.mode().await? != "sentinel" {
         return None;
     }

@@ -5,25 +5,23 @@
 mod checks;
 mod choice;
 mod client;
+mod identity;
 pub(crate) mod misplaced;
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use lock_core::{Error, ErrorKind, Finding, Result};
+use lock_core::{Address, Error, ErrorKind, Finding, Result};
 use tokio::sync::watch;
 use tokio::time::timeout;
 
 use self::choice::Reports;
-use self::client::{Primary, Sentinel};
+use self::client::{ANNOUNCER, Primary, Sentinel};
 use crate::config::Role;
 use crate::dial::Dialer;
 use crate::sentinel_config::SentinelConfig;
 use crate::server::Server;
-
-/// How long a new client waits for a majority of the sentinels, after the first one has named a primary.
-const MAJORITY_TIMEOUT: Duration = Duration::from_millis(250);
 
 /// The current primary, or why none was found. It is `None` while the first search is in progress.
 type Discovery = Option<Result<Arc<Server>>>;
@@ -46,9 +44,7 @@ impl Sentinels {
     /// Runs `request` on the current primary, and abandons it if the primary is replaced meanwhile.
     pub(crate) async fn on_primary<T>(&self, request: impl AsyncFnOnce(&Server) -> Result<T>) -> Result<T> {
         let mut discovery = self.discover();
-        let found = discovery.wait_for(Option::is_some).await.ok().and_then(|found| found.clone());
-        let stopped = || Error::new(ErrorKind::Unavailable, "the runtime has shut down").without_effect();
-        let primary = found.ok_or_else(stopped)??;
+        let primary = discovered(&mut discovery).await?;
         tokio::select! {
             biased;
             Ok(()) = discovery.changed() => {
@@ -60,7 +56,8 @@ impl Sentinels {
     }
 
     pub(crate) async fn check(&self, ttl: Duration) -> Vec<Finding> {
-        checks::findings(&self.sentinels, ttl, self.dialer.config.replicas, self.dialer.timeouts.request() / 2).await
+        let mut discovery = self.discover();
+        checks::findings(&self.sentinels, &self.dialer, discovered(&mut discovery), ttl).await
     }
 
     pub(crate) fn needs_connection(&self) -> bool {
@@ -90,6 +87,11 @@ impl Sentinels {
     }
 }
 
+async fn discovered(discovery: &mut watch::Receiver<Discovery>) -> Result<Arc<Server>> {
+    let found = discovery.wait_for(Option::is_some).await.ok().and_then(|found| found.clone());
+    found.ok_or_else(|| Error::new(ErrorKind::Unavailable, "the runtime has shut down").without_effect())?
+}
+
 /// Publishes each primary that the sentinels name. If they name none at first, publishes the error and returns.
 async fn follow(sentinels: Arc<[Sentinel]>, dialer: Arc<Dialer>, discovery: watch::Sender<Discovery>) {
     let (sender, reports) = watch::channel(Reports::new(sentinels.len()));
@@ -107,7 +109,8 @@ async fn follow(sentinels: Arc<[Sentinel]>, dialer: Arc<Dialer>, discovery: watc
     }
 }
 
-/// Returns only if no primary is found. Once there is one, it stays in use even if all sentinels fail.
+/// Returns only if no primary is found. Once there is one, it stays in use even if all sentinels fail, but not while
+/// they contradict each other.
 async fn publish_primaries(
     mut reports: watch::Receiver<Reports>,
     dialer: &Dialer,
@@ -115,21 +118,37 @@ async fn publish_primaries(
 ) -> Error {
     let mut current: Option<Primary> = None;
     loop {
-        if current.is_none() && reports.borrow().choose(None).is_some() {
-            // The first sentinel to respond may have missed a failover.
-            let _ = timeout(MAJORITY_TIMEOUT, reports.wait_for(Reports::are_sufficient)).await;
+        if discovery.borrow().is_none() && reports.borrow().have_a_primary() {
+            let _ = timeout(dialer.majority_timeout(), reports.wait_for(Reports::are_sufficient)).await;
         }
         let chosen = reports.borrow_and_update().choose(current.as_ref());
-        if let Some(primary) = chosen {
-            if current.is_none_or(|current| current.address != primary.address) {
-                let server = Server::with_dialer(dialer.for_server(primary.address.clone(), Role::Primary));
-                discovery.send_replace(Some(Ok(Arc::new(server))));
+        let is_published = matches!(*discovery.borrow(), Some(Ok(_)));
+        match chosen {
+            Ok(Some(primary)) => {
+                if !is_published || current.is_none_or(|current| current.address != primary.address) {
+                    discovery.send_replace(Some(Ok(server_at(&primary.address, dialer, reports.clone()))));
+                }
+                current = Some(primary);
             }
-            current = Some(primary);
-        } else if let Some(error) = reports.borrow().failure().filter(|_| current.is_none()) {
-            return error;
+            Ok(None) => {
+                if let Some(error) = reports.borrow().failure().filter(|_| current.is_none()) {
+                    return error;
+                }
+            }
+            Err(conflict) => {
+                dialer.log.failed(&conflict);
+                discovery.send_replace(Some(Err(conflict.without_effect().in_context(&dialer.config.endpoint))));
+            }
         }
         // This cannot fail while `follow` holds the sender.
         let _ = reports.changed().await;
     }
+}
+
+fn server_at(address: &Address, dialer: &Dialer, reports: watch::Receiver<Reports>) -> Arc<Server> {
+    let mut dialer = dialer.for_server(address.clone(), Role::Primary);
+    dialer.announcer = Some(ANNOUNCER);
+    let address = address.clone();
+    let check = identity::check(move || reports.borrow().sightings(&address));
+    Arc::new(Server::with_dialer(dialer).with_identity_check(check))
 }

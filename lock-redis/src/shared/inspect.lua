@@ -1,4 +1,5 @@
--- Returns a row for each holder: its value, its remaining time in ms, and 1 for a reader. Follows readers.lua.
+-- Returns a row for each holder: its value, its remaining time in ms, and 1 for a reader. Follows primary.lua
+-- and readers.lua.
 --
 -- KEYS: the lock, the readers
 local held = redis.call('GET', KEYS[1])
@@ -10,5 +11,7 @@ open_readers(KEYS[1], KEYS[2], held).each(function(owner, grant, left)
 end)
 if held and #found == 0 then
     return {{held:sub(1, 65536), redis.call('PTTL', KEYS[1]), 0}}
+elseif not held then
+    require_primary(KEYS[1])
 end
 return found

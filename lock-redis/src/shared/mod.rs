@@ -11,7 +11,7 @@ pub(crate) use self::intent::has_intent;
 use crate::connection::{Connection, PATIENCE, patience};
 use crate::error::unexpected;
 use crate::queue::ticket_of;
-use crate::script::{Script, Word, millis};
+use crate::script::{Script, Word, millis, script};
 use crate::server::Server;
 use crate::stored_grant::StoredGrant;
 
@@ -23,16 +23,16 @@ pub const SHARED: &[u8] = b"shared";
 #[doc(hidden)]
 pub const READERS_LUA: &str = include_str!("readers.lua");
 
-macro_rules! script {
-    ($($file:literal),+) => {
-        LazyLock::new(|| Script::new(concat!($(include_str!($file)),+)))
-    };
-}
-
 static ACQUIRE: LazyLock<Script> = script!("../queue.lua", "readers.lua", "acquire.lua");
-static EXTEND: LazyLock<Script> = script!("readers.lua", "extend.lua");
-static RELEASE: LazyLock<Script> = script!("../queue.lua", "readers.lua", "release.lua");
-static INSPECT: LazyLock<Script> = script!("readers.lua", "inspect.lua");
+static EXTEND: LazyLock<Script> = script!("../primary.lua", "readers.lua", "extend.lua");
+static RELEASE: LazyLock<Script> = script!("../primary.lua", "../queue.lua", "readers.lua", "release.lua");
+static INSPECT: LazyLock<Script> = LazyLock::new(|| {
+    Script::inspecting(concat!(
+        include_str!("../primary.lua"),
+        include_str!("readers.lua"),
+        include_str!("inspect.lua")
+    ))
+});
 static CHECK: LazyLock<Script> = script!("../queue.lua", "readers.lua", "check.lua");
 
 impl Server {
@@ -95,9 +95,13 @@ impl Server {
     #[doc(hidden)]
     pub async fn holders(&self, name: &LockName) -> Result<Vec<Holder>> {
         let keys: [Word<'_>; 2] = [&self.keys().lock(name), &self.keys().readers(name)];
-        let response = self.run(&INSPECT, &keys, &[], PATIENCE).await?;
+        let connection = self.connection().await?;
+        let response = connection.run(&INSPECT, &keys, &[], PATIENCE).await?;
         let rows: Vec<(Vec<u8>, i64, bool)> =
             redis::from_redis_value_ref(&response).map_err(|_| unexpected(&response))?;
+        if rows.is_empty() {
+            connection.require_primary().map_err(|error| connection.explain(error, keys[0]))?;
+        }
         let mut holders = Vec::from_iter(rows.into_iter().map(|(value, left, is_reader)| {
             let holder =
                 StoredGrant::new(value, u64::try_from(left).ok().map(Duration::from_millis)).holder(name.clone());

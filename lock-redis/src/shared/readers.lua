@@ -4,13 +4,52 @@
 -- refused, even one that does not know about readers.
 --
 -- readers_key: a hash from each owner to "<deadline in ms> <token> <about>". It counts only while the lock is 'shared',
---     since a force-release may delete only the lock's key. Redlock adds the field 'floor'.
+--     since a force-release may delete only the lock's key. Redlock adds the field 'floor'. With many readers, the
+--     field 'expiry' is "0 <last deadline>", which a 98077d3 client treats as an expired reader.
 -- held: the value of lock_key
 local function open_readers(lock_key, readers_key, held)
+    -- A smaller difference between the lock's expiry and the last deadline may be the duration of a script.
+    local TOLERANCE = 100
+    -- With more readers, the field 'expiry' saves an acquire or an extension from reading them all.
+    local MANY = 32
+
     local time = redis.call('TIME')
     local now = time[1] * 1000 + math.floor(time[2] / 1000)
     local is_shared = held == 'shared'
+    local lock_left = is_shared and redis.call('PTTL', lock_key)
     local readers = {micros = time[1] * 1000000 + time[2]}
+
+    local function each_entry(visit)
+        local fields = is_shared and redis.call('HGETALL', readers_key) or {}
+        for i = 1, #fields, 2 do
+            if fields[i] ~= 'floor' and fields[i] ~= 'expiry' then
+                visit(fields[i], fields[i + 1])
+            end
+        end
+    end
+
+    -- Returns how far this server's clock is ahead of the one that wrote the deadlines, and whether there are many.
+    -- MIGRATE preserves the lock's remaining time, which ends with the last deadline.
+    local function measure_skew()
+        local expiry = now + lock_left
+        local last = tonumber((redis.call('HGET', readers_key, 'expiry') or ''):sub(3))
+        if last and expiry - last <= TOLERANCE then
+            return 0, true
+        end
+        local has_field = last ~= nil
+        local count = 0
+        last = 0
+        each_entry(function(_, entry)
+            count = count + 1
+            last = math.max(last, tonumber(entry:match('^%d+')))
+        end)
+        return expiry - last > TOLERANCE and expiry - last or 0, has_field or count > MANY
+    end
+
+    local skew, has_many = 0, false
+    if is_shared then
+        skew, has_many = measure_skew()
+    end
 
     local function expire(key, left)
         redis.call('PEXPIRE', key, string.format('%.0f', left))
@@ -23,8 +62,8 @@ local function open_readers(lock_key, readers_key, held)
     -- Returns "<token> <about>" and the remaining time in ms, or nothing if the entry has expired.
     local function parse(entry)
         local deadline, grant = entry:match('^(%d+) (.*)$')
-        if tonumber(deadline) >= now then
-            return grant, deadline - now
+        if deadline + skew >= now then
+            return grant, deadline + skew - now
         end
     end
 
@@ -38,11 +77,23 @@ local function open_readers(lock_key, readers_key, held)
 
     -- Calls `visit` with each owner and the results of `parse`.
     function readers.each(visit)
-        local fields = is_shared and redis.call('HGETALL', readers_key) or {}
-        for i = 1, #fields, 2 do
-            if fields[i] ~= 'floor' then
-                visit(fields[i], parse(fields[i + 1]))
-            end
+        each_entry(function(owner, entry)
+            visit(owner, parse(entry))
+        end)
+    end
+
+    -- Prepares a change of the lock's remaining time to `left`, which would hide the skew.
+    local function set_expiry(left)
+        if skew > 0 then
+            readers.each(function(owner, grant, reader_left)
+                if grant then
+                    write(owner, grant, reader_left)
+                end
+            end)
+            skew = 0
+        end
+        if has_many then
+            redis.call('HSET', readers_key, 'expiry', string.format('0 %.0f', now + left))
         end
     end
 
@@ -55,9 +106,9 @@ local function open_readers(lock_key, readers_key, held)
     -- excludes other clients.
     function readers.store(owner, grant, left)
         if is_shared then
-            local lock_left = redis.call('PTTL', lock_key)
             -- This comes first: a server that is out of memory allows HSET only in a script that has already written.
             expire(readers_key, math.max(lock_left, left))
+            set_expiry(math.max(lock_left, left))
             write(owner, grant, left)
             if left > lock_left then
                 expire(lock_key, left)
@@ -109,9 +160,12 @@ local function open_readers(lock_key, readers_key, held)
         if #ended == 0 then
             return false, false
         elseif longest == 0 then
-            redis.call('DEL', lock_key, readers_key)
+            redis.call('DEL', lock_key)
+            -- HDEL may have deleted it. While the slot migrates, any command for a missing key fails.
+            redis.pcall('DEL', readers_key)
             return had_grant, true
         end
+        set_expiry(longest)
         expire(lock_key, longest)
         expire(readers_key, longest)
         return had_grant, false

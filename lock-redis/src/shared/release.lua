@@ -1,10 +1,14 @@
--- Removes a reader's grant or its queue entry. Returns 1 if it had a grant. Follows queue.lua and readers.lua.
+-- Removes a reader's grant or its queue entry. Returns 1 if it had a grant. Follows primary.lua, queue.lua and
+-- readers.lua.
 --
 -- KEYS: the lock, the readers; with a queue, the turn and the queue; if a request may still be in flight, the claim's
 --     tombstone
 -- ARGV: the owner, the claim's ticket; the tombstone's lifetime in ms, unless this is a force-release
 local held, _, turn = unpack(redis.call('MGET', unpack(KEYS)))
 local had_grant, is_freed = open_readers(KEYS[1], KEYS[2], held).remove(ARGV[1])
+if not had_grant and not is_freed then
+    require_primary(KEYS[1])
+end
 -- Any other release concerns no waiter, and its message would make every reader check its grant.
 if is_freed or (had_grant and not ARGV[3]) then
     redis.pcall('PUBLISH', KEYS[1], '')

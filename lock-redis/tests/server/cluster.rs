@@ -1,19 +1,15 @@
 //! Redis Cluster in a steady state: routing, keys, addresses, listing and the preflight.
 use std::time::Duration;
 
-use lock_core::{Backend, ErrorKind, Finding, Level, LockClient};
+use lock_core::{Backend, ErrorKind, Level, LockClient};
 use lock_lab::{Port, RedisCluster, USUAL_TTL, refusal, soon, write_certificates};
 use lock_redis::{RedisBackend, RedisConfig};
 use tempfile::TempDir;
 
-use crate::support::{LONG, NAMES, Redis, acquires, assert_fails, backend_at, claim, cluster, is_refused};
+use crate::support::{LONG, NAMES, Redis, acquires, assert_fails, backend_at, claim, cluster, finding, is_refused};
 
 async fn names(backend: &RedisBackend) -> Vec<String> {
     backend.list("", None).await.unwrap().items.iter().map(|holder| holder.name.to_string()).collect()
-}
-
-fn finding<'a>(findings: &'a [Finding], check: &str) -> &'a Finding {
-    findings.iter().filter(|finding| finding.check == check).max_by_key(|finding| finding.level).unwrap()
 }
 
 pub(crate) async fn any_name_works_with_one_request_to_its_primary() {

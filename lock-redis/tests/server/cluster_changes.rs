@@ -6,10 +6,7 @@ use lock_core::{Backend, Error, ErrorKind, Extension, Level, LockClient, Release
 use lock_lab::{link, refusal, soon};
 use tokio::time::sleep;
 
-use crate::support::{LONG, NAMES, acquires, backend_at, claim, cluster, is_refused};
-
-/// The slot of the hash tag `{b}`, which starts on the first primary.
-const SLOT: u16 = 3300;
+use crate::support::{LONG, NAMES, SLOT, acquires, backend_at, claim, cluster, is_refused};
 
 fn assert_unavailable(error: &Error, part: &str, has_no_effect: bool) {
     assert!(error.to_string().contains(part), "{error}");

@@ -2,9 +2,12 @@
 #![allow(clippy::unwrap_used, reason = "a test that fails")]
 
 mod access;
+mod announced;
 mod batches;
+mod clocks;
 mod cluster;
 mod cluster_changes;
+mod cluster_identity;
 mod cluster_stress;
 mod errors;
 mod failover;
@@ -12,9 +15,11 @@ mod latency;
 mod outages;
 mod proxy;
 mod queue;
+mod replica_responses;
 mod replicas;
 mod resp2;
 mod sentinel;
+mod sentinel_conflicts;
 mod shared;
 mod suite_sensitivity;
 mod support;
@@ -64,6 +69,7 @@ fn main() -> ExitCode {
         queue::without_permission_for_the_queue_locks_work_and_the_preflight_has_a_note,
         queue::a_damaged_queue_does_not_block_the_lock,
         shared::the_last_release_leaves_no_key_and_expired_readers_are_removed,
+        shared::with_many_readers_only_a_release_reads_them_all,
         shared::readers_exclude_plain_clients_and_do_not_join_a_foreign_value,
         shared::readers_extend_and_release_while_the_server_is_out_of_memory,
         shared::only_readers_need_permission_for_hashes,
@@ -72,6 +78,7 @@ fn main() -> ExitCode {
         shared::a_reader_ahead_of_a_writer_in_the_queue_goes_first,
         shared::a_writer_that_misses_its_turn_is_not_overtaken_by_readers,
         shared::readers_stay_usable_while_their_slot_migrates,
+        shared::the_last_holder_frees_its_lock_at_each_stage_of_a_migration,
         shared::a_confirmed_reader_is_on_the_replicas,
         outages::a_connection_is_made_even_if_its_caller_goes_away,
         outages::a_server_that_can_not_serve_is_an_outage_and_no_answer,
@@ -128,6 +135,30 @@ fn main() -> ExitCode {
         cluster_changes::a_replicated_lock_survives_a_planned_failover,
         cluster_changes::clients_leave_a_primary_that_is_unresponsive_or_dead,
         cluster_changes::each_shard_needs_its_own_replicas,
+        replica_responses::a_server_that_is_demoted_under_an_open_connection_proves_nothing,
+        replica_responses::a_demoted_server_that_stays_writable_reports_no_loss,
+        replica_responses::a_writable_replica_only_shows_the_locks_that_it_has,
+        replica_responses::the_check_for_a_replica_changes_nothing_and_logs_no_error,
+        replica_responses::a_holder_outlasts_an_empty_replica_at_its_address,
+        replica_responses::a_list_does_not_continue_on_another_server,
+        sentinel_conflicts::the_sentinels_that_agree_win_although_they_are_further_away,
+        sentinel_conflicts::a_tie_is_unavailable_until_another_sentinel_responds,
+        sentinel_conflicts::a_client_does_not_move_to_a_stray_when_the_other_sentinels_fail,
+        sentinel_conflicts::the_epoch_of_another_deployment_is_no_failover,
+        sentinel_conflicts::two_addresses_of_one_primary_are_no_conflict,
+        sentinel_conflicts::another_server_at_the_named_address_is_refused_but_a_restart_is_not,
+        cluster_identity::an_idle_client_finds_its_lock_after_an_address_was_reused,
+        cluster_identity::a_new_client_follows_the_seeds_that_agree,
+        cluster_identity::a_client_changes_its_cluster_only_with_a_majority_of_the_seeds,
+        cluster_identity::the_only_replica_can_take_over_whether_or_not_the_client_has_seen_it,
+        cluster_identity::a_node_that_has_moved_to_another_cluster_is_not_trusted,
+        clocks::holders_keep_their_time_when_keys_move_to_a_clock_that_is_ahead,
+        clocks::an_atomic_migration_to_a_clock_that_is_ahead_shortens_every_grant,
+        clocks::the_preflight_compares_the_primaries_and_their_replicas,
+        clocks::the_preflight_compares_a_primary_that_has_no_slots_yet,
+        clocks::the_preflight_compares_the_replicas_that_sentinel_may_promote,
+        announced::an_address_from_the_sentinels_is_explained,
+        announced::an_address_from_the_cluster_is_explained,
         resp2::a_server_without_hello_names_the_option_and_works_with_it,
         resp2::a_second_connection_is_opened_only_for_subscriptions,
         resp2::both_connections_authenticate_and_no_error_shows_the_password,

@@ -2,22 +2,15 @@
 use std::fs;
 use std::time::Duration;
 
-use lock_core::{Backend, ErrorKind, Finding, Level};
+use lock_core::{Backend, ErrorKind, Level};
 use lock_lab::{Port, Server, redis, redis_sentinel, refusal, soon, write_certificates};
 use lock_redis::{RedisBackend, RedisConfig, SentinelConfig, parts};
 use tempfile::TempDir;
 use tokio::time::sleep;
 
-use crate::support::{LONG, Redis, acquires, assert_fails, backend_at, claim, is_refused, plain, sentinel_group};
-
-async fn sentinel_of(primary: &Redis, directives: &str) -> Server {
-    let setup = |port| redis_sentinel(port, primary.server.address()).with_file("sentinel.conf", directives);
-    Server::start(setup).await.unwrap()
-}
-
-fn find<'a>(findings: &'a [Finding], check: &str) -> &'a Finding {
-    findings.iter().find(|finding| finding.check == check).unwrap_or_else(|| panic!("{check}: {findings:#?}"))
-}
+use crate::support::{
+    LONG, Redis, acquires, assert_fails, backend_at, claim, finding, is_refused, plain, sentinel_group, sentinel_of,
+};
 
 pub(crate) async fn any_one_sentinel_is_enough_and_the_keys_are_unchanged() {
     let primary = Redis::start().await;
@@ -74,11 +67,11 @@ pub(crate) async fn the_sentinels_have_their_own_credentials() {
     let options = format!("?sentinel_username=watcher&sentinel_password_file={}", file.display());
     let restricted = backend_at(&url("s3cret-app", &options));
     is_refused(&restricted, &claim("a")).await;
-    assert_eq!(find(&restricted.preflight(LONG).await, "events").level, Level::Warning);
+    assert_eq!(finding(&restricted.preflight(LONG).await, "events").level, Level::Warning);
 
     let misplaced = backend_at(&format!("redis://:s3cret-sentinel@{}", sentinel.address())).preflight(LONG).await;
     let advice = format!("use redis+sentinel://:PASSWORD@{}/main?sentinel_password=PASSWORD ", sentinel.address());
-    assert!(find(&misplaced, "role").remedy.starts_with(&advice), "{misplaced:?}");
+    assert!(finding(&misplaced, "role").remedy.starts_with(&advice), "{misplaced:?}");
 
     // The sentinel would accept this password, if it were sent there.
     assert_fails(&url("s3cret-sentinel", "").replace("app:", ":"), ErrorKind::Denied, "sentinel_password").await;
@@ -157,7 +150,7 @@ pub(crate) async fn a_sentinel_in_a_plain_url_gets_the_correct_url() {
     let sentinel = group.servers()[3].address();
     for (path, options) in [("", ""), ("/2", "?replicas=1")] {
         let findings = backend_at(&format!("redis://{sentinel}{path}{options}")).quick_preflight(LONG).await;
-        let url = find(&findings, "role").remedy.split(' ').nth(1).unwrap().to_owned();
+        let url = finding(&findings, "role").remedy.split(' ').nth(1).unwrap().to_owned();
         assert!(url.ends_with(&format!("/main{path}")), "{url}");
         assert!(group.servers()[3..].iter().all(|server| url.contains(&server.address().to_string())), "{url}");
         assert_eq!(refusal(findings).unwrap().kind(), ErrorKind::Unsupported);
@@ -171,21 +164,21 @@ pub(crate) async fn the_preflight_reports_the_topology_the_failover_time_and_the
         async |options: &str, ttl: Duration| backend_at(&format!("{}{options}", group.url())).preflight(ttl).await;
     let findings = check("", LONG * 2).await;
     assert!(findings.iter().all(|finding| finding.level <= Level::Note), "{findings:#?}");
-    let topology = &find(&findings, "topology").found;
+    let topology = &finding(&findings, "topology").found;
     for (server, role) in group.servers().iter().zip(["primary", "replica", "replica"]) {
         assert!(topology.contains(&format!("{role} {}", server.address())), "{topology}");
     }
-    assert_eq!(find(&findings, "sentinels").found, "3 responded, of 3 that monitor the service with a quorum of 2");
-    assert_eq!(find(&findings, "replicas").found, "grants are not confirmed by replicas");
+    assert_eq!(finding(&findings, "sentinels").found, "3 responded, of 3 that monitor the service with a quorum of 2");
+    assert_eq!(finding(&findings, "replicas").found, "grants are not confirmed by replicas");
 
     let findings = check("?replicas=1&replica_timeout=2s", LONG).await;
-    assert_eq!(find(&findings, "failover").remedy, "use a TTL of at least 1015s, or lower down-after-milliseconds");
-    assert_eq!(find(&findings, "replicas").level, Level::Warning);
+    assert_eq!(finding(&findings, "failover").remedy, "use a TTL of at least 978s, or lower down-after-milliseconds");
+    assert_eq!(finding(&findings, "replicas").level, Level::Warning);
 
     group.servers()[5].kill().unwrap();
     let findings = check("?replicas=2&replica_timeout=2s", LONG * 2).await;
-    assert_eq!(find(&findings, "replicas").found, "replicas=2 covers every connected replica");
-    let sentinels = find(&findings, "sentinels");
+    assert_eq!(finding(&findings, "replicas").found, "replicas=2 covers every connected replica");
+    let sentinels = finding(&findings, "sentinels");
     assert!(sentinels.found.contains(&format!("sentinel at {}", group.servers()[5].address())), "{sentinels:?}");
     assert_eq!(sentinels.level, Level::Warning);
 }

@@ -7,16 +7,12 @@ use lock_redis::RedisBackend;
 use tokio::time::sleep;
 
 use crate::access::findings;
-use crate::support::{LONG, Redis, acquires, backend_at, claim, cluster, is_refused, sentinel_group, until};
+use crate::support::{
+    LONG, Redis, SLOT, acquires, backend_at, claim, cluster, is_refused, reader, sentinel_group, until,
+};
 use crate::waiter::{TURN, Waiter, holder};
 
 const INTENT: &str = "lock:\twriter a";
-
-fn reader(name: &str) -> Claim {
-    let mut claim = claim(name);
-    claim.mode = Mode::Shared;
-    claim
-}
 
 /// Returns `None` if the reader is refused.
 async fn try_read(backend: &RedisBackend, claim: &Claim) -> Option<FencingToken> {
@@ -59,6 +55,24 @@ pub(crate) async fn the_last_release_leaves_no_key_and_expired_readers_are_remov
     let evicted = reads(&backend, "a").await;
     backend.force_release(&evicted.name, None).await.unwrap();
     assert_eq!(backend.release(&evicted).await.unwrap(), Release::NotHeld);
+    assert_eq!(redis.ask::<Vec<String>>("KEYS *").await, ["lock:\thighest token"]);
+}
+
+pub(crate) async fn with_many_readers_only_a_release_reads_them_all() {
+    let redis = Redis::start().await;
+    let backend = redis.backend();
+    let mut readers = Vec::new();
+    for _ in 0..40 {
+        readers.push(reads(&backend, "a").await);
+    }
+    let before = redis.calls("hgetall").await;
+    readers.push(reads(&backend, "a").await);
+    assert!(is_extended(&backend, &readers[0]).await);
+    assert_eq!(redis.calls("hgetall").await, before);
+    assert_eq!(backend.holders(&readers[0].name).await.unwrap().len(), 41);
+    for reader in &readers {
+        assert_eq!(backend.release(reader).await.unwrap(), Release::Released);
+    }
     assert_eq!(redis.ask::<Vec<String>>("KEYS *").await, ["lock:\thighest token"]);
 }
 
@@ -198,8 +212,6 @@ pub(crate) async fn a_writer_that_misses_its_turn_is_not_overtaken_by_readers() 
 }
 
 pub(crate) async fn readers_stay_usable_while_their_slot_migrates() {
-    /// The slot of the hash tag `{b}`, which starts on the first primary.
-    const SLOT: u16 = 3300;
     let cluster = cluster(3, 0).await;
     let backend = backend_at(&cluster.url());
     let stays = reads(&backend, "{b}").await;
@@ -217,6 +229,42 @@ pub(crate) async fn readers_stay_usable_while_their_slot_migrates() {
     is_refused(&backend, &claim("{b}")).await;
     backend.release(&stays).await.unwrap();
     acquires(&backend, &claim("{b}")).await;
+}
+
+/// A node rejects a command for a key of a migrating slot that it lacks, even if the same script has deleted that key.
+pub(crate) async fn the_last_holder_frees_its_lock_at_each_stage_of_a_migration() {
+    let cluster = cluster(2, 0).await;
+    let backend = backend_at(&cluster.url());
+    let mut cases = Vec::new();
+    for case in 0..16 {
+        let [has_moved, is_shared, is_forced, has_waiter] = [1, 2, 4, 8].map(|bit| case & bit != 0);
+        let name = format!("{{b}}{case}");
+        let mut held = if is_shared { reads(&backend, &name).await } else { claim(&name) };
+        if !is_shared {
+            held.token = Some(acquires(&backend, &held).await);
+        }
+        if has_waiter {
+            // Its client exits, so the release empties the queue too.
+            let mut waiting = claim(&name);
+            waiting.may_queue = true;
+            is_refused(&backend_at(&cluster.url()), &waiting).await;
+        }
+        cases.push((has_moved, is_forced, held));
+    }
+    soon(cluster.begin_migration(SLOT, 0, 1)).await;
+    for stage in [false, true] {
+        for (_, is_forced, held) in cases.iter().filter(|(has_moved, ..)| *has_moved == stage) {
+            let release =
+                if *is_forced { backend.force_release(&held.name, held.token) } else { backend.release(held) };
+            assert_eq!(release.await.unwrap(), Release::Released, "{held:?}");
+            assert!(backend.inspect(&held.name).await.unwrap().is_none(), "{held:?}");
+        }
+        soon(cluster.move_keys(SLOT, 0, 1)).await;
+    }
+    soon(cluster.finish_migration(SLOT, 0, 1)).await;
+    for (_, _, held) in &cases {
+        acquires(&backend, &claim(held.name.as_str())).await;
+    }
 }
 
 pub(crate) async fn a_confirmed_reader_is_on_the_replicas() {

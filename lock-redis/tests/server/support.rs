@@ -2,8 +2,8 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use lock_core::{Attempt, Backend, Claim, ErrorKind, FencingToken, LockClient};
-use lock_lab::{RedisCluster, SentinelGroup, Server, redis, soon};
+use lock_core::{Attempt, Backend, Claim, ErrorKind, FencingToken, Finding, LockClient, Mode};
+use lock_lab::{RedisCluster, SentinelGroup, Server, redis, redis_sentinel, soon};
 use lock_redis::{RedisBackend, RedisConfig};
 use redis::aio::MultiplexedConnection;
 use redis::{AsyncConnectionConfig, Cmd, FromRedisValue};
@@ -14,6 +14,9 @@ pub(crate) const LONG: Duration = Duration::from_secs(600);
 
 /// A lock on each of the three primaries of a cluster.
 pub(crate) const NAMES: [&str; 3] = ["{f}", "{c}", "{a}"];
+
+/// The slot of the hash tag `{b}`, which starts on the first primary.
+pub(crate) const SLOT: u16 = 3300;
 
 pub(crate) struct Redis {
     pub(crate) server: Server,
@@ -91,6 +94,11 @@ pub(crate) async fn sentinel_group() -> SentinelGroup {
     soon(SentinelGroup::start(LONG, |setup, _| setup)).await.unwrap()
 }
 
+pub(crate) async fn sentinel_of(primary: &Redis, directives: &str) -> Server {
+    let setup = |port| redis_sentinel(port, primary.server.address()).with_file("sentinel.conf", directives);
+    Server::start(setup).await.unwrap()
+}
+
 pub(crate) async fn cluster(primaries: usize, replicas: usize) -> RedisCluster {
     soon(RedisCluster::start(primaries, replicas, |setup, _| setup)).await.unwrap()
 }
@@ -99,6 +107,18 @@ pub(crate) async fn assert_fails(url: &str, kind: ErrorKind, message: &str) {
     let error = backend_at(url).try_acquire(&claim("a")).await.unwrap_err();
     assert_eq!((error.kind(), error.had_no_effect()), (kind, true), "{url}: {error}");
     assert!(error.to_string().contains(message) && !format!("{error:?}").contains("s3cret"), "{url}: {error:?}");
+}
+
+/// Returns the worst finding of a check.
+pub(crate) fn finding<'a>(findings: &'a [Finding], check: &str) -> &'a Finding {
+    let worst = findings.iter().filter(|finding| finding.check == check).max_by_key(|finding| finding.level);
+    worst.unwrap_or_else(|| panic!("{check}: {findings:#?}"))
+}
+
+pub(crate) fn reader(name: &str) -> Claim {
+    let mut claim = claim(name);
+    claim.mode = Mode::Shared;
+    claim
 }
 
 pub(crate) fn claim(name: &str) -> Claim {

@@ -135,6 +135,8 @@ pub(crate) async fn the_documented_guarantees_are_the_declared_ones() {
     for (url, page) in [
         ("redis://host?proxy=true", "redis"),
         ("redis://host?replicas=1", "redis-sentinel"),
+        ("redis+sentinel://host/main", "redis-sentinel"),
+        ("redis+sentinel://host/main?replicas=1", "redis-sentinel"),
         ("redis+cluster://host", "redis-cluster"),
         ("redis+cluster://host?replicas=1", "redis-cluster"),
     ] {

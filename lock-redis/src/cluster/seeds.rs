@@ -1,0 +1,93 @@
+//! Decides which cluster the seeds identify.
+use std::cmp::Reverse;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::StreamExt;
+use futures_util::stream::FuturesUnordered;
+use lock_core::{Address, Error, ErrorKind, Result};
+use tokio::time::{Instant, timeout_at};
+
+use super::membership::{Members, other_cluster};
+use super::node::Node;
+use super::responses::SlotRange;
+
+/// The number of nodes whose errors a message includes.
+const REPORTED_ERRORS: usize = 3;
+
+/// Nodes that are in one cluster, and the slots that the first of them has reported.
+pub(super) struct Agreement {
+    pub(super) nodes: Vec<Arc<Node>>,
+    pub(super) ranges: Vec<SlotRange>,
+}
+
+/// Finds the cluster for a new client, or for one that no longer recognizes a node of its `previous` cluster.
+pub(super) async fn discover(
+    seeds: &[Address],
+    previous: &Members,
+    new_node: impl Fn(&Address) -> Arc<Node>,
+    limit: Duration,
+) -> Result<Agreement> {
+    let error = match agreement(&Vec::from_iter(seeds.iter().map(&new_node)), limit).await {
+        Ok(found) => {
+            // Addresses that have been reused are no reason to change the cluster, unless most seeds have.
+            let are_reused = found.nodes.iter().all(|node| previous.addresses().any(|known| *known == node.address));
+            if !are_reused || previous.is_in(&found.ranges) || found.nodes.len() > seeds.len() / 2 {
+                return Ok(found);
+            }
+            other_cluster(format!("no known node responds, and {} belongs to another cluster", found.nodes[0].address))
+        }
+        Err(error) => error,
+    };
+    // The last known node cannot report the ID of any other.
+    let survivors = agreement(&Vec::from_iter(previous.addresses().map(new_node)), limit).await;
+    survivors.ok().filter(|found| previous.is_in(&found.ranges)).ok_or(error)
+}
+
+/// Returns the cluster that most seeds are in. After the first response, it waits up to `limit` for a majority.
+async fn agreement(seeds: &[Arc<Node>], limit: Duration) -> Result<Agreement> {
+    let mut responses = FuturesUnordered::from_iter(seeds.iter().map(async |seed| (seed, seed.slot_ranges().await)));
+    let mut clusters = Vec::<Agreement>::new();
+    let mut errors = Vec::new();
+    let mut deadline = None;
+    while clusters.iter().all(|cluster| cluster.nodes.len() <= seeds.len() / 2) {
+        let response = match deadline {
+            Some(deadline) => timeout_at(deadline, responses.next()).await.unwrap_or(None),
+            None => responses.next().await,
+        };
+        match response {
+            Some((seed, Ok(ranges))) => {
+                deadline.get_or_insert(Instant::now() + limit);
+                match clusters.iter_mut().find(|cluster| Members::of(&cluster.ranges).is_in(&ranges)) {
+                    Some(cluster) => cluster.nodes.push(Arc::clone(seed)),
+                    None => clusters.push(Agreement { nodes: vec![Arc::clone(seed)], ranges }),
+                }
+            }
+            Some((_, Err(error))) => errors.push(error),
+            None => break,
+        }
+    }
+    clusters.sort_by_key(|cluster| Reverse(cluster.nodes.len()));
+    let mut clusters = clusters.into_iter();
+    let best = clusters.next().ok_or_else(|| combine(&errors))?;
+    match clusters.next().filter(|rival| rival.nodes.len() == best.nodes.len()) {
+        Some(rival) => {
+            let [one, other] = [&best, &rival].map(|cluster| &cluster.nodes[0].address);
+            Err(other_cluster(format!("the seed {other} belongs to another cluster than {one}")))
+        }
+        None => Ok(best),
+    }
+}
+
+/// Returns one error for a query that failed on every node. It is retryable unless a majority rejected the client.
+pub(super) fn combine(errors: &[Error]) -> Error {
+    let rejections = Vec::from_iter(errors.iter().filter(|error| error.kind() != ErrorKind::Unavailable));
+    if errors.is_empty() {
+        Error::new(ErrorKind::InvalidConfig, "missing seeds: expected at least one address")
+    } else if rejections.len() > errors.len() / 2 {
+        rejections[0].clone()
+    } else {
+        let messages = Vec::from_iter(errors.iter().take(REPORTED_ERRORS).map(ToString::to_string)).join("; ");
+        Error::new(ErrorKind::Unavailable, format!("no node reported the slots: {messages}"))
+    }
+}

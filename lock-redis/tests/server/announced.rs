@@ -1,0 +1,58 @@
+//! Announced addresses that the client cannot reach, as behind Docker's port mapping.
+use std::time::Duration;
+
+use lock_conformance::Network;
+use lock_core::{Backend, ErrorKind, Finding, Level, LockClient};
+use lock_lab::{link, refusal, soon};
+
+use crate::support::{LONG, NAMES, backend_at, cluster, finding, sentinel_group};
+
+async fn preflight(url: &str) -> Vec<Finding> {
+    LockClient::builder(backend_at(url)).connect_timeout(Duration::from_secs(3)).build().preflight().await.unwrap()
+}
+
+/// The first link leads to a primary, and the second one to a replica.
+async fn assert_explained(url: &str, [primary, replica]: [&dyn Fn(Network); 2], setting: &str) {
+    let assert_topology_warns = |findings: &[Finding]| {
+        let topology = finding(findings, "topology");
+        assert!(topology.level == Level::Warning && topology.remedy.contains(setting), "{topology:?}");
+        assert!(topology.found.contains("unreachable"), "{topology:?}");
+    };
+    assert_eq!(finding(&backend_at(url).preflight(LONG).await, "topology").level, Level::Good);
+    for network in [Network::Refused, Network::Silent] {
+        replica(network);
+        let findings = preflight(url).await;
+        assert_topology_warns(&findings);
+        assert_ne!(finding(&findings, "clock").level, Level::Good);
+        assert!(refusal(findings).is_none());
+        replica(Network::Healthy);
+
+        primary(network);
+        let locks = LockClient::builder(backend_at(url)).connect_timeout(Duration::from_secs(3)).build();
+        let (result, findings) = tokio::join!(locks.lock(NAMES[0]).try_acquire(), preflight(url));
+        let error = result.unwrap_err();
+        assert_eq!(error.kind(), ErrorKind::Unavailable);
+        assert!(error.to_string().contains("announced") && error.to_string().contains(setting), "{error}");
+        assert_topology_warns(&findings);
+        primary(Network::Healthy);
+    }
+}
+
+pub(crate) async fn an_address_from_the_sentinels_is_explained() {
+    let group = sentinel_group().await;
+    let links = Vec::from_iter(group.servers().iter().map(|server| link(server.address())));
+    let url = group.url_via(&Vec::from_iter(links.iter().map(|(address, _)| *address)));
+    assert_explained(&url, [&links[0].1, &links[1].1], "replica-announce-ip").await;
+}
+
+pub(crate) async fn an_address_from_the_cluster_is_explained() {
+    let cluster = cluster(2, 1).await;
+    soon(cluster.wait_until(1, "CLUSTER SLOTS", |slots| slots.matches("127.0.0.1").count() == 4)).await;
+    let mut links = Vec::new();
+    cluster.url_via(|target| {
+        links.push(link(target));
+        links.last().unwrap().0
+    });
+    let url = format!("redis+cluster://{}", links[1].0);
+    assert_explained(&url, [&links[0].1, &links[2].1], "cluster-announce-ip").await;
+}
