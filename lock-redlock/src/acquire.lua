@@ -19,6 +19,8 @@ if held and held:sub(1, #grant) == grant then
     if left < ttl then
         redis.call('PEXPIRE', KEYS[2], held_retention + ttl)
         redis.call('PEXPIRE', KEYS[1], ttl)
+    else
+        require_primary(KEYS[1])
     end
     return math.max(left, ttl)
 end
@@ -27,6 +29,9 @@ if now and math.abs(token - now) > window then
     return {'time', digits(now)}
 end
 if not about or (held and held:sub(1, #owner) ~= owner) then
+    if not window then
+        require_primary(KEYS[1])
+    end
     return held and {held:sub(1, 65536), left} or {}
 end
 if now and fence >= now + window then

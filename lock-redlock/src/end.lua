@@ -25,5 +25,7 @@ if matches then
     write_fence(new_fence, new_ended, 'PX', retention)
 elseif new_fence > fence or new_ended > ended then
     write_fence(new_fence, new_ended, unpack(held and is_unexpired() and {'KEEPTTL'} or {'PX', retention}))
+else
+    require_primary(KEYS[1])
 end
 return matches and 1 or 0

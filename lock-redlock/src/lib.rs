@@ -44,6 +44,7 @@ mod redis;
 mod restore;
 pub mod rules;
 mod scripts;
+mod tenure;
 mod token_floor;
 mod tokens;
 mod watch;

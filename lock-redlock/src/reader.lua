@@ -66,7 +66,10 @@ end
 local is_new = action == 'acquire'
 if is_new and math.abs(token - now) > window then
     return {'time', digits(now)}
-elseif not readers.can_join() then
+elseif not is_new then
+    require_primary(KEYS[1])
+end
+if not readers.can_join() then
     return {held:sub(1, 65536), left}
 elseif action == 'extend' then
     return {}

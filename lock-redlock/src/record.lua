@@ -1,4 +1,4 @@
--- The start of all scripts: reads and writes the record of one name.
+-- The start of all scripts, after the Redis backend's primary.lua: reads and writes the record of one name.
 --
 -- KEYS: the lock, its fence
 -- ARGV[1]: how long the fence is kept after a release, in ms

@@ -10,6 +10,7 @@ use lock_redis::parts::{Connection, QueueEntry, Server, ServerRun, StoredGrant, 
 use crate::distinct_servers::DistinctServers;
 use crate::instance::{Answer, Instance, Request, Vote};
 use crate::rules::{Action, Grant};
+use crate::tenure::Tenure;
 use crate::token_floor::TokenFloor;
 use crate::{scripts, tokens};
 
@@ -27,6 +28,7 @@ pub struct Redis {
     distinct: Arc<DistinctServers>,
     number: usize,
     floor: TokenFloor,
+    tenure: Tenure,
 }
 
 impl Redis {
@@ -38,7 +40,13 @@ impl Redis {
 
     /// One of several servers, which must all be different.
     pub(crate) fn among(distinct: &Arc<DistinctServers>, number: usize, config: RedisConfig) -> Self {
-        Self { server: Server::new(config), distinct: Arc::clone(distinct), number, floor: TokenFloor::default() }
+        Self {
+            server: Server::new(config),
+            distinct: Arc::clone(distinct),
+            number,
+            floor: TokenFloor::default(),
+            tenure: Tenure::default(),
+        }
     }
 
     /// Returns the server's current run, unless another address leads to the same server.
@@ -51,7 +59,7 @@ impl Redis {
     async fn vote(&self, connection: &Arc<Connection>, script: impl Future<Output = Result<Answer>>) -> Result<Vote> {
         let run = self.identify(connection).await?;
         // Before the request is sent: if the server is old enough now, it will be when it answers.
-        let age = run.age();
+        let age = self.tenure.age(run);
         // The checks are pipelined with the script, so it may have run even if they fail.
         let ((), (), answer) = tokio::try_join!(
             self.server.check_settings(connection).map_err(Error::with_possible_effect),
@@ -59,6 +67,25 @@ impl Redis {
             script,
         )?;
         Ok(Vote { answer, age })
+    }
+
+    /// Runs a script that grants nothing. A server that has lost its vote may still store the lock.
+    async fn unchecked(
+        &self,
+        connection: &Arc<Connection>,
+        script: impl Future<Output = Result<Answer>>,
+    ) -> Result<Vote> {
+        let age = self.tenure.age(connection.server_run().await?);
+        Ok(Vote { answer: script.await?, age })
+    }
+
+    /// Returns the server for a request that needs no vote, but must not count twice. Without the permission for
+    /// `INFO`, that cannot be checked.
+    async fn distinct_server(&self) -> Result<&Server> {
+        match self.identify(&self.server.connection().await?).await {
+            Err(error) if !matches!(error.kind(), ErrorKind::Denied | ErrorKind::Unsupported) => Err(error),
+            _ => Ok(&self.server),
+        }
     }
 
     /// Acquires, extends and releases a lock on this server alone.
@@ -95,12 +122,6 @@ impl Redis {
     }
 }
 
-/// Runs a script that grants nothing. A server that has lost its vote may still store the lock.
-async fn unchecked(connection: &Arc<Connection>, script: impl Future<Output = Result<Answer>>) -> Result<Vote> {
-    let age = connection.server_run().await?.age();
-    Ok(Vote { answer: script.await?, age })
-}
-
 impl Instance for Redis {
     async fn ask(self: Arc<Self>, request: Arc<Request>) -> Result<Vote> {
         let connection = self.server.connection().await?;
@@ -108,11 +129,11 @@ impl Instance for Redis {
     }
 
     async fn inspect(self: Arc<Self>, name: LockName) -> Result<Option<StoredGrant>> {
-        self.server.inspect(&name).await
+        self.distinct_server().await?.inspect(&name).await
     }
 
     async fn list(self: Arc<Self>, beginning: String) -> Result<Vec<(LockName, StoredGrant)>> {
-        self.server.list(&beginning).await
+        self.distinct_server().await?.list(&beginning).await
     }
 
     async fn watch(self: Arc<Self>, claim: Arc<Claim>, what: Watching) {
@@ -144,7 +165,7 @@ impl Instance for Redis {
 
     async fn end(self: Arc<Self>, request: Arc<Request>, proposed: u64) -> Result<Vote> {
         let connection = self.server.connection().await?;
-        unchecked(&connection, scripts::run(&connection, self.server.keys(), &request, proposed, RETENTION)).await
+        self.unchecked(&connection, scripts::run(&connection, self.server.keys(), &request, proposed, RETENTION)).await
     }
 
     fn can_share(&self) -> bool {
@@ -155,14 +176,14 @@ impl Instance for Redis {
         let connection = self.server.connection().await?;
         let script = scripts::run_shared(&connection, self.server.keys(), &request, stamp, RETENTION);
         if request.action.ends_grant() {
-            unchecked(&connection, script).await
+            self.unchecked(&connection, script).await
         } else {
             self.vote(&connection, script).await
         }
     }
 
     async fn holders(self: Arc<Self>, name: LockName) -> Result<Vec<Holder>> {
-        self.server.holders(&name).await
+        self.distinct_server().await?.holders(&name).await
     }
 
     async fn set_intent(self: Arc<Self>, claim: Arc<Claim>, is_waiting: bool) -> Result<Vote> {
@@ -174,7 +195,7 @@ impl Instance for Redis {
                 (false, false) => self.server.delete_intent(&connection, &claim).await,
             }
         };
-        unchecked(&connection, script.map_ok(|()| Answer::Yes(Duration::ZERO))).await
+        self.unchecked(&connection, script.map_ok(|()| Answer::Yes(Duration::ZERO))).await
     }
 
     fn has_watermarks(&self) -> bool {
@@ -182,7 +203,7 @@ impl Instance for Redis {
     }
 
     async fn raise_watermark(self: Arc<Self>, name: LockName, to: u64) -> Result<u64> {
-        self.server.raise_watermark(&name, to).await
+        self.distinct_server().await?.raise_watermark(&name, to).await
     }
 
     async fn clear_watermark(self: Arc<Self>, name: LockName) -> Result<()> {
@@ -190,7 +211,7 @@ impl Instance for Redis {
     }
 
     async fn list_watermarks(self: Arc<Self>) -> Result<Vec<LockName>> {
-        self.server.list_watermarks().await
+        self.distinct_server().await?.list_watermarks().await
     }
 
     async fn quick_preflight(self: Arc<Self>) -> Vec<Finding> {

@@ -3,19 +3,22 @@ use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
 use lock_core::Result;
-use lock_redis::parts::{Connection, Keys, READERS_LUA, Script, StoredGrant, Word, millis, patience, unexpected};
+use lock_redis::parts::{
+    Connection, Keys, PRIMARY_LUA, READERS_LUA, Script, StoredGrant, Word, millis, patience, unexpected,
+};
 use redis::Value;
 
 use crate::instance::{Answer, Request};
 use crate::rules::{Action, FENCE_AHEAD, Grant, TOKEN_WINDOW};
 
-static ACQUIRE: LazyLock<Script> =
-    LazyLock::new(|| Script::new(concat!(include_str!("record.lua"), include_str!("acquire.lua"))));
-static END: LazyLock<Script> =
-    LazyLock::new(|| Script::eager(concat!(include_str!("record.lua"), include_str!("end.lua"))));
-static READER: LazyLock<Script> = LazyLock::new(|| {
-    Script::eager([include_str!("record.lua"), READERS_LUA, include_str!("reader.lua")].concat().leak())
-});
+static ACQUIRE: LazyLock<Script> = LazyLock::new(|| Script::new(with_prelude(&[include_str!("acquire.lua")])));
+static END: LazyLock<Script> = LazyLock::new(|| Script::eager(with_prelude(&[include_str!("end.lua")])));
+static READER: LazyLock<Script> =
+    LazyLock::new(|| Script::eager(with_prelude(&[READERS_LUA, include_str!("reader.lua")])));
+
+fn with_prelude(files: &[&str]) -> &'static str {
+    [&[PRIMARY_LUA, include_str!("record.lua")], files].concat().concat().leak()
+}
 
 /// Runs the script for `request`. The fence outlives a release by `retention`. For `proposed`, see `Instance::end`.
 pub(crate) async fn run(

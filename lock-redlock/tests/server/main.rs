@@ -3,6 +3,7 @@
 
 mod access;
 mod clocks;
+mod identity;
 mod minority;
 mod outages;
 mod queue;
@@ -63,6 +64,9 @@ fn main() -> ExitCode {
         minority::a_duplicate_that_appears_after_connecting_has_no_vote,
         minority::connecting_leaves_no_keys,
         minority::a_long_scan_lists_what_a_majority_holds,
+        identity::a_server_that_was_just_demoted_does_not_report_a_loss,
+        identity::a_spare_that_takes_over_an_address_counts_as_restarted,
+        identity::one_server_at_two_addresses_is_no_majority_for_reads_and_watermarks,
         watermarks::a_watermark_survives_a_rolling_restart_if_it_is_read_in_between,
         watermarks::a_watermark_needs_a_majority_and_its_deletion_all_servers,
     ];
