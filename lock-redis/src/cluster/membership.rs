@@ -1,7 +1,7 @@
 //! Recognizes the nodes of one cluster, whatever their addresses are.
 //!
 //! A cluster has no ID, and an address can be reused by a node of another one. Node IDs are random, so a node is in the
-//! cluster if it reports a known one. Its own proves little: it keeps that when `redis-cli` moves it to another cluster.
+//! cluster if it reports a known one. Its own proves little: it keeps that when it is moved to another cluster.
 use std::collections::BTreeMap;
 use std::error::Error as _;
 use std::fmt;
@@ -37,7 +37,7 @@ impl Members {
 
     /// Returns whether the node at `address` is in this cluster if it reports `id`.
     fn is_proof(&self, id: &str, address: &Address) -> bool {
-        self.0.get(id).is_some_and(|known| known != address || self.0.len() == 1)
+        self.0.get(id).is_some_and(|known| known != address || self.addresses().all(|other| other == address))
     }
 
     /// Returns the slots as the node at `address` knows them, or fails if it is not in this cluster.

@@ -152,7 +152,7 @@ impl Cluster {
             None if is_importing => Err(error),
             None => {
                 let _ = timeout(REFRESH_TIMEOUT, self.map.refresh()).await;
-                self.map.owner(slot).filter(|owner| owner.address != node.address).map(|it| (it, false)).ok_or(error)
+                self.map.owner(slot).filter(|owner| !std::ptr::eq(&**owner, node)).map(|it| (it, false)).ok_or(error)
             }
         }
     }

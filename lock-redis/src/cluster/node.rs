@@ -17,7 +17,7 @@ use crate::server::Server;
 /// How often an overdue request checks for a failover.
 const FAILOVER_CHECK: Duration = Duration::from_millis(500);
 
-/// How long a node can go unused before its cluster is checked again. It keeps its connections when it moves to another.
+/// How long a node can go unused before it is checked again. It keeps its connections if it joins another cluster.
 const IDLE_TIME: Duration = Duration::from_secs(15);
 
 pub(super) const ANNOUNCER: Announcer =
