@@ -180,12 +180,14 @@ impl Contender {
     pub(crate) fn extends(&mut self) -> impl Future<Output = Duration> {
         let at = Location::caller();
         async move {
-            let told = self.ask_to_extend(at).await;
-            match told.answer {
+            let told = self.send_extension(at).await;
+            // While some of its servers are down, a quorum cannot confirm that a grant has expired.
+            let is_unconfirmed = told.answer.as_ref().is_err_and(|error| error.kind() == ErrorKind::Unavailable);
+            if (is_unconfirmed || matches!(told.answer, Ok(Extension::Lost))) && self.was_over_by(told.answered) {
+                too_slow("an extension completed after the grant expired");
+            }
+            match self.answered(at, "extend", told).answer {
                 Extension::Extended { ttl, .. } => ttl,
-                Extension::Lost if self.was_over_by(told.answered) => {
-                    too_slow("an extension completed after the grant expired")
-                }
                 Extension::Lost => self.fail(at, "to extend its grant", &Extension::Lost),
             }
         }
@@ -204,9 +206,14 @@ impl Contender {
     }
 
     pub(crate) async fn ask_to_extend(&mut self, at: At) -> Told<Extension> {
+        let told = self.send_extension(at).await;
+        self.answered(at, "extend", told)
+    }
+
+    async fn send_extension(&mut self, at: At) -> Told<Result<Extension>> {
         let call = |backend: Instance, claim| async move { backend.extend(&claim).await };
-        let told = self.call(at, "extend", call).await;
-        if let Extension::Extended { ttl, place, .. } = &told.answer {
+        let told = self.send(at, "extend", call).await;
+        if let Ok(Extension::Extended { ttl, place, .. }) = &told.answer {
             self.keeps_yes(Yes { sent: told.sent, answered: told.answered, ttl: *ttl });
             self.claim.place.clone_from(place);
         }
