@@ -81,8 +81,7 @@ pub(crate) fn tests() -> Tests {
             migration::records_are_written(Released("98077d3")),
             mixed::hand_over_with_sentinel(Kind::Redis, Released("064b90e")),
             mixed::hand_over_with_sentinel(Kind::Redis, Released("98077d3")),
-            primitives::many_readers_share_a_lock(Kind::Redis, Released("98077d3")),
-            primitives::many_readers_share_a_lock(Kind::Redlock, Released("98077d3")),
+            primitives::many_readers_share_a_lock(Kind::RedisCluster, Released("98077d3")),
         ],
     );
     let local = needing(

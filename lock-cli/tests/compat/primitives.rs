@@ -28,7 +28,7 @@ pub(crate) async fn readers_share_a_lock(kind: Kind, release: Version) {
     }
 }
 
-/// From 33 readers on, the current version adds a field to their hash on Redis, which the release has to ignore.
+/// From 33 readers on, the current version adds a field to their hash in a cluster, which the release has to ignore.
 pub(crate) async fn many_readers_share_a_lock(kind: Kind, release: Version) {
     let (_deployment, old, new) = start(kind, release).await;
     let mut readers = Vec::new();

@@ -47,7 +47,8 @@ local function open_readers(lock_key, readers_key, held)
     end
 
     local skew, has_many = 0, false
-    if is_shared then
+    -- Only a cluster migrates keys, and there this one always has a hash tag.
+    if is_shared and readers_key:find('{', 1, true) then
         skew, has_many = measure_skew()
     end
 

@@ -58,15 +58,16 @@ pub(crate) async fn the_last_release_leaves_no_key_and_expired_readers_are_remov
     assert_eq!(redis.ask::<Vec<String>>("KEYS *").await, ["lock:\thighest token"]);
 }
 
+/// With a hash tag, the scripts check whether the keys have moved to another clock.
 pub(crate) async fn with_many_readers_only_a_release_reads_them_all() {
     let redis = Redis::start().await;
     let backend = redis.backend();
     let mut readers = Vec::new();
     for _ in 0..40 {
-        readers.push(reads(&backend, "a").await);
+        readers.push(reads(&backend, "{a}").await);
     }
     let before = redis.calls("hgetall").await;
-    readers.push(reads(&backend, "a").await);
+    readers.push(reads(&backend, "{a}").await);
     assert!(is_extended(&backend, &readers[0]).await);
     assert_eq!(redis.calls("hgetall").await, before);
     assert_eq!(backend.holders(&readers[0].name).await.unwrap().len(), 41);
