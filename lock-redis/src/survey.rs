@@ -3,7 +3,7 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use lock_core::internal::{URL_LIMIT, truncate};
-use lock_core::{Address, Error, Finding};
+use lock_core::{Address, Error, ErrorKind, Finding};
 use tokio::time::{Instant, timeout_at};
 
 use crate::dial::Announcer;
@@ -55,6 +55,10 @@ impl Survey {
             _ => None,
         })?;
         let addresses = self.addresses(|reading| matches!(reading, Reading::Unreachable(_)));
+        let remedy = match error.kind() {
+            ErrorKind::Denied => "create the same user on every server, and check the certificates".to_owned(),
+            _ => format!("check the addresses that {name} announced; behind NAT or port mapping, {settings}"),
+        };
         let error = error.to_string();
         // The rest of the message is the remedy.
         let cause = error.split("; ").next().unwrap_or_default();

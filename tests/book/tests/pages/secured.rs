@@ -106,9 +106,11 @@ pub(crate) async fn the_sentinel_example_works_with_the_documented_acls() {
     let terminal = terminal().await;
     let group = SentinelGroup::start(Duration::from_secs(600), |setup, _| setup).await.unwrap();
     let addresses = Vec::from_iter(group.servers().iter().map(Server::address));
-    let grant =
-        only("redis.md", PERMISSIONS, "sh").replace("redis-cli", &format!("redis-cli -p {}", addresses[0].port()));
-    assert_eq!(terminal.run("sh", &grant).await.well(), "OK\n");
+    for server in &addresses[..3] {
+        let grant =
+            only("redis.md", PERMISSIONS, "sh").replace("redis-cli", &format!("redis-cli -p {}", server.port()));
+        assert_eq!(terminal.run("sh", &grant).await.well(), "OK\n");
+    }
     for sentinel in &addresses[3..] {
         let grant = only("redis-sentinel.md", PERMISSIONS, "sh").replace("26379", &sentinel.port().to_string());
         assert_eq!(terminal.run("sh", &grant).await.well(), "OK\n");
