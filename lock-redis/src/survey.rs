@@ -66,9 +66,7 @@ impl Survey {
             "topology",
             format!("{found}; unreachable from this client: {addresses} ({cause})"),
             "locks are unavailable to this client while such a server is a primary",
-            format!(
-                "check the servers and the addresses that {name} announced; behind NAT or port mapping, {settings}"
-            ),
+            remedy,
         ))
     }
 
