@@ -102,10 +102,11 @@ impl Service {
         reaching_others(schemes.connect_with(&self.config, here).await?)
     }
 
-    /// Like [`connect`](Self::connect), but leaves the check to [`check`](Self::check).
+    /// Returns the client for `run`. Unlike [`connect`](Self::connect), this leaves the [`check`](Self::check) for later.
     pub(crate) fn build(&self, schemes: &Schemes) -> Result<LockClient, Failure> {
+        let builder = here(schemes.builder(&self.config)?).with_stop_margin();
         // node_exporter rejects a series that occurs in several files, so the lock's name has to be a label.
-        reaching_others(here(schemes.builder(&self.config)?).lock_name_labels(true).build())
+        reaching_others(builder.lock_name_labels(true).build())
     }
 
     /// Checks the service for a caller that acquires a lock next. File locks skip this, since acquiring one reports

@@ -2,8 +2,10 @@
 
 use std::fs;
 use std::net::SocketAddr;
+use std::time::Duration;
 
-use lock_lab::{Data, Relay, Server, redis};
+use lock_core::internal::{stop_margin, tolerated_outage};
+use lock_lab::{Data, Relay, Server, USUAL_TTL, redis};
 use rustix::process::Signal;
 use serde_json::json;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -157,4 +159,21 @@ pub(super) async fn fencing_tokens_go_on_rising_when_locks_move_to_another_servi
 pub(super) async fn the_suite_runs_on_an_operators_server() {
     let server = start().await;
     at(server.address()).conform().await;
+}
+
+pub(super) async fn a_command_always_has_time_for_the_tolerated_outage() {
+    let server = Server::start(lock_lab::redis).await.unwrap();
+    let url = format!("redis://{}", server.address());
+    let mut redis = redis::Client::open(url.as_str()).unwrap().get_multiplexed_async_connection().await.unwrap();
+    let _holder = Locks::at(url).holder("a", &[]).await;
+    let needed = stop_margin(USUAL_TTL) + tolerated_outage(USUAL_TTL);
+    let (mut extensions, mut last) = (0, USUAL_TTL);
+    // The first extension comes earlier than the others.
+    while extensions < 2 {
+        tokio::time::sleep(Duration::from_millis(100)).await;
+        let left = Duration::from_millis(redis::cmd("PTTL").arg("lock:a").query_async(&mut redis).await.unwrap());
+        assert!(left > needed, "{left:?} left");
+        extensions += u32::from(left > last);
+        last = left;
+    }
 }

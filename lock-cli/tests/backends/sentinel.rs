@@ -22,14 +22,16 @@ pub(crate) async fn a_command_survives_a_failover_with_the_ttl_that_doctor_advis
     // `wait` would close it.
     let input = holder.stdin.take();
     let percent_left = |response: &str| response.trim().trim_start_matches(':').parse().unwrap_or(0) * 100 / millis;
+    // An extension is due after at least 90 % of its interval, which is a third of the TTL less 5 s.
+    let due = 100 - (millis / 3 - 5000) * 90 / millis;
     // The first extension comes earlier than the others.
-    for range in [94..96, 98..101, 69..72] {
+    for range in [96..98, 98..101, due - 1..due + 2] {
         soon(group.wait_until(0, "PTTL lock:a", |left| range.contains(&percent_left(left)))).await;
     }
     group.servers()[0].kill().unwrap();
     let primary = soon(group.wait_for_failover(0)).await;
     tokio::select! {
-        () = soon(group.wait_until(primary, "PTTL lock:a", |left| percent_left(left) > 80)) => {}
+        () = soon(group.wait_until(primary, "PTTL lock:a", |left| percent_left(left) > 90)) => {}
         status = holder.wait() => panic!("the holder ended with {status:?} at a TTL of {ttl}"),
     }
     drop(input);

@@ -1,6 +1,6 @@
 use std::time::Duration;
 
-/// Longer than an election of etcd or ZooKeeper, and short enough for several attempts within the default TTL.
+/// Longer than an election after a crash in etcd or ZooKeeper, and allows several attempts within the default TTL.
 const OP_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Leaves time to connect after a DNS lookup of 5 s, which is how long the system's resolver waits for a dead server.

@@ -18,6 +18,7 @@ pub struct LockClientBuilder {
     runtime: Option<Handle>,
     options: LockOptions,
     has_name_labels: bool,
+    has_stop_margin: bool,
 }
 
 impl LockClientBuilder {
@@ -30,6 +31,7 @@ impl LockClientBuilder {
             runtime: None,
             options: LockOptions::default(),
             has_name_labels: false,
+            has_stop_margin: false,
         }
     }
 
@@ -49,8 +51,8 @@ impl LockClientBuilder {
 
     /// Sets the timeout for one call to the service.
     ///
-    /// The default is 5 s, which is longer than a leader election in etcd or ZooKeeper, and short enough for several
-    /// attempts within the default TTL.
+    /// The default is 5 s, which is longer than a leader election after a crash in etcd or ZooKeeper, and short enough
+    /// for several attempts within the default TTL.
     #[must_use]
     pub fn op_timeout(mut self, op_timeout: Duration) -> Self {
         self.op_timeout = Some(op_timeout);
@@ -113,6 +115,15 @@ impl LockClientBuilder {
         self
     }
 
+    /// Extends each lease sooner by the margin with which `lockctl run` stops its command, so that the command
+    /// survives the same outages as any other holder.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_stop_margin(mut self) -> Self {
+        self.has_stop_margin = true;
+        self
+    }
+
     /// Replaces the system clock, for tests.
     #[must_use]
     pub fn clock(mut self, clock: Clock) -> Self {
@@ -168,6 +179,7 @@ impl LockClientBuilder {
         self.backend.set_timeouts(timeouts);
         let mut shared = Shared::new(self.backend, self.clock, timeouts, self.options, self.has_name_labels);
         shared.is_on_given_runtime = self.runtime.is_some();
+        shared.has_stop_margin = self.has_stop_margin;
         LockClient { background: Arc::new(Background::new(Arc::new(shared), self.runtime)) }
     }
 }

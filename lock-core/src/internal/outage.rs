@@ -1,20 +1,20 @@
-//! How long an outage a TTL covers. All advice on TTLs follows from this, so that it also holds for `lockctl run`.
+//! How long an outage a TTL covers. All advice on TTLs follows from this.
 use std::time::Duration;
 
-/// The percentage of its TTL that a lease has left, at least, when an extension is due.
+/// The percentage of its TTL that a holder has left, at least, when an extension is due.
 const REMAINING_PERCENT: u32 = 63;
 
-/// Returns how long before its lease expires `lockctl run` sends SIGTERM to its command.
+/// Returns how long before its lease expires `lockctl run` sends SIGTERM to its command. It extends that much sooner.
 pub fn stop_margin(ttl: Duration) -> Duration {
     (ttl / 5).min(Duration::from_secs(5))
 }
 
-/// Returns the longest outage, including the time to reconnect, that never stops a command under `lockctl run`.
+/// Returns the longest outage, including the time to reconnect, that a holder always survives.
 ///
 /// At worst, the outage begins when an extension is due, and ends just after a retry.
 pub fn tolerated_outage(ttl: Duration) -> Duration {
     let backoff = (ttl / 20).clamp(Duration::from_millis(10), Duration::from_secs(2));
-    (ttl / 100 * REMAINING_PERCENT).saturating_sub(stop_margin(ttl) + backoff)
+    (ttl / 100 * REMAINING_PERCENT).saturating_sub(backoff)
 }
 
 /// Returns the shortest TTL in whole seconds that tolerates `outage`.

@@ -10,6 +10,7 @@ use super::Keeper;
 use super::alarm::{NEVER, Timer};
 use super::asking::no_answer;
 use super::holding::KeptLease;
+use crate::internal::stop_margin;
 use crate::telemetry::{Operation, log_event};
 use crate::{BootTime, Extension, LossReason, Result};
 
@@ -184,13 +185,14 @@ impl Keeper {
         }
     }
 
-    /// When to extend what was asked for at `sent_at`: at a third of the ttl, so that two tries have time to fail before the
-    /// deadline, or at this `part` of that time.
+    /// Returns when to extend a grant that was requested at `sent_at`: after this `part` of the time that leaves its
+    /// holder two thirds of the TTL for retries.
     pub(super) fn extension_after(&self, sent_at: BootTime, ttl: Duration, part: Range<f32>) -> BootTime {
         if !self.options.auto_extend {
             return NEVER;
         }
-        let after = (ttl / 3).mul_f32(part.start + (part.end - part.start) * fastrand::f32());
+        let margin = if self.shared.has_stop_margin { stop_margin(ttl) } else { Duration::ZERO };
+        let after = (ttl / 3).saturating_sub(margin).mul_f32(part.start + (part.end - part.start) * fastrand::f32());
         (sent_at + after).max(self.shared.clock.now() + self.min_interval())
     }
 

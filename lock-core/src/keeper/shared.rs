@@ -34,6 +34,8 @@ pub(crate) struct Shared {
     pub(crate) process: u32,
     /// Whether the keepers run on a runtime of the application.
     pub(crate) is_on_given_runtime: bool,
+    /// Whether holders stop their work a [`stop_margin`](crate::internal::stop_margin) before their leases expire.
+    pub(crate) has_stop_margin: bool,
     /// Fresh owner ids.
     owners: Mutex<Vec<OwnerId>>,
     is_closing: AtomicBool,
@@ -95,6 +97,7 @@ impl Shared {
             highest_tokens: HighestTokens::default(),
             process: std::process::id(),
             is_on_given_runtime: false,
+            has_stop_margin: false,
             owners: Mutex::default(),
             is_closing: AtomicBool::new(false),
             slow_calls: watch::Sender::new(0),

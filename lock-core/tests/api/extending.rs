@@ -4,7 +4,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use lock_core::internal::{stop_margin, tolerated_outage, ttl_for_outage};
-use lock_core::{ErrorKind, LockGuard, Op, Release, TestLocks};
+use lock_core::{ErrorKind, LockClient, LockGuard, Op, Release, TestLocks};
+use tokio::runtime::Handle;
 use tokio::time::{Instant, sleep, timeout};
 
 const TTL: Duration = Duration::from_secs(30);
@@ -104,12 +105,16 @@ async fn a_release_is_answered_even_if_an_extension_follows_during_min_hold() {
 
 /// Each outage begins with an extension that is due, after several others with their random delays.
 #[tokio::test(start_paused = true)]
-async fn a_tolerated_outage_ends_before_lockctl_would_stop_its_command() {
-    for ttl in [2, 10, 25, 30, 64, 600].map(Duration::from_secs) {
+async fn every_holder_survives_a_tolerated_outage() {
+    let ttls = [2, 10, 24, 30, 64, 600].map(Duration::from_secs);
+    for (ttl, stops_early) in ttls.into_iter().flat_map(|ttl| [(ttl, false), (ttl, true)]) {
         let outage = tolerated_outage(ttl);
-        assert!(outage > ttl / 3 && ttl_for_outage(outage) == ttl, "{outage:?} of {ttl:?}");
+        assert!(outage > ttl / 2 && ttl_for_outage(outage) == ttl, "{outage:?} of {ttl:?}");
         let locks = TestLocks::new();
-        let guard = locks.client().lock("a").ttl(ttl).acquire().await.unwrap();
+        let builder = LockClient::builder(locks.clone()).clock(locks.clock().clone()).on_runtime(Handle::current());
+        let (builder, margin) =
+            if stops_early { (builder.with_stop_margin(), stop_margin(ttl)) } else { (builder, Duration::ZERO) };
+        let guard = builder.build().lock("a").ttl(ttl).acquire().await.unwrap();
         let step = ttl / 1000;
         let mut least = ttl;
         for _ in 0..30 {
@@ -122,11 +127,11 @@ async fn a_tolerated_outage_ends_before_lockctl_would_stop_its_command() {
             locks.heal();
             while guard.remaining() < ttl * 9 / 10 {
                 least = least.min(guard.remaining());
-                assert!(least > stop_margin(ttl), "{least:?} of {ttl:?}");
+                assert!(least > margin, "{least:?} of {ttl:?}");
                 sleep(step).await;
             }
         }
         // The advice is not needlessly cautious.
-        assert!(least < stop_margin(ttl) + ttl / 10, "{least:?} of {ttl:?}");
+        assert!(least < margin + ttl / 10, "{least:?} of {ttl:?}");
     }
 }

@@ -209,11 +209,11 @@ mod tests {
     fn a_failover_has_to_fit_in_what_is_left_of_the_ttl() {
         let view = view("num-slaves=2", &[]);
         for (ttl, required, level) in [
-            (63, 0, Level::Warning),
-            (64, 0, Level::Good),
-            (73, 1, Level::Warning),
-            (74, 1, Level::Good),
-            (74, 2, Level::Note),
+            (55, 0, Level::Warning),
+            (56, 0, Level::Good),
+            (65, 1, Level::Warning),
+            (66, 1, Level::Good),
+            (66, 2, Level::Note),
         ] {
             assert_eq!(failover(Some(30_000), Duration::from_secs(ttl), required, &view).level, level, "{ttl}");
         }

@@ -172,7 +172,7 @@ pub(crate) async fn the_preflight_reports_the_topology_the_failover_time_and_the
     assert_eq!(finding(&findings, "replicas").found, "grants are not confirmed by replicas");
 
     let findings = check("?replicas=1&replica_timeout=2s", LONG).await;
-    assert_eq!(finding(&findings, "failover").remedy, "use a TTL of at least 978s, or lower down-after-milliseconds");
+    assert_eq!(finding(&findings, "failover").remedy, "use a TTL of at least 970s, or lower down-after-milliseconds");
     assert_eq!(finding(&findings, "replicas").level, Level::Warning);
 
     group.servers()[5].kill().unwrap();
