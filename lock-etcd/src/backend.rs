@@ -9,6 +9,7 @@ use tokio::sync::Mutex;
 use tokio_util::task::TaskTracker;
 
 use crate::concurrency_limit::ConcurrencyLimit;
+use crate::dial::Dialer;
 use crate::keys::Keys;
 use crate::leases::{Lease, Leases};
 use crate::members::Members;
@@ -30,10 +31,11 @@ pub struct EtcdBackend {
 impl EtcdBackend {
     /// Creates a backend from `config`. It connects on first use.
     pub fn new(config: EtcdConfig) -> Self {
-        let members = Arc::new(Members::new(&config.servers, &config.access));
+        let keys = Keys::new(&config.prefix);
+        let members = Arc::new(Members::new(&config.servers, Dialer::new(config.access, keys.probe())));
         Self {
             members,
-            keys: Keys::new(&config.prefix),
+            keys,
             leases: Leases::new(),
             lease_of_marks: Mutex::new(None),
             concurrency_limit: ConcurrencyLimit::new(),
@@ -47,8 +49,8 @@ impl Backend for EtcdBackend {
     fn capabilities(&self) -> Capabilities {
         let mut capabilities = Capabilities::new(
             Scope::Network,
-            "the cluster keeps its data (no restore from an older backup), and its leader's clock runs no faster than \
-             the client's",
+            "the cluster keeps its data (no restore from an older backup), its leader's clock runs no faster than \
+             the client's, and no leader resumes from a pause after another one was elected",
         );
         capabilities.expiry_clock = ExpiryClock::ServerMonotonic;
         // The leader checks for ended leases twice a second, and the other servers have to agree.

@@ -1,23 +1,31 @@
-use std::sync::Once;
+use std::sync::{Arc, Once};
 
 use etcd_client::Client;
-use lock_core::{Error, ErrorKind};
-use lock_net::StreamStatus;
+use lock_core::{Error, ErrorKind, Result};
+use lock_net::{Login, StreamStatus};
+use tokio::time::Instant;
+use tonic::transport::Channel;
 
-use crate::error::{explained, is_unauthenticated};
+use crate::error::{explained, is_out_of_service, is_permission_denied, needs_login};
+use crate::login::{Logins, TokenSlot, client, lock};
 use crate::stream::Watches;
 
 /// A connection to one server.
 pub(crate) struct Connection {
     pub(crate) client: Client,
     pub(crate) watches: Watches,
-    pub(crate) auth: Auth,
     /// Logs the first response. Preflight checks also open connections that serve no requests.
     pub(crate) first_response: Once,
+    channel: Channel,
+    token: TokenSlot,
+    /// `None` without credentials.
+    logins: Option<Arc<Logins>>,
+    /// When the last attempt to replace the token ended, and its result. It is locked during an attempt.
+    renewal: tokio::sync::Mutex<Option<(Instant, Result<()>)>>,
     status: StreamStatus,
 }
 
-/// How a connection authenticated when it was opened.
+/// How a connection authenticates.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Auth {
     NoCredentials,
@@ -27,27 +35,85 @@ pub(crate) enum Auth {
 }
 
 impl Connection {
-    pub(crate) fn new(client: Client, auth: Auth, status: StreamStatus) -> Self {
-        Self { watches: Watches::new(client.watch_client()), client, auth, first_response: Once::new(), status }
+    /// Waits for a first response, and authenticates.
+    pub(crate) async fn open(
+        channel: Channel,
+        status: StreamStatus,
+        logins: &Arc<Logins>,
+        login: Option<&Login>,
+    ) -> Result<Self> {
+        let token = TokenSlot::default();
+        let mut client = client(&channel, Arc::clone(&token)).await?;
+        match login {
+            Some(login) => *lock(&token) = logins.token(&channel, login).await?,
+            None => match client.status().await {
+                Err(error) if is_out_of_service(&error) => return Err(explained(error)),
+                // The request may be denied or unsupported, which still shows that a server is there.
+                _ => {}
+            },
+        }
+        let logins = login.map(|_| Arc::clone(logins));
+        let watches = Watches::new(client.watch_client());
+        Ok(Self {
+            client,
+            watches,
+            first_response: Once::new(),
+            channel,
+            token,
+            logins,
+            renewal: tokio::sync::Mutex::default(),
+            status,
+        })
     }
 
     pub(crate) fn is_open(&self) -> bool {
         !self.watches.has_ended() && !self.status.is_closed()
     }
 
-    /// Classifies the error of a request on this connection.
-    ///
-    /// The password or the cluster's auth setting may have changed since it was opened, so an authentication failure
-    /// is transient here. The retry opens a new connection, which rereads the credentials and fails if they are wrong.
-    pub(crate) fn classify(&self, error: etcd_client::Error) -> Error {
-        let is_unauthenticated = is_unauthenticated(&error);
-        let error = explained(error);
-        let is_stale = match self.auth {
-            Auth::NoCredentials => false,
-            // Without a token, the server may have checked the permissions of the client certificate's name.
-            Auth::Disabled => error.kind() == ErrorKind::Denied,
-            Auth::Password => is_unauthenticated,
+    pub(crate) fn auth(&self) -> Auth {
+        match (&self.logins, &*lock(&self.token)) {
+            (None, _) => Auth::NoCredentials,
+            (_, None) => Auth::Disabled,
+            _ => Auth::Password,
+        }
+    }
+
+    /// Sends a request on this connection. If the auth token has expired, or the password or the cluster's auth setting
+    /// has changed, replaces the token and sends the request again.
+    pub(crate) async fn request<T, F>(&self, send: impl Fn() -> F) -> Result<T>
+    where
+        F: Future<Output = Result<T, etcd_client::Error>>,
+    {
+        let Some(logins) = &self.logins else { return send().await.map_err(explained) };
+        let sent_at = Instant::now();
+        // Without a token, the server may have checked the permissions of the client certificate's name.
+        let is_stale = |error: &etcd_client::Error, auth: Auth| {
+            needs_login(error) || (auth == Auth::Disabled && is_permission_denied(error))
         };
-        if is_stale { Error::new(ErrorKind::Unavailable, error.to_string()).without_effect() } else { error }
+        let auth = self.auth();
+        match send().await {
+            // Boxed to keep the future of every request small.
+            Err(error) if is_stale(&error, auth) => Box::pin(self.renew(logins, sent_at)).await?,
+            response => return response.map_err(explained),
+        }
+        send().await.map_err(|error| {
+            if !is_stale(&error, self.auth()) {
+                return explained(error);
+            }
+            // Wrong credentials would have failed the login.
+            Error::new(ErrorKind::Unavailable, explained(error).to_string()).without_effect()
+        })
+    }
+
+    /// Replaces the token of a request from `sent_at`, unless another request has tried that since.
+    async fn renew(&self, logins: &Arc<Logins>, sent_at: Instant) -> Result<()> {
+        let mut renewal = self.renewal.lock().await;
+        if let Some((_, result)) = renewal.as_ref().filter(|(ended_at, _)| *ended_at > sent_at) {
+            return result.clone();
+        }
+        let renewed = logins.renew(&self.channel).await;
+        let result = renewed.map(|token| *lock(&self.token) = token).map_err(Error::without_effect);
+        *renewal = Some((Instant::now(), result.clone()));
+        result
     }
 }

@@ -4,16 +4,16 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use etcd_client::{Channel, Client, ConnectOptions};
 use hyper_util::rt::TokioIo;
 use lock_core::internal::ConnectionLog;
-use lock_core::{Error, ErrorKind, Result, Secret, Tls};
-use lock_net::{Authenticator, Login, RemoteHost, SharedTimeouts, Stream, TlsClient};
-use tonic::transport::Endpoint;
+use lock_core::{Error, ErrorKind, Result, Tls};
+use lock_net::{Login, RemoteHost, SharedTimeouts, Stream, TlsClient};
+use tonic::transport::{Channel, Endpoint};
 
 use crate::config::Access;
-use crate::connection::{Auth, Connection};
-use crate::error::{classify_authentication, explained, is_auth_disabled, is_out_of_service};
+use crate::connection::Connection;
+use crate::error::explained;
+use crate::login::Logins;
 
 /// How often a silent connection is pinged while it is in use, for a watch for example. Servers close connections that
 /// are pinged more often than every 5 s.
@@ -27,14 +27,15 @@ pub(crate) struct Dialer {
     pub(crate) access: Arc<Access>,
     pub(crate) timeouts: SharedTimeouts,
     pub(crate) log: ConnectionLog,
-    authenticator: Authenticator,
+    logins: Arc<Logins>,
 }
 
 impl Dialer {
-    pub(crate) fn new(access: Arc<Access>) -> Self {
-        let (user, password) = access.login.clone().unzip();
-        let authenticator = Authenticator::new(user.map(Secret::new), password);
-        Self { access, timeouts: SharedTimeouts::default(), log: ConnectionLog::default(), authenticator }
+    /// The user must be allowed to read `key`.
+    pub(crate) fn new(access: Arc<Access>, key: String) -> Self {
+        let timeouts = SharedTimeouts::default();
+        let logins = Arc::new(Logins::new(&access, timeouts.clone(), key));
+        Self { access, timeouts, log: ConnectionLog::default(), logins }
     }
 
     pub(crate) fn tls(&self) -> Option<&Tls> {
@@ -42,7 +43,7 @@ impl Dialer {
     }
 
     pub(crate) async fn dial(&self, host: &RemoteHost) -> Result<Arc<Connection>> {
-        match self.authenticator.authenticate(&self.timeouts, |login| self.open(host, login)).await {
+        match self.logins.authenticator.authenticate(&self.timeouts, |login| self.open(host, login)).await {
             Ok(connection) => Ok(Arc::new(connection)),
             Err(error) => {
                 self.log.failed(&error.clone().in_context(format_args!("etcd at {}", host.address())));
@@ -59,9 +60,9 @@ impl Dialer {
         let attempt = |address, _| async move {
             let stream = Stream::connect(address, tls.as_ref()).await?;
             let status = stream.status();
-            let (client, auth) =
-                handshake(endpoint, stream, login).await.map_err(|error| status.failure().unwrap_or(error))?;
-            Ok(Connection::new(client, auth, status))
+            let open =
+                async { Connection::open(channel(endpoint, stream).await?, status.clone(), &self.logins, login).await };
+            open.await.map_err(|error| status.failure().unwrap_or(error))
         };
         host.connect(self.timeouts.connect_deadline(), attempt).await
     }
@@ -82,26 +83,11 @@ impl Dialer {
     }
 }
 
-/// Starts gRPC on a stream, and waits for a first response.
-async fn handshake(endpoint: &Endpoint, stream: Stream, login: Option<&Login>) -> Result<(Client, Auth)> {
+/// Starts gRPC on a stream.
+async fn channel(endpoint: &Endpoint, stream: Stream) -> Result<Channel> {
     // tonic must not reconnect: a new connection needs new addresses, certificates and credentials.
     let mut stream = Some(TokioIo::new(stream));
     let connector =
         tower::service_fn(move |_| ready(stream.take().ok_or_else(|| io::Error::other("the connection was closed"))));
-    let channel = endpoint.connect_with_connector(connector).await.map_err(|error| explained(error.into()))?;
-    // Without a required leader, a partitioned member would keep watches that never report anything.
-    let options = ConnectOptions::new().with_require_leader(true).with_auto_token_refresh(true);
-    let mut client = Client::from_channel(Channel::Tonic(channel), Some(options)).await.map_err(explained)?;
-    let Some(login) = login else {
-        return match client.status().await {
-            Err(error) if is_out_of_service(&error) => Err(explained(error)),
-            // The request may be denied or unsupported, which still shows that a server is there.
-            _ => Ok((client, Auth::NoCredentials)),
-        };
-    };
-    match client.update_user(Some((login.required_user()?.to_owned(), login.password.expose().to_owned()))).await {
-        Ok(()) => Ok((client, Auth::Password)),
-        Err(error) if is_auth_disabled(&error) => Ok((client, Auth::Disabled)),
-        Err(error) => Err(classify_authentication(error, &login.password).with_rejection_hint(login.hint)),
-    }
+    endpoint.connect_with_connector(connector).await.map_err(|error| explained(error.into()))
 }

@@ -4,6 +4,7 @@ use lock_net::is_tls_failure;
 use tonic::{Code, Status};
 
 const AUTH_DISABLED: &str = "authentication is not enabled";
+const OLD_TOKEN: &str = "auth store is old";
 const LEARNER: &str = "not supported for learner";
 const NO_USER: &str = "user name is empty";
 
@@ -20,8 +21,8 @@ const CODES: &[(&str, Code)] = &[
     ("required revision has been compacted", Code::OutOfRange),
     ("too large lease TTL", Code::OutOfRange),
     ("request is too large", Code::InvalidArgument),
-    // Users or permissions have changed. A new connection gets a new auth token.
-    ("auth store is old", Code::Unavailable),
+    // Users or permissions have changed since the auth token was issued.
+    (OLD_TOKEN, Code::Unavailable),
     // Another member can serve the request.
     (LEARNER, Code::Unavailable),
     ("etcdserver: not capable", Code::Unavailable),
@@ -29,7 +30,7 @@ const CODES: &[(&str, Code)] = &[
 ];
 
 /// Transient errors that the server returns before it executes a request.
-const WITHOUT_EFFECT: &[&str] = &["no leader", "auth store is old", LEARNER, "not capable"];
+const WITHOUT_EFFECT: &[&str] = &["no leader", OLD_TOKEN, LEARNER, "not capable"];
 
 /// What an error of the client crate means for a lock.
 pub(crate) fn explained(error: etcd_client::Error) -> Error {
@@ -97,9 +98,14 @@ pub(crate) fn is_out_of_service(error: &etcd_client::Error) -> bool {
     is_of_transport(status) || status.message().contains("no leader")
 }
 
-/// Whether the server rejected the password or the auth token, or needs one that the request lacked.
-pub(crate) fn is_unauthenticated(error: &etcd_client::Error) -> bool {
-    matches!(error, etcd_client::Error::GRpcStatus(status) if code(status) == Code::Unauthenticated)
+/// Whether the server rejected the auth token, or needs one that the request lacked.
+pub(crate) fn needs_login(error: &etcd_client::Error) -> bool {
+    let etcd_client::Error::GRpcStatus(status) = error else { return false };
+    code(status) == Code::Unauthenticated || status.message().contains(OLD_TOKEN)
+}
+
+pub(crate) fn is_permission_denied(error: &etcd_client::Error) -> bool {
+    matches!(error, etcd_client::Error::GRpcStatus(status) if code(status) == Code::PermissionDenied)
 }
 
 /// Whether authenticating failed because the cluster has authentication disabled.

@@ -39,6 +39,8 @@ mod key_order;
 mod keys;
 mod lease_requests;
 mod leases;
+mod login;
+mod login_turn;
 mod member_status;
 mod members;
 mod preflight;

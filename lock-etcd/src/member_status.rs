@@ -8,7 +8,7 @@ use tokio::sync::Semaphore;
 use tokio::time::{sleep, timeout};
 
 use crate::connection::{Auth, Connection};
-use crate::error::{explained, is_from_learner, message};
+use crate::error::{is_from_learner, message, needs_login};
 use crate::members::{Member, Members, PATIENCE, cluster_error};
 
 /// What a reachable member reports.
@@ -51,7 +51,7 @@ async fn probe(member: &Member, key: &str, limit: Duration) -> Result<Report> {
         if let Ok(report) = Report::read(&connection, key).await {
             return Ok(report);
         }
-        // The connection may predate a change of the password or of the auth setting.
+        // The connection may have broken since its last use.
         member.discard(&dialed);
         Report::read(&*member.dialed().await?, key).await
     };
@@ -61,16 +61,26 @@ async fn probe(member: &Member, key: &str, limit: Duration) -> Result<Report> {
 
 impl Report {
     async fn read(connection: &Connection, key: &str) -> Result<Self> {
-        let status = connection.client.maintenance_client().status().await.map_err(|error| message(&error));
+        // A failure is not fatal, unless a new auth token is needed and cannot be obtained.
+        let status = connection.request(|| async {
+            match connection.client.maintenance_client().status().await {
+                Err(error) if !needs_login(&error) || connection.auth() == Auth::NoCredentials => {
+                    Ok(Err(message(&error)))
+                }
+                status => status.map(Ok),
+            }
+        });
+        let status = status.await?;
         let cluster_id = match &status {
             Ok(status) => status.header().map(ResponseHeader::cluster_id),
             Err(_) => {
-                let local = GetOptions::new().with_serializable();
-                let response = connection.client.kv_client().get(key, Some(local)).await.map_err(explained)?;
-                response.header().map(ResponseHeader::cluster_id)
+                let local = || async {
+                    connection.client.kv_client().get(key, Some(GetOptions::new().with_serializable())).await
+                };
+                connection.request(local).await?.header().map(ResponseHeader::cluster_id)
             }
         };
-        Ok(Self { cluster_id, auth: connection.auth, status })
+        Ok(Self { cluster_id, auth: connection.auth(), status })
     }
 
     fn is_leader(&self) -> bool {
@@ -140,7 +150,7 @@ fn check_version(oldest: &str) -> Finding {
         (3, 4 | 5, _) => Finding::warning(
             "version",
             format!("etcd {oldest}"),
-            "a leader that resumes after a pause can revoke the leases of held locks; their holders are notified",
+            "a leader whose disk stalls can revoke the leases of held locks; their holders are notified",
             "upgrade etcd to 3.4.31, 3.5.13 or later",
         ),
         _ => {

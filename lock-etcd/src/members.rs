@@ -11,7 +11,6 @@ use lock_core::{Address, Error, ErrorKind, Result, Tls};
 use lock_net::{RemoteHost, first_success, is_connection_refused};
 use tokio::time::{Instant, sleep, timeout_at};
 
-use crate::config::Access;
 use crate::connection::Connection;
 use crate::dial::Dialer;
 use crate::error::{is_of_transport, is_unusable_member, lacks_user};
@@ -63,8 +62,8 @@ impl<T> Answer<Option<T>> {
 }
 
 impl Members {
-    pub(crate) fn new(addresses: &[Address], access: &Arc<Access>) -> Self {
-        let dialer = Arc::new(Dialer::new(Arc::clone(access)));
+    pub(crate) fn new(addresses: &[Address], dialer: Dialer) -> Self {
+        let dialer = Arc::new(dialer);
         let member = |address: &Address| Member {
             address: address.clone(),
             host: Arc::new(RemoteHost::new(address.clone())),
@@ -147,7 +146,7 @@ impl Members {
                         sleep(pause).await;
                     }
                     let (connection, asked_at) = (dialed.await?, Instant::now());
-                    let answer = ask(Arc::clone(&connection)).await.map_err(|error| connection.classify(error))?;
+                    let answer = connection.request(|| ask(Arc::clone(&connection))).await?;
                     connection.first_response.call_once(|| self.dialer.log.connected(&self.members[number].address));
                     Ok((answer, asked_at.elapsed()))
                 }

@@ -25,6 +25,12 @@ pub(crate) async fn preflight(etcd: &EtcdBackend) -> Vec<Finding> {
     if findings.iter().any(|finding| finding.error.is_some()) {
         return findings;
     }
+    findings.push(Finding::note(
+        "leader",
+        "a leader that resumes from a pause can revoke the leases of held locks",
+        "a holder can overlap with the next one until it is notified; use fencing tokens, and restart a paused member \
+         instead of resuming it",
+    ));
     findings.extend(verification_warning(etcd.members.dialer.tls()));
     report_progress();
     let (alarms, history) = tokio::join!(etcd.alarms(), etcd.history());
@@ -50,7 +56,7 @@ async fn trial(etcd: &EtcdBackend) -> Vec<Finding> {
     let watched = timeout(limit, create_watch(&connection, &etcd.keys.claim(&claim))).await;
     report_progress();
     if let Err(error) = claim.try_out(etcd).await {
-        let may_be_proxy = connection.auth == Auth::Password && error.kind() == ErrorKind::Unavailable;
+        let may_be_proxy = connection.auth() == Auth::Password && error.kind() == ErrorKind::Unavailable;
         return vec![Finding::refused("rights", error, if may_be_proxy { PROXY_REMEDY } else { "" })];
     }
     report_progress();

@@ -3,7 +3,8 @@
 use lock_lab::Server;
 
 use super::cluster::{at, start};
-use crate::support::deployment::Kind;
+use crate::support::Locks;
+use crate::support::deployment::{Deployment, Kind};
 
 pub(super) async fn the_doctor_says_what_an_old_version_means() {
     let servers = start(Kind::Etcd).await;
@@ -18,4 +19,11 @@ pub(super) async fn the_doctor_says_what_an_old_version_means() {
         "{finding}"
     );
     assert_eq!(finding["remedy"].as_str().unwrap().contains("3.4.31"), is_old, "{finding}");
+}
+
+pub(super) async fn the_doctor_notes_the_risk_of_a_paused_leader_on_every_version() {
+    let deployment = Deployment::start(Kind::Etcd).await;
+    let (finding, _) = Locks::at(deployment.url()).diagnosis("leader").await;
+    assert_eq!(finding["level"], "note", "{finding}");
+    assert!(finding["found"].as_str().unwrap().contains("resumes from a pause"), "{finding}");
 }

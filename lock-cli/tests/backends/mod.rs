@@ -45,6 +45,7 @@ pub(crate) fn tests() -> Tests {
         redis::the_count_comes_out_right_even_if_holders_are_killed,
         redis::the_command_of_a_stopped_holder_is_dead_before_the_next_one_runs,
         redis::the_command_of_a_holder_that_is_cut_off_is_dead_before_the_next_one_runs,
+        redis::a_command_always_has_time_for_the_tolerated_outage,
         redis::tokens_rise_over_lost_data,
         redis::each_trouble_has_its_status_and_no_output_has_the_password,
         redis::the_suite_runs_on_an_operators_server,
@@ -62,7 +63,14 @@ pub(crate) fn tests() -> Tests {
             Extra::TOPOLOGIES.tests(tests![sentinel::a_command_survives_a_failover_with_the_ttl_that_doctor_advises]),
             [],
         ),
-        needing(Some(ETCD), tests![etcd::the_doctor_says_what_an_old_version_means], []),
+        needing(
+            Some(ETCD),
+            tests![
+                etcd::the_doctor_says_what_an_old_version_means,
+                etcd::the_doctor_notes_the_risk_of_a_paused_leader_on_every_version
+            ],
+            [],
+        ),
         needing(Some(ZOOKEEPER), tests![zookeeper::the_doctor_says_what_a_short_session_means], []),
         on_three_servers!(Etcd),
         on_three_servers!(ZooKeeper),

@@ -2,7 +2,7 @@
 use std::time::Duration;
 
 use etcd_client::{AlarmAction, AlarmType};
-use lock_core::{Backend, ErrorKind, Level, LockClient};
+use lock_core::{Backend, ErrorKind, Finding, Level, LockClient};
 use lock_etcd::EtcdBackend;
 use lock_lab::{Server, USUAL_TTL, acquires, etcd, is_refused, refusal, soon, write_certificates};
 use tokio::time::sleep;
@@ -136,7 +136,9 @@ pub(crate) async fn a_look_at_the_cluster_finds_what_is_wrong_with_it() {
     let (etcd, other) = tokio::join!(Etcd::start_three(), Etcd::start());
     let look = async |backend: EtcdBackend| backend.preflight(USUAL_TTL).await;
     let found = look(etcd.backend()).await;
-    assert!(found.iter().all(|finding| finding.level == Level::Good || finding.check == "version"), "{found:?}");
+    let is_expected =
+        |finding: &Finding| finding.level == Level::Good || ["version", "leader"].contains(&finding.check);
+    assert!(found.iter().all(is_expected), "{found:?}");
     let strangers = [&etcd.servers[0], &other.servers[0]].map(Server::address);
     let error = refusal(look(EtcdBackend::new(config(strangers))).await).unwrap();
     assert!(error.to_string().contains("different clusters"), "{error}");

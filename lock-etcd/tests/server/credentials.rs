@@ -12,7 +12,7 @@ use crate::grpc_relay::{Difference, relay};
 use crate::support::{Etcd, LONG, as_app, assert_watched, backend, finding, hold};
 
 /// Runs `test` on a server with simple auth tokens and on one with JWTs. They become invalid in different ways.
-async fn with_each_token_type(token_seconds: &str, test: impl AsyncFn(Etcd)) {
+pub(crate) async fn with_each_token_type(token_seconds: &str, test: impl AsyncFn(Etcd)) {
     let key = NamedTempFile::new().unwrap();
     fs::write(&key, "signing key").unwrap();
     let jwt = format!("jwt,priv-key={},sign-method=HS256,ttl={token_seconds}s", key.path().display());

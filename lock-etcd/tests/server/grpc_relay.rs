@@ -1,6 +1,9 @@
 //! A gRPC relay that makes the installed etcd differ in one respect, to imitate other versions and deployments.
+use std::future::pending;
 use std::net::SocketAddr;
 use std::sync::LazyLock;
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::time::Duration;
 
 use http_body_util::combinators::BoxBody;
 use http_body_util::{BodyExt, Empty};
@@ -20,6 +23,12 @@ pub(crate) enum Difference {
     KeysOnlyWithoutLease,
     /// Requests whose path contains the first string fail with this code and message.
     Rejects(&'static str, Code, &'static str),
+    /// Requests whose path contains this string are counted, and forwarded after a delay.
+    Delays(&'static str, Duration, &'static AtomicUsize),
+    /// The first login gets no response. The flag is set then, and from then on no request gets one.
+    HangsAtLogin(&'static AtomicBool),
+    /// The first login gets no response, and the next request reports an election. The number counts these steps.
+    LosesLogin(&'static AtomicUsize),
     /// Watches are confirmed, but deliver no events.
     DropsWatchEvents,
 }
@@ -53,13 +62,30 @@ fn io(socket: TcpStream) -> TokioIo<TcpStream> {
 async fn forward(
     mut upstream: SendRequest<Incoming>,
     request: Request<Incoming>,
-    difference: Difference,
+    mut difference: Difference,
 ) -> hyper::Result<Response<BoxBody<Bytes, hyper::Error>>> {
+    let is_login = request.uri().path().ends_with("/Authenticate");
+    let advance =
+        |step: &AtomicUsize, from| step.compare_exchange(from, from + 1, Ordering::SeqCst, Ordering::SeqCst).is_ok();
+    match difference {
+        Difference::HangsAtLogin(hangs) if hangs.fetch_or(is_login, Ordering::SeqCst) || is_login => pending().await,
+        Difference::LosesLogin(step) if is_login && advance(step, 0) => pending().await,
+        Difference::LosesLogin(step) if advance(step, 1) => {
+            difference = Difference::Rejects("/", Code::Unavailable, "etcdserver: leader changed");
+        }
+        _ => {}
+    }
     if let Difference::Rejects(path, code, message) = difference
         && request.uri().path().contains(path)
     {
         let response = Status::new(code, message).into_http::<Empty<Bytes>>();
         return Ok(response.map(|body| body.map_err(|never| match never {}).boxed()));
+    }
+    if let Difference::Delays(path, delay, count) = difference
+        && request.uri().path().contains(path)
+    {
+        count.fetch_add(1, Ordering::Relaxed);
+        tokio::time::sleep(delay).await;
     }
     let is_watch = request.uri().path().ends_with("/Watch");
     // In these tests, each message fits into one frame.

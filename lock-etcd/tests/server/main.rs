@@ -7,6 +7,7 @@ mod common;
 mod credentials;
 mod grpc_relay;
 mod listing;
+mod logins;
 mod neighbours;
 mod outages;
 mod proxy;
@@ -48,8 +49,16 @@ fn main() -> ExitCode {
         credentials::credentials_work_before_auth_enable_and_after_auth_disable,
         listing::pages_contain_each_lock_once_in_name_order,
         listing::a_queue_longer_than_a_page_is_listed_with_its_holder,
+        logins::one_slow_login_serves_all_members_and_requests,
+        logins::concurrent_requests_share_a_failed_login,
+        logins::a_login_without_a_response_is_given_up,
+        logins::a_member_that_hangs_during_a_login_does_not_block_the_others,
+        logins::a_login_that_an_election_has_lost_is_retried,
+        logins::a_token_from_before_a_loss_of_data_is_replaced,
+        logins::different_clusters_with_the_same_password_are_refused,
         proxy::watches_notify_holders_and_waiters,
         proxy::preflight_warns_if_a_watch_does_not_deliver,
+        proxy::an_invalid_auth_token_is_replaced,
         proxy::errors_keep_their_meaning,
         proxy::an_extension_counts_only_if_the_server_renewed_the_lease,
         restore::tokens_repeat_after_a_restore_unless_they_are_raised,

@@ -37,8 +37,7 @@ async fn cost_little<E: std::fmt::Debug>(trouble: impl Fn(&Server) -> Result<(),
         }
         soon(async { while guard.extend(ttl).await.is_err() && guard.is_held() {} }).await;
         assert!(guard.is_held(), "server {number}");
-        // A leader that was stopped for a while may end leases that are in use. The preflight warns of versions that do
-        // that.
+        // A leader that was stopped for a while may end leases that are in use, so it must not resume.
         server.restart(Data::Kept).await.unwrap();
     }
     assert_eq!(guard.release().await.unwrap(), Release::Released);

@@ -5,11 +5,11 @@ use etcd_client::GetOptions;
 use futures_util::future::join_all;
 use lock_core::{Backend, ErrorKind, Extension, Level, LockClient, Watching};
 use lock_etcd::EtcdBackend;
-use lock_lab::{ETCD, Probe, Server, Setup, USUAL_TTL, acquires, is_refused, refusal, soon};
+use lock_lab::{ETCD, Probe, Relay, Server, Setup, USUAL_TTL, acquires, is_refused, refusal, soon};
 use tokio::time::{Instant, sleep};
 use tonic::Code;
 
-use crate::common::enable_auth;
+use crate::common::{PASSWORD, enable_auth};
 use crate::grpc_relay::{Difference, relay};
 use crate::support::{Etcd, as_app, assert_watched, backend, claim, config, finding, hold};
 
@@ -58,6 +58,21 @@ pub(crate) async fn preflight_warns_if_a_watch_does_not_deliver() {
         assert_eq!(finding(&findings, "watch").level, Level::Warning, "{difference:?}");
         assert!(refusal(findings).is_none());
     }
+}
+
+/// The proxy responds to serializable reads from its cache, whatever their token is.
+pub(crate) async fn an_invalid_auth_token_is_replaced() {
+    let (etcd, proxy) = start_with_proxy().await;
+    enable_auth(&etcd.plain).await.unwrap();
+    let name = "a".parse().unwrap();
+    let relay = Relay::to(proxy.address()).await.unwrap();
+    let backend = as_app(relay.address());
+    backend.inspect(&name).await.unwrap();
+    // A new connection checks the token with a read.
+    relay.reset();
+    backend.inspect(&name).await.unwrap();
+    etcd.root().await.user_change_password("app", PASSWORD).await.unwrap();
+    assert_eq!(backend.inspect(&name).await.unwrap(), None);
 }
 
 /// The proxy replaces the status code of most errors with `Unknown`.

@@ -1,0 +1,138 @@
+//! Obtains the auth token, which all members of a cluster accept.
+//!
+//! A login costs a member one bcrypt hash, so a client sends only one at a time, and its connections share the result.
+//! etcd-client would log in on each connection, and again whenever a request is cancelled, so the token is attached
+//! here.
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use etcd_client::{Client, ConnectOptions};
+use lock_core::{Error, ErrorKind, Result, Secret};
+use lock_net::{Authenticator, Login, SharedTimeouts};
+use tonic::body::Body;
+use tonic::codegen::http::{HeaderValue, Request};
+use tonic::transport::Channel;
+use tower::util::BoxCloneSyncService;
+use tower::{BoxError, ServiceExt};
+
+use crate::config::Access;
+use crate::error::{classify_authentication, explained, is_auth_disabled, needs_login};
+use crate::login_turn::{LoginTurn, overtake};
+
+/// An auth token. It is marked as sensitive, so `Debug` hides it.
+pub(crate) type Token = HeaderValue;
+
+/// The token that a client sends with each request.
+pub(crate) type TokenSlot = Arc<Mutex<Option<Token>>>;
+
+pub(crate) struct Logins {
+    pub(crate) authenticator: Authenticator,
+    timeouts: SharedTimeouts,
+    /// A key that the user may read.
+    key: String,
+    /// The result of the last successful login.
+    latest: Mutex<Option<(Login, Token)>>,
+    turn: LoginTurn,
+}
+
+impl Logins {
+    pub(crate) fn new(access: &Access, timeouts: SharedTimeouts, key: String) -> Self {
+        let (user, password) = access.login.clone().unzip();
+        let authenticator = Authenticator::new(user.map(Secret::new), password);
+        Self { authenticator, timeouts, key, latest: Mutex::default(), turn: LoginTurn::default() }
+    }
+
+    /// Returns a token that the member at `channel` accepts, or `None` if authentication is disabled.
+    pub(crate) async fn token(self: &Arc<Self>, channel: &Channel, login: &Login) -> Result<Option<Token>> {
+        let anonymous = client(channel, TokenSlot::default()).await?;
+        loop {
+            let latest = self.latest(login);
+            if let Some(token) = &latest
+                && self.is_accepted(channel, token, &anonymous).await?
+            {
+                return Ok(latest);
+            }
+            // Only a member with a quorum can serve a login. An election fails the first check.
+            if self.check_quorum(&anonymous).await.is_err() {
+                self.check_quorum(&anonymous).await?;
+            }
+            let turn = self.turn.acquire(|| self.check_quorum(&anonymous)).await;
+            if self.latest(login) == latest {
+                let (logins, login) = (Arc::clone(self), login.clone());
+                // The member computes the hash even if the caller is cancelled.
+                let task = tokio::spawn(async move {
+                    let log_in = logins.timeouts.connect_deadline().run("the server", logins.log_in(&anonymous, login));
+                    logins.turn.hold(turn, || logins.check_quorum(&anonymous), log_in).await
+                });
+                return task.await.map_err(|stopped| Error::new(ErrorKind::Unavailable, stopped.to_string()))?;
+            }
+        }
+    }
+
+    /// Replaces a token that the member at `channel` has rejected. The credentials may have changed too.
+    pub(crate) async fn renew(self: &Arc<Self>, channel: &Channel) -> Result<Option<Token>> {
+        let token = async |login: Option<Login>| self.token(channel, &login.expect("a password is configured")).await;
+        self.authenticator.authenticate(&self.timeouts, token).await
+    }
+
+    fn latest(&self, login: &Login) -> Option<Token> {
+        lock(&self.latest).as_ref().filter(|(used, _)| used == login).map(|(_, token)| token.clone())
+    }
+
+    /// Sends a read with `token`. It is linearizable, since grpc-proxy caches other reads.
+    ///
+    /// A member does not respond to a simple token until it has applied the log index in it, which may never happen if
+    /// the token is from another cluster, or from before a restore.
+    async fn is_accepted(&self, channel: &Channel, token: &Token, anonymous: &Client) -> Result<bool> {
+        let mut keys = client(channel, Arc::new(Mutex::new(Some(token.clone())))).await?.kv_client();
+        tokio::select! {
+            biased;
+            read = keys.get(self.key.as_str(), None) => match read {
+                Err(error) if needs_login(&error) => Ok(false),
+                read => served(read).map(|()| true),
+            },
+            overtaken = overtake(|| self.check_quorum(anonymous)) => overtaken.map(|()| false),
+        }
+    }
+
+    /// Waits until the member is up to date. It checks the permission for a linearizable read only after that.
+    async fn check_quorum(&self, anonymous: &Client) -> Result<()> {
+        served(anonymous.kv_client().get(self.key.as_str(), None).await)
+    }
+
+    async fn log_in(&self, anonymous: &Client, login: Login) -> Result<Option<Token>> {
+        let user = login.required_user()?.to_owned();
+        let response = match anonymous.auth_client().authenticate(user, login.password.expose().to_owned()).await {
+            Ok(response) => response,
+            Err(error) if is_auth_disabled(&error) => return Ok(None),
+            Err(error) => return Err(classify_authentication(error, &login.password).with_rejection_hint(login.hint)),
+        };
+        let invalid = |_| Error::new(ErrorKind::Unexpected, "the auth token is not a valid header value");
+        let mut token = Token::from_str(response.token()).map_err(invalid)?;
+        token.set_sensitive(true);
+        *lock(&self.latest) = Some((login, token.clone()));
+        Ok(Some(token))
+    }
+}
+
+/// Returns a client that sends the token in `slot`.
+pub(crate) async fn client(channel: &Channel, slot: TokenSlot) -> Result<Client> {
+    let service = channel.clone().map_err(BoxError::from).map_request(move |mut request: Request<Body>| {
+        if let Some(token) = lock(&slot).clone() {
+            request.headers_mut().insert("token", token);
+        }
+        request
+    });
+    // Without a required leader, a partitioned member would keep watches that never report anything.
+    let options = ConnectOptions::new().with_require_leader(true);
+    let channel = etcd_client::Channel::Custom(BoxCloneSyncService::new(service));
+    Client::from_channel(channel, Some(options)).await.map_err(explained)
+}
+
+/// Fails only if the member was unavailable. A denial is a response too.
+fn served<T>(response: Result<T, etcd_client::Error>) -> Result<()> {
+    response.err().map(explained).filter(|error| error.kind() == ErrorKind::Unavailable).map_or(Ok(()), Err)
+}
+
+pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
