@@ -2,6 +2,7 @@
 use std::net::SocketAddr;
 use std::path::Path;
 use std::pin::Pin;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::task::{Context, Poll, ready};
 use std::{fmt, io};
@@ -29,17 +30,28 @@ pub struct Stream {
 /// Reports how a [`Stream`] ended. Client crates hide TLS errors, and with TLS 1.3 the rejection of a client
 /// certificate arrives only after the handshake.
 #[derive(Clone, Debug, Default)]
-pub struct StreamStatus(Arc<OnceLock<Option<Error>>>);
+pub struct StreamStatus(Arc<Status>);
+
+#[derive(Debug, Default)]
+struct Status {
+    has_received: AtomicBool,
+    end: OnceLock<Option<Error>>,
+}
 
 impl StreamStatus {
+    /// Returns whether the server has sent any data.
+    pub fn has_received(&self) -> bool {
+        self.0.has_received.load(Ordering::Relaxed)
+    }
+
     /// Returns whether the stream was dropped or has failed.
     pub fn is_closed(&self) -> bool {
-        self.0.get().is_some()
+        self.0.end.get().is_some()
     }
 
     /// Returns the error if TLS has failed, or may be missing.
     pub fn failure(&self) -> Option<Error> {
-        self.0.get().cloned().flatten()
+        self.0.end.get().cloned().flatten()
     }
 }
 
@@ -113,7 +125,7 @@ impl Stream {
 
 impl Drop for Stream {
     fn drop(&mut self) {
-        self.status.0.get_or_init(|| None);
+        self.status.0.end.get_or_init(|| None);
     }
 }
 
@@ -123,11 +135,12 @@ impl AsyncRead for Stream {
         let result = ready!(Pin::new(&mut self.io).poll_read(cx, buf));
         if buf.filled().len() > filled {
             self.may_need_tls = false;
+            self.status.0.has_received.store(true, Ordering::Relaxed);
         } else if self.may_need_tls {
             let message = "the server closed the connection without a response; check whether the port requires TLS";
-            self.status.0.get_or_init(|| Some(Error::new(ErrorKind::Unavailable, message)));
+            self.status.0.end.get_or_init(|| Some(Error::new(ErrorKind::Unavailable, message)));
         } else if let Err(error) = &result {
-            self.status.0.get_or_init(|| tls_failure(error));
+            self.status.0.end.get_or_init(|| tls_failure(error));
         }
         Poll::Ready(result)
     }

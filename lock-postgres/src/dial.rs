@@ -1,4 +1,5 @@
 //! Opens an authenticated connection to the primary.
+use std::future::pending;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::time::Duration;
@@ -17,6 +18,7 @@ use crate::config::Endpoint;
 use crate::connection::{Connection, Notifications};
 use crate::environment::Environment;
 use crate::error::{classify_startup, column, has_code, is_connection_limit, not_primary};
+use crate::handshakes::Handshakes;
 use crate::statement::Statement;
 use crate::tls::{Handshake, TlsPolicy};
 use crate::transport::Transport;
@@ -44,7 +46,7 @@ enum Host {
     Unix(PathBuf),
 }
 
-#[derive(Clone)]
+#[derive(Clone, PartialEq, Eq)]
 enum Socket {
     Tcp(SocketAddr),
     Unix(PathBuf),
@@ -56,6 +58,8 @@ struct Attempt<'a> {
     tls: &'a TlsPolicy,
     login: Option<&'a Login>,
     notifications: Option<&'a Notifications>,
+    /// By the configured name of the server, and its socket.
+    handshakes: &'a Handshakes<(String, Socket)>,
     deadline: Deadline,
 }
 
@@ -80,7 +84,8 @@ impl Dialer {
     /// Connects to the primary.
     pub(crate) async fn dial(&self, notifications: Option<&Notifications>) -> Result<Connection> {
         let find = async |login: Option<Login>| {
-            let attempt = self.attempt(login.as_ref(), notifications)?;
+            let handshakes = Handshakes::new();
+            let attempt = self.attempt(login.as_ref(), notifications, &handshakes)?;
             primary::find_writable(self.hosts.len(), |index| self.open_host(index, attempt)).await
         };
         let connect = async {
@@ -99,16 +104,17 @@ impl Dialer {
 
     /// Connects to the host with this index, if it accepts writes.
     pub(crate) async fn dial_host(&self, index: usize) -> Result<Connection> {
-        self.open_host(index, self.attempt(self.authenticator.accepted().as_ref(), None)?).await
+        self.open_host(index, self.attempt(self.authenticator.accepted().as_ref(), None, &Handshakes::new())?).await
     }
 
     fn attempt<'a>(
         &'a self,
         login: Option<&'a Login>,
         notifications: Option<&'a Notifications>,
+        handshakes: &'a Handshakes<(String, Socket)>,
     ) -> Result<Attempt<'a>> {
         let tls = self.environment.tls.as_ref().map_err(Error::clone)?;
-        Ok(Attempt { tls, login, notifications, deadline: self.timeouts.connect_deadline() })
+        Ok(Attempt { tls, login, notifications, handshakes, deadline: self.timeouts.connect_deadline() })
     }
 
     async fn open_host(&self, index: usize, attempt: Attempt<'_>) -> Result<Connection> {
@@ -157,8 +163,14 @@ impl Dialer {
 
     async fn open(&self, server: &str, socket: Socket, tls: Handshake, attempt: Attempt<'_>) -> Result<Connection> {
         let startup = self.startup(attempt, &tls)?;
+        let target = (server.to_owned(), socket.clone());
+        if !attempt.handshakes.allows(&target) {
+            // This is a retry, which has a timeout.
+            return pending().await;
+        }
         let stream = socket.connect().await?;
         let status = stream.status();
+        attempt.handshakes.add(target, status.clone());
         let addresses = stream.addresses();
         let started = startup.connect_raw(Transport::new(stream), tls).await;
         let started =

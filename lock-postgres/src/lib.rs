@@ -35,6 +35,7 @@ mod dial;
 mod dispatcher;
 mod environment;
 mod error;
+mod handshakes;
 mod inspect;
 mod install;
 mod layout;

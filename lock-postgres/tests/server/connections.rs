@@ -296,3 +296,36 @@ async fn assert_retries_leave_no_process(server: &Server, address: SocketAddr) {
     })
     .await;
 }
+
+/// With two hosts, the search for the primary has retries of its own.
+pub(crate) async fn a_slow_login_is_duplicated_once_at_most() {
+    let server = start(&[]).await;
+    sql(&server, "CREATE ROLE app SUPERUSER LOGIN PASSWORD 's3cret'").await;
+    let down = lock_lab::Port::reserve().unwrap();
+    let count = async |other_host: String| {
+        let relay = Relay::to(server.address()).await.unwrap();
+        let options = "options=-c%20post_auth_delay%3D20";
+        let backend = open(&format!("postgres://app:s3cret@{}{other_host}/postgres?{options}", relay.address()));
+        let name = "a".parse().unwrap();
+        let early = async {
+            sleep(Duration::from_secs(3)).await;
+            relay.counts().connections
+        };
+        let (inspected, early) = tokio::join!(backend.inspect(&name), early);
+        assert_eq!(inspected.unwrap_err().kind(), ErrorKind::Unavailable);
+        (early, relay.counts().connections)
+    };
+    assert_eq!(tokio::join!(count(String::new()), count(format!(",{}", down.address()))), ((1, 2), (1, 2)));
+}
+
+pub(crate) async fn a_login_that_is_stuck_is_overtaken() {
+    let server = start(&[]).await;
+    let relay = Relay::to(server.address()).await.unwrap();
+    let backend = open(&url(relay.address(), "?options=-c%20post_auth_delay%3D1"));
+    let name = "a".parse().unwrap();
+    let forget = async {
+        soon(relay.until(|counts| counts.to_client.delivered > 0)).await;
+        relay.forget();
+    };
+    assert_eq!(tokio::join!(backend.inspect(&name), forget).0.unwrap(), None);
+}
