@@ -21,8 +21,9 @@ const HEDGE_DELAY: Duration = Duration::from_millis(500);
 /// The first backoff after a failed connection attempt. It doubles up to [`HEDGE_DELAY`].
 const BACKOFF: Duration = Duration::from_millis(50);
 
-/// A session timeout above any usual `maxSessionTimeout`. A server responds to it with its limit.
-const PROBE_TIMEOUT: Duration = Duration::from_secs(24 * 60 * 60);
+/// The longest timeout that is requested from a server before it has responded, and in a survey unless the TTL needs
+/// more. A session that the client cannot close, such as one that a paused server opens on resuming, lasts that long.
+const PROBE_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// How long new sessions use the result of a survey.
 const SURVEY_VALIDITY: Duration = Duration::from_secs(60);
@@ -43,13 +44,21 @@ pub(crate) struct Ensemble {
 struct Observed {
     /// For each server, whether its last connection failed or is still pending. Such servers are tried last.
     suspect: Vec<bool>,
-    /// The lowest `maxSessionTimeout` of the last survey, and the time of that survey.
-    limit: Option<(Duration, BootTime)>,
+    survey: Option<Survey>,
+}
+
+/// The result of the last survey.
+#[derive(Clone, Copy, Debug)]
+struct Survey {
+    requested: Duration,
+    /// The shortest timeout that a server granted.
+    lowest: Duration,
+    at: BootTime,
 }
 
 impl Ensemble {
     pub(crate) fn new(servers: Vec<Address>, access: Arc<Access>) -> Self {
-        let observed = Mutex::new(Observed { suspect: vec![false; servers.len()], limit: None });
+        let observed = Mutex::new(Observed { suspect: vec![false; servers.len()], survey: None });
         let hosts = servers.iter().cloned().map(RemoteHost::new).collect();
         let (user, password) = access.login.clone().unzip();
         let authenticator = Authenticator::new(user.map(Secret::new), password);
@@ -86,28 +95,30 @@ impl Ensemble {
 
     /// Opens a session with the `wanted` timeout, or with the longest one that every reachable server grants.
     pub(crate) async fn open(&self, dialer: &Dialer, wanted: Duration) -> Result<Connection> {
-        if self.servers.len() > 1 && self.limit().is_none() {
-            let probes = self.survey(dialer).await?;
+        if self.servers.len() > 1 && self.capped(wanted).is_none() {
+            let probes = self.survey(dialer, wanted).await?;
             join_all(probes.into_iter().flatten().map(Connection::close)).await;
         }
-        self.connect(dialer, self.capped(wanted), Duration::ZERO).await
+        self.connect(dialer, self.capped(wanted).unwrap_or(wanted), Duration::ZERO).await
     }
 
-    /// Caps a session timeout at the limit of a recent survey.
-    pub(crate) fn capped(&self, wanted: Duration) -> Duration {
-        self.limit().map_or(wanted, |limit| limit.min(wanted))
+    /// Returns how much of the `wanted` timeout every reachable server grants, if a recent survey shows that.
+    pub(crate) fn capped(&self, wanted: Duration) -> Option<Duration> {
+        let Survey { requested, lowest, at } = self.observed().survey?;
+        let is_known = wanted <= lowest || lowest < requested;
+        (is_known && self.clock.now().since(at) < SURVEY_VALIDITY).then_some(lowest.min(wanted))
     }
 
-    /// Opens the longest possible session on each server, and records the lowest limit. Fails if no server accepts
-    /// writes.
-    pub(crate) async fn survey(&self, dialer: &Dialer) -> Result<Vec<Result<Connection>>> {
+    /// Requests at least the `wanted` timeout from each server, and records the lowest that one grants. Fails if no
+    /// server accepts writes.
+    pub(crate) async fn survey(&self, dialer: &Dialer, wanted: Duration) -> Result<Vec<Result<Connection>>> {
         let dialer = &dialer.allowing_read_only();
+        let requested = wanted.max(PROBE_TIMEOUT);
         let probes =
-            (0..self.servers.len()).map(|server| self.connect_to(vec![server], dialer, PROBE_TIMEOUT, Duration::ZERO));
+            (0..self.servers.len()).map(|server| self.connect_to(vec![server], dialer, requested, Duration::ZERO));
         let probes = gather(probes.collect(), |probe| !probe.is_read_only()).await;
         if let Some(lowest) = probes.iter().flatten().map(Connection::timeout).min() {
-            let limit = if lowest < PROBE_TIMEOUT { lowest } else { Duration::MAX };
-            self.observed().limit = Some((limit, self.clock.now()));
+            self.observed().survey = Some(Survey { requested, lowest, at: self.clock.now() });
         }
         survey_error(&probes).map_or(Ok(probes), Err)
     }
@@ -140,8 +151,7 @@ impl Ensemble {
                     sleep(backoff).await;
                 }
                 self.suspect(server);
-                let result = dialer.open(&self.hosts[server], server, wanted).await;
-                (position, backoff, result)
+                (position, backoff, self.open_on(server, dialer, wanted).await)
             }
         };
         let timeouts = self.timeouts.get();
@@ -187,9 +197,15 @@ impl Ensemble {
         Err(Error::new(ErrorKind::Unavailable, message))
     }
 
-    fn limit(&self) -> Option<Duration> {
-        let (limit, surveyed_at) = self.observed().limit?;
-        (self.clock.now().since(surveyed_at) < SURVEY_VALIDITY).then_some(limit)
+    /// Requests a long timeout only from a server that has just granted a short one in full.
+    async fn open_on(&self, server: usize, dialer: &Dialer, wanted: Duration) -> Result<Connection, Failure> {
+        let short = dialer.open(&self.hosts[server], server, wanted.min(PROBE_TIMEOUT)).await?;
+        if !(PROBE_TIMEOUT..wanted).contains(&short.timeout()) {
+            return Ok(short);
+        }
+        let route = short.route.clone();
+        short.close().await;
+        dialer.connect(route, wanted).await.map_err(|_| Failure::Unresponsive)
     }
 
     fn observed(&self) -> MutexGuard<'_, Observed> {

@@ -7,8 +7,21 @@ use percent_encoding::{AsciiSet, CONTROLS, percent_decode_str, utf8_percent_enco
 /// escaped too, since ZooKeeper refuses some of it.
 const ESCAPED: &AsciiSet = &CONTROLS.add(b'%').add(b'/');
 
-/// What comes before the number in the names of nodes that exclude each other: in Curator's and ours, and in kazoo's.
-const MARKS: [&str; 2] = ["-lock-", "__lock__"];
+/// What precedes the sequence number in the name of a claim's znode, and the mode that it stands for.
+const MARKS: [(&str, Mode); 5] = [
+    (MARK, Mode::Exclusive),
+    // kazoo's `Lock` or `WriteLock`, and its `ReadLock`.
+    ("__lock__", Mode::Exclusive),
+    ("__rlock__", Mode::Shared),
+    // Curator's `InterProcessReadWriteLock`.
+    (CURATOR_WRITER, Mode::Exclusive),
+    ("__READ__", Mode::Shared),
+];
+
+/// Our mark, which is that of Curator's `InterProcessMutex`.
+const MARK: &str = "-lock-";
+
+const CURATOR_WRITER: &str = "__WRIT__";
 
 /// What comes between a reader's owner and its mark. Clients that do not know it treat the reader as a writer.
 const READ: &str = "-read";
@@ -32,7 +45,7 @@ pub(crate) fn lock_name(node: &str) -> Option<LockName> {
 pub(crate) fn beginning(owner: OwnerId, mode: Mode) -> String {
     let id = owner.to_string();
     let read = if mode == Mode::Shared { READ } else { "" };
-    format!("_c_{}-{}-{}-{}-{}{read}-lock-", &id[..8], &id[8..12], &id[12..16], &id[16..20], &id[20..])
+    format!("_c_{}-{}-{}-{}-{}{read}{MARK}", &id[..8], &id[8..12], &id[12..16], &id[16..20], &id[20..])
 }
 
 /// The owner's id, as in our nodes and Curator's, or else whatever comes before the number.
@@ -40,18 +53,28 @@ pub(crate) fn owner(node: &str) -> String {
     if let Some(reader) = reader(node) {
         return reader.to_string();
     }
-    let owner = MARKS.iter().find_map(|mark| Some(node.rsplit_once(mark)?.0)).unwrap_or(node);
+    let owner = split(node).map_or(node, |(owner, _, _)| owner);
     let plain = owner.strip_prefix("_c_").unwrap_or(owner).replace('-', "");
     if plain.parse::<OwnerId>().is_ok() { plain } else { owner.to_owned() }
 }
 
-/// Returns the owner of a reader's znode, or `None` for any other.
+/// Splits a znode's name at its mark.
+fn split(node: &str) -> Option<(&str, Mode, &str)> {
+    MARKS.iter().find_map(|(mark, mode)| node.rsplit_once(mark).map(|(owner, number)| (owner, *mode, number)))
+}
+
+/// Returns the owner of one of our readers' znodes, or `None` for any other.
 fn reader(node: &str) -> Option<OwnerId> {
-    node.strip_prefix("_c_")?.rsplit_once(MARKS[0])?.0.strip_suffix(READ)?.replace('-', "").parse().ok()
+    node.strip_prefix("_c_")?.rsplit_once(MARK)?.0.strip_suffix(READ)?.replace('-', "").parse().ok()
 }
 
 pub(crate) fn mode(node: &str) -> Mode {
-    if reader(node).is_some() { Mode::Shared } else { Mode::Exclusive }
+    if reader(node).is_some() { Mode::Shared } else { split(node).map_or(Mode::Exclusive, |(_, mode, _)| mode) }
+}
+
+/// Returns whether a claim may leave another one in its position. Curator's writer does when it downgrades to a reader.
+pub(crate) fn may_downgrade(node: &str) -> bool {
+    node.contains(CURATOR_WRITER)
 }
 
 /// Returns those of `nodes` that are claims and conflict with a claim in `own` mode.
@@ -61,7 +84,7 @@ pub(crate) fn conflicting(nodes: &[String], own: Mode) -> impl DoubleEndedIterat
 
 /// Returns the sequence number of a claim's znode, or `None` for other data.
 fn sequence(node: &str) -> Option<i32> {
-    let (_, number) = MARKS.iter().find_map(|mark| node.rsplit_once(mark))?;
+    let (_, _, number) = split(node)?;
     number.parse().ok().filter(|_| number.len() >= 10)
 }
 
@@ -153,7 +176,7 @@ mod tests {
     }
 
     #[test]
-    fn only_our_own_layout_is_a_reader() {
+    fn a_name_that_only_resembles_our_readers_is_a_writer() {
         let own = OwnerId::random();
         for number in ["0000000007", "-2147483648"] {
             let node = beginning(own, Mode::Shared) + number;

@@ -36,7 +36,7 @@ impl ZooKeeperBackend {
     async fn look(&self, ttl: Duration) -> Result<Vec<Finding>> {
         let ensemble = &self.sessions.ensemble;
         let wanted = SessionTimeout::needed_for(ttl);
-        let survey = |dialer| async move { ensemble.survey(&dialer).await };
+        let survey = |dialer| async move { ensemble.survey(&dialer, wanted).await };
         let (dialer, probes) = ensemble.with_dialer(wanted, survey).await?;
         report_progress();
         let mut findings = connections(&ensemble.servers, &probes);
@@ -138,7 +138,7 @@ fn session_limits(servers: &[Address], probes: &[Result<Connection>], ttl: Durat
             probes().map(|probe| format!("{} ms on {}", probe.timeout().as_millis(), servers[probe.route.server]));
         findings.push(Finding::warning(
             "sessions",
-            format!("the servers differ in maxSessionTimeout: {}", Vec::from_iter(limits).join(", ")),
+            format!("the servers differ in maxSessionTimeout: they granted {}", Vec::from_iter(limits).join(", ")),
             "the lowest value limits the TTL, and a holder with a longer lease can lose its lock in a failover",
             "set the same maxSessionTimeout on every server",
         ));
@@ -148,10 +148,10 @@ fn session_limits(servers: &[Address], probes: &[Result<Connection>], ttl: Durat
 
 /// What the longest possible session means for locks with this ttl.
 fn longest(allowed: Duration, ttl: Duration) -> Finding {
-    let found = format!("the servers' maxSessionTimeout allows a TTL of at most {allowed:?}");
     if allowed >= ttl {
-        return Finding::good("ttl", found);
+        return Finding::good("ttl", format!("the servers' maxSessionTimeout allows a TTL of {ttl:?}"));
     }
+    let found = format!("the servers' maxSessionTimeout allows a TTL of at most {allowed:?}");
     let consequence = format!(
         "a TTL of {ttl:?} is reduced to {allowed:?}: an outage of more than {:.1?} can stop a holder",
         tolerated_outage(allowed)

@@ -118,9 +118,10 @@ impl SessionTimeout {
     }
 
     /// Whether it is time for a write, so that the next grant has a whole ttl: sooner if a claim is next in a queue,
-    /// since it will not write before it takes the lock.
+    /// since it will not write before it takes the lock, or if a holder depends on the whole TTL to survive an outage.
     pub(crate) fn is_due(&self, now: BootTime, is_next: bool) -> bool {
-        self.silence(now) >= self.timeout / if is_next { 20 } else { 5 }
+        let is_urgent = is_next || !self.leased(now).is_zero();
+        self.silence(now) >= self.timeout / if is_urgent { 20 } else { 5 }
     }
 
     /// How long ago the last write was.
@@ -202,10 +203,18 @@ mod tests {
     }
 
     #[test]
-    fn extensions_after_a_third_keep_the_whole_ttl() {
-        let mut timeout = timeout();
-        for extension in 0..20 {
-            assert_eq!(written(&mut timeout, at(extension * 10), at(extension * 10)), Duration::from_secs(30));
+    fn extensions_keep_the_whole_ttl_at_any_interval() {
+        for interval in 1..15 {
+            let mut timeout = timeout();
+            for second in 0..200 {
+                let now = at(second);
+                if second % interval == 0 {
+                    timeout.acknowledged(now, now);
+                    assert_eq!(timeout.lease(now), Duration::from_secs(30), "at {second} s, every {interval} s");
+                } else if second % 3 == 0 && timeout.is_due(now, false) {
+                    timeout.acknowledged(now, now);
+                }
+            }
         }
     }
 

@@ -146,7 +146,7 @@ impl Sessions {
     /// Keeps a session of the preflight checks if the pool is empty and would open the same one for `wanted`.
     /// Otherwise closes it.
     pub(crate) async fn adopt_or_close(&self, session: Arc<Session>, wanted: Duration) {
-        if session.is_connected() && session.timeout() == self.ensemble.capped(wanted) {
+        if session.is_connected() && Some(session.timeout()) == self.ensemble.capped(wanted) {
             let mut pool = self.live();
             if pool.entries.is_empty() && pool.opening.is_none() {
                 session.failover.timeout().clear_leases();

@@ -3,7 +3,7 @@ use std::future::pending;
 use lock_core::{Claim, Holder, LockName, Result, Watching};
 
 use crate::ZooKeeperBackend;
-use crate::nodes::{Standing, conflicting, owner};
+use crate::nodes::{Standing, conflicting, may_downgrade, owner};
 use crate::session::Session;
 
 /// Returns when the event has come, and never if it can't be watched.
@@ -67,7 +67,7 @@ impl ZooKeeperBackend {
                 let mut ahead = conflicting(&queue[..place.unwrap_or(queue.len())], claim.mode);
                 let Some(before) = ahead.next_back() else { return Ok(()) };
                 let is_only_one = ahead.next().is_none();
-                let next = own.filter(|_| is_only_one && place.is_some());
+                let next = own.filter(|_| is_only_one && place.is_some() && !may_downgrade(before));
                 let _young = next.map(|_| session.stay_young());
                 let has_left = session.until_gone(&self.node(&claim.name, before)).await?;
                 if let Some(own) = next.filter(|_| has_left) {

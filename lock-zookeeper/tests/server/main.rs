@@ -7,6 +7,7 @@ mod limits;
 mod neighbours;
 mod outages;
 mod overflow;
+mod probes;
 mod rejections;
 mod support;
 mod timeouts;
@@ -31,9 +32,13 @@ fn main() -> ExitCode {
         limits::closing_deletes_the_empty_znodes_that_the_client_created,
         limits::list_pages_and_does_not_write_for_each_name,
         overflow::there_is_one_holder_when_the_sequence_number_repeats,
+        probes::no_probe_is_longer_than_a_minute_or_than_the_ttl_needs,
+        probes::an_unresponsive_server_is_sent_only_short_timeouts,
         rejections::a_throttled_listing_is_retried_or_reports_a_possible_effect,
         rejections::a_denied_listing_reports_whether_it_left_a_znode,
         neighbours::curators_mutex_excludes_and_is_excluded,
+        neighbours::the_read_and_write_claims_of_other_clients_count,
+        neighbours::a_writer_keeps_waiting_when_curator_downgrades,
         neighbours::other_data_beside_a_lock_is_in_nobodys_way,
         neighbours::a_locks_node_may_be_deleted_whenever_it_is_empty,
         outages::a_short_disconnection_is_no_loss_and_a_long_one_ends_the_lock_in_time,
@@ -56,7 +61,11 @@ fn main() -> ExitCode {
         limits::locks_and_watches_with_2_mb_of_paths_survive_a_reconnect,
         limits::a_client_is_refused_past_8_mib_of_paths_until_it_releases,
     ]);
-    let interop = Extra::INTEROP.tests(tests![neighbours::kazoo_excludes_and_is_excluded_in_one_order,]);
+    let interop = Extra::INTEROP.tests(tests![
+        neighbours::kazoo_excludes_and_is_excluded_in_one_order,
+        neighbours::a_writer_waits_for_kazoos_reader,
+        neighbours::curators_read_write_lock_excludes_but_is_not_excluded,
+    ]);
     let topologies = Extra::TOPOLOGIES.tests(tests![
         outages::the_death_of_any_one_server_costs_a_holder_nothing,
         outages::a_standstill_of_any_one_server_costs_a_holder_nothing,
