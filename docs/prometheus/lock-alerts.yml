@@ -27,7 +27,7 @@ groups:
           severity: warning
         annotations:
           summary: "{{ $labels.instance }} cannot extend its leases"
-          description: It can lose a lock after a third of the TTL. Check the lock service and the network.
+          description: It can lose a lock after half of the TTL. Check the lock service and the network.
 
       # Closing the client is a regular shutdown.
       - alert: LockLost

@@ -4,6 +4,7 @@
 mod backends;
 mod compat;
 mod connect;
+mod defaults;
 mod input;
 mod migration;
 mod support;
@@ -22,6 +23,7 @@ fn main() -> ExitCode {
     if env::var_os(support::BE_LOCKCTL).is_some() {
         return lock_cli::main_with(backends::schemes());
     }
-    let tests = [backends::tests(), connect::tests(), input::tests(), compat::tests(), migration::tests()];
+    let tests =
+        [backends::tests(), connect::tests(), defaults::tests(), input::tests(), compat::tests(), migration::tests()];
     lock_lab::run_tests_with(tests.concat())
 }

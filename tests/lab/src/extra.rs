@@ -10,6 +10,8 @@ pub struct Extra(&'static str);
 impl Extra {
     /// Tests that need a browser.
     pub const BROWSER: Self = Self("browser");
+    /// Tests that keep many clients on etcd and ZooKeeper with their default timing.
+    pub const DEFAULTS: Self = Self("defaults");
     /// Tests that need Java clients, Python clients or Consul.
     pub const INTEROP: Self = Self("interop");
     /// Tests that migrate between several services.
@@ -47,6 +49,7 @@ impl Extra {
     pub(crate) fn reason_to_skip(name: &str) -> Option<String> {
         let groups = [
             Self::BROWSER,
+            Self::DEFAULTS,
             Self::INTEROP,
             Self::MIGRATION,
             Self::POSTGRES,

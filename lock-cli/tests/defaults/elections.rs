@@ -1,0 +1,124 @@
+//! Holders with the default TTL keep their locks when the leader fails.
+use std::process::Stdio;
+use std::time::Duration;
+
+use lock_config::LockConfig;
+use lock_core::internal::stop_margin;
+use lock_core::{Clock, LockGuard};
+use lock_lab::{Data, USUAL_TTL, soon};
+use tokio::process::Child;
+use tokio::time::{sleep, timeout};
+
+use super::ensemble::Ensemble;
+use crate::support::deployment::Kind;
+use crate::support::{Locks, Output, finished};
+
+/// The holders' extensions are random, so with less than this, a holder with a worse schedule could have been stopped.
+const MIN_MARGIN: Duration = Duration::from_secs(1);
+
+#[derive(Clone, Copy, Debug)]
+enum Fault {
+    Killed,
+    Frozen,
+    Partitioned,
+}
+
+struct Holders {
+    jobs: Vec<Child>,
+    /// Each guard has its own client. A job's lease cannot be observed, so half of them extend as lockctl does, and
+    /// come with its stop margin.
+    guards: Vec<(LockGuard, bool)>,
+}
+
+impl Holders {
+    async fn start(url: &str) -> Self {
+        let locks = Locks::at(url);
+        let mut holders = Self { jobs: Vec::new(), guards: Vec::new() };
+        for number in 0..20 {
+            let mut run = locks.run(&format!("job {number}"), &[], "echo held; cat");
+            let mut job = run.stdin(Stdio::piped()).spawn().unwrap();
+            Output::of(&mut job).line().await;
+            holders.jobs.push(job);
+
+            let stops_early = number % 2 == 0;
+            let builder = LockConfig::from(url).builder().unwrap();
+            let client = if stops_early { builder.with_stop_margin() } else { builder }.build();
+            holders.guards.push((soon(client.lock(format!("guard {number}")).acquire()).await.unwrap(), stops_early));
+        }
+        holders
+    }
+
+    /// Watches the leases for `duration`. Returns the least time that a library's holder and a job had left.
+    async fn margins(&self, duration: Duration) -> [Duration; 2] {
+        let mut margins = [Duration::MAX; 2];
+        let _ = timeout(duration, async {
+            loop {
+                for (guard, stops_early) in &self.guards {
+                    let reserved = if *stops_early { stop_margin(guard.ttl()) } else { Duration::ZERO };
+                    let margin = &mut margins[usize::from(*stops_early)];
+                    *margin = guard.remaining().saturating_sub(reserved).min(*margin);
+                }
+                sleep(Duration::from_millis(5)).await;
+            }
+        })
+        .await;
+        margins
+    }
+}
+
+pub(crate) async fn etcd_holders_survive_each_failure_of_the_leader() {
+    fail_leaders(Ensemble::etcd(&[]).await).await;
+}
+
+/// Each member expires the auth tokens that it has not seen for a while, so a holder has to log in as it fails over.
+pub(crate) async fn etcd_holders_survive_if_their_auth_tokens_have_expired_elsewhere() {
+    fail_leaders(Ensemble::etcd(&["--auth-token-ttl", "13"]).await.with_password().await).await;
+}
+
+pub(crate) async fn zookeeper_holders_survive_each_failure_of_the_leader() {
+    fail_leaders(Ensemble::zookeeper().await).await;
+}
+
+async fn fail_leaders(ensemble: Ensemble) {
+    let clock = Clock::system();
+    let mut holders = Holders::start(&ensemble.url()).await;
+    for fault in [Fault::Killed, Fault::Frozen, Fault::Partitioned] {
+        // Lets the first extensions pass, which come early, and the last leader rejoin.
+        sleep(USUAL_TTL / 2).await;
+        let leader = ensemble.leader(None).await;
+        let server = &ensemble.servers[leader];
+        let began = clock.now();
+        match fault {
+            Fault::Killed => server.kill().unwrap(),
+            Fault::Frozen => server.stop().unwrap(),
+            Fault::Partitioned => ensemble.network.partition(leader),
+        }
+        let election = async {
+            ensemble.leader(Some(leader)).await;
+            clock.now().since(began)
+        };
+        let (election, [library, lockctl]) = tokio::join!(election, holders.margins(USUAL_TTL));
+        let stopped = holders.jobs.iter_mut().filter_map(|job| job.try_wait().unwrap()).count();
+        let result = format!(
+            "{:?}, leader {fault:?}: election {election:.1?}, smallest margin {library:.1?} in the library and \
+             {lockctl:.1?} under lockctl, {stopped} jobs stopped",
+            ensemble.kind,
+        );
+        println!("{result}");
+        assert!(stopped == 0 && library.min(lockctl) > MIN_MARGIN, "{result}");
+        match (fault, ensemble.kind) {
+            (Fault::Partitioned, _) => ensemble.network.heal(),
+            (Fault::Frozen, Kind::ZooKeeper) => server.continue_().unwrap(),
+            // An etcd leader must not resume: see `paused_leader`.
+            _ => server.restart(Data::Kept).await.unwrap(),
+        }
+    }
+    sleep(USUAL_TTL / 2).await;
+    for (guard, _) in holders.guards {
+        guard.finish().await.unwrap();
+    }
+    for job in holders.jobs {
+        let done = finished(job).await;
+        assert_eq!(done.status, Some(0), "{done:?}");
+    }
+}

@@ -1,0 +1,22 @@
+//! etcd and ZooKeeper with their default timing and many clients. Other tests shorten the ticks, and hold few locks.
+mod elections;
+mod ensemble;
+mod logins;
+mod paused_leader;
+mod peer_network;
+
+use lock_lab::{ETCD, Extra, ZOOKEEPER, tests};
+
+use crate::support::registry::{Tests, needing};
+
+pub(crate) fn tests() -> Tests {
+    let on_etcd = Extra::DEFAULTS.tests(tests![
+        elections::etcd_holders_survive_each_failure_of_the_leader,
+        elections::etcd_holders_survive_if_their_auth_tokens_have_expired_elsewhere,
+        logins::etcd_serves_40_jobs_with_at_most_3_logins_each,
+        paused_leader::etcd_revokes_live_leases,
+        paused_leader::etcd_holders_are_notified_and_a_fence_rejects_their_writes,
+    ]);
+    let on_zookeeper = Extra::DEFAULTS.tests(tests![elections::zookeeper_holders_survive_each_failure_of_the_leader]);
+    [needing(Some(ETCD), on_etcd, []), needing(Some(ZOOKEEPER), on_zookeeper, [])].concat()
+}
