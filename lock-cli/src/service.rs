@@ -102,7 +102,7 @@ impl Service {
         reaching_others(schemes.connect_with(&self.config, here).await?)
     }
 
-    /// Returns the client for `run`. Unlike [`connect`](Self::connect), this leaves the [`check`](Self::check) for later.
+    /// Returns the client for `run`. Unlike [`connect`](Self::connect), this does not [`check`](Self::check).
     pub(crate) fn build(&self, schemes: &Schemes) -> Result<LockClient, Failure> {
         let builder = here(schemes.builder(&self.config)?).with_stop_margin();
         // node_exporter rejects a series that occurs in several files, so the lock's name has to be a label.

@@ -27,7 +27,7 @@ pub(crate) struct Dialer {
     pub(crate) access: Arc<Access>,
     pub(crate) timeouts: SharedTimeouts,
     pub(crate) log: ConnectionLog,
-    logins: Arc<Logins>,
+    pub(crate) logins: Arc<Logins>,
 }
 
 impl Dialer {

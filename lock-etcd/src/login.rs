@@ -3,11 +3,12 @@
 //! A login costs a member one bcrypt hash, so a client sends only one at a time, and its connections share the result.
 //! etcd-client would log in on each connection, and again whenever a request is cancelled, so the token is attached
 //! here.
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
 use etcd_client::{Client, ConnectOptions};
 use lock_core::{Error, ErrorKind, Result, Secret};
 use lock_net::{Authenticator, Login, SharedTimeouts};
+use tokio::sync::watch;
 use tonic::body::Body;
 use tonic::codegen::http::{HeaderValue, Request};
 use tonic::transport::Channel;
@@ -16,7 +17,7 @@ use tower::{BoxError, ServiceExt};
 
 use crate::config::Access;
 use crate::error::{classify_authentication, explained, is_auth_disabled, needs_login};
-use crate::login_turn::{LoginTurn, overtake};
+use crate::login_turn::LoginTurn;
 
 /// An auth token. It is marked as sensitive, so `Debug` hides it.
 pub(crate) type Token = HeaderValue;
@@ -32,30 +33,54 @@ pub(crate) struct Logins {
     /// The result of the last successful login.
     latest: Mutex<Option<(Login, Token)>>,
     turn: LoginTurn,
+    /// Has a receiver for each connection whose member has a quorum, but has not accepted the latest token.
+    disputes: watch::Sender<()>,
 }
 
 impl Logins {
     pub(crate) fn new(access: &Access, timeouts: SharedTimeouts, key: String) -> Self {
         let (user, password) = access.login.clone().unzip();
         let authenticator = Authenticator::new(user.map(Secret::new), password);
-        Self { authenticator, timeouts, key, latest: Mutex::default(), turn: LoginTurn::default() }
+        Self {
+            authenticator,
+            turn: LoginTurn::new(timeouts.clone()),
+            timeouts,
+            key,
+            latest: Mutex::default(),
+            disputes: watch::Sender::default(),
+        }
     }
 
     /// Returns a token that the member at `channel` accepts, or `None` if authentication is disabled.
     pub(crate) async fn token(self: &Arc<Self>, channel: &Channel, login: &Login) -> Result<Option<Token>> {
         let anonymous = client(channel, TokenSlot::default()).await?;
+        let dispute = OnceLock::new();
         loop {
             let latest = self.latest(login);
-            if let Some(token) = &latest
-                && self.is_accepted(channel, token, &anonymous).await?
-            {
-                return Ok(latest);
+            let probe = || async {
+                self.check_quorum(&anonymous).await?;
+                if latest.is_some() {
+                    dispute.get_or_init(|| self.disputes.subscribe());
+                }
+                Ok(())
+            };
+            if let Some(token) = &latest {
+                let is_accepted = tokio::select! {
+                    biased;
+                    is_accepted = self.is_accepted(channel, token) => is_accepted?,
+                    // A member does not respond to a simple token until it has applied the log index in it, which may
+                    // never happen if the token is from another cluster, or from before a restore.
+                    overtaken = self.turn.overtake(&probe) => overtaken.map(|()| false)?,
+                };
+                if is_accepted {
+                    return Ok(latest);
+                }
             }
             // Only a member with a quorum can serve a login. An election fails the first check.
-            if self.check_quorum(&anonymous).await.is_err() {
-                self.check_quorum(&anonymous).await?;
+            if probe().await.is_err() {
+                probe().await?;
             }
-            let turn = self.turn.acquire(|| self.check_quorum(&anonymous)).await;
+            let turn = self.turn.acquire(probe).await;
             if self.latest(login) == latest {
                 let (logins, login) = (Arc::clone(self), login.clone());
                 // The member computes the hash even if the caller is cancelled.
@@ -74,23 +99,23 @@ impl Logins {
         self.authenticator.authenticate(&self.timeouts, token).await
     }
 
+    /// Waits for the members that need a login of their own. They may belong to another cluster. Returns whether there
+    /// were any.
+    pub(crate) async fn settle_disputes(&self) -> bool {
+        let has_disputes = !self.disputes.is_closed();
+        self.disputes.closed().await;
+        has_disputes
+    }
+
     fn latest(&self, login: &Login) -> Option<Token> {
         lock(&self.latest).as_ref().filter(|(used, _)| used == login).map(|(_, token)| token.clone())
     }
 
     /// Sends a read with `token`. It is linearizable, since grpc-proxy caches other reads.
-    ///
-    /// A member does not respond to a simple token until it has applied the log index in it, which may never happen if
-    /// the token is from another cluster, or from before a restore.
-    async fn is_accepted(&self, channel: &Channel, token: &Token, anonymous: &Client) -> Result<bool> {
-        let mut keys = client(channel, Arc::new(Mutex::new(Some(token.clone())))).await?.kv_client();
-        tokio::select! {
-            biased;
-            read = keys.get(self.key.as_str(), None) => match read {
-                Err(error) if needs_login(&error) => Ok(false),
-                read => served(read).map(|()| true),
-            },
-            overtaken = overtake(|| self.check_quorum(anonymous)) => overtaken.map(|()| false),
+    async fn is_accepted(&self, channel: &Channel, token: &Token) -> Result<bool> {
+        match client(channel, Arc::new(Mutex::new(Some(token.clone())))).await?.get(self.key.as_str(), None).await {
+            Err(error) if needs_login(&error) => Ok(false),
+            read => served(read).map(|()| true),
         }
     }
 

@@ -3,34 +3,42 @@
 //! A timeout cannot tell a lost login from a slow one, and logins are slowest when duplicates hurt most. So members are
 //! compared by a `probe`: a cheap request that needs the quorum, and that fails if the leader changes meanwhile.
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use lock_core::Result;
-use tokio::sync::{Mutex, Notify, OwnedMutexGuard};
+use lock_net::SharedTimeouts;
+use tokio::sync::{Mutex, Notify, OwnedMutexGuard, watch};
 use tokio::time::sleep;
 
-const PROBE_INTERVAL: Duration = Duration::from_millis(250);
+const MAX_PROBE_INTERVAL: Duration = Duration::from_millis(250);
 
 /// How many probes have to overtake a request before it counts as stuck.
-const OVERTAKING_PROBES: u32 = 3;
+const OVERTAKING_PROBES: u32 = 6;
 
-#[derive(Default)]
 pub(crate) struct LoginTurn {
+    timeouts: SharedTimeouts,
     turn: Arc<Mutex<()>>,
-    /// Increases whenever the member of the pending login has responded.
-    progress: AtomicU64,
+    /// Signals that the member of the pending login has responded.
+    progress: watch::Sender<()>,
     stuck: Notify,
 }
 
 impl LoginTurn {
+    pub(crate) fn new(timeouts: SharedTimeouts) -> Self {
+        Self { timeouts, turn: Arc::default(), progress: watch::Sender::default(), stuck: Notify::new() }
+    }
+
     /// Waits for the turn. Ends that of a member that is unresponsive while this one responds.
     pub(crate) async fn acquire<F: Future<Output = Result<()>>>(&self, probe: impl Fn() -> F) -> OwnedMutexGuard<()> {
         let supervise = async {
+            let mut progress = self.progress.subscribe();
             loop {
-                let progress = self.progress.load(Ordering::Relaxed);
-                if overtake(&probe).await.is_ok() && self.progress.load(Ordering::Relaxed) == progress {
-                    self.stuck.notify_waiters();
+                tokio::select! {
+                    biased;
+                    _ = progress.changed() => {}
+                    overtaken = self.overtake(&probe) => if overtaken.is_ok() {
+                        self.stuck.notify_waiters();
+                    },
                 }
             }
         };
@@ -38,11 +46,11 @@ impl LoginTurn {
             turn = Arc::clone(&self.turn).lock_owned() => turn,
             never = supervise => never,
         };
-        self.progress.fetch_add(1, Ordering::Relaxed);
+        self.progress.send_replace(());
         turn
     }
 
-    /// Runs `login`, and keeps the turn unless its member is stuck or has lost the leader. A late response still counts.
+    /// Runs `login`, and keeps the turn unless its member is stuck or has lost the leader. A late response counts.
     pub(crate) async fn hold<T, F: Future<Output = Result<()>>>(
         &self,
         turn: OwnedMutexGuard<()>,
@@ -50,10 +58,10 @@ impl LoginTurn {
         login: impl Future<Output = T>,
     ) -> T {
         let respond = async {
-            sleep(PROBE_INTERVAL).await;
+            sleep(self.probe_interval()).await;
             while probe().await.is_ok() {
-                self.progress.fetch_add(1, Ordering::Relaxed);
-                sleep(PROBE_INTERVAL).await;
+                self.progress.send_replace(());
+                sleep(self.probe_interval()).await;
             }
         };
         let mut login = std::pin::pin!(login);
@@ -66,13 +74,18 @@ impl LoginTurn {
         drop(turn);
         login.await
     }
-}
 
-/// Returns when enough probes have succeeded to overtake a request that is pending now.
-pub(crate) async fn overtake<F: Future<Output = Result<()>>>(probe: impl Fn() -> F) -> Result<()> {
-    for _ in 0..OVERTAKING_PROBES {
-        sleep(PROBE_INTERVAL).await;
-        probe().await?;
+    /// Returns when enough probes have succeeded to overtake a request that is pending now.
+    pub(crate) async fn overtake<F: Future<Output = Result<()>>>(&self, probe: impl Fn() -> F) -> Result<()> {
+        for _ in 0..OVERTAKING_PROBES {
+            sleep(self.probe_interval()).await;
+            probe().await?;
+        }
+        Ok(())
     }
-    Ok(())
+
+    /// Overtaking has to leave time for a login.
+    fn probe_interval(&self) -> Duration {
+        MAX_PROBE_INTERVAL.min(self.timeouts.get().connect_timeout / (OVERTAKING_PROBES * 3))
+    }
 }

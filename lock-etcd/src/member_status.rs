@@ -27,6 +27,9 @@ pub(crate) async fn check(members: &Members, key: &str) -> Vec<Finding> {
         let others = async {
             let _ = responded.acquire_many(majority).await;
             sleep(PATIENCE).await;
+            if members.dialer.logins.settle_disputes().await {
+                sleep(PATIENCE).await;
+            }
         };
         let report = tokio::select! {
             report = probe(member, key, members.dialer.timeouts.request()) => report,

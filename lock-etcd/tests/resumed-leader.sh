@@ -9,7 +9,7 @@
 # pull request 18439 the guard passes if isActive sees a recent tick, and a resumed process ticks immediately.
 set -u
 export ETCDCTL_API=3
-ttl=8
+ttl=15
 [ $# -gt 0 ] || set -- 12379 22379 32379 12380 22380 32380
 urls=("${@/#/http://127.0.0.1:}")
 data=$(mktemp -d)
@@ -19,9 +19,10 @@ trap '{ kill -KILL "${pids[@]}"; wait; } 2>/dev/null; rm -rf "$data"' EXIT
 ctl() { etcdctl --endpoints "${urls[$1]}" "${@:2}"; }
 fail() { echo "setup failed: $1"; exit 2; }
 
-renew_for_9_seconds() {
-    for _ in 1 2 3; do
-        sleep 3
+renew_for_seconds() {
+    local end=$((SECONDS + $1))
+    while [ $SECONDS -lt $end ]; do
+        sleep 2
         for lease in "${leases[@]}"; do
             ctl "$follower" lease keep-alive --once "$lease" &>/dev/null
         done
@@ -51,11 +52,11 @@ for pause in {1..10}; do
     mapfile -t leases < <(for _ in {1..20}; do ctl $follower lease grant $ttl | cut -d' ' -f2; done)
 
     kill -STOP "${pids[leader]}"
-    renew_for_9_seconds
+    renew_for_seconds $((ttl + 1))
     [ "$(count_revoked)" -eq 0 ] || fail "a lease expired during the pause"
     kill -CONT "${pids[leader]}"
     # If the member proposes before it steps down, 16 proposals are lost, and the rest follow after a timeout of 7 s.
-    renew_for_9_seconds
+    renew_for_seconds 9
 
     revoked=$(count_revoked) || fail "the leases could not be listed"
     echo "$(etcd --version | head -n 1), pause $pause: $revoked of 20 live leases were revoked"

@@ -4,12 +4,12 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use lock_core::{Backend, ErrorKind, LockClient};
-use lock_lab::{Data, USUAL_TTL, acquires, refusal, soon};
+use lock_lab::{Data, Direction, Flow, Relay, USUAL_TTL, refusal, soon};
 
 use crate::common::{PASSWORD, enable_auth};
 use crate::credentials::with_each_token_type;
 use crate::grpc_relay::{Difference, relay};
-use crate::support::{Etcd, LONG, as_app, backend, claim};
+use crate::support::{Etcd, LONG, as_app, backend};
 
 /// Longer than the client waits before it tries another connection or another member.
 const SLOW: Duration = Duration::from_millis(2500);
@@ -104,12 +104,13 @@ pub(crate) async fn a_token_from_before_a_loss_of_data_is_replaced() {
     for _ in 0..200 {
         root.put("filler", "", None).await.unwrap();
     }
-    let backend = as_app(etcd.servers[0].address());
-    acquires(&backend, &mut claim("a")).await;
+    let client = LockClient::builder(as_app(etcd.servers[0].address())).connect_timeout(Duration::from_secs(1)).build();
+    let cycle = async |name| soon(client.lock(name).acquire()).await.unwrap().release().await.unwrap();
+    cycle("before").await;
     etcd.servers[0].restart(Data::Lost).await.unwrap();
     etcd.plain = etcd_client::Client::connect([etcd.servers[0].address().to_string()], None).await.unwrap();
     enable_auth(&etcd.plain).await.unwrap();
-    acquires(&backend, &mut claim("a")).await;
+    cycle("after").await;
 }
 
 pub(crate) async fn different_clusters_with_the_same_password_are_refused() {
@@ -119,8 +120,11 @@ pub(crate) async fn different_clusters_with_the_same_password_are_refused() {
         root.put("filler", "", None).await.unwrap();
     }
     let [short, long] = [&short, &long].map(|etcd| etcd.servers[0].address());
-    for members in [format!("{short},{long}"), format!("{long},{short}")] {
-        let findings = backend(&format!("etcd://app:s3cret%2F%40@{members}")).preflight(USUAL_TTL).await;
-        assert!(refusal(findings).unwrap().to_string().contains("different clusters"));
-    }
+    // The first token comes from the longer log, and from a majority of the listed members.
+    let second = Relay::to(long).await.unwrap();
+    let late = Relay::to(short).await.unwrap();
+    late.set(Direction::ToClient, Flow::Delay(Duration::from_millis(20)));
+    let url = format!("etcd://app:s3cret%2F%40@{long},{},{}", second.address(), late.address());
+    let findings = backend(&url).preflight(USUAL_TTL).await;
+    assert!(findings[0].found.contains("different clusters") && findings[0].error.is_some(), "{findings:?}");
 }

@@ -35,9 +35,11 @@ impl Recorded {
                         continue;
                     };
                     timeouts.lock().unwrap().push(Duration::from_millis(millis.into()));
-                    let mut server = TcpStream::connect(server).await.unwrap();
-                    server.write_all(&[&head[..], &millis.to_be_bytes()].concat()).await.unwrap();
-                    tokio::spawn(async move { copy_bidirectional(&mut client, &mut server).await });
+                    tokio::spawn(async move {
+                        let mut server = TcpStream::connect(server).await?;
+                        server.write_all(&[&head[..], &millis.to_be_bytes()].concat()).await?;
+                        copy_bidirectional(&mut client, &mut server).await
+                    });
                 }
             });
         }
