@@ -165,6 +165,10 @@ pub(crate) struct InspectArgs {
     /// With --json, prints an object with the keys name and last_period, which is the period's start or null.
     #[arg(long, conflicts_with = "follow")]
     pub(crate) last_period: bool,
+
+    /// Show the last period of the job that runs with this --job
+    #[arg(long, value_name = "JOB", conflicts_with = "follow")]
+    pub(crate) job: Option<String>,
 }
 
 /// List held locks
@@ -215,11 +219,15 @@ pub(crate) struct ReleaseArgs {
 ///
 /// The next `lockctl run --once-per` then runs its command, even if the current period has already had a run. Use it to
 /// repeat a job, or after a host with a wrong clock has recorded a period in the future. The lock and its holder are
-/// not affected. The exit status is 0 even if there was no record.
+/// not affected. The exit status is 0 even if there was no record. The record of a migration is refused.
 #[derive(Args, Debug)]
 pub(crate) struct ResetArgs {
     /// Lock name
     pub(crate) name: String,
+
+    /// Reset the job that runs with this --job
+    #[arg(long, value_name = "JOB")]
+    pub(crate) job: Option<String>,
 
     #[command(flatten)]
     pub(crate) service: ServiceArgs,
@@ -243,8 +251,9 @@ pub(crate) struct BackendsArgs {
 /// checks pass, and 1 if locks work but a check produced a warning. Otherwise it is the status with which `lockctl run`
 /// would fail on this service.
 ///
-/// The checks acquire and release a test lock, which creates what any first lock creates. On PostgreSQL that is the
-/// schema with the lock tables, unless the URL has `create_schema=false`.
+/// The checks use a test lock and a test watermark, which creates what any first lock creates. On PostgreSQL that is
+/// the schema with the lock tables, unless the URL has `create_schema=false`. They also compare the configuration with
+/// the records of earlier migrations.
 #[derive(Args, Debug)]
 pub(crate) struct DoctorArgs {
     #[command(flatten)]

@@ -124,6 +124,10 @@ pub(crate) fn say(message: impl fmt::Display) {
     }
 }
 
+pub(crate) fn warn(message: &str) {
+    say(format_args!("warning: {message}"));
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -35,7 +35,7 @@ pub(crate) fn describe(holder: &Holder) -> String {
     // By two different clocks, of which one may be ahead.
     let held_for = holder.since.map(|since| Clock::wall().duration_since(since).unwrap_or_default());
     words.extend(held_for.map(|held_for| format!("for {}", in_short(held_for))));
-    words.join(" ")
+    words.join(" ") + &holder.only_on.map(|service| format!(", only on the {service}")).unwrap_or_default()
 }
 
 /// A time for people, with its two largest units: `2m13s`.

@@ -23,6 +23,7 @@ mod commands;
 mod config_file;
 mod exit;
 mod holder;
+mod job;
 mod metrics;
 mod migrate;
 mod nested;

@@ -6,7 +6,7 @@ use std::time::Duration;
 use lock_config::{LockConfig, Schemes};
 use lock_core::internal::{printable, read_text, show_path};
 use lock_core::migration::Migration;
-use lock_core::{LockClient, LockClientBuilder, Scope};
+use lock_core::{Finding, LockClient, LockClientBuilder, Scope};
 use lock_file::FileConfig;
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -14,16 +14,16 @@ use tokio::runtime::Handle;
 
 use crate::args::ServiceArgs;
 use crate::config_file::{Format, parse_file};
-use crate::exit::{Failure, Status, say};
+use crate::exit::{Failure, Status, say, warn};
 use crate::nested::{self, CONFIG, URL};
 
 /// How long lockctl stays to give its locks back: long enough for a service that is restarting, and short enough after
 /// Ctrl-C. Anything that is left ends by its ttl.
 pub(crate) const CLOSE_WITHIN: Duration = Duration::from_secs(3);
 
-/// The preflight warnings that `run` prints. They are about the job's own URL and environment, which a doctor in
-/// another shell may not share.
-const PRINTED_CHECKS: [&str; 2] = ["environment", "schemas"];
+/// The preflight warnings that `run` prints. A later doctor may not see them: it can have another URL and environment,
+/// and the job repairs a migration's record.
+const PRINTED_CHECKS: [&str; 3] = ["environment", "schemas", "migration"];
 
 /// The default service.
 const DEFAULT: &str = "file:";
@@ -75,10 +75,11 @@ impl Service {
 
     /// Returns the service at `url`, which has to meet the `require` of the configuration that it overrides.
     fn overriding(url: &str, args: &ServiceArgs) -> Result<Self, Failure> {
-        let overridden = overridden_config(args).map_err(|Failure { status, message }| {
+        let overridden = overridden_config(url, args).map_err(|Failure { status, message }| {
             let remedy = format!("its require field also applies to the URL: fix it, or drop --config and {CONFIG}");
             Failure::new(status, format!("{message}; {remedy}"))
         })?;
+        warn_of_ignored_fields(&overridden);
         Ok(Self { source: url.into(), ..Self::of(json!({ "url": url, "require": overridden["require"] })) })
     }
 
@@ -112,10 +113,10 @@ impl Service {
     /// Checks the service for a caller that acquires a lock next. File locks skip this, since acquiring one reports
     /// the same errors.
     pub(crate) async fn check(&self, locks: &LockClient) -> Result<(), Failure> {
-        if self.config.url()?.scheme() != "file" || self.source["migrate_to"].is_string() {
+        if self.config.url()?.scheme() != "file" || self.is_migrating() {
             let warnings = Schemes::check(&self.config, locks).await?;
             for warning in warnings.iter().filter(|warning| PRINTED_CHECKS.contains(&warning.check)) {
-                say(format_args!("warning: {}; {}", printable(&warning.found), warning.remedy));
+                warn(&describe_finding(warning));
             }
         }
         Ok(())
@@ -144,6 +145,20 @@ impl Service {
         })
     }
 
+    pub(crate) fn is_migrating(&self) -> bool {
+        self.source["migrate_to"].is_string()
+    }
+
+    /// Compares the configuration with the records of other migrations. `locks` is from [`open`](Self::open).
+    pub(crate) async fn check_history(&self, schemes: &Schemes, locks: &LockClient) -> Result<Vec<Finding>, Failure> {
+        let Some(migration) = schemes.migration(&self.config)? else {
+            return Ok(Vec::from_iter(schemes.check_history(&self.config, locks).await?));
+        };
+        let findings = migration.check_history().await;
+        migration.close(CLOSE_WITHIN).await;
+        Ok(findings)
+    }
+
     /// Returns the URL or the table that configures the service, with its secrets.
     pub(crate) fn source(&self) -> &Value {
         &self.source
@@ -169,11 +184,39 @@ impl Service {
     }
 }
 
-/// Returns the configuration that would apply without a URL, or null if there is none or it was inherited.
-fn overridden_config(args: &ServiceArgs) -> Result<Value, Failure> {
+/// Returns a preflight warning and its remedy in one line.
+pub(crate) fn describe_finding(finding: &Finding) -> String {
+    format!("{}; {}", printable(&finding.found), finding.remedy)
+}
+
+/// Warns if a URL overrides fields on which fencing tokens depend.
+fn warn_of_ignored_fields(overridden: &Value) {
+    let is_set = |field: &&str| match &overridden[field] {
+        Value::String(text) => !matches!(text.trim(), "" | "0"),
+        value => !value.is_null() && *value != 0,
+    };
+    let fields = Vec::from_iter(["migrate_to", "token_offset"].into_iter().filter(is_set)).join(" and ");
+    if !fields.is_empty() {
+        warn(&format!(
+            "the URL overrides the configuration's {fields}, so fencing tokens may be lower than those of other \
+             clients; to use the configuration, drop --url and {URL}"
+        ));
+    }
+}
+
+/// Returns the configuration that would apply without `url`, or null if there is none or it was inherited.
+fn overridden_config(url: &str, args: &ServiceArgs) -> Result<Value, Failure> {
     let file = match args.config.clone().map_or_else(|| variable(CONFIG), |file| Ok(Some(file)))? {
         Some(table) if args.config.is_none() && is_inline(&table) => {
-            return Ok(Some(parse_inline(&table)?).filter(|table| !nested::is_inherited(table)).unwrap_or_default());
+            let table = parse_inline(&table)?;
+            if !nested::is_inherited(&table) {
+                return Ok(table);
+            }
+            // A command may use an unrelated service.
+            if table["url"] == url || table["migrate_to"] == url {
+                warn_of_ignored_fields(&table);
+            }
+            return Ok(Value::Null);
         }
         Some(file) if !file.is_empty() => file,
         _ => return Ok(Value::Null),

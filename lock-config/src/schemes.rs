@@ -1,5 +1,5 @@
 use lock_core::internal::{URL_LIMIT, block_on, excerpt, truncate};
-use lock_core::migration::Migration;
+use lock_core::migration::{Migration, check_history};
 use lock_core::{
     Backend, Capabilities, Error, ErrorKind, Finding, Level, LockClient, LockClientBuilder, LockUrl, Result,
 };
@@ -92,6 +92,13 @@ impl Schemes {
         let fields = config.clone().into_fields()?;
         let services = self.migration_services(&fields)?;
         services.map(|(services, kinds)| Migration::new(services, &kinds, fields.token_offset)).transpose()
+    }
+
+    /// Compares a `config` without `migrate_to` with the records of migrations on its service, for lockctl.
+    #[doc(hidden)]
+    pub async fn check_history(&self, config: &LockConfig, locks: &LockClient) -> Result<Option<Finding>> {
+        let fields = config.clone().into_fields()?;
+        Ok(check_history(locks, self.scheme_of(&fields.url)?.name(), fields.token_offset).await)
     }
 
     /// Returns builders for the old and the new service, and a name for their kinds that does not depend on aliases.

@@ -326,6 +326,10 @@ impl Backend for TestLocks {
         self.through(Op::List, self.memory.list(prefix, after)).await
     }
 
+    async fn queued_claims(&self, name: &LockName) -> Result<Vec<Holder>> {
+        self.through(Op::Inspect, self.memory.queued_claims(name)).await
+    }
+
     async fn raise_watermark(&self, name: &LockName, to: u64) -> Result<u64> {
         let op = if to == 0 { Op::ReadWatermark } else { Op::RaiseWatermark };
         self.through(op, self.memory.raise_watermark(name, to)).await
@@ -357,5 +361,9 @@ impl Backend for TestLocks {
 
     fn needs_connection(&self) -> bool {
         self.memory.needs_connection()
+    }
+
+    fn unresponsive_service(&self) -> Option<&'static str> {
+        self.memory.unresponsive_service()
     }
 }

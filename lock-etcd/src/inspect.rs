@@ -33,6 +33,18 @@ pub(crate) async fn holders(etcd: &EtcdBackend, name: &LockName) -> Result<Vec<H
     holders.buffered(AT_ONCE).inspect(|_| report_progress()).try_collect().await
 }
 
+pub(crate) async fn queued_claims(etcd: &EtcdBackend, name: &LockName) -> Result<Vec<Holder>> {
+    Ok(etcd.queue(name).await?.0.iter().map(|entry| describe(name.clone(), entry)).collect())
+}
+
+fn describe(name: LockName, entry: &Entry) -> Holder {
+    let claim = Holder::new(name, &*entry.owner).with_mode(entry.mode);
+    match entry.about.parse() {
+        Ok(about) => claim.with_about(&about),
+        Err(_) => claim,
+    }
+}
+
 /// Returns a page of the locks whose names begin with `prefix`, in the order of their names.
 pub(crate) async fn list(etcd: &EtcdBackend, prefix: &str, after: Option<&LockName>) -> Result<Page<Holder>> {
     let mut ranges = vec![key_order::with_prefix(&etcd.keys, prefix)];
@@ -96,10 +108,7 @@ async fn read(
 /// Who has what.
 impl EtcdBackend {
     async fn holder(&self, name: LockName, entry: Entry) -> Result<Holder> {
-        let mut holder = Holder::new(name, &*entry.owner).with_token(entry.token()?).with_mode(entry.mode);
-        if let Ok(about) = entry.about.parse() {
-            holder = holder.with_about(&about);
-        }
+        let mut holder = describe(name, &entry).with_token(entry.token()?);
         holder.remaining = self.look_at_lease(entry.lease).await?.map(|(_, left)| left).or(Some(Duration::ZERO));
         Ok(holder)
     }

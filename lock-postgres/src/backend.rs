@@ -97,6 +97,10 @@ impl Backend for PostgresBackend {
         inspect::list(&self.dispatcher, &self.dialer.config.schema, prefix, after).await
     }
 
+    async fn queued_claims(&self, name: &LockName) -> Result<Vec<Holder>> {
+        inspect::waiters(&self.dispatcher, &self.dialer.config.schema, name).await
+    }
+
     async fn raise_watermark(&self, name: &LockName, to: u64) -> Result<u64> {
         watermark::raise(&self.dispatcher, &self.dialer, name, to).await
     }

@@ -19,6 +19,8 @@ const COLUMNS: &str =
 
 const IS_HELD: &str = "token IS NOT NULL AND expires_at > clock_timestamp()";
 
+const IS_WAITING: &str = "token IS NULL AND ticket IS NOT NULL AND expires_at > clock_timestamp()";
+
 /// Returns at most `limit` holders, sorted by token.
 pub(crate) async fn holders(
     dispatcher: &Dispatcher,
@@ -30,6 +32,13 @@ pub(crate) async fn holders(
         format!("SELECT {COLUMNS} FROM {schema}.lock_claims WHERE {IS_HELD} AND name = $1 ORDER BY token LIMIT $2");
     let statement =
         || Statement::select(&sql).bind(name.as_str().as_bytes().to_vec(), Type::BYTEA).bind(limit, Type::INT8);
+    let rows = dispatcher.query_if(|layout| layout.has_locks, statement).await?;
+    rows.iter().filter_map(|row| holder(row).transpose()).collect()
+}
+
+pub(crate) async fn waiters(dispatcher: &Dispatcher, schema: &Schema, name: &LockName) -> Result<Vec<Holder>> {
+    let sql = format!("SELECT {COLUMNS} FROM {schema}.lock_claims WHERE {IS_WAITING} AND name = $1 ORDER BY ticket");
+    let statement = || Statement::select(&sql).bind(name.as_str().as_bytes().to_vec(), Type::BYTEA);
     let rows = dispatcher.query_if(|layout| layout.has_locks, statement).await?;
     rows.iter().filter_map(|row| holder(row).transpose()).collect()
 }
@@ -73,7 +82,7 @@ fn holder(row: &Row) -> Result<Option<Holder>> {
     let row = Some(row);
     let Some(name) = str::from_utf8(column(row, 0)?).ok().and_then(|name| name.parse().ok()) else { return Ok(None) };
     let mut holder = Holder::new(name, column::<String>(row, 1)?);
-    holder.token = u64::try_from(column::<i64>(row, 2)?).ok().and_then(|token| FencingToken::new(token).ok());
+    holder.token = column::<Option<i64>>(row, 2)?.and_then(|token| FencingToken::new(token.try_into().ok()?).ok());
     holder.mode = if column(row, 3)? { Mode::Shared } else { Mode::Exclusive };
     holder.remaining = Duration::try_from_secs_f64(column::<f64>(row, 5)?.max(0.0)).ok();
     let about = column::<Option<&[u8]>>(row, 4)?.and_then(|about| String::from_utf8_lossy(about).parse().ok());

@@ -147,6 +147,10 @@ impl Backend for RedisBackend {
         Ok(Page::last(items))
     }
 
+    async fn queued_claims(&self, name: &LockName) -> Result<Vec<Holder>> {
+        self.router.on_server_of(name, async |server| server.queued_claims(name).await).await
+    }
+
     async fn raise_watermark(&self, name: &LockName, to: u64) -> Result<u64> {
         self.router.on_server_of(name, async |server| server.raise_watermark(name, to).await).await
     }

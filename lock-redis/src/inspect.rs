@@ -3,16 +3,19 @@ use std::sync::{Arc, LazyLock};
 
 use futures_util::future::try_join_all;
 use lock_core::internal::report_progress;
-use lock_core::{LockName, Result};
+use lock_core::{Error, ErrorKind, Holder, LockName, Mode, Result};
 
 use crate::connection::{Connection, PATIENCE};
+use crate::error::unexpected;
 use crate::scan::Scan;
-use crate::script::{Script, Word};
+use crate::script::{Script, Word, script};
 use crate::server::{Server, values};
 use crate::stored_grant::StoredGrant;
 
 static INSPECT: LazyLock<Script> =
     LazyLock::new(|| Script::inspecting(concat!(include_str!("primary.lua"), include_str!("inspect.lua"))));
+
+static WAITERS: LazyLock<Script> = script!("waiters.lua");
 
 /// Inspecting and listing locks.
 impl Server {
@@ -29,6 +32,20 @@ impl Server {
             connection.require_primary().map_err(|error| connection.explain(error, &key))?;
         }
         Ok(stored)
+    }
+
+    /// As [`Backend::queued_claims`](lock_core::Backend::queued_claims).
+    #[doc(hidden)]
+    pub async fn queued_claims(&self, name: &LockName) -> Result<Vec<Holder>> {
+        if self.config().is_proxied {
+            return Err(Error::new(ErrorKind::Unsupported, "waiters do not queue with proxy=true").without_effect());
+        }
+        let response = self.connection().await?.run(&WAITERS, &[&self.keys().queue(name)], &[], PATIENCE).await?;
+        let rows: Vec<(String, String)> = redis::from_redis_value_ref(&response).map_err(|_| unexpected(&response))?;
+        let claims = rows.into_iter().map(|(owner, mode)| {
+            Holder::new(name.clone(), owner).with_mode(if mode == "shared" { Mode::Shared } else { Mode::Exclusive })
+        });
+        Ok(claims.collect())
     }
 
     /// Returns all held locks whose names start with `beginning`, sorted by name.

@@ -163,6 +163,10 @@ impl<I: Instance> Backend for RedlockBackend<I> {
         Ok(Page::last(found.filter(|holder| after.is_none_or(|after| holder.name > *after)).collect()))
     }
 
+    async fn queued_claims(&self, name: &LockName) -> Result<Vec<Holder>> {
+        self.queue_server().queued_claims(name).await
+    }
+
     async fn raise_watermark(&self, name: &LockName, to: u64) -> Result<u64> {
         watermark::raise(self, name, to).await
     }

@@ -104,6 +104,12 @@ pub trait Instance: fmt::Debug + fmt::Display + Send + Sync + 'static {
         async { None }
     }
 
+    /// Returns the claims in this server's queue.
+    #[doc(hidden)]
+    fn queued_claims(&self, _: &LockName) -> impl Future<Output = Result<Vec<Holder>>> + Send {
+        async { Err(unsupported("listing waiters")) }
+    }
+
     /// Creates or renews the claim's entry in this server's queue, if it has one.
     #[doc(hidden)]
     fn enter_queue(&self, _: &Claim, _may_subscribe: bool) -> impl Future<Output = Option<QueueEntry>> + Send {

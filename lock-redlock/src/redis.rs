@@ -228,6 +228,10 @@ impl Instance for Redis {
         Some(time.await)
     }
 
+    async fn queued_claims(&self, name: &LockName) -> Result<Vec<Holder>> {
+        self.server.queued_claims(name).await
+    }
+
     async fn enter_queue(&self, claim: &Claim, may_subscribe: bool) -> Option<QueueEntry> {
         self.server.enter_queue(claim, may_subscribe).await
     }

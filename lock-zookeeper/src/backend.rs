@@ -110,6 +110,10 @@ impl Backend for ZooKeeperBackend {
         inspect::list(self, prefix, after).await
     }
 
+    async fn queued_claims(&self, name: &LockName) -> Result<Vec<Holder>> {
+        inspect::queued_claims(self, name).await
+    }
+
     async fn raise_watermark(&self, name: &LockName, to: u64) -> Result<u64> {
         watermark::raise(self, name, to).await
     }

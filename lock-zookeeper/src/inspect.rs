@@ -36,6 +36,29 @@ async fn first_holders(zookeeper: &ZooKeeperBackend, name: &LockName, limit: usi
     nodes.await?.iter().map(|node| holder(name, node)).collect()
 }
 
+pub(crate) async fn queued_claims(zookeeper: &ZooKeeperBackend, name: &LockName) -> Result<Vec<Holder>> {
+    let session = &*zookeeper.sessions.any().await?;
+    let directory = &zookeeper.directory(name);
+    let nodes = session.retry_until_ended(|| async move {
+        let queue = session.queue(directory, session.list_now(directory).await?).await?;
+        read_nodes(session, directory, &queue).await
+    });
+    nodes.await?.iter().map(|node| holder(name, node)).collect()
+}
+
+/// Returns the claims that still exist, with their data.
+async fn read_nodes(session: &Session, directory: &str, nodes: &[String]) -> Result<Vec<(Standing, Vec<u8>)>> {
+    let mut found = Vec::new();
+    for (index, batch) in nodes.chunks(AT_ONCE).enumerate() {
+        if index > 0 {
+            report_progress();
+        }
+        let reads = batch.iter().map(|node| session.look(directory, node.clone()));
+        found.extend(try_join_all(reads).await?.into_iter().flatten());
+    }
+    Ok(found)
+}
+
 fn holder(name: &LockName, (standing, data): &(Standing, Vec<u8>)) -> Result<Holder> {
     let node = &standing.node;
     let holder = Holder::new(name.clone(), owner(node)).with_token(standing.token()?).with_mode(mode(node));
@@ -112,14 +135,7 @@ impl ZooKeeperBackend {
         loop {
             let mut queue = session.queue(&directory, children).await?;
             queue.truncate(queue.iter().take_while(|node| mode(node) == Mode::Shared).count().clamp(1, limit));
-            let mut found = Vec::new();
-            for (index, batch) in queue.chunks(AT_ONCE).enumerate() {
-                if index > 0 {
-                    report_progress();
-                }
-                let reads = batch.iter().map(|node| session.look(&directory, node.clone()));
-                found.extend(try_join_all(reads).await?.into_iter().flatten());
-            }
+            let found = read_nodes(session, &directory, &queue).await?;
             // Otherwise they have left the queue meanwhile.
             if queue.is_empty() || !found.is_empty() {
                 return Ok(found);

@@ -16,6 +16,10 @@ pub(crate) async fn doctor(args: &DoctorArgs, schemes: &Schemes) -> Result<Statu
     if findings.is_empty() {
         findings.push(Finding::good("connection", "the service is reachable; this backend has no other checks"));
     }
+    if worst(&findings) != Level::Refused {
+        findings.extend(locks.check_watermarks().await);
+        findings.extend(service.check_history(schemes, &locks).await?);
+    }
     let address = service.address()?;
     if args.json {
         print_json(&to_json(&address, &findings))?;

@@ -8,14 +8,14 @@ use serde_json::json;
 
 use crate::args::InspectArgs;
 use crate::exit::{Failure, Status, say};
-use crate::holder;
 use crate::output::{escape_json, print, print_json, print_while_read, reader_has_gone};
 use crate::service::Service;
+use crate::{holder, job};
 
 /// Shows who holds a lock. A free lock is not a failure.
 pub(crate) async fn inspect(args: InspectArgs, schemes: &Schemes) -> Result<Status, Failure> {
     let service = Service::find(&args.service)?;
-    let lock = service.open(schemes)?.lock(args.name.as_str());
+    let lock = job::with_job(service.open(schemes)?.lock(args.name.as_str()), args.job.as_deref());
     if args.follow {
         return tokio::select! {
             result = follow(&lock, &service, args.json) => result,
@@ -23,7 +23,7 @@ pub(crate) async fn inspect(args: InspectArgs, schemes: &Schemes) -> Result<Stat
         };
     }
     if args.last_period {
-        return show_last_period(&lock, args.json).await.map(|()| Status::DONE);
+        return show_last_period(&lock, &args).await.map(|()| Status::DONE);
     }
     let holders = lock.holders().await?;
     if args.json {
@@ -36,7 +36,7 @@ pub(crate) async fn inspect(args: InspectArgs, schemes: &Schemes) -> Result<Stat
         print(&String::from_iter(holders.iter().map(|holder| describe(&args.name, Some(holder)) + "\n")))?;
     }
     match lock.last_period().await {
-        Ok(start @ Some(_)) => print(&describe_period(&args.name, start))?,
+        Ok(start) if start.is_some() || args.job.is_some() => print(&describe_period(&args, start))?,
         // A user who has no periodic jobs may lack the permission to read their records.
         Err(error) if !matches!(error.kind(), ErrorKind::Unsupported | ErrorKind::Denied) => {
             say(format_args!("cannot read the last period: {error}"));
@@ -46,19 +46,24 @@ pub(crate) async fn inspect(args: InspectArgs, schemes: &Schemes) -> Result<Stat
     Ok(Status::DONE)
 }
 
-async fn show_last_period(lock: &Lock, is_json: bool) -> Result<(), Failure> {
+async fn show_last_period(lock: &Lock, args: &InspectArgs) -> Result<(), Failure> {
     let start = lock.last_period().await?;
-    if !is_json {
-        return print(&describe_period(lock.name(), start));
+    if !args.json {
+        return print(&describe_period(args, start));
     }
     let start = start.map(|start| format_rfc3339_seconds(start).to_string());
-    print_json(&json!({ "name": lock.name(), "last_period": start }))
+    let mut json = json!({ "name": lock.name(), "last_period": start });
+    if let Some(job) = &args.job {
+        json["job"] = job.as_str().into();
+    }
+    print_json(&json)
 }
 
-fn describe_period(name: &str, start: Option<SystemTime>) -> String {
+fn describe_period(args: &InspectArgs, start: Option<SystemTime>) -> String {
+    let job = job::describe(&args.name, args.job.as_deref());
     match start.map(format_rfc3339_seconds) {
-        Some(start) => format!("{} last ran for the period from {start}\n", quoted(name)),
-        None => format!("{} has no recorded period\n", quoted(name)),
+        Some(start) => format!("{job} last ran for the period from {start}\n"),
+        None => format!("{job} has no recorded period\n"),
     }
 }
 

@@ -1,16 +1,17 @@
 use humantime::format_rfc3339_seconds;
 use lock_config::Schemes;
 use lock_core::ErrorKind;
-use lock_core::internal::quoted;
 
 use crate::args::ResetArgs;
 use crate::exit::{Failure, Status};
+use crate::job;
 use crate::output::print;
 use crate::service::Service;
 
 /// Deletes the record of a job's last period. It is not a failure if there is none.
 pub(crate) async fn reset(args: &ResetArgs, schemes: &Schemes) -> Result<Status, Failure> {
     let lock = Service::find(&args.service)?.open(schemes)?.lock(args.name.as_str());
+    let lock = job::with_job(lock, args.job.as_deref());
     let outcome = match lock.last_period().await {
         Ok(Some(start)) => format!("was reset; its last period started at {}", format_rfc3339_seconds(start)),
         Ok(None) => "had no recorded period".to_owned(),
@@ -19,6 +20,6 @@ pub(crate) async fn reset(args: &ResetArgs, schemes: &Schemes) -> Result<Status,
         Err(error) => return Err(error.into()),
     };
     lock.reset_period().await?;
-    print(&format!("{} {outcome}\n", quoted(&args.name)))?;
+    print(&format!("{} {outcome}\n", job::describe(&args.name, args.job.as_deref())))?;
     Ok(Status::DONE)
 }

@@ -1,5 +1,6 @@
 //! The command line of `lockctl migrate`.
 use clap::{Args, ValueEnum};
+use lock_core::LockName;
 
 use crate::args::ServiceArgs;
 
@@ -13,19 +14,25 @@ const STEPS: &str = "\
 /// A client whose configuration has migrate_to holds each lock on both services, so it has mutual exclusion with
 /// clients of either one. Once every client has that configuration, `switch` copies the records of periodic jobs and
 /// makes the clients use the new service's fencing tokens. It prints the configuration for the new service alone, and
-/// is safe to repeat. `status` shows the phase, and the current holders that use only one of the services.
+/// is safe to repeat. `status` shows the phase, and the holders and waiters that use only one of the services. Without
+/// --json, it exits with 1 if only one service records the phase.
 ///
-/// `switch` exits with 75 while it sees such a holder. It cannot detect a forgotten client that holds no lock at that
-/// moment. After the switch, fenced resources reject that client, and it has no mutual exclusion with clients that use
-/// only the new service.
+/// `switch` exits with 75 while it sees such a client. It only warns about waiters on Redis, which does not show their
+/// configuration, and cannot detect a forgotten client that is idle. After the switch, fenced resources reject that
+/// client, and it has no mutual exclusion with clients that use only the new service.
 ///
 /// To undo a switch, give every client the configuration with migrate_to again, and run `switch --back`. It prints the
-/// configuration for the old service, with a new token_offset.
+/// configuration for the old service, with a new token_offset. `discard RECORD` deletes the record of a rehearsal that no
+/// client has used, and refuses if both services have its switch.
 #[derive(Args, Debug)]
 #[command(after_help = STEPS)]
 pub(crate) struct MigrateArgs {
     /// What to do
     pub(super) action: Action,
+
+    /// The record to discard
+    #[arg(required_if_eq("action", "discard"))]
+    pub(super) record: Option<LockName>,
 
     #[command(flatten)]
     pub(super) service: ServiceArgs,
@@ -34,7 +41,7 @@ pub(crate) struct MigrateArgs {
     #[arg(long)]
     pub(super) back: bool,
 
-    /// Switch without checking the current holders
+    /// Switch without checking the current holders and waiters
     ///
     /// Use it if the reported holders are unrelated keys, or if a service cannot list its locks, such as Redis behind a
     /// proxy. The records of periodic jobs are not copied from such a service: keep migrate_to until each job has run.
@@ -54,4 +61,5 @@ pub(crate) struct MigrateArgs {
 pub(super) enum Action {
     Status,
     Switch,
+    Discard,
 }

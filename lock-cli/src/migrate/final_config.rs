@@ -13,7 +13,7 @@ pub(super) struct FinalConfig {
 
 impl FinalConfig {
     /// `source` is a valid configuration with `migrate_to`.
-    pub(super) fn new(source: &Value, status: MigrationStatus, show_secrets: bool) -> Self {
+    pub(super) fn new(source: &Value, status: &MigrationStatus, show_secrets: bool) -> Self {
         let mut fields = source.as_object().cloned().unwrap_or_default();
         let target = fields.remove("migrate_to").unwrap_or_default();
         if status.phase == Phase::Switched {

@@ -2,76 +2,98 @@
 
 pub(crate) mod args;
 mod final_config;
+mod outsiders;
 
 use lock_config::Schemes;
-use lock_core::internal::{MASK, quoted};
-use lock_core::migration::{Migration, Phase};
-use lock_core::{ErrorKind, Holder};
-use serde_json::{Value, json};
+use lock_core::internal::MASK;
+use lock_core::migration::{Activity, Migration, Phase};
+use lock_core::{ErrorKind, Level, LockName};
+use serde_json::json;
 
 use self::args::{Action, MigrateArgs};
 use self::final_config::FinalConfig;
-use crate::exit::{Failure, Status, say};
-use crate::holder::{describe, to_json};
+use crate::exit::{Failure, Status, say, warn};
 use crate::output::{print, print_json};
-use crate::service::{CLOSE_WITHIN, Service};
-
-/// A holder whose client is not in the migration, and its service: `old` or `new`.
-type SingleHolder = (&'static str, Holder);
+use crate::service::{CLOSE_WITHIN, Service, describe_finding};
 
 pub(crate) async fn migrate(args: &MigrateArgs, schemes: &Schemes) -> Result<Status, Failure> {
-    if args.action == Action::Status && (args.back || args.force || args.show_secrets) {
+    if args.action != Action::Switch && (args.back || args.force || args.show_secrets) {
         return Err(Failure::new(Status::USAGE, "--back, --force and --show-secrets apply only to migrate switch"));
     }
+    if args.action != Action::Discard && args.record.is_some() {
+        return Err(Failure::new(
+            Status::USAGE,
+            "only migrate discard takes a record; the configuration needs --config",
+        ));
+    }
     let service = Service::find(&args.service)?;
+    if let Some(record) = args.record.as_ref().filter(|_| !service.is_migrating()) {
+        let had_record = lock_core::migration::discard(&[service.open(schemes)?], record).await?;
+        return report_discard(args, record, had_record);
+    }
     let migration = service.migration(schemes)?;
-    let result = match args.action {
-        Action::Status => status(args, &service, &migration).await,
-        Action::Switch => switch(args, &service, &migration).await,
+    let result = async {
+        match &args.record {
+            Some(record) => report_discard(args, record, migration.discard(record).await?),
+            None if args.action == Action::Status => status(args, &service, &migration).await,
+            None => switch(args, &service, &migration).await.map(|()| Status::DONE),
+        }
     };
+    let result = result.await;
     migration.close(CLOSE_WITHIN).await;
-    result.map(|()| Status::DONE)
+    result
 }
 
-async fn status(args: &MigrateArgs, service: &Service, migration: &Migration) -> Result<(), Failure> {
-    let status = migration.status().await?;
-    let holders = match single_holders(migration).await {
-        Err(error) if error.kind() == ErrorKind::Unsupported => Err(error),
-        holders => Ok(holders?),
-    };
+fn report_discard(args: &MigrateArgs, record: &LockName, had_record: bool) -> Result<Status, Failure> {
     if args.json {
-        let holder_json = |(service, holder): SingleHolder| {
-            let mut holder = to_json(&holder);
-            holder["service"] = service.into();
-            holder
-        };
-        return print_json(&json!({
+        print_json(&json!({ "record": record, "discarded": had_record }))?;
+    } else {
+        print(&format!("{record:?} {}\n", if had_record { "was discarded" } else { "does not exist" }))?;
+    }
+    Ok(Status::DONE)
+}
+
+async fn status(args: &MigrateArgs, service: &Service, migration: &Migration) -> Result<Status, Failure> {
+    let status = migration.status().await?;
+    let outsiders = match migration.outsiders().await {
+        Err(error) if error.kind() == ErrorKind::Unsupported => Err(error),
+        outsiders => Ok(outsiders?),
+    };
+    let history = migration.check_history().await;
+    let warnings = status.warning.iter().chain(&history).filter(|finding| finding.level == Level::Warning);
+    let warnings = Vec::from_iter(warnings.map(describe_finding));
+    if args.json {
+        let claims = |activity| outsiders.as_ref().ok().map(|found| outsiders::to_json(found, activity));
+        print_json(&json!({
             "phase": status.phase.to_string(),
             "token_offset": status.token_offset,
             "record": migration.record_name(),
-            "single_service_holders": holders.ok().map(|holders| Value::from_iter(holders.into_iter().map(holder_json))),
-        }));
+            "single_service_holders": claims(Activity::Holds),
+            "single_service_waiters": claims(Activity::Waits),
+            "unidentified_waiters": claims(Activity::WaitsUnidentified),
+            "warnings": warnings,
+        }))?;
+        return Ok(Status::DONE);
     }
-    let active = if status.phase == Phase::Switched { "new" } else { "old" };
-    let holders = match holders {
-        Ok(holders) if holders.is_empty() => "No current holder uses only one service.".to_owned(),
-        Ok(holders) => Vec::from_iter(holders.iter().map(describe_single)).join("\n"),
-        Err(error) => format!("The current holders are unknown: {error}"),
-    };
     print(&format!(
-        "{}\n\nphase   {}\ntokens  from the {active} service, with token_offset {}\nrecord  {}\n\n{holders}\n",
+        "{}\n\nphase   {}\ntokens  from the {} service, with token_offset {}\nrecord  {}\n\n{}\n",
         service.address()?,
         status.phase,
+        if status.phase == Phase::Switched { "new" } else { "old" },
         status.token_offset,
         migration.record_name(),
-    ))
+        outsiders
+            .map_or_else(|error| format!("The current holders are unknown: {error}"), |it| outsiders::to_text(&it)),
+    ))?;
+    warnings.iter().for_each(|warning| warn(warning));
+    Ok(if status.warning.is_some() { Status::WARNED } else { Status::DONE })
 }
 
 async fn switch(args: &MigrateArgs, service: &Service, migration: &Migration) -> Result<(), Failure> {
     let is_done = (migration.status().await?.phase == Phase::Switched) != args.back;
     if !args.force {
         // After the switch, clients may use the target alone.
-        check_holders(migration, is_done.then_some(if args.back { "old" } else { "new" })).await?;
+        outsiders::check(migration, is_done.then_some(usize::from(!args.back))).await?;
     }
     let mut switched = migration.switch(args.back, false).await;
     if args.force
@@ -91,7 +113,7 @@ async fn switch(args: &MigrateArgs, service: &Service, migration: &Migration) ->
     if status.phase == Phase::NotSwitched {
         say(format_args!("there is no switch to undo"));
     }
-    let config = FinalConfig::new(service.source(), status, args.show_secrets);
+    let config = FinalConfig::new(service.source(), &status, args.show_secrets);
     if config.is_masked {
         say(format_args!("replace {MASK} in the printed URL, or run this again with --show-secrets"));
     }
@@ -100,27 +122,4 @@ async fn switch(args: &MigrateArgs, service: &Service, migration: &Migration) ->
     }
     let phase = status.phase;
     print(&format!("# Phase: {phase}. To finish, give every client this configuration.\n{}", config.to_toml()))
-}
-
-/// Fails if a holder uses only one service, unless that is the `allowed` one.
-async fn check_holders(migration: &Migration, allowed: Option<&str>) -> Result<(), Failure> {
-    let outcome = if allowed.is_some() { "not safe to finish" } else { "not switched" };
-    let mut holders = single_holders(migration).await.map_err(|error| {
-        let advice = if error.is_retryable() { "" } else { "; --force skips this check" };
-        Failure::new(Status::of(error.kind()), format!("{outcome}: cannot list the holders: {error}{advice}"))
-    })?;
-    holders.retain(|(service, _)| Some(*service) != allowed);
-    let Some(first) = holders.first() else { return Ok(()) };
-    let others = if holders.len() > 1 { " (lockctl migrate status shows more)" } else { "" };
-    let message = format!("{outcome}: {}{others}; give that client this configuration", describe_single(first));
-    Err(Failure::new(Status::CONTENDED, message))
-}
-
-async fn single_holders(migration: &Migration) -> lock_core::Result<Vec<SingleHolder>> {
-    let by_service = ["old", "new"].into_iter().zip(migration.single_service_holders().await?);
-    Ok(by_service.flat_map(|(service, holders)| holders.into_iter().map(move |holder| (service, holder))).collect())
-}
-
-fn describe_single((service, holder): &SingleHolder) -> String {
-    format!("{} is held only on the {service} service, by {}", quoted(holder.name.as_str()), describe(holder))
 }

@@ -140,6 +140,13 @@ pub(crate) struct RunArgs {
     #[arg(long, value_name = "TIME", value_parser = parse_duration, conflicts_with_all = ["shared", "permits", "also"])]
     pub(crate) once_per: Option<Duration>,
 
+    /// Name one of several jobs that share the lock
+    ///
+    /// With --once-per, each named job has its own record of the last period. Without a name, all jobs of a lock share
+    /// one record, so each makes the others skip.
+    #[arg(long, value_name = "JOB", requires = "once_per", hide_short_help = true)]
+    pub(crate) job: Option<String>,
+
     /// Record the period only if COMMAND exits with 0
     ///
     /// With --once-per, the other hosts wait for the outcome, and the next one retries after a failure or a crash. A

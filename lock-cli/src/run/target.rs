@@ -5,7 +5,9 @@ use lock_core::internal::quoted;
 use lock_core::{Holder, Lock, LockClient, LockName, Mode, MultiLock, PeriodicRun, Result, Semaphore};
 use rustix::system::uname;
 
+use crate::exit::warn;
 use crate::holder::describe;
+use crate::job::with_job;
 use crate::run::args::RunArgs;
 use crate::run::held::Held;
 
@@ -38,7 +40,8 @@ impl Target {
         }
         let lock = |name| configure!(if args.shared { client.lock(name).shared() } else { client.lock(name) }, args);
         if let Some(period) = args.once_per {
-            return PeriodicRun::new(lock(args.name.as_str()), period).map(Self::Periodic);
+            return PeriodicRun::new(with_job(lock(args.name.as_str()), args.job.as_deref()), period)
+                .map(Self::Periodic);
         }
         if args.also.is_empty() {
             return Ok(Self::Lock(lock(args.name.as_str())));
@@ -66,7 +69,7 @@ impl Target {
             Self::Lock(lock) => Some(lock.acquire().await?.into()),
             Self::Set(set, _) => Some(set.acquire().await?.into()),
             Self::Semaphore(semaphore) => Some(semaphore.acquire().await?.into()),
-            Self::Periodic(run) => run.acquire().await?.map(Held::from),
+            Self::Periodic(run) => run.acquire(warn).await?.map(Held::from),
         })
     }
 
@@ -75,7 +78,7 @@ impl Target {
             Self::Lock(lock) => lock.try_acquire().await?.map(Held::from),
             Self::Set(set, _) => set.try_acquire().await?.map(Held::from),
             Self::Semaphore(semaphore) => semaphore.try_acquire().await?.map(Held::from),
-            Self::Periodic(run) => run.clone().wait(Duration::ZERO).acquire().await?.map(Held::from),
+            Self::Periodic(run) => run.clone().wait(Duration::ZERO).acquire(warn).await?.map(Held::from),
         })
     }
 

@@ -177,3 +177,14 @@ pub(super) async fn a_command_always_has_time_for_the_tolerated_outage() {
         last = left;
     }
 }
+
+pub(super) async fn doctor_notes_a_missing_permission_for_watermarks() {
+    let server = start().await;
+    // Every key of a lock, but none that continues with a "w" after the tab.
+    tell(&server, "ACL SETUSER app on >secret +@all &* ~lock:? ~lock:?[^w]*").await;
+    let locks = Locks::at(format!("redis://app:secret@{}", server.address()));
+    assert_eq!(done(&mut locks.run("a", &[], "true")).await.status, Some(0));
+    let (finding, _) = locks.diagnosis("watermarks").await;
+    assert_eq!(finding["level"], "note");
+    assert!(finding["found"].as_str().unwrap().starts_with("this client cannot raise a watermark"), "{finding}");
+}

@@ -132,7 +132,10 @@ pub(crate) async fn is_shared_with(kind: Kind, release: Version) {
         let after = Client::new(second, &operator.json(&["migrate", "switch"]).await);
         let status = worker.json(&["migrate", "status"]).await;
         assert_eq!(status["phase"], "switched");
-        assert_eq!(status, operator.json(&["migrate", "status"]).await);
+        let other = operator.json(&["migrate", "status"]).await;
+        for field in ["phase", "token_offset", "record", "single_service_holders"] {
+            assert_eq!(status[field], other[field]);
+        }
 
         let mut holder = operator.succeed(holder).await;
         for client in [&worker, &after, &operator] {

@@ -32,6 +32,7 @@ macro_rules! current_version {
                 shared::are_shown_and_force_released(Kind::$kind),
                 shared::give_way_to_a_writer(Kind::$kind),
                 watermarks::are_stored_apart_from_locks(Kind::$kind, Current),
+                primitives::a_limit_is_raised(Kind::$kind, Current),
             ],
             [],
         )),+].concat()
@@ -101,6 +102,7 @@ pub(crate) fn tests() -> Tests {
         with_release!("98077d3" on File, Redis, RedisCluster, Redlock, Etcd, ZooKeeper, Postgres: [
             primitives::readers_share_a_lock,
             primitives::permits_have_one_limit,
+            primitives::a_limit_is_raised,
             primitives::a_period_runs_once,
             migration::is_shared_with
         ]),

@@ -7,7 +7,7 @@ use super::mixed::start;
 use crate::support::deployment::Kind;
 use crate::support::job::{Job, assert_holders};
 use crate::support::version::Version;
-use crate::support::{Locks, assert_refused, done, finished};
+use crate::support::{Locks, PATIENCE, assert_refused, done, finished, within};
 
 /// Readers of both versions hold one lock. A waiting writer of either blocks the other's new readers, and is woken by
 /// the last release.
@@ -63,6 +63,23 @@ pub(crate) async fn permits_have_one_limit(kind: Kind, release: Version) {
     tokio::join!(kept.finish(), holder.finish());
 }
 
+/// A waiter of `version` with a lower limit does not block the additional permits, and keeps its turn for the others.
+pub(crate) async fn a_limit_is_raised(kind: Kind, version: Version) {
+    let (_deployment, old, new) = start(kind, version).await;
+    let [kept, released] =
+        [Job::start_with(&old, "a", &["--permits=2"]).await, Job::start_with(&old, "a", &["--permits=2"]).await];
+    let standby = old.run("a", &["--permits=2"], "echo ran").spawn().unwrap();
+    within(PATIENCE, async { while new.inspect("a/gate").await.is_null() {} }).await;
+    let added =
+        tokio::join!(Job::start_with(&new, "a", &["--permits=4"]), Job::start_with(&new, "a", &["--permits=4"]));
+    let mut slots = [&added.0, &added.1].map(|job| job.holder["name"].as_str().unwrap());
+    slots.sort_unstable();
+    assert_eq!(slots, ["a/permit/2", "a/permit/3"]);
+    released.finish().await;
+    assert_eq!(finished(standby).await.stdout, "ran\n");
+    tokio::join!(kept.finish(), added.0.finish(), added.1.finish());
+}
+
 /// A period that one version has run is skipped by the other, also if both start it concurrently.
 pub(crate) async fn a_period_runs_once(kind: Kind, release: Version) {
     let (_deployment, old, new) = start(kind, release).await;
@@ -75,6 +92,8 @@ pub(crate) async fn a_period_runs_once(kind: Kind, release: Version) {
         for concurrent in [&[&old][..], &[&new], &[&old, &new, &old, &new]] {
             fs::write(&log, "").unwrap();
             join_all(concurrent.iter().map(|locks| run(locks))).await;
+            // A named job leaves the lock's own record alone.
+            assert_eq!(done(&mut new.run("a", &["--once-per", "1s", "--job", "other"], "true")).await.status, Some(0));
             tokio::join!(run(&old), run(&new));
             assert_eq!(fs::read_to_string(&log).unwrap(), "ran\n", "{options:?}");
             let last_period = ["inspect", "a", "--last-period", "--json"];

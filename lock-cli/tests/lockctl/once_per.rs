@@ -25,11 +25,12 @@ impl Hosts {
         Self { locks: Locks::new(), clocks: WallClocks::new(5).unwrap() }
     }
 
-    /// Returns an hourly run on a host whose clock shows `seconds` after midnight.
+    /// Returns a run, hourly by default, on a host whose clock shows `seconds` after midnight.
     fn job_at(&self, host: usize, seconds: i64, options: &[&str], script: &str) -> Command {
         let now = Clock::wall().duration_since(UNIX_EPOCH).unwrap().as_secs().cast_signed();
         self.clocks.set_offset(host, MIDNIGHT + seconds - now).unwrap();
-        let mut command = self.locks.run("job", &[&["--once-per", "1h"], options].concat(), script);
+        let period: &[_] = if options.contains(&"--once-per") { &[] } else { &["--once-per", "1h"] };
+        let mut command = self.locks.run("job", &[period, options].concat(), script);
         command.envs(self.clocks.variables(host));
         command
     }
@@ -61,6 +62,37 @@ async fn five_hosts_with_skewed_clocks_run_twenty_periods_once_each() {
         let output = String::from_iter(runs.into_iter().map(|run| run.stdout));
         assert_eq!(output, format!("{}\n", MIDNIGHT + period * HOUR));
     }
+}
+
+#[tokio::test]
+async fn a_daily_job_beside_an_hourly_one_warns_until_it_has_a_name() {
+    let hosts = Hosts::new();
+    let named = ["--once-per", "1d", "--job", "full"];
+    for day in [0, 24 * HOUR] {
+        assert_outcome(&hosts.run_at(day + 3 * HOUR, &[], "echo ran").await, 0, "ran\n");
+        let skipped = hosts.run_at(day + 3 * HOUR + 60, &named[..2], "echo ran").await;
+        assert_eq!((skipped.status, &*skipped.stdout), (Some(0), ""));
+        assert!(skipped.stderr.contains("T03:00:00Z, is not a period of 1day"), "{skipped:?}");
+        for stdout in ["ran\n", ""] {
+            assert_outcome(&hosts.run_at(day + 3 * HOUR + 60, &named, "echo ran").await, 0, stdout);
+        }
+    }
+    let shown = hosts.locks.json(&["inspect", "job", "--job", "full", "--last-period", "--json"]).await;
+    assert_eq!(shown, json!({ "name": "job", "job": "full", "last_period": "2030-01-02T00:00:00Z" }));
+    assert!(hosts.output(&["reset", "job", "--job", "full"]).await.starts_with("job \"full\" of \"job\" was reset"));
+    assert!(hosts.output(&["inspect", "job", "--job", "full"]).await.ends_with("has no recorded period\n"));
+    assert!(hosts.output(&["inspect", "job"]).await.ends_with("2030-01-02T03:00:00Z\n"));
+}
+
+#[tokio::test]
+async fn a_changed_period_applies_from_its_next_start() {
+    let hosts = Hosts::new();
+    let daily = ["--once-per", "1d"];
+    assert_outcome(&hosts.run_at(3 * HOUR, &[], "echo ran").await, 0, "ran\n");
+    let skipped = hosts.run_at(4 * HOUR, &daily, "echo ran").await;
+    assert!(skipped.stdout.is_empty() && skipped.stderr.ends_with("again from 2030-01-02T00:00:00Z\n"), "{skipped:?}");
+    assert_outcome(&hosts.run_at(28 * HOUR, &daily, "echo ran").await, 0, "ran\n");
+    assert_outcome(&hosts.run_at(29 * HOUR, &[], "echo ran").await, 0, "ran\n");
 }
 
 #[tokio::test]

@@ -9,19 +9,19 @@ use tokio::process::Command;
 use crate::support::{Done, Locks, Output, done, finished, lockctl, pid, send};
 
 /// The old service, the new one, and the configuration with both.
-async fn start() -> (Locks, Server, Value) {
+pub(super) async fn start() -> (Locks, Server, Value) {
     let (old, new) = (Locks::new(), Server::start(redis).await.unwrap());
     let both = json!({ "url": old.url(), "migrate_to": format!("redis://{}", new.address()), "ttl": "20s" });
     (old, new, both)
 }
 
-fn command(config: &Value, args: &[&str]) -> Command {
+pub(super) fn command(config: &Value, args: &[&str]) -> Command {
     let mut command = lockctl();
     command.env("LOCK_CONFIG", config.to_string()).args(args);
     command
 }
 
-async fn run(config: &Value, args: &[&str]) -> Done {
+pub(super) async fn run(config: &Value, args: &[&str]) -> Done {
     done(&mut command(config, args)).await
 }
 
@@ -35,7 +35,7 @@ pub(crate) async fn json(config: &Value, args: &[&str]) -> Value {
     serde_json::from_str(&output(config, &[args, &["--json"]].concat()).await).unwrap()
 }
 
-async fn token(config: &Value) -> u64 {
+pub(super) async fn token(config: &Value) -> u64 {
     output(config, &["run", "a", "printenv", "LOCK_TOKEN"]).await.trim().parse().unwrap()
 }
 

@@ -7,6 +7,9 @@ use std::time::{Duration, SystemTime};
 use crate::internal::report_progress;
 use crate::{Attempt, Backend, Clock, Error, ErrorKind, Extension, FencingToken, LockName, OwnerId, Release, Result};
 
+/// The start of a test lock's name, which 32 hexadecimal digits follow.
+pub(crate) const TRIAL_PREFIX: &str = "trial of ";
+
 /// One owner's request for a lock, together with its current state. It is passed to every call for that acquisition.
 ///
 /// The core creates and updates the claim, and the backend reads it. It contains everything that a call needs, so a
@@ -61,7 +64,7 @@ impl Claim {
     /// Creates a claim on a test lock with a random name, which [`preflight`](Backend::preflight) can use to check that
     /// the service permits lock operations.
     pub fn on_trial() -> Self {
-        let name = LockName::new(format!("trial of {}", OwnerId::random())).expect("it is short, and letters only");
+        let name = LockName::new(format!("{TRIAL_PREFIX}{}", OwnerId::random())).expect("the name is valid");
         // A short ttl, in case it can't be given back.
         Self::new(name, Duration::from_secs(10))
     }

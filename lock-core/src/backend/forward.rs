@@ -56,6 +56,10 @@ impl<B: Backend + ?Sized> Backend for Arc<B> {
         (**self).list(prefix, after).await
     }
 
+    async fn queued_claims(&self, name: &LockName) -> Result<Vec<Holder>> {
+        (**self).queued_claims(name).await
+    }
+
     async fn raise_watermark(&self, name: &LockName, to: u64) -> Result<u64> {
         (**self).raise_watermark(name, to).await
     }
@@ -86,5 +90,9 @@ impl<B: Backend + ?Sized> Backend for Arc<B> {
 
     fn needs_connection(&self) -> bool {
         (**self).needs_connection()
+    }
+
+    fn unresponsive_service(&self) -> Option<&'static str> {
+        (**self).unresponsive_service()
     }
 }

@@ -28,14 +28,26 @@ pub struct Holder {
     pub remaining: Option<Duration>,
     /// The holder's mode. If it is shared, the lock may have [other holders](crate::Lock::holders).
     pub mode: Mode,
+    /// In a migration, the service that has this grant if the other one does not.
+    #[doc(hidden)]
+    pub only_on: Option<&'static str>,
 }
 
 impl Holder {
     /// Creates an exclusive holder with only a lock name and an owner.
     pub fn new(name: LockName, owner: impl Into<String>) -> Self {
-        let owner = owner.into();
-        let mode = Mode::Exclusive;
-        Self { name, owner, token: None, label: None, host: None, pid: None, since: None, remaining: None, mode }
+        Self {
+            name,
+            owner: owner.into(),
+            token: None,
+            label: None,
+            host: None,
+            pid: None,
+            since: None,
+            remaining: None,
+            mode: Mode::Exclusive,
+            only_on: None,
+        }
     }
 
     /// Sets the holder's mode.

@@ -9,9 +9,9 @@ use tokio::sync::Notify;
 
 use crate::internal::{names_after, pop_front_if};
 use crate::{
-    Attempt, Backend, BootTime, Capabilities, Claim, Clock, Contention, Error, ErrorKind, ExpiryClock, Extension,
-    Fencing, FencingToken, Grant, Holder, LockName, Mode, Notice, Order, OwnerId, Page, Place, Release, Result, Scope,
-    Watching,
+    About, Attempt, Backend, BootTime, Capabilities, Claim, Clock, Contention, Error, ErrorKind, ExpiryClock,
+    Extension, Fencing, FencingToken, Grant, Holder, LockName, Mode, Notice, Order, OwnerId, Page, Place, Release,
+    Result, Scope, Watching,
 };
 
 /// How long a released claim is remembered if it was unsure, so that a late call of it does nothing.
@@ -61,6 +61,7 @@ struct Granted {
 struct Queued {
     owner: OwnerId,
     mode: Mode,
+    about: About,
     until: BootTime,
 }
 
@@ -190,7 +191,12 @@ impl Backend for MemoryBackend {
         if claim.may_queue {
             match position {
                 Some(position) => slot.queue[position].until = until,
-                None => slot.queue.push_back(Queued { owner: claim.owner, mode: claim.mode, until }),
+                None => slot.queue.push_back(Queued {
+                    owner: claim.owner,
+                    mode: claim.mode,
+                    about: claim.about.clone(),
+                    until,
+                }),
             }
             contention.place = Some(Place::new(claim.owner.to_string()));
         }
@@ -293,6 +299,16 @@ impl Backend for MemoryBackend {
         let held = held.filter(|(name, _)| name.as_str().starts_with(prefix));
         let first_grants = held.filter_map(|(_, slot)| slot.grants.iter().find(|granted| granted.until > now));
         Ok(Page::last(first_grants.map(|granted| granted.holder(now)).collect()))
+    }
+
+    async fn queued_claims(&self, name: &LockName) -> Result<Vec<Holder>> {
+        let (mut locks, now) = self.locks();
+        let queue = locks.slot(name, now).queue.iter().map(|queued| {
+            Holder::new(name.clone(), queued.owner.to_string()).with_mode(queued.mode).with_about(&queued.about)
+        });
+        let claims = queue.collect();
+        locks.forget_if_empty(name);
+        Ok(claims)
     }
 
     async fn raise_watermark(&self, name: &LockName, to: u64) -> Result<u64> {

@@ -24,6 +24,7 @@ use crate::{Error, FencingToken, LockName, Result};
 #[expect(deprecated)]
 pub use self::capabilities::Ceiling;
 pub use self::capabilities::{Capabilities, ExpiryClock, Fencing, Notice, Order, Restart, Scope, TtlChange, TtlPer};
+pub(crate) use self::claim::TRIAL_PREFIX;
 pub use self::claim::{About, Claim, Mode, Place};
 pub use self::finding::{Finding, Level};
 pub use self::holder::Holder;
@@ -151,6 +152,14 @@ pub trait Backend: fmt::Debug + Send + Sync + 'static {
         Err(Error::unsupported("listing locks"))
     }
 
+    /// Returns the claims in the lock's queue, which may include its holders. `lockctl migrate` uses it to find
+    /// standbys. A claim has only an owner and a mode unless the service stores its [`About`].
+    #[doc(hidden)]
+    async fn queued_claims(&self, name: &LockName) -> Result<Vec<Holder>> {
+        let _ = name;
+        Err(Error::unsupported("listing waiters"))
+    }
+
     /// Atomically raises the watermark `name` to at least `to`, and returns its resulting value. A watermark starts at
     /// 0, so raising it to 0 reads it. `to` is below 2^53. See [Watermarks](crate::contract#watermarks).
     ///
@@ -213,6 +222,12 @@ pub trait Backend: fmt::Debug + Send + Sync + 'static {
     /// `connect_timeout` in addition to `op_timeout`. By default it returns `false`.
     fn needs_connection(&self) -> bool {
         false
+    }
+
+    /// Names the service in the error for a missing response, if the backend uses several.
+    #[doc(hidden)]
+    fn unresponsive_service(&self) -> Option<&'static str> {
+        None
     }
 }
 

@@ -124,6 +124,10 @@ impl Backend for OffsetTokens {
         Ok(Page { items: items.into_iter().map(|holder| self.holder_here(holder)).collect(), next })
     }
 
+    async fn queued_claims(&self, name: &LockName) -> Result<Vec<Holder>> {
+        Ok(self.backend.queued_claims(name).await?.into_iter().map(|claim| self.holder_here(claim)).collect())
+    }
+
     async fn raise_watermark(&self, name: &LockName, to: u64) -> Result<u64> {
         self.backend.raise_watermark(name, to).await
     }
@@ -154,6 +158,10 @@ impl Backend for OffsetTokens {
 
     fn needs_connection(&self) -> bool {
         self.backend.needs_connection()
+    }
+
+    fn unresponsive_service(&self) -> Option<&'static str> {
+        self.backend.unresponsive_service()
     }
 }
 

@@ -11,6 +11,7 @@ mod loss;
 mod options;
 mod run;
 mod task;
+mod watermarks;
 
 use std::fmt;
 use std::future::Future;
@@ -33,7 +34,7 @@ pub(crate) use self::lease_state::End;
 pub use self::lease_state::LeaseState;
 pub use self::lock::Lock;
 pub use self::loss::{LossReason, Lost};
-pub(crate) use self::options::{HoldOptions, LockOptions};
+pub(crate) use self::options::{HoldOptions, LABEL_MAX, LockOptions};
 pub(crate) use self::run::run_under;
 
 /// A client for one lock service. It is cheap to clone, and clones share the same state.

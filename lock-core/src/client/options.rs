@@ -1,3 +1,4 @@
+use std::sync::Arc;
 use std::time::Duration;
 
 use crate::internal::excerpt;
@@ -12,7 +13,7 @@ const TTL: Duration = Duration::from_secs(30);
 const TTL_MIN: Duration = Duration::from_millis(10);
 
 /// The longest label, in bytes: it is stored with every grant.
-const LABEL_MAX: usize = 256;
+pub(crate) const LABEL_MAX: usize = 256;
 
 /// How a lock is to be acquired and held. `None` means the default.
 #[derive(Clone, Debug, Default)]
@@ -25,6 +26,8 @@ pub(crate) struct LockOptions {
     /// timeout, and not an outage.
     pub(crate) follows_response: bool,
     pub(crate) label: Option<String>,
+    /// Selects the record of a periodic job.
+    pub(crate) job: Option<Arc<str>>,
     pub(crate) hold: HoldOptions,
 }
 

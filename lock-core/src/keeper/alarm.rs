@@ -30,7 +30,7 @@ impl Bell {
         self.keeper.wake();
     }
 
-    fn poll(&self, cx: &Context<'_>) -> Poll<()> {
+    pub(super) fn poll(&self, cx: &Context<'_>) -> Poll<()> {
         self.keeper.register(cx.waker());
         if self.was_rung.swap(false, Ordering::Acquire) { Poll::Ready(()) } else { Poll::Pending }
     }

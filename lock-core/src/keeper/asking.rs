@@ -2,10 +2,9 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::calls::silent;
 use super::extending::FIRST_EXTENSION;
 use super::holding::KeptLease;
-use super::{Caller, Commands, Keeper};
+use super::{Caller, Commands, Keeper, Shared};
 use crate::client::deadline;
 use crate::telemetry::{Operation, log_event};
 use crate::{Attempt, BootTime, Clock, Error, ErrorKind, FencingToken, Grant, Lease, LockGuard, Order, Result};
@@ -21,9 +20,9 @@ pub(super) enum Heard {
 
 impl Heard {
     /// The error, if there is no answer.
-    pub(super) fn trouble(&self) -> Option<Error> {
+    pub(super) fn trouble(&self, shared: &Shared) -> Option<Error> {
         match self {
-            Self::Nothing => Some(no_answer()),
+            Self::Nothing => Some(shared.no_response()),
             Self::Contended => None,
             Self::Trouble(error) => Some(error.clone()),
         }
@@ -57,7 +56,7 @@ impl Keeper {
                 }
                 let now = shared.clock.now();
                 if now >= limit {
-                    break Err(silent(timeout));
+                    break Err(shared.timed_out(timeout));
                 }
                 if now >= overdue && slow.is_none() {
                     slow = Some(shared.slow_call());
@@ -65,15 +64,15 @@ impl Keeper {
                     if matches!(self.heard, Heard::Contended) {
                         self.heard = Heard::Nothing;
                     }
-                    self.ticket.report(self.heard.trouble());
+                    self.ticket.report(self.heard.trouble(&shared));
                 }
                 if let Some(gave_up) = caller.gave_up() {
-                    caller.tell_why(gave_up, self.heard.trouble());
+                    caller.tell_why(gave_up, self.heard.trouble(&shared));
                     self.kept.begin_cleanup();
                     is_abandoned = true;
                 }
                 if is_abandoned && slow.is_some() && shared.capabilities.has_partial_grants {
-                    break Err(silent(shared.overdue()));
+                    break Err(shared.timed_out(shared.overdue()));
                 }
             }
         };
@@ -158,11 +157,6 @@ impl Keeper {
         }
         held
     }
-}
-
-/// The error while the service says nothing.
-pub(crate) fn no_answer() -> Error {
-    Error::new(ErrorKind::Unavailable, "no response from the service")
 }
 
 /// The error for a grant that was over before its answer came.

@@ -23,6 +23,20 @@ impl Shared {
         if self.backend.needs_connection() { self.connect_timeout + self.op_timeout } else { self.op_timeout }
     }
 
+    /// Returns the error while a response is overdue.
+    pub(crate) fn no_response(&self) -> Error {
+        Error::new(ErrorKind::Unavailable, format!("no response from the {}", self.service()))
+    }
+
+    /// Returns the error for a call that has used up its time.
+    pub(crate) fn timed_out(&self, limit: Duration) -> Error {
+        Error::new(ErrorKind::Unavailable, format!("no response from the {} within {limit:?}", self.service()))
+    }
+
+    fn service(&self) -> &'static str {
+        self.backend.unresponsive_service().unwrap_or("service")
+    }
+
     /// Limits the time of a backend's call. While the call is slow no watch runs, since a watch may hold what the call
     /// waits for, such as the last connection of a pool or a mutex.
     pub(crate) async fn call<T>(
@@ -42,7 +56,7 @@ impl Shared {
             }
             let took = self.clock.now().since(begun);
             if took >= limit {
-                return Err(silent(limit));
+                return Err(self.timed_out(limit));
             }
             if took >= next {
                 slow = Some(self.slow_call());
@@ -68,7 +82,7 @@ impl Shared {
         tokio::select! {
             biased;
             result = call => result,
-            () = timeout => Err(silent(limit)),
+            () = timeout => Err(self.timed_out(limit)),
         }
     }
 
@@ -106,11 +120,6 @@ impl Shared {
         // This can't fail: the sender lives in `self`.
         let _ = self.slow_calls.subscribe().wait_for(|calls| (*calls > 0) == slow).await;
     }
-}
-
-/// The error for a call that has used up its time.
-pub(crate) fn silent(limit: Duration) -> Error {
-    Error::new(ErrorKind::Unavailable, format!("no response from the service within {limit:?}"))
 }
 
 /// Counts a slow call of the backend, until this is dropped.

@@ -8,7 +8,6 @@ use tokio::task::JoinSet;
 
 use super::Keeper;
 use super::alarm::{NEVER, Timer};
-use super::asking::no_answer;
 use super::holding::KeptLease;
 use crate::internal::stop_margin;
 use crate::telemetry::{Operation, log_event};
@@ -120,7 +119,7 @@ impl Keeper {
                 }
                 () = self.alarm.at(end.min(limit)) => {
                     if shared.clock.now() >= limit {
-                        return Err(no_answer());
+                        return Err(shared.no_response());
                     }
                 }
             }
@@ -177,7 +176,7 @@ impl Keeper {
                 () = self.alarm.timer.at(until) => {
                     if self.shared.clock.now() >= until {
                         self.note_call(held.longest_pending);
-                        self.note_error(&no_answer());
+                        self.note_error(&self.shared.no_response());
                         return;
                     }
                 }

@@ -1,5 +1,6 @@
 use std::collections::BTreeMap;
 use std::fmt;
+use std::future::poll_fn;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
@@ -168,6 +169,13 @@ impl Ticket {
     pub(crate) fn is_at_front(&self) -> bool {
         let names = self.queues.by_name();
         names.get(&self.name).is_some_and(|queue| queue.front().any(|waiter| waiter.ticket == self.number))
+    }
+
+    /// Waits until [`is_at_front`](Self::is_at_front), for a ticket that no keeper uses.
+    pub(crate) async fn reach_front(&self) {
+        while !self.is_at_front() {
+            poll_fn(|cx| self.bell.poll(cx)).await;
+        }
     }
 
     /// Makes this ticket's claim a holder.

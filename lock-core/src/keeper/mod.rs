@@ -33,7 +33,6 @@ use crate::telemetry::Metrics;
 use crate::{Attempt, BootTime, Claim, TtlPer};
 
 pub(crate) use self::alarm::Timer;
-pub(crate) use self::asking::no_answer;
 pub(crate) use self::background::Background;
 pub(crate) use self::caller::{Caller, Outcome};
 pub(crate) use self::commands::{Command, Commands};

@@ -70,7 +70,8 @@ impl Keeper {
             while !self.ticket.is_at_front() {
                 caller.awaits_first_attempt = false;
                 if let Some(gave_up) = caller.gave_up() {
-                    let trouble = self.ticket.trouble().or_else(|| self.heard.trouble().filter(|_| self.traces));
+                    let trouble =
+                        self.ticket.trouble().or_else(|| self.heard.trouble(&self.shared).filter(|_| self.traces));
                     caller.tell_why(gave_up, trouble);
                     return None;
                 }
@@ -85,7 +86,7 @@ impl Keeper {
             let answer = self.ask(sent_at, caller).await;
             caller.awaits_first_attempt = false;
             if !matches!(answer, Ok(Attempt::Granted(_))) {
-                self.ticket.report(self.heard.trouble());
+                self.ticket.report(self.heard.trouble(&self.shared));
             }
             match answer {
                 _ if caller.is_gone() => return None,
@@ -119,7 +120,7 @@ impl Keeper {
             tokio::select! {
                 biased;
                 gave_up = caller.gives_up(&mut self.alarm) => {
-                    caller.tell_why(gave_up, self.heard.trouble());
+                    caller.tell_why(gave_up, self.heard.trouble(&self.shared));
                     return None;
                 }
                 () = waiting.pause(&self.shared, &self.claim) => {}

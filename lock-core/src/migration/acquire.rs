@@ -5,7 +5,7 @@
 //! the same record or a newer one. A model in `tests/models` checks this.
 //!
 //! After any error the core replaces the claim. Otherwise a claim could keep the new service's lock while it waits for
-//! the old one's, and deadlock with another.
+//! the old one's, and deadlock with another. A client with swapped URLs does just that, so the other one gives way.
 use futures_util::future::{join, try_join};
 
 use super::services::{Service, Services};
@@ -27,6 +27,8 @@ impl Services {
             Ok(Some(contention)) => {
                 if !claim.may_queue {
                     self.release_old(claim, &state).await?;
+                } else if self.is_deadlocked(claim).await {
+                    return Err(deadlock());
                 }
                 Ok(refusal(claim, &state, contention))
             }
@@ -51,14 +53,14 @@ impl Services {
         let was_granted = claim.token.is_some();
         let claim = side.claim(claim, &self.id);
         if side.token.is_some() {
-            match service.backend.extend(&claim).await.map_err(|error| service.error(error))? {
+            match service.call(|backend| backend.extend(&claim)).await? {
                 Extension::Extended { place, .. } => side.place = place,
                 Extension::Lost if was_granted => return Ok(Some(Contention::default())),
                 Extension::Lost => return Err(lost_early()),
             }
             return Ok(None);
         }
-        match claim.try_acquire_on(&*service.backend).await.map_err(|error| service.error(error))? {
+        match service.call(|backend| claim.try_acquire_on(backend)).await? {
             Attempt::Granted(grant) => {
                 service.highest_tokens.note(&claim.name, grant.token);
                 side.token = Some(grant.token);
@@ -70,6 +72,16 @@ impl Services {
                 Ok(Some(contention))
             }
         }
+    }
+
+    /// Returns whether a holder on the new service waits for the old one's lock, which this claim has.
+    async fn is_deadlocked(&self, claim: &Claim) -> bool {
+        let holders = self.new.call(|backend| backend.holders(&claim.name));
+        let queue = self.old.call(|backend| backend.queued_claims(&claim.name));
+        try_join(holders, queue).await.is_ok_and(|(holders, queue)| {
+            let mut conflicting = holders.iter().filter(|holder| holder.mode.conflicts_with(claim.mode));
+            conflicting.any(|holder| queue.iter().any(|queued| queued.owner == holder.owner))
+        })
     }
 
     /// Chooses the token of a claim that both services have granted.
@@ -93,10 +105,11 @@ impl Services {
     pub(super) async fn extend(&self, claim: &Claim, state: State) -> Result<Extension> {
         let extend = async |service: &Service, side: Option<Side>| {
             let side = side.unwrap_or_default();
-            match service.backend.extend(&side.claim(claim, &self.id)).await {
+            let claim = side.claim(claim, &self.id);
+            match service.call(|backend| backend.extend(&claim)).await {
                 Ok(Extension::Extended { ttl, place }) => Ok(Ok((ttl, Side { place, ..side }))),
                 Ok(Extension::Lost) => Err(Extension::Lost),
-                Err(error) => Ok(Err(service.error(error))),
+                Err(error) => Ok(Err(error)),
             }
         };
         match try_join(extend(&self.old, state.old), extend(&self.new, state.new)).await {
@@ -115,14 +128,16 @@ impl Services {
             return self.release_old(claim, &state).await;
         }
         let [old, new] = state.claims(claim, &self.id);
-        let (old, new) = join(self.old.backend.release(&old), self.new.backend.release(&new)).await;
-        let both = combine(old.map_err(|error| self.old.error(error)), new.map_err(|error| self.new.error(error)))?;
+        let old = self.old.call(|backend| backend.release(&old));
+        let new = self.new.call(|backend| backend.release(&new));
+        let (old, new) = join(old, new).await;
+        let both = combine(old, new)?;
         Ok(if both == [Release::Released; 2] { Release::Released } else { Release::NotHeld })
     }
 
     async fn release_old(&self, claim: &Claim, state: &State) -> Result<Release> {
         let [old, _] = state.claims(claim, &self.id);
-        self.old.backend.release(&old).await.map_err(|error| self.old.error(error).with_possible_effect())
+        self.old.call(|backend| backend.release(&old)).await.map_err(Error::with_possible_effect)
     }
 }
 
@@ -143,6 +158,11 @@ fn combine<T>(old: Result<T>, new: Result<T>) -> Result<[T; 2]> {
         }
         (Err(error), Ok(_)) | (Ok(_), Err(error)) => Err(error.with_possible_effect()),
     }
+}
+
+fn deadlock() -> Error {
+    let message = "deadlock with a client that has url and migrate_to swapped; give all clients one configuration";
+    Error::new(ErrorKind::Unavailable, message)
 }
 
 fn lost_early() -> Error {

@@ -6,57 +6,16 @@ use async_trait::async_trait;
 use futures_util::future::{join, select};
 
 use super::capabilities::weaker;
-use super::record::NO_SWITCH;
+use super::preflight;
 use super::services::Services;
 use super::state::State;
-use crate::internal::report_progress;
 use crate::{
-    Attempt, Backend, Capabilities, Claim, Error, ErrorKind, Extension, FencingToken, Finding, Holder, Level, LockName,
-    Page, Release, Result, Timeouts, Watching,
+    Attempt, Backend, Capabilities, Claim, Error, Extension, FencingToken, Finding, Holder, LockName, Page, Release,
+    Result, Timeouts, Watching,
 };
 
 #[derive(Debug)]
 pub(super) struct MigrationBackend(pub(super) Services);
-
-impl MigrationBackend {
-    /// Joins the findings of the old and the new service.
-    fn findings(&self, (old, new): (Vec<Finding>, Vec<Finding>)) -> Vec<Finding> {
-        let findings = self.0.both().into_iter().zip([old, new]).flat_map(|(service, findings)| {
-            findings.into_iter().map(|finding| Finding {
-                found: format!("{}: {}", service.role, finding.found),
-                error: finding.error.map(|error| service.error(error)),
-                ..finding
-            })
-        });
-        findings.collect()
-    }
-
-    /// Does not repair a copy, since the other one may be the record of another migration.
-    async fn check_record(&self) -> Finding {
-        let id = &self.0.id;
-        match self.0.on_both(|backend| backend.raise_watermark(&id.name, NO_SWITCH)).await {
-            Ok([old, new]) => Finding::good("migration", id.record(old.max(new)).phase().to_string()),
-            Err(error) => Finding::refused("migration", error, "let this client read and write watermarks on both"),
-        }
-    }
-
-    /// Fails if a lock on the old service is also visible on the new one.
-    async fn check_distinct(&self) -> Result<()> {
-        let mut claim = Claim::on_trial();
-        if let Attempt::Granted(grant) = self.0.old.backend.try_acquire(&claim).await? {
-            (claim.token, claim.place) = (Some(grant.token), grant.place);
-        }
-        report_progress();
-        let seen = self.0.new.backend.inspect(&claim.name).await;
-        report_progress();
-        self.0.old.backend.release(&claim).await?;
-        report_progress();
-        match seen? {
-            Some(_) => Err(Error::new(ErrorKind::InvalidConfig, "url and migrate_to name the same service")),
-            None => Ok(()),
-        }
-    }
-}
 
 #[async_trait]
 #[deny(clippy::missing_trait_methods, reason = "a default would hide the services' own methods")]
@@ -107,7 +66,14 @@ impl Backend for MigrationBackend {
 
     async fn watch_holder(&self, name: &LockName, seen: Option<&Holder>) {
         let Ok(record) = self.0.read_record().await else { return pending().await };
-        let [active, _] = record.active_first(self.0.both());
+        let [active, other] = record.active_first(self.0.both());
+        if let Some(seen) = seen.filter(|seen| seen.only_on == Some(other.role)) {
+            let Ok(stored) = other.backend.inspect(name).await else { return pending().await };
+            if stored.as_ref().is_some_and(|stored| stored.owner == seen.owner) {
+                other.backend.watch_holder(name, stored.as_ref()).await;
+            }
+            return;
+        }
         let on_active = |seen: &Holder| {
             let token = FencingToken::new(seen.token?.as_u64().checked_sub(record.offset)?).ok();
             Some(Holder { token, ..seen.clone() })
@@ -123,6 +89,10 @@ impl Backend for MigrationBackend {
         self.0.list(prefix, after).await
     }
 
+    async fn queued_claims(&self, _: &LockName) -> Result<Vec<Holder>> {
+        Err(Error::unsupported("listing waiters"))
+    }
+
     async fn raise_watermark(&self, name: &LockName, to: u64) -> Result<u64> {
         self.0.raise_watermark(name, to).await
     }
@@ -136,19 +106,11 @@ impl Backend for MigrationBackend {
     }
 
     async fn preflight(&self, ttl: Duration) -> Vec<Finding> {
-        let mut findings =
-            self.findings(join(self.0.old.backend.preflight(ttl), self.0.new.backend.preflight(ttl)).await);
-        if findings.iter().all(|finding| finding.level != Level::Refused) {
-            findings.push(match self.check_distinct().await {
-                Ok(()) => self.check_record().await,
-                Err(error) => Finding::refused("migration", error, "check that the two URLs reach different services"),
-            });
-        }
-        findings
+        preflight::run(&self.0, ttl, false).await
     }
 
     async fn quick_preflight(&self, ttl: Duration) -> Vec<Finding> {
-        self.findings(join(self.0.old.backend.quick_preflight(ttl), self.0.new.backend.quick_preflight(ttl)).await)
+        preflight::run(&self.0, ttl, true).await
     }
 
     async fn close(&self) {
@@ -161,5 +123,9 @@ impl Backend for MigrationBackend {
 
     fn needs_connection(&self) -> bool {
         self.0.both().iter().any(|service| service.backend.needs_connection())
+    }
+
+    fn unresponsive_service(&self) -> Option<&'static str> {
+        self.0.unresponsive()
     }
 }

@@ -3,10 +3,11 @@ use std::collections::BTreeMap;
 
 use futures_util::future::try_join;
 
+use super::offset::MARGIN;
 use super::record::Record;
-use super::services::Services;
+use super::services::{ROLES, Services};
 use crate::internal::report_progress;
-use crate::{Backend, FencingToken, Holder, LockName, Page, Release, Result};
+use crate::{Backend, Error, FencingToken, Holder, LockName, Page, Release, Result};
 
 impl Services {
     /// Returns the holders that `read` finds on the two services.
@@ -34,17 +35,12 @@ impl Services {
     /// Ends each grant by its own token. Otherwise the second release could hit the next holder.
     pub(super) async fn force_release(&self, name: &LockName, only: Option<FencingToken>) -> Result<Release> {
         let (found, record) = try_join(self.on_both(|backend| backend.holders(name)), self.read_record()).await?;
-        // A holder from before the first switch still has the token of that phase.
-        let selected = [record, self.id.record(0)].map(|record| {
-            let [active, _] = record.active_first(found.each_ref());
-            active.iter().find(|holder| holder.token.is_some_and(|token| record.token(token).ok() == only))
-        });
-        let is_selected = |holder: &Holder| selected.iter().flatten().any(|selected| selected.owner == holder.owner);
+        let selected = only.map(|token| self.owner_of(token, &found, record));
         let mut release = Release::NotHeld;
         for (service, holders) in self.both().into_iter().zip(&found) {
-            for holder in holders.iter().filter(|holder| only.is_none() || is_selected(holder)) {
-                let released = service.backend.force_release(name, holder.token).await;
-                if released.map_err(|error| service.error(error).with_possible_effect())? == Release::Released {
+            for holder in holders.iter().filter(|holder| selected.is_none_or(|owner| owner == Some(&holder.owner))) {
+                let released = service.call(|backend| backend.force_release(name, holder.token)).await;
+                if released.map_err(Error::with_possible_effect)? == Release::Released {
                     release = Release::Released;
                 }
                 report_progress();
@@ -53,16 +49,48 @@ impl Services {
         Ok(release)
     }
 
-    /// Returns the active service's holders, and then those of clients that use only the other service.
-    fn merge(&self, found: [Vec<Holder>; 2], record: Record) -> Vec<Holder> {
-        let [mut holders, others] = record.active_first(found);
+    /// Returns the holder that has `token` in the current phase, or that received it in an earlier one.
+    fn owner_of<'a>(&self, token: FencingToken, found: &'a [Vec<Holder>; 2], record: Record) -> Option<&'a String> {
+        let offset_of = |holder: &Holder| token.as_u64().checked_sub(holder.token?.as_u64());
+        let in_phase = |record: Record| {
+            let [active, _] = record.active_first(found.each_ref());
+            active.iter().find(|holder| offset_of(holder) == Some(record.offset))
+        };
+        // A rollback overwrites the new service's offset. That was a multiple of the margin, and one of the old
+        // service's offsets would mean that the token is from there.
+        let is_overwritten = |offset: u64| {
+            let is_other = [self.id.token_offset, record.offset].iter().all(|old| old.abs_diff(offset) > MARGIN / 2);
+            record.switches == 2 && offset.is_multiple_of(MARGIN) && is_other
+        };
+        let before_rollback = || found[1].iter().find(|holder| offset_of(holder).is_some_and(is_overwritten));
+        in_phase(record).or_else(|| in_phase(self.id.record(0))).or_else(before_rollback).map(|holder| &holder.owner)
+    }
+
+    /// Returns the active service's holders, and then those that block the lock only on the other service.
+    fn merge(&self, [mut old, new]: [Vec<Holder>; 2], record: Record) -> Vec<Holder> {
+        // A client has the old service's lock while it waits for a holder that uses only the new one.
+        let outsider = new.iter().find(|holder| !self.id.is_marked(holder));
+        let is_blocked = |holder: &Holder| outsider.is_some_and(|outsider| outsider.mode.conflicts_with(holder.mode));
+        old.retain(|holder| !(self.id.is_marked(holder) && is_blocked(holder)));
+
+        let [mut holders, mut others] = record.active_first([old, new]);
+        let [active, inactive] = record.active_first(ROLES);
+        let mut has_migrating_holder = false;
         for holder in &mut holders {
-            self.id.unmark(holder);
+            let is_marked = self.id.unmark(holder);
+            let is_paired = others.extract_if(.., |other| other.owner == holder.owner).count() > 0;
+            has_migrating_holder |= is_marked;
+            holder.only_on = (!is_marked && !is_paired).then_some(active);
             holder.token = holder.token.and_then(|token| record.token(token).ok());
         }
         for mut other in others {
-            if !self.id.unmark(&mut other) {
-                holders.push(Holder { token: None, ..other });
+            let is_marked = self.id.unmark(&mut other);
+            // Otherwise each hand-off could show two holders.
+            if !(is_marked && has_migrating_holder) {
+                // The offset of the other service is known only while that is the old one, after one switch.
+                let token = other.token.filter(|_| !is_marked && record.switches == 1);
+                let token = token.and_then(|token| self.id.record(0).token(token).ok());
+                holders.push(Holder { token, only_on: Some(inactive), ..other });
             }
         }
         holders

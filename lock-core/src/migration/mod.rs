@@ -9,14 +9,21 @@
 mod acquire;
 mod backend;
 mod capabilities;
+mod clients;
+mod copies;
+mod history;
 mod holders;
 mod offset;
+mod outsiders;
+mod preflight;
 mod record;
 mod services;
-mod single_holders;
 mod state;
 mod switch;
 
+pub use self::history::{check_history, discard};
 pub use self::offset::offset_between;
+pub use self::outsiders::{Activity, Outsider, Outsiders};
 pub use self::record::Phase;
+pub(crate) use self::record::is_record;
 pub use self::switch::{Migration, MigrationStatus};

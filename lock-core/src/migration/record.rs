@@ -13,6 +13,11 @@ const SWITCH_UNIT: u64 = 10_000;
 /// A watermark that records no switch. Writing it shows that a client is able to record one.
 pub(super) const NO_SWITCH: u64 = 1;
 
+/// Returns whether the watermark `name` belongs to migrations.
+pub(crate) fn is_record(name: &LockName) -> bool {
+    name.as_str().starts_with(PREFIX)
+}
+
 /// How far a migration has come.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
@@ -41,7 +46,7 @@ pub(super) struct Id {
     /// The name of its watermark.
     pub(super) name: LockName,
     /// The old service's configured offset.
-    token_offset: u64,
+    pub(super) token_offset: u64,
 }
 
 impl Id {
@@ -50,14 +55,25 @@ impl Id {
         Ok(Self { name: LockName::new(format!("{PREFIX}{kinds}/{token_offset}"))?, token_offset })
     }
 
-    /// Returns whether the watermark `name` is the record of a migration that began with this offset.
-    pub(super) fn began_with(name: &LockName, token_offset: u64) -> bool {
-        name.as_str().starts_with(PREFIX) && name.as_str().ends_with(&format!("/{token_offset}"))
+    /// Returns the migration whose record is the watermark `name`, if any.
+    pub(super) fn parse(name: &LockName) -> Option<Self> {
+        let (_, offset) = name.as_str().strip_prefix(PREFIX)?.rsplit_once('/')?;
+        Some(Self { name: name.clone(), token_offset: offset.parse().ok()? })
+    }
+
+    /// Returns the kinds of the old and the new service, as far as the name shows them.
+    pub(super) fn kinds(&self) -> [&str; 2] {
+        let kinds = self.name.as_str()[PREFIX.len()..].rsplit_once('/').unwrap_or_default().0;
+        kinds.split_once('-').unwrap_or((kinds, kinds)).into()
     }
 
     /// Returns the label that a claim stores. Its marker shows that the client takes part in this migration.
     pub(super) fn mark(&self, label: Option<&str>) -> String {
         label.map_or_else(|| format!("[{}]", self.name), |label| format!("[{}] {label}", self.name))
+    }
+
+    pub(super) fn is_marked(&self, holder: &Holder) -> bool {
+        holder.label.as_deref().is_some_and(|label| label.starts_with(&self.mark(None)))
     }
 
     /// Removes the marker from a holder's label, and returns whether it had one.

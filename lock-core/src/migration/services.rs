@@ -1,11 +1,12 @@
 //! The two services of a migration, and the watermarks that both store.
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use futures_util::future::{join, try_join};
+use tokio::time::Instant;
 
 use super::record::{Id, Record};
 use crate::keeper::HighestTokens;
-use crate::{Backend, Error, LockName, Result};
+use crate::{Backend, Error, ErrorKind, LockName, Result};
 
 #[derive(Debug)]
 pub(super) struct Service {
@@ -13,16 +14,30 @@ pub(super) struct Service {
     /// The client's highest token may be from the other service, so it is no floor for this one.
     pub(super) highest_tokens: HighestTokens,
     pub(super) role: &'static str,
+    /// When the first request after the last response was sent.
+    awaited_since: Mutex<Option<Instant>>,
 }
 
 impl Service {
-    /// Names the service in one of its errors.
-    pub(super) fn error(&self, error: Error) -> Error {
-        error.in_context(self.role)
+    /// Runs a request, and names the service in its error.
+    pub(super) async fn call<'a, T, F>(&'a self, request: impl FnOnce(&'a dyn Backend) -> F) -> Result<T>
+    where
+        F: Future<Output = Result<T>>,
+    {
+        self.awaited_since().get_or_insert_with(Instant::now);
+        let response = request(&*self.backend).await;
+        if !response.as_ref().is_err_and(|error| error.kind() == ErrorKind::Unavailable) {
+            *self.awaited_since() = None;
+        }
+        response.map_err(|error| error.in_context(self.role))
     }
 
     pub(super) async fn raise_watermark(&self, name: &LockName, to: u64) -> Result<u64> {
-        self.backend.raise_watermark(name, to).await.map_err(|error| self.error(error))
+        self.call(|backend| backend.raise_watermark(name, to)).await
+    }
+
+    fn awaited_since(&self) -> MutexGuard<'_, Option<Instant>> {
+        self.awaited_since.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -37,7 +52,12 @@ pub(super) const ROLES: [&str; 2] = ["old service", "new service"];
 
 impl Services {
     pub(super) fn new(old: Arc<dyn Backend>, new: Arc<dyn Backend>, id: Id) -> Self {
-        let service = |backend, role| Service { backend, highest_tokens: HighestTokens::default(), role };
+        let service = |backend, role| Service {
+            backend,
+            highest_tokens: HighestTokens::default(),
+            role,
+            awaited_since: Mutex::default(),
+        };
         Self { old: service(old, ROLES[0]), new: service(new, ROLES[1]), id }
     }
 
@@ -45,16 +65,18 @@ impl Services {
         [&self.old, &self.new]
     }
 
+    /// Returns the service whose response has been awaited the longest.
+    pub(super) fn unresponsive(&self) -> Option<&'static str> {
+        let awaited = self.both().into_iter().filter_map(|service| Some(((*service.awaited_since())?, service.role)));
+        awaited.min().map(|(_, role)| role)
+    }
+
     /// Runs a request on both services concurrently, and fails as soon as one does.
     pub(super) async fn on_both<'a, T, F>(&'a self, request: impl Fn(&'a dyn Backend) -> F) -> Result<[T; 2]>
     where
         F: Future<Output = Result<T>>,
     {
-        let [old, new] = self.both().map(|service| {
-            let response = request(&*service.backend);
-            async { response.await.map_err(|error| service.error(error)) }
-        });
-        try_join(old, new).await.map(Into::into)
+        try_join(self.old.call(&request), self.new.call(&request)).await.map(Into::into)
     }
 
     /// Returns a value only once both services have it, so that it survives the loss of either copy.

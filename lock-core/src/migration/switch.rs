@@ -2,46 +2,48 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures_util::future::{join, try_join};
+use futures_util::future::join;
 use futures_util::{StreamExt, TryStreamExt, stream};
 
 use super::backend::MigrationBackend;
+use super::clients::Clients;
+use super::copies::{self, Copies};
+use super::history::{History, discard};
 use super::offset::{MARGIN, offset_between};
+use super::outsiders::{self, Outsiders};
+use super::preflight::same_service;
 use super::record::{Id, NO_SWITCH, Phase, Record};
 use super::services::{ROLES, Services};
-use super::single_holders::Snapshot;
-use crate::{Error, ErrorKind, Holder, LockClient, LockClientBuilder, LockGuard, LockName, Mode, Result};
+use crate::{Error, ErrorKind, Finding, LockClientBuilder, LockGuard, LockName, Result};
 
 /// The lock that serializes switches, and whose grants show each service's current token.
 const SWITCH_LOCK: &str = "lockctl/migration";
 const SWITCH_LOCK_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// How long a client may have one of its two locks before it is reported.
-const PAIRING_DELAY: Duration = Duration::from_secs(1);
-
 const CONCURRENT_COPIES: usize = 32;
 
 /// The result of [`Migration::status`].
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct MigrationStatus {
     /// Which service's tokens are in use.
     pub phase: Phase,
     /// The `token_offset` for a client that uses only that service.
     pub token_offset: u64,
+    /// Set if only one service records this phase.
+    pub warning: Option<Finding>,
 }
 
 impl From<Record> for MigrationStatus {
     fn from(record: Record) -> Self {
-        Self { phase: record.phase(), token_offset: record.offset }
+        Self { phase: record.phase(), token_offset: record.offset, warning: None }
     }
 }
 
 /// A migration between two services, with a client for each.
 #[derive(Debug)]
 pub struct Migration {
-    /// For the old and the new service. Their tokens have no offset.
-    clients: [LockClient; 2],
+    clients: Clients,
     id: Id,
 }
 
@@ -68,7 +70,7 @@ impl Migration {
     ///
     /// [`InvalidName`](ErrorKind::InvalidName) if `kinds` cannot be part of a name.
     pub fn new(services: [LockClientBuilder; 2], kinds: &str, token_offset: u64) -> Result<Self> {
-        Ok(Self { id: Id::new(kinds, token_offset)?, clients: services.map(LockClientBuilder::build) })
+        Ok(Self { id: Id::new(kinds, token_offset)?, clients: Clients(services.map(LockClientBuilder::build)) })
     }
 
     /// Returns the name of the watermark that records the phase.
@@ -82,21 +84,41 @@ impl Migration {
     ///
     /// If either service fails.
     pub async fn status(&self) -> Result<MigrationStatus> {
-        self.raise_record(0).await.map(Into::into)
+        let copies = self.raise_record(0).await?;
+        Ok(MigrationStatus { warning: copies.warning(&self.id), ..copies.latest().into() })
     }
 
-    /// Returns the current holders on the old and on the new service that do not hold the lock on the other.
+    /// Compares the configuration with the records of other migrations.
+    pub async fn check_history(&self) -> Vec<Finding> {
+        let (old, new) = match join(History::read(&self.clients.0[0]), History::read(&self.clients.0[1])).await {
+            (Ok(old), Ok(new)) => (old, new),
+            (Err(note), _) | (_, Err(note)) => return vec![note],
+        };
+        // A switch ends the earlier migrations' chain, and copies their records to the new service.
+        if self.status().await.is_ok_and(|status| status.phase != Phase::NotSwitched) {
+            return Vec::new();
+        }
+        let [kind, _] = self.id.kinds();
+        let findings = [old.check_direction(&new, &self.id), old.check_offset(kind, self.id.token_offset)];
+        findings.into_iter().flatten().collect()
+    }
+
+    /// Deletes a record from both services, as [`discard`] does.
+    ///
+    /// # Errors
+    ///
+    /// If either service fails, or both record a switch.
+    pub async fn discard(&self, record: &LockName) -> Result<bool> {
+        discard(&self.clients.0, record).await
+    }
+
+    /// Returns the clients that hold or wait for a lock on only one service.
     ///
     /// # Errors
     ///
     /// If either service fails, or cannot list its locks.
-    pub async fn single_service_holders(&self) -> Result<[Vec<Holder>; 2]> {
-        let first = self.snapshot().await?;
-        if first.unpaired.iter().all(Vec::is_empty) {
-            return Ok(first.outsiders);
-        }
-        tokio::time::sleep(PAIRING_DELAY).await;
-        Ok(self.snapshot().await?.into_single_holders(&first))
+    pub async fn outsiders(&self) -> Result<Outsiders> {
+        outsiders::find(&self.clients, &self.id).await
     }
 
     /// Makes clients use the new service's tokens, or the old one's again if `is_back`. If they already do, this only
@@ -108,15 +130,30 @@ impl Migration {
     ///
     /// If either service fails, or no offset is possible. The switch may have taken effect.
     pub async fn switch(&self, is_back: bool, skips_copy: bool) -> Result<MigrationStatus> {
-        let guards = [self.acquire_switch_lock(0).await?, self.acquire_switch_lock(1).await?];
+        let guards = self.acquire_switch_locks().await?;
         // A switch that one service rejects would leave clients unable to repair that copy.
-        let mut record = self.raise_record(NO_SWITCH).await?;
+        let copies = self.raise_record(NO_SWITCH).await?;
+        let mut record = copies.latest();
+        // An interrupted switch has a fresh offset. That of a rehearsal was computed for another service, or long ago.
+        if let Some(Finding { found, .. }) = copies.warning(&self.id).filter(|_| record.switches == 1 && !is_back)
+            && record.token(guards[1].token())? <= self.id.record(0).token(guards[0].token())?
+        {
+            let message = format!(
+                "{found}, and its offset is too low for the current tokens; if it was a rehearsal that no client used, \
+                 run `lockctl migrate discard {}`; otherwise acquire a lock with this configuration, which restores \
+                 the other copy",
+                self.id.name
+            );
+            return Err(Error::new(ErrorKind::InvalidConfig, message));
+        }
         let [from, to] = if is_back { [1, 0] } else { [0, 1] };
         let names = if skips_copy { Vec::new() } else { self.copy_watermarks(from, to).await? };
         if (record.phase() == Phase::Switched) == is_back {
             let mut offset = offset_between(record.token(guards[from].token())?, guards[to].token())?;
             // A later migration from this service must not find an earlier one's record.
-            while names.iter().chain([&self.id.name]).any(|name| Id::began_with(name, offset)) {
+            let ids = names.iter().filter_map(Id::parse).chain([self.id.clone()]);
+            let used = Vec::from_iter(ids.map(|id| id.token_offset));
+            while used.contains(&offset) {
                 offset += MARGIN;
             }
             for guard in &guards {
@@ -125,45 +162,34 @@ impl Migration {
             record = Record { switches: record.switches + 1, offset };
         }
         if record.switches > 0 {
-            record = self.raise_record(record.watermark()).await?;
+            record = self.raise_record(record.watermark()).await?.latest();
         }
         Ok(record.into())
     }
 
     /// Closes both clients.
     pub async fn close(&self, timeout: Duration) {
-        join(self.clients[0].close(timeout), self.clients[1].close(timeout)).await;
+        join(self.clients.0[0].close(timeout), self.clients.0[1].close(timeout)).await;
     }
 
-    async fn snapshot(&self) -> Result<Snapshot> {
-        let holders = self.on_both(async |client| {
-            let mut holders = Vec::new();
-            for first in client.list("").await?.into_iter().filter(|holder| holder.name.as_str() != SWITCH_LOCK) {
-                match first.mode {
-                    Mode::Exclusive => holders.push(first),
-                    Mode::Shared => holders.extend(client.lock(first.name).holders().await?),
-                }
-            }
-            Ok(holders)
-        });
-        Ok(Snapshot::new(holders.await?, &self.id))
-    }
-
-    async fn acquire_switch_lock(&self, side: usize) -> Result<LockGuard> {
-        let guard = self.clients[side].lock(SWITCH_LOCK).wait(SWITCH_LOCK_TIMEOUT).acquire().await;
-        guard.map_err(|error| match error.kind() {
-            ErrorKind::Timeout => error.followed_by("; ", "another switch is running, or both URLs name one service"),
-            _ => error.in_context(ROLES[side]),
-        })
+    async fn acquire_switch_locks(&self) -> Result<[LockGuard; 2]> {
+        let [old, new] = self.clients.0.each_ref().map(|client| client.lock(SWITCH_LOCK).wait(SWITCH_LOCK_TIMEOUT));
+        let explain = |side: usize, error: Error| match error.in_context(ROLES[side]) {
+            error if error.kind() == ErrorKind::Timeout => error.followed_by("; ", "another switch is running"),
+            error => error,
+        };
+        let old = old.acquire().await.map_err(|error| explain(0, error))?;
+        if new.inspect().await.is_ok_and(|seen| seen.is_some_and(|seen| seen.owner == old.owner().to_string())) {
+            return Err(same_service());
+        }
+        Ok([old, new.acquire().await.map_err(|error| explain(1, error))?])
     }
 
     /// Returns the names of the watermarks that were copied.
     async fn copy_watermarks(&self, from: usize, to: usize) -> Result<Vec<LockName>> {
-        let list =
-            self.clients[from].collect_pages(async |backend, after| backend.list_watermarks(after.as_ref()).await);
-        let names = list.await.map_err(|error| error.in_context(ROLES[from]))?;
+        let names = self.clients.0[from].list_watermarks().await.map_err(|error| error.in_context(ROLES[from]))?;
         let raise = async |side: usize, name: &LockName, to| {
-            let raised = self.clients[side].lock(name.clone()).raise_watermark(to).await;
+            let raised = self.clients.0[side].raise_watermark(name, to).await;
             raised
                 .map_err(|error| error.in_context(format_args!("cannot copy the watermark {name:?}: {}", ROLES[side])))
         };
@@ -173,14 +199,8 @@ impl Migration {
         Ok(names)
     }
 
-    async fn raise_record(&self, to: u64) -> Result<Record> {
-        let [old, new] =
-            self.on_both(async |client| client.lock(self.id.name.clone()).raise_watermark(to).await).await?;
-        Ok(self.id.record(old.max(new)))
-    }
-
-    async fn on_both<T>(&self, request: impl AsyncFn(&LockClient) -> Result<T>) -> Result<[T; 2]> {
-        let on = async |side: usize| request(&self.clients[side]).await.map_err(|error| error.in_context(ROLES[side]));
-        try_join(on(0), on(1)).await.map(Into::into)
+    async fn raise_record(&self, to: u64) -> Result<Copies> {
+        let name = &self.id.name;
+        copies::read(&self.id, || self.clients.on_both(async |client| client.raise_watermark(name, to).await)).await
     }
 }

@@ -7,6 +7,8 @@
 //! [reserved](crate::Lock::reserve), and count as held only when the caller receives them.
 
 mod election;
+mod gate;
+mod job_record;
 mod lease_set;
 mod lock_set;
 mod multi_lock;

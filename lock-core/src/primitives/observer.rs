@@ -124,7 +124,10 @@ impl Leader {
 
     fn is_same(&self, other: &Self) -> bool {
         match (self, other) {
-            (Self::Is(one), Self::Is(other)) => one.owner == other.owner && one.token == other.token,
+            // In a migration, a holder that is releasing its two grants may no longer show its token.
+            (Self::Is(last), Self::Is(now)) => {
+                last.owner == now.owner && (last.token == now.token || now.token.is_none())
+            }
             (Self::Nobody, Self::Nobody) => true,
             (Self::Unknown(one), Self::Unknown(other)) => one.kind() == other.kind(),
             _ => false,

@@ -4,12 +4,38 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use super::PeriodicRun;
+use super::job_record::JobRecord;
 use super::period::{NO_PERIOD, start_time};
 use crate::client::run_under;
 use crate::internal::block_on;
 use crate::{Lease, Lock, Result};
 
 impl Lock {
+    /// Names one of several periodic jobs that share this lock. They never overlap, and each has its own record of the
+    /// last period. Without a name, **all jobs of a lock share one record**, so each makes the others skip.
+    ///
+    /// The name must not be empty or contain a slash. It applies to [`run_once_per`](Self::run_once_per) and the other
+    /// methods for periods. A new name starts without a record, so change it on all hosts between two runs.
+    ///
+    /// # Examples
+    ///
+    /// ```
+    /// use std::time::Duration;
+    ///
+    /// # #[tokio::main(flavor = "current_thread", start_paused = true)]
+    /// # async fn main() -> lock_core::Result<()> {
+    /// # let locks = lock_core::TestLocks::new().client();
+    /// let hour = Duration::from_secs(3600);
+    /// assert!(locks.lock("backup").job("incremental").run_once_per(hour, async |_| ()).await?.is_some());
+    /// assert!(locks.lock("backup").job("full").run_once_per(24 * hour, async |_| ()).await?.is_some());
+    /// # Ok(())
+    /// # }
+    /// ```
+    pub fn job(mut self, name: impl Into<String>) -> Self {
+        self.options.job = Some(name.into().into());
+        self
+    }
+
     /// Runs `body` under the lock, unless a client has already started it in the current period. Returns `None` if the
     /// run is skipped.
     ///
@@ -22,7 +48,7 @@ impl Lock {
     /// at least once per period. See `docs/periodic-jobs.md`.
     ///
     /// If the lock is held, it waits until the lock is free. It skips the run if the period is recorded meanwhile, or
-    /// when the period or the [`wait`](Self::wait) ends.
+    /// when the period or the [`wait`](Self::wait) ends. Jobs that share a lock need different [names](Self::job).
     ///
     /// # Errors
     ///
@@ -64,7 +90,7 @@ impl Lock {
         let lock = self.clone();
         async move {
             let run = PeriodicRun::new(lock, period)?;
-            let Some(guard) = run.acquire().await? else { return Ok(None) };
+            let Some(guard) = run.acquire(|_| ()).await? else { return Ok(None) };
             run.record_start(&guard).await?;
             let delays_release = run.lock().options.delays_release();
             run_under(slice::from_ref(&guard), delays_release, || body(guard.lease())).await.map(Some)
@@ -113,7 +139,7 @@ impl Lock {
         let lock = self.clone();
         async move {
             let run = PeriodicRun::new(lock, period)?;
-            let Some(guard) = run.acquire().await? else { return Ok(None) };
+            let Some(guard) = run.acquire(|_| ()).await? else { return Ok(None) };
             run.check_writable(&guard).await?;
             let run_and_record = || async {
                 let result = body(guard.lease()).await;
@@ -150,22 +176,25 @@ impl Lock {
         block_on(self.succeed_once_per(period, |lease| async { body(lease) }))?
     }
 
-    /// Returns the start of the last period that was [recorded](Self::run_once_per) for this name, if any.
+    /// Returns the start of the last period that was [recorded](Self::run_once_per) for this lock and
+    /// [job](Self::job), if any.
     ///
     /// # Errors
     ///
-    /// [`Unsupported`](crate::ErrorKind::Unsupported) unless the backend has watermarks. Otherwise as for
+    /// [`Unsupported`](crate::ErrorKind::Unsupported) unless the backend has watermarks, and
+    /// [`InvalidName`](crate::ErrorKind::InvalidName) for the record of a migration. Otherwise as for
     /// [`inspect`](Self::inspect).
     ///
     /// # Cancel safety
     ///
     /// Dropping the future has no effect.
     pub fn last_period(&self) -> impl Future<Output = Result<Option<SystemTime>>> + Send + use<> {
-        let lock = self.clone();
+        let record = JobRecord::of(self);
         async move {
-            match lock.raise_watermark(0).await? {
+            let record = record?;
+            match record.read().await? {
                 ..=NO_PERIOD => Ok(None),
-                watermark => start_time(&lock.valid_name()?, watermark).map(Some),
+                watermark => start_time(&record.name, watermark).map(Some),
             }
         }
     }
@@ -181,11 +210,7 @@ impl Lock {
     ///
     /// Once the future has been polled, the request proceeds even if the future is dropped.
     pub fn reset_period(&self) -> impl Future<Output = Result<()>> + Send + use<> {
-        let client = self.client.clone();
-        let name = self.valid_name();
-        async move {
-            let name = name?;
-            client.ask(async move |backend| backend.clear_watermark(&name).await).await
-        }
+        let record = JobRecord::of(self);
+        async move { record?.clear().await }
     }
 }

@@ -26,6 +26,7 @@ pub(super) struct Period {
     pub(super) start: u64,
     /// When runs begin to count for the next period.
     pub(super) end: Duration,
+    length: Duration,
 }
 
 impl Period {
@@ -39,7 +40,7 @@ impl Period {
             let message = "this host's clock shows the first period of 1970; set the clock";
             return Err(Error::new(ErrorKind::InvalidConfig, message));
         }
-        Ok(Self { start, end: Duration::from_secs(start) + length - tolerance })
+        Ok(Self { start, end: Duration::from_secs(start) + length - tolerance, length })
     }
 
     /// Returns whether `watermark`, which was read just before `now`, shows that this period has run.
@@ -53,6 +54,21 @@ impl Period {
              wrong clock, and if it was that of the last run, delete the record with `lockctl reset`"
         );
         Err(Error::new(ErrorKind::InvalidConfig, message))
+    }
+
+    /// Returns the warning for a skip, if no period of this length starts at the recorded `watermark`.
+    pub(super) fn mismatch(self, name: &LockName, watermark: u64) -> Option<String> {
+        if watermark.is_multiple_of(self.length.as_secs()) {
+            return None;
+        }
+        let [last, next] = [watermark, watermark.next_multiple_of(self.length.as_secs()).min(YEAR_9999)]
+            .map(|start| format_rfc3339_seconds(SystemTime::UNIX_EPOCH + Duration::from_secs(start)));
+        Some(format!(
+            "the job was skipped, although the last period of {name:?}, from {last}, is not a period of {}; if jobs \
+             share this lock, name each with --job or Lock::job; if the period was changed, the job runs again from \
+             {next}",
+            format_duration(self.length)
+        ))
     }
 }
 

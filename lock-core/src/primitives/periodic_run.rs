@@ -1,12 +1,13 @@
 //! The protocol that lets one client run a job in each period.
 //!
-//! The lock's watermark is the start of the last recorded period. A client that finds its period unrecorded while it
+//! The job's watermark is the start of the last recorded period. A client that finds its period unrecorded while it
 //! holds the lock raises the watermark, and then confirms its grant. So no other client has held the lock between that
 //! read and the write, and every later holder finds the period recorded.
 use std::time::Duration;
 
+use super::job_record::JobRecord;
 use super::period::{NO_PERIOD, Period};
-use crate::telemetry::log_event;
+use crate::telemetry::{Skip, log_event};
 use crate::{Clock, Error, ErrorKind, Lock, LockGuard, Mode, Result};
 
 /// The first and the longest interval between two requests for the watermark.
@@ -17,7 +18,15 @@ const BACKOFF: (Duration, Duration) = (Duration::from_millis(50), Duration::from
 #[non_exhaustive]
 pub struct PeriodicRun {
     lock: Lock,
+    record: JobRecord,
     period: Period,
+}
+
+/// How a wait for the lock ends, unless it times out.
+enum Outcome {
+    Acquired(LockGuard),
+    /// With the watermark.
+    Recorded(u64),
 }
 
 impl PeriodicRun {
@@ -36,7 +45,7 @@ impl PeriodicRun {
             return Err(Error::unsupported("watermarks, which a job needs to run once per period"));
         }
         let period = Period::at(lock.client.shared().clock.unix_time(), length)?;
-        Ok(Self { lock: lock.finish_first_attempt(), period })
+        Ok(Self { record: JobRecord::of(&lock)?, lock: lock.finish_first_attempt(), period })
     }
 
     /// Returns the job's lock.
@@ -60,7 +69,8 @@ impl PeriodicRun {
         Self { lock: self.lock.wait(wait), ..self }
     }
 
-    /// Returns the lock if the period has not been recorded, or `None` if this run is to be skipped.
+    /// Returns the lock if the period has not been recorded, or `None` if this run is to be skipped. If a job with
+    /// another period causes the skip, `warn` receives the message that is also logged.
     ///
     /// # Errors
     ///
@@ -69,15 +79,26 @@ impl PeriodicRun {
     /// # Cancel safety
     ///
     /// As for [`Lock::acquire`].
-    pub async fn acquire(&self) -> Result<Option<LockGuard>> {
-        let reason = match self.acquire_unless_recorded().await {
-            Ok(Some(guard)) => return Ok(Some(guard)),
-            Ok(None) => "recorded",
-            Err(error) if error.kind() == ErrorKind::Timeout => "held",
+    pub async fn acquire(&self, warn: impl FnOnce(&str)) -> Result<Option<LockGuard>> {
+        let (skip, warning) = match self.acquire_unless_recorded().await {
+            Ok(Outcome::Acquired(guard)) => return Ok(Some(guard)),
+            Ok(Outcome::Recorded(watermark)) => match self.period.mismatch(&self.record.name, watermark) {
+                None => (Skip::Recorded, None),
+                warning => (Skip::OtherPeriod, warning),
+            },
+            Err(error) if error.kind() == ErrorKind::Timeout => (Skip::Held, None),
             Err(error) => return Err(error),
         };
+        self.lock.metrics.count_skip(skip);
         let name = self.lock.name();
-        log_event!(INFO, "lock.skipped", %name, period = self.start(), %reason, "periodic job skipped");
+        let job = self.lock.options.job.as_deref();
+        let reason = skip.as_str();
+        if let Some(warning) = warning {
+            log_event!(WARN, "lock.skipped", %name, job, period = self.start(), %reason, "{warning}");
+            warn(&warning);
+        } else {
+            log_event!(INFO, "lock.skipped", %name, job, period = self.start(), %reason, "periodic job skipped");
+        }
         Ok(None)
     }
 
@@ -128,11 +149,11 @@ impl PeriodicRun {
         recorded.map_err(|error| error.in_context("the job succeeded, but its period may not be recorded"))
     }
 
-    async fn acquire_unless_recorded(&self) -> Result<Option<LockGuard>> {
+    async fn acquire_unless_recorded(&self) -> Result<Outcome> {
         let wait = self.lock.options.wait.unwrap_or(Duration::MAX);
         let deadline = self.clock().now() + wait.min(self.remaining());
-        match self.is_recorded().await {
-            Ok(true) => return Ok(None),
+        match self.recorded().await {
+            Ok(Some(watermark)) => return Ok(Outcome::Recorded(watermark)),
             // The acquisition retries during an outage.
             Err(error) if !error.is_retryable() || self.clock().now() >= deadline => return Err(error),
             _ => {}
@@ -140,32 +161,34 @@ impl PeriodicRun {
         let guard = tokio::select! {
             biased;
             guard = self.lock.clone().wait(deadline.since(self.clock().now())).acquire() => guard?,
-            recorded = self.until_recorded() => return recorded.map(|()| None),
+            watermark = self.until_recorded() => return watermark.map(Outcome::Recorded),
         };
-        let is_recorded = self.retry(&guard, || self.is_recorded()).await?;
-        Ok((!is_recorded).then_some(guard))
+        let recorded = self.retry(&guard, || self.recorded()).await?;
+        Ok(recorded.map_or(Outcome::Acquired(guard), Outcome::Recorded))
     }
 
     /// Polls the watermark, so that a waiter does not wait for the end of another client's run.
-    async fn until_recorded(&self) -> Result<()> {
+    async fn until_recorded(&self) -> Result<u64> {
         let mut backoff = BACKOFF.0;
         loop {
             self.back_off(&mut backoff).await?;
-            match self.is_recorded().await {
-                Ok(true) => return Ok(()),
+            match self.recorded().await {
+                Ok(Some(watermark)) => return Ok(watermark),
                 Err(error) if !error.is_retryable() => return Err(error),
                 _ => {}
             }
         }
     }
 
-    async fn is_recorded(&self) -> Result<bool> {
-        let watermark = self.lock.raise_watermark(0).await?;
-        self.period.is_recorded(&self.lock.valid_name()?, watermark, self.clock().unix_time())
+    /// Returns the watermark if it shows that the period has run.
+    async fn recorded(&self) -> Result<Option<u64>> {
+        let watermark = self.record.read().await?;
+        let is_recorded = self.period.is_recorded(&self.record.name, watermark, self.clock().unix_time())?;
+        Ok(is_recorded.then_some(watermark))
     }
 
     async fn raise(&self, guard: &LockGuard, to: u64) -> Result<()> {
-        self.retry(guard, || self.lock.raise_watermark(to)).await.map(drop)
+        self.retry(guard, || self.record.raise(to)).await.map(drop)
     }
 
     /// Retries `request` during an outage, for one TTL and while the lock is held.
@@ -192,12 +215,5 @@ impl PeriodicRun {
 
     fn clock(&self) -> &Clock {
         &self.lock.client.shared().clock
-    }
-}
-
-impl Lock {
-    pub(crate) async fn raise_watermark(&self, to: u64) -> Result<u64> {
-        let name = self.valid_name()?;
-        self.client.ask(async move |backend| backend.raise_watermark(&name, to).await).await
     }
 }

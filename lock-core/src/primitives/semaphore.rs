@@ -17,7 +17,8 @@ const MAX_NAME_BYTES: usize = LockName::MAX_BYTES - "/permit/255".len();
 /// holders, under the same assumptions as the backend's locks.
 ///
 /// Each permit is an ordinary lock named `<name>/permit/<slot>`, and waiters queue for the lock `<name>/gate`. The lock
-/// `<name>` itself is unrelated. If clients disagree about the number of permits, the largest number is the limit.
+/// `<name>` itself is unrelated. If clients disagree about the number of permits, the largest number is the limit,
+/// and waiters with a larger number do not wait for those with a smaller one.
 ///
 /// Awaiting it is the same as [`acquire`](Self::acquire).
 ///
@@ -44,7 +45,7 @@ impl LockClient {
     /// Returns the semaphore with this name, which has 1 to [`Semaphore::MAX_PERMITS`] permits. This sends no request.
     /// An invalid name or number fails the first call on the semaphore.
     pub fn semaphore(&self, name: impl Into<String>, permits: usize) -> Semaphore {
-        Semaphore { slots: Slots { template: self.lock(name).in_role(Role::Permit), count: permits } }
+        Semaphore { slots: Slots { template: self.lock(name).in_role(Role::Permit), first: 0, count: permits } }
     }
 }
 

@@ -1,18 +1,22 @@
 //! How a caller waits for a free slot of a semaphore.
 //!
 //! The limit depends only on the slots' locks. The gate orders the waiters, and lets only one of them send requests for
-//! the slots. So a waiter that loses the gate just continues.
+//! the slots. So a waiter that loses the gate just continues. A waiter behind a holder with a lower limit also waits for
+//! the remaining slots, in the same way and at a second gate.
+use std::future::pending;
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::FutureExt;
+use futures_util::future::BoxFuture;
 use tokio::sync::Notify;
 use tokio::task::JoinSet;
 
-use super::Permit;
 use super::slots::Slots;
+use super::{Permit, gate};
 use crate::client::Attempts;
-use crate::keeper::{HINT_PAUSE, jittered, no_answer};
+use crate::keeper::{HINT_PAUSE, jittered};
 use crate::telemetry::log_event;
 use crate::{BootTime, Claim, Error, ErrorKind, Lock, LockName, Notice, Result, Watching};
 
@@ -32,7 +36,7 @@ pub(super) async fn wait(slots: &Slots) -> Result<Permit> {
     let client = &slots.template.client;
     let deadline = slots.template.deadline();
     let must_try_all = slots.template.options.finishes_first_attempt;
-    let mut gate = slots.gate();
+    let mut gate = gate::lock(slots);
     // Before the task starts, so that the client's tasks are served in the order of their first poll.
     let ticket = client.shared().queues.join(&gate.valid_name()?, gate.options.mode);
     let slots = slots.clone();
@@ -43,7 +47,12 @@ pub(super) async fn wait(slots: &Slots) -> Result<Permit> {
         {
             return Ok(permit);
         }
-        match gate.reserve_with(Attempts::Until(deadline), Some(ticket)).await {
+        let gate = tokio::select! {
+            biased;
+            gate = gate.reserve_with(Attempts::Until(deadline), Some(ticket)) => gate,
+            permit = wait_for_untried_slot(&slots) => return Ok(permit),
+        };
+        match gate {
             Ok(gate) => search(&slots, gate.expect("a wait ends with a guard or an error").name(), deadline).await,
             Err(error) if error.kind() == ErrorKind::Timeout => {
                 let permit = if must_try_all { slots.try_some(slots.count).await? } else { None };
@@ -53,6 +62,19 @@ pub(super) async fn wait(slots: &Slots) -> Result<Permit> {
         }
     };
     client.in_background(task).await
+}
+
+/// Acquires a slot that the gate's holder does not try. After an error it leaves the wait to the gate.
+fn wait_for_untried_slot(slots: &Slots) -> BoxFuture<'_, Permit> {
+    let wait = async move {
+        if slots.count - slots.first > 1
+            && let Ok(permit) = wait(&gate::untried_slots(slots).await).await
+        {
+            return permit;
+        }
+        pending().await
+    };
+    wait.boxed()
 }
 
 /// Tries a few slots if the gate is free, since then no client waits. One read replaces the gate's two writes.
@@ -153,8 +175,8 @@ impl Search<'_> {
                 return Ok(Some(permit));
             }
             self.refusals += 1;
-            if self.refusals == FEW_REFUSALS.min(self.slots.count) {
-                (0..self.slots.count).for_each(|slot| self.watch(slot, Duration::ZERO));
+            if self.refusals == FEW_REFUSALS.min(self.slots.count - self.slots.first) {
+                (self.slots.first..self.slots.count).for_each(|slot| self.watch(slot, Duration::ZERO));
             }
         }
         Ok(None)
@@ -194,7 +216,7 @@ impl Search<'_> {
             biased;
             tried = &mut request => tried,
             () = shared.clock.sleep_until(shared.clock.now() + shared.overdue()) => {
-                self.set_error(Some(self.error.clone().unwrap_or_else(no_answer)));
+                self.set_error(Some(self.error.clone().unwrap_or_else(|| shared.no_response())));
                 request.await
             }
         };

@@ -1,18 +1,16 @@
-//! The locks of a semaphore: one for each slot, and the gate.
-use std::time::Duration;
-
+//! The locks of a semaphore's slots.
 use super::Permit;
-use crate::client::{Attempts, HoldOptions};
+use crate::client::Attempts;
 use crate::internal::quoted;
-use crate::{Error, ErrorKind, Lock, Result, TtlPer};
-
-/// The gate's maximum TTL, which limits how long a paused or killed waiter delays the others.
-const GATE_TTL: Duration = Duration::from_secs(6);
+use crate::{Error, ErrorKind, Lock, Result};
 
 #[derive(Clone, Debug)]
 pub(super) struct Slots {
     /// Has the semaphore's name, options and metrics, and is never acquired.
     pub(super) template: Lock,
+    /// The lowest slot that is tried.
+    pub(super) first: usize,
+    /// The semaphore's number of permits.
     pub(super) count: usize,
 }
 
@@ -44,21 +42,17 @@ impl Slots {
         format!("semaphore {}", quoted(self.template.name()))
     }
 
-    pub(super) fn gate(&self) -> Lock {
-        let mut gate = self.template.renamed(format!("{}/gate", self.template.name()));
-        gate.options.hold = HoldOptions::default();
-        let capabilities = self.template.client.capabilities();
-        // If TTLs belong to sessions, a shorter one would need a second session.
-        if capabilities.ttl_per == TtlPer::Claim {
-            gate.options.ttl = Some(gate.options.ttl().min(GATE_TTL).max(capabilities.ttl_min));
-        }
-        gate
+    /// Returns the slots from `first` on, with an unlimited wait.
+    pub(super) fn starting_at(&self, first: usize) -> Self {
+        let mut slots = Self { first, ..self.clone() };
+        slots.template.options.wait = None;
+        slots
     }
 
     /// Returns all slots, from a random start so that clients do not all try the same ones first.
     pub(super) fn sweep(&self) -> impl Iterator<Item = usize> + use<> {
-        let start = fastrand::usize(..self.count);
-        (start..self.count).chain(0..start)
+        let start = fastrand::usize(self.first..self.count);
+        (start..self.count).chain(self.first..start)
     }
 
     pub(super) async fn try_slot(&self, slot: usize) -> Result<Option<Permit>> {

@@ -15,6 +15,7 @@ pub(super) const OLDEST_AGE: &str = "lock_oldest_held_age_seconds";
 pub(super) const PERMITS_HELD: &str = "lock_permits_held";
 pub(super) const LEADING: &str = "lock_leading";
 pub(super) const SET_ACQUISITIONS: &str = "lock_set_acquisitions_total";
+pub(super) const SKIPS: &str = "lock_periods_skipped_total";
 
 pub(super) fn describe(recorder: &dyn Recorder) {
     for (metric, help) in [
@@ -24,6 +25,7 @@ pub(super) fn describe(recorder: &dyn Recorder) {
         (LOSSES, "Leases that ended before their holder released them, by reason."),
         (BACKEND_ERRORS, "Requests to the lock service that failed or timed out."),
         (SET_ACQUISITIONS, "Calls that acquire a set of locks, by outcome."),
+        (SKIPS, "Runs of periodic jobs that were skipped, by reason."),
     ] {
         recorder.describe_counter(metric.into(), None, help.into());
     }

@@ -6,10 +6,10 @@ use metrics::{Counter, Gauge, Histogram, Label, Level, Metadata, NoopRecorder, R
 
 use super::metric_names::{
     ACQUISITIONS, BACKEND_DURATION, BACKEND_ERRORS, EXTENSIONS, HELD, HOLD_DURATION, LEADING, LOSSES, OLDEST_AGE,
-    PERMITS_HELD, RELEASES, SET_ACQUISITIONS, WAIT_DURATION, WAITERS, describe,
+    PERMITS_HELD, RELEASES, SET_ACQUISITIONS, SKIPS, WAIT_DURATION, WAITERS, describe,
 };
 use super::oldest_hold::{AgeGauge, Entry, refresh_ages};
-use super::{Operation, Role};
+use super::{Operation, Role, Skip};
 use crate::{BootTime, Clock, ErrorKind, LockName, LossReason, Release, Result};
 
 /// In the order of [`Operation`].
@@ -44,6 +44,7 @@ struct Series {
     extensions: Extensions,
     releases: Releases,
     losses: Losses,
+    skips: [Counter; 3],
     backend_errors: [Counter; 3],
     backend_duration: [Histogram; 3],
     wait_duration: Histogram,
@@ -161,6 +162,7 @@ impl ClientMetrics {
             extensions: Extensions::new(|outcome| counter(EXTENSIONS, "outcome", outcome)),
             releases: Releases::new(|outcome| counter(RELEASES, "outcome", outcome)),
             losses: Losses::new(|reason| counter(LOSSES, "reason", reason)),
+            skips: Skip::ALL.map(|skip| counter(SKIPS, "reason", skip.as_str())),
             backend_errors: OPERATIONS.map(|operation| counter(BACKEND_ERRORS, "operation", operation)),
             backend_duration: OPERATIONS.map(|operation| histogram(BACKEND_DURATION, Some(("operation", operation)))),
             wait_duration: histogram(WAIT_DURATION, None),
@@ -216,6 +218,10 @@ impl Metrics {
             Err(_) => failed,
         };
         counter.increment(1);
+    }
+
+    pub(crate) fn count_skip(&self, skip: Skip) {
+        self.series.skips[skip as usize].increment(1);
     }
 
     pub(crate) fn count_loss(&self, reason: LossReason) {

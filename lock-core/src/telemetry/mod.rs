@@ -31,6 +31,28 @@ pub(crate) enum Role {
     Leader,
 }
 
+/// Why a periodic job was skipped.
+#[derive(Clone, Copy)]
+pub(crate) enum Skip {
+    Recorded,
+    Held,
+    /// The record is from a period of another length.
+    OtherPeriod,
+}
+
+impl Skip {
+    #[cfg(feature = "metrics")]
+    const ALL: [Self; 3] = [Self::Recorded, Self::Held, Self::OtherPeriod];
+
+    pub(crate) fn as_str(self) -> &'static str {
+        match self {
+            Self::Recorded => "recorded",
+            Self::Held => "held",
+            Self::OtherPeriod => "other_period",
+        }
+    }
+}
+
 /// Logs a named event. The name is also a field, since subscribers do not print the name in the metadata.
 macro_rules! log_event {
     ($level:ident, $name:literal, $($fields:tt)+) => {

@@ -78,3 +78,20 @@ async fn failed_releases_and_extensions_are_logged() {
         assert!(!log.events(event, "name=c").is_empty(), "{event}: {:#?}", log.lines());
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn only_a_skip_that_another_period_causes_is_a_warning() {
+    let log = CapturedLog::default();
+    let _logging = tracing::subscriber::set_default(log.subscriber());
+    let job = TestLocks::new().client().lock("a");
+    sleep(Duration::from_secs(60)).await;
+    for seconds in [60, 60, 3600] {
+        job.run_once_per(Duration::from_secs(seconds), async |_| ()).await.unwrap();
+    }
+    let [recorded, other] = &log.events("lock.skipped", "")[..] else { panic!("{:#?}", log.lines()) };
+    assert!(recorded.contains("INFO") && recorded.contains("reason=recorded"), "{recorded}");
+    assert!(
+        other.contains("WARN") && other.contains("not a period of 1h") && other.contains("other_period"),
+        "{other}"
+    );
+}

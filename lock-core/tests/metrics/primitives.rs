@@ -76,3 +76,23 @@ async fn only_the_leader_counts_as_leading() {
     sleep(SECOND).await;
     assert_eq!(gauges(), [0.0, 0.0]);
 }
+
+#[tokio::test(start_paused = true)]
+async fn skipped_periods_are_counted_by_reason() {
+    let service = TestLocks::new();
+    let recorder = PrometheusBuilder::new().build_recorder();
+    let _recording = set_default_local_recorder(&recorder);
+    let skips = || {
+        let scrape = Scrape::parse(&recorder.handle().render());
+        ["recorded", "other_period", "held"].map(|reason| scrape.get("lock_periods_skipped_total", reason))
+    };
+    let lock = service.client().lock("job").wait(Duration::ZERO);
+    let run = async |seconds| lock.run_once_per(SECOND * seconds, async |_| ()).await.unwrap();
+    sleep(SECOND * 60).await;
+    assert_eq!((run(60).await, skips()), (Some(()), [0.0, 0.0, 0.0]));
+    assert_eq!((run(60).await, skips()), (None, [1.0, 0.0, 0.0]));
+    assert_eq!((run(3600).await, skips()), (None, [1.0, 1.0, 0.0]));
+    sleep(SECOND * 60).await;
+    let _other = service.hold_elsewhere("job").await;
+    assert_eq!((run(60).await, skips()), (None, [1.0, 1.0, 1.0]));
+}

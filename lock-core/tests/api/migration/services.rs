@@ -32,7 +32,12 @@ impl Services {
         Self { old: other.old.clone(), ..self }
     }
 
-    fn builders(&self) -> [LockClientBuilder; 2] {
+    /// Returns the same services in the opposite roles.
+    pub(crate) fn swapped(&self) -> Self {
+        Self { old: self.new.clone(), new: self.old.clone(), clock: self.clock.clone() }
+    }
+
+    pub(crate) fn builders(&self) -> [LockClientBuilder; 2] {
         [&self.old, &self.new]
             .map(|locks| LockClient::builder(locks.clone()).clock(self.clock.clone()).on_runtime(Handle::current()))
     }
@@ -57,6 +62,12 @@ impl Services {
 
     pub(crate) async fn switch(&self) -> MigrationStatus {
         self.operator().switch(false, false).await.unwrap()
+    }
+
+    /// Returns the activity, the service's index and the lock of each outsider.
+    pub(crate) async fn outsiders(&self) -> Vec<String> {
+        let claims = self.operator().outsiders().await.unwrap().claims;
+        claims.iter().map(|it| format!("{:?} {} {}", it.activity, it.service, it.claim.name)).collect()
     }
 
     /// Returns whether the old and the new service have a holder of the lock `a`.

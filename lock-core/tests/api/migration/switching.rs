@@ -120,9 +120,7 @@ async fn only_holders_of_other_configurations_are_reported() {
     let _waiter = tokio::spawn(both.lock("a").acquire());
     tokio::time::sleep(SECOND).await;
     assert_eq!(services.held().await, [true; 2]);
-    let holders = services.operator().single_service_holders().await.unwrap();
-    let names = holders.map(|holders| Vec::from_iter(holders.into_iter().map(|holder| holder.name)));
-    assert_eq!(names, [[name("shared")], [name("a")]]);
+    assert_eq!(services.outsiders().await, ["Holds 0 shared", "Holds 1 a"]);
 }
 
 #[tokio::test(start_paused = true)]
@@ -133,9 +131,7 @@ async fn a_holder_that_migrates_to_another_service_is_reported_but_a_slow_acquir
     services.new.delay_next(Op::TryAcquire, SECOND / 2);
     let _slow = tokio::spawn(services.both().lock("slow").acquire());
     tokio::time::sleep(SECOND / 10).await;
-    let holders = services.operator().single_service_holders().await.unwrap();
-    let names = holders.map(|holders| Vec::from_iter(holders.into_iter().map(|holder| holder.name)));
-    assert_eq!(names, [vec![name("a")], vec![]]);
+    assert_eq!(services.outsiders().await, ["Holds 0 a"]);
 }
 
 #[tokio::test(start_paused = true)]

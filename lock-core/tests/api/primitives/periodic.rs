@@ -123,3 +123,32 @@ async fn a_shared_lock_is_refused() {
     let locks = TestLocks::new();
     assert_eq!(runs(job(&locks).shared()).await.unwrap_err().kind(), ErrorKind::InvalidConfig);
 }
+
+#[tokio::test(start_paused = true)]
+async fn named_jobs_share_the_lock_and_not_the_record() {
+    let locks = TestLocks::new();
+    let unnamed = tokio::spawn(job(&locks).run_once_per(HOUR, async |_| sleep(60 * SECOND).await));
+    settle().await;
+    let started = Instant::now();
+    for name in ["a", "b"] {
+        assert!(runs(job(&locks).job(name)).await.unwrap() && !runs(job(&locks).job(name)).await.unwrap());
+    }
+    assert!(started.elapsed() >= 59 * SECOND && unnamed.await.unwrap().unwrap().is_some());
+    assert!(runs(locks.client().lock("other").job("a")).await.unwrap());
+
+    job(&locks).job("a").reset_period().await.unwrap();
+    for (lock, is_recorded) in [(job(&locks).job("a"), false), (job(&locks).job("b"), true), (job(&locks), true)] {
+        assert_eq!(lock.last_period().await.unwrap().is_some(), is_recorded);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn invalid_job_names_and_the_records_of_migrations_are_refused() {
+    let locks = TestLocks::new();
+    let jobs = ["", "a/b", "a\n", &"x".repeat(505)].map(|name| job(&locks).job(name));
+    for lock in jobs.into_iter().chain([locks.client().lock("lockctl/migration/redis-etcd/0")]) {
+        let errors = [lock.last_period().await.err(), lock.reset_period().await.err(), runs(lock).await.err()];
+        assert_eq!(errors.map(|error| error.map(|error| error.kind())), [Some(ErrorKind::InvalidName); 3]);
+    }
+    assert_eq!([Op::RaiseWatermark, Op::ClearWatermark].map(|op| locks.calls(op)), [0; 2]);
+}

@@ -3,6 +3,7 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use lock_core::{ErrorKind, LossReason, Op, Permit, Semaphore, TestLocks};
+use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::{SECOND, settle};
@@ -229,4 +230,64 @@ async fn the_largest_number_of_permits_is_the_limit() {
     let third = larger.acquire().await.unwrap();
     assert_eq!(third.slot(), 2);
     assert!(larger.try_acquire().await.unwrap().is_none());
+}
+
+#[tokio::test(start_paused = true)]
+async fn waiters_with_a_higher_limit_pass_one_with_a_lower_limit_in_order() {
+    let locks = TestLocks::new();
+    let mut held = fill(&locks, 2).await;
+    let mut waiting = Vec::new();
+    for permits in [2, 4, 4, 4, 4] {
+        waiting.push(tokio::spawn(locks.client().semaphore("gpu", permits).label("x".repeat(256)).acquire()));
+        sleep(SECOND / 5).await;
+    }
+    assert_eq!(Vec::from_iter(waiting.iter().map(JoinHandle::is_finished)), [false, true, true, false, false]);
+    let third = waiting.remove(1).await.unwrap().unwrap();
+    let slot = third.slot();
+    drop(third);
+    let next = timeout(SECOND / 10, waiting.remove(2)).await.unwrap().unwrap().unwrap();
+    assert!(slot >= 2 && next.slot() == slot);
+    // The first waiter has kept its position.
+    held.pop();
+    let first = timeout(SECOND / 10, waiting.remove(0)).await.unwrap().unwrap().unwrap();
+    assert!(first.slot() < 2 && !waiting[1].is_finished());
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_higher_limit_applies_whichever_waiter_reaches_the_gate_later() {
+    let locks = TestLocks::new();
+    let mut held = fill(&locks, 4).await;
+    held.sort_by_key(Permit::slot);
+    let client = locks.client();
+    let mut waiting = Vec::new();
+    for permits in [4, 2, 3, 4] {
+        waiting.push(tokio::spawn(client.semaphore("gpu", permits).acquire()));
+        sleep(SECOND).await;
+    }
+    for (waiter, slot) in [(0, 3), (3, 3), (2, 2)] {
+        held.retain(|permit| permit.slot() != slot);
+        held.push(timeout(SECOND * 3, &mut waiting[waiter]).await.unwrap().unwrap().unwrap());
+        assert_eq!(held.last().unwrap().slot(), slot);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_gate_that_states_no_limit_keeps_only_the_first_slot() {
+    let locks = TestLocks::new();
+    let _gate = locks.hold_elsewhere("gpu/gate").await;
+    let semaphore = locks.client().semaphore("gpu", 2).wait(SECOND);
+    let permit = semaphore.acquire().await.unwrap();
+    assert_eq!(permit.slot(), 1);
+    assert_eq!(semaphore.acquire().await.unwrap_err().kind(), ErrorKind::Timeout);
+}
+
+#[tokio::test(start_paused = true)]
+async fn one_task_of_a_client_reads_the_gate_and_none_passes_an_equal_limit() {
+    let locks = TestLocks::new();
+    let _held = fill(&locks, 4).await;
+    let semaphore = locks.client().semaphore("gpu", 4);
+    let _waiting = Vec::from_iter((0..100).map(|_| tokio::spawn(semaphore.acquire())));
+    sleep(SECOND * 60).await;
+    assert!(locks.calls(Op::Inspect) <= 62, "{}", locks.calls(Op::Inspect));
+    assert_eq!(locks.client().list("gpu/gate").await.unwrap().len(), 1);
 }

@@ -109,6 +109,10 @@ impl Backend for Instance {
         self.there(self.backend.list(prefix, after)).await
     }
 
+    async fn queued_claims(&self, name: &LockName) -> Result<Vec<Holder>> {
+        self.there(self.backend.queued_claims(name)).await
+    }
+
     async fn raise_watermark(&self, name: &LockName, to: u64) -> Result<u64> {
         self.there(self.backend.raise_watermark(name, to)).await
     }
@@ -139,5 +143,9 @@ impl Backend for Instance {
 
     fn needs_connection(&self) -> bool {
         self.backend.needs_connection()
+    }
+
+    fn unresponsive_service(&self) -> Option<&'static str> {
+        self.backend.unresponsive_service()
     }
 }

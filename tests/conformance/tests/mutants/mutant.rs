@@ -225,6 +225,10 @@ impl Backend for Flawed {
         self.flaw.list(&self.sound, prefix, after).await
     }
 
+    async fn queued_claims(&self, name: &LockName) -> Result<Vec<Holder>> {
+        self.sound.queued_claims(name).await
+    }
+
     async fn raise_watermark(&self, name: &LockName, to: u64) -> Result<u64> {
         self.flaw.raise_watermark(&self.sound, &self.misread(name), to).await
     }
@@ -255,6 +259,10 @@ impl Backend for Flawed {
 
     fn needs_connection(&self) -> bool {
         self.sound.needs_connection()
+    }
+
+    fn unresponsive_service(&self) -> Option<&'static str> {
+        None
     }
 }
 

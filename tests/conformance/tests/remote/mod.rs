@@ -297,6 +297,11 @@ impl Backend for Remote {
         self.ask(|memory| async move { memory.list(&prefix, after.as_ref()).await }).await
     }
 
+    async fn queued_claims(&self, name: &LockName) -> Result<Vec<Holder>> {
+        let name = name.clone();
+        self.ask(|memory| async move { memory.queued_claims(&name).await }).await
+    }
+
     async fn raise_watermark(&self, name: &LockName, to: u64) -> Result<u64> {
         let name = name.clone();
         self.ask(move |memory| async move { memory.raise_watermark(&name, to).await }).await
@@ -330,6 +335,10 @@ impl Backend for Remote {
 
     fn needs_connection(&self) -> bool {
         self.memory.needs_connection()
+    }
+
+    fn unresponsive_service(&self) -> Option<&'static str> {
+        None
     }
 }
 

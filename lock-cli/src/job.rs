@@ -1,0 +1,12 @@
+//! The `--job` option, which selects one of the periodic jobs that share a lock.
+use lock_core::Lock;
+use lock_core::internal::quoted;
+
+pub(crate) fn with_job(lock: Lock, job: Option<&str>) -> Lock {
+    job.into_iter().fold(lock, Lock::job)
+}
+
+/// Returns the job's name for messages, such as `job "full" of "backup"`.
+pub(crate) fn describe(name: &str, job: Option<&str>) -> String {
+    job.map_or_else(|| quoted(name), |job| format!("job {} of {}", quoted(job), quoted(name)))
+}

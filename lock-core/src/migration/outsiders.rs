@@ -1,0 +1,136 @@
+//! Finds the clients that hold or wait for a lock on only one of the two services.
+//!
+//! A claim without the migration's marker is from such a client. Two other kinds are only suspects, and count if they
+//! last for a second: a holder that has the marker but only one grant, and a waiter whose label the service does not
+//! store.
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use futures_util::{StreamExt, TryStreamExt, stream};
+
+use super::clients::Clients;
+use super::record::Id;
+use super::services::ROLES;
+use crate::backend::TRIAL_PREFIX;
+use crate::{Error, ErrorKind, Holder, LockName, OwnerId, Result};
+
+/// The delays before suspects are read again.
+const DELAYS: [Duration; 3] = [Duration::from_millis(50), Duration::from_millis(200), Duration::from_millis(750)];
+
+const CONCURRENT_READS: usize = 32;
+
+/// The locks that lockctl itself acquires on a single service.
+const OWN_LOCKS: [&str; 2] = ["lockctl/migration", "lockctl/token-offset"];
+
+/// The result of [`Migration::outsiders`](super::Migration::outsiders).
+#[derive(Debug, Default)]
+#[non_exhaustive]
+pub struct Outsiders {
+    /// Their claims.
+    pub claims: Vec<Outsider>,
+    /// Why a service that has held locks has not shown their waiters.
+    pub waiters_error: Option<Error>,
+}
+
+/// A claim of a client that does not have the migration's configuration, or may not.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct Outsider {
+    /// 0 for the old service, and 1 for the new one.
+    pub service: usize,
+    /// What the claim does there.
+    pub activity: Activity,
+    /// What the service shows of the claim.
+    pub claim: Holder,
+    is_suspect: bool,
+}
+
+/// What the claim of an [`Outsider`] does.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Activity {
+    /// It holds the lock.
+    Holds,
+    /// It waits for the lock, as a standby does.
+    Waits,
+    /// It waits for the lock, and the service does not show whether its client takes part in the migration.
+    WaitsUnidentified,
+}
+
+impl Outsider {
+    fn key(&self) -> (Activity, usize, LockName, String) {
+        (self.activity, self.service, self.claim.name.clone(), self.claim.owner.clone())
+    }
+}
+
+pub(super) async fn find(clients: &Clients, id: &Id) -> Result<Outsiders> {
+    let mut listed = clients.on_both(async |client| client.list("").await).await?;
+    listed.iter_mut().for_each(|holders| holders.retain(|holder| !is_own_lock(&holder.name)));
+    let mut found =
+        read_locks(clients, id, listed.iter().flatten().map(|holder| holder.name.clone()).collect()).await?;
+    // A short job may have released its lock since.
+    for (service, holders) in listed.into_iter().enumerate() {
+        let unmarked = holders.into_iter().filter(|holder| !id.is_marked(holder));
+        let activity = Activity::Holds;
+        found.claims.extend(unmarked.map(|claim| Outsider { service, activity, claim, is_suspect: false }));
+    }
+    for delay in DELAYS {
+        let suspects = found.claims.iter().filter(|outsider| outsider.is_suspect);
+        let names = BTreeSet::from_iter(suspects.map(|outsider| outsider.claim.name.clone()));
+        if names.is_empty() {
+            break;
+        }
+        tokio::time::sleep(delay).await;
+        let remaining = BTreeSet::from_iter(read_locks(clients, id, names).await?.claims.iter().map(Outsider::key));
+        found.claims.retain(|outsider| !outsider.is_suspect || remaining.contains(&outsider.key()));
+    }
+    found.claims.sort_by_cached_key(Outsider::key);
+    found.claims.dedup_by_key(|outsider| outsider.key());
+    Ok(found)
+}
+
+/// Every client acquires a test lock on each service when it connects, whatever its configuration is.
+fn is_own_lock(name: &LockName) -> bool {
+    let digits = name.as_str().strip_prefix(TRIAL_PREFIX).and_then(|rest| rest.split(' ').next());
+    OWN_LOCKS.contains(&name.as_str()) || digits.is_some_and(|digits| digits.parse::<OwnerId>().is_ok())
+}
+
+async fn read_locks(clients: &Clients, id: &Id, names: BTreeSet<LockName>) -> Result<Outsiders> {
+    let locks = stream::iter(names).map(|name| read_lock(clients, id, name)).buffer_unordered(CONCURRENT_READS);
+    let joined = locks.try_fold(Outsiders::default(), async |mut all, lock| {
+        all.claims.extend(lock.claims);
+        all.waiters_error = all.waiters_error.or(lock.waiters_error);
+        Ok(all)
+    });
+    joined.await
+}
+
+async fn read_lock(clients: &Clients, id: &Id, name: LockName) -> Result<Outsiders> {
+    let holders = clients.on_both(async |client| client.lock(name.clone()).holders().await).await?;
+    let holds = |service: usize, claim: &Holder| holders[service].iter().any(|holder| holder.owner == claim.owner);
+    // A client keeps the old service's lock while it waits for an outsider on the new one.
+    let is_blocked = holders[1].iter().any(|holder| !id.is_marked(holder));
+    let mut found = Outsiders::default();
+    for (service, client) in clients.0.iter().enumerate().filter(|(service, _)| !holders[*service].is_empty()) {
+        for mut claim in holders[service].iter().cloned() {
+            let is_suspect = id.unmark(&mut claim);
+            if !is_suspect || !(holds(1 - service, &claim) || (service == 0 && is_blocked)) {
+                found.claims.push(Outsider { service, activity: Activity::Holds, claim, is_suspect });
+            }
+        }
+        let name = name.clone();
+        let queue = client.ask(async move |backend| backend.queued_claims(&name).await).await;
+        let queue = queue.map_err(|error| error.in_context(ROLES[service])).or_else(|error| {
+            if !matches!(error.kind(), ErrorKind::Unsupported | ErrorKind::Denied) {
+                return Err(error);
+            }
+            found.waiters_error.get_or_insert(error);
+            Ok(Vec::new())
+        })?;
+        for claim in queue.into_iter().filter(|claim| !holds(service, claim) && !id.is_marked(claim)) {
+            let is_suspect = claim.pid.is_none();
+            let activity = if is_suspect { Activity::WaitsUnidentified } else { Activity::Waits };
+            found.claims.push(Outsider { service, activity, claim: Holder { token: None, ..claim }, is_suspect });
+        }
+    }
+    Ok(found)
+}

@@ -1,0 +1,95 @@
+//! The checks with which a migrating client connects.
+use std::time::Duration;
+
+use futures_util::future::join;
+
+use super::copies;
+use super::record::NO_SWITCH;
+use super::services::{Service, Services};
+use crate::backend::TRIAL_PREFIX;
+use crate::internal::report_progress;
+use crate::{Attempt, Claim, Error, ErrorKind, Finding, Level, LockName, Result, TtlPer};
+
+/// How many names the test lock can have. Some backends keep data for each name that was ever locked.
+const TRIAL_NAMES: u8 = 64;
+
+/// Checks both services, and then the migration. The quick checks write no record.
+pub(super) async fn run(services: &Services, ttl: Duration, is_quick: bool) -> Vec<Finding> {
+    let (old, new) =
+        join(check_service(&services.old, ttl, is_quick), check_service(&services.new, ttl, is_quick)).await;
+    let mut findings = [old, new].concat();
+    if findings.iter().any(|finding| finding.level == Level::Refused) {
+        return findings;
+    }
+    report_progress();
+    match are_one_service(services, ttl).await {
+        Ok(false) => {}
+        // Locks do not need the permission to inspect.
+        Err(error) if is_quick && error.kind() == ErrorKind::Denied => {}
+        result => {
+            let error = result.err().unwrap_or_else(same_service);
+            let is_same = error.kind() == ErrorKind::InvalidConfig;
+            let remedy = if is_same { "use another server, database or prefix for migrate_to" } else { "" };
+            findings.push(Finding::refused("migration", error, remedy));
+            return findings;
+        }
+    }
+    let to = if is_quick { 0 } else { NO_SWITCH };
+    let id = &services.id;
+    match copies::read(id, || services.on_both(|backend| backend.raise_watermark(&id.name, to))).await {
+        Ok(copies) if is_quick => findings.extend(copies.warning_for_client(id)),
+        Ok(copies) => {
+            let good = || Finding::good("migration", copies.latest().phase().to_string());
+            findings.push(copies.warning(id).unwrap_or_else(good));
+        }
+        // The first acquire reports it.
+        Err(_) if is_quick => {}
+        Err(error) => {
+            findings.push(Finding::refused("migration", error, "let this client read and write watermarks on both"));
+        }
+    }
+    findings
+}
+
+pub(super) fn same_service() -> Error {
+    Error::new(ErrorKind::InvalidConfig, "url and migrate_to name the same service")
+}
+
+async fn check_service(service: &Service, ttl: Duration, is_quick: bool) -> Vec<Finding> {
+    let findings = service.call(async |backend| {
+        Ok(if is_quick { backend.quick_preflight(ttl).await } else { backend.preflight(ttl).await })
+    });
+    let named = findings.await.unwrap_or_default().into_iter().map(|finding| Finding {
+        found: format!("{}: {}", service.role, finding.found),
+        error: finding.error.map(|error| error.in_context(service.role)),
+        ..finding
+    });
+    named.collect()
+}
+
+/// Returns whether a grant on the old service is also visible on the new one.
+async fn are_one_service(services: &Services, ttl: Duration) -> Result<bool> {
+    let claim = acquire_trial(&services.old, ttl).await?;
+    let seen = services.new.call(|backend| backend.inspect(&claim.name)).await;
+    report_progress();
+    services.old.call(|backend| backend.release(&claim)).await?;
+    report_progress();
+    Ok(seen?.is_some_and(|holder| holder.owner == claim.owner.to_string()))
+}
+
+async fn acquire_trial(service: &Service, ttl: Duration) -> Result<Claim> {
+    let capabilities = service.backend.capabilities().normalized();
+    let first = fastrand::u8(..TRIAL_NAMES);
+    for number in (first..TRIAL_NAMES).chain(0..first) {
+        let mut claim = Claim::on_trial();
+        claim.name = LockName::new(format!("{TRIAL_PREFIX}{number:032x}"))?;
+        // Another TTL would need a second session.
+        claim.ttl = if capabilities.ttl_per == TtlPer::Session { ttl } else { claim.ttl.min(capabilities.ttl_max) };
+        let attempt = service.call(|backend| backend.try_acquire(&claim)).await?;
+        report_progress();
+        if let Attempt::Granted(grant) = attempt {
+            return Ok(Claim { token: Some(grant.token), place: grant.place, ..claim });
+        }
+    }
+    Err(Error::new(ErrorKind::Unavailable, "old service: no test lock was granted"))
+}

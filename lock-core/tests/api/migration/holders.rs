@@ -1,0 +1,113 @@
+//! Inspecting, listing and force-releasing agree with what an acquire finds.
+use std::time::Duration;
+
+use lock_core::{Backend, FencingToken, Leader, LockGuard, Op, Release};
+use tokio::time::{sleep, timeout};
+
+use super::services::{SECOND, Services, name, token};
+
+/// Switches forth and back until the migration has been switched this often, and returns the last offset.
+async fn switch(services: &Services, switches: std::ops::Range<u32>) -> u64 {
+    let mut offset = 0;
+    for switch in switches {
+        offset = services.operator().switch(switch % 2 == 1, false).await.unwrap().token_offset;
+    }
+    offset
+}
+
+async fn assert_shown(services: &Services, holder: &LockGuard) -> Option<FencingToken> {
+    let both = services.both();
+    assert!(both.lock("a").try_acquire().await.unwrap().is_none());
+    let [shown] = &both.lock("a").holders().await.unwrap()[..] else { panic!("there is not one holder") };
+    let listed = both.list("").await.unwrap();
+    for found in [shown, &both.lock("a").inspect().await.unwrap().unwrap(), &listed[0]] {
+        assert_eq!((&found.owner, found.token), (&holder.owner().to_string(), shown.token));
+    }
+    shown.token
+}
+
+async fn assert_released(services: &Services, token: FencingToken) {
+    assert_eq!(services.both().lock("a").force_release(Some(token)).await.unwrap(), Release::Released);
+    assert_eq!(services.held().await, [false; 2]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_holder_is_released_by_its_own_token_and_by_the_shown_one_in_every_later_phase() {
+    for (acquired, now) in [(0, 0), (0, 1), (0, 2), (1, 1), (1, 2), (2, 2)] {
+        for (is_migrating, uses_own_token) in [(true, true), (true, false), (false, true)] {
+            let services = Services::new().await;
+            let offset = switch(&services, 0..acquired).await;
+            let single = if acquired == 1 { services.new_only(offset) } else { services.old_only(offset) };
+            let holder = if is_migrating { services.both() } else { single }.lock("a").await.unwrap();
+            switch(&services, acquired..now).await;
+            let shown = assert_shown(&services, &holder).await;
+            assert_released(&services, if uses_own_token { holder.token() } else { shown.unwrap() }).await;
+        }
+    }
+}
+
+/// Both services count from 1, so an earlier holder has had the number of each of the current grants.
+#[tokio::test(start_paused = true)]
+async fn no_token_of_an_earlier_holder_releases_the_current_one() {
+    for head_start in [0, 8] {
+        let mut services = Services::new().await;
+        services.old = lock_core::TestLocks::new();
+        let mut earlier = Vec::new();
+        for _ in 0..head_start {
+            earlier.push(token(&services.old_only(0)).await);
+        }
+        for switches in 0..3 {
+            for _ in 0..10 {
+                earlier.push(token(&services.both()).await);
+            }
+            switch(&services, switches..(switches + 1).min(2)).await;
+        }
+        for holder in [services.both(), services.new_only(0)] {
+            let holder = holder.lock("a").await.unwrap();
+            for token in &earlier {
+                assert_eq!(services.both().lock("a").force_release(Some(*token)).await.unwrap(), Release::NotHeld);
+            }
+            holder.finish().await.unwrap();
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_grant_that_remains_on_one_service_is_shown() {
+    for (switches, side) in [(0, 0), (0, 1), (1, 0), (1, 1), (2, 0), (2, 1)] {
+        let services = Services::new().await;
+        switch(&services, 0..switches).await;
+        // The holder does not notice the loss, as if it had crashed.
+        [&services.old, &services.new].iter().for_each(|service| service.hang(Op::Watch));
+        let holder = services.both().lock("a").auto_extend(false).await.unwrap();
+        [&services.old, &services.new][side].force_release(&name("a"), None).await.unwrap();
+        assert_shown(&services, &holder).await;
+        assert_eq!(services.both().lock("a").force_release(None).await.unwrap(), Release::Released);
+        assert_eq!(services.held().await, [false; 2]);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_waiter_that_has_the_old_lock_is_not_shown_as_the_holder() {
+    for switches in 0..3 {
+        let services = Services::new().await;
+        switch(&services, 0..switches).await;
+        let holder = services.new_only(0).lock("a").await.unwrap();
+        let _waiter = tokio::spawn(services.both().lock("a").acquire());
+        sleep(SECOND).await;
+        assert_shown(&services, &holder).await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_observer_sees_one_change_when_the_second_release_is_slow() {
+    let services = Services::new().await;
+    let holder = services.both().lock("a").await.unwrap();
+    let mut leaders = services.both().lock("a").observe();
+    assert!(matches!(leaders.next().await, Some(Leader::Is(_))));
+    services.new.hang(Op::Release);
+    drop(holder);
+    assert!(timeout(SECOND / 2, leaders.next()).await.is_err());
+    services.new.force_release(&name("a"), None).await.unwrap();
+    assert!(matches!(timeout(Duration::from_millis(200), leaders.next()).await, Ok(Some(Leader::Nobody))));
+}
