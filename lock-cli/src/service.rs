@@ -6,7 +6,7 @@ use std::time::Duration;
 use lock_config::{LockConfig, Schemes};
 use lock_core::internal::{printable, read_text, show_path};
 use lock_core::migration::Migration;
-use lock_core::{Finding, LockClient, LockClientBuilder, Scope};
+use lock_core::{Finding, LockClient, LockClientBuilder, LockName, Scope};
 use lock_file::FileConfig;
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -145,7 +145,7 @@ impl Service {
         })
     }
 
-    pub(crate) fn is_migrating(&self) -> bool {
+    fn is_migrating(&self) -> bool {
         self.source["migrate_to"].is_string()
     }
 
@@ -154,9 +154,18 @@ impl Service {
         let Some(migration) = schemes.migration(&self.config)? else {
             return Ok(Vec::from_iter(schemes.check_history(&self.config, locks).await?));
         };
-        let findings = migration.check_history().await;
+        let findings = migration.check_history().await.into_vec();
         migration.close(CLOSE_WITHIN).await;
         Ok(findings)
+    }
+
+    /// Deletes the record of a migration, and returns whether it existed.
+    pub(crate) async fn discard(&self, schemes: &Schemes, record: &LockName) -> Result<bool, Failure> {
+        let locks = self.open(schemes)?;
+        Ok(match schemes.migration(&self.config)? {
+            Some(migration) => migration.discard(record).await?,
+            None => Schemes::discard(&self.config, locks, record).await?,
+        })
     }
 
     /// Returns the URL or the table that configures the service, with its secrets.

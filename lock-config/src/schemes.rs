@@ -1,7 +1,7 @@
 use lock_core::internal::{URL_LIMIT, block_on, excerpt, truncate};
-use lock_core::migration::{Migration, check_history};
+use lock_core::migration::{Migration, check_history, discard};
 use lock_core::{
-    Backend, Capabilities, Error, ErrorKind, Finding, Level, LockClient, LockClientBuilder, LockUrl, Result,
+    Backend, Capabilities, Error, ErrorKind, Finding, Level, LockClient, LockClientBuilder, LockName, LockUrl, Result,
 };
 
 use crate::config::{Fields, invalid};
@@ -99,6 +99,12 @@ impl Schemes {
     pub async fn check_history(&self, config: &LockConfig, locks: &LockClient) -> Result<Option<Finding>> {
         let fields = config.clone().into_fields()?;
         Ok(check_history(locks, self.scheme_of(&fields.url)?.name(), fields.token_offset).await)
+    }
+
+    /// Deletes the record of a migration from the service of a `config` without `migrate_to`, for lockctl.
+    #[doc(hidden)]
+    pub async fn discard(config: &LockConfig, locks: LockClient, record: &LockName) -> Result<bool> {
+        discard(&[locks], config.clone().into_fields()?.token_offset, record).await
     }
 
     /// Returns builders for the old and the new service, and a name for their kinds that does not depend on aliases.

@@ -51,7 +51,7 @@ impl Locks {
             Err(error) => error.kind() == ErrorKind::Unavailable,
         };
         if !may_hold {
-            life::end(Subject::Grant(claim.owner));
+            life::end(Subject::Grant(claim.owner).within(self.config.directory()));
         }
         answer
     }
@@ -67,7 +67,7 @@ impl Locks {
             at_once(protocol::release(directory, claim, ClockId::here()?))
         })?;
         // Even if its record is gone.
-        life::end(Subject::Grant(claim.owner));
+        life::end(Subject::Grant(claim.owner).within(self.config.directory()));
         // Now, since nobody waits for this claim any more. If files can't be removed, on a full disk for example, that
         // does not concern this lock.
         let _ = self.sweep(claim.token);

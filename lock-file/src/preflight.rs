@@ -51,7 +51,7 @@ fn try_out(root: &Root<'_>) -> Result<()> {
     let temporaries = Temporaries::open(root)?;
     temporaries.try_out()?;
     // Some sandboxed kernels have no such locks.
-    let subject = Subject::Grant(OwnerId::random());
+    let subject = Subject::Grant(OwnerId::random()).within(root.path());
     life::begin(&temporaries, subject, root.clock().now())?;
     life::end(subject);
     Ok(())

@@ -27,30 +27,26 @@ pub(crate) async fn migrate(args: &MigrateArgs, schemes: &Schemes) -> Result<Sta
         ));
     }
     let service = Service::find(&args.service)?;
-    if let Some(record) = args.record.as_ref().filter(|_| !service.is_migrating()) {
-        let had_record = lock_core::migration::discard(&[service.open(schemes)?], record).await?;
-        return report_discard(args, record, had_record);
+    if let Some(record) = &args.record {
+        return discard(args, &service, schemes, record).await.map(|()| Status::DONE);
     }
     let migration = service.migration(schemes)?;
-    let result = async {
-        match &args.record {
-            Some(record) => report_discard(args, record, migration.discard(record).await?),
-            None if args.action == Action::Status => status(args, &service, &migration).await,
-            None => switch(args, &service, &migration).await.map(|()| Status::DONE),
-        }
+    let result = if args.action == Action::Status {
+        status(args, &service, &migration).await
+    } else {
+        switch(args, &service, &migration).await.map(|()| Status::DONE)
     };
-    let result = result.await;
     migration.close(CLOSE_WITHIN).await;
     result
 }
 
-fn report_discard(args: &MigrateArgs, record: &LockName, had_record: bool) -> Result<Status, Failure> {
+async fn discard(args: &MigrateArgs, service: &Service, schemes: &Schemes, record: &LockName) -> Result<(), Failure> {
+    let had_record = service.discard(schemes, record).await?;
     if args.json {
-        print_json(&json!({ "record": record, "discarded": had_record }))?;
-    } else {
-        print(&format!("{record:?} {}\n", if had_record { "was discarded" } else { "does not exist" }))?;
+        return print_json(&json!({ "record": record, "discarded": had_record }));
     }
-    Ok(Status::DONE)
+    let outcome = if had_record { "was discarded" } else { "does not exist" };
+    print(&format!("{record:?} {outcome} on {}\n", service.address()?))
 }
 
 async fn status(args: &MigrateArgs, service: &Service, migration: &Migration) -> Result<Status, Failure> {
@@ -59,7 +55,7 @@ async fn status(args: &MigrateArgs, service: &Service, migration: &Migration) ->
         Err(error) if error.kind() == ErrorKind::Unsupported => Err(error),
         outsiders => Ok(outsiders?),
     };
-    let history = migration.check_history().await;
+    let history = migration.check_history().await.into_vec();
     let warnings = status.warning.iter().chain(&history).filter(|finding| finding.level == Level::Warning);
     let warnings = Vec::from_iter(warnings.map(describe_finding));
     if args.json {
@@ -92,6 +88,14 @@ async fn status(args: &MigrateArgs, service: &Service, migration: &Migration) ->
 async fn switch(args: &MigrateArgs, service: &Service, migration: &Migration) -> Result<(), Failure> {
     let is_done = (migration.status().await?.phase == Phase::Switched) != args.back;
     if !args.force {
+        let history = migration.check_history().await;
+        if let Some(finding) = history.tokens {
+            let message = format!("not switched: {}; --force skips this check", describe_finding(&finding));
+            return Err(Failure::new(Status::CONFIG, message));
+        }
+        if let Some(swapped) = history.other.filter(|finding| finding.level == Level::Warning) {
+            warn(&describe_finding(&swapped));
+        }
         // After the switch, clients may use the target alone.
         outsiders::check(migration, is_done.then_some(usize::from(!args.back))).await?;
     }

@@ -142,3 +142,12 @@ pub(crate) async fn a_wrong_configuration_is_explained() {
     let doctor = run(&json!({ "url": old.url(), "migrate_to": format!("{}/.", old.url()) }), &["doctor"]).await;
     assert!(doctor.status == Some(78) && doctor.stdout.contains("name the same service"), "{doctor:?}");
 }
+
+pub(crate) async fn a_lock_is_kept_in_two_directories() {
+    let [old, new] = [Locks::new(), Locks::new()];
+    let both = json!({ "url": old.url(), "migrate_to": new.url() });
+    for mode in ["-x", "-s"] {
+        // The grants have to be extended, and each is released separately.
+        output(&both, &["run", "a", mode, "--ttl", "2s", "sleep", "2.5"]).await;
+    }
+}

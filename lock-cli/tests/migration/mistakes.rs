@@ -130,6 +130,17 @@ pub(crate) async fn doctor_compares_a_configuration_with_the_record(kind: Kind) 
     assert_says(&swapped, &["doctor"], 1, "switch --back").await;
     assert_says(&swapped, &["migrate", "status"], 0, "url and migrate_to are swapped").await;
     assert_eq!(migration_warnings(&both).await, "");
+
+    // A second migration has to begin with the printed offset.
+    let wrong_offset = json!({ "url": new.url(), "migrate_to": old.url(), "token_offset": 1 });
+    assert_says(&wrong_offset, &["migrate", "switch"], 78, "with token_offset").await;
+    let record = json(&both, &["migrate", "status"]).await["record"].take();
+    let discard = ["migrate", "discard", record.as_str().unwrap()];
+    assert_says(&printed, &discard, 78, "this configuration has the token_offset").await;
+    assert_says(&json!({ "url": old.url() }), &discard, 0, "was discarded on file:").await;
+    assert_eq!(migration_warnings(&swapped).await, "");
+    let before = token(&printed).await;
+    assert!(token(&json(&swapped, &["migrate", "switch"]).await).await > before);
 }
 
 pub(crate) async fn reset_refuses_the_record() {

@@ -19,6 +19,7 @@ pub(crate) fn tests() -> Tests {
         commands::a_password_is_printed_only_on_request,
         commands::an_outage_is_reported_and_leaves_no_lock,
         commands::a_nested_lockctl_uses_both_services,
+        commands::a_lock_is_kept_in_two_directories,
         commands::a_wrong_configuration_is_explained,
         mistakes::a_rehearsal_is_reported_until_it_is_discarded,
         mistakes::a_url_that_overrides_a_migration_is_reported,

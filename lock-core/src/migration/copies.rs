@@ -47,8 +47,7 @@ impl Copies {
             ROLES[1 - ahead]
         );
         if self.0[1 - ahead].switches == 0 {
-            remedy +=
-                &format!("; if it was a rehearsal that no client used, run `lockctl migrate discard {}`", id.name);
+            remedy += &format!("; if it was a rehearsal that no client used, run {}", id.discard_command());
         }
         let found = format!("only the {} records the phase {phase}, in {}", ROLES[ahead], id.name);
         let consequence =

@@ -14,7 +14,7 @@ use crate::{Error, ErrorKind, Finding, LockClient, LockName, Result};
 /// On Redis, listing the records scans the whole database.
 const LIST_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// The migrations that a service has records of, except those from whose result another one has switched.
+/// The migrations that a service has records of.
 pub(super) struct History(Vec<(Id, Record)>);
 
 impl History {
@@ -31,11 +31,27 @@ impl History {
         let unknown = |cause| Finding::note("migration", format!("earlier migrations were not checked: {cause}"), "");
         let records = timeout(LIST_TIMEOUT, read).await;
         let records = records.map_err(|_| unknown(format!("listing their records takes over {LIST_TIMEOUT:?}")))?;
-        let mut records = records.map_err(|error| unknown(error.to_string()))?;
-        let switched = records.iter().filter(|(_, record)| record.switches > 0);
-        let continued = Vec::from_iter(switched.map(|(id, _)| id.token_offset));
-        records.retain(|(_, record)| !continued.contains(&record.offset));
-        Ok(Self(records))
+        records.map(Self).map_err(|error| unknown(error.to_string()))
+    }
+
+    /// Returns the migration that began with this offset and has been switched, if any.
+    fn successor(&self, token_offset: u64) -> Option<&Id> {
+        let switched = self.0.iter().filter(|(_, record)| record.switches > 0);
+        switched.map(|(id, _)| id).find(|id| id.token_offset == token_offset)
+    }
+
+    fn chain_ends(&self) -> impl DoubleEndedIterator<Item = &(Id, Record)> + Clone {
+        self.0.iter().filter(|(_, record)| self.successor(record.offset).is_none())
+    }
+
+    /// Warns if another migration has continued from the `record` of this one.
+    pub(super) fn check_superseded(&self, record: Record) -> Option<Finding> {
+        Some(Finding::warning(
+            "migration",
+            format!("the later migration {} has replaced this one", self.successor(record.offset)?.name),
+            "this configuration's fencing tokens are below those in use",
+            "use the configuration of that migration, or the one that its switch printed",
+        ))
     }
 
     /// Warns if a client that uses only this service, which is of this `kind`, would not continue the recorded tokens.
@@ -44,7 +60,7 @@ impl History {
             let [active, other] = record.active_first(id.kinds());
             kind == other && kind != active
         };
-        let mut switched = self.0.iter().filter(|(_, record)| record.switches > 0);
+        let mut switched = self.chain_ends().filter(|(_, record)| record.switches > 0);
         if switched.clone().any(|(id, record)| record.offset == token_offset && !has_left(id, *record)) {
             return None;
         }
@@ -60,9 +76,9 @@ impl History {
             ),
             "its fencing tokens do not continue those in use, and on another service it excludes no other client",
             format!(
-                "use the configuration that `lockctl migrate switch` printed; if no client ever used that switch, run \
-                 `lockctl migrate discard {}`",
-                id.name
+                "use the url and the token_offset that `lockctl migrate switch` printed; if no client ever used that \
+                 switch, run {}",
+                id.discard_command()
             ),
         ))
     }
@@ -70,20 +86,19 @@ impl History {
     /// Warns if both services have the record of a migration in the opposite direction of `own`.
     pub(super) fn check_direction(&self, other: &Self, own: &Id) -> Option<Finding> {
         let [old, new] = own.kinds();
-        let (id, record) = self.0.iter().find(|(id, record)| {
+        let (id, record) = self.chain_ends().find(|(id, record)| {
             // Between services of one kind, only the offset shows that this migration begins where that one ended.
             let is_opposite = old != new || (record.phase() == Phase::Switched && record.offset == own.token_offset);
             id.kinds() == [new, old] && is_opposite && other.0.iter().any(|(other, _)| other.name == id.name)
         })?;
         let remedy = if record.switches == 0 {
+            format!("give all clients one order; if that migration was a mistake, run {}", id.discard_command())
+        } else {
             format!(
-                "give all clients one order; if that migration was a mistake, run `lockctl migrate discard {}`",
+                "to undo that migration, keep its configuration and run `lockctl migrate switch --back`; if no client \
+                 has that configuration any more, run `lockctl migrate discard {} --url URL` with the URL in migrate_to",
                 id.name
             )
-        } else {
-            "to undo that migration, keep its configuration and run `lockctl migrate switch --back`; swap the URLs \
-             only once no client has its migrate_to"
-                .to_owned()
         };
         Some(Finding::warning(
             "migration",
@@ -106,25 +121,36 @@ pub async fn check_history(client: &LockClient, kind: &str, token_offset: u64) -
     History::read(client).await.map_or_else(Some, |history| history.check_offset(kind, token_offset))
 }
 
-/// Deletes the record `name` from the services of these clients, and returns whether one had it.
+/// Deletes the record `name` from the services of a configuration, and returns whether one had it.
 ///
 /// # Errors
 ///
-/// [`InvalidConfig`](ErrorKind::InvalidConfig) if two of them record a switch. While one does, a client that has
-/// followed it has copied it to its other service, and restores it from there.
-pub async fn discard(clients: &[LockClient], name: &LockName) -> Result<bool> {
+/// [`InvalidConfig`](ErrorKind::InvalidConfig) if its switch appears to be in use: both services have it, or the
+/// configuration has its `token_offset`. A client that has followed a deleted copy restores it from its other service.
+pub async fn discard(clients: &[LockClient], token_offset: u64, name: &LockName) -> Result<bool> {
     let Some(id) = Id::parse(name) else {
         let message = format!("invalid record {name:?}: expected a name such as lockctl/migration/redis-etcd/0");
         return Err(Error::new(ErrorKind::InvalidName, message));
     };
-    let watermarks = try_join_all(clients.iter().map(|client| client.raise_watermark(name, 0))).await?;
-    if watermarks.iter().filter(|watermark| id.record(**watermark).switches > 0).count() > 1 {
-        let message = format!(
-            "both services have the switch of {name:?}, so its fencing tokens may be in use; to undo it, run `lockctl \
-             migrate switch --back`"
-        );
-        return Err(Error::new(ErrorKind::InvalidConfig, message));
+    let named = |side: usize, error: Error| if clients.len() > 1 { error.in_context(ROLES[side]) } else { error };
+    let mut watermarks = Vec::new();
+    for (side, client) in clients.iter().enumerate() {
+        watermarks.push(client.raise_watermark(name, 0).await.map_err(|error| named(side, error))?);
     }
-    try_join_all(clients.iter().map(|client| client.clear_watermark(name))).await?;
-    Ok(watermarks.iter().any(|watermark| *watermark > 0))
+    let switches = watermarks.iter().map(|watermark| id.record(*watermark)).filter(|record| record.switches > 0);
+    let evidence = match Vec::from_iter(switches)[..] {
+        [_, _, ..] => "both services have",
+        [record] if record.offset == token_offset => "this configuration has the token_offset of",
+        _ => {
+            for (side, client) in clients.iter().enumerate() {
+                client.clear_watermark(name).await.map_err(|error| named(side, error))?;
+            }
+            return Ok(watermarks.iter().any(|watermark| *watermark > 0));
+        }
+    };
+    let message = format!(
+        "{evidence} the switch in {name:?}, so its fencing tokens may be in use; to undo it, run `lockctl migrate \
+         switch --back`"
+    );
+    Err(Error::new(ErrorKind::InvalidConfig, message))
 }

@@ -26,4 +26,4 @@ pub use self::offset::offset_between;
 pub use self::outsiders::{Activity, Outsider, Outsiders};
 pub use self::record::Phase;
 pub(crate) use self::record::is_record;
-pub use self::switch::{Migration, MigrationStatus};
+pub use self::switch::{HistoryFindings, Migration, MigrationStatus};

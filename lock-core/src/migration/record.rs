@@ -67,6 +67,11 @@ impl Id {
         kinds.split_once('-').unwrap_or((kinds, kinds)).into()
     }
 
+    /// Returns the advice that follows "run" in a message.
+    pub(super) fn discard_command(&self) -> String {
+        format!("`lockctl migrate discard {}` with this configuration", self.name)
+    }
+
     /// Returns the label that a claim stores. Its marker shows that the client takes part in this migration.
     pub(super) fn mark(&self, label: Option<&str>) -> String {
         label.map_or_else(|| format!("[{}]", self.name), |label| format!("[{}] {label}", self.name))

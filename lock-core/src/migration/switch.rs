@@ -40,6 +40,23 @@ impl From<Record> for MigrationStatus {
     }
 }
 
+/// The result of [`Migration::check_history`].
+#[derive(Debug)]
+#[non_exhaustive]
+pub struct HistoryFindings {
+    /// Set if the configuration does not continue the recorded tokens. A switch would not do so either.
+    pub tokens: Option<Finding>,
+    /// A warning about the order of the URLs, or a note if the records could not be read.
+    pub other: Option<Finding>,
+}
+
+impl HistoryFindings {
+    /// Returns both.
+    pub fn into_vec(self) -> Vec<Finding> {
+        self.other.into_iter().chain(self.tokens).collect()
+    }
+}
+
 /// A migration between two services, with a client for each.
 #[derive(Debug)]
 pub struct Migration {
@@ -89,27 +106,31 @@ impl Migration {
     }
 
     /// Compares the configuration with the records of other migrations.
-    pub async fn check_history(&self) -> Vec<Finding> {
+    pub async fn check_history(&self) -> HistoryFindings {
         let (old, new) = match join(History::read(&self.clients.0[0]), History::read(&self.clients.0[1])).await {
             (Ok(old), Ok(new)) => (old, new),
-            (Err(note), _) | (_, Err(note)) => return vec![note],
+            (Err(note), _) | (_, Err(note)) => return HistoryFindings { tokens: None, other: Some(note) },
         };
-        // A switch ends the earlier migrations' chain, and copies their records to the new service.
-        if self.status().await.is_ok_and(|status| status.phase != Phase::NotSwitched) {
-            return Vec::new();
+        match self.raise_record(0).await.map(Copies::latest) {
+            // The switch has continued the earlier migrations, and copied their records to the new service.
+            Ok(record) if record.switches > 0 => {
+                let tokens = old.check_superseded(record).or_else(|| new.check_superseded(record));
+                HistoryFindings { tokens, other: None }
+            }
+            _ => HistoryFindings {
+                tokens: old.check_offset(self.id.kinds()[0], self.id.token_offset),
+                other: old.check_direction(&new, &self.id),
+            },
         }
-        let [kind, _] = self.id.kinds();
-        let findings = [old.check_direction(&new, &self.id), old.check_offset(kind, self.id.token_offset)];
-        findings.into_iter().flatten().collect()
     }
 
     /// Deletes a record from both services, as [`discard`] does.
     ///
     /// # Errors
     ///
-    /// If either service fails, or both record a switch.
+    /// If either service fails, or the record appears to be in use.
     pub async fn discard(&self, record: &LockName) -> Result<bool> {
-        discard(&self.clients.0, record).await
+        discard(&self.clients.0, self.id.token_offset, record).await
     }
 
     /// Returns the clients that hold or wait for a lock on only one service.
@@ -140,9 +161,8 @@ impl Migration {
         {
             let message = format!(
                 "{found}, and its offset is too low for the current tokens; if it was a rehearsal that no client used, \
-                 run `lockctl migrate discard {}`; otherwise acquire a lock with this configuration, which restores \
-                 the other copy",
-                self.id.name
+                 run {}; otherwise acquire a lock with it, which restores the other copy",
+                self.id.discard_command()
             );
             return Err(Error::new(ErrorKind::InvalidConfig, message));
         }

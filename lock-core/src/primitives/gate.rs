@@ -15,6 +15,12 @@ const FIRST_READ: Duration = Duration::from_millis(100);
 
 const READ_INTERVAL: Duration = Duration::from_secs(2);
 
+/// How many slots a waiter reads at a time, if the holder states no limit.
+const SAMPLE: usize = 8;
+
+/// Longer than the gate's holder takes to find a free slot without a notification.
+const SWEEP_TIME: Duration = Duration::from_millis(2500);
+
 pub(super) fn lock(slots: &Slots) -> Lock {
     let name = slots.template.name();
     let mut gate = slots.template.renamed(match slots.first {
@@ -38,29 +44,56 @@ pub(super) fn lock(slots: &Slots) -> Lock {
     gate
 }
 
-/// Waits until the gate's holder has a lower limit than `slots`, and returns the slots that it does not try.
-pub(super) async fn untried_slots(slots: &Slots) -> Slots {
+/// What the gate's holder leaves to a waiter with a higher limit.
+pub(super) enum Untried {
+    /// The slots from its limit on.
+    From(usize),
+    /// A slot that has stayed free, although the holder would have found it by now.
+    Slot(usize),
+}
+
+/// Waits until the gate's holder is known to have a lower limit than `slots`.
+pub(super) async fn untried(slots: &Slots) -> Untried {
     let shared = slots.template.client.shared();
+    let sleep = |delay| shared.clock.sleep_until(shared.clock.now() + delay);
     // This queue exists only within the client. Its tasks take turns, so that the load does not grow with their number.
     let readers = slots.template.renamed(format!("{}/gate/r{}", slots.template.name(), slots.count));
     let turn = shared.queues.join(&readers.valid_name().expect("the semaphore's name was checked"), Mode::Exclusive);
     turn.reach_front().await;
     let gate = lock(slots);
+    let mut candidates = (slots.first + 1..slots.count).rev().cycle();
     let mut delay = FIRST_READ;
     loop {
-        shared.clock.sleep_until(shared.clock.now() + delay).await;
+        sleep(delay).await;
         delay = jittered(READ_INTERVAL);
         // The wait for the gate reports an outage.
-        let limit = gate.inspect().await.ok().flatten().and_then(|holder| limit_of(&holder));
-        if let Some(first) = limit.filter(|limit| (slots.first + 1..slots.count).contains(limit)) {
-            return slots.starting_at(first);
+        let Ok(Some(holder)) = gate.inspect().await else { continue };
+        match limit_of(&holder) {
+            Some(limit) if (slots.first + 1..slots.count).contains(&limit) => return Untried::From(limit),
+            Some(_) => {}
+            None => {
+                let sample = candidates.by_ref().take(SAMPLE.min(slots.count - slots.first - 1));
+                let Some(slot) = free_slot(slots, sample).await else { continue };
+                sleep(SWEEP_TIME).await;
+                if gate.inspect().await.is_ok_and(|now| now.is_some_and(|now| now.owner == holder.owner)) {
+                    return Untried::Slot(slot);
+                }
+            }
         }
     }
 }
 
-/// Returns the lowest limit that the holder can have, or `None` if the backend shows no labels. A client of 98077d3
-/// does not state its limit.
+/// A client of 98077d3 states no limit. The label may start with the marker of a migration.
 fn limit_of(holder: &Holder) -> Option<usize> {
-    let stated = || holder.label.as_deref()?.strip_prefix('[')?.split_once(" permits]")?.0.parse().ok();
-    stated().or(holder.pid.map(|_| 1))
+    holder.label.as_deref()?.split_once(" permits]")?.0.rsplit_once('[')?.1.parse().ok()
+}
+
+/// Returns a free slot of the `sample`, unless the lowest slot is free too: every limit includes that one.
+async fn free_slot(slots: &Slots, sample: impl Iterator<Item = usize>) -> Option<usize> {
+    for slot in sample {
+        if slots.lock(slot).inspect().await.ok()?.is_none() {
+            return slots.lock(slots.first).inspect().await.ok()?.map(|_| slot);
+        }
+    }
+    None
 }

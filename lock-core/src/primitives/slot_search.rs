@@ -13,8 +13,9 @@ use futures_util::future::BoxFuture;
 use tokio::sync::Notify;
 use tokio::task::JoinSet;
 
+use super::Permit;
+use super::gate::{self, Untried};
 use super::slots::Slots;
-use super::{Permit, gate};
 use crate::client::Attempts;
 use crate::keeper::{HINT_PAUSE, jittered};
 use crate::telemetry::log_event;
@@ -50,7 +51,7 @@ pub(super) async fn wait(slots: &Slots) -> Result<Permit> {
         let gate = tokio::select! {
             biased;
             gate = gate.reserve_with(Attempts::Until(deadline), Some(ticket)) => gate,
-            permit = wait_for_untried_slot(&slots) => return Ok(permit),
+            permit = wait_for_untried_slot(&slots), if slots.count - slots.first > 1 => return Ok(permit),
         };
         match gate {
             Ok(gate) => search(&slots, gate.expect("a wait ends with a guard or an error").name(), deadline).await,
@@ -64,15 +65,20 @@ pub(super) async fn wait(slots: &Slots) -> Result<Permit> {
     client.in_background(task).await
 }
 
-/// Acquires a slot that the gate's holder does not try. After an error it leaves the wait to the gate.
+/// Acquires a slot that the gate's holder does not try. After a rejection it leaves the wait to the gate.
 fn wait_for_untried_slot(slots: &Slots) -> BoxFuture<'_, Permit> {
     let wait = async move {
-        if slots.count - slots.first > 1
-            && let Ok(permit) = wait(&gate::untried_slots(slots).await).await
-        {
-            return permit;
+        loop {
+            let tried = match gate::untried(slots).await {
+                Untried::From(first) => wait(&slots.starting_at(first)).await.map(Some),
+                Untried::Slot(slot) => slots.try_slot(slot).await,
+            };
+            match tried {
+                Ok(Some(permit)) => return permit,
+                Err(error) if !error.kind().is_transient() => pending().await,
+                _ => {}
+            }
         }
-        pending().await
     };
     wait.boxed()
 }

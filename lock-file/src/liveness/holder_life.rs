@@ -1,6 +1,7 @@
 use std::collections::HashMap;
 use std::fmt;
 use std::fs::{self, File};
+use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::io;
 use std::os::fd::{AsFd, OwnedFd};
 use std::path::{Path, PathBuf};
@@ -48,6 +49,19 @@ pub(crate) enum Subject {
     Intent(OwnerId),
 }
 
+/// A subject in one directory of locks. In a migration, one owner can have grants in two.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub(crate) struct LifeKey {
+    directory: u64,
+    subject: Subject,
+}
+
+impl Subject {
+    pub(crate) fn within(self, directory: &Path) -> LifeKey {
+        LifeKey { directory: BuildHasherDefault::<DefaultHasher>::new().hash_one(directory), subject: self }
+    }
+}
+
 /// How many bytes a slot has: one for each millisecond of the boot-time clock, for 69 years.
 const BYTES: i64 = 1 << 41;
 
@@ -69,7 +83,7 @@ struct LifeFile {
     path: PathBuf,
     name: String,
     next: u32,
-    grants: HashMap<Subject, Kept>,
+    grants: HashMap<LifeKey, Kept>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -92,7 +106,7 @@ fn known() -> MutexGuard<'static, LifeFiles> {
 
 /// Lets the kernel know that `subject` has a grant until `deadline`, or for as long as this process and its children
 /// live.
-pub(crate) fn begin(pipes: &impl LifeDirectory, subject: Subject, deadline: BootTime) -> Result<HolderLife> {
+pub(crate) fn begin(pipes: &impl LifeDirectory, subject: LifeKey, deadline: BootTime) -> Result<HolderLife> {
     let mut life_files = known();
     // A directory may have been removed or replaced, and what is in it with it.
     let found = life_files.files.iter().position(|life| life.next < SLOTS && pipes.leads_to(&life.name, &life.file));
@@ -112,7 +126,7 @@ pub(crate) fn begin(pipes: &impl LifeDirectory, subject: Subject, deadline: Boot
 }
 
 /// Extends the grant of `subject` until `deadline`. `false` if this process has none.
-pub(crate) fn prolong(subject: Subject, deadline: BootTime) -> Result<bool> {
+pub(crate) fn prolong(subject: LifeKey, deadline: BootTime) -> Result<bool> {
     let mut life_files = known();
     for life in &mut life_files.files {
         if let Some(slot) = life.grants.get(&subject).map(|kept| kept.slot) {
@@ -123,7 +137,7 @@ pub(crate) fn prolong(subject: Subject, deadline: BootTime) -> Result<bool> {
 }
 
 /// Lets the kernel forget the grant of `subject`. Returns whether there was one.
-pub(crate) fn end(subject: Subject) -> bool {
+pub(crate) fn end(subject: LifeKey) -> bool {
     let mut has_ended = false;
     for life in &mut known().files {
         if let Some(kept) = life.grants.remove(&subject) {
@@ -158,7 +172,7 @@ pub(crate) fn tidy() {
 }
 
 impl LifeFile {
-    fn keep(&mut self, subject: Subject, slot: u32, deadline: BootTime) -> Result<()> {
+    fn keep(&mut self, subject: LifeKey, slot: u32, deadline: BootTime) -> Result<()> {
         let kept = Kept { slot, until: millisecond(deadline) };
         let before = self.grants.get(&subject).copied();
         if before == Some(kept) {
@@ -246,7 +260,7 @@ mod tests {
         let root = Root::open_or_create(&config).unwrap();
         let pipes = Temporaries::open(&root).unwrap();
         let deadline = |life: &HolderLife| life.deadline(&pipes.other_end(&life.file)?, directory.path()).unwrap();
-        let (one, other) = (Subject::Grant(OwnerId::random()), Subject::Grant(OwnerId::random()));
+        let [one, other] = [(); 2].map(|()| Subject::Grant(OwnerId::random()).within(directory.path()));
         let first = begin(&pipes, one, at(5000)).unwrap();
         let second = begin(&pipes, other, at(1)).unwrap();
         assert_eq!((deadline(&first), deadline(&second)), (Some(at(5000)), Some(at(1))));

@@ -96,7 +96,7 @@ async fn swapped_urls_are_reported_and_the_next_migration_is_not() {
     for (forth, back) in [("a-b", "b-a"), ("a-a", "a-a")] {
         let services = Services::new().await;
         let check = async |services: &Services, kinds, offset| {
-            warnings(Migration::new(services.builders(), kinds, offset).unwrap().check_history().await)
+            warnings(Migration::new(services.builders(), kinds, offset).unwrap().check_history().await.into_vec())
         };
         let migration = Migration::new(services.builders(), forth, 0).unwrap();
         let offset = migration.switch(false, false).await.unwrap().token_offset;
@@ -108,6 +108,9 @@ async fn swapped_urls_are_reported_and_the_next_migration_is_not() {
         assert!(check(&onward, back, 1).await[0].contains("token_offset 1"));
         let offset = migration.switch(true, false).await.unwrap().token_offset;
         assert_eq!(check(&services, forth, offset).await, [""; 0]);
+        Migration::new(services.builders(), forth, offset).unwrap().switch(false, false).await.unwrap();
+        assert_eq!(check(&services, forth, offset).await, [""; 0]);
+        assert!(check(&services, forth, 0).await[0].ends_with("has replaced this one"));
     }
 }
 

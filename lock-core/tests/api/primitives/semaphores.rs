@@ -272,13 +272,28 @@ async fn a_higher_limit_applies_whichever_waiter_reaches_the_gate_later() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_gate_that_states_no_limit_keeps_only_the_first_slot() {
+async fn a_waiter_that_states_no_limit_is_passed_only_for_a_slot_that_it_leaves_free() {
     let locks = TestLocks::new();
     let _gate = locks.hold_elsewhere("gpu/gate").await;
-    let semaphore = locks.client().semaphore("gpu", 2).wait(SECOND);
-    let permit = semaphore.acquire().await.unwrap();
-    assert_eq!(permit.slot(), 1);
+    let semaphore = locks.client().semaphore("gpu", 20).wait(SECOND * 15);
     assert_eq!(semaphore.acquire().await.unwrap_err().kind(), ErrorKind::Timeout);
+    let mut held = fill(&locks, 20).await;
+    held.retain(|permit| permit.slot() != 1);
+    held.push(semaphore.acquire().await.unwrap());
+
+    // The holder may still be about to find this one.
+    held.retain(|permit| permit.slot() != 19);
+    assert_eq!(semaphore.wait(SECOND * 2).await.unwrap_err().kind(), ErrorKind::Timeout);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_limit_is_read_behind_the_marker_of_a_migration() {
+    let locks = TestLocks::new();
+    let client = locks.client();
+    let _gate = client.lock("gpu/gate").label("[lockctl/migration/a-b/0] [2 permits] [1 permits]").await.unwrap();
+    let permits = [3, 3].map(|permits| client.semaphore("gpu", permits).try_acquire_for(SECOND));
+    let permits = Vec::from_iter(join_all(permits).await.into_iter().filter_map(Result::unwrap));
+    assert_eq!(Vec::from_iter(permits.iter().map(Permit::slot)), [2]);
 }
 
 #[tokio::test(start_paused = true)]

@@ -170,15 +170,15 @@ impl Directory for LockDirectory<'_> {
     }
 
     async fn begin(&self, subject: Subject, deadline: BootTime) -> Result<HolderLife> {
-        life::begin(&Temporaries::open(self.root)?, subject, deadline)
+        life::begin(&Temporaries::open(self.root)?, subject.within(self.root.path()), deadline)
     }
 
     async fn prolong(&self, subject: Subject, deadline: BootTime) -> Result<bool> {
-        life::prolong(subject, deadline)
+        life::prolong(subject.within(self.root.path()), deadline)
     }
 
     async fn end(&self, subject: Subject) {
-        life::end(subject);
+        life::end(subject.within(self.root.path()));
     }
 
     async fn deadline(&self, grant: &Granted) -> Result<Option<BootTime>> {
@@ -210,7 +210,7 @@ impl Directory for LockDirectory<'_> {
         let marked = file.write_all_at(FREE, HELD_AT as u64);
         // Only afterwards, or somebody might remove the record before it is marked. If the disk is so full that it
         // can't even be written in place, only the watchers suffer: they are not told.
-        if life::end(Subject::Grant(owner)) {
+        if life::end(Subject::Grant(owner).within(self.root.path())) {
             return Ok(true);
         }
         marked.map(|()| true).map_err(|error| failed("write", &self.path_of(generation), error))
