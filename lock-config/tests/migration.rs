@@ -79,7 +79,8 @@ fn main() -> ExitCode {
         Suite::starting(Extra::MIGRATION.tag(&name), move || start(kinds, is_switched))
             .with_processes(backend)
             .with_expected_skips(skips)
-            .with_parallelism(8)
+            // With more, the cases that start processes overload two cores.
+            .with_parallelism(4)
             .with_version(Suite::VERSION)
     });
     Suite::run_together(suites)

@@ -22,8 +22,8 @@ const STEPS: &str = "\
 /// client, and it has no mutual exclusion with clients that use only the new service.
 ///
 /// To undo a switch, give every client the configuration with migrate_to again, and run `switch --back`. It prints the
-/// configuration for the old service, with a new token_offset. `discard RECORD` deletes the record of a rehearsal that no
-/// client has used, and refuses if both services have its switch.
+/// configuration for the old service, with a new token_offset. `discard RECORD` deletes the record of a rehearsal that
+/// no client has used, and refuses if both services have its switch.
 #[derive(Args, Debug)]
 #[command(after_help = STEPS)]
 pub(crate) struct MigrateArgs {

@@ -96,7 +96,8 @@ impl History {
         } else {
             format!(
                 "to undo that migration, keep its configuration and run `lockctl migrate switch --back`; if no client \
-                 has that configuration any more, run `lockctl migrate discard {} --url URL` with the URL in migrate_to",
+                 has that configuration any more, run `lockctl migrate discard {} --url URL` with the URL in \
+                 migrate_to",
                 id.name
             )
         };

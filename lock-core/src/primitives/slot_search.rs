@@ -1,8 +1,8 @@
 //! How a caller waits for a free slot of a semaphore.
 //!
 //! The limit depends only on the slots' locks. The gate orders the waiters, and lets only one of them send requests for
-//! the slots. So a waiter that loses the gate just continues. A waiter behind a holder with a lower limit also waits for
-//! the remaining slots, in the same way and at a second gate.
+//! the slots. So a waiter that loses the gate just continues. A waiter behind a holder with a lower limit also waits
+//! for the remaining slots, in the same way and at a second gate.
 use std::future::pending;
 use std::pin::pin;
 use std::sync::Arc;
