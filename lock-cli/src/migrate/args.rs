@@ -41,7 +41,7 @@ pub(crate) struct MigrateArgs {
     #[arg(long)]
     pub(super) back: bool,
 
-    /// Switch without checking holders, waiters and earlier migrations
+    /// Switch without checking clients and earlier migrations
     ///
     /// Use it if the reported holders are unrelated keys, or if a service cannot list its locks, such as Redis behind a
     /// proxy. The records of periodic jobs are not copied from such a service: keep migrate_to until each job has run.
