@@ -28,6 +28,10 @@ pub struct EtcdBackend {
     pub(crate) background: TaskTracker,
 }
 
+// tokio's locks and channels hide this auto trait. Calls can be dropped at any await point, so a panic in a
+// caller cannot leave the backend in an inconsistent state.
+impl std::panic::UnwindSafe for EtcdBackend {}
+
 impl EtcdBackend {
     /// Creates a backend from `config`. It connects on first use.
     pub fn new(config: EtcdConfig) -> Self {

@@ -23,6 +23,11 @@ pub struct PostgresBackend {
     listener: Arc<Listener>,
 }
 
+// tokio's locks and channels hide these auto traits. Calls can be dropped at any await point, so a panic in a
+// caller cannot leave the backend in an inconsistent state.
+impl std::panic::UnwindSafe for PostgresBackend {}
+impl std::panic::RefUnwindSafe for PostgresBackend {}
+
 impl PostgresBackend {
     /// Creates a backend from `config`. It connects on first use.
     pub fn new(config: PostgresConfig) -> Self {
