@@ -1,3 +1,5 @@
+use std::path::Path;
+
 use inotify::Inotify;
 use lock_core::{Finding, OwnerId, Result};
 
@@ -7,6 +9,9 @@ use crate::liveness::holder_life::{self as life, Subject};
 use crate::storage::file_system::FileSystem;
 use crate::storage::root::Root;
 use crate::storage::temporaries::Temporaries;
+
+/// The directories in which systems delete old files by default.
+const CLEANED: [&str; 2] = ["/tmp", "/var/tmp"];
 
 /// Checks whether a directory is fit for locks, by doing there what a lock needs.
 pub(crate) fn preflight(config: &FileConfig) -> Vec<Finding> {
@@ -26,12 +31,19 @@ pub(crate) fn preflight(config: &FileConfig) -> Vec<Finding> {
         Ok(()) => Finding::good("writing", "files can be created, hard-linked and locked"),
         Err(error) => Finding::refused("writing", on_rights(config, error), ""),
     });
-    findings.push(match root.file_system {
-        FileSystem::Volatile => Finding::warning(
+    findings.push(match (root.file_system, cleaned_ancestor(root.path())) {
+        (FileSystem::Volatile, None) => Finding::warning(
             "file system",
             "the directory is on an in-memory file system",
             "fencing tokens restart from 1 after a reboot",
             "use a directory on disk, unless a reboot also resets the resources that check the tokens",
+        ),
+        (_, Some(ancestor)) => Finding::warning(
+            "file system",
+            format!("the directory is in {ancestor}, where systems delete files that are old, or at a reboot"),
+            "fencing tokens can restart from 1, and periodic jobs can run again; a cleaner other than \
+             systemd-tmpfiles can also delete a held lock",
+            "use a permanent directory on disk, such as one in /var/lib",
         ),
         _ => Finding::good("file system", "the directory persists across reboots"),
     });
@@ -45,6 +57,11 @@ pub(crate) fn preflight(config: &FileConfig) -> Vec<Finding> {
         ),
     });
     findings
+}
+
+fn cleaned_ancestor(directory: &Path) -> Option<&'static str> {
+    let directory = directory.canonicalize().ok()?;
+    CLEANED.into_iter().find(|cleaned| Path::new(cleaned).canonicalize().is_ok_and(|real| directory.starts_with(real)))
 }
 
 fn try_out(root: &Root<'_>) -> Result<()> {

@@ -21,6 +21,9 @@ pub(crate) trait LifeDirectory {
     /// Creates a pipe that child processes inherit. Returns its name, its path and its open end.
     fn life_file(&self) -> Result<(String, PathBuf, File)>;
 
+    /// Opens the directory of locks that this one is in.
+    fn root(&self) -> Result<File>;
+
     /// Returns whether `name` still refers to `file`.
     fn leads_to(&self, name: &str, file: &File) -> bool;
 }
@@ -82,6 +85,9 @@ struct LifeFile {
     file: File,
     path: PathBuf,
     name: String,
+    /// The directory of locks. systemd-tmpfiles does not clean a directory while a process has a BSD lock on it.
+    root: File,
+    is_root_locked: bool,
     next: u32,
     grants: HashMap<LifeKey, Kept>,
 }
@@ -113,8 +119,10 @@ pub(crate) fn begin(pipes: &impl LifeDirectory, subject: LifeKey, deadline: Boot
     let index = if let Some(index) = found {
         index
     } else {
+        let root = pipes.root()?;
         let (name, path, file) = pipes.life_file()?;
-        life_files.files.push(LifeFile { file, path, name, next: 0, grants: HashMap::new() });
+        let grants = HashMap::new();
+        life_files.files.push(LifeFile { file, path, name, root, is_root_locked: false, next: 0, grants });
         life_files.files.len() - 1
     };
     let life = &mut life_files.files[index];
@@ -173,6 +181,8 @@ pub(crate) fn tidy() {
 
 impl LifeFile {
     fn keep(&mut self, subject: LifeKey, slot: u32, deadline: BootTime) -> Result<()> {
+        // This fails while a cleaner is in the directory, which must not block a grant. The next call retries.
+        self.is_root_locked = self.is_root_locked || self.root.try_lock_shared().is_ok();
         let kept = Kept { slot, until: millisecond(deadline) };
         let before = self.grants.get(&subject).copied();
         if before == Some(kept) {

@@ -200,6 +200,11 @@ impl LifeDirectory for Temporaries<'_> {
         Ok((name, path, file))
     }
 
+    fn root(&self) -> Result<File> {
+        let root = self.root.as_fd().try_clone_to_owned();
+        root.map(File::from).map_err(|error| failed("open", self.root.path(), error))
+    }
+
     fn leads_to(&self, name: &str, file: &File) -> bool {
         leads_to(&self.fd, name, file).unwrap_or(false)
     }

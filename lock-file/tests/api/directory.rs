@@ -253,3 +253,19 @@ async fn preflight_leaves_nothing_but_the_directory() {
     assert_eq!(files(&lab.path("x")), [lab.path("x/.tmp")]);
     assert_eq!(files(&lab.path("x/.tmp")), [] as [PathBuf; 0]);
 }
+
+/// systemd-tmpfiles cleans a directory only while it has an exclusive BSD lock on it.
+#[tokio::test]
+async fn a_cleaner_delays_no_grant_and_is_locked_out_until_the_client_closes() {
+    let lab = Lab::new();
+    let (backend, claim) = (lab.backend(), claim("a"));
+    let cleaner = fs::File::open(lab.path("")).unwrap();
+    cleaner.try_lock().unwrap();
+    granted(backend.try_acquire(&claim).await);
+    cleaner.unlock().unwrap();
+    backend.extend(&claim).await.unwrap();
+    assert!(cleaner.try_lock().is_err());
+    backend.release(&claim).await.unwrap();
+    backend.close().await;
+    cleaner.try_lock().unwrap();
+}
