@@ -120,7 +120,8 @@ pub(crate) fn is_quiet() -> bool {
 /// Says something on standard error, which may be closed.
 pub(crate) fn say(message: impl fmt::Display) {
     if !is_quiet() {
-        let _ = writeln!(io::stderr(), "lockctl: {message}");
+        // In one write, since other processes share the stream.
+        let _ = io::stderr().write_all(format!("lockctl: {message}\n").as_bytes());
     }
 }
 

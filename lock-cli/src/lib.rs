@@ -27,6 +27,7 @@ mod job;
 mod metrics;
 mod migrate;
 mod nested;
+mod open_files;
 mod output;
 mod program;
 mod run;

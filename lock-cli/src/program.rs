@@ -20,6 +20,7 @@ use crate::commands::schema::schema;
 use crate::commands::token_offset::token_offset;
 use crate::exit::{Failure, Status, say};
 use crate::migrate::migrate;
+use crate::open_files::{self, FOR_RUN, FOR_RUNTIME};
 use crate::run::run;
 use crate::usage;
 use crate::watchdog::handle::{NAME, Watchdog};
@@ -40,6 +41,9 @@ pub fn main_with(schemes: Schemes) -> ExitCode {
             watch_over().map_err(|error| Failure::system("the watchdog cannot supervise the command", &error));
         return ended(watched.map(|()| Status::DONE.into()));
     }
+    if let Err(failure) = open_files::reserve(if Lockctl::is_run() { FOR_RUN } else { FOR_RUNTIME }) {
+        return ended(Err(failure));
+    }
     let runtime = match Builder::new_current_thread().enable_all().build() {
         Ok(runtime) => runtime,
         Err(error) => return ended(Err(Failure::system("cannot start the async runtime", &error))),
@@ -50,7 +54,7 @@ pub fn main_with(schemes: Schemes) -> ExitCode {
         (Ok(task), command) => perform(task, command, &schemes, &runtime),
         (Err(answer), command) => {
             if let Some(Ok(command)) = command {
-                runtime.block_on(command.dismiss());
+                command.dismiss();
             }
             Ok(usage::report(answer).into())
         }

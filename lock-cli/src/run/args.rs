@@ -32,9 +32,8 @@ Show the holder: lockctl inspect backup. Force-release: lockctl release --force"
 /// expire, it sends SIGTERM when a fifth of the TTL remains (at most 5 s), and SIGKILL when a tenth remains (at most 1
 /// s).
 ///
-/// When the command exits, any processes that it leaves behind are terminated within 1 s, before the lock is released,
-/// and are listed on standard error. A process that should outlive the command must start a new session (setsid), and
-/// then runs without the lock.
+/// When the command exits, the lock stays held while processes that it leaves behind still run; see --linger. A process
+/// that should outlive the command must start a new session (setsid), and then runs without the lock.
 ///
 /// Ctrl-Z suspends the command as usual, and fg or bg resumes it. The lease is not extended in the meantime: a command
 /// that is still suspended shortly before the lease expires is terminated as described above, and the lock becomes
@@ -105,6 +104,14 @@ pub(crate) struct RunArgs {
     /// Overrides the configuration's ttl field.
     #[arg(long, value_name = "TIME", value_parser = parse_duration)]
     pub(crate) ttl: Option<Duration>,
+
+    /// How long leftover processes may keep running
+    ///
+    /// Processes that the command leaves behind, such as a log filter, have this long to exit while the lock is still
+    /// held. The rest get SIGTERM and are listed on standard error, and get SIGKILL after the same time again, or at
+    /// least 1 s. After a forwarded SIGTERM, lockctl first waits for the command's whole process group, without a limit.
+    #[arg(long, value_name = "TIME", value_parser = parse_duration, default_value = "5s", hide_short_help = true)]
+    pub(crate) linger: Duration,
 
     /// Holder label, shown by inspect and list
     ///

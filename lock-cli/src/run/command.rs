@@ -3,20 +3,24 @@ use std::fmt::Display;
 use std::future::{pending, ready};
 use std::io;
 use std::pin::pin;
+use std::time::Duration;
 
 use lock_core::internal::{quoted, show_path};
 use lock_core::{Clock, Error, LockGuard, LockName, LossReason};
 use rustix::process::{Pid, Signal};
-use tokio::time::Instant;
+use tokio::time::timeout;
 
 use crate::exit::{Failure, Status, say};
 use crate::run::held::Held;
 use crate::run::signals::Signals;
 use crate::run::terminal::Terminal;
-use crate::watchdog::descendants::is_a_job;
 use crate::watchdog::handle::Watchdog;
 use crate::watchdog::messages::{Ended, FromWatchdog, Job, ToWatchdog};
-use crate::watchdog::termination::{GIVE_UP_AFTER, Termination};
+use crate::watchdog::process::is_a_job;
+use crate::watchdog::termination::{Termination, has_come};
+
+/// How long the watchdog may take for its last report, once the command has been killed.
+const LAST_REPORT_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// How a command under a lock has ended.
 #[derive(Debug, Default)]
@@ -45,7 +49,7 @@ impl CommandRun {
         let mut run = Self::default();
         let mut loss = pin!(held.lost());
         let (mut lease, mut deadline) = held.first_to_expire();
-        let mut give_up = Instant::now();
+        let clock = Clock::system();
         let mut group = None;
         let mut wants_terminal = None;
         let mut awaits_terminal = false;
@@ -53,7 +57,7 @@ impl CommandRun {
         // While this process waited for the lock, this signal stopped it. If it can't be caught now, that does no harm.
         let _ = signals.catch_too(Signal::TSTP);
         command.start(job, ToWatchdog::Until { deadline, ttl: lease.ttl() }).await;
-        loop {
+        let must_kill = loop {
             tokio::select! {
                 biased;
                 report = command.report() => match report {
@@ -85,21 +89,21 @@ impl CommandRun {
                             command.tell(ToWatchdog::Signal(Signal::CONT));
                         }
                     }
-                    Some(FromWatchdog::NotStarted(errno)) => {
-                        run.not_started = Some(io::Error::from_raw_os_error(errno));
+                    // So that Ctrl-C reaches this process. A leftover process that needs the terminal requests it.
+                    Some(FromWatchdog::Lingering) => {
+                        wants_terminal = wants_terminal.filter(|_| awaits_terminal);
+                        if let Some(group) = group {
+                            terminal.take_from(group, false);
+                        }
                     }
-                    Some(FromWatchdog::CutShort) => run.cut_short = true,
-                    Some(FromWatchdog::EndsRest(processes)) => run.rest = Some(processes),
-                    Some(FromWatchdog::Ended(ended)) => run.ended = Some(ended),
-                    Some(FromWatchdog::Left) => run.left = true,
-                    None => break,
+                    Some(report) => run.note(report),
+                    None => break false,
                 },
-                loss = &mut loss, if run.lost.is_none() => {
+                loss = &mut loss => {
                     run.record(loss);
-                    command.tell(ToWatchdog::Lost);
-                    give_up = Instant::now() + 2 * GIVE_UP_AFTER;
+                    break true;
                 }
-                () = lease.deadline_moved(deadline), if run.lost.is_none() => {
+                () = lease.deadline_moved(deadline) => {
                     (lease, deadline) = held.first_to_expire();
                     command.tell(ToWatchdog::Until { deadline, ttl: lease.ttl() });
                 }
@@ -112,8 +116,16 @@ impl CommandRun {
                 },
                 // Giving it the terminal continues the command, which would undo a stop that is on its way.
                 () = give(terminal, wants_terminal), if !stop_was_sent => (wants_terminal, awaits_terminal) = (None, false),
-                // Somebody has stopped the watchdog.
-                () = tokio::time::sleep_until(give_up), if run.lost.is_some() => break,
+                () = has_come(Termination::before(deadline, lease.ttl()).kill_at(), &clock) => {
+                    run.cut_short |= run.ended.is_none();
+                    break true;
+                }
+            }
+        };
+        if must_kill {
+            command.kill_command(group).await;
+            while let Ok(Some(report)) = timeout(LAST_REPORT_TIMEOUT, command.report()).await {
+                run.note(report);
             }
         }
         // If this process was stopped meanwhile, it hears of everything at once, and the loss is what counts.
@@ -125,7 +137,7 @@ impl CommandRun {
         if run.ended.is_none() && run.not_started.is_none() {
             // The watchdog has said why on standard error. If it ends by itself, it has not started a command.
             run.has_no_watchdog = group.is_none() && command.has_exited();
-            run.left = !run.has_no_watchdog && !command.kill().await;
+            run.left = !run.has_no_watchdog && !command.kill(group).await;
         } else {
             // The watchdog has nothing more to report, and can end while the lock is given back.
             command.end();
@@ -141,6 +153,18 @@ impl CommandRun {
         run
     }
 
+    /// Notes what a report says about the outcome.
+    fn note(&mut self, report: FromWatchdog) {
+        match report {
+            FromWatchdog::NotStarted(errno) => self.not_started = Some(io::Error::from_raw_os_error(errno)),
+            FromWatchdog::CutShort => self.cut_short = true,
+            FromWatchdog::EndsRest(processes) => self.rest = Some(processes),
+            FromWatchdog::Ended(ended) => self.ended = Some(ended),
+            FromWatchdog::Left => self.left = true,
+            FromWatchdog::Started(_) | FromWatchdog::Stopped(_) | FromWatchdog::Lingering => {}
+        }
+    }
+
     fn record(&mut self, (name, reason): (LockName, LossReason)) {
         self.lost = Some(reason);
         self.lost_lock = Some(name);
@@ -150,7 +174,8 @@ impl CommandRun {
     pub(crate) fn tell_of_the_rest(&self) {
         if let Some(rest) = &self.rest {
             say(format_args!(
-                "terminated processes that the command left behind: {rest}; use setsid to keep a process running"
+                "terminated processes that the command left behind: {rest}; raise --linger to wait for them, or \
+                 start them with setsid to keep them running without the lock"
             ));
         }
     }
@@ -201,7 +226,7 @@ fn suspend(terminal: &Terminal, guard: &LockGuard) -> bool {
 /// Nobody extends the lock while this process stands still.
 fn tell_of_suspension(guard: &LockGuard) {
     let lease = guard.lease();
-    let left = Termination::before(lease.deadline(), lease.ttl()).at.since(Clock::system().now());
+    let left = Termination::before(lease.deadline(), lease.ttl()).term_at().since(Clock::system().now());
     say(format_args!(
         "suspended: lock {:?} stays held for {} s; the command will be terminated unless it is resumed by then",
         lease.name(),

@@ -94,7 +94,7 @@ impl From<Permit> for Held {
 }
 
 /// Returns the owners of the locks that this process runs under.
-pub(crate) fn owners_around() -> Option<String> {
+pub(super) fn owners_around() -> Option<String> {
     let owners = [OUTER_OWNERS, OWNER].into_iter().filter_map(|variable| env::var(variable).ok());
     Some(owners.collect::<Vec<_>>().join(" ")).filter(|owners| !owners.is_empty())
 }

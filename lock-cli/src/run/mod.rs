@@ -4,7 +4,7 @@ mod acquire;
 pub(crate) mod args;
 mod command;
 mod connect;
-pub(crate) mod held;
+mod held;
 pub(crate) mod signals;
 mod target;
 mod terminal;
@@ -21,6 +21,7 @@ use tokio::time::timeout;
 use crate::exit::{Failure, Status, be_quiet, say};
 use crate::holder::describe;
 use crate::metrics::{self, Connecting};
+use crate::open_files;
 use crate::run::acquire::{Acquired, acquire};
 use crate::run::args::RunArgs;
 use crate::run::command::{CommandRun, lost};
@@ -29,9 +30,9 @@ use crate::run::signals::{HANDED_ON, Signals};
 use crate::run::target::Target;
 use crate::run::terminal::Terminal;
 use crate::service::{CLOSE_WITHIN, Service};
-use crate::watchdog::descendants::check_proc;
 use crate::watchdog::handle::Watchdog;
 use crate::watchdog::messages::Job;
+use crate::watchdog::process::check_proc;
 
 /// Runs a command under a lock, with a watchdog that was started before the command line was read.
 pub(crate) async fn run(args: &RunArgs, schemes: &Schemes, command: io::Result<Watchdog>) -> Result<Status, Failure> {
@@ -51,7 +52,7 @@ pub(crate) async fn run(args: &RunArgs, schemes: &Schemes, command: io::Result<W
         }
         Err(error) => Err(Failure::system("cannot install signal handlers", &error)),
     };
-    command.dismiss().await;
+    command.dismiss();
     match (done, args.conflict_exit_code) {
         (Ok(status), _) if status == Status::of_signal(Signal::INT.as_raw()) => {
             terminal.end_by_interrupt();
@@ -110,7 +111,8 @@ async fn run_locked(
     let period = target.periodic_run().map(|run| ("LOCK_PERIOD", Some(run.start().to_string())));
     let variables = held.variables(args).into_iter().chain(period).chain(service.variables());
     let variables = variables.map(|(name, value)| (name.to_owned(), value)).collect();
-    let job = Job { command: args.command(), variables };
+    let job =
+        Job { command: args.command(), variables, linger: args.linger, open_files: open_files::inherited_limit() };
     let run_of_command = CommandRun::follow((command, &job), &held, signals, terminal).await;
     run_of_command.tell_of_the_rest();
     let loss_reason = run_of_command.loss_reason();

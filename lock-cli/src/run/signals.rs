@@ -3,6 +3,7 @@ use std::io;
 use std::sync::OnceLock;
 use std::task::Poll;
 
+use nix::sys::signal::SigSet;
 use rustix::process::Signal;
 use tokio::signal::unix::{self, SignalKind};
 
@@ -17,7 +18,8 @@ static IGNORED: OnceLock<Result<u64, io::ErrorKind>> = OnceLock::new();
 /// Catches signals that arrive at this process.
 ///
 /// They are not simply ignored, since programs that are started would inherit that. Signals that were ignored when this
-/// process started stay ignored, here and in the command: `nohup lockctl run` means the command.
+/// process started stay ignored, here and in the command: `nohup lockctl run` means the command. Blocked ones
+/// are unblocked here, and stay blocked in the command, since the watchdog was started before.
 #[derive(Debug)]
 pub(crate) struct Signals {
     caught: Vec<(Signal, unix::Signal)>,
@@ -28,7 +30,9 @@ impl Signals {
     pub(crate) fn catch(signals: &[Signal]) -> io::Result<Self> {
         let caught =
             unignored(signals)?.map(|signal| Ok((signal, unix::signal(SignalKind::from_raw(signal.as_raw()))?)));
-        Ok(Self { caught: caught.collect::<io::Result<_>>()? })
+        let caught = caught.collect::<io::Result<_>>()?;
+        unblock(signals.iter().copied())?;
+        Ok(Self { caught })
     }
 
     /// Catches one more.
@@ -59,6 +63,13 @@ impl Signals {
         })
         .await
     }
+}
+
+/// Unblocks signals in this thread. A parent may have left them blocked.
+pub(crate) fn unblock(signals: impl IntoIterator<Item = Signal>) -> io::Result<()> {
+    let set: nix::Result<SigSet> =
+        signals.into_iter().map(|signal| nix::sys::signal::Signal::try_from(signal.as_raw())).collect();
+    Ok(set?.thread_unblock()?)
 }
 
 /// Those of the signals that this process did not ignore when it was started.

@@ -1,19 +1,22 @@
 use std::io::{self, IoSlice};
 use std::mem::MaybeUninit;
 use std::os::fd::{AsFd, OwnedFd};
+use std::os::unix::process::CommandExt;
+use std::process::{Child, Command};
 
 use lock_file::life_files;
+use rustix::io::Errno;
 use rustix::net::{SendAncillaryBuffer, SendAncillaryMessage, SendFlags, sendmsg};
+use rustix::process::{Pid, Signal, WaitOptions, kill_process, kill_process_group, wait};
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader, Lines};
 use tokio::net::UnixStream;
 use tokio::net::unix::{OwnedReadHalf, OwnedWriteHalf};
-use tokio::process::{Child, Command};
 
-use crate::run::held::owners_around;
-use crate::watchdog::descendants::started;
+use crate::watchdog::descendants::{Descendants, adopt_orphans};
+use crate::watchdog::group::signal_group;
 use crate::watchdog::init::{is_init, reap_orphans};
 use crate::watchdog::messages::{FILES, FromWatchdog, Job, ToWatchdog};
-use crate::watchdog::process_tree::{self, adopt_orphans};
+use crate::watchdog::process::Process;
 
 /// The name by which a watchdog knows what it is.
 pub(crate) const NAME: &str = "lock-watchdog";
@@ -27,8 +30,6 @@ pub(crate) struct Watchdog {
     since: u64,
     orders: OwnedWriteHalf,
     reports: Lines<BufReader<OwnedReadHalf>>,
-    /// Whether the watchdog has been told to end.
-    is_ending: bool,
 }
 
 impl Watchdog {
@@ -44,12 +45,13 @@ impl Watchdog {
         let process =
             Command::new("/proc/self/exe").arg0(NAME).stdin(OwnedFd::from(theirs)).process_group(0).spawn()?;
         let (reports, orders) = UnixStream::from_std(ours)?.into_split();
-        let id = process.id().expect("nobody has waited for it");
+        let id = Pid::from_child(&process);
         if is_init() {
             reap_orphans(id)?;
         }
         let reports = BufReader::new(reports).lines();
-        Ok(Self { since: started(id), process: Some(process), orders, reports, is_ending: false })
+        let since = Process::read(id.as_raw_pid())?.map_or(u64::MAX, |watchdog| watchdog.started);
+        Ok(Self { since, process: Some(process), orders, reports })
     }
 
     /// Tells the watchdog what to run under the lock, and until when. All in one message, or it would fall asleep in
@@ -93,18 +95,15 @@ impl Watchdog {
     pub(crate) fn end(&mut self) {
         if let Some(process) = &mut self.process {
             // It fails when it has ended by itself.
-            let _ = process.start_kill();
+            let _ = process.kill();
         }
-        self.is_ending = true;
     }
 
-    /// Ends a watchdog that has no command. If it was told to end before, there is no need to wait for it, except under
-    /// another lockctl, which would take it for something that was left behind.
-    pub(crate) async fn dismiss(self) {
-        if let Some(mut process) = self.process
-            && (!self.is_ending || owners_around().is_some())
-        {
-            let _ = process.kill().await;
+    /// Ends a watchdog that has no command, and reaps it. Process 1 of a container may never do that.
+    pub(crate) fn dismiss(mut self) {
+        self.end();
+        if let Some(process) = &mut self.process {
+            let _ = process.wait();
         }
     }
 
@@ -113,12 +112,42 @@ impl Watchdog {
         matches!(self.process.as_mut().map(Child::try_wait), Some(Ok(Some(status))) if status.code().is_some())
     }
 
-    /// Kills the watchdog and what is left of the command. False when somebody is left.
-    pub(crate) async fn kill(&mut self) -> bool {
-        if let Some(mut process) = self.process.take() {
-            // First, so that it can't start anything meanwhile. This fails if it is gone.
-            let _ = process.start_kill();
+    /// Kills the command, which leads `group`, and its descendants. The watchdog does so too, but it may be stopped.
+    pub(crate) async fn kill_command(&mut self, group: Option<Pid>) {
+        self.tell(ToWatchdog::Lost);
+        let Some(watchdog) = self.process.as_ref().map(Pid::from_child) else { return };
+        // Once the watchdog has reaped the command, the kernel may reuse the group's ID.
+        if let Some(group) = group
+            && matches!(Process::read(group.as_raw_pid()), Ok(Some(leader)) if leader.parent == watchdog.as_raw_pid())
+        {
+            let _ = kill_process_group(group, Signal::KILL);
         }
-        process_tree::kill_all(self.since).await
+        Descendants::ALL.below(watchdog).kill_all(|| false).await;
+        // So that it reaps them, and reports.
+        let _ = kill_process(watchdog, Signal::CONT);
+    }
+
+    /// Kills a watchdog that has failed, and what it leaves of the command. Returns whether no process is left.
+    pub(crate) async fn kill(&mut self, group: Option<Pid>) -> bool {
+        // First, so that it cannot start anything in the meantime.
+        self.end();
+        self.process = None;
+        let kill_group_and_reap = || {
+            if let Some(group) = group {
+                signal_group(group, Signal::KILL);
+            }
+            reap_children()
+        };
+        Descendants::ALL.since(self.since).kill_all(kill_group_and_reap).await
+    }
+}
+
+/// Reaps the children that have exited, and returns whether there are no others.
+fn reap_children() -> bool {
+    loop {
+        match wait(WaitOptions::NOHANG) {
+            Ok(Some(_)) => {}
+            other => return matches!(other, Err(Errno::CHILD)),
+        }
     }
 }

@@ -1,10 +1,11 @@
 //! The duty of process 1 in a container.
 use std::{io, process};
 
-use rustix::process::{WaitOptions, waitpid};
+use rustix::process::{Pid, Signal, WaitOptions, waitpid};
 use tokio::signal::unix::{SignalKind, signal};
 
-use crate::watchdog::descendants::zombie_children;
+use crate::run::signals::unblock;
+use crate::watchdog::process::candidates;
 
 pub(crate) fn is_init() -> bool {
     process::id() == 1
@@ -12,12 +13,14 @@ pub(crate) fn is_init() -> bool {
 
 /// Starts a task that reaps every child except `watchdog`, whose handle needs its status. Process 1 inherits orphans
 /// from outside of the command's tree, such as those of an exec probe.
-pub(crate) fn reap_orphans(watchdog: u32) -> io::Result<()> {
+pub(super) fn reap_orphans(watchdog: Pid) -> io::Result<()> {
+    unblock([Signal::CHILD])?;
     let mut exits = signal(SignalKind::child())?;
     tokio::spawn(async move {
         loop {
-            for zombie in zombie_children().filter(|zombie| zombie.as_raw_pid().cast_unsigned() != watchdog) {
-                // This fails only if it has been reaped in the meantime.
+            let zombies = candidates().unwrap_or_default().into_iter().filter(|process| process.is_zombie);
+            for zombie in zombies.filter_map(|zombie| Pid::from_raw(zombie.id)).filter(|zombie| *zombie != watchdog) {
+                // This fails if it is another process's child, or has been reaped in the meantime.
                 let _ = waitpid(Some(zombie), WaitOptions::NOHANG);
             }
             if exits.recv().await.is_none() {

@@ -20,6 +20,10 @@ pub(crate) struct Job {
     pub(crate) command: Vec<OsString>,
     /// Variables to set in its environment, or to remove if they have no value.
     pub(crate) variables: Vec<(String, Option<String>)>,
+    /// How long its leftover processes may take to exit.
+    pub(crate) linger: Duration,
+    /// Its soft limit on open files.
+    pub(crate) open_files: u64,
 }
 
 /// From lockctl to its watchdog.
@@ -44,6 +48,8 @@ pub(crate) enum FromWatchdog {
     Stopped(Signal),
     /// The watchdog begins to end the command.
     CutShort,
+    /// The command has exited without a signal, and has left processes behind.
+    Lingering,
     /// The watchdog ends these processes, which the command has left behind.
     EndsRest(String),
     /// The command has ended, and its group with it.
@@ -76,11 +82,14 @@ impl Job {
         });
         let command = self.command.iter().map(|word| encoded(word.as_bytes()));
         let words = variables.chain([COMMAND.to_owned()]).chain(command);
-        format!("run {}\n", words.collect::<Vec<_>>().join(" "))
+        format!("run {} {} {}\n", self.linger.as_millis(), self.open_files, words.collect::<Vec<_>>().join(" "))
     }
 
     pub(crate) fn from_line(line: &str) -> Option<Self> {
-        let mut words = line.strip_prefix("run ")?.split(' ').map(|word| percent_decode_str(word).collect::<Vec<u8>>());
+        let mut words = line.strip_prefix("run ")?.split(' ');
+        let linger = Duration::from_millis(words.next()?.parse::<u128>().ok()?.try_into().unwrap_or(u64::MAX));
+        let open_files = words.next()?.parse().ok()?;
+        let mut words = words.map(|word| percent_decode_str(word).collect::<Vec<u8>>());
         let variables = words.by_ref().take_while(|word| word != COMMAND.as_bytes()).map(|variable| {
             let variable = String::from_utf8(variable).ok()?;
             Some(match variable.split_once('=') {
@@ -90,7 +99,7 @@ impl Job {
         });
         let variables = variables.collect::<Option<_>>()?;
         let command = words.map(OsString::from_vec).collect::<Vec<_>>();
-        Some(Self { command, variables }).filter(|job| !job.command.is_empty())
+        Some(Self { command, variables, linger, open_files }).filter(|job| !job.command.is_empty())
     }
 }
 
@@ -130,6 +139,7 @@ impl FromWatchdog {
             Self::NotStarted(errno) => format!("not-started {errno}\n"),
             Self::Stopped(signal) => format!("stopped {}\n", signal.as_raw()),
             Self::CutShort => "cut-short\n".to_owned(),
+            Self::Lingering => "lingering\n".to_owned(),
             Self::EndsRest(processes) => format!("ends-rest {processes}\n"),
             Self::Ended(Ended::Exited(status)) => format!("exited {status}\n"),
             Self::Ended(Ended::Killed(signal)) => format!("killed {signal}\n"),
@@ -147,6 +157,7 @@ impl FromWatchdog {
             ("not-started", Some(errno)) => Some(Self::NotStarted(errno)),
             ("stopped", Some(signal)) => Signal::from_named_raw(signal).map(Self::Stopped),
             ("cut-short", None) => Some(Self::CutShort),
+            ("lingering", None) => Some(Self::Lingering),
             ("exited", Some(status)) => Some(Self::Ended(Ended::Exited(status))),
             ("killed", Some(signal)) => Some(Self::Ended(Ended::Killed(signal))),
             ("left", None) => Some(Self::Left),
@@ -174,6 +185,7 @@ mod tests {
             FromWatchdog::NotStarted(2),
             FromWatchdog::Stopped(Signal::TSTP),
             FromWatchdog::CutShort,
+            FromWatchdog::Lingering,
             FromWatchdog::EndsRest("sleep (process 7)".to_owned()),
             FromWatchdog::Ended(Ended::Exited(3)),
             FromWatchdog::Ended(Ended::Killed(34)),
@@ -189,9 +201,9 @@ mod tests {
         let command = vec!["sh".into(), "-c".into(), "echo \"a  b\"\n".into(), "--".into(), "".into(), odd];
         let variables = [("LOCK_URL", Some("redis://:p=w d@h\n")), ("LOCK_CONFIG", None), ("A", Some(""))];
         let variables = variables.map(|(name, value)| (name.to_owned(), value.map(str::to_owned))).to_vec();
-        let job = Job { command, variables };
+        let job = Job { command, variables, linger: Duration::from_millis(1500), open_files: 64 };
         assert!(Job::from_line(job.to_line().strip_suffix('\n').unwrap()) == Some(job));
-        for line in ["", "run", "run --", "run A=b", "lost"] {
+        for line in ["", "run", "run 1 64 --", "run 1 64 A=b", "run -- true", "lost"] {
             assert!(Job::from_line(line).is_none(), "{line}");
         }
     }

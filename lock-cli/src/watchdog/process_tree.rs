@@ -1,162 +1,108 @@
+//! The command and its descendants, as the watchdog reaps them.
 use std::io;
-use std::os::fd::OwnedFd;
-use std::os::unix::process::CommandExt;
-use std::process::{Child, Command};
-use std::time::Duration;
 
 use rustix::io::Errno;
-use rustix::process::{Pid, Signal, WaitOptions, WaitStatus, getpid, kill_process_group, set_child_subreaper, wait};
+use rustix::process::{Pid, Signal, WaitOptions, wait};
+use tokio::signal::unix::{self, SignalKind};
 
-use crate::watchdog::descendants::{Process, Reach, descendants};
-use crate::watchdog::messages::{Ended, Job};
-use crate::watchdog::termination::GIVE_UP_AFTER;
+use crate::watchdog::descendants::Descendants;
+use crate::watchdog::group::signal_group;
+use crate::watchdog::messages::{Ended, FromWatchdog};
+use crate::watchdog::process::Process;
+use crate::watchdog::socket::Reports;
 
-/// How often to check whether a process tree is gone, if no signal tells.
-pub(crate) const POLL: Duration = Duration::from_millis(10);
-
-/// How often to kill the processes that are still there. Together this takes at least as long as a watchdog waits.
-const KILLS: u128 = GIVE_UP_AFTER.as_millis() / POLL.as_millis();
-
-/// A command and everything that it has started. Once the command has ended by itself, processes that have left its
-/// session no longer belong to it.
-///
-/// The command leads a process group of its own. `timeout`, a shell with job control and another lockctl put what they
-/// start into further groups, so the tree is found by following parents to their children. Orphans become children of
-/// this process, so none gets lost.
+/// A command and everything that it has started. Orphans become children of this process, so none gets lost.
 #[derive(Debug)]
-pub(crate) struct ProcessTree {
-    command: Child,
+pub(super) struct ProcessTree {
+    /// The ID of the command, and of the process group that it leads.
+    group: Pid,
     ended: Option<Ended>,
-    childless: bool,
-    reach: Reach,
-}
-
-/// Makes orphans below this process its own children, and not those of init, which may take long to reap them or never
-/// do.
-pub(crate) fn adopt_orphans() -> io::Result<()> {
-    Ok(set_child_subreaper(Some(getpid()))?)
+    /// The child whose stops are reported: the command, and after it one of its orphans.
+    representative: Option<Pid>,
+    changes: unix::Signal,
+    reports: Reports,
 }
 
 impl ProcessTree {
-    /// Starts a command with the standard output, the environment and the working directory of this process, but for its variables.
-    pub(crate) fn start(job: &Job, input: OwnedFd) -> io::Result<Self> {
-        let mut command = Command::new(&job.command[0]);
-        for (name, value) in &job.variables {
-            match value {
-                Some(value) => command.env(name, value),
-                None => command.env_remove(name),
-            };
-        }
-        let command = command.args(&job.command[1..]).stdin(input).process_group(0).spawn()?;
-        Ok(Self { command, ended: None, childless: false, reach: Reach::Session })
+    pub(super) fn new(group: Pid, reports: Reports) -> io::Result<Self> {
+        Ok(Self {
+            group,
+            ended: None,
+            representative: Some(group),
+            changes: unix::signal(SignalKind::child())?,
+            reports,
+        })
     }
 
-    /// The command's process group.
-    pub(crate) fn group(&self) -> Pid {
-        Pid::from_child(&self.command)
+    pub(super) fn group(&self) -> Pid {
+        self.group
     }
 
-    /// How the command itself ended, if it has.
-    pub(crate) fn ended(&self) -> Option<Ended> {
+    /// Returns how the command itself has ended, if it has been reaped.
+    pub(super) fn ended(&self) -> Option<Ended> {
         self.ended
     }
 
-    /// From now on, processes that have left the session count as well. The lock is lost, and they may be the ones that
-    /// do the work, as under `su`.
-    pub(crate) fn has_no_lock(&mut self) {
-        self.reach = Reach::Everywhere;
+    /// Waits until a child may have exited or stopped. Cancel safe.
+    pub(super) async fn changed(&mut self) {
+        self.changes.recv().await;
     }
 
-    /// Sends a signal to the command's process group.
-    pub(crate) fn hand_on(&self, signal: Signal) {
-        // Once the command has ended, the kernel may give the group's number to others.
-        if self.ended.is_none() {
-            // It fails when the group is another user's, which is fine.
-            let _ = kill_process_group(self.group(), signal);
+    /// Waits for the exit of the command itself. Cancel safe.
+    pub(super) async fn command_exit(&mut self) -> Ended {
+        loop {
+            self.reap();
+            match self.ended {
+                Some(ended) => return ended,
+                None => self.changed().await,
+            }
         }
     }
 
-    /// Sends a signal to the whole tree, once: for many programs a second SIGTERM means something else than the first.
-    /// Returns the processes outside of the command's group that it has reached.
-    pub(crate) fn send(&self, signal: Signal) -> Vec<Process> {
-        self.hand_on(signal);
-        let reached = Some(self.group()).filter(|_| self.ended.is_none());
-        send(signal, reached, self.reach, 0)
-    }
-
-    /// Like [`send`](Self::send) with SIGTERM, followed by SIGCONT so that stopped processes handle it. Both share one
-    /// scan of `/proc`, which is slow on a busy host and delays reaping and SIGKILL.
-    pub(crate) fn terminate(&self) -> Vec<Process> {
-        let reached = self.send(Signal::TERM);
-        self.hand_on(Signal::CONT);
-        for process in &reached {
-            process.signal(Signal::CONT);
+    /// Sends SIGTERM to every process, and waits for their exit. None gets it twice: many programs take a second
+    /// SIGTERM as an order to exit immediately.
+    pub(super) async fn terminate(&mut self) {
+        let signalled = Some(self.group).filter(|group| signal_group(*group, Signal::TERM));
+        signal_group(self.group, Signal::CONT);
+        Descendants::ALL.outside_of(signalled).terminate().await;
+        while !self.reap() {
+            self.changed().await;
         }
-        reached
     }
 
-    /// Reaps all children that have ended: the command, and orphans. If the command was stopped, returns the signal.
-    pub(crate) fn reap(&mut self) -> Option<Signal> {
-        let mut stopped = None;
-        while let Some((child, status)) = self.next_news() {
-            if child != self.group() {
+    /// Kills the process group immediately, and then the other `descendants`. Returns whether none is left.
+    pub(super) async fn kill(&mut self, descendants: Descendants) -> bool {
+        signal_group(self.group, Signal::KILL);
+        descendants.kill_all(|| self.reap()).await
+    }
+
+    /// Reaps the children that have exited, and reports a stop. Returns whether there is no descendant any more.
+    pub(super) fn reap(&mut self) -> bool {
+        loop {
+            let (child, status) = match wait(WaitOptions::NOHANG | WaitOptions::UNTRACED) {
+                Ok(Some(change)) => change,
+                other => return matches!(other, Err(Errno::CHILD)),
+            };
+            if let Some(signal) = status.stopping_signal().and_then(Signal::from_named_raw) {
+                self.stopped(child, signal);
                 continue;
             }
-            stopped = status.stopping_signal().and_then(Signal::from_named_raw);
-            let killed = || status.terminating_signal().map(Ended::Killed);
-            self.ended = status.exit_status().map(Ended::Exited).or_else(killed);
-        }
-        stopped
-    }
-
-    fn next_news(&mut self) -> Option<(Pid, WaitStatus)> {
-        let news = wait(WaitOptions::NOHANG | WaitOptions::UNTRACED);
-        self.childless = matches!(news, Err(Errno::CHILD));
-        news.ok().flatten()
-    }
-
-    /// Whether nobody is left. To be asked after [`reap`](Self::reap).
-    pub(crate) fn is_gone(&self) -> bool {
-        // Without children there are no descendants, and /proc need not be searched.
-        self.ended.is_some() && (self.childless || is_gone(self.reach, 0))
-    }
-}
-
-/// If anything ends the watchdog early, the command must not go on without it.
-impl Drop for ProcessTree {
-    fn drop(&mut self) {
-        if !self.is_gone() {
-            self.has_no_lock();
-            self.send(Signal::KILL);
+            self.representative.take_if(|representative| *representative == child);
+            if child == self.group && self.ended.is_none() {
+                let killed = || status.terminating_signal().map(Ended::Killed);
+                self.ended = status.exit_status().map(Ended::Exited).or_else(killed);
+            }
         }
     }
-}
 
-/// Kills whatever is below this process and was started at `since` or later: a watchdog, and the tree that it may leave.
-/// False when somebody is still there after many tries.
-///
-/// It counts tries and not time, since this process may be paused between a check and a kill for longer than any limit.
-pub(crate) async fn kill_all(since: u64) -> bool {
-    for _ in 0..KILLS {
-        while let Ok(Some(_)) = wait(WaitOptions::NOHANG) {}
-        if is_gone(Reach::Everywhere, since) {
-            return true;
+    /// Ctrl-Z stops the whole group, and lockctl expects one report of it.
+    fn stopped(&mut self, child: Pid, signal: Signal) {
+        let is_in_group = |process: Process| process.group == self.group.as_raw_pid();
+        if self.representative.is_none() && Process::read(child.as_raw_pid()).ok().flatten().is_some_and(is_in_group) {
+            self.representative = Some(child);
         }
-        send(Signal::KILL, None, Reach::Everywhere, since);
-        tokio::time::sleep(POLL).await;
+        if self.representative == Some(child) {
+            self.reports.send(&FromWatchdog::Stopped(signal));
+        }
     }
-    false
-}
-
-/// Sends a signal to every descendant outside of the process group that it has reached already.
-fn send(signal: Signal, reached: Option<Pid>, reach: Reach, since: u64) -> Vec<Process> {
-    let mut members = descendants(reach, since).unwrap_or_default();
-    members.retain(|member| reached.is_none() || member.group() != reached);
-    // It fails when the member has ended meanwhile or is another user's; `is_gone` will tell.
-    members.retain(|member| member.signal(signal));
-    members
-}
-
-fn is_gone(reach: Reach, since: u64) -> bool {
-    descendants(reach, since).is_ok_and(|left| left.is_empty())
 }

@@ -1,4 +1,5 @@
 //! lockctl on each network backend, with holders and servers that are killed, paused and partitioned.
+mod busy_host;
 mod cluster;
 mod etcd;
 mod outage;
@@ -58,6 +59,11 @@ pub(crate) fn tests() -> Tests {
     ];
     [
         needing(None, local, []),
+        needing(
+            None,
+            Extra::SLOW.tests(tests![busy_host::a_command_is_dead_before_the_next_holder_beside_6000_processes]),
+            [],
+        ),
         needing(Some(REDIS), on_redis, []),
         needing(
             Some(REDIS),

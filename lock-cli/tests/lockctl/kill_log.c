@@ -1,4 +1,4 @@
-/* Preloaded into lockctl. Logs each call of kill(), which is how tokio signals a child, to standard error. */
+/* Preloaded into lockctl. Logs each call of kill(), which is how std signals a child, to standard error. */
 #include <signal.h>
 #include <stdio.h>
 #include <sys/syscall.h>

@@ -1,33 +1,14 @@
 //! The command ends when its lock does, whatever has happened to lockctl.
 
 use std::fs;
-use std::os::fd::OwnedFd;
-use std::path::PathBuf;
 use std::process::Stdio;
 use std::time::Duration;
 
 use lock_core::Clock;
-use rustix::process::{Pid, PidfdFlags, Resource, Rlimit, Signal, pidfd_open, pidfd_send_signal, prlimit};
-use tokio::process::Command;
+use rustix::process::{Resource, Rlimit, Signal, prlimit};
 
+use crate::support::processes::{Stopped, compile, slow_proc};
 use crate::support::{Locks, Output, PATIENCE, STAY, done, finished, lives, parent, pid, send, state, until};
-
-/// A stopped process, which is continued when this is dropped. Otherwise nothing could end the command of a stopped
-/// watchdog.
-struct Stopped(OwnedFd);
-
-impl Stopped {
-    fn new(pid: Pid) -> Self {
-        send(Signal::STOP, pid);
-        Self(pidfd_open(pid, PidfdFlags::empty()).unwrap())
-    }
-}
-
-impl Drop for Stopped {
-    fn drop(&mut self) {
-        let _ = pidfd_send_signal(&self.0, Signal::CONT);
-    }
-}
 
 #[tokio::test]
 async fn the_command_of_a_stopped_lockctl_is_dead_before_the_next_holder_runs() {
@@ -142,8 +123,54 @@ async fn a_stopped_watchdog_does_not_keep_the_command_of_a_lost_lock_alive() {
     let watchdog = parent(members[0]);
     let _stopped = Stopped::new(watchdog);
     assert_eq!(done(&mut locks.lockctl(&["release", "a", "--force"])).await.status, Some(0));
+    assert!(until(|| !members.into_iter().any(lives)).await < Duration::from_secs(1));
     assert_eq!(finished(holder).await.status, Some(70));
-    until(|| !members.into_iter().chain([watchdog]).any(lives)).await;
+    assert!(!lives(watchdog));
+}
+
+/// Each process alone kills the command's group in time, even if a scan of `/proc` takes longer than the lease.
+#[tokio::test]
+async fn a_slow_scan_delays_neither_lockctl_nor_its_watchdog() {
+    let expire = async |stops_watchdog: bool| {
+        let locks = Locks::new();
+        let command = ["run", "-s", "a", "--ttl", "3s", "sh", "-c", "trap '' TERM; sleep 1000 & echo $$ $!; wait"];
+        let mut holder = locks.lockctl_after("trap '' XFSZ", &command);
+        let mut holder = holder.env("LD_PRELOAD", slow_proc(&locks, 3).await).spawn().unwrap();
+        let members: [_; 2] = Output::of(&mut holder).pids().await.try_into().unwrap();
+        let stopped = Stopped::new(if stops_watchdog { parent(members[0]) } else { pid(&holder) });
+        // A reader cannot extend its lease on a full disk.
+        prlimit(Some(pid(&holder)), Resource::Fsize, Rlimit { current: Some(0), maximum: None }).unwrap();
+        locks.next_runs_alone(members).await;
+        drop(stopped);
+        assert_eq!(finished(holder).await.status, Some(70));
+    };
+    tokio::join!(expire(false), expire(true));
+}
+
+#[tokio::test]
+async fn a_process_in_another_session_is_found_without_the_kernel_s_lists_of_children() {
+    let locks = Locks::new();
+    let mut holder = locks.run("a", &[], "setsid sh -c 'echo $$; exec sleep 60' & wait");
+    let mut holder = holder.env("LD_PRELOAD", slow_proc(&locks, 0).await).spawn().unwrap();
+    let daemon = Output::of(&mut holder).pids().await[0];
+    send(Signal::KILL, pid(&holder));
+    until(|| !lives(daemon)).await;
+}
+
+/// As in an entry point that starts a helper and then executes lockctl, which adopts the helper's orphans.
+#[tokio::test]
+async fn a_loss_spares_the_processes_of_an_earlier_child() {
+    let locks = Locks::new();
+    let started = locks.path("started").display().to_string();
+    let helper =
+        format!("(until [ -e {started} ]; do sleep 0.01; done; setsid sh -c 'echo $$; exec sleep 60 >&-' &) 2>&- & :");
+    let command = ["run", "a", "sh", "-c", &format!("sleep 0.05; >{started}; exec sleep 1000")];
+    let mut holder = locks.lockctl_after(&helper, &command).spawn().unwrap();
+    let daemon = Output::of(&mut holder).pids().await[0];
+    until(|| parent(daemon) == pid(&holder)).await;
+    assert_eq!(done(&mut locks.lockctl(&["release", "a", "--force"])).await.status, Some(0));
+    assert_eq!((finished(holder).await.status, lives(daemon)), (Some(70), true));
+    send(Signal::KILL, daemon);
 }
 
 #[tokio::test]
@@ -236,15 +263,4 @@ async fn a_process_in_another_session_is_killed_without_process_descriptors() {
         assert_eq!(finished(holder).await.status, Some(70));
         assert!(!lives(daemon));
     }
-}
-
-/// Compiles C code, and returns the path of the result.
-async fn compile(locks: &Locks, code: &str, options: &[&str]) -> PathBuf {
-    let source = locks.path("source.c");
-    let output = locks.path("compiled");
-    fs::write(&source, code).unwrap();
-    let mut cc = Command::new("cc");
-    cc.args(["-Wall", "-Werror"]).args(options).arg("-o").args([&output, &source]);
-    assert!(cc.status().await.unwrap().success());
-    output
 }

@@ -54,14 +54,14 @@ async fn a_lock_within_a_lock_is_of_the_same_service() {
     }
 }
 
-/// On a busy machine its watchdog may end later.
+/// On a busy machine, a watchdog that is not reaped would outlive its lockctl.
 #[tokio::test]
 async fn a_lock_within_a_lock_leaves_nothing_behind() {
     let locks = Locks::new();
     let mut runs = JoinSet::new();
     for number in 0..100 {
-        let inner = format!("{} run inner/{number} -- true", env!("CARGO_BIN_EXE_lockctl"));
-        let mut outer = locks.run(&format!("outer/{number}"), &[], &inner);
+        let inner = format!("env -u LOCK_OWNER {} run inner/{number} -- true", env!("CARGO_BIN_EXE_lockctl"));
+        let mut outer = locks.run(&format!("outer/{number}"), &["--linger", "0"], &inner);
         runs.spawn(async move { done(&mut outer).await });
     }
     for done in runs.join_all().await {
@@ -121,7 +121,7 @@ async fn standard_input_reaches_the_command() {
 async fn signals_reach_the_command_and_its_status_is_the_answer() {
     let locks = Locks::new();
     let traps = "trap 'echo hup' HUP; trap 'echo int' INT; trap 'echo quit' QUIT; trap 'echo usr1' USR1; trap 'echo usr2' USR2; \
-                 trap 'echo term; exit 9' TERM";
+                 trap 'echo term; kill -9 $!; exit 9' TERM";
     let mut run = locks.run("a", &[], &format!("{traps}; {STAY}")).spawn().unwrap();
     let mut output = Output::of(&mut run);
     assert_eq!(output.line().await, "ready");
@@ -162,7 +162,8 @@ async fn what_was_ignored_stays_ignored() {
 #[tokio::test]
 async fn nothing_of_the_command_is_left_when_the_next_one_runs() {
     let locks = Locks::new();
-    let first = done(&mut locks.run("a", &[], "(trap '' TERM; sleep 1000) & sleep 1000 & echo $$ $!")).await;
+    let first =
+        done(&mut locks.run("a", &["--linger", "0"], "(trap '' TERM; sleep 1000) & sleep 1000 & echo $$ $!")).await;
     assert_eq!(first.status, Some(0), "{first:?}");
     let left: Vec<_> = first.stdout.split_whitespace().map(|pid| pid.parse().unwrap()).collect();
     assert!(left.into_iter().all(|pid| !lives(rustix::process::Pid::from_raw(pid).unwrap())));

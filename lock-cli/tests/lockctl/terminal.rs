@@ -140,6 +140,42 @@ async fn control_z_and_fg_work_as_with_any_command() {
     }
 }
 
+/// The wrapper exits at the first Ctrl-C, and the server needs a word from the terminal to shut down.
+#[tokio::test]
+async fn a_server_that_shuts_down_after_control_c_keeps_the_terminal_and_can_be_suspended() {
+    let locks = Locks::new();
+    let server = "trap 'while kill -0 $PPID; do sleep 0.05; done 2>&-; echo stopping; read -r x; echo got $x; exit' INT
+                  echo ready; while :; do sleep 0.05; done";
+    std::fs::write(locks.path("server"), server).unwrap();
+    let wrapper = r#"sh -c "trap \"exit 130\" INT; env --default-signal sh server <&7 & wait" 7<&0"#;
+    let job = format!("trap : INT; set -m; $LOCKCTL run --linger 0 a {wrapper}; echo back; read -r y; fg");
+    let mut terminal = at_terminal(&locks, &format!("cd {}; exec bash -c '{job}'", locks.path("").display()));
+    shows(&mut terminal, "ready").await;
+    types(&mut terminal, "\u{3}").await;
+    shows(&mut terminal, "stopping").await;
+    suspends(&mut terminal, "back").await;
+    types(&mut terminal, "\nword\n").await;
+    let (_, shown) = rest(terminal).await;
+    assert!(shown.contains("got word") && !shown.contains("left behind"), "{shown}");
+}
+
+#[tokio::test]
+async fn control_c_ends_a_long_linger_time() {
+    let locks = Locks::new();
+    // The fields are the process group and the terminal's foreground group.
+    let leftover =
+        "while read -r _ _ _ _ own _ _ foreground _ </proc/self/stat; [ $own = $foreground ]; do sleep 0.01; done
+                    echo lingering; exec sleep 1000";
+    std::fs::write(locks.path("leftover"), leftover).unwrap();
+    let job = "exec $LOCKCTL run --linger 1h a sh -c 'read -r x; sh leftover & exit 3'";
+    let mut terminal = at_terminal(&locks, &format!("cd {}; {job}", locks.path("").display()));
+    types(&mut terminal, "\n").await;
+    shows(&mut terminal, "lingering").await;
+    types(&mut terminal, "\u{3}").await;
+    let (status, shown) = rest(terminal).await;
+    assert!(status == Some(3) && shown.contains("left behind"), "{status:?}: {shown}");
+}
+
 #[tokio::test]
 async fn a_command_that_stays_suspended_is_ended_in_time() {
     let locks = Locks::new();

@@ -48,7 +48,7 @@ impl Watchdog {
             reports: BufReader::new(reports).lines(),
         };
         let words = command.iter().map(|word| word.bytes().map(|byte| format!("%{byte:02x}")).collect::<String>());
-        watchdog.tell(&format!("run -- {}", words.collect::<Vec<_>>().join(" ")));
+        watchdog.tell(&format!("run 0 1024 -- {}", words.collect::<Vec<_>>().join(" ")));
         watchdog
     }
 
@@ -211,7 +211,7 @@ async fn a_lost_lock_is_the_end_at_once() {
     watchdog.started().await;
     let members = watchdog.output.pids().await;
     watchdog.tell("lost");
-    assert_eq!(watchdog.report().await, "killed 9");
+    assert_eq!([watchdog.report().await, watchdog.report().await], ["cut-short", "killed 9"]);
     assert!(!members.into_iter().any(lives));
 }
 
@@ -223,6 +223,7 @@ async fn what_the_command_leaves_in_its_group_is_ended_before_its_end_is_reporte
     let mut watchdog = Watchdog::of_script(script, HOUR, HOUR);
     let group = watchdog.started().await;
     let members = watchdog.output.pids().await;
+    assert_eq!(watchdog.report().await, "lingering");
     let ends = watchdog.report().await;
     assert!(ends.starts_with("ends-rest sleep (process "), "{ends}");
     assert_eq!(watchdog.report().await, "exited 0");
@@ -250,6 +251,7 @@ async fn a_command_that_ends_by_itself_leaves_only_what_has_left_the_session() {
     let mut watchdog = Watchdog::of_script(WITH_DAEMON, HOUR, HOUR);
     let (daemon, rest) = with_daemon(&mut watchdog).await;
     watchdog.tell(&format!("signal {}", Signal::USR1.as_raw()));
+    assert_eq!(watchdog.report().await, "lingering");
     let ends = watchdog.report().await;
     assert!(ends.starts_with("ends-rest ") && ends.contains("timeout (process "), "{ends}");
     assert_eq!(watchdog.report().await, "exited 3");
@@ -285,8 +287,11 @@ async fn signals_are_for_the_command_and_not_for_the_watchdog() {
     watchdog.tell(&format!("signal {}", Signal::USR1.as_raw()));
     assert_eq!(watchdog.output.line().await, "usr1");
     // The command's child may have been too young to ignore the signal.
-    let report = watchdog.report().await;
-    assert_eq!(if report.starts_with("ends-rest ") { watchdog.report().await } else { report }, "exited 5");
+    let mut report = watchdog.report().await;
+    while report == "lingering" || report.starts_with("ends-rest ") {
+        report = watchdog.report().await;
+    }
+    assert_eq!(report, "exited 5");
 }
 
 #[tokio::test]

@@ -4,6 +4,7 @@
 pub(crate) mod counter;
 pub(crate) mod deployment;
 pub(crate) mod job;
+pub(crate) mod processes;
 pub(crate) mod registry;
 pub(crate) mod service;
 pub(crate) mod shell;

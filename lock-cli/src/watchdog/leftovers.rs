@@ -1,0 +1,77 @@
+//! The processes that are still in the command's session after its exit. The lock stays held while they run.
+use std::time::Duration;
+
+use tokio::time::{Instant, timeout};
+
+use crate::watchdog::descendants::{Descendants, POLL};
+use crate::watchdog::messages::FromWatchdog;
+use crate::watchdog::process::Process;
+use crate::watchdog::process_tree::ProcessTree;
+use crate::watchdog::shutdown::{Forwarded, Shutdown};
+use crate::watchdog::socket::Reports;
+
+/// The longest linger time after a shutdown. It only has to let a log filter finish.
+const AFTER_SHUTDOWN: Duration = Duration::from_secs(1);
+
+/// The shortest time between SIGTERM and SIGKILL.
+const MIN_GRACE: Duration = Duration::from_secs(1);
+
+/// The longest interval between checks. No event shows that a process has left the session.
+const MAX_POLL: Duration = Duration::from_millis(500);
+
+/// Waits for the command, gives what it leaves behind the time `linger` to exit or detach, and terminates the rest.
+/// Returns whether no process is left.
+pub(super) async fn wait_for_all(
+    tree: &mut ProcessTree,
+    linger: Duration,
+    forwarded: &Forwarded,
+    reports: &Reports,
+) -> bool {
+    let ended = tree.command_exit().await;
+    let mut shutdown = Shutdown::new(tree.group(), ended, forwarded);
+    if !tree.reap() && shutdown.signal().is_none() {
+        reports.send(&FromWatchdog::Lingering);
+    }
+    let mut since = Instant::now();
+    let has_lingered = |left: &[Process]| {
+        if shutdown.is_in_progress(left) {
+            since = Instant::now();
+            return false;
+        }
+        since.elapsed() >= if shutdown.signal().is_some() { linger.min(AFTER_SHUTDOWN) } else { linger }
+    };
+    if wait_for_session(tree, has_lingered).await {
+        return true;
+    }
+    let terminated = Descendants::IN_SESSION.terminate().await;
+    if !terminated.is_empty() {
+        reports.send(&FromWatchdog::EndsRest(named(&terminated)));
+    }
+    let since = Instant::now();
+    wait_for_session(tree, |_| since.elapsed() >= linger.max(MIN_GRACE)).await
+        || tree.kill(Descendants::IN_SESSION).await
+}
+
+/// Waits until no descendant is left in the session, or until `gives_up` on those that are. Returns whether none is.
+async fn wait_for_session(tree: &mut ProcessTree, mut gives_up: impl FnMut(&[Process]) -> bool) -> bool {
+    let start = Instant::now();
+    while !tree.reap() {
+        let left = Descendants::IN_SESSION.list().await;
+        if left.as_ref().is_ok_and(Vec::is_empty) {
+            break;
+        }
+        if gives_up(&left.unwrap_or_default()) {
+            return false;
+        }
+        let _ = timeout((start.elapsed() / 20).clamp(POLL, MAX_POLL), tree.changed()).await;
+    }
+    true
+}
+
+/// Names the first of these processes, and counts the others, so that the report fits into the socket.
+fn named(processes: &[Process]) -> String {
+    const NAMED: usize = 5;
+    let first: Vec<_> = processes.iter().take(NAMED).map(ToString::to_string).collect();
+    let more = processes.len() - first.len();
+    first.join(", ") + &if more == 0 { String::new() } else { format!(" and {more} more") }
+}
