@@ -32,6 +32,7 @@ mod output;
 mod program;
 mod run;
 mod service;
+mod signals;
 mod usage;
 mod watchdog;
 

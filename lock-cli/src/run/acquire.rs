@@ -4,9 +4,9 @@ use rustix::process::Signal;
 use crate::exit::{Failure, Status, is_quiet};
 use crate::run::args::RunArgs;
 use crate::run::held::{Held, owners_around};
-use crate::run::signals::Signals;
 use crate::run::target::Target;
 use crate::run::waiting::tell_of_waiting;
+use crate::signals::Signals;
 
 /// The locks, or why the command is not run.
 pub(crate) enum Acquired {

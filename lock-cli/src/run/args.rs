@@ -109,7 +109,7 @@ pub(crate) struct RunArgs {
     ///
     /// Processes that the command leaves behind, such as a log filter, have this long to exit while the lock is still
     /// held. The rest get SIGTERM and are listed on standard error, and get SIGKILL after the same time again, or at
-    /// least 1 s. After a forwarded SIGTERM, lockctl first waits for the command's whole process group, without a limit.
+    /// least 1 s. After a forwarded SIGTERM, lockctl first waits without a limit for the command's process group.
     #[arg(long, value_name = "TIME", value_parser = parse_duration, default_value = "5s", hide_short_help = true)]
     pub(crate) linger: Duration,
 

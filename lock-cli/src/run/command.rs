@@ -12,8 +12,8 @@ use tokio::time::timeout;
 
 use crate::exit::{Failure, Status, say};
 use crate::run::held::Held;
-use crate::run::signals::Signals;
 use crate::run::terminal::Terminal;
+use crate::signals::Signals;
 use crate::watchdog::handle::Watchdog;
 use crate::watchdog::messages::{Ended, FromWatchdog, Job, ToWatchdog};
 use crate::watchdog::process::is_a_job;

@@ -4,7 +4,7 @@ use std::{io, process};
 use rustix::process::{Pid, Signal, WaitOptions, waitpid};
 use tokio::signal::unix::{SignalKind, signal};
 
-use crate::run::signals::unblock;
+use crate::signals::unblock;
 use crate::watchdog::process::candidates;
 
 pub(crate) fn is_init() -> bool {

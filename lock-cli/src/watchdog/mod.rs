@@ -25,7 +25,7 @@ use lock_core::Clock;
 use rustix::process::{Pid, Signal};
 use tokio::runtime::Builder;
 
-use crate::run::signals::{unblock, unignored};
+use crate::signals::{unblock, unignored};
 use crate::watchdog::descendants::{Descendants, adopt_orphans};
 use crate::watchdog::group::signal_group;
 use crate::watchdog::leftovers::wait_for_all;
@@ -99,9 +99,16 @@ async fn supervise(
     let mut tree = ProcessTree::new(group, reports.clone())?;
     let forwarded = Forwarded::default();
     let mut lease = Lease { orders: socket.into_orders()?, termination, group, forwarded: &forwarded };
+    let exit = async {
+        let is_gone = wait_for_all(&mut tree, linger, &forwarded, reports).await;
+        if !tree.reap() {
+            // A daemon is left. If lockctl has killed the command, its order is in the socket, and has to be read.
+            tokio::task::yield_now().await;
+        }
+        is_gone
+    };
     let is_gone = tokio::select! {
         biased;
-        is_gone = wait_for_all(&mut tree, linger, &forwarded, reports) => is_gone,
         () = lease.next_step() => {
             reports.send(&FromWatchdog::CutShort);
             if lease.termination.begin(Clock::system().now()) {
@@ -113,6 +120,7 @@ async fn supervise(
             }
             tree.kill(Descendants::ALL).await
         }
+        is_gone = exit => is_gone,
     };
     Ok(tree.ended().filter(|_| is_gone).map_or(FromWatchdog::Left, FromWatchdog::Ended))
 }
@@ -140,7 +148,7 @@ impl Lease<'_> {
                         self.forwarded.add(signal);
                         signal_group(self.group, signal);
                     }
-                    Some(ToWatchdog::Lost) => self.termination.end_within(Duration::ZERO, clock.now()),
+                    Some(ToWatchdog::Lost) => return self.termination.end_within(Duration::ZERO, clock.now()),
                     None => self.termination.end_within(ORPHAN_GRACE, clock.now()),
                 },
                 () = has_come(self.termination.next_step_at(), &clock) => return,

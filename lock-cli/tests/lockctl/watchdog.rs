@@ -14,6 +14,7 @@ use rustix::process::{Pid, Signal, kill_process_group, test_kill_process_group};
 use tokio::io::{AsyncBufReadExt, BufReader, Lines};
 use tokio::process::Child;
 
+use crate::support::processes::Stopped;
 use crate::support::{Output, PATIENCE, STAY, below, leads_a_session, lives, lockctl, pid, send, until, within};
 
 /// A command that ignores SIGTERM and has a child that does so too.
@@ -274,6 +275,21 @@ async fn when_the_lock_is_lost_nobody_is_spared_whatever_its_session() {
         until(|| !rest.iter().chain([&daemon]).copied().any(lives)).await;
         watchdog.ends().await;
     }
+}
+
+/// After a loss, lockctl kills the command's group itself.
+#[tokio::test]
+async fn a_loss_that_arrives_with_the_exit_of_the_command_spares_no_daemon() {
+    let mut watchdog = Watchdog::of_script("setsid sh -c 'echo $$; exec sleep 60' & wait", HOUR, HOUR);
+    let group = watchdog.started().await;
+    let daemon = watchdog.output.pids().await[0];
+    let stopped = Stopped::new(pid(&watchdog.process));
+    watchdog.tell("lost");
+    kill_process_group(group, Signal::KILL).unwrap();
+    until(|| !lives(group)).await;
+    drop(stopped);
+    watchdog.ends().await;
+    assert!(!lives(daemon));
 }
 
 #[tokio::test]
