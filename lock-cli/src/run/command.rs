@@ -96,6 +96,10 @@ impl CommandRun {
                             terminal.take_from(group, false);
                         }
                     }
+                    Some(FromWatchdog::Ended(ended)) => {
+                        run.ended = Some(ended);
+                        break false;
+                    }
                     Some(report) => run.note(report),
                     None => break false,
                 },
@@ -117,7 +121,7 @@ impl CommandRun {
                 // Giving it the terminal continues the command, which would undo a stop that is on its way.
                 () = give(terminal, wants_terminal), if !stop_was_sent => (wants_terminal, awaits_terminal) = (None, false),
                 () = has_come(Termination::before(deadline, lease.ttl()).kill_at(), &clock) => {
-                    run.cut_short |= run.ended.is_none();
+                    run.cut_short = true;
                     break true;
                 }
             }
