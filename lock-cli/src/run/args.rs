@@ -52,7 +52,7 @@ Show the holder: lockctl inspect backup. Force-release: lockctl release --force"
 #[command(
     override_usage = "lockctl run [OPTIONS] NAME {[--] COMMAND... | -c 'LINE'}",
     // Without headings and blank lines, the help fits on one screen.
-    help_template = "{about}\n{usage-heading} {usage}\n\n{options}{after-help}",
+    help_template = "{about}\n{usage-heading} {usage}\n{options}{after-help}",
     after_help = RUN_EXAMPLES,
     after_long_help = STATUSES
 )]
@@ -105,12 +105,12 @@ pub(crate) struct RunArgs {
     #[arg(long, value_name = "TIME", value_parser = parse_duration)]
     pub(crate) ttl: Option<Duration>,
 
-    /// How long leftover processes may keep running
+    /// Wait for leftover processes
     ///
     /// Processes that the command leaves behind, such as a log filter, have this long to exit while the lock is still
     /// held. The rest get SIGTERM and are listed on standard error, and get SIGKILL after the same time again, or at
     /// least 1 s. After a forwarded SIGTERM, lockctl first waits without a limit for the command's process group.
-    #[arg(long, value_name = "TIME", value_parser = parse_duration, default_value = "5s", hide_short_help = true)]
+    #[arg(long, value_name = "TIME", value_parser = parse_duration, default_value = "5s")]
     pub(crate) linger: Duration,
 
     /// Holder label, shown by inspect and list

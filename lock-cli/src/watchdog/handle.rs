@@ -7,7 +7,9 @@ use std::process::{Child, Command};
 use lock_file::life_files;
 use rustix::io::Errno;
 use rustix::net::{SendAncillaryBuffer, SendAncillaryMessage, SendFlags, sendmsg};
-use rustix::process::{Pid, Signal, WaitOptions, kill_process, kill_process_group, wait};
+use rustix::process::{
+    Pid, Signal, WaitId, WaitIdOptions, WaitOptions, kill_process, kill_process_group, wait, waitid,
+};
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader, Lines};
 use tokio::net::UnixStream;
 use tokio::net::unix::{OwnedReadHalf, OwnedWriteHalf};
@@ -26,8 +28,6 @@ pub(crate) const NAME: &str = "lock-watchdog";
 pub(crate) struct Watchdog {
     /// None after [`kill`](Self::kill), which reaps the process. Its ID may then belong to another process.
     process: Option<Child>,
-    /// When it was started. Older descendants of this process do not belong to the command.
-    since: u64,
     orders: OwnedWriteHalf,
     reports: Lines<BufReader<OwnedReadHalf>>,
 }
@@ -45,13 +45,11 @@ impl Watchdog {
         let process =
             Command::new("/proc/self/exe").arg0(NAME).stdin(OwnedFd::from(theirs)).process_group(0).spawn()?;
         let (reports, orders) = UnixStream::from_std(ours)?.into_split();
-        let id = Pid::from_child(&process);
         if is_init() {
-            reap_orphans(id)?;
+            reap_orphans(Pid::from_child(&process))?;
         }
         let reports = BufReader::new(reports).lines();
-        let since = Process::read(id.as_raw_pid())?.map_or(u64::MAX, |watchdog| watchdog.started);
-        Ok(Self { since, process: Some(process), orders, reports })
+        Ok(Self { process: Some(process), orders, reports })
     }
 
     /// Tells the watchdog what to run under the lock, and until when. All in one message, or it would fall asleep in
@@ -107,15 +105,20 @@ impl Watchdog {
         }
     }
 
-    /// Whether the watchdog has ended by itself.
-    pub(crate) fn has_exited(&mut self) -> bool {
-        matches!(self.process.as_mut().map(Child::try_wait), Some(Ok(Some(status))) if status.code().is_some())
+    /// Returns whether the watchdog has exited by itself. It is not reaped, so its ID stays valid.
+    pub(crate) fn has_exited(&self) -> bool {
+        let peek = WaitIdOptions::EXITED | WaitIdOptions::NOHANG | WaitIdOptions::NOWAIT;
+        self.id().is_some_and(|id| matches!(waitid(WaitId::Pid(id), peek), Ok(Some(status)) if status.exited()))
+    }
+
+    fn id(&self) -> Option<Pid> {
+        self.process.as_ref().map(Pid::from_child)
     }
 
     /// Kills the command, which leads `group`, and its descendants. The watchdog does so too, but it may be stopped.
     pub(crate) async fn kill_command(&mut self, group: Option<Pid>) {
         self.tell(ToWatchdog::Lost);
-        let Some(watchdog) = self.process.as_ref().map(Pid::from_child) else { return };
+        let Some(watchdog) = self.id() else { return };
         // Once the watchdog has reaped the command, the kernel may reuse the group's ID.
         if let Some(group) = group
             && matches!(Process::read(group.as_raw_pid()), Ok(Some(leader)) if leader.parent == watchdog.as_raw_pid())
@@ -129,6 +132,9 @@ impl Watchdog {
 
     /// Kills a watchdog that has failed, and what it leaves of the command. Returns whether no process is left.
     pub(crate) async fn kill(&mut self, group: Option<Pid>) -> bool {
+        // Older descendants of this process do not belong to the command.
+        let watchdog = self.id().and_then(|id| Process::read(id.as_raw_pid()).ok().flatten());
+        let descendants = Descendants::ALL.since(watchdog.map_or(0, |watchdog| watchdog.started));
         // First, so that it cannot start anything in the meantime.
         self.end();
         self.process = None;
@@ -138,7 +144,7 @@ impl Watchdog {
             }
             reap_children()
         };
-        Descendants::ALL.since(self.since).kill_all(kill_group_and_reap).await
+        descendants.kill_all(kill_group_and_reap).await
     }
 }
 
