@@ -29,6 +29,7 @@ mod migrate;
 mod nested;
 mod open_files;
 mod output;
+mod process;
 mod program;
 mod run;
 mod service;

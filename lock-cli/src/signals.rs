@@ -1,19 +1,18 @@
 use std::future::poll_fn;
 use std::io;
-use std::sync::OnceLock;
+use std::sync::LazyLock;
 use std::task::Poll;
 
 use nix::sys::signal::SigSet;
 use rustix::process::Signal;
 use tokio::signal::unix::{self, SignalKind};
 
+use crate::process::Process;
+
 /// The signals that lockctl passes on to the command. SIGCONT is the only one that does not end lockctl while there is
 /// no command yet.
 pub(crate) const HANDED_ON: [Signal; 7] =
     [Signal::HUP, Signal::INT, Signal::QUIT, Signal::TERM, Signal::USR1, Signal::USR2, Signal::CONT];
-
-/// The signals that this process ignored at its start.
-static IGNORED: OnceLock<Result<u64, io::ErrorKind>> = OnceLock::new();
 
 /// Catches signals that arrive at this process.
 ///
@@ -72,16 +71,10 @@ pub(crate) fn unblock(signals: impl IntoIterator<Item = Signal>) -> io::Result<(
     Ok(set?.thread_unblock()?)
 }
 
-/// Those of the signals that this process did not ignore when it was started.
+/// Returns those of the signals that this process did not ignore when it was started.
 pub(crate) fn unignored(signals: &[Signal]) -> io::Result<impl Iterator<Item = Signal>> {
-    let ignored = IGNORED.get_or_init(|| ignored().map_err(|error| error.kind())).map_err(io::Error::from)?;
-    Ok(signals.iter().copied().filter(move |signal| ignored >> (signal.as_raw() - 1) & 1 == 0))
-}
-
-/// The signals that this process ignores, as the kernel's bit mask. SIGPIPE is among them, as in every Rust program.
-fn ignored() -> io::Result<u64> {
-    let status = std::fs::read_to_string("/proc/self/status")?;
-    let mask = status.lines().find_map(|line| line.strip_prefix("SigIgn:"));
-    mask.and_then(|mask| u64::from_str_radix(mask.trim(), 16).ok())
-        .ok_or_else(|| io::Error::other("/proc/self/status has no valid SigIgn line"))
+    static AT_START: LazyLock<Result<Process, io::ErrorKind>> =
+        LazyLock::new(|| Process::current().map_err(|error| error.kind()));
+    let process = AT_START.as_ref().map_err(|kind| io::Error::from(*kind))?;
+    Ok(signals.iter().copied().filter(move |signal| !process.ignores(*signal)))
 }

@@ -11,12 +11,12 @@ use rustix::process::{Pid, Signal};
 use tokio::time::timeout;
 
 use crate::exit::{Failure, Status, say};
+use crate::process::is_a_job;
 use crate::run::held::Held;
 use crate::run::terminal::Terminal;
 use crate::signals::Signals;
 use crate::watchdog::handle::Watchdog;
 use crate::watchdog::messages::{Ended, FromWatchdog, Job, ToWatchdog};
-use crate::watchdog::process::is_a_job;
 use crate::watchdog::termination::{Termination, has_come};
 
 /// How long the watchdog may take for its last report, once the command has been killed.

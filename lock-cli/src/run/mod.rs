@@ -21,6 +21,7 @@ use crate::exit::{Failure, Status, be_quiet, say};
 use crate::holder::describe;
 use crate::metrics::{self, Connecting};
 use crate::open_files;
+use crate::process::check_proc;
 use crate::run::acquire::{Acquired, acquire};
 use crate::run::args::RunArgs;
 use crate::run::command::{CommandRun, lost};
@@ -31,7 +32,6 @@ use crate::service::{CLOSE_WITHIN, Service};
 use crate::signals::{HANDED_ON, Signals};
 use crate::watchdog::handle::Watchdog;
 use crate::watchdog::messages::Job;
-use crate::watchdog::process::check_proc;
 
 /// Runs a command under a lock, with a watchdog that was started before the command line was read.
 pub(crate) async fn run(args: &RunArgs, schemes: &Schemes, command: io::Result<Watchdog>) -> Result<Status, Failure> {

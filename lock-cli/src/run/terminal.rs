@@ -6,8 +6,8 @@ use nix::sys::signal::{SigSet, SigmaskHow, Signal};
 use rustix::process::{self, Pid, kill_process_group};
 use rustix::termios::{tcgetpgrp, tcsetpgrp};
 
+use crate::process::own_group;
 use crate::watchdog::init::is_init;
-use crate::watchdog::process::own_group;
 
 /// How often to check whether this process has come to the foreground. Shells send no signal for that to a job that was
 /// running in the background.

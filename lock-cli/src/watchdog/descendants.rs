@@ -12,7 +12,7 @@ use rustix::process::{Pid, Signal, getpid, set_child_subreaper};
 use tokio::sync::oneshot;
 use tokio::time::sleep;
 
-use crate::watchdog::process::{Process, candidates};
+use crate::process::{Process, candidates};
 
 /// The interval between checks for processes whose exit raises no SIGCHLD here.
 pub(super) const POLL: Duration = Duration::from_millis(10);

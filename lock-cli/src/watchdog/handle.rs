@@ -14,11 +14,11 @@ use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader, Lines};
 use tokio::net::UnixStream;
 use tokio::net::unix::{OwnedReadHalf, OwnedWriteHalf};
 
+use crate::process::Process;
 use crate::watchdog::descendants::{Descendants, adopt_orphans};
 use crate::watchdog::group::signal_group;
 use crate::watchdog::init::{is_init, reap_orphans};
 use crate::watchdog::messages::{FILES, FromWatchdog, Job, ToWatchdog};
-use crate::watchdog::process::Process;
 
 /// The name by which a watchdog knows what it is.
 pub(crate) const NAME: &str = "lock-watchdog";

@@ -4,8 +4,8 @@ use std::{io, process};
 use rustix::process::{Pid, Signal, WaitOptions, waitpid};
 use tokio::signal::unix::{SignalKind, signal};
 
+use crate::process::candidates;
 use crate::signals::unblock;
-use crate::watchdog::process::candidates;
 
 pub(crate) fn is_init() -> bool {
     process::id() == 1

@@ -3,9 +3,9 @@ use std::time::Duration;
 
 use tokio::time::{Instant, timeout};
 
+use crate::process::Process;
 use crate::watchdog::descendants::{Descendants, POLL};
 use crate::watchdog::messages::FromWatchdog;
-use crate::watchdog::process::Process;
 use crate::watchdog::process_tree::ProcessTree;
 use crate::watchdog::shutdown::{Forwarded, Shutdown};
 use crate::watchdog::socket::Reports;

@@ -9,7 +9,6 @@ pub(crate) mod handle;
 pub(crate) mod init;
 mod leftovers;
 pub(crate) mod messages;
-pub(crate) mod process;
 mod process_tree;
 mod shutdown;
 mod socket;

@@ -5,10 +5,10 @@ use rustix::io::Errno;
 use rustix::process::{Pid, Signal, WaitOptions, wait};
 use tokio::signal::unix::{self, SignalKind};
 
+use crate::process::Process;
 use crate::watchdog::descendants::Descendants;
 use crate::watchdog::group::signal_group;
 use crate::watchdog::messages::{Ended, FromWatchdog};
-use crate::watchdog::process::Process;
 use crate::watchdog::socket::Reports;
 
 /// A command and everything that it has started. Orphans become children of this process, so none gets lost.

@@ -3,9 +3,9 @@ use std::cell::RefCell;
 
 use rustix::process::{Pid, Signal};
 
+use crate::process::Process;
 use crate::watchdog::group::has_child_in;
 use crate::watchdog::messages::Ended;
-use crate::watchdog::process::Process;
 
 /// The signals that lockctl has forwarded to the command's process group.
 #[derive(Debug, Default)]

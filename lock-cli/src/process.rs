@@ -9,27 +9,27 @@ use rustix::process::{Pid, PidfdFlags, Signal, kill_process, pidfd_open, pidfd_s
 /// A snapshot of a process. An ID is 0 if it is outside of this PID namespace.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Process {
-    pub(super) id: i32,
+    pub(crate) id: i32,
     /// The first letters of its program's name.
-    pub(super) program: String,
-    pub(super) is_zombie: bool,
-    pub(super) parent: i32,
-    pub(super) group: i32,
-    pub(super) session: i32,
+    pub(crate) program: String,
+    pub(crate) is_zombie: bool,
+    pub(crate) parent: i32,
+    pub(crate) group: i32,
+    pub(crate) session: i32,
     /// Its start time, in clock ticks since the boot.
-    pub(super) started: u64,
+    pub(crate) started: u64,
     /// The signals that it ignores, as the kernel's bit mask.
-    pub(super) ignored: u64,
+    pub(crate) ignored: u64,
 }
 
 impl Process {
     /// Returns `None` if the process does not exist, or is hidden from this user.
-    pub(super) fn read(id: i32) -> io::Result<Option<Self>> {
+    pub(crate) fn read(id: i32) -> io::Result<Option<Self>> {
         let stat = if_visible(fs::read(format!("/proc/{id}/stat")))?;
         Ok(stat.and_then(|stat| Self::parse(id, &String::from_utf8_lossy(&stat))))
     }
 
-    pub(super) fn current() -> io::Result<Self> {
+    pub(crate) fn current() -> io::Result<Self> {
         Self::read(process::id().cast_signed())?.ok_or_else(|| io::Error::other("this process is not listed in /proc"))
     }
 
@@ -52,13 +52,13 @@ impl Process {
         })
     }
 
-    pub(super) fn ignores(&self, signal: Signal) -> bool {
+    pub(crate) fn ignores(&self, signal: Signal) -> bool {
         self.ignored >> (signal.as_raw() - 1) & 1 == 1
     }
 
     /// Sends a signal, and returns whether it was sent. It is not if the process is another user's, or has been reaped:
     /// its ID may then belong to a process that started later.
-    pub(super) fn signal(&self, signal: Signal) -> bool {
+    pub(crate) fn signal(&self, signal: Signal) -> bool {
         let Some(id) = Pid::from_raw(self.id) else { return false };
         // The descriptor keeps referring to the process that the check sees, however long this thread is paused.
         let descriptor = pidfd_open(id, PidfdFlags::empty());
@@ -85,7 +85,7 @@ impl fmt::Display for Process {
 ///
 /// The kernel's lists of children keep the cost independent of the host's other processes. A kernel without
 /// `CONFIG_PROC_CHILDREN` has none, and all processes are read. Either way, one that is being reparented may be missed.
-pub(super) fn candidates() -> io::Result<Vec<Process>> {
+pub(crate) fn candidates() -> io::Result<Vec<Process>> {
     let own = process::id().cast_signed();
     if if_visible(File::open(format!("/proc/{own}/task/{own}/children")))?.is_none() {
         return numbered_entries("/proc")?.into_iter().filter_map(|id| Process::read(id).transpose()).collect();
