@@ -45,6 +45,6 @@ pub mod backend {
     #[doc(inline)]
     pub use lock_core::{
         Attempt, Backend, Claim, Contention, Extension, Grant, Host, Mode, Notice, Page, Place, Settings, Timeouts,
-        contract, read_files,
+        contract, read_files, report_progress,
     };
 }

@@ -106,7 +106,6 @@ impl Error {
 
     /// Like [`with_retry_after`](Self::with_retry_after), for a service that may also recover earlier. The client does
     /// not lengthen its backoff for it.
-    #[doc(hidden)]
     #[must_use]
     pub fn with_retry_within(self, limit: Duration) -> Self {
         Self { retry_after: Some(limit), may_recover_earlier: true, ..self }

@@ -95,7 +95,7 @@ pub use backend::Ceiling;
 pub use backend::{
     About, Attempt, Backend, Capabilities, Claim, Contention, ExpiryClock, Extension, Fencing, Finding, Grant, Holder,
     Level, MemoryBackend, Mode, Notice, Order, Page, Place, Release, Restart, Scope, Timeouts, TtlChange, TtlPer,
-    Watching, contract,
+    Watching, contract, report_progress,
 };
 pub use client::{Lease, LeaseState, Lock, LockClient, LockClientBuilder, LockGuard, LossReason, Lost};
 pub use clock::{BootTime, Clock};

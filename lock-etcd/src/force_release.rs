@@ -1,8 +1,7 @@
 //! Ends the grants of other clients.
 use etcd_client::{Compare, CompareOp, Txn, TxnOp};
 use futures_util::future::try_join_all;
-use lock_core::internal::report_progress;
-use lock_core::{FencingToken, LockName, Release, Result};
+use lock_core::{FencingToken, LockName, Release, Result, report_progress};
 
 use crate::EtcdBackend;
 use crate::keys::Entry;

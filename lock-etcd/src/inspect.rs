@@ -4,8 +4,7 @@ use std::time::Duration;
 use etcd_client::GetOptions;
 use futures_util::future::try_join_all;
 use futures_util::{StreamExt, TryStreamExt, stream};
-use lock_core::internal::report_progress;
-use lock_core::{Holder, LockName, Page, Result};
+use lock_core::{Holder, LockName, Page, Result, report_progress};
 use tokio::time::Instant;
 
 use crate::EtcdBackend;

@@ -1,8 +1,7 @@
 use std::time::Duration;
 
 use etcd_client::{AlarmAction, AlarmType, GetOptions};
-use lock_core::internal::report_progress;
-use lock_core::{Claim, Error, ErrorKind, Finding, Result};
+use lock_core::{Claim, Error, ErrorKind, Finding, Result, report_progress};
 use lock_net::verification_warning;
 use tokio::time::timeout;
 

@@ -91,6 +91,8 @@ impl Authenticator {
     pub fn explain(&self, error: Error, login: Option<&Login>) -> Error {
         match (login, &self.user) {
             _ if is_tls_failure(&error) => error,
+            // The URL shows the user, so a mask in its place would reveal the password.
+            (Some(login), _) if login.user.as_ref() == Some(&login.password) => error.with_rejection_hint(login.hint),
             (Some(login), _) => scrub(error, login.password.expose()).with_rejection_hint(login.hint),
             (None, Some(user)) => scrub(error, user.expose()),
             (None, None) => error,

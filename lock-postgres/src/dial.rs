@@ -4,6 +4,7 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use lock_core::internal::is_plain_role;
 use lock_core::{Error, ErrorKind, Result};
 use lock_net::{
     Authenticator, ConnectionLog, Deadline, Login, RemoteHost, SharedTimeouts, Stream, is_bad_signature, is_tls_failure,
@@ -132,8 +133,9 @@ impl Dialer {
             }
         };
         let explain = |error| {
-            // The server has accepted the role, so that is no misplaced password, and the database can be named.
-            let is_safe = attempt.login.is_none() && has_code(&error, &[SqlState::INVALID_CATALOG_NAME]);
+            let is_plain = self.config.user.as_ref().is_some_and(|user| is_plain_role(user.expose()));
+            // If the server has accepted the role, that is no misplaced password either.
+            let is_safe = attempt.login.is_none() && (is_plain || has_code(&error, &[SqlState::INVALID_CATALOG_NAME]));
             if is_safe { error } else { self.authenticator.explain(error, attempt.login) }
         };
         opened.map_err(|error| explain(error).in_context(context(server)))

@@ -3,11 +3,11 @@ use std::future::pending;
 use std::time::Duration;
 
 use futures_util::future::try_join_all;
-use lock_core::internal::{names_after, report_progress};
+use lock_core::internal::names_after;
 use lock_core::{
     Attempt, Backend, Capabilities, Claim, Error, ErrorKind, ExpiryClock, Extension, Fencing, FencingToken, Finding,
     Holder, Level, LockName, Mode, Notice, Order, Page, Release, Restart, Result, Scope, Timeouts, TtlChange, Watching,
-    async_trait,
+    async_trait, report_progress,
 };
 
 use crate::config::{Endpoint, RedisConfig};

@@ -2,8 +2,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, LazyLock};
 
 use futures_util::future::try_join_all;
-use lock_core::internal::report_progress;
-use lock_core::{Error, ErrorKind, Holder, LockName, Mode, Result};
+use lock_core::{Error, ErrorKind, Holder, LockName, Mode, Result, report_progress};
 
 use crate::connection::{Connection, PATIENCE};
 use crate::error::unexpected;

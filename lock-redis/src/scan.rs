@@ -1,8 +1,7 @@
 //! Iterates over the string keys of one primary, or fails.
 use std::sync::{Arc, LazyLock};
 
-use lock_core::internal::report_progress;
-use lock_core::{Error, ErrorKind, Result};
+use lock_core::{Error, ErrorKind, Result, report_progress};
 
 use crate::connection::{Connection, PATIENCE};
 use crate::error::classify;

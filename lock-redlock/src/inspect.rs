@@ -5,8 +5,7 @@ use std::time::Duration;
 
 use futures_util::stream::{self, FuturesUnordered};
 use futures_util::{FutureExt, StreamExt, TryStreamExt};
-use lock_core::internal::report_progress;
-use lock_core::{Error, ErrorKind, FencingToken, Holder, LockName, Mode, Result};
+use lock_core::{Error, ErrorKind, FencingToken, Holder, LockName, Mode, Result, report_progress};
 use lock_redis::parts::{SHARED, StoredGrant};
 
 use crate::RedlockBackend;

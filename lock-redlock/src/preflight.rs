@@ -4,8 +4,7 @@ use std::time::Duration;
 use futures_util::StreamExt;
 use futures_util::future::join_all;
 use futures_util::stream::FuturesUnordered;
-use lock_core::internal::report_progress;
-use lock_core::{Error, ErrorKind, Finding, Level};
+use lock_core::{Error, ErrorKind, Finding, Level, report_progress};
 use tokio::sync::Semaphore;
 use tokio::time::{sleep, timeout};
 

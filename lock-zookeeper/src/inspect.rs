@@ -2,8 +2,7 @@
 use std::time::Duration;
 
 use futures_util::future::try_join_all;
-use lock_core::internal::report_progress;
-use lock_core::{FencingToken, Holder, LockName, Mode, Page, Release, Result};
+use lock_core::{FencingToken, Holder, LockName, Mode, Page, Release, Result, report_progress};
 use tokio::time::Instant;
 
 use crate::ZooKeeperBackend;

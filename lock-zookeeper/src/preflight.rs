@@ -2,9 +2,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use lock_core::internal::report_progress;
 use lock_core::internal::tolerated_outage;
-use lock_core::{Address, Attempt, Claim, Error, ErrorKind, Finding, Result};
+use lock_core::{Address, Attempt, Claim, Error, ErrorKind, Finding, Result, report_progress};
 use tokio::time::Instant;
 
 use crate::ZooKeeperBackend;

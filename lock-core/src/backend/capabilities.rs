@@ -50,9 +50,8 @@ pub struct Capabilities {
     /// Whether the backend stores [watermarks](crate::contract#watermarks), which
     /// [`run_once_per`](crate::Lock::run_once_per) needs.
     pub has_watermarks: bool,
-    /// Whether an extension can block on a service that still serves releases. A release then does not wait for the
-    /// claim's pending extension.
-    #[doc(hidden)]
+    /// Whether an extension can block on a service that still serves releases, for example while it waits for a replica.
+    /// The client then sends a release without waiting for the claim's pending extension.
     pub extension_may_block: bool,
     /// Whether a failed or pending acquire may hold a part of the lock. The core then replaces the claim after an
     /// error, and does not wait for a slow call that no caller needs.

@@ -4,8 +4,10 @@ use std::str::FromStr;
 use std::sync::{Arc, LazyLock};
 use std::time::{Duration, SystemTime};
 
-use crate::internal::report_progress;
-use crate::{Attempt, Backend, Clock, Error, ErrorKind, Extension, FencingToken, LockName, OwnerId, Release, Result};
+use crate::{
+    Attempt, Backend, Clock, Error, ErrorKind, Extension, FencingToken, LockName, OwnerId, Release, Result,
+    report_progress,
+};
 
 /// The start of a test lock's name, which 32 hexadecimal digits follow.
 pub(crate) const TRIAL_PREFIX: &str = "trial of ";

@@ -80,6 +80,11 @@ impl Holder {
         self.remaining = Some(remaining);
         self
     }
+
+    /// Removes the fields that only a grant has.
+    pub(crate) fn into_waiter(self) -> Self {
+        Self { token: None, remaining: None, ..self }
+    }
 }
 
 /// Has the fields of `lockctl inspect --json`: `since` is in RFC 3339, and `remaining` is `remaining_ms`. Unknown

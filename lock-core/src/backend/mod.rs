@@ -11,6 +11,7 @@ mod finding;
 mod forward;
 mod holder;
 mod memory;
+mod progress;
 mod timeouts;
 mod token_offset;
 
@@ -29,6 +30,8 @@ pub use self::claim::{About, Claim, Mode, Place};
 pub use self::finding::{Finding, Level};
 pub use self::holder::Holder;
 pub use self::memory::MemoryBackend;
+pub(crate) use self::progress::PROGRESS;
+pub use self::progress::report_progress;
 pub use self::timeouts::Timeouts;
 pub(crate) use self::token_offset::OffsetTokens;
 
@@ -152,9 +155,13 @@ pub trait Backend: fmt::Debug + Send + Sync + 'static {
         Err(Error::unsupported("listing locks"))
     }
 
-    /// Returns the claims in the lock's queue, which may include its holders. `lockctl migrate` uses it to find
-    /// standbys. A claim has only an owner and a mode unless the service stores its [`About`].
-    #[doc(hidden)]
+    /// Returns the claims in the lock's queue, in its order. They may include the holders. A claim has only an owner and
+    /// a mode, unless the service stores its [`About`].
+    ///
+    /// # Errors
+    ///
+    /// The default implementation returns [`Unsupported`](crate::ErrorKind::Unsupported), as a backend without a queue
+    /// must. Otherwise as for [`inspect`](Self::inspect).
     async fn queued_claims(&self, name: &LockName) -> Result<Vec<Holder>> {
         let _ = name;
         Err(Error::unsupported("listing waiters"))

@@ -225,6 +225,45 @@ impl Lock {
         }
     }
 
+    /// Returns the clients that wait in the service's queue for this lock, first to last.
+    ///
+    /// A waiter has no token. Redis and Redlock store only its owner ID and mode, and Redlock's readers do not queue.
+    /// Tasks that wait behind another task of the same client have not reached the service, and are not included.
+    ///
+    /// # Errors
+    ///
+    /// [`Unsupported`](crate::ErrorKind::Unsupported) if the backend has no queue. Otherwise as for
+    /// [`inspect`](Self::inspect).
+    ///
+    /// # Cancel safety
+    ///
+    /// Dropping the future has no effect.
+    ///
+    /// # Examples
+    ///
+    /// ```
+    /// # #[tokio::main(flavor = "current_thread")]
+    /// # async fn main() -> lock_core::Result<()> {
+    /// # let locks = lock_core::LockClient::new(lock_core::MemoryBackend::new());
+    /// for waiter in locks.lock("report").waiters().await? {
+    ///     println!("{} is waiting on {:?}", waiter.owner, waiter.host);
+    /// }
+    /// # Ok(())
+    /// # }
+    /// ```
+    pub fn waiters(&self) -> impl Future<Output = Result<Vec<Holder>>> + Send + use<> {
+        let lock = self.clone();
+        async move {
+            let name = lock.valid_name()?;
+            let mut queue = lock.client.ask(async move |backend| backend.queued_claims(&name).await).await?;
+            if !queue.is_empty() {
+                let holders = lock.holders().await?;
+                queue.retain(|claim| holders.iter().all(|holder| holder.owner != claim.owner));
+            }
+            Ok(queue.into_iter().map(Holder::into_waiter).collect())
+        }
+    }
+
     /// Releases the lock regardless of who holds it, for all its current holders. If `only` is set, releases it only
     /// for the holder with that fencing token.
     ///

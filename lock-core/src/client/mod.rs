@@ -21,7 +21,7 @@ use std::time::Duration;
 
 use tokio::sync::{Notify, oneshot};
 
-use crate::internal::PROGRESS;
+use crate::backend::PROGRESS;
 use crate::keeper::{Background, Shared, Timer};
 use crate::{Backend, Capabilities, Error, ErrorKind, Finding, Holder, LockName, Page, Result};
 

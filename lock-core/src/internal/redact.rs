@@ -16,22 +16,69 @@ pub const URL_LIMIT: usize = 500;
 /// From this many bytes on, the start of a secret counts as an echo that the server has truncated.
 const SIGNIFICANT_PREFIX: usize = 8;
 
-/// Returns the part of a rejected value that an error may show: its first word, number or path. The rest could be a
-/// misplaced URL or `name=value` pair, and is masked. So is any value with an `@`, which may follow a password.
+/// Parts of words that announce a secret.
+const SECRET_MARKERS: [&str; 8] = ["auth", "basic", "bearer", "key", "pass", "pwd", "secret", "token"];
+
+/// Returns the part of a rejected value that an error may show, and masks the rest.
+///
+/// The value may be a misplaced URL, connection string or command line. So the excerpt has the first word, and then
+/// ends before any word that [may be a secret](may_be_secret). A value in which text precedes an `@` is masked whole.
 pub fn excerpt(value: &str) -> String {
-    if value.contains('@') {
+    if value.chars().skip(1).any(|c| c == '@') {
         return MASK.to_owned();
     }
-    let is_separator = |c: char| !c.is_alphanumeric() && !"-_./~+".contains(c);
-    let start = value.split_inclusive(is_separator).next().unwrap_or_default();
-    printable(&truncate(start, EXCERPT_LIMIT)) + if start == value { "" } else { MASK }
+    let mut end = 0;
+    for piece in value.split_inclusive(is_separator) {
+        if end > EXCERPT_LIMIT || (end > 0 && may_be_secret(&value[..end], piece.trim_end_matches(is_separator))) {
+            break;
+        }
+        end += piece.len();
+    }
+    printable(&truncate(&value[..end], EXCERPT_LIMIT)) + if end == value.len() { "" } else { MASK }
+}
+
+fn is_separator(c: char) -> bool {
+    !c.is_alphanumeric() && !"-_./~+".contains(c)
+}
+
+/// Returns whether `word` may be a secret, or the start of one. `before` is the text that precedes it.
+fn may_be_secret(before: &str, word: &str) -> bool {
+    if word.is_empty() {
+        return false;
+    }
+    // As in `1,5s` and `0:30`.
+    let is_numeric = |text: &str| text.starts_with(|c: char| c.is_ascii_digit());
+    let continues_number = is_numeric(word) && is_numeric(before) && !before.contains(char::is_alphabetic);
+    let is_value = (before.contains([':', '=']) || before.ends_with([',', ';'])) && !continues_number;
+    let follows_flag = before.split(is_separator).any(|word| word.starts_with('-') && !is_numeric(&word[1..]));
+    // As in `-phunter2`.
+    let is_flag_with_value = word.starts_with('-') && !word.starts_with("--") && word.len() > 4;
+    let before = before.to_lowercase();
+    let is_announced = SECRET_MARKERS.iter().any(|marker| before.contains(marker));
+    let is_random = !word.split(|c: char| !c.is_alphanumeric()).all(is_ordinary);
+    is_value || follows_flag || is_flag_with_value || is_announced || is_random
+}
+
+/// Returns whether a run of letters and digits is a word, a small number or a duration.
+fn is_ordinary(run: &str) -> bool {
+    let length = run.chars().count();
+    let is_word = run.chars().all(char::is_alphabetic)
+        && (!run.chars().skip(1).any(char::is_uppercase) || !run.contains(char::is_lowercase));
+    let is_number = run.starts_with(|c: char| c.is_ascii_digit()) && !run.contains(char::is_uppercase);
+    length <= 3 || (is_word && length <= 15) || (is_number && length <= 7)
+}
+
+/// Returns whether a PostgreSQL user is spelled as roles usually are. Any other may be a misplaced password.
+pub fn is_plain_role(user: &str) -> bool {
+    user.len() < 32 && user.chars().all(|c| c.is_lowercase() || c.is_ascii_digit() || "_-.@".contains(c))
 }
 
 /// Returns a configured path in quotes. A relative one that does not exist could be a URL or the file's intended
 /// contents, so at most an [`excerpt`] of it is shown.
 pub fn show_path(path: &Path) -> String {
     let text = path.to_string_lossy();
-    let may_be_base64 = text.len() > 16 && text.contains(char::is_uppercase) && !text.contains('.');
+    let word = text.split_whitespace().next().unwrap_or_default();
+    let may_be_base64 = word.len() > 16 && word.contains(char::is_uppercase) && !word.contains('.');
     match text.as_ref() {
         text if path.exists() || (path.is_absolute() && !after_drive(text).contains(['=', ':'])) => {
             quoted(&truncate(text, EXCERPT_LIMIT))
@@ -74,13 +121,44 @@ mod tests {
     use crate::ErrorKind;
 
     #[test]
-    fn an_excerpt_is_the_first_word() {
+    fn an_ordinary_value_is_shown_whole() {
+        for value in [
+            "/etc/locks.toml",
+            "30 secnds",
+            "1 h 30min",
+            "1,5s",
+            "00:00:30",
+            "-5 s",
+            "30s # per host",
+            "${LOCK_TTL}",
+            "'30s'",
+            "@daily",
+            "My App/v2/locks.toml",
+            "größere änderung",
+            "make test && ls -la",
+            "fifo, push",
+        ] {
+            assert_eq!(excerpt(value), value);
+        }
+    }
+
+    #[test]
+    fn an_excerpt_ends_before_a_possible_secret() {
         for (value, shown) in [
-            ("/etc/locks.toml", "/etc/locks.toml"),
             ("true\u{200b}", r"true\u{200b}"),
-            ("password:hunter2", "password:***"),
+            ("user:swordfish", "user:***"),
+            ("user:1234", "user:***"),
+            ("pw = swordfish", "pw = ***"),
             ("1,password=hunter2", "1,***"),
+            ("1;swordfish", "1;***"),
             ("hunter2@host", "***"),
+            ("/0 -a swordfish", "/0 -a ***"),
+            ("mysql -pswordfish", "mysql ***"),
+            ("redis-cli AUTH swordfish", "redis-cli AUTH ***"),
+            ("login hunter2 now", "login ***"),
+            ("login sWordFish", "login ***"),
+            ("login 5f4dcc3b5aa765d6", "login ***"),
+            ("-----BEGIN PRIVATE KEY-----\nabc", "-----BEGIN ***"),
             (&"é".repeat(1000), &format!("{}...", "é".repeat(200))),
         ] {
             assert_eq!(excerpt(value), shown);
@@ -89,7 +167,7 @@ mod tests {
 
     #[test]
     fn a_missing_file_is_named_unless_its_name_could_be_a_secret() {
-        for path in ["/my jobs/job@2/ca.pem", "certificates/RootCA.pem"] {
+        for path in ["/my jobs/job@2/ca.pem", "certificates/RootCA.pem", "echo Hello wide world"] {
             assert_eq!(show_path(Path::new(path)), quoted(path));
         }
         for path in ["LS0tLS1CRUdJTiBQUklWQVRF", "redis://:hunter2@host"] {

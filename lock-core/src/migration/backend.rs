@@ -10,8 +10,8 @@ use super::preflight;
 use super::services::Services;
 use super::state::State;
 use crate::{
-    Attempt, Backend, Capabilities, Claim, Error, Extension, FencingToken, Finding, Holder, LockName, Page, Release,
-    Result, Timeouts, Watching,
+    Attempt, Backend, Capabilities, Claim, Extension, FencingToken, Finding, Holder, LockName, Page, Release, Result,
+    Timeouts, Watching,
 };
 
 #[derive(Debug)]
@@ -89,8 +89,8 @@ impl Backend for MigrationBackend {
         self.0.list(prefix, after).await
     }
 
-    async fn queued_claims(&self, _: &LockName) -> Result<Vec<Holder>> {
-        Err(Error::unsupported("listing waiters"))
+    async fn queued_claims(&self, name: &LockName) -> Result<Vec<Holder>> {
+        self.0.queued_claims(name).await
     }
 
     async fn raise_watermark(&self, name: &LockName, to: u64) -> Result<u64> {

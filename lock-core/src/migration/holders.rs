@@ -6,8 +6,7 @@ use futures_util::future::try_join;
 use super::offset::MARGIN;
 use super::record::Record;
 use super::services::{ROLES, Services};
-use crate::internal::report_progress;
-use crate::{Backend, Error, FencingToken, Holder, LockName, Page, Release, Result};
+use crate::{Backend, Error, FencingToken, Holder, LockName, Page, Release, Result, report_progress};
 
 impl Services {
     /// Returns the holders that `read` finds on the two services.
@@ -18,6 +17,20 @@ impl Services {
     {
         let (found, record) = try_join(self.on_both(read), self.read_record()).await?;
         Ok(self.merge(found.map(Vec::from_iter), record))
+    }
+
+    /// Returns the new service's queue first: a client joins it only after the old service has granted its claim.
+    pub(super) async fn queued_claims(&self, name: &LockName) -> Result<Vec<Holder>> {
+        let [old, mut queue] = self.on_both(|backend| backend.queued_claims(name)).await?;
+        for claim in old {
+            if queue.iter().all(|earlier| earlier.owner != claim.owner) {
+                queue.push(claim);
+            }
+        }
+        for claim in &mut queue {
+            self.id.unmark(claim);
+        }
+        Ok(queue)
     }
 
     pub(super) async fn list(&self, prefix: &str, after: Option<&LockName>) -> Result<Page<Holder>> {

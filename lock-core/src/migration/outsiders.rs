@@ -129,7 +129,7 @@ async fn read_lock(clients: &Clients, id: &Id, name: LockName) -> Result<Outside
         for claim in queue.into_iter().filter(|claim| !holds(service, claim) && !id.is_marked(claim)) {
             let is_suspect = claim.pid.is_none();
             let activity = if is_suspect { Activity::WaitsUnidentified } else { Activity::Waits };
-            found.claims.push(Outsider { service, activity, claim: Holder { token: None, ..claim }, is_suspect });
+            found.claims.push(Outsider { service, activity, claim: claim.into_waiter(), is_suspect });
         }
     }
     Ok(found)

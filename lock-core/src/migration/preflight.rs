@@ -7,8 +7,7 @@ use super::copies;
 use super::record::NO_SWITCH;
 use super::services::{Service, Services};
 use crate::backend::TRIAL_PREFIX;
-use crate::internal::report_progress;
-use crate::{Attempt, Claim, Error, ErrorKind, Finding, Level, LockName, Result, TtlPer};
+use crate::{Attempt, Claim, Error, ErrorKind, Finding, Level, LockName, Result, TtlPer, report_progress};
 
 /// How many names the test lock can have. Some backends keep data for each name that was ever locked.
 const TRIAL_NAMES: u8 = 64;

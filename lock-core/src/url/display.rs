@@ -3,7 +3,7 @@ use std::fmt;
 
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 
-use crate::internal::MASK;
+use crate::internal::{MASK, is_plain_role};
 use crate::{Host, LockUrl};
 
 /// The characters that are encoded in a user.
@@ -52,9 +52,12 @@ impl fmt::Display for LockUrl {
         }
         let has_password = self.password().is_some_and(|password| !password.expose().is_empty())
             || self.options().any(|(name, _)| name == "password_file");
+        let is_postgres = matches!(self.scheme(), "postgres" | "postgresql");
         match &self.user {
-            Some(user) if has_password => write!(f, "{}", utf8_percent_encode(user, IN_USER))?,
-            // Other tools read `scheme://word@host` as a password.
+            Some(user) if has_password || (is_postgres && is_plain_role(user)) => {
+                write!(f, "{}", utf8_percent_encode(user, IN_USER))?
+            }
+            // Redis clients read `scheme://word@host` as a password.
             Some(_) => f.write_str(MASK)?,
             None => {}
         }

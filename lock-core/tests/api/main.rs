@@ -15,6 +15,7 @@ mod odd_services;
 mod outages;
 mod own_thread;
 mod primitives;
+mod progress;
 mod releasing;
 mod retries;
 mod running;

@@ -40,6 +40,8 @@ fn every_form_is_read_and_shown_masked() {
         ("file:/a,b/o'brien/day=1", "file path=/a,b/o'brien/day=1", "file:/a%2Cb/o%27brien/day%3D1"),
         ("etcd://h/my app/ล็", "etcd host=h path=/my app/ล็", "etcd://h/my%20app/%E0%B8%A5%E0%B9%87"),
         ("x:?prefix={a},b:&dn=CN=a,O=b", "x prefix={a},b: dn=CN=a,O=b", "x:?prefix=%7Ba%7D%2Cb:&dn=CN%3Da%2CO%3Db"),
+        ("postgres://app_1@h", "postgres user=app_1 host=h", "postgres://app_1@h"),
+        ("postgres://app%3Apw@h", "postgres user=app:pw host=h", "postgres://***@h"),
         ("redis://me:pw@h", "redis user=me password=pw host=h", "redis://me:***@h"),
         ("redis://:pw@h", "redis password=pw host=h", "redis://:***@h"),
         ("redis://me:@h", "redis user=me password= host=h", "redis://***:***@h"),

@@ -4,8 +4,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::{join_all, select_ok};
-use lock_core::internal::{URL_LIMIT, report_progress, truncate};
-use lock_core::{Address, Claim, Error, ErrorKind, Finding, Level, Result};
+use lock_core::internal::{URL_LIMIT, truncate};
+use lock_core::{Address, Claim, Error, ErrorKind, Finding, Level, Result, report_progress};
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 

@@ -3,8 +3,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use lock_core::internal::report_progress;
-use lock_core::{Error, ErrorKind, Finding, Result};
+use lock_core::{Error, ErrorKind, Finding, Result, report_progress};
 use tokio::time::timeout;
 
 use super::client::{ANNOUNCER, Fields, Sentinel, View, address_of, number, sighting, text};
