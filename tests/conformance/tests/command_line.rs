@@ -2,19 +2,23 @@
 //! itself as a suite.
 #![allow(clippy::unwrap_used, reason = "a test that fails")]
 use std::process::{Command, ExitCode, Output};
+use std::sync::{Arc, Mutex};
 
 use libtest_mimic::{Arguments, Failed, Trial};
 use lock_conformance::{Suite, cases};
 use lock_core::{
-    Attempt, Backend, Capabilities, Claim, Extension, Holder, LockName, MemoryBackend, Release, Result, Scope,
-    async_trait,
+    Attempt, Backend, Capabilities, Claim, Error, ErrorKind, Extension, Holder, LockName, MemoryBackend, Release,
+    Result, Scope, async_trait,
 };
+use quick_xml::Reader;
+use quick_xml::events::Event;
 use serde_json::Value;
 
 /// Names the suite that this process is to be.
 const SUITE: &str = "LOCK_CONFORMANCE_TEST_SUITE";
 
 const QUICK: &str = "1_exclusion::a_second_owner_is_refused_while_the_first_holds";
+const INSPECTS: &str = "looking::a_holder_is_shown_with_what_it_said_of_itself";
 const NEEDS_ORDER: &str = "7_no_trace::waiters_are_served_in_order";
 const NEEDS_A_HOOK: &str = "8_tokens::tokens_rise_over_a_restart";
 
@@ -24,6 +28,8 @@ fn main() -> ExitCode {
         Ok("unordered") => unordered().run(),
         Ok("unordered and pinned") => unordered().with_expected_skips(skips_of_unordered()).run(),
         Ok("memory and unordered") => Suite::run_together([memory(), unordered()]),
+        Ok("unavailable once") => unavailable(1).run(),
+        Ok("always unavailable") => unavailable(usize::MAX).run(),
         Ok("absent") => Suite::starting("absent", || Err::<fn() -> MemoryBackend, _>("no server")).run(),
         Ok(other) => panic!("there is no suite {other}"),
         Err(_) => libtest_mimic::run(&Arguments::from_args(), tests()).exit_code(),
@@ -38,7 +44,12 @@ fn memory() -> Suite {
 /// Memory that promises the least.
 fn unordered() -> Suite {
     let store = MemoryBackend::new();
-    Suite::new("unordered", move || Unordered(store.clone()))
+    Suite::new("unordered", move || Unordered(store.clone(), Arc::default()))
+}
+
+fn unavailable(failures: usize) -> Suite {
+    let (store, failures) = (MemoryBackend::new(), Arc::new(Mutex::new(failures)));
+    Suite::new("a<b>", move || Unordered(store.clone(), Arc::clone(&failures)))
 }
 
 fn skips_of_unordered() -> Vec<String> {
@@ -46,8 +57,9 @@ fn skips_of_unordered() -> Vec<String> {
     cases().filter(|case| case.needs().iter().any(needs_more)).map(lock_conformance::Case::name).collect()
 }
 
+/// It also has the number of `inspect` calls that are yet to fail.
 #[derive(Clone, Debug)]
-struct Unordered(MemoryBackend);
+struct Unordered(MemoryBackend, Arc<Mutex<usize>>);
 
 #[async_trait]
 impl Backend for Unordered {
@@ -70,12 +82,24 @@ impl Backend for Unordered {
     }
 
     async fn inspect(&self, name: &LockName) -> Result<Option<Holder>> {
-        self.0.inspect(name).await
+        let holder = self.0.inspect(name).await;
+        let mut failures = self.1.lock().unwrap();
+        if *failures == 0 {
+            return holder;
+        }
+        *failures -= 1;
+        Err(Error::new(ErrorKind::Unavailable, "<busy> & \"\u{ffff}\""))
     }
 }
 
 fn tests() -> Vec<Trial> {
-    let tests: [(&str, fn()); 12] = [
+    let tests: [(&str, fn()); 18] = [
+        ("a_retry_is_printed_and_reported", a_retry_is_printed_and_reported),
+        ("strict_mode_fails_instead_of_retrying", strict_mode_fails_instead_of_retrying),
+        ("the_junit_report_has_every_outcome", the_junit_report_has_every_outcome),
+        ("skips_are_grouped_by_reason", skips_are_grouped_by_reason),
+        ("a_filter_that_matches_nothing_says_so", a_filter_that_matches_nothing_says_so),
+        ("the_summary_stays_out_of_json_output", the_summary_stays_out_of_json_output),
         ("help_tells_of_every_option", help_tells_of_every_option),
         ("every_case_is_listed", every_case_is_listed),
         ("a_runner_is_told_beforehand_what_will_be_skipped", a_runner_is_told_beforehand_what_will_be_skipped),
@@ -223,4 +247,93 @@ fn a_missing_service_fails_the_run_in_ci_only() {
     // Nor may a runner that asks beforehand be told to leave it out.
     let listed = suite("absent", &["--list", "--format", "terse", "--ignored"]).env("CI", "true").output().unwrap();
     assert!(!said(&listed).contains(QUICK), "{}", said(&listed));
+}
+
+/// Runs a suite, and returns its output and the report that `option` writes.
+fn run_with_report(mut suite: Command, option: &str) -> (Output, String) {
+    let file = tempfile::NamedTempFile::new().unwrap();
+    let output = suite.arg(option).arg(file.path()).output().unwrap();
+    (output, std::fs::read_to_string(file.path()).unwrap())
+}
+
+fn reported_case(report: &str, name: &str) -> Value {
+    let report: Value = serde_json::from_str(report).unwrap();
+    report["cases"].as_array().unwrap().iter().find(|case| case["name"] == name).unwrap().clone()
+}
+
+fn a_retry_is_printed_and_reported() {
+    let (output, report) = run_with_report(suite("unavailable once", &[INSPECTS]), "--report");
+    assert!(output.status.success(), "{output:?}");
+    let retries = String::from_utf8_lossy(&output.stderr);
+    assert!(retries.starts_with(&format!("retrying {INSPECTS}: ")) && retries.contains("<busy>"), "{retries}");
+    assert!(said(&output).ends_with(&format!("--strict would fail:\n  {INSPECTS} (2 attempts)\n")), "{output:?}");
+    let case = reported_case(&report, INSPECTS);
+    assert_eq!((&case["outcome"], &case["attempts"]), (&"passed".into(), &2.into()));
+    assert!(case["retries"][0].as_str().unwrap().contains("<busy>"), "{case}");
+    assert_eq!(reported_case(&report, QUICK)["attempts"], 0);
+
+    let (output, report) = run_with_report(suite("memory", &[INSPECTS, "--strict"]), "--report");
+    assert!(output.status.success() && said(&output).ends_with("No case was retried.\n"), "{output:?}");
+    assert_eq!(reported_case(&report, INSPECTS)["attempts"], 1);
+}
+
+fn strict_mode_fails_instead_of_retrying() {
+    let (output, report) = run_with_report(suite("unavailable once", &[INSPECTS, "--strict"]), "--report");
+    assert_eq!(output.status.code(), Some(101));
+    let case = reported_case(&report, INSPECTS);
+    assert_eq!((&case["outcome"], &case["attempts"]), (&"failed".into(), &1.into()));
+    assert!(case["reason"].as_str().unwrap().contains("<busy>"), "{case}");
+}
+
+fn the_junit_report_has_every_outcome() {
+    const PINS: &str = "suite::the_skipped_cases_are_the_expected_ones";
+    let mut absent_in_ci = suite("absent", &[QUICK]);
+    absent_in_ci.env("CI", "true");
+    let retry = "rerunFailure stackTrace";
+    for (suite, counts, elements) in [
+        (suite("memory", &[QUICK]), [0, 0, 0], String::new()),
+        (suite("memory", &[NEEDS_A_HOOK]), [0, 0, 1], "skipped".to_owned()),
+        (suite("unordered", &[PINS]), [1, 0, 0], "failure".to_owned()),
+        (suite("unavailable once", &[INSPECTS]), [0, 0, 0], "flakyFailure stackTrace".to_owned()),
+        (suite("always unavailable", &[INSPECTS]), [1, 0, 0], format!("failure {retry} {retry} {retry}")),
+        (suite("absent", &[QUICK]), [0, 0, 1], "skipped".to_owned()),
+        (absent_in_ci, [0, 1, 0], "error".to_owned()),
+    ] {
+        let (_, xml) = run_with_report(suite, "--junit");
+        let mut reader = Reader::from_str(&xml);
+        let mut found = Vec::new();
+        loop {
+            match reader.read_event().unwrap() {
+                Event::Start(tag) | Event::Empty(tag) => found.push(String::from_utf8_lossy(tag.name().0).into_owned()),
+                Event::Eof => break,
+                _ => {}
+            }
+        }
+        assert_eq!(found.join(" "), format!("testsuites testsuite testcase {elements}").trim_end(), "{xml}");
+        let [failures, errors, skipped] = counts;
+        assert!(
+            xml.contains(&format!(r#"tests="1" failures="{failures}" errors="{errors}" skipped="{skipped}""#)),
+            "{xml}"
+        );
+        assert!(!xml.contains("<busy>") && !xml.contains("<b>") && !xml.contains('\u{ffff}'), "{xml}");
+    }
+}
+
+fn skips_are_grouped_by_reason() {
+    let output = said(&run("memory", &["client_restart", "--suite", "latest"]));
+    assert!(output.ends_with("Skipped 2 cases:\n    2  needs the hook Service::with_restart\n"), "{output}");
+}
+
+fn a_filter_that_matches_nothing_says_so() {
+    let output = run("memory", &["no_such_case"]);
+    assert!(said(&output).contains("No conformance case matches the filter \"no_such_case\""), "{output:?}");
+    // `cargo test FILTER` passes its filter to every test program.
+    assert!(output.status.success());
+    assert!(!said(&run("memory", &[NEEDS_A_HOOK])).contains("No conformance case"));
+}
+
+fn the_summary_stays_out_of_json_output() {
+    let output = run("memory", &["semaphores", "--format", "json"]);
+    assert!(said(&output).lines().all(|line| serde_json::from_str::<Value>(line).is_ok()), "{output:?}");
+    assert!(String::from_utf8_lossy(&output.stderr).contains("--suite latest"), "{output:?}");
 }

@@ -18,7 +18,7 @@ use crate::process::crowd::Crowd;
 use crate::process::given_order::GivenOrder;
 use crate::process::orders::{Answer, Task};
 use crate::suite::case::cases;
-use crate::suite::failure::{Evidence, ensure, fail, too_slow};
+use crate::suite::failure::{Evidence, Raised, ensure, fail, too_slow};
 use crate::trial::locking::Locking;
 use crate::{Seed, Trial};
 
@@ -63,14 +63,16 @@ async fn run_tasks(t: &Trial, seed: Seed, tasks: usize, has_readers: bool) {
     recorder.becomes(Became::Closed);
     let grants = judged(t, recorder.lines(), prober.ends(t).await, crowd.ttl, seed);
     // Checked after the history, since a failure may only follow from what that shows.
-    if let Some(failure) = failures.into_iter().next() {
-        std::panic::resume_unwind(failure.into_panic());
+    let failures = failures.into_iter().map(|failure| Raised::from(failure.into_panic()));
+    // One that is retried must not hide one that is not.
+    if let Some(failure) = failures.min_by_key(|failure| failure.may_be_slowness) {
+        std::panic::resume_unwind(Box::new(failure));
     }
+    all_can_be_had(t, &names).await;
     let least = crowd.tasks * ROUNDS / 4;
     if grants < least {
         too_slow(format_args!("only {grants} acquisitions succeeded, expected at least {least}; {seed}"));
     }
-    all_can_be_had(t, &names).await;
 }
 
 /// Eight processes with four tasks each fight for three locks. One that holds a lock is stopped or killed, again and again.

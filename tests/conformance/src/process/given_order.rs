@@ -2,14 +2,14 @@ use std::panic::Location;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use lock_core::{BootTime, ErrorKind, FencingToken};
+use lock_core::{BootTime, FencingToken};
 use tokio::sync::mpsc;
 use tokio::time::timeout;
 
 use crate::Trial;
 use crate::process::Heard;
 use crate::process::orders::Answer;
-use crate::suite::failure::{Evidence, fail, fail_with_error, too_slow};
+use crate::suite::failure::{Evidence, fail, fail_with_error, is_expiry, too_slow};
 
 /// The case's line that a failure is reported at.
 type At = &'static Location<'static>;
@@ -58,7 +58,7 @@ impl GivenOrder {
                 Answer::Waits => {}
                 Answer::Granted { token } => return token,
                 // The lease was over before anybody came to take it.
-                Answer::Failed { kind: ErrorKind::Lost, message } => too_slow(message),
+                Answer::Failed { kind, message } if is_expiry(kind, &message) => too_slow(message),
                 other => self.fail(at, "to be granted the lock", &other),
             }
         }

@@ -2,7 +2,7 @@ use std::any::Any;
 use std::fmt;
 use std::panic::{Location, resume_unwind};
 
-use lock_core::ErrorKind;
+use lock_core::{ErrorKind, LossReason};
 
 /// The result of running a case.
 #[derive(Clone, Debug)]
@@ -77,17 +77,26 @@ pub(crate) fn fail(at: &'static Location<'static>, evidence: Evidence, message: 
     resume_unwind(Box::new(Raised::from(Failure { at: Some(at), ..Failure::new(evidence, message) })))
 }
 
-/// Ends the case because a call failed with an error of this kind. `Unavailable` counts only when it comes with longer times too: a
-/// machine that is too slow for an answer in time brings it about as well.
+/// Ends the case because a call failed with an error of this kind. `Unavailable` is retried with longer times, since
+/// a slow machine causes it too.
 pub(crate) fn fail_with_error(kind: ErrorKind, at: &'static Location<'static>, message: String) -> ! {
     let failure = Failure { at: Some(at), ..Failure::new(Evidence::Answer, message) };
     resume_unwind(Box::new(Raised { failure, may_be_slowness: kind == ErrorKind::Unavailable }))
 }
 
-/// Ends this run of the case, which is repeated with longer times: `missed` says what came too late.
+/// Returns whether an error reports an expired lease. It takes the parts, since a child process sends only those.
+pub(crate) fn is_expiry(kind: ErrorKind, message: &str) -> bool {
+    kind == ErrorKind::Lost && message.contains(&LossReason::Expired.to_string())
+}
+
+/// Ends this attempt, so that the case is retried with longer times. `missed` says what came too late.
+///
+/// A retry hides a fault that occurs only sometimes. So the caller must have seen that time has run out: a lease has
+/// expired, or a measured duration is too long. It must first check every result that slowness cannot explain.
+#[track_caller]
 pub(crate) fn too_slow(missed: impl fmt::Display) -> ! {
-    let failure =
-        Failure::new(Evidence::Silence, format!("the machine or service is too slow for this case: {missed}"));
+    let message = format!("the machine or service is too slow for this case: {missed}");
+    let failure = Failure { at: Some(Location::caller()), ..Failure::new(Evidence::Silence, message) };
     resume_unwind(Box::new(Raised { failure, may_be_slowness: true }))
 }
 

@@ -1,19 +1,10 @@
-use std::collections::HashMap;
-use std::path::Path;
-use std::sync::{Arc, Mutex, PoisonError};
-use std::time::Duration;
-
-use lock_core::{Capabilities, Clock};
+//! The report that `--report FILE` writes.
+use lock_core::Capabilities;
 use serde::Serialize;
 
 use crate::suite::failure::Outcome;
+use crate::suite::results::{CaseResult, Results};
 use crate::{Case, Suite, cases};
-
-/// What a run found, for programs to read: `--report FILE` writes it as JSON.
-#[derive(Debug, Default)]
-pub(crate) struct Report {
-    outcomes: Mutex<HashMap<String, (Outcome, Duration)>>,
-}
 
 #[derive(Serialize)]
 struct Written<'a> {
@@ -29,6 +20,7 @@ struct SuiteWritten {
     name: &'static str,
     release: &'static str,
     version: u32,
+    strict: bool,
 }
 
 #[derive(Serialize)]
@@ -48,74 +40,65 @@ struct CaseWritten {
     /// Why it did not pass.
     reason: Option<String>,
     seconds: Option<f64>,
+    /// 0 if it did not run.
+    attempts: usize,
+    /// Why each attempt before the last one failed.
+    retries: Vec<String>,
 }
 
-impl Report {
-    pub(crate) fn new() -> Self {
-        Self::default()
-    }
+/// Returns the report of one suite, or an array of those of several.
+pub(super) fn render(runs: &[(&Suite, &Results)]) -> String {
+    let written = Vec::from_iter(runs.iter().map(|(suite, results)| Written::of(suite, results)));
+    let json = match &written[..] {
+        [one] => serde_json::to_string_pretty(one),
+        all => serde_json::to_string_pretty(all),
+    };
+    json.expect("the report has only string keys") + "\n"
+}
 
-    /// Runs the case and takes down how that ended.
-    pub(crate) fn timed(&self, case: &Case, run: impl FnOnce() -> Outcome) -> Outcome {
-        let clock = Clock::system();
-        let begin = clock.now();
-        let outcome = run();
-        let took = clock.now().since(begin);
-        let mut outcomes = self.outcomes.lock().unwrap_or_else(PoisonError::into_inner);
-        outcomes.insert(case.name(), (outcome.clone(), took));
-        outcome
-    }
-
-    /// Writes the report of a run of one suite, or a list of those of several.
-    ///
-    /// # Errors
-    ///
-    /// The file, and why it can't be written.
-    pub(crate) fn write(runs: &[(Arc<Suite>, Arc<Self>)], file: &Path) -> Result<(), String> {
-        let written = runs.iter().map(|(suite, report)| report.written(suite)).collect::<Vec<_>>();
-        let json = if let [one] = &written[..] {
-            serde_json::to_string_pretty(one)
-        } else {
-            serde_json::to_string_pretty(&written)
-        };
-        let json = json.map_err(|error| error.to_string())?;
-        std::fs::write(file, json + "\n")
-            .map_err(|error| format!("cannot write the report {}: {error}", file.display()))
-    }
-
-    fn written<'a>(&self, suite: &'a Suite) -> Written<'a> {
-        let outcomes = self.outcomes.lock().unwrap_or_else(PoisonError::into_inner);
+impl<'a> Written<'a> {
+    fn of(suite: &'a Suite, results: &Results) -> Self {
+        let results = results.cases();
+        let result_of = |name: String| results.iter().find(|result| result.name == name);
         let (capabilities, unavailable) = match suite.capabilities() {
             Ok(capabilities) => (Some(capabilities), None),
             Err(reason) => (None, Some(reason)),
         };
-        Written {
+        Self {
             suite: SuiteWritten {
                 name: env!("CARGO_PKG_NAME"),
                 release: env!("CARGO_PKG_VERSION"),
                 version: suite.version,
+                strict: suite.is_strict,
             },
             backend: BackendWritten { name: &suite.name, capabilities, unavailable },
             unexpected_skips: match suite.check_skips() {
                 Outcome::Failed(failure) => Some(failure.message),
                 _ => None,
             },
-            cases: cases::all().map(|case| CaseWritten::of(case, outcomes.get(&case.name()))).collect(),
+            cases: cases::all().map(|case| CaseWritten::of(case, result_of(case.name()))).collect(),
         }
     }
 }
 
 impl CaseWritten {
-    fn of(case: &Case, outcome: Option<&(Outcome, Duration)>) -> Self {
-        let (word, reason) = match outcome.map(|(outcome, _)| outcome) {
+    fn of(case: &Case, result: Option<&CaseResult>) -> Self {
+        let (outcome, reason) = match result.map(|result| &result.outcome) {
             Some(Outcome::Passed) => ("passed", None),
             Some(Outcome::Skipped(reason)) => ("skipped", Some(reason.clone())),
             Some(Outcome::Unavailable(reason)) => ("unavailable", Some(reason.clone())),
             Some(Outcome::Failed(failure)) => ("failed", Some(failure.to_string())),
             None => ("skipped", Some("not selected".to_owned())),
         };
-        let seconds = outcome.map(|(_, took)| took.as_secs_f64());
-        Self { name: case.name(), since: case.since(), outcome: word, reason, seconds }
+        Self {
+            name: case.name(),
+            since: case.since(),
+            outcome,
+            reason,
+            seconds: result.map(|result| result.duration.as_secs_f64()),
+            attempts: result.map_or(0, CaseResult::attempts),
+            retries: result.iter().flat_map(|result| &result.retries).map(|retry| retry.message.clone()).collect(),
+        }
     }
 }
 
@@ -130,13 +113,13 @@ mod tests {
     fn it_says_what_ran_and_what_did_not_and_why() {
         let store = MemoryBackend::new();
         let suite = Suite::new("memory", move || store.clone());
-        let report = Report::new();
+        let results = Results::default();
         let mut cases = cases::all();
-        let mut next = |outcome: Outcome| report.timed(cases.next().unwrap(), || outcome);
+        let mut next = |outcome: Outcome| results.record(&cases.next().unwrap().name(), 1, |_| outcome);
         next(Outcome::Passed);
         next(Outcome::Skipped("needs more".to_owned()));
         next(Outcome::Failed(Failure::new(Evidence::Answer, "a wrong answer".to_owned())));
-        let json = serde_json::to_value(report.written(&suite)).unwrap();
+        let json = serde_json::to_value(Written::of(&suite, &results)).unwrap();
         assert_eq!(json["suite"]["version"], 1);
         assert_eq!(json["backend"]["name"], "memory");
         assert_eq!(json["backend"]["capabilities"]["order"], "fifo");
@@ -152,7 +135,7 @@ mod tests {
     #[test]
     fn a_service_that_is_not_there_is_said_to_be_so() {
         let suite = Suite::starting("there", || Err::<fn() -> MemoryBackend, _>("no server on port 1"));
-        let json = serde_json::to_value(Report::new().written(&suite)).unwrap();
+        let json = serde_json::to_value(Written::of(&suite, &Results::default())).unwrap();
         assert_eq!(json["backend"]["unavailable"], "there is not available: no server on port 1");
         assert_eq!(json["backend"]["capabilities"], serde_json::Value::Null);
     }

@@ -1,15 +1,19 @@
 //! Runs the cases: a suite for one backend, its service, and the outcomes.
 
+mod arguments;
 pub(crate) mod case;
 pub(crate) mod failure;
 mod former_names;
+mod json;
+mod junit;
 pub(crate) mod need;
 pub(crate) mod pace;
 pub(crate) mod pins;
-pub(crate) mod report;
+mod results;
 pub(crate) mod run;
 pub(crate) mod seed;
 pub(crate) mod service;
+mod summary;
 #[cfg(test)]
 mod tests;
 
@@ -34,8 +38,10 @@ const AT_ONCE: usize = 16;
 /// How often a case is tried on a machine that is too slow for its times, with doubled times each time.
 const TRIES: usize = 4;
 
-/// The cases that delete a watermark. This is not a [`Need`], because the needs of a released case never change.
-const CASES_FOR_ALL_SERVERS: [&str; 3] = [
+/// The cases that delete a watermark or read a queue. This is not a [`Need`], because the needs of a released case never
+/// change.
+const CASES_FOR_ALL_SERVERS: [&str; 4] = [
+    "looking::waiters_are_listed_unless_that_is_unsupported",
     "once_per_period::a_period_in_the_future_is_an_error_until_it_is_reset",
     "watermarks::a_watermark_is_independent_of_its_lock",
     "watermarks::clearing_resets_only_that_watermark",
@@ -50,6 +56,7 @@ pub struct Suite {
     pub(crate) expected_skips: Vec<String>,
     pub(crate) is_in_use: bool,
     is_degraded: bool,
+    is_strict: bool,
     pub(crate) version: u32,
     pub(crate) at_once: usize,
     pace: Pace,
@@ -65,7 +72,7 @@ pub(crate) type Connect = Box<dyn Fn(&str) -> Instance + Send + Sync>;
 
 impl Suite {
     /// The latest suite version in this release of the crate.
-    pub const VERSION: u32 = 6;
+    pub const VERSION: u32 = 7;
 
     /// Creates a suite for a backend whose service is already running.
     ///
@@ -104,6 +111,7 @@ impl Suite {
             expected_skips: Vec::new(),
             is_in_use: false,
             is_degraded: false,
+            is_strict: false,
             version: 1,
             at_once: AT_ONCE,
             pace: Pace::from_environment(),
@@ -136,14 +144,15 @@ impl Suite {
 
     /// Marks the service as degraded: a minority of its servers is down for the whole run.
     ///
-    /// The suite then skips the cases that delete a watermark, which a backend may refuse until all servers respond.
+    /// The suite then skips the cases that delete a watermark or list waiters, which a backend may refuse until all
+    /// servers respond.
     #[must_use]
     pub fn with_degraded_service(mut self) -> Self {
         self.is_degraded = true;
         self
     }
 
-    /// Selects the suite version to run. Cases from later versions are reported as ignored.
+    /// Selects the suite version to run. Cases from later versions are reported as ignored. `--suite` overrides it.
     ///
     /// The default is 1. New cases and stricter checks go into a new version, so that updating this crate does not fail
     /// a run that passed. [`Suite::VERSION`] is always the newest.
@@ -159,6 +168,16 @@ impl Suite {
     #[must_use]
     pub fn with_version(mut self, version: u32) -> Self {
         self.version = version;
+        self
+    }
+
+    /// Fails a case instead of retrying it, as `--strict` does.
+    ///
+    /// By default, a case is retried up to three times with longer TTLs if a lease has expired or the service was
+    /// unavailable, since a slow machine causes both. That can also hide a backend that is unavailable now and then.
+    #[must_use]
+    pub fn with_strict_mode(mut self) -> Self {
+        self.is_strict = true;
         self
     }
 
@@ -216,8 +235,14 @@ impl Suite {
 
     /// Runs a single case and returns its outcome.
     ///
-    /// This method blocks, and must not be called from within an async runtime.
+    /// Each [retry](Self::with_strict_mode) is reported on standard error. This method blocks, and must not be called
+    /// from within an async runtime.
     pub fn outcome(&self, case: &Case) -> Outcome {
+        self.run_case(case, |failure| summary::print_retry(&format!("{}::{}", self.name, case.name()), &failure))
+    }
+
+    /// Runs a case, and passes the failure of each attempt that is retried to `on_retry`.
+    fn run_case(&self, case: &Case, mut on_retry: impl FnMut(Failure)) -> Outcome {
         if let Some(wrong) = self.misfit() {
             return Outcome::Failed(Failure::new(Evidence::Answer, wrong));
         }
@@ -235,7 +260,14 @@ impl Suite {
         loop {
             match self.attempt(case, pace) {
                 Ok(()) => return Outcome::Passed,
-                Err(raised) if raised.may_be_slowness && tries < TRIES => (tries, pace) = (tries + 1, pace.slower()),
+                Err(Raised { mut failure, may_be_slowness: true }) if self.is_strict => {
+                    failure.message += " (not retried in strict mode)";
+                    return Outcome::Failed(failure);
+                }
+                Err(Raised { failure, may_be_slowness: true }) if tries < TRIES => {
+                    on_retry(failure);
+                    (tries, pace) = (tries + 1, pace.slower());
+                }
                 Err(raised) => return Outcome::Failed(raised.failure),
             }
         }

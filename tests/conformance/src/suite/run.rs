@@ -1,24 +1,18 @@
 //! The suite as a test program: its arguments, what it prints, and its report.
 use std::ffi::OsString;
-use std::path::PathBuf;
+use std::io::Write;
 use std::process::ExitCode;
 use std::sync::Arc;
 
-use libtest_mimic::{Arguments, Completion, Failed};
+use libtest_mimic::{Arguments, Completion, Failed, FormatSetting};
 
 use crate::cases;
 use crate::process::serving::{ADDRESS, serve};
+use crate::suite::arguments::{HELP, Options};
 use crate::suite::failure::Outcome;
-use crate::suite::former_names;
-use crate::suite::report::Report;
+use crate::suite::results::{Results, in_ci};
+use crate::suite::{former_names, json, junit, summary};
 use crate::{Case, Suite};
-
-/// What `--help` says of this crate's own option, before the runner says the rest.
-const OWN_HELP: &str = "\
-Runs the conformance suite against a lock backend.
-
-      --report <FILE>  Write a JSON report with the outcome of each case to FILE
-";
 
 /// The name of the case that compares the skips with the pins.
 const PINS: &str = "suite::the_skipped_cases_are_the_expected_ones";
@@ -27,7 +21,8 @@ impl Suite {
     /// Runs the suite as a test binary and returns the exit code for `main`.
     ///
     /// Reads the standard test arguments from the command line (a filter, `--list`, `--exact`, `--skip`,
-    /// `--test-threads` and so on), as well as `--report FILE`. See `docs/conformance.md`.
+    /// `--test-threads` and so on), as well as `--suite`, `--strict`, `--report` and `--junit`. See
+    /// `docs/conformance.md`.
     ///
     /// In a child process spawned by a case, this executes that case's commands instead.
     pub fn run(self) -> ExitCode {
@@ -71,80 +66,95 @@ pub fn is_asked_by_a_case() -> bool {
 }
 
 fn run(suites: impl IntoIterator<Item = Suite>, arguments: impl IntoIterator<Item = OsString>) -> ExitCode {
-    let suites = suites.into_iter().map(Arc::new).collect::<Vec<_>>();
     if let Some(address) = std::env::var_os(ADDRESS) {
-        return suites.first().map_or(ExitCode::SUCCESS, |suite| suite.serve(&address.to_string_lossy()));
+        return suites.into_iter().next().map_or(ExitCode::SUCCESS, |suite| suite.serve(&address.to_string_lossy()));
     }
-    let (file, rest) = match report_file(arguments.into_iter()) {
-        Ok(split) => split,
-        Err(wrong) => {
-            eprintln!("error: {wrong}");
+    let options = match Options::parse(arguments) {
+        Ok(options) => options,
+        Err(error) => {
+            eprintln!("error: {error}");
             return ExitCode::from(2);
         }
     };
-    if rest.iter().any(|argument| argument == "--help" || argument == "-h") {
-        println!("{OWN_HELP}");
+    if options.rest.iter().any(|argument| argument == "--help" || argument == "-h") {
+        println!("{HELP}");
     }
-    let mut arguments = Arguments::from_iter(rest);
+    let runs = Vec::from_iter(suites.into_iter().map(|mut suite| {
+        suite.version = options.version.unwrap_or(suite.version);
+        suite.is_strict |= options.is_strict;
+        Arc::new((suite, Results::default()))
+    }));
+    let mut arguments = Arguments::from_iter(&options.rest);
     for filter in arguments.filter.iter_mut().chain(&mut arguments.skip) {
         *filter = former_names::updated(filter);
     }
-    arguments.test_threads.get_or_insert(suites.iter().map(|suite| suite.at_once).sum());
-    let is_one = suites.len() == 1;
-    let runs = suites.into_iter().map(|suite| (suite, Arc::new(Report::new()))).collect::<Vec<_>>();
-    let mut tests = Vec::new();
-    for (suite, report) in &runs {
-        let named = |name: &str| if is_one { name.to_owned() } else { format!("{}::{name}", suite.name) };
-        tests.extend(cases::all().map(|case| test(suite, case, named(&case.name()), report, &arguments)));
-        if !suite.is_in_use {
-            let pins = Arc::clone(suite);
-            let check = move || completion(pins.check_skips(), in_ci());
-            tests.push(libtest_mimic::Trial::ignorable_test(named(PINS), check));
+    arguments.test_threads.get_or_insert(runs.iter().map(|run| run.0.at_once).sum());
+    let prefix = |suite: &Suite| if runs.len() == 1 { String::new() } else { format!("{}::", suite.name) };
+    let tests = Vec::from_iter(runs.iter().flat_map(|run| tests(run, &prefix(&run.0), &arguments)));
+    let matches_nothing = tests.iter().all(|test| arguments.is_filtered_out(test));
+    let mut status = libtest_mimic::run(&arguments, tests).exit_code();
+
+    let runs = Vec::from_iter(runs.iter().map(|run| (&run.0, &run.1)));
+    print_summary(&runs, &arguments, matches_nothing);
+    let json = options.report.map(|file| (file, json::render(&runs)));
+    for (file, text) in json.into_iter().chain(options.junit.map(|file| (file, junit::render(&runs)))) {
+        if let Err(error) = std::fs::write(&file, text) {
+            eprintln!("error: cannot write the report {}: {error}", file.display());
+            status = ExitCode::FAILURE;
         }
     }
-    let conclusion = libtest_mimic::run(&arguments, tests);
-    match file.map(|file| Report::write(&runs, &file)) {
-        Some(Err(error)) => {
-            eprintln!("error: {error}");
-            ExitCode::FAILURE
-        }
-        _ => conclusion.exit_code(),
-    }
+    status
 }
 
-fn test(
-    suite: &Arc<Suite>,
-    case: &'static Case,
-    name: String,
-    report: &Arc<Report>,
-    arguments: &Arguments,
-) -> libtest_mimic::Trial {
-    // A runner that starts a process for each case (cargo nextest) asks in advance what to ignore. In a normal run the
-    // reason can be printed instead.
-    let asked_before = arguments.list || arguments.ignored;
-    let ignored = asked_before && matches!(suite.skips(case), Ok(Some(_)));
-    let (suite, report) = (Arc::clone(suite), Arc::clone(report));
-    let run = move || {
-        let outcome = report.timed(case, || suite.outcome(case));
-        completion(outcome, in_ci())
+/// Returns a suite's tests, with `prefix` before their names.
+fn tests(run: &Arc<(Suite, Results)>, prefix: &str, arguments: &Arguments) -> Vec<libtest_mimic::Trial> {
+    let test = |case: &'static Case| {
+        // A runner that starts a process for each case (cargo nextest) asks in advance what to ignore. In a normal run
+        // the reason can be printed instead.
+        let is_ignored = (arguments.list || arguments.ignored) && matches!(run.0.skips(case), Ok(Some(_)));
+        let name = format!("{prefix}{}", case.name());
+        let run = Arc::clone(run);
+        let test = libtest_mimic::Trial::ignorable_test(name.clone(), move || {
+            let (suite, results) = &*run;
+            let outcome = results.record(&case.name(), case.since, |retries| {
+                suite.run_case(case, |failure| {
+                    summary::print_retry(&name, &failure);
+                    retries.push(failure);
+                })
+            });
+            completion(outcome, in_ci())
+        });
+        test.with_ignored_flag(is_ignored)
     };
-    libtest_mimic::Trial::ignorable_test(name, run).with_ignored_flag(ignored)
+    let mut tests = Vec::from_iter(cases::all().map(test));
+    if !run.0.is_in_use {
+        let run = Arc::clone(run);
+        let check = move || completion(run.1.record(PINS, 0, |_| run.0.check_skips()), in_ci());
+        tests.push(libtest_mimic::Trial::ignorable_test(format!("{prefix}{PINS}"), check));
+    }
+    tests
 }
 
-/// Takes `--report FILE` or `--report=FILE` out of the arguments: it is the suite's own.
-fn report_file(arguments: impl Iterator<Item = OsString>) -> Result<(Option<PathBuf>, Vec<OsString>), String> {
-    let (mut file, mut rest) = (None, Vec::new());
-    let mut arguments = arguments;
-    while let Some(argument) = arguments.next() {
-        match argument.to_str() {
-            Some("--report") => {
-                file = Some(PathBuf::from(arguments.next().ok_or("--report requires a file name")?));
-            }
-            Some(given) if given.starts_with("--report=") => file = Some(PathBuf::from(&given["--report=".len()..])),
-            _ => rest.push(argument),
+fn print_summary(runs: &[(&Suite, &Results)], arguments: &Arguments, matches_nothing: bool) {
+    let mut text = String::new();
+    for (suite, results) in runs {
+        let lines = summary::render(suite, results);
+        if runs.len() > 1 && !lines.is_empty() {
+            text += &format!("{}:\n", suite.name);
         }
+        text.extend(lines.into_iter().map(|line| line + "\n"));
     }
-    Ok((file, rest))
+    if matches_nothing && !arguments.ignored {
+        let filter = arguments.filter.as_ref().map_or_else(|| "s".to_owned(), |filter| format!(" {filter:?}"));
+        text += &format!("No conformance case matches the filter{filter}, so nothing was checked.\n");
+    }
+    // Programs parse a listing and JSON. Either stream may be closed.
+    let is_parsed = arguments.list || arguments.format == Some(FormatSetting::Json);
+    let _ = if is_parsed {
+        std::io::stderr().write_all(text.as_bytes())
+    } else {
+        std::io::stdout().write_all(text.as_bytes())
+    };
 }
 
 /// The outcome for the test runner. On a laptop, a missing service is not a failure.
@@ -158,10 +168,6 @@ fn completion(outcome: Outcome, in_ci: bool) -> Result<Completion, Failed> {
         Outcome::Unavailable(reason) => Ok(Completion::ignored_with(reason)),
         Outcome::Failed(failure) => Err(failure.into()),
     }
-}
-
-fn in_ci() -> bool {
-    std::env::var("CI").is_ok_and(|ci| !matches!(ci.as_str(), "" | "0" | "false"))
 }
 
 #[cfg(test)]
@@ -182,19 +188,5 @@ mod tests {
         }
         let failed = completion(run(), true).err().unwrap();
         assert!(failed.message().unwrap().contains("no server on port 1"));
-    }
-
-    #[test]
-    fn the_report_is_the_only_argument_of_our_own() {
-        let split = |arguments: &[&str]| report_file(arguments.iter().map(OsString::from));
-        let (file, rest) = split(&["test", "--exact", "a", "--report", "x.json", "--list"]).unwrap();
-        assert_eq!(
-            (file.unwrap(), rest),
-            (PathBuf::from("x.json"), ["test", "--exact", "a", "--list"].map(Into::into).to_vec())
-        );
-        let (file, _) = split(&["test", "--report=y.json"]).unwrap();
-        assert_eq!(file.unwrap(), PathBuf::from("y.json"));
-        assert_eq!(split(&["test", "a"]).unwrap().0, None);
-        split(&["test", "--report"]).unwrap_err();
     }
 }

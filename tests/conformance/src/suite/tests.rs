@@ -1,4 +1,3 @@
-use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use lock_core::MemoryBackend;
@@ -90,23 +89,28 @@ fn a_case_that_found_the_machine_too_slow_is_repeated_with_longer_times() {
         })
     });
     assert!(matches!(memory().outcome(&slow), Outcome::Passed));
+    let wrong = message(memory().with_strict_mode().outcome(&slow));
+    assert!(wrong.contains("something came too late") && wrong.contains("strict mode"), "{wrong}");
     let wrong = message(memory().outcome(&case(&[], |_| Box::pin(async { too_slow("nothing is quick enough") }))));
     assert!(wrong.contains("nothing is quick enough"), "{wrong}");
 }
 
 #[test]
-fn a_case_is_retried_if_the_evict_hook_finds_no_holder() {
+fn a_panic_of_the_evict_hook_is_retried_only_if_the_lease_may_have_expired() {
     let evicts = case(&[Need::Evict], |t| Box::pin(t.service_forgets_the_holder()));
-    let outcome = |panics: usize| {
-        let calls = AtomicUsize::new(0);
-        let service = Service::new(MemoryBackend::new).with_evict(move |_| {
-            let has_holder = calls.fetch_add(1, Ordering::Relaxed) >= panics;
-            async move { assert!(has_holder, "no holder") }
-        });
-        Suite::new("memory", service).outcome(&evicts)
+    let retries = |delay: Duration| {
+        let evict = move |_| async move {
+            tokio::time::sleep(delay).await;
+            std::panic::resume_unwind(Box::new("no holder"))
+        };
+        let start = move || Ok::<_, String>(Service::new(MemoryBackend::new).with_evict(evict));
+        let mut retries = 0;
+        let outcome = Suite::starting("memory", start).with_paused_time().run_case(&evicts, |_| retries += 1);
+        assert_eq!(message(outcome), "panicked: no holder");
+        retries
     };
-    assert!(matches!(outcome(1), Outcome::Passed));
-    assert_eq!(message(outcome(TRIES)), "panicked: no holder");
+    assert_eq!(retries(Duration::ZERO), 0);
+    assert_eq!(retries(Duration::from_secs(4)), 1);
 }
 
 #[test]

@@ -13,13 +13,14 @@ use crate::{Contender, Trial};
 const NEEDED: &str = "the case uses a hook that it does not declare as a need";
 
 impl Trial {
-    /// The service forgets who holds the case's lock.
+    /// The service forgets who holds the case's lock. The holder's TTL must be at least [`Self::double_ttl`].
     pub(crate) async fn service_forgets_the_holder(&self) {
         let (service, name) = (Arc::clone(&self.service), self.name().clone());
         let eviction = tokio::spawn(async move { (service.evict.as_ref().expect(NEEDED))(name).await });
-        // The hook may panic if the lease has expired first.
         if let Err(error) = eviction.await {
-            resume_unwind(Box::new(Raised { may_be_slowness: true, ..Raised::from(error.into_panic()) }));
+            // The hook may panic if the lease has expired first.
+            let may_be_slowness = self.clock().now() >= self.promised_until(self.story().begin(), self.double_ttl());
+            resume_unwind(Box::new(Raised { may_be_slowness, ..Raised::from(error.into_panic()) }));
         }
     }
 

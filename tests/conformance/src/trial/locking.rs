@@ -1,13 +1,14 @@
 use std::fmt::Debug;
 use std::panic::Location;
 use std::pin::pin;
+use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
-use lock_core::{Error, ErrorKind, Lock, LockGuard, LossReason, Release, Result};
+use lock_core::{Error, ErrorKind, Lease, Lock, LockGuard, LossReason, Release, Result};
 use tokio::time::Instant;
 
-use crate::suite::failure::{Evidence, ensure, fail, fail_with_error, too_slow};
+use crate::suite::failure::{Evidence, fail, fail_with_error, is_expiry, refute, too_slow};
 
 /// An answer that takes longer is late: a tenth of the time that a client gives a call by default.
 pub(crate) const OVERDUE: Duration = Duration::from_millis(500);
@@ -92,10 +93,7 @@ pub(crate) trait Holding {
 impl Holding for LockGuard {
     #[track_caller]
     fn still_holds(&self) {
-        if has_run_out(self) {
-            too_slow(format_args!("a lease expired: {self:?}"));
-        }
-        ensure!(self.is_held(), "the lock was lost although it was being extended: {self:?}");
+        ensure_held(&self.lease());
     }
 
     #[track_caller]
@@ -116,7 +114,7 @@ impl Holding for LockGuard {
         async move {
             match self.extend(ttl).await {
                 Ok(()) => {}
-                Err(error) if has_run_out(self) => too_slow(error),
+                Err(error) if loss(&self.lease()) == Some(LossReason::Expired) => too_slow(error),
                 failed => wrong(at, "extend to succeed", &failed),
             }
         }
@@ -157,23 +155,39 @@ async fn acquires(lock: &Lock, at: At) -> LockGuard {
             fail(at, Evidence::Silence, format!("expected a guard from acquire, got a timeout: {error}"))
         }
         // The lease was over before anybody came to take it.
-        Err(error) if error.kind() == ErrorKind::Lost => too_slow(error),
+        Err(error) if is_expiry(error.kind(), &error.to_string()) => too_slow(error),
         failed => wrong(at, "a guard from acquire", &failed),
     }
 }
 
-/// Whether it was lost because its time was over: on a slow machine it may be.
-fn has_run_out(guard: &LockGuard) -> bool {
-    let told = pin!(guard.lost()).poll(&mut Context::from_waker(Waker::noop()));
-    told == Poll::Ready(LossReason::Expired)
+/// Returns why the lease is lost, if it is.
+fn loss(lease: &Arc<Lease>) -> Option<LossReason> {
+    match pin!(lease.lost()).poll(&mut Context::from_waker(Waker::noop())) {
+        Poll::Ready(reason) => Some(reason),
+        Poll::Pending => None,
+    }
+}
+
+/// Ends the case if the lease is lost. Only an expiry is retried, since a slow machine causes no other loss.
+#[track_caller]
+pub(crate) fn ensure_held(lease: &Arc<Lease>) {
+    if lease.is_held() {
+        return;
+    }
+    match loss(lease) {
+        Some(LossReason::Expired) => too_slow(format_args!("a lease expired: {lease:?}")),
+        Some(reason) => refute!("a lock was lost although it was being extended: {reason}: {lease:?}"),
+        None => refute!("a lock was released unexpectedly: {lease:?}"),
+    }
 }
 
 async fn releases(guard: &LockGuard, at: At) {
     let (begin, left) = (Instant::now(), guard.remaining());
+    let was_slow = || !left.is_zero() && begin.elapsed() >= left.min(OVERDUE);
     match guard.release().await {
         Ok(Release::Released) => {}
-        // Late, or after an extension that had no answer: what that did is not known.
-        Ok(Release::NotHeld) if has_run_out(guard) || begin.elapsed() >= left.min(OVERDUE) => {
+        // A slow release may have been resent, and its second copy finds no grant.
+        Ok(Release::NotHeld) if loss(&guard.lease()) == Some(LossReason::Expired) || was_slow() => {
             too_slow("a lease expired before its release, or the release was slow")
         }
         other => wrong(at, "Released from release of a held lock", &other),

@@ -19,6 +19,11 @@ impl Story {
         Self { begin: clock.now(), lines: Arc::default() }
     }
 
+    /// Returns when the attempt started.
+    pub(crate) fn begin(&self) -> BootTime {
+        self.begin
+    }
+
     /// Adds one call.
     pub(crate) fn tell(&self, sent: BootTime, who: &str, call: &str, answer: &dyn fmt::Debug, took: Duration) {
         let at = sent.since(self.begin).as_secs_f64();

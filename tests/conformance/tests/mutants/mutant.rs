@@ -1,5 +1,6 @@
 use std::collections::BTreeSet;
 use std::fmt;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -9,7 +10,7 @@ use lock_core::{
     Timeouts, Watching, async_trait,
 };
 
-use crate::remote::{Remote, remote};
+use crate::remote::{Remote, memory, remote};
 
 /// What is wrong with a backend. Apart from this it does what the sound one does.
 ///
@@ -81,6 +82,10 @@ pub(crate) trait Flaw: Send + Sync + 'static {
         sound.list(prefix, after).await
     }
 
+    async fn queued_claims(&self, sound: &Remote, name: &LockName) -> Result<Vec<Holder>> {
+        sound.queued_claims(name).await
+    }
+
     async fn raise_watermark(&self, sound: &Remote, name: &LockName, to: u64) -> Result<u64> {
         sound.raise_watermark(name, to).await
     }
@@ -118,8 +123,25 @@ pub(crate) type Start = fn() -> Service;
 
 impl Mutant {
     /// Runs the mutant's own case and the `others`, and returns their outcomes.
+    ///
+    /// Only a case's first attempt has the flaw. A case that retries after it has seen the flaw therefore passes, and
+    /// fails to catch the mutant.
     pub(crate) fn outcomes(&self, others: &BTreeSet<String>) -> Vec<(String, Outcome)> {
-        outcomes(self.flaw, self.start, |name| name == self.case || others.contains(name))
+        let has_flaw = Arc::new(AtomicBool::new(true));
+        let suite = suite(self.flaw, {
+            let (has_flaw, start) = (Arc::clone(&has_flaw), self.start);
+            move || if has_flaw.swap(false, Ordering::Relaxed) { start() } else { memory() }
+        });
+        // The suite starts one service only to read its capabilities.
+        suite.capabilities().expect("the service starts");
+        let outcome = |case| {
+            has_flaw.store(true, Ordering::Relaxed);
+            suite.outcome(case)
+        };
+        cases()
+            .filter(|case| case.name() == self.case || others.contains(&case.name()))
+            .map(|case| (case.name(), outcome(case)))
+            .collect()
     }
 }
 
@@ -130,9 +152,12 @@ pub(crate) fn is_crowd(case: &str) -> bool {
 
 /// How the `tried` cases of the suite end, in paused time.
 pub(crate) fn outcomes(backend: &str, start: Start, tried: impl Fn(&str) -> bool) -> Vec<(String, Outcome)> {
-    let suite = Suite::starting(backend, move || Ok::<_, String>(start()));
-    let suite = suite.with_paused_time().with_version(Suite::VERSION);
+    let suite = suite(backend, start);
     cases().filter(|case| tried(&case.name())).map(|case| (case.name(), suite.outcome(case))).collect()
+}
+
+fn suite(backend: &str, start: impl Fn() -> Service + Send + Sync + 'static) -> Suite {
+    Suite::starting(backend, move || Ok::<_, String>(start())).with_paused_time().with_version(Suite::VERSION)
 }
 
 /// Locks in memory, behind a backend with this flaw.
@@ -226,7 +251,7 @@ impl Backend for Flawed {
     }
 
     async fn queued_claims(&self, name: &LockName) -> Result<Vec<Holder>> {
-        self.sound.queued_claims(name).await
+        self.flaw.queued_claims(&self.sound, &self.misread(name)).await
     }
 
     async fn raise_watermark(&self, name: &LockName, to: u64) -> Result<u64> {

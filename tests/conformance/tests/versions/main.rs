@@ -11,21 +11,16 @@ use lock_conformance::{Case, Network, Outcome, Suite, cases};
 
 use crate::remote::{Remote, remote_with_relay};
 
-/// The cases of each version, with their needs, which decide what users pin. A released list never changes.
+/// The cases that each version adds, with their needs, which decide what users pin. A released list never changes.
 const VERSIONS: [&str; Suite::VERSION as usize] = [
     include_str!("1.txt"),
     // Version 2 adds checks, but no cases.
-    include_str!("1.txt"),
-    concat!(include_str!("1.txt"), include_str!("3.txt")),
-    concat!(include_str!("1.txt"), include_str!("3.txt"), include_str!("4.txt")),
-    concat!(include_str!("1.txt"), include_str!("3.txt"), include_str!("4.txt"), include_str!("5.txt")),
-    concat!(
-        include_str!("1.txt"),
-        include_str!("3.txt"),
-        include_str!("4.txt"),
-        include_str!("5.txt"),
-        include_str!("6.txt")
-    ),
+    "",
+    include_str!("3.txt"),
+    include_str!("4.txt"),
+    include_str!("5.txt"),
+    include_str!("6.txt"),
+    include_str!("7.txt"),
 ];
 
 const DELAYED_REQUEST: &str = "5_no_resurrection::an_ask_over_an_old_connection_does_not_land_after_the_release";
@@ -45,8 +40,9 @@ fn outcome(name: &str, version: u32, backend: fn(Remote) -> Remote, relay: Relay
 
 #[test]
 fn each_version_has_exactly_its_pinned_cases() {
-    for (version, pinned) in (1..).zip(VERSIONS) {
-        let pinned: BTreeSet<_> = pinned.lines().map(str::to_owned).collect();
+    let mut pinned = BTreeSet::new();
+    for (version, added) in (1..).zip(VERSIONS) {
+        pinned.extend(added.lines().map(str::to_owned));
         let actual: BTreeSet<_> = cases().filter(|case| case.since() <= version).map(line).collect();
         let changed: Vec<_> = pinned.symmetric_difference(&actual).collect();
         assert!(changed.is_empty(), "suite version {version} has changed: {changed:#?}");

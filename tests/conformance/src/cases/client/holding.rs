@@ -38,6 +38,7 @@ async fn a_lock_is_held_over_several_ttls(t: &Trial) {
 /// Field case A39: the application's only thread makes no progress for two ttls, and the client's own one does.
 async fn a_lock_is_held_while_the_application_blocks_its_thread(t: &Trial) {
     let (lock, rival, ttl) = (t.lock().ttl(t.steady_ttl()), t.lock(), t.steady_ttl());
+    let first_expiry = t.promised_until(t.clock().now(), ttl);
     let application = std::thread::spawn(move || {
         let runtime = Builder::new_current_thread().enable_all().build();
         runtime.expect("failed to build a tokio runtime").block_on(async {
@@ -53,6 +54,7 @@ async fn a_lock_is_held_while_the_application_blocks_its_thread(t: &Trial) {
         taken = rival.try_acquire().await.succeeds();
         sleep(ttl / 10).await;
     }
+    let may_have_expired = t.clock().now() >= first_expiry;
     match application.join() {
         Ok(Ok(guard)) if taken.is_some() => {
             guard.still_holds();
@@ -60,7 +62,7 @@ async fn a_lock_is_held_while_the_application_blocks_its_thread(t: &Trial) {
         }
         Ok(Ok(_)) => {}
         // The grant that was seen was over before the application heard of it.
-        Ok(Err(error)) if taken.is_some() => too_slow(error),
+        Ok(Err(error)) if taken.is_some() && may_have_expired => too_slow(error),
         Ok(Err(error)) => refute!("the application was not granted the lock: {error}"),
         Err(panic) => std::panic::resume_unwind(panic),
     }
@@ -171,10 +173,7 @@ async fn a_body_does_not_run_without_the_lock(t: &Trial) {
     let mut ran = false;
     let ended = t.contended_lock().await.wait(t.ttl() / 4).run(async |_| ran = true).await;
     ensure!(!ran, "the closure ran while {guard:?} was held");
-    match ended {
-        Err(error) if error.kind() == ErrorKind::Unavailable => too_slow(error),
-        ended => _ = ended.fails_as(ErrorKind::Timeout),
-    }
+    ended.fails_as(ErrorKind::Timeout);
 }
 
 /// One run per tick, although the clocks of the hosts differ.

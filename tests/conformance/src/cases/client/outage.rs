@@ -125,15 +125,14 @@ async fn outlasts(t: &Trial, network: Network, share: f64) {
     let least = ttl.mul_f64(share);
     link.set(network);
     while guard.state() != LeaseState::AtRisk || guard.remaining() > least {
-        if !guard.is_held() {
-            too_slow(format_args!("the lock was lost before the outage was detected: {guard:?}"));
-        }
+        guard.still_holds();
         sleep(ttl / 100).await;
     }
     link.set(Network::Healthy);
     let left = guard.remaining();
     while guard.state() != LeaseState::Held {
         if guard.remaining() < ttl / 10 {
+            guard.still_holds();
             too_slow(format_args!(
                 "the outage ended with {left:?} of {ttl:?} left, but the lease has not been extended"
             ));

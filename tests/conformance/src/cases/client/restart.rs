@@ -1,10 +1,10 @@
 //! A client whose service restarts: it goes on working, and everything holds that the capabilities promise.
-use lock_core::{ErrorKind, LeaseState, Restart};
+use lock_core::{ErrorKind, Restart};
 use tokio::time::sleep;
 
 use crate::Trial;
 use crate::suite::case::cases;
-use crate::suite::failure::{ensure, too_slow};
+use crate::suite::failure::ensure;
 use crate::trial::locking::{Ending, Holding, Locking};
 
 cases! { "client_restart":
@@ -48,9 +48,7 @@ async fn a_held_lock_outlives_a_restart_as_far_as_promised(t: &Trial) {
     if t.capabilities().restart == Restart::Everything {
         for _ in 0..6 {
             sleep(guard.ttl() / 5).await;
-            if guard.state() == LeaseState::Lost {
-                too_slow(format_args!("the lock was lost during a restart: {guard:?}"));
-            }
+            guard.still_holds();
             let taken = t.answered(|| rival.try_acquire()).await;
             if taken.is_some() {
                 // Its time may have ended while the other one asked.

@@ -152,10 +152,12 @@ async fn a_place_that_is_asked_for_again_lives_on(t: &Trial) {
     for _ in 0..4 {
         sleep(t.ttl() / 2).await;
         let told = first.tries().await;
-        if told.answered >= t.promised_until(asked, t.ttl()) {
+        let is_held = told.answered < holder.promised_until();
+        let is_refused = matches!(told.answer, Attempt::Contended(_));
+        ensure!(is_refused || !is_held, "{first} was granted a lock that {holder} holds");
+        if !is_refused || told.answered >= t.promised_until(asked, t.ttl()) {
             too_slow("a waiter retried after its queue position expired");
         }
-        ensure!(matches!(told.answer, Attempt::Contended(_)), "{first} was granted a lock that {holder} holds");
         asked = told.sent;
     }
     holder.releases().await;

@@ -1,7 +1,7 @@
 //! Looking shows what is there, and changes nothing.
 use std::time::Duration;
 
-use lock_core::{Backend, LockName};
+use lock_core::{Backend, ErrorKind, LockName, Mode};
 use tokio::time::sleep;
 
 use crate::suite::case::cases;
@@ -19,6 +19,7 @@ cases! { "looking":
     many_held_locks_are_all_listed needs List,
     what_ran_out_is_not_listed needs List,
     a_listing_goes_on_after_a_name needs List,
+    waiters_are_listed_unless_that_is_unsupported since 7,
 }
 
 /// What a service can't tell is not shown; what is shown is true.
@@ -125,6 +126,40 @@ async fn many_held_locks_are_all_listed(t: &Trial) {
         too_slow("the first lease expired before all locks were listed");
     }
     ensure!(listed == many, "{many} locks are held, but list returned {listed}");
+}
+
+async fn waiters_are_listed_unless_that_is_unsupported(t: &Trial) {
+    let guard = t.lock().acquires().await;
+    let observer = t.lock();
+    let waiters = match observer.waiters().await {
+        Err(error) if error.kind() == ErrorKind::Unsupported => return,
+        waiters => waiters.succeeds(),
+    };
+    ensure!(waiters.is_empty(), "no client waits for {guard:?}, but the queue has {waiters:?}");
+    let has_length = async |length: usize| {
+        let deadline = t.clock().now() + t.patience();
+        loop {
+            let waiters = observer.waiters().await.succeeds();
+            if waiters.len() == length {
+                return waiters;
+            }
+            ensure!(t.clock().now() < deadline, "{length} clients wait, but the queue has {waiters:?}");
+            sleep(t.ttl() / 10).await;
+        }
+    };
+    let start = |label: &str| tokio::spawn(t.lock().label(label).wait(t.patience() * 4).acquire());
+    let first = start("first");
+    has_length(1).await;
+    let second = start("second");
+    let waiters = has_length(2).await;
+    for (waiter, label) in waiters.iter().zip(["first", "second"]) {
+        let is_right = waiter.mode == Mode::Exclusive && waiter.label.as_deref().is_none_or(|shown| shown == label);
+        ensure!(is_right, "expected the {label} waiter, got {waiter:?}");
+    }
+    for waiting in [first, second] {
+        waiting.abort();
+    }
+    has_length(0).await;
 }
 
 async fn what_ran_out_is_not_listed(t: &Trial) {

@@ -2,7 +2,6 @@
 use std::panic::Location;
 use std::time::Duration;
 
-use lock_core::ErrorKind;
 use tokio::time::{sleep, timeout};
 
 use crate::process::Process;
@@ -10,7 +9,7 @@ use crate::process::given_order::GivenOrder;
 use crate::process::orders::{Answer, Task};
 use crate::process::workloads::{PeriodicJob, Temporary};
 use crate::suite::case::cases;
-use crate::suite::failure::{ensure, too_slow};
+use crate::suite::failure::{ensure, is_expiry, too_slow};
 use crate::trial::watermarks::PERIOD;
 use crate::{Seed, Trial};
 
@@ -78,7 +77,7 @@ async fn finish(orders: [GivenOrder; SKEWS.len()]) {
     for mut order in orders {
         match order.answer(Location::caller()).await {
             Answer::Done => {}
-            Answer::Failed { kind: ErrorKind::Lost, message } => too_slow(message),
+            Answer::Failed { kind, message } if is_expiry(kind, &message) => too_slow(message),
             other => order.fail(Location::caller(), "to run or skip its job", &other),
         }
     }

@@ -1,18 +1,19 @@
 //! Candidates replace a leader, and observers report the leader without taking part.
 use std::future::pending;
 use std::panic::Location;
+use std::sync::Arc;
 use std::time::Duration;
 
-use lock_core::{Election, FencingToken, Leader, LockGuard, Observer, Result};
+use lock_core::{Election, Leader, Lease, LockGuard, Observer, Result};
 use tokio::sync::mpsc::{self, UnboundedReceiver};
 use tokio::task::JoinHandle;
 use tokio::time::sleep;
 
 use crate::Trial;
 use crate::suite::case::cases;
-use crate::suite::failure::{Evidence, ensure, fail, refute, too_slow};
+use crate::suite::failure::{Evidence, ensure, fail, fail_with_error, refute};
 use crate::suite::service::Network;
-use crate::trial::locking::{Ending, Holding, Locking};
+use crate::trial::locking::{Ending, Holding, Locking, ensure_held};
 
 cases! { "elections":
     an_observer_starts_with_the_current_state since 3,
@@ -26,8 +27,8 @@ cases! { "elections":
 /// A campaign whose work never ends.
 struct Candidate {
     election: Election,
-    /// The token of each term.
-    terms: UnboundedReceiver<FencingToken>,
+    /// The lease of each term.
+    terms: UnboundedReceiver<Arc<Lease>>,
     campaign: JoinHandle<Result<Option<()>>>,
 }
 
@@ -36,15 +37,15 @@ impl Candidate {
         let election = t.client().election(t.name().as_str()).ttl(ttl);
         let (sender, terms) = mpsc::unbounded_channel();
         let campaign = tokio::spawn(election.campaign(move |lease| {
-            let _ = sender.send(lease.token());
+            let _ = sender.send(lease);
             pending()
         }));
         Self { election, terms, campaign }
     }
 
-    async fn is_elected(&mut self, t: &Trial) -> FencingToken {
+    async fn is_elected(&mut self, t: &Trial) -> Arc<Lease> {
         match t.soon(self.terms.recv(), "a candidate to be elected").await {
-            Some(token) => token,
+            Some(lease) => lease,
             None => refute!("a campaign has ended with {:?}", (&mut self.campaign).await),
         }
     }
@@ -65,7 +66,9 @@ fn reports(t: &Trial, observer: &mut Observer, expected: Option<(&LockGuard, &st
             (Leader::Is(holder), Some((guard, label)))
                 if holder.token.is_none_or(|token| token == guard.token())
                     && holder.label.as_deref().is_none_or(|shown| shown == label) => {}
-            (Leader::Unknown(error), _) => too_slow(error),
+            (Leader::Unknown(error), _) => {
+                fail_with_error(error.kind(), at, format!("expected the leader {expected:?}, got error {error}"))
+            }
             (other, _) => fail(at, Evidence::Answer, format!("expected the leader {expected:?}, got {other:?}")),
         }
     }
@@ -120,14 +123,14 @@ async fn an_outage_is_unknown_and_not_a_vacancy(t: &Trial) {
 
 async fn a_leader_that_resigns_is_replaced(t: &Trial) {
     let mut leader = Candidate::start(t, t.long_ttl());
-    let term = leader.is_elected(t).await;
+    let term = leader.is_elected(t).await.token();
     let mut successor = Candidate::start(t, t.long_ttl());
     sleep(t.ttl() / 2).await;
     ensure!(!successor.election.is_leader(), "two candidates lead");
     leader.election.resign();
     let result = t.soon(t.all([leader.campaign]), "a campaign to end").await.remove(0).succeeds();
     ensure!(result.is_none() && !leader.election.is_leader(), "a candidate leads after it has resigned");
-    let next_term = successor.is_elected(t).await;
+    let next_term = successor.is_elected(t).await.token();
     ensure!(next_term > term, "term {next_term} is not higher than the previous term {term}");
 }
 
@@ -135,10 +138,9 @@ async fn a_leader_campaigns_again_after_a_loss(t: &Trial) {
     let mut leader = Candidate::start(t, t.double_ttl());
     leader.is_elected(t).await;
     t.service_forgets_the_holder().await;
-    leader.is_elected(t).await;
+    let term = leader.is_elected(t).await;
     let tried = t.lock().try_acquire().await.succeeds();
-    if !leader.terms.is_empty() || !leader.election.is_leader() {
-        too_slow("the second term has ended too");
-    }
+    ensure_held(&term);
+    ensure!(leader.election.is_leader() || !term.is_held(), "a candidate that holds the lock does not lead");
     ensure!(tried.is_none(), "a lock was granted while a candidate leads: {tried:?}");
 }

@@ -1,11 +1,11 @@
 //! A set of locks is acquired whole or not at all, within one deadline and without a deadlock.
-use lock_core::{ErrorKind, Lock, LockName, MultiLock};
+use lock_core::{ErrorKind, Lock, LockName, LossReason, MultiLock};
 use tokio::time::sleep;
 
 use crate::Trial;
 use crate::suite::case::cases;
 use crate::suite::failure::{ensure, refute, too_slow};
-use crate::trial::locking::{Ending, Holding, Locking};
+use crate::trial::locking::{Ending, Holding, Locking, ensure_held};
 
 cases! { "lock_sets":
     sets_in_opposite_order_both_finish since 3,
@@ -84,14 +84,15 @@ async fn losing_one_lock_loses_the_set(t: &Trial) {
     let held = set(t, [first, second]).ttl(t.double_ttl()).acquire().await.succeeds();
     let rival = lock(t, second);
     let tried = rival.try_acquire().await.succeeds();
-    if !held.is_held() {
-        too_slow("the set expired before a rival had tried one of its locks");
+    for lease in held.iter() {
+        ensure_held(lease);
     }
     ensure!(tried.is_none(), "a lock of a held set was granted: {tried:?}");
     t.service_forgets_the_holder().await;
     let (name, reason) = t.soon(held.lost(), "the loss notification").await;
     if name != *first {
-        too_slow(format_args!("lock {name:?} was lost first: {reason}"));
+        ensure!(reason == LossReason::Expired, "lock {first:?} was evicted, but lock {name:?} was lost: {reason}");
+        too_slow(format_args!("lock {name:?} expired before the eviction of another was detected"));
     }
     ensure!(!held.is_held(), "a set is held although one of its locks is lost: {held:?}");
     held.finish().await.fails_as(ErrorKind::Lost);

@@ -152,17 +152,18 @@ async fn twelve_processes_share_three_permits_while_holders_fail(t: &Trial) {
             pool.next_grant(recovered).await;
         }
     };
-    // Holds rarely overlap if a hand-off takes longer than a hold. The retry has longer holds.
-    if timeout(t.patience(), is_full).await.is_err() {
-        too_slow("three permits were never held concurrently");
-    }
+    let was_full = timeout(t.patience(), is_full).await.is_ok();
     Vec::from_iter(pool.processes.keys().copied()).into_iter().for_each(|number| pool.kill(number));
     pool.lines.extend(std::iter::from_fn(|| pool.receiver.try_recv().ok()));
 
     let most = pool.most_permits(started..started + Duration::MAX);
-    ensure!(most == PERMITS, "a semaphore with {PERMITS} permits had up to {most} valid ones");
+    ensure!(most <= PERMITS, "a semaphore with {PERMITS} permits had up to {most} valid ones");
     let violations = History::new(pool.lines).violations();
     ensure!(violations.is_empty(), "the history of a slot violates invariants:\n  {}", Violation::summary(&violations));
+    // Holds rarely overlap if a hand-off takes longer than a hold. The retry has longer holds.
+    if !was_full {
+        too_slow("three permits were never held concurrently");
+    }
 }
 
 async fn transfers_between_accounts_finish_and_keep_the_total(t: &Trial) {

@@ -20,6 +20,29 @@ mutants! {
     ListsOnePage: "looking::many_held_locks_are_all_listed",
     ListsWhatRanOut: "looking::what_ran_out_is_not_listed",
     ListsTheLastNameAgain: "looking::a_listing_goes_on_after_a_name",
+    ListsNoWaiter: "looking::waiters_are_listed_unless_that_is_unsupported",
+    ListsTheLastWaiterFirst: "looking::waiters_are_listed_unless_that_is_unsupported",
+}
+
+/// It returns an empty queue instead of `Unsupported`.
+#[derive(Clone, Default)]
+struct ListsNoWaiter;
+
+#[async_trait]
+impl Flaw for ListsNoWaiter {
+    async fn queued_claims(&self, _: &Remote, _: &LockName) -> Result<Vec<Holder>> {
+        Ok(Vec::new())
+    }
+}
+
+#[derive(Clone, Default)]
+struct ListsTheLastWaiterFirst;
+
+#[async_trait]
+impl Flaw for ListsTheLastWaiterFirst {
+    async fn queued_claims(&self, sound: &Remote, name: &LockName) -> Result<Vec<Holder>> {
+        Ok(sound.queued_claims(name).await?.into_iter().rev().collect())
+    }
 }
 
 /// It does not remove its own prefix.

@@ -2,6 +2,7 @@
 mod calls;
 mod ends;
 mod exclusion;
+mod intermittent;
 mod legal;
 mod looking;
 mod own_only;
@@ -34,6 +35,7 @@ pub(crate) fn all() -> impl Iterator<Item = &'static Mutant> {
         shared::MUTANTS,
         shared_waiting::MUTANTS,
         watermarks::MUTANTS,
+        intermittent::MUTANTS,
     ];
     files.into_iter().flatten()
 }

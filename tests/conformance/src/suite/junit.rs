@@ -1,0 +1,87 @@
+//! The report that `--junit FILE` writes. Retries have the elements of Maven Surefire, as in cargo-nextest's reports.
+use std::io;
+use std::time::Duration;
+
+use quick_xml::events::{BytesDecl, BytesText, Event};
+use quick_xml::{ElementWriter, Writer};
+
+use crate::Suite;
+use crate::suite::failure::{Failure, Outcome};
+use crate::suite::results::{CaseResult, Results, in_ci};
+
+type Xml = Writer<Vec<u8>>;
+
+/// Returns a document with a `testsuite` for each suite, which has its selected cases.
+pub(super) fn render(runs: &[(&Suite, &Results)]) -> String {
+    let mut xml = Writer::new_with_indent(Vec::new(), b' ', 2);
+    let written = xml.write_event(Event::Decl(BytesDecl::new("1.0", Some("UTF-8"), None))).and_then(|()| {
+        let suites = |xml: &mut Xml| runs.iter().try_for_each(|(suite, results)| write_suite(xml, suite, results));
+        xml.create_element("testsuites").with_attribute(("name", "conformance")).write_inner_content(suites).map(drop)
+    });
+    written.expect("writing to memory cannot fail");
+    String::from_utf8_lossy(&xml.into_inner()).into_owned() + "\n"
+}
+
+fn write_suite(xml: &mut Xml, suite: &Suite, results: &Results) -> io::Result<()> {
+    let mut cases = results.cases();
+    cases.sort_by(|a, b| a.name.cmp(&b.name));
+    let count = |tag| cases.iter().filter(|case| outcome_tag(&case.outcome) == Some(tag)).count().to_string();
+    let time: Duration = cases.iter().map(|case| case.duration).sum();
+    let name = clean(&suite.name);
+    let element = xml.create_element("testsuite").with_attributes([
+        ("name", name.as_str()),
+        ("tests", &cases.len().to_string()),
+        ("failures", &count("failure")),
+        ("errors", &count("error")),
+        ("skipped", &count("skipped")),
+        ("time", &format!("{:.3}", time.as_secs_f64())),
+    ]);
+    element.write_inner_content(|xml| cases.iter().try_for_each(|case| write_case(xml, &name, case))).map(drop)
+}
+
+fn write_case(xml: &mut Xml, suite: &str, case: &CaseResult) -> io::Result<()> {
+    // Some CI systems ignore the suite's name, and merge cases with the same class and name.
+    let time = format!("{:.3}", case.duration.as_secs_f64());
+    let attributes = [("classname", suite), ("name", &case.name), ("time", &time)];
+    let content = |xml: &mut Xml| {
+        match (&case.outcome, outcome_tag(&case.outcome)) {
+            (Outcome::Failed(failure), Some(tag)) => {
+                let details = clean(&failure.to_string());
+                describe(xml, tag, failure).write_text_content(BytesText::new(&details))?;
+            }
+            (Outcome::Skipped(reason) | Outcome::Unavailable(reason), Some(tag)) => {
+                xml.create_element(tag).with_attribute(("message", clean(reason).as_str())).write_empty()?;
+            }
+            _ => {}
+        }
+        let tag = if matches!(case.outcome, Outcome::Passed) { "flakyFailure" } else { "rerunFailure" };
+        for retry in &case.retries {
+            let details = clean(&retry.to_string());
+            describe(xml, tag, retry).write_inner_content(|xml| {
+                xml.create_element("stackTrace").write_text_content(BytesText::new(&details)).map(drop)
+            })?;
+        }
+        Ok(())
+    };
+    xml.create_element("testcase").with_attributes(attributes).write_inner_content(content).map(drop)
+}
+
+fn outcome_tag(outcome: &Outcome) -> Option<&'static str> {
+    match outcome {
+        Outcome::Passed => None,
+        Outcome::Failed(_) => Some("failure"),
+        Outcome::Unavailable(_) if in_ci() => Some("error"),
+        Outcome::Unavailable(_) | Outcome::Skipped(_) => Some("skipped"),
+    }
+}
+
+fn describe<'a>(xml: &'a mut Xml, tag: &'a str, failure: &Failure) -> ElementWriter<'a, Vec<u8>> {
+    let message = clean(failure.message.lines().next().unwrap_or_default());
+    xml.create_element(tag)
+        .with_attributes([("message", message.as_str()), ("type", &format!("{:?}", failure.evidence))])
+}
+
+/// Replaces the characters that XML cannot represent, even as references.
+fn clean(text: &str) -> String {
+    text.replace(|c: char| (c < ' ' && c != '\n' && c != '\t') || matches!(c, '\u{fffe}' | '\u{ffff}'), "\u{fffd}")
+}

@@ -1,0 +1,54 @@
+//! The results of a run, from which the summary and the reports are made.
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use lock_core::Clock;
+
+use crate::suite::failure::{Failure, Outcome};
+
+/// The results of one suite's selected cases, in the order in which they ended.
+#[derive(Debug, Default)]
+pub(super) struct Results(Mutex<Vec<CaseResult>>);
+
+#[derive(Debug)]
+pub(super) struct CaseResult {
+    /// Without the suite's name.
+    pub(super) name: String,
+    /// The suite version that introduced the case.
+    pub(super) since: u32,
+    pub(super) outcome: Outcome,
+    /// The failures of the attempts before the last one.
+    pub(super) retries: Vec<Failure>,
+    pub(super) duration: Duration,
+}
+
+impl Results {
+    /// Runs a case and records its result. `run` adds the retries to its argument.
+    pub(super) fn record(&self, name: &str, since: u32, run: impl FnOnce(&mut Vec<Failure>) -> Outcome) -> Outcome {
+        let clock = Clock::system();
+        let started = clock.now();
+        let mut retries = Vec::new();
+        let outcome = run(&mut retries);
+        let duration = clock.now().since(started);
+        self.cases().push(CaseResult { name: name.to_owned(), since, outcome: outcome.clone(), retries, duration });
+        outcome
+    }
+
+    pub(super) fn cases(&self) -> MutexGuard<'_, Vec<CaseResult>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl CaseResult {
+    pub(super) fn attempts(&self) -> usize {
+        match self.outcome {
+            Outcome::Passed | Outcome::Failed(_) => self.retries.len() + 1,
+            Outcome::Skipped(_) | Outcome::Unavailable(_) => 0,
+        }
+    }
+}
+
+/// Returns whether a missing service fails the run.
+pub(super) fn in_ci() -> bool {
+    std::env::var("CI").is_ok_and(|ci| !matches!(ci.as_str(), "" | "0" | "false"))
+}

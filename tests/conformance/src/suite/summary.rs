@@ -1,0 +1,65 @@
+//! What a run prints about retries, and about the cases that it did not run.
+use std::collections::{BTreeMap, BTreeSet};
+use std::io::Write;
+
+use crate::Suite;
+use crate::suite::failure::{Failure, Outcome};
+use crate::suite::results::{CaseResult, Results};
+
+/// Reports a retry on standard error, which may be closed.
+pub(super) fn print_retry(case: &str, failure: &Failure) {
+    // In one write, since other threads print too.
+    let _ = std::io::stderr().write_all(format!("retrying {case}: {}\n", failure.message).as_bytes());
+}
+
+/// Returns the lines that follow the test runner's totals.
+pub(super) fn render(suite: &Suite, results: &Results) -> Vec<String> {
+    let cases = results.cases();
+    let (newer, cases): (Vec<_>, Vec<_>) = cases.iter().partition(|case| case.since > suite.version);
+    let mut lines = skips(&cases);
+    lines.extend(retries(&cases));
+    lines.extend(left_out(&newer, suite.version));
+    lines
+}
+
+fn skips(cases: &[&CaseResult]) -> Vec<String> {
+    let mut by_reason = BTreeMap::<&str, usize>::new();
+    for case in cases {
+        if let Outcome::Skipped(reason) | Outcome::Unavailable(reason) = &case.outcome {
+            *by_reason.entry(reason).or_default() += 1;
+        }
+    }
+    if by_reason.is_empty() {
+        return Vec::new();
+    }
+    let heading = format!("Skipped {}:", count(by_reason.values().sum(), "case"));
+    let mut rows = Vec::from_iter(by_reason);
+    rows.sort_by_key(|(_, cases)| std::cmp::Reverse(*cases));
+    std::iter::once(heading).chain(rows.iter().map(|(reason, cases)| format!("{cases:5}  {reason}"))).collect()
+}
+
+fn retries(cases: &[&CaseResult]) -> Vec<String> {
+    let retried = Vec::from_iter(cases.iter().filter(|case| !case.retries.is_empty()));
+    if retried.is_empty() {
+        let has_run = cases.iter().any(|case| case.attempts() > 0);
+        return Vec::from_iter(has_run.then(|| "No case was retried.".to_owned()));
+    }
+    let heading = format!("Retried {}, which --strict would fail:", count(retried.len(), "case"));
+    let rows = retried.iter().map(|case| format!("  {} ({} attempts)", case.name, case.attempts()));
+    std::iter::once(heading).chain(rows).collect()
+}
+
+fn left_out(newer: &[&CaseResult], version: u32) -> Option<String> {
+    let groups = BTreeSet::from_iter(newer.iter().filter_map(|case| case.name.split("::").next()));
+    (!newer.is_empty()).then(|| {
+        format!(
+            "Suite version {version} left out {} ({}). To include them, pass --suite latest.",
+            count(newer.len(), "newer case"),
+            Vec::from_iter(groups).join(", ")
+        )
+    })
+}
+
+fn count(number: usize, noun: &str) -> String {
+    format!("{number} {noun}{}", if number == 1 { "" } else { "s" })
+}
