@@ -137,9 +137,11 @@ pub(crate) struct ServiceArgs {
 
 /// Show the holder of a lock
 ///
-/// A shared lock has a line for each reader. Its JSON describes the reader with the lowest fencing token, and has all
-/// of them under the key holders. If the lock is used with `lockctl run --once-per`, another line shows the last period
-/// that ran.
+/// A shared lock has a line for each reader. Further lines show the waiters if the backend has a queue, the held permits
+/// if NAME is a semaphore, and the last period that ran with `lockctl run --once-per`.
+///
+/// The JSON describes the holder, or the reader with the lowest fencing token. Its key holders has all of them, and its
+/// key waiters has the queue, or null if that is unknown.
 #[derive(Args, Debug)]
 pub(crate) struct InspectArgs {
     /// Lock name
@@ -166,6 +168,12 @@ pub(crate) struct InspectArgs {
     #[arg(long, conflicts_with = "follow")]
     pub(crate) last_period: bool,
 
+    /// Show only the permits and waiters of the semaphore NAME
+    ///
+    /// With --json, prints an object with the keys name, permits and waiters.
+    #[arg(long, conflicts_with_all = ["follow", "last_period", "job"])]
+    pub(crate) semaphore: bool,
+
     /// Show the last period of the job that runs with this --job
     #[arg(long, value_name = "JOB", conflicts_with = "follow")]
     pub(crate) job: Option<String>,
@@ -173,7 +181,8 @@ pub(crate) struct InspectArgs {
 
 /// List held locks
 ///
-/// The table has a row for each holder. The JSON array has an element for each lock, as `lockctl inspect` prints it.
+/// The table has a row for each holder, and on a terminal it fits the window. The JSON array has an element for each
+/// lock, as `lockctl inspect` prints it but without the waiters.
 #[derive(Args, Debug)]
 pub(crate) struct ListArgs {
     /// List only locks whose names start with this prefix
@@ -193,7 +202,7 @@ pub(crate) struct ListArgs {
 /// The holder is notified immediately, or at the latest when it next extends its lease. Until then, it may run
 /// concurrently with the next holder. If the holder is `lockctl run`, it kills its command when it is notified. The
 /// exit status is 0 even if the lock was not held. A shared lock is released for all its current readers, unless
-/// --if-token selects one.
+/// --if-token selects one. The output names the holders that were removed, and those that hold the lock afterwards.
 #[derive(Args, Debug)]
 pub(crate) struct ReleaseArgs {
     /// Lock name
@@ -273,6 +282,9 @@ pub(crate) struct DoctorArgs {
 /// The suite never restarts or partitions the service, and does not touch other clients' locks. Cases that would need
 /// to are reported as skipped. For a slow or distant service, set LOCK_CONFORMANCE_TIME_SCALE=3 to triple all waits.
 /// The exit status is 0 if no case failed, and 101 if one did.
+///
+/// A case is retried up to three times with longer TTLs if a lease has expired or the service was unavailable. Each
+/// retry is printed with its reason.
 #[derive(Args, Debug)]
 #[cfg(feature = "conformance")]
 pub(crate) struct ConformanceArgs {
@@ -282,13 +294,34 @@ pub(crate) struct ConformanceArgs {
     #[command(flatten)]
     pub(crate) service: ServiceArgs,
 
+    /// Suite version to run [default: 1]
+    ///
+    /// Only latest has all cases. A number keeps an update of lockctl from adding checks.
+    #[arg(long, value_name = "N|latest", value_parser = parse_suite_version)]
+    pub(crate) suite: Option<u32>,
+
+    /// Fail a case instead of retrying it
+    #[arg(long)]
+    pub(crate) strict: bool,
+
     /// Write the result of each case to a file, as JSON
     #[arg(long, value_name = "FILE")]
     pub(crate) report: Option<PathBuf>,
 
+    /// Write the result of each case to a file, as JUnit XML
+    #[arg(long, value_name = "FILE")]
+    pub(crate) junit: Option<PathBuf>,
+
     /// Test runner options, such as --list or --test-threads 4
     #[arg(last = true, value_name = "OPTION")]
     pub(crate) more: Vec<OsString>,
+}
+
+#[cfg(feature = "conformance")]
+fn parse_suite_version(text: &str) -> Result<u32, String> {
+    let latest = lock_conformance::Suite::VERSION;
+    let version = if text == "latest" { Some(latest) } else { text.parse().ok() };
+    version.filter(|version| (1..=latest).contains(version)).ok_or_else(|| format!("expected 1 to {latest}, or latest"))
 }
 
 /// Compute the token_offset for a migration with downtime

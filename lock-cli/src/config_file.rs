@@ -8,8 +8,7 @@ use serde_json::Value;
 use serde_json::value::RawValue;
 use toml::de::{DeTable, DeValue};
 
-/// The key under which an application's own settings have the lock configuration.
-const SECTION: &str = "locks";
+use crate::config_hints::{SECTION, misplaced_fields};
 
 /// The TOML parser limits dotted keys and inline tables separately. Combined, they would overflow the stack.
 const TOML_DEPTH: usize = 128;
@@ -21,8 +20,15 @@ pub(crate) enum Format {
     Yaml,
 }
 
-/// Returns the lock configuration in a file, and the format in which it was read.
-pub(crate) fn parse_file(name: &str, text: &str) -> Result<(Value, Format), String> {
+pub(crate) struct ConfigFile {
+    /// The lock configuration.
+    pub(crate) config: Value,
+    /// The format in which the file was read.
+    pub(crate) format: Format,
+    pub(crate) warnings: Vec<String>,
+}
+
+pub(crate) fn parse_file(name: &str, text: &str) -> Result<ConfigFile, String> {
     let parse = |format: Format| format.parse(text).map(|document| (document, format));
     // Released versions read a file in this format, even if its extension names another one.
     let released = match name.rsplit_once('.') {
@@ -35,8 +41,9 @@ pub(crate) fn parse_file(name: &str, text: &str) -> Result<(Value, Format), Stri
         Err(_) if detected != released => parse(detected)?,
         result => result?,
     };
+    let warnings = misplaced_fields(&document);
     let section = document.get_mut(SECTION).map(Value::take);
-    Ok((section.unwrap_or(document), format))
+    Ok(ConfigFile { config: section.unwrap_or(document), format, warnings })
 }
 
 impl Format {

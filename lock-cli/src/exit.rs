@@ -65,6 +65,12 @@ impl Status {
     }
 }
 
+impl fmt::Display for Status {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.0.fmt(f)
+    }
+}
+
 impl From<Ended> for Status {
     fn from(ended: Ended) -> Self {
         match ended {
@@ -106,6 +112,7 @@ impl From<Error> for Failure {
 }
 
 static IS_QUIET: AtomicBool = AtomicBool::new(false);
+static IS_VERBOSE: AtomicBool = AtomicBool::new(false);
 
 /// Turns off all messages on standard error.
 pub(crate) fn be_quiet() {
@@ -115,6 +122,22 @@ pub(crate) fn be_quiet() {
 /// Whether messages are turned off.
 pub(crate) fn is_quiet() -> bool {
     IS_QUIET.load(Ordering::Relaxed)
+}
+
+/// Turns on the messages of [`log_step`].
+pub(crate) fn be_verbose() {
+    IS_VERBOSE.store(true, Ordering::Relaxed);
+}
+
+pub(crate) fn is_verbose() -> bool {
+    IS_VERBOSE.load(Ordering::Relaxed)
+}
+
+/// Reports a step of `lockctl run -v`.
+pub(crate) fn log_step(message: impl FnOnce() -> String) {
+    if is_verbose() {
+        say(message());
+    }
 }
 
 /// Says something on standard error, which may be closed.

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use humantime::format_duration;
-use lock_core::internal::{printable, truncate};
+use lock_core::internal::{printable, quoted, truncate};
 use lock_core::{Clock, Holder, Mode};
 use serde_json::{Value, json};
 
@@ -20,8 +20,8 @@ pub(crate) fn lock_to_json(holders: &[Holder]) -> Value {
     lock
 }
 
-/// Who it is and for how long: `pid 15037 on app-3 ("reindex orders") for 2m13s`.
-pub(crate) fn describe(holder: &Holder) -> String {
+/// Returns who it is: `pid 15037 on app-3 ("reindex orders")`.
+pub(crate) fn identify(holder: &Holder) -> String {
     let mut words = Vec::new();
     words.extend(holder.pid.map(|pid| format!("pid {pid}")));
     words.extend(holder.host.as_deref().filter(|host| !host.is_empty()).map(|host| format!("on {}", field(host))));
@@ -29,13 +29,34 @@ pub(crate) fn describe(holder: &Holder) -> String {
     if words.is_empty() {
         words.push(format!("owner {}", field(&holder.owner)));
     }
+    words.join(" ")
+}
+
+/// Returns who it is and for how long: `pid 15037 on app-3 ("reindex orders") for 2m13s`.
+pub(crate) fn describe(holder: &Holder) -> String {
+    let mut text = identify(holder);
     if holder.mode == Mode::Shared {
-        words.push("in shared mode".to_owned());
+        text += " in shared mode";
     }
-    // By two different clocks, of which one may be ahead.
-    let held_for = holder.since.map(|since| Clock::wall().duration_since(since).unwrap_or_default());
-    words.extend(held_for.map(|held_for| format!("for {}", in_short(held_for))));
-    words.join(" ") + &holder.only_on.map(|service| format!(", only on the {service}")).unwrap_or_default()
+    text.extend(age(holder).map(|age| format!(" for {}", in_short(age))));
+    text.extend(holder.only_on.map(|service| format!(", only on the {service}")));
+    text
+}
+
+/// Like [`describe`], with the fencing token.
+pub(crate) fn describe_with_token(holder: &Holder) -> String {
+    describe(holder) + &holder.token.map(|token| format!("; fencing token {token}")).unwrap_or_default()
+}
+
+/// Returns the line that `inspect` prints for a holder.
+pub(crate) fn describe_lock(holder: &Holder) -> String {
+    let expiry = holder.remaining.map(|left| format!("; expires in {} unless extended", in_short(left)));
+    format!("{} is held by {}{}", quoted(holder.name.as_str()), describe_with_token(holder), expiry.unwrap_or_default())
+}
+
+/// Returns the time since the grant. It compares two hosts' clocks, of which one may be ahead.
+pub(crate) fn age(holder: &Holder) -> Option<Duration> {
+    holder.since.map(|since| Clock::wall().duration_since(since).unwrap_or_default())
 }
 
 /// A time for people, with its two largest units: `2m13s`.

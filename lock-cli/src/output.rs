@@ -1,13 +1,14 @@
 use std::future::pending;
-use std::io::{self, Write};
+use std::io::{self, IsTerminal, Write};
+use std::os::fd::AsFd;
 use std::thread;
 
 use lock_core::internal::is_invisible;
 use rustix::event::{PollFd, PollFlags, poll};
 use rustix::io::retry_on_intr;
+use rustix::termios::tcgetwinsize;
 use serde_json::Value;
 use tokio::sync::oneshot;
-use unicode_width::UnicodeWidthStr;
 
 use crate::exit::Failure;
 
@@ -58,42 +59,12 @@ pub(crate) fn escape_json(json: &str) -> String {
     text
 }
 
-/// The widest a column gets. A longer cell, a long name for example, is shown whole and shifts its own row only.
-const WIDEST: usize = 40;
-
-/// Arranges `rows` in columns, each as wide as its widest cell, within reason.
-pub(crate) fn table(rows: &[Vec<String>]) -> String {
-    let columns = rows.iter().map(Vec::len).max().unwrap_or(0);
-    let width = |column: usize| rows.iter().filter_map(|row| row.get(column)).map(|cell| cell.width()).max();
-    let widths: Vec<usize> = (0..columns).map(|column| width(column).unwrap_or(0).min(WIDEST)).collect();
-    let line = |row: &Vec<String>| {
-        let cells =
-            row.iter().zip(&widths).map(|(cell, width)| cell.clone() + &" ".repeat(width.saturating_sub(cell.width())));
-        format!("{}\n", cells.collect::<Vec<_>>().join("  ").trim_end())
-    };
-    rows.iter().map(line).collect()
+/// Returns the width of standard output, if that is a terminal.
+pub(crate) fn terminal_width() -> Option<usize> {
+    io::stdout().is_terminal().then(|| width_of(io::stdout()))
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn columns_are_as_wide_as_they_must_be() {
-        let rows = [["NAME", "X"], ["é", "yy"], ["longer", ""]].map(|row| row.map(str::to_owned).to_vec());
-        assert_eq!(table(&rows), "NAME    X\né       yy\nlonger\n");
-    }
-
-    #[test]
-    fn combining_marks_and_wide_characters_keep_columns_aligned() {
-        let rows = [["ล็อค", "1"], ["锁", "2"], ["abcd", "3"]].map(|row| row.map(str::to_owned).to_vec());
-        assert_eq!(table(&rows), "ล็อค   1\n锁    2\nabcd  3\n");
-    }
-
-    #[test]
-    fn a_long_cell_shifts_its_own_row_only() {
-        let long = "x".repeat(WIDEST + 1);
-        let rows = [["a", "1"], [&long, "2"]].map(|row| row.map(str::to_owned).to_vec());
-        assert_eq!(table(&rows), format!("a{}  1\n{long}  2\n", " ".repeat(WIDEST - 1)));
-    }
+/// Returns the number of columns of a terminal, or 80 if it reports none.
+pub(crate) fn width_of(terminal: impl AsFd) -> usize {
+    tcgetwinsize(terminal).ok().map(|size| usize::from(size.ws_col)).filter(|width| *width > 0).unwrap_or(80)
 }

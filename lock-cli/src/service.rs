@@ -6,23 +6,24 @@ use std::time::Duration;
 use lock_config::{LockConfig, Schemes};
 use lock_core::internal::{printable, read_text, show_path};
 use lock_core::migration::Migration;
-use lock_core::{Finding, LockClient, LockClientBuilder, LockName, Scope};
+use lock_core::{Capabilities, Finding, LockClient, LockClientBuilder, LockName, Scope};
 use lock_file::FileConfig;
 use serde::Deserialize;
 use serde_json::{Value, json};
 use tokio::runtime::Handle;
 
 use crate::args::ServiceArgs;
-use crate::config_file::{Format, parse_file};
-use crate::exit::{Failure, Status, say, warn};
+use crate::config_file::{ConfigFile, parse_file};
+use crate::config_hints::misspelled_require;
+use crate::exit::{Failure, Status, is_verbose, say, warn};
 use crate::nested::{self, CONFIG, URL};
 
 /// How long lockctl stays to give its locks back: long enough for a service that is restarting, and short enough after
 /// Ctrl-C. Anything that is left ends by its ttl.
 pub(crate) const CLOSE_WITHIN: Duration = Duration::from_secs(3);
 
-/// The preflight warnings that `run` prints. A later doctor may not see them: it can have another URL and environment,
-/// and the job repairs a migration's record.
+/// The preflight warnings that `run` prints without `-v`. A later doctor may not see them: it can have another URL and
+/// environment, and the job repairs a migration's record.
 const PRINTED_CHECKS: [&str; 3] = ["environment", "schemas", "migration"];
 
 /// The default service.
@@ -80,12 +81,15 @@ impl Service {
             Failure::new(status, format!("{message}; {remedy}"))
         })?;
         warn_of_ignored_fields(&overridden);
+        if let Some(warning) = misspelled_require(&overridden) {
+            warn(&warning);
+        }
         Ok(Self { source: url.into(), ..Self::of(json!({ "url": url, "require": overridden["require"] })) })
     }
 
     fn in_file(file: &str) -> Result<Self, Failure> {
-        let (source, format) = read_file(file)?;
-        let service = Self::of(source);
+        let ConfigFile { config, format, .. } = read_file(file)?;
+        let service = Self::of(config);
         let context = || format!("{} (read as {format})", show_path(Path::new(file)));
         service.config.url().map_err(|error| error.in_context(context()))?;
         Ok(service)
@@ -104,20 +108,29 @@ impl Service {
     }
 
     /// Returns the client for `run`. Unlike [`connect`](Self::connect), this does not [`check`](Self::check).
-    pub(crate) fn build(&self, schemes: &Schemes) -> Result<LockClient, Failure> {
-        let builder = here(schemes.builder(&self.config)?).with_stop_margin();
+    pub(crate) fn build(&self, schemes: &Schemes, ttl: Option<Duration>) -> Result<LockClient, Failure> {
+        let mut builder = here(schemes.builder(&self.config)?).with_stop_margin();
+        // The preflight checks the client's TTL. The acquisition reports an invalid one.
+        let Capabilities { ttl_min, ttl_max, .. } = builder.capabilities();
+        if let Some(ttl) = ttl.filter(|ttl| (ttl_min..=ttl_max).contains(ttl)) {
+            builder = builder.ttl(ttl);
+        }
         // node_exporter rejects a series that occurs in several files, so the lock's name has to be a label.
         reaching_others(builder.lock_name_labels(true).build())
     }
 
-    /// Checks the service for a caller that acquires a lock next. File locks skip this, since acquiring one reports
-    /// the same errors.
+    /// Checks the service for a caller that acquires a lock next. File locks need no check, since acquiring one reports
+    /// the same errors, so it runs only to print their warnings.
     pub(crate) async fn check(&self, locks: &LockClient) -> Result<(), Failure> {
-        if self.config.url()?.scheme() != "file" || self.is_migrating() {
-            let warnings = Schemes::check(&self.config, locks).await?;
-            for warning in warnings.iter().filter(|warning| PRINTED_CHECKS.contains(&warning.check)) {
-                warn(&describe_finding(warning));
-            }
+        let warnings = if self.config.url()?.scheme() != "file" || self.is_migrating() {
+            Schemes::check(&self.config, locks).await?
+        } else if is_verbose() {
+            Schemes::check(&self.config, locks).await.unwrap_or_default()
+        } else {
+            Vec::new()
+        };
+        for warning in warnings.iter().filter(|warning| is_verbose() || PRINTED_CHECKS.contains(&warning.check)) {
+            warn(&describe_finding(warning));
         }
         Ok(())
     }
@@ -236,7 +249,7 @@ fn overridden_config(url: &str, args: &ServiceArgs) -> Result<Value, Failure> {
         say(format_args!("configuration file {} not found; using the URL without requirements", show_path(path)));
         return Ok(Value::Null);
     }
-    Ok(read_file(&file)?.0)
+    Ok(read_file(&file)?.config)
 }
 
 fn is_inline(config: &str) -> bool {
@@ -245,16 +258,24 @@ fn is_inline(config: &str) -> bool {
 
 fn parse_inline(json: &str) -> Result<Value, Failure> {
     let parsed = parse_file(".json", json.trim_start_matches('\u{feff}'));
-    parsed.map(|(table, _)| table).map_err(|why| Failure::new(Status::CONFIG, format!("{CONFIG}: {why}")))
+    Ok(report(CONFIG, parsed)?.config)
 }
 
-fn read_file(file: &str) -> Result<(Value, Format), Failure> {
+fn read_file(file: &str) -> Result<ConfigFile, Failure> {
     let path = Path::new(file);
     let text = read_text(path).map_err(|error| {
         if file.contains(":/") { format!("{error}; a URL belongs in --url or {URL}") } else { error.to_string() }
     });
-    text.and_then(|text| parse_file(file, &text))
-        .map_err(|why| Failure::new(Status::CONFIG, format!("configuration file {}: {why}", show_path(path))))
+    report(&format!("configuration file {}", show_path(path)), text.and_then(|text| parse_file(file, &text)))
+}
+
+/// Prints the warnings about a configuration, or returns its error.
+fn report(source: &str, parsed: Result<ConfigFile, String>) -> Result<ConfigFile, Failure> {
+    let file = parsed.map_err(|why| Failure::new(Status::CONFIG, format!("{source}: {why}")))?;
+    for warning in &file.warnings {
+        warn(&format!("{source}: {warning}"));
+    }
+    Ok(file)
 }
 
 /// For tests of the service itself.

@@ -141,6 +141,12 @@ impl LockConfig {
         Ok(format!("{:#}{}", fields.url, target.unwrap_or_default()))
     }
 
+    /// Returns the names of a configuration's fields.
+    #[doc(hidden)]
+    pub fn field_names() -> impl Iterator<Item = &'static str> {
+        FIELDS.split(", ")
+    }
+
     pub(crate) fn into_fields(self) -> Result<Fields> {
         self.0
     }
@@ -254,7 +260,7 @@ fn read(table: Vec<(String, Value)>) -> Result<Fields> {
         }
         match (field.as_str(), &value) {
             ("url", _) => {}
-            (_, Value::Nothing) if FIELDS.split(", ").any(|known| known == field) => {}
+            (_, Value::Nothing) if LockConfig::field_names().any(|known| known == field) => {}
             ("ttl", _) => fields.ttl = Some(duration("ttl", &value)?),
             ("wait", _) => fields.wait = Some(duration("wait", &value)?),
             ("op_timeout", _) => fields.op_timeout = Some(timeout("op_timeout", &value)?),

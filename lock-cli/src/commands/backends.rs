@@ -1,3 +1,6 @@
+use std::collections::{BTreeMap, BTreeSet};
+use std::iter::{once, repeat};
+
 use humantime::format_duration;
 use lock_config::{Scheme, Schemes};
 use lock_core::{Capabilities, Result};
@@ -6,9 +9,55 @@ use serde_json::{Value, json};
 use crate::args::BackendsArgs;
 use crate::commands::compare::compare;
 use crate::exit::{Failure, Status};
-use crate::output::{print, print_json, table};
+use crate::layout::{GAP, column_widths, table, wrap};
+use crate::output::{print, print_json, terminal_width};
 
-/// Shows what each backend promises. This connects to nothing.
+/// A row of the table.
+struct Row {
+    title: &'static str,
+    /// Returns a backend's value, and a sentence that explains it.
+    read: fn(&Capabilities) -> (String, &'static str),
+}
+
+/// A row for a field whose values have their own explanations.
+macro_rules! words {
+    ($title:literal, $field:ident) => {
+        Row { title: $title, read: |backend| (backend.$field.to_string(), backend.$field.meaning()) }
+    };
+}
+
+const ROWS: [Row; 16] = [
+    words!("scope", scope),
+    words!("expiry clock", expiry_clock),
+    Row { title: "expiry slack", read: |backend| (expiry_slack(backend), "How long a lock can outlive its TTL.") },
+    words!("TTL per", ttl_per),
+    Row { title: "minimum TTL", read: |backend| (format_duration(backend.ttl_min).to_string(), "") },
+    Row { title: "maximum TTL", read: |backend| (format_duration(backend.ttl_max).to_string(), "") },
+    words!("TTL change", ttl_change),
+    words!("fencing", fencing),
+    words!("order", order),
+    Row {
+        title: "wakeup",
+        read: |backend| (backend.wakeup.to_string(), "Whether a waiter is notified of a release (push), or polls."),
+    },
+    Row {
+        title: "loss",
+        read: |backend| {
+            let meaning = "Whether a holder is notified of a force-release (push), or detects it when it extends.";
+            (backend.loss.to_string(), meaning)
+        },
+    },
+    words!("restart", restart),
+    Row { title: "list", read: |backend| (yes(backend.can_list), "") },
+    Row { title: "force-release", read: |backend| (yes(backend.can_force_release), "") },
+    Row { title: "shared locks", read: |backend| (yes(backend.can_share), "") },
+    Row {
+        title: "watermarks",
+        read: |backend| (yes(backend.has_watermarks), "Whether it stores the records of periodic jobs and migrations."),
+    },
+];
+
+/// Shows what each backend guarantees. This connects to nothing.
 pub(crate) fn backends(args: &BackendsArgs, schemes: &Schemes) -> Result<Status, Failure> {
     if !args.compare.is_empty() {
         return compare(&args.compare, schemes, args.json);
@@ -17,7 +66,7 @@ pub(crate) fn backends(args: &BackendsArgs, schemes: &Schemes) -> Result<Status,
     if args.json {
         print_json(&promises.iter().map(|(scheme, promise)| to_json(scheme, promise)).collect::<Value>())?;
     } else {
-        print(&to_text(&promises))?;
+        print(&to_text(&promises, terminal_width()))?;
     }
     Ok(Status::DONE)
 }
@@ -35,45 +84,71 @@ fn to_json(scheme: &Scheme, promise: &Result<Capabilities>) -> Value {
     json
 }
 
-/// A column for each scheme, and the sentences below.
-fn to_text(promises: &[(&Scheme, Result<Capabilities>)]) -> String {
-    let row = |title: &str, cell: &dyn Fn(&Capabilities) -> String| {
-        let cells = promises.iter().map(|(_, promise)| promise.as_ref().map_or_else(|_| "-".to_owned(), cell));
-        std::iter::once(title.to_owned()).chain(cells).collect()
-    };
-    let yes = |yes: bool| if yes { "yes" } else { "no" }.to_owned();
-    let head = std::iter::once("scheme".to_owned()).chain(promises.iter().map(|(scheme, _)| scheme.name().to_owned()));
-    let rows = [
-        head.collect(),
-        row("scope", &|promise| promise.scope.to_string()),
-        row("expiry clock", &|promise| promise.expiry_clock.to_string()),
-        row("expiry slack", &|promise| match (promise.expiry_slack, promise.expiry_slack_percent) {
-            (slack, 0) => format_duration(slack).to_string(),
-            (slack, share) => format!("{} + {share}% of the TTL", format_duration(slack)),
-        }),
-        row("TTL per", &|promise| promise.ttl_per.to_string()),
-        row("minimum TTL", &|promise| format_duration(promise.ttl_min).to_string()),
-        row("maximum TTL", &|promise| format_duration(promise.ttl_max).to_string()),
-        row("TTL change", &|promise| promise.ttl_change.to_string()),
-        row("fencing", &|promise| promise.fencing.to_string()),
-        row("order", &|promise| promise.order.to_string()),
-        row("wakeup", &|promise| promise.wakeup.to_string()),
-        row("loss", &|promise| promise.loss.to_string()),
-        row("restart", &|promise| promise.restart.to_string()),
-        row("list", &|promise| yes(promise.can_list)),
-        row("force-release", &|promise| yes(promise.can_force_release)),
-        row("shared locks", &|promise| yes(promise.can_share)),
-        row("watermarks", &|promise| yes(promise.has_watermarks)),
-    ];
-    let mut text = table(&rows);
-    for (scheme, promise) in promises {
-        let rests_on = match promise {
-            Ok(promise) => format!("Mutual exclusion holds as long as {}.", promise.assumption),
+fn to_text(backends: &[(&Scheme, Result<Capabilities>)], width: Option<usize>) -> String {
+    let mut text = tables(backends, width);
+    let known = Vec::from_iter(backends.iter().filter_map(|(_, capabilities)| capabilities.as_ref().ok()));
+    text += "\nWhat the values mean:\n";
+    text.extend(ROWS.iter().map(|row| explain(row, &known, width)));
+    for (scheme, capabilities) in backends {
+        let assumption = match capabilities {
+            Ok(capabilities) => format!("Mutual exclusion holds as long as {}.", capabilities.assumption),
             Err(error) => format!("Capabilities unknown: {error}"),
         };
-        text += &format!("\n{}: {}\n  {rests_on}\n", scheme.name(), scheme.about());
+        text += &format!("\n{}", wrap(&format!("{}: ", scheme.name()), scheme.about(), width));
+        text += &wrap("  ", &assumption, width);
     }
     text
+}
+
+/// Returns a column for each backend, in as many tables as `width` requires.
+fn tables(backends: &[(&Scheme, Result<Capabilities>)], width: Option<usize>) -> String {
+    let heading =
+        Vec::from_iter(once("scheme").chain(backends.iter().map(|(scheme, _)| scheme.name())).map(Into::into));
+    let rows = Vec::from_iter(once(heading).chain(ROWS.iter().map(|row| {
+        let cells =
+            backends.iter().map(|(_, known)| known.as_ref().map_or("-".to_owned(), |known| (row.read)(known).0));
+        once(row.title.to_owned()).chain(cells).collect()
+    })));
+    let widths = column_widths(&rows);
+    let mut tables = Vec::new();
+    let mut start = 1;
+    while start < widths.len() {
+        let fits = |end: &usize| {
+            let columns: usize = widths[start..*end].iter().map(|width| GAP + width).sum();
+            width.is_none_or(|width| widths[0] + columns <= width)
+        };
+        let end = (start + 1..=widths.len()).rfind(fits).unwrap_or(start + 1);
+        tables.push(table(&Vec::from_iter(rows.iter().map(|row| [&row[..1], &row[start..end]].concat()))));
+        start = end;
+    }
+    tables.join("\n")
+}
+
+/// Explains each value of a row that occurs, or the row if all its values have one explanation.
+fn explain(row: &Row, backends: &[&Capabilities], width: Option<usize>) -> String {
+    let values = BTreeMap::from_iter(backends.iter().map(|backend| (row.read)(backend)));
+    let meanings = BTreeSet::from_iter(values.values());
+    let prefix = format!("  {:14}", row.title);
+    match meanings.first() {
+        None | Some(&&"") => String::new(),
+        Some(meaning) if meanings.len() == 1 => wrap(&prefix, meaning, width),
+        Some(_) => {
+            let prefixes = once(prefix.clone()).chain(repeat(" ".repeat(prefix.len())));
+            let lines = prefixes.zip(values);
+            lines.map(|(prefix, (value, meaning))| wrap(&prefix, &format!("{value}: {meaning}"), width)).collect()
+        }
+    }
+}
+
+fn expiry_slack(backend: &Capabilities) -> String {
+    match (format_duration(backend.expiry_slack), backend.expiry_slack_percent) {
+        (slack, 0) => slack.to_string(),
+        (slack, percent) => format!("{slack} + {percent}% of the TTL"),
+    }
+}
+
+fn yes(is_supported: bool) -> String {
+    if is_supported { "yes" } else { "no" }.to_owned()
 }
 
 #[cfg(test)]
@@ -87,7 +162,7 @@ mod tests {
         let refuse = |_: &_| Err::<MemoryBackend, _>(Error::new(ErrorKind::InvalidConfig, "no host"));
         let schemes = Schemes::builtin().with("picky", refuse);
         let promises: Vec<_> = schemes.iter().map(|scheme| (scheme, scheme.capabilities())).collect();
-        let text = to_text(&promises);
+        let text = to_text(&promises, None);
         assert!(text.contains("picky") && text.contains("Capabilities unknown: no host"), "{text}");
         assert_eq!(to_json(promises.last().unwrap().0, &promises.last().unwrap().1)["error"], "no host");
     }

@@ -7,7 +7,8 @@ use lock_core::internal::excerpt;
 use serde_json::{Value, json};
 
 use crate::exit::{Failure, Status};
-use crate::output::{print, print_json};
+use crate::layout::wrap;
+use crate::output::{print, print_json, terminal_width};
 
 /// A guarantee: its key in JSON, which must not change, its heading in text, and how to read it.
 type Aspect = (&'static str, &'static str, fn(&Capabilities) -> String);
@@ -57,13 +58,18 @@ pub(crate) fn compare(names: &[String], schemes: &Schemes, as_json: bool) -> Res
         print_json(&changes.iter().map(change).collect::<Value>())?;
         return Ok(Status::DONE);
     }
-    let width = from.chars().count().max(to.chars().count());
+    let width = terminal_width();
+    let name_width = from.chars().count().max(to.chars().count());
     let mut text = format!("Differences between {from} and {to}:\n");
     for (_, title, old, new) in &changes {
-        text += &format!("\n{title}\n  {from:width$}  {old}\n  {to:width$}  {new}\n");
+        text += &format!("\n{title}\n");
+        text.extend(
+            [(from, old), (to, new)].map(|(name, value)| wrap(&format!("  {name:name_width$}  "), value, width)),
+        );
     }
-    text += "\nAll other guarantees are the same. Fencing tokens are not comparable across services: to keep them\n\
-             increasing, use `lockctl migrate`, or set the token_offset that `lockctl token-offset` prints.\n";
+    let rest = "All other guarantees are the same. Fencing tokens are not comparable across services: to keep them \
+                increasing, use `lockctl migrate`, or set the token_offset that `lockctl token-offset` prints.";
+    text += &format!("\n{}", wrap("", rest, width));
     print(&text)?;
     Ok(Status::DONE)
 }

@@ -21,8 +21,10 @@ pub(crate) fn conformance(args: &ConformanceArgs, schemes: &Schemes, runtime: &R
     runtime.block_on(locks.close(CLOSE_WITHIN));
     let mut arguments = vec![OsString::from("lockctl conformance")];
     arguments.extend(args.filter.as_ref().map(OsString::from));
-    if let Some(file) = &args.report {
-        arguments.extend(["--report".into(), file.into()]);
+    arguments.extend(args.suite.map(|version| format!("--suite={version}").into()));
+    arguments.extend(args.strict.then(|| "--strict".into()));
+    for (option, file) in [("--report", &args.report), ("--junit", &args.junit)] {
+        arguments.extend(file.iter().flat_map(|file| [option.into(), file.into()]));
     }
     arguments.extend(args.more.iter().cloned());
     Ok(suite(&service.address()?, &service.to_json(), schemes).run_with(arguments))

@@ -3,47 +3,99 @@ use std::time::SystemTime;
 use humantime::format_rfc3339_seconds;
 use lock_config::Schemes;
 use lock_core::internal::quoted;
-use lock_core::{ErrorKind, Holder, Leader, Lock};
+use lock_core::{ErrorKind, Holder, Leader, Lock, LockClient};
 use serde_json::json;
 
 use crate::args::InspectArgs;
 use crate::exit::{Failure, Status, say};
 use crate::output::{escape_json, print, print_json, print_while_read, reader_has_gone};
 use crate::service::Service;
-use crate::{holder, job};
+use crate::{holder, job, semaphore};
 
-/// Shows who holds a lock. A free lock is not a failure.
+/// Shows who holds and awaits a lock. A free lock is not a failure.
 pub(crate) async fn inspect(args: InspectArgs, schemes: &Schemes) -> Result<Status, Failure> {
     let service = Service::find(&args.service)?;
-    let lock = job::with_job(service.open(schemes)?.lock(args.name.as_str()), args.job.as_deref());
+    let locks = service.open(schemes)?;
+    let lock = job::with_job(locks.lock(args.name.as_str()), args.job.as_deref());
     if args.follow {
-        return tokio::select! {
-            result = follow(&lock, &service, args.json) => result,
-            () = reader_has_gone() => Ok(Status::DONE),
-        };
-    }
-    if args.last_period {
-        return show_last_period(&lock, &args).await.map(|()| Status::DONE);
-    }
-    let holders = lock.holders().await?;
-    if args.json {
-        return print_json(&holder::lock_to_json(&holders)).map(|()| Status::DONE);
-    }
-    if holders.is_empty() {
-        service.tell_of_missing_directory();
-        print(&format!("{}\n", describe(&args.name, None)))?;
-    } else {
-        print(&String::from_iter(holders.iter().map(|holder| describe(&args.name, Some(holder)) + "\n")))?;
-    }
-    match lock.last_period().await {
-        Ok(start) if start.is_some() || args.job.is_some() => print(&describe_period(&args, start))?,
-        // A user who has no periodic jobs may lack the permission to read their records.
-        Err(error) if !matches!(error.kind(), ErrorKind::Unsupported | ErrorKind::Denied) => {
-            say(format_args!("cannot read the last period: {error}"));
+        tokio::select! {
+            result = follow(&locks, &lock, &service, args.json) => result?,
+            () = reader_has_gone() => {}
         }
-        _ => {}
+    } else if args.last_period {
+        show_last_period(&lock, &args).await?;
+    } else if args.semaphore {
+        show_semaphore(&locks, &args).await?;
+    } else if args.json {
+        let mut json = holder::lock_to_json(&lock.holders().await?);
+        if !json.is_null() {
+            json["waiters"] = json!(optional("waiters", lock.waiters().await));
+        }
+        print_json(&json)?;
+    } else {
+        show_all(&locks, &lock, &service, &args).await?;
     }
     Ok(Status::DONE)
+}
+
+/// Shows the lock, the semaphore and the periodic job of this name.
+async fn show_all(locks: &LockClient, lock: &Lock, service: &Service, args: &InspectArgs) -> Result<(), Failure> {
+    let holders = lock.holders().await?;
+    // Before further requests, which may be slow.
+    print(&describe_holders(&holders))?;
+    let (waiters, permits, period) =
+        tokio::join!(lock.waiters(), semaphore::permits(locks, &args.name), lock.last_period());
+    let permits = optional("permits", permits).unwrap_or_default();
+    if holders.is_empty() && permits.is_empty() {
+        service.tell_of_missing_directory();
+        print(&format!("{}\n", describe(&args.name, None)))?;
+    }
+    print(&describe_waiters(&optional("waiters", waiters).unwrap_or_default()))?;
+    if !permits.is_empty() {
+        let waiters = optional("waiters", semaphore::waiters(locks, &args.name).await).unwrap_or_default();
+        print(&describe_semaphore(&args.name, &permits, &waiters))?;
+    }
+    match optional("last period", period) {
+        Some(start) if start.is_some() || args.job.is_some() => print(&describe_period(args, start)),
+        _ => Ok(()),
+    }
+}
+
+/// Returns a detail that the backend may lack, or that a user of plain locks may have no permission to read.
+fn optional<T>(what: &str, result: lock_core::Result<T>) -> Option<T> {
+    if let Err(error) = &result
+        && !matches!(error.kind(), ErrorKind::Unsupported | ErrorKind::Denied | ErrorKind::InvalidName)
+    {
+        say(format_args!("cannot read the {what}: {error}"));
+    }
+    result.ok()
+}
+
+async fn show_semaphore(locks: &LockClient, args: &InspectArgs) -> Result<(), Failure> {
+    let permits = semaphore::permits(locks, &args.name).await?;
+    let waiters = semaphore::waiters(locks, &args.name).await?;
+    if args.json {
+        return print_json(&json!({ "name": args.name, "permits": permits, "waiters": waiters }));
+    }
+    print(&describe_semaphore(&args.name, &permits, &waiters))
+}
+
+fn describe_semaphore(name: &str, permits: &[Holder], waiters: &[Holder]) -> String {
+    let heading = format!("semaphore {} has {}\n", quoted(name), count(permits.len(), "held permit"));
+    heading + &describe_holders(permits) + &describe_waiters(waiters)
+}
+
+fn describe_holders(holders: &[Holder]) -> String {
+    holders.iter().map(|holder| holder::describe_lock(holder) + "\n").collect()
+}
+
+fn describe_waiters(waiters: &[Holder]) -> String {
+    let heading = (!waiters.is_empty()).then(|| format!("{}:\n", count(waiters.len(), "waiter")));
+    heading.into_iter().chain(waiters.iter().map(|waiter| format!("  {}\n", holder::describe(waiter)))).collect()
+}
+
+fn count(number: usize, noun: &str) -> String {
+    format!("{number} {noun}{}", if number == 1 { "" } else { "s" })
 }
 
 async fn show_last_period(lock: &Lock, args: &InspectArgs) -> Result<(), Failure> {
@@ -68,12 +120,13 @@ fn describe_period(args: &InspectArgs, start: Option<SystemTime>) -> String {
 }
 
 /// Prints a line for each change, until the reader has gone or an error occurs that a retry cannot fix.
-async fn follow(lock: &Lock, service: &Service, is_json: bool) -> Result<Status, Failure> {
+async fn follow(locks: &LockClient, lock: &Lock, service: &Service, is_json: bool) -> Result<(), Failure> {
     if !is_json {
         service.tell_of_missing_directory();
     }
     let name = lock.name();
     let mut leaders = lock.observe();
+    let mut is_first = true;
     while let Some(leader) = leaders.next().await {
         let (state, holder, error) = match leader {
             Leader::Is(holder) => ("held", Some(holder), None),
@@ -90,14 +143,13 @@ async fn follow(lock: &Lock, service: &Service, is_json: bool) -> Result<Status,
         if !print_while_read(&format!("{line}\n"))? {
             break;
         }
+        if std::mem::take(&mut is_first) && state == "free" && !is_json {
+            semaphore::mention_permits(locks, name, |permit| format!("follow one of them, such as {permit}")).await;
+        }
     }
-    Ok(Status::DONE)
+    Ok(())
 }
 
 fn describe(name: &str, holder: Option<&Holder>) -> String {
-    let Some(found) = holder else { return format!("{} is free", quoted(name)) };
-    let token = found.token.map(|token| format!("fencing token {token}"));
-    let left = found.remaining.map(|left| format!("expires in {} unless extended", holder::in_short(left)));
-    let more = token.into_iter().chain(left).map(|more| format!("; {more}")).collect::<String>();
-    format!("{} is held by {}{more}", quoted(name), holder::describe(found))
+    holder.map_or_else(|| format!("{} is free", quoted(name)), holder::describe_lock)
 }

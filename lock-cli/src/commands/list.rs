@@ -4,16 +4,21 @@ use lock_config::Schemes;
 use lock_core::internal::printable;
 use lock_core::{Holder, LockClient, Mode};
 use serde_json::Value;
+use unicode_width::UnicodeWidthStr;
 
 use crate::args::ListArgs;
 use crate::exit::{Failure, Status};
 use crate::holder;
-use crate::holder::{field, rounded};
-use crate::output::{print, print_json, table};
+use crate::holder::{field, in_short, rounded};
+use crate::layout::{GAP, column_widths, line, table, wrap};
+use crate::output::{print, print_json, terminal_width};
 use crate::service::Service;
 
 /// How many shared locks are read concurrently.
 const CONCURRENT_READS: usize = 16;
+
+const LEGEND: &str = "TOKEN is the fencing token. EXPIRES is the time that is left unless the holder extends its lease. \
+                      A dash means that the service does not store the value.";
 
 /// Shows the locks that are held.
 pub(crate) async fn list(args: &ListArgs, schemes: &Schemes) -> Result<Status, Failure> {
@@ -25,9 +30,8 @@ pub(crate) async fn list(args: &ListArgs, schemes: &Schemes) -> Result<Status, F
     } else if held.is_empty() {
         service.tell_of_missing_directory();
     } else {
-        let head = ["NAME", "TOKEN", "LABEL", "HOST", "PID", "SINCE", "REMAINING", "MODE"].map(str::to_owned).to_vec();
-        let rows: Vec<_> = std::iter::once(head).chain(held.iter().flatten().map(row)).collect();
-        print(&table(&rows))?;
+        let holders = held.concat();
+        print(&terminal_width().map_or_else(|| full_table(&holders), |width| fitted_table(&holders, width)))?;
     }
     Ok(Status::DONE)
 }
@@ -43,17 +47,61 @@ async fn holders_by_lock(locks: &LockClient, prefix: &str) -> lock_core::Result<
     Ok(held)
 }
 
-/// What the service can't tell is a dash.
-fn row(holder: &Holder) -> Vec<String> {
-    let cells = [
-        Some(printable(holder.name.as_str())),
-        holder.token.map(|token| token.to_string()),
-        holder.label.as_deref().map(field),
-        holder.host.as_deref().map(field),
-        holder.pid.map(|pid| pid.to_string()),
-        holder::since(holder),
-        holder.remaining.map(|left| format_duration(rounded(left)).to_string()),
-        Some(holder.mode.to_string()),
-    ];
-    cells.into_iter().map(|cell| cell.unwrap_or_else(|| "-".to_owned())).collect()
+/// Returns one line for each holder, with a column for each field.
+fn full_table(holders: &[Holder]) -> String {
+    let heading = ["NAME", "TOKEN", "LABEL", "HOST", "PID", "SINCE", "REMAINING", "MODE"];
+    table(&rows(heading, holders, |holder| {
+        [
+            Some(printable(holder.name.as_str())),
+            holder.token.map(|token| token.to_string()),
+            holder.label.as_deref().map(field),
+            holder.host.as_deref().map(field),
+            holder.pid.map(|pid| pid.to_string()),
+            holder::since(holder),
+            holder.remaining.map(|left| format_duration(rounded(left)).to_string()),
+            Some(holder.mode.to_string()),
+        ]
+    }))
+}
+
+/// Returns a table of at most `width` columns, which cuts nothing. If it is too wide, each holder moves below its row,
+/// and a name that still does not fit moves above it.
+fn fitted_table(holders: &[Holder], width: usize) -> String {
+    let mut rows = rows(["NAME", "TOKEN", "MODE", "HELD", "EXPIRES", "HOLDER"], holders, |holder| {
+        [
+            Some(printable(holder.name.as_str())),
+            holder.token.map(|token| token.to_string()),
+            Some(holder.mode.to_string()),
+            holder::age(holder).map(in_short),
+            holder.remaining.map(in_short),
+            Some(holder::identify(holder)),
+        ]
+    });
+    let legend = format!("\n{}", wrap("", LEGEND, Some(width)));
+    let mut widths = column_widths(&rows);
+    if widths.iter().map(|width| width + GAP).sum::<usize>() - GAP <= width {
+        return table(&rows) + &legend;
+    }
+    let room = width.saturating_sub(widths[1..5].iter().map(|width| width + GAP).sum());
+    widths[0] = rows.iter().map(|row| row[0].width()).filter(|name| *name <= room).max().unwrap_or(0);
+    let mut text = String::new();
+    for (index, row) in rows.iter_mut().enumerate() {
+        let holder = row.pop().filter(|_| index > 0);
+        if row[0].width() > room {
+            text += &wrap("", &std::mem::take(&mut row[0]), Some(width));
+        }
+        text += &line(row, &widths);
+        text.extend(holder.map(|holder| wrap("  by ", &holder, Some(width))));
+    }
+    text + &legend
+}
+
+/// Returns the heading, and a row for each holder. An unknown value is a dash.
+fn rows<const N: usize>(
+    heading: [&str; N],
+    holders: &[Holder],
+    cells: impl Fn(&Holder) -> [Option<String>; N],
+) -> Vec<Vec<String>> {
+    let rows = holders.iter().map(|holder| cells(holder).map(|cell| cell.unwrap_or_else(|| "-".to_owned())).to_vec());
+    std::iter::once(heading.map(str::to_owned).to_vec()).chain(rows).collect()
 }

@@ -1,14 +1,22 @@
+use std::time::Duration;
+
 use lock_config::Schemes;
-use lock_core::Release;
 use lock_core::internal::quoted;
+use lock_core::{FencingToken, Holder, Lock, Mode, Release};
 use serde_json::json;
+use tokio::time::timeout;
 
 use crate::args::ReleaseArgs;
 use crate::exit::{Failure, Status};
+use crate::holder::describe_with_token;
 use crate::output::{print, print_json};
+use crate::semaphore;
 use crate::service::Service;
 
-/// Takes a lock away from its holder. It is not a failure if the lock was not held, or had another token.
+/// Limits the reads of the holders, which only add to the output.
+const READ_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// Force-releases a lock. It is not a failure if the lock was not held, or had another token.
 pub(crate) async fn release(args: ReleaseArgs, schemes: &Schemes) -> Result<Status, Failure> {
     if !args.force {
         let message = "releasing another client's lock requires --force; the holder may still be running, \
@@ -16,13 +24,50 @@ pub(crate) async fn release(args: ReleaseArgs, schemes: &Schemes) -> Result<Stat
         return Err(Failure::new(Status::USAGE, message));
     }
     let locks = Service::find(&args.service)?.open(schemes)?;
-    let released = locks.lock(args.name.as_str()).force_release(args.if_token).await? == Release::Released;
-    let name = quoted(&args.name);
-    match (released, args.if_token) {
-        _ if args.json => print_json(&json!({ "name": args.name, "released": released }))?,
-        (true, _) => print(&format!("{name} was force-released\n"))?,
-        (false, None) => print(&format!("{name} was not held\n"))?,
-        (false, Some(token)) => print(&format!("{name} was not held with token {token}\n"))?,
+    let lock = locks.lock(args.name.as_str());
+    let removed = force_release(&lock, args.if_token).await?;
+    let holders = read_holders(&lock).await;
+    if args.json {
+        let (released, removed) = (removed.is_some(), removed.unwrap_or_default());
+        print_json(&json!({ "name": args.name, "released": released, "removed": removed, "holders": holders }))?;
+        return Ok(Status::DONE);
+    }
+    print(&describe(&args, removed.as_deref(), holders.as_deref()))?;
+    if removed.is_none() && holders.is_some_and(|holders| holders.is_empty()) {
+        semaphore::mention_permits(&locks, &args.name, |permit| format!("release one of them, such as {permit}")).await;
     }
     Ok(Status::DONE)
+}
+
+/// Returns the holders that are known to have been removed, or `None` if nothing was released.
+async fn force_release(lock: &Lock, only: Option<FencingToken>) -> lock_core::Result<Option<Vec<Holder>>> {
+    let mut holders = read_holders(lock).await.unwrap_or_default();
+    if only.is_some() {
+        holders.retain(|holder| holder.token == only);
+    } else if let [Holder { token: token @ Some(_), mode: Mode::Exclusive, .. }] = holders[..] {
+        // The token proves which holder was removed, since the lock may have changed hands after the read.
+        if lock.force_release(token).await? == Release::Released {
+            return Ok(Some(holders));
+        }
+        holders.clear();
+    }
+    Ok((lock.force_release(only).await? == Release::Released).then_some(holders))
+}
+
+async fn read_holders(lock: &Lock) -> Option<Vec<Holder>> {
+    timeout(READ_TIMEOUT, lock.holders()).await.ok()?.ok()
+}
+
+/// `holders` are those after the request, if they are known.
+fn describe(args: &ReleaseArgs, removed: Option<&[Holder]>, holders: Option<&[Holder]>) -> String {
+    let name = quoted(&args.name);
+    let lines = |verb: &str, holders: &[Holder]| {
+        String::from_iter(holders.iter().map(|holder| format!("{name} {verb} by {}\n", describe_with_token(holder))))
+    };
+    let outcome = match (removed, args.if_token, holders) {
+        (Some(removed), ..) => format!("{name} was force-released\n{}", lines("was held", removed)),
+        (None, None, _) | (None, _, Some([])) => format!("{name} was not held\n"),
+        (None, Some(token), _) => format!("{name} was not released: no holder has fencing token {token}\n"),
+    };
+    outcome + &lines("is now held", holders.unwrap_or_default())
 }

@@ -5,6 +5,7 @@ use crate::exit::{Failure, Status, is_quiet};
 use crate::run::args::RunArgs;
 use crate::run::held::{Held, owners_around};
 use crate::run::target::Target;
+use crate::run::verbose::report_wait;
 use crate::run::waiting::tell_of_waiting;
 use crate::signals::Signals;
 
@@ -25,6 +26,7 @@ pub(crate) async fn acquire(args: &RunArgs, target: &Target, signals: &mut Signa
             biased;
             held = request(args, target) => held?,
             held = tell_of_waiting(target) => Some(held),
+            never = report_wait(target) => match never {},
         };
         let Some(held) = held else { return Ok(Acquired::Skipped) };
         match target.periodic_run() {
@@ -50,7 +52,7 @@ async fn request(args: &RunArgs, target: &Target) -> Result<Option<Held>, Failur
         Ok(held) if held.is_some() || target.periodic_run().is_some() => Ok(held),
         Err(error) if error.kind() != ErrorKind::Timeout => Err(error.into()),
         _ => {
-            let is_reported = !is_quiet() && !args.takes_conflict_well();
+            let is_reported = args.verbose || (!is_quiet() && !args.takes_conflict_well());
             Err(Failure::new(Status::CONTENDED, target.refusal(is_reported).await))
         }
     }

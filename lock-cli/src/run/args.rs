@@ -42,7 +42,8 @@ Show the holder: lockctl inspect backup. Force-release: lockctl release --force"
 /// Locks are not re-entrant. If an enclosing `lockctl run` holds the same lock, lockctl fails immediately instead of
 /// deadlocking. If both use -s, it makes a single attempt.
 ///
-/// A successful run prints nothing on standard error, except that on a terminal a long wait shows the current holder.
+/// Without -v, a successful run prints nothing on standard error, except that on a terminal a long wait shows the
+/// current holder.
 ///
 /// Limitations: no lease-based lock can guarantee that the command still holds the lock when it writes. Pass LOCK_TOKEN
 /// to the protected resource, and have the resource reject older tokens. lockctl cannot terminate another user's
@@ -94,9 +95,16 @@ pub(crate) struct RunArgs {
     #[arg(short = 'c', long = "command", value_name = "LINE", conflicts_with = "command")]
     line: Option<OsString>,
 
-    /// Suppress lockctl's own messages
+    /// Print no messages (-v: report each step)
     #[arg(short, long)]
     pub(crate) quiet: bool,
+
+    /// Report each step on standard error
+    ///
+    /// Reports the service, all warnings of the preflight checks, a wait, the fencing token, the command's exit status
+    /// and the release. Of -q and this option, the last one counts.
+    #[arg(short, long, hide_short_help = true, overrides_with_all = ["quiet", "verbose"])]
+    pub(crate) verbose: bool,
 
     /// Lease duration, auto-extended [default: 30s]
     ///
@@ -122,7 +130,7 @@ pub(crate) struct RunArgs {
     /// Allow N holders; sets LOCK_SLOT to 0..N-1
     ///
     /// NAME is then a semaphore with 1 to 256 permits, which is unrelated to the lock NAME. Fencing tokens are
-    /// comparable only within a slot. Show the holders with `lockctl list NAME/permit/`.
+    /// comparable only within a slot. Show the holders with `lockctl inspect NAME`.
     #[arg(long, value_name = "N", value_parser = parse_permits, conflicts_with = "also")]
     pub(crate) permits: Option<usize>,
 

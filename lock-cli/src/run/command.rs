@@ -193,7 +193,10 @@ impl CommandRun {
     pub(crate) fn verdict(self, command: &[OsString], lock: &str) -> Result<Status, Failure> {
         if let Some(error) = self.not_started {
             let program = show_path(command[0].as_ref());
-            return Err(Failure::new(Status::of_start(&error), format!("cannot run {program}: {error}")));
+            let is_line = command.len() == 1 && command[0].as_encoded_bytes().contains(&b' ');
+            let hint =
+                if is_line && error.kind() == io::ErrorKind::NotFound { "; for a shell command, use -c" } else { "" };
+            return Err(Failure::new(Status::of_start(&error), format!("cannot run {program}: {error}{hint}")));
         }
         if self.left {
             let message = "cannot terminate some of the command's processes; they may keep running without the lock";

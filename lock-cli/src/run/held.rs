@@ -40,6 +40,10 @@ impl Held {
         variables
     }
 
+    pub(crate) fn guards(&self) -> &[LockGuard] {
+        &self.guards
+    }
+
     pub(crate) fn first(&self) -> &LockGuard {
         &self.guards[0]
     }

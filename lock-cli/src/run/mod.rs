@@ -7,6 +7,7 @@ mod connect;
 mod held;
 mod target;
 mod terminal;
+mod verbose;
 mod waiting;
 
 use std::io;
@@ -17,7 +18,7 @@ use lock_core::{Lock, LossReason};
 use rustix::process::Signal;
 use tokio::time::timeout;
 
-use crate::exit::{Failure, Status, be_quiet, say};
+use crate::exit::{Failure, Status, be_quiet, be_verbose, log_step, say};
 use crate::holder::describe;
 use crate::metrics::{self, Connecting};
 use crate::open_files;
@@ -28,6 +29,7 @@ use crate::run::command::{CommandRun, lost};
 use crate::run::connect::connect;
 use crate::run::target::Target;
 use crate::run::terminal::Terminal;
+use crate::run::verbose::Steps;
 use crate::service::{CLOSE_WITHIN, Service};
 use crate::signals::{HANDED_ON, Signals};
 use crate::watchdog::handle::Watchdog;
@@ -37,6 +39,8 @@ use crate::watchdog::messages::Job;
 pub(crate) async fn run(args: &RunArgs, schemes: &Schemes, command: io::Result<Watchdog>) -> Result<Status, Failure> {
     if args.quiet {
         be_quiet();
+    } else if args.verbose {
+        be_verbose();
     }
     check_proc().map_err(|error| Failure::system("cannot use /proc", &error))?;
     let mut command = command.map_err(|error| Failure::system("cannot start the watchdog", &error))?;
@@ -57,7 +61,10 @@ pub(crate) async fn run(args: &RunArgs, schemes: &Schemes, command: io::Result<W
             terminal.end_by_interrupt();
             Ok(status)
         }
-        (Err(failure), Some(0)) if failure.status == Status::CONTENDED => Ok(Status::DONE),
+        (Err(failure), Some(0)) if failure.status == Status::CONTENDED => {
+            log_step(|| failure.message);
+            Ok(Status::DONE)
+        }
         (Err(failure), Some(wanted)) if failure.status == Status::CONTENDED => {
             Err(Failure { status: Status::wanted(wanted), ..failure })
         }
@@ -74,9 +81,10 @@ async fn run_guarded(
 ) -> Result<Status, Failure> {
     let service = Service::find(&args.service)?;
     // One client for all attempts to connect, so that each benefits from a slow DNS lookup of the one before.
-    let locks = service.build(schemes)?;
+    let locks = service.build(schemes, args.ttl)?;
     // Before connecting, so that the metrics file is complete even if that fails.
     let mut target = Target::new(&locks, args)?;
+    log_step(|| format!("connecting to {}", service.address().unwrap_or_default()));
     let connecting = Connecting::begin(&args.name);
     let wait = args.wait.map(|wait| target.periodic_run().map_or(wait, |run| wait.min(run.remaining())));
     let connected = tokio::select! {
@@ -88,8 +96,13 @@ async fn run_guarded(
     if let Some(wait) = connected? {
         target = target.wait(wait);
     }
-    let done = run_locked(args, (&service, &target), command, signals, terminal).await;
-    for name in locks.close(CLOSE_WITHIN).await {
+    let mut steps = Steps::start(&target);
+    let done = run_locked(args, (&service, &target), command, signals, terminal, &mut steps).await;
+    let unreleased = locks.close(CLOSE_WITHIN).await;
+    if !done.as_ref().is_err_and(|failure| failure.status == Status::LOST) {
+        steps.released(&unreleased);
+    }
+    for name in unreleased {
         say(format_args!("the service may still have a claim on lock {name:?}; it will expire after its TTL"));
     }
     done
@@ -101,12 +114,17 @@ async fn run_locked(
     command: &mut Watchdog,
     signals: &mut Signals,
     terminal: &mut Terminal,
+    steps: &mut Steps,
 ) -> Result<Status, Failure> {
     let held = match acquire(args, target, signals).await? {
         Acquired::Held(held) => held,
-        Acquired::Skipped => return Ok(args.conflict_exit_code.map_or(Status::DONE, Status::wanted)),
+        Acquired::Skipped => {
+            log_step(|| "skipping the command: this period is recorded or over, or the lock is held".to_owned());
+            return Ok(args.conflict_exit_code.map_or(Status::DONE, Status::wanted));
+        }
         Acquired::Interrupted(signal) => return Ok(Status::of_signal(signal.as_raw())),
     };
+    steps.acquired(&held);
     let period = target.periodic_run().map(|run| ("LOCK_PERIOD", Some(run.start().to_string())));
     let variables = held.variables(args).into_iter().chain(period).chain(service.variables());
     let variables = variables.map(|(name, value)| (name.to_owned(), value)).collect();
@@ -120,6 +138,7 @@ async fn run_locked(
         Err(failure) if failure.status == Status::LOST => (name, failure),
         Err(failure) => return Err(failure),
         Ok(status) => {
+            log_step(|| format!("the command exited with status {status}"));
             if let Some(run) = target.periodic_run().filter(|_| args.record_on_success && status == Status::DONE) {
                 run.record_success(held.first()).await?;
             }

@@ -2,10 +2,10 @@ use std::fmt;
 use std::io::{self, IsTerminal, Write};
 use std::time::Duration;
 
-use rustix::termios::tcgetwinsize;
 use tokio::time::sleep;
 
 use crate::exit::{is_quiet, say};
+use crate::output::width_of;
 use crate::run::held::Held;
 use crate::run::target::Target;
 
@@ -75,8 +75,7 @@ impl Line {
     /// Replaces the text in the line.
     fn show(&mut self, notice: impl fmt::Display) {
         // Cut to one line: of a longer text only the end could be replaced.
-        let width = tcgetwinsize(io::stderr()).map_or(0, |size| usize::from(size.ws_col));
-        let width = if width == 0 { 80 } else { width };
+        let width = width_of(io::stderr());
         let text: String = format!("lockctl: {notice}").chars().take(width - 1).collect();
         self.is_shown = true;
         replace_with(&text);

@@ -2,6 +2,7 @@
 mod busy_host;
 mod cluster;
 mod etcd;
+mod operator;
 mod outage;
 mod redis;
 mod redlock;
@@ -11,7 +12,7 @@ mod zookeeper;
 use lock_config::Schemes;
 use lock_lab::{ETCD, Extra, REDIS, ZOOKEEPER, tests};
 
-use crate::support::deployment::Kind::{Etcd, ZooKeeper};
+use crate::support::deployment::Kind::{Etcd, File, Postgres, Redis, Redlock, ZooKeeper};
 use crate::support::registry::{Tests, calls, needing};
 
 /// Returns the schemes of this program when it acts as lockctl.
@@ -34,6 +35,11 @@ pub(crate) fn tests() -> Tests {
                 ),
                 [],
             )
+        };
+    }
+    macro_rules! on_each {
+        ($($kind:ident),+ => $call:path) => {
+            [$(needing($kind.program(), calls![$call($kind)], [])),+].concat()
         };
     }
     let local = tests![
@@ -79,6 +85,7 @@ pub(crate) fn tests() -> Tests {
             [],
         ),
         needing(Some(ZOOKEEPER), tests![zookeeper::the_doctor_says_what_a_short_session_means], []),
+        on_each!(File, Redis, Redlock, Etcd, ZooKeeper, Postgres => operator::holders_permits_and_waiters_are_shown),
         on_three_servers!(Etcd),
         on_three_servers!(ZooKeeper),
     ]

@@ -97,3 +97,30 @@ pub(crate) async fn oversized_input_is_refused_with_a_short_message() {
         assert!(shell.expect(LIST, name, 78, part).await.len() < 1000, "{name}");
     }
 }
+
+pub(crate) async fn a_misplaced_or_misspelled_field_causes_a_warning() {
+    let shell = Shell::new();
+    let run = async |file: &str, text: &str, options: &str| {
+        shell.write(file, text.replace("URL", &shell.local_url()));
+        shell.run(&format!("lockctl run --config {file} {options} job true"), "").await
+    };
+    for (file, text, options, warning) in [
+        ("c.yaml", "locks:\n  url: URL\nrequire: [scope:network]", "", r#""require" is outside "locks""#),
+        ("c.yaml", "locks: URL\nttl: 1m", "", r#""ttl" is outside "locks""#),
+        ("c.yaml", "locks:\n  url: URL\n  token_offset: 1\ntoken_offset: 2", "", r#""token_offset" is outside"#),
+        ("c.json", r#"{"locks": {"url": "URL"}, "migrateTo": "file:"}"#, "", r#"move it there, as "migrate_to""#),
+        ("c.toml", "reqiure = 'scope:network'\n[locks]\nurl = 'URL'", "", r#"move it there, as "require""#),
+        ("c.toml", "[locks]\nurl = 'URL'\n[log]\nrequire = ['scope:network']", "", r#""log.require" is outside"#),
+        ("c.yaml", "locks:\n  url: URL\n  requires: [scope:network]", "--url $LOCAL", r#"did you mean "require"?"#),
+        ("c.yaml", "lock:\n  url: URL\n  require: [scope:network]", "--url $LOCAL", r#"did you mean "locks"?"#),
+    ] {
+        let (status, output) = run(file, text, options).await;
+        assert!(status == 0 && output.lines().count() == 1 && output.contains(warning), "{text}: {output}");
+    }
+    let inline = r#"LOCK_CONFIG="{\"locks\": \"$LOCAL\", \"require\": \"scope:network\"}" lockctl list"#;
+    shell.expect(inline, "", 0, r#"warning: LOCK_CONFIG: "require" is outside"#).await;
+
+    let settings =
+        "url: https://app\nttl: 5\nlabels: [a]\ntls: true\ndb: {require: ssl, ttl: 1}\nlocks: {url: URL, ttl: 1m}";
+    assert_eq!(run("c.yaml", settings, "").await, (0, String::new()), "an application's own fields");
+}

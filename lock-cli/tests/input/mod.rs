@@ -21,6 +21,8 @@ pub(crate) fn tests() -> Tests {
         files::an_error_names_the_format_and_the_cause,
         files::durations_in_flags_follow_the_same_rules,
         files::oversized_input_is_refused_with_a_short_message,
+        files::a_misplaced_or_misspelled_field_causes_a_warning,
+        secrets::an_ordinary_mistake_is_not_masked,
         records::names_are_readable_in_any_script,
     ];
     let on_redis = tests![
@@ -32,7 +34,14 @@ pub(crate) fn tests() -> Tests {
     let mut groups = vec![
         needing(None, local, []),
         needing(Some(REDIS), on_redis, []),
-        needing(Some(POSTGRES), tests![urls::postgres_urls_reach_the_same_lock_or_are_refused], []),
+        needing(
+            Some(POSTGRES),
+            tests![
+                urls::postgres_urls_reach_the_same_lock_or_are_refused,
+                secrets::a_postgres_role_is_masked_only_if_it_may_be_a_password
+            ],
+            [],
+        ),
         needing(
             None,
             calls![environment::only_inherited_requirements_are_dropped(Current)],

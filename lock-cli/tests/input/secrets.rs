@@ -1,6 +1,6 @@
 //! Passwords and keys: how their files are read, and that no output contains them.
 use fastrand::Rng;
-use lock_lab::{Server, redis};
+use lock_lab::{Server, postgres, redis};
 
 use crate::compat::postgres_store::execute;
 use crate::support::deployment::{Deployment, Kind};
@@ -137,4 +137,38 @@ pub(crate) async fn in_files(kind: Kind) {
     shell.write("key.pem", "-----BEGIN PRIVATE KEY----- hunter2 -----END PRIVATE KEY-----\n");
     let (status, output) = shell.run(r#"lockctl list --url "$1&ca=ca.pem&cert=cert.pem&key=key.pem""#, &tls).await;
     assert!(status != 0 && !output.contains("hunter2") && !output.contains("104, 117, 110"), "{output}");
+}
+
+pub(crate) async fn an_ordinary_mistake_is_not_masked() {
+    let shell = Shell::new();
+    shell.write("ttl.toml", format!("url = '{}'\nttl = '30 secnds'", shell.local_url()));
+    for (script, status, part) in [
+        ("lockctl run --config ttl.toml job true", 78, r#""30 secnds""#),
+        ("lockctl run --config 'my app/locks.toml' job true", 78, r#""my app/locks.toml""#),
+        ("lockctl run --url $LOCAL job 'echo hello'", 127, r#""echo hello": No such file"#),
+        ("lockctl run --url $LOCAL job 'echo hello'", 127, "use -c"),
+        ("lockctl run --ttl '1,5s' job true", 64, "'1,5s'"),
+        ("lockctl run --once-per @daily job true", 64, "'@daily'"),
+        ("lockctl list --url 'redis+unix:///no/socket?connect_timeout=${TIMEOUT}'", 78, r#""${TIMEOUT}""#),
+    ] {
+        shell.expect(script, "", status, part).await;
+    }
+}
+
+pub(crate) async fn a_postgres_role_is_masked_only_if_it_may_be_a_password() {
+    let trust = |port| {
+        postgres(port)
+            .with_file("trust.conf", "host all all 127.0.0.0/8 trust")
+            .with_args(["-c", "hba_file=trust.conf"])
+    };
+    let server = Server::start(trust).await.unwrap();
+    let url = |user: &str| format!("postgres://{user}@{}/postgres", server.address());
+    let shell = Shell::new();
+    for user in ["app_2", "app_2:app_2"] {
+        shell.acquire(&url(user), 77, r#"role "app_2" does not exist"#).await;
+    }
+    for user in ["Zq7Xw9Kv", "app%3AZq7Xw9Kv"] {
+        let output = shell.acquire(&url(user), 77, r#"role "***" does not exist"#).await;
+        assert!(!output.contains("Zq7Xw9Kv"), "{output}");
+    }
 }

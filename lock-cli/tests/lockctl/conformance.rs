@@ -30,3 +30,26 @@ async fn options_behind_two_dashes_are_the_test_runners() {
     assert_eq!(list.status, Some(0), "{list:?}");
     assert!(list.stdout.lines().count() > 2 && list.stdout.starts_with("1_exclusion::"), "{list:?}");
 }
+
+#[tokio::test]
+async fn the_default_says_what_it_left_out_and_latest_runs_it() {
+    const CASE: &str = "semaphores::all_permits_are_granted_and_no_more";
+    let locks = Locks::new();
+    let default = done(&mut locks.lockctl(&["conformance", CASE])).await;
+    let last = "Suite version 1 left out 1 newer case (semaphores). To include them, pass --suite latest.\n";
+    assert!(default.status == Some(0) && default.stdout.ends_with(last), "{default:?}");
+
+    let [json, xml] = ["report.json", "report.xml"].map(|name| locks.path(name).display().to_string());
+    let args = ["conformance", CASE, "--suite", "latest", "--strict", "--report", &json, "--junit", &xml];
+    let latest = done(&mut locks.lockctl(&args)).await;
+    assert!(latest.stdout.contains(" 1 passed;") && !latest.stdout.contains("left out"), "{latest:?}");
+    let report: serde_json::Value = serde_json::from_slice(&std::fs::read(json).unwrap()).unwrap();
+    assert_eq!(report["suite"]["version"], lock_conformance::Suite::VERSION);
+    assert_eq!(report["suite"]["strict"], true);
+    assert!(std::fs::read_to_string(xml).unwrap().contains(&format!(r#"name="{CASE}""#)));
+
+    for version in ["0", "99", "newest"] {
+        let refused = done(&mut locks.lockctl(&["conformance", "--suite", version])).await;
+        assert!(refused.status == Some(64) && refused.stderr.contains("or latest"), "{refused:?}");
+    }
+}

@@ -21,7 +21,8 @@ async fn a_holder_is_shown_with_all_that_is_known() {
     assert!(shown["since"].as_str().unwrap().ends_with('Z'));
     assert!(shown["host"].is_string() && shown["owner"].is_string());
     assert_eq!((&shown["mode"], &shown["holders"][0]["owner"]), (&json!("exclusive"), &shown["owner"]));
-    assert_eq!(shown.as_object().unwrap().len(), 10);
+    assert_eq!(shown.as_object().unwrap().len(), 11);
+    assert_eq!(shown.get("waiters"), Some(&Value::Null), "file locks have no queue");
 
     let text = done(&mut locks.lockctl(&["inspect", "a"])).await;
     assert!(text.stdout.starts_with("\"a\" is held by pid "), "{text:?}");
@@ -35,7 +36,7 @@ async fn a_look_makes_nothing() {
     assert_eq!(locks.inspect("a").await, Value::Null);
     assert_eq!(locks.json(&["list", "--json"]).await, json!([]));
     let answer = locks.json(&["release", "a", "--force", "--json"]).await;
-    assert_eq!(answer, json!({ "name": "a", "released": false }));
+    assert_eq!(answer, json!({ "name": "a", "released": false, "removed": [], "holders": [] }));
     for looking in [&["inspect", "a"][..], &["list"]] {
         let told = done(&mut locks.lockctl(looking)).await;
         assert_eq!(told.status, Some(0));
@@ -93,11 +94,13 @@ async fn a_forced_release_ends_the_holders_command() {
     let token = locks.inspect("a").await["token"].as_u64().unwrap();
     let wrong = (token + 1).to_string();
     let answer = locks.json(&["release", "a", "--force", "--if-token", &wrong, "--json"]).await;
-    assert_eq!(answer, json!({ "name": "a", "released": false }));
+    assert_eq!((&answer["released"], &answer["removed"]), (&json!(false), &json!([])));
+    assert_eq!(answer["holders"][0]["token"], token);
     assert!(members.into_iter().all(lives));
 
     let answer = locks.json(&["release", "a", "--force", "--if-token", &token.to_string(), "--json"]).await;
-    assert_eq!(answer, json!({ "name": "a", "released": true }));
+    assert_eq!((&answer["released"], &answer["holders"]), (&json!(true), &json!([])));
+    assert_eq!(answer["removed"][0]["token"], token);
     let holder = finished(holder).await;
     assert_eq!(holder.status, Some(70), "{holder:?}");
     assert!(!members.into_iter().any(lives));
@@ -154,4 +157,12 @@ async fn what_changes_between_two_backends_is_told_and_nothing_else() {
     let unknown = done(&mut locks.lockctl(&["backends", "--compare", "file", "fiel"])).await;
     assert_eq!(unknown.status, Some(64));
     assert!(unknown.stderr.contains("unknown backend \"fiel\": expected one of file"), "{unknown:?}");
+}
+
+#[tokio::test]
+async fn a_subcommand_of_another_tool_gets_a_suggestion() {
+    for (theirs, ours) in [("status", "inspect"), ("unlock", "release"), ("ls", "list"), ("inspct", "inspect")] {
+        let refused = done(&mut Locks::new().lockctl(&[theirs, "a"])).await;
+        assert!(refused.status == Some(64) && refused.stderr.contains(&format!("'{ours}'")), "{refused:?}");
+    }
 }

@@ -12,7 +12,7 @@ use tokio::time::sleep;
 use crate::support::{Locks, PATIENCE, done, pass_on_no_ignored_signals, pid, send, until, within};
 
 /// A shell command at a terminal of its own.
-fn at_terminal(locks: &Locks, command: &str) -> Child {
+pub(crate) fn at_terminal(locks: &Locks, command: &str) -> Child {
     pass_on_no_ignored_signals();
     let mut script = Command::new("script");
     script.args(["-q", "-e", "-c", command, "/dev/null"]).env("LOCK_URL", locks.url()).env("SHELL", "/bin/sh");
@@ -61,7 +61,7 @@ async fn suspends(terminal: &mut Child, text: &str) -> String {
 }
 
 /// What the terminal shows to its end, and the status then.
-async fn rest(mut terminal: Child) -> (Option<i32>, String) {
+pub(crate) async fn rest(mut terminal: Child) -> (Option<i32>, String) {
     let mut shown = String::new();
     within(PATIENCE, terminal.stdout.as_mut().unwrap().read_to_string(&mut shown)).await.unwrap();
     (within(PATIENCE, terminal.wait()).await.unwrap().code(), shown)

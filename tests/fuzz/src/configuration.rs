@@ -48,7 +48,10 @@ pub(crate) fn check_file(text: &str) {
     let text = plant(text);
     for name in ["c", "c.json", "c.yaml"] {
         match parse_file(name, &text) {
-            Ok((value, _)) => check_config(&LockConfig::deserialize(value).expect("it accepts every value")),
+            Ok(file) => {
+                check_config(&LockConfig::deserialize(file.config).expect("it accepts every value"));
+                check_message(&file.warnings.concat());
+            }
             Err(message) => check_message(&message),
         }
     }

@@ -1,0 +1,52 @@
+//! Arranges text in columns and wrapped lines.
+use textwrap::{Options, WordSplitter};
+use unicode_width::UnicodeWidthStr;
+
+/// The space between two columns.
+pub(crate) const GAP: usize = 2;
+
+/// Returns the width of each column's widest cell.
+pub(crate) fn column_widths(rows: &[Vec<String>]) -> Vec<usize> {
+    let columns = rows.iter().map(Vec::len).max().unwrap_or(0);
+    let width = |column: usize| rows.iter().filter_map(|row| row.get(column)).map(|cell| cell.width()).max();
+    (0..columns).map(|column| width(column).unwrap_or(0)).collect()
+}
+
+/// Returns one line of a table whose columns have these widths.
+pub(crate) fn line(cells: &[String], widths: &[usize]) -> String {
+    let pad = |(cell, width): (&String, &usize)| cell.clone() + &" ".repeat(width.saturating_sub(cell.width()) + GAP);
+    format!("{}\n", String::from_iter(cells.iter().zip(widths).map(pad)).trim_end())
+}
+
+/// Arranges `rows` in columns, each as wide as its widest cell.
+pub(crate) fn table(rows: &[Vec<String>]) -> String {
+    let widths = column_widths(rows);
+    rows.iter().map(|row| line(row, &widths)).collect()
+}
+
+/// Returns `text` after `prefix`. If there is a `width`, it wraps into lines that are indented as far as the prefix.
+pub(crate) fn wrap(prefix: &str, text: &str, width: Option<usize>) -> String {
+    let Some(width) = width else { return format!("{prefix}{text}\n") };
+    let indent = " ".repeat(prefix.width());
+    // A host name or a capability's value stays in one piece.
+    let options = Options::new(width).word_splitter(WordSplitter::NoHyphenation);
+    textwrap::fill(text, options.initial_indent(prefix).subsequent_indent(&indent)) + "\n"
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn columns_are_as_wide_as_they_must_be() {
+        let long = "x".repeat(50);
+        let rows = [["NAME", "X"], ["é", "yy"], [&long, ""]].map(|row| row.map(str::to_owned).to_vec());
+        assert_eq!(table(&rows), format!("{:52}X\n{:52}yy\n{long}\n", "NAME", "é"));
+    }
+
+    #[test]
+    fn combining_marks_and_wide_characters_keep_columns_aligned() {
+        let rows = [["ล็อค", "1"], ["锁", "2"], ["abcd", "3"]].map(|row| row.map(str::to_owned).to_vec());
+        assert_eq!(table(&rows), "ล็อค   1\n锁    2\nabcd  3\n");
+    }
+}

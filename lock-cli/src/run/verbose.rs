@@ -1,0 +1,60 @@
+//! What `lockctl run -v` reports about its locks.
+use std::convert::Infallible;
+use std::future::pending;
+use std::time::Duration;
+
+use lock_core::{BootTime, Clock, LockName};
+use tokio::time::sleep;
+
+use crate::exit::{is_verbose, log_step};
+use crate::run::held::Held;
+use crate::run::target::Target;
+
+/// An acquisition that takes longer is reported as a wait.
+const WAIT_NOTICE: Duration = Duration::from_millis(100);
+
+pub(crate) struct Steps {
+    /// When the current step started.
+    since: BootTime,
+    acquired: Vec<LockName>,
+}
+
+impl Steps {
+    pub(crate) fn start(target: &Target) -> Self {
+        log_step(|| format!("acquiring {}", target.describe()));
+        Self { since: Clock::system().now(), acquired: Vec::new() }
+    }
+
+    pub(crate) fn acquired(&mut self, held: &Held) {
+        let waited = self.end_step();
+        for guard in held.guards() {
+            let (name, token) = (guard.name(), guard.token());
+            log_step(|| format!("acquired lock {name:?} after {waited:.3} s; fencing token {token}"));
+            self.acquired.push(name.clone());
+        }
+    }
+
+    /// Reports the locks whose release the service has confirmed.
+    pub(crate) fn released(&mut self, unreleased: &[LockName]) {
+        let held = self.end_step();
+        for name in self.acquired.iter().filter(|name| !unreleased.contains(name)) {
+            log_step(|| format!("released lock {name:?} after {held:.3} s"));
+        }
+    }
+
+    /// Returns the step's duration in seconds.
+    fn end_step(&mut self) -> f64 {
+        let started = std::mem::replace(&mut self.since, Clock::system().now());
+        self.since.since(started).as_secs_f64()
+    }
+}
+
+/// Reports a wait once, with the holder that causes it.
+pub(crate) async fn report_wait(target: &Target) -> Infallible {
+    if is_verbose() {
+        sleep(WAIT_NOTICE).await;
+        let holder = target.other_holder().await.ok().flatten();
+        log_step(|| target.waiting_notice(holder.as_ref()));
+    }
+    pending().await
+}

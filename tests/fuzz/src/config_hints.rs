@@ -1,0 +1,1 @@
+../../../lock-cli/src/config_hints.rs
