@@ -281,7 +281,7 @@ pub(crate) struct DoctorArgs {
 ///
 /// The suite never restarts or partitions the service, and does not touch other clients' locks. Cases that would need
 /// to are reported as skipped. For a slow or distant service, set LOCK_CONFORMANCE_TIME_SCALE=3 to triple all waits.
-/// The exit status is 0 if no case failed, and 101 if one did.
+/// The exit status is 0 if no case failed, 101 if one did, and 1 if a report could not be written.
 ///
 /// A case is retried up to three times with longer TTLs if a lease has expired or the service was unavailable. Each
 /// retry is printed with its reason.

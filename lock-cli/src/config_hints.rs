@@ -3,37 +3,39 @@
 //! The rest of the file belongs to an application, which may have a `url` or a `ttl` of its own. So a field is reported
 //! only if the lock configuration does not set it, or if its value can only be meant for locks.
 use lock_config::LockConfig;
-use lock_core::internal::excerpt;
-use serde_json::{Map, Value};
+use lock_core::internal::{URL_LIMIT, excerpt, truncate};
+use serde_json::Value;
 
 /// The key under which an application's own settings have the lock configuration.
 pub(crate) const SECTION: &str = "locks";
+
+const MAX_WARNINGS: usize = 10;
 
 /// Returns a warning for each misplaced field of a whole document.
 pub(crate) fn misplaced_fields(document: &Value) -> Vec<String> {
     let Some(top) = document.as_object() else { return Vec::new() };
     let Some(section) = top.get(SECTION) else {
-        let keys =
-            top.iter().filter(|(key, value)| value.is_object() && strsim::osa_distance(&fold(key), SECTION) <= 1);
+        let is_ours = |table: &Value| table.get("url").or(table.get("require")).is_some();
+        let keys = top.iter().filter(|(key, value)| is_ours(value) && strsim::osa_distance(&fold(key), SECTION) <= 1);
         return keys.map(|(key, _)| format!("\"{}\" is ignored; did you mean \"{SECTION}\"?", excerpt(key))).collect();
     };
     let mut warnings = Vec::new();
     for (key, value) in top.iter().filter(|(key, value)| *key != SECTION && !value.is_null()) {
-        if let Some(field) = resembled_field(key).filter(|field| is_lost(field, value, section)) {
-            warnings.push(misplaced(&excerpt(key), key, field));
-        } else if let Some(table) = value.as_object() {
-            warnings.extend(in_other_table(key, table, section));
+        match resembled_field(key).filter(|field| is_lost(key, field, value, section)) {
+            Some(field) => warnings.push(misplaced(&excerpt(key), key, field)),
+            None => search(&excerpt(key), value, section, &mut warnings),
         }
     }
     warnings
 }
 
-/// Returns whether the lock configuration lacks what this value of a field would set.
-fn is_lost(field: &str, value: &Value, section: &Value) -> bool {
-    match &section[field] {
-        Value::Null => field != "url" || !section.is_string(),
-        own => own != value && is_for_locks(field, value),
-    }
+/// Returns whether a value beside the section is probably meant for `field`, which the lock configuration then lacks.
+fn is_lost(key: &str, field: &str, value: &Value, section: &Value) -> bool {
+    let own = if field == "url" && section.is_string() { section } else { &section[field] };
+    let has_our_type = !value.is_object() && !value.is_boolean() && (field == "require" || !value.is_array());
+    // A `requires` may list an application's dependencies.
+    let is_plausible = has_our_type && (field != "require" || key == field);
+    if is_for_locks(field, value) { own != value } else { own.is_null() && is_plausible }
 }
 
 /// Returns whether a value cannot be the application's own.
@@ -46,13 +48,19 @@ fn is_for_locks(field: &str, value: &Value) -> bool {
     }
 }
 
-/// In TOML, a line at the end of the file belongs to the last table. That may also be a second lock configuration.
-fn in_other_table(name: &str, table: &Map<String, Value>, section: &Value) -> Vec<String> {
-    let warning = |(key, value): (&String, &Value)| {
-        let field = resembled_field(key).filter(|field| is_for_locks(field, value) && section[field].is_null())?;
-        Some(misplaced(&format!("{}.{}", excerpt(name), excerpt(key)), key, field))
-    };
-    table.iter().filter_map(warning).collect()
+/// Searches the application's other tables. In TOML, a line at the end of the file belongs to the last one. A table may
+/// also be a second lock configuration, so a field that the section sets is not reported.
+fn search(path: &str, value: &Value, section: &Value, warnings: &mut Vec<String>) {
+    for item in value.as_array().into_iter().flatten() {
+        search(path, item, section, warnings);
+    }
+    for (key, value) in value.as_object().into_iter().flatten() {
+        let path = truncate(&format!("{path}.{}", excerpt(key)), URL_LIMIT);
+        match resembled_field(key).filter(|field| is_for_locks(field, value) && section[field].is_null()) {
+            Some(field) if warnings.len() < MAX_WARNINGS => warnings.push(misplaced(&path, key, field)),
+            _ => search(&path, value, section, warnings),
+        }
+    }
 }
 
 fn misplaced(path: &str, key: &str, field: &str) -> String {
@@ -66,13 +74,18 @@ pub(crate) fn misspelled_require(config: &Value) -> Option<String> {
     Some(format!("the configuration's field \"{}\" is ignored; did you mean \"require\"?", excerpt(key)))
 }
 
-/// Returns the field whose name `key` is, in any case and with any separators. A long name may also have one typo.
+/// Returns the field whose name `key` is, in any case and with any separators, or with one typo.
 fn resembled_field(key: &str) -> Option<&'static str> {
     let key = match fold(key) {
         key if matches!(key.as_str(), "requirement" | "requirements") => "require".to_owned(),
         key => key,
     };
-    LockConfig::field_names().find(|field| strsim::osa_distance(&key, &fold(field)) <= usize::from(field.len() > 5))
+    LockConfig::field_names().find(|field| {
+        // One more letter makes another word of a short name, such as `labels`.
+        let max_extra = usize::from(field.len() > 5);
+        let field = fold(field);
+        key.len().abs_diff(field.len()) <= max_extra && strsim::osa_distance(&key, &field) <= 1
+    })
 }
 
 fn fold(key: &str) -> String {

@@ -1,4 +1,5 @@
 //! Arranges text in columns and wrapped lines.
+use textwrap::core::Word;
 use textwrap::{Options, WordSplitter};
 use unicode_width::UnicodeWidthStr;
 
@@ -33,6 +34,11 @@ pub(crate) fn wrap(prefix: &str, text: &str, width: Option<usize>) -> String {
     textwrap::fill(text, options.initial_indent(prefix).subsequent_indent(&indent)) + "\n"
 }
 
+/// Splits `text` into lines of `width`. Unlike [`wrap`], it keeps every space.
+pub(crate) fn split(text: &str, width: usize) -> String {
+    Word::from(text).break_apart(width).map(|piece| format!("{}{}\n", piece.word, piece.whitespace)).collect()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -42,6 +48,11 @@ mod tests {
         let long = "x".repeat(50);
         let rows = [["NAME", "X"], ["é", "yy"], [&long, ""]].map(|row| row.map(str::to_owned).to_vec());
         assert_eq!(table(&rows), format!("{:52}X\n{:52}yy\n{long}\n", "NAME", "é"));
+    }
+
+    #[test]
+    fn a_split_name_keeps_its_spaces() {
+        assert_eq!(split("ab cd 锁e ", 3), "ab \ncd \n锁e \n");
     }
 
     #[test]

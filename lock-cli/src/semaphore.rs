@@ -1,23 +1,55 @@
 //! Reads who holds and awaits the permits of a semaphore.
-use futures_util::{StreamExt, TryStreamExt, stream};
+use std::pin::pin;
+use std::time::Duration;
+
+use futures_util::{StreamExt, stream};
 use lock_core::internal::quoted;
 use lock_core::{ErrorKind, Holder, LockClient, Result, Semaphore};
+use tokio::time::timeout;
 
 use crate::exit::say;
+use crate::service::Service;
 
 const CONCURRENT_READS: usize = 32;
 
-/// Returns the holders of the permits, by slot.
-///
-/// The service does not store the number of permits, so this reads every possible slot. Unlike a listing, which scans a
-/// whole Redis database, that takes a fixed number of requests.
-pub(crate) async fn permits(locks: &LockClient, name: &str) -> Result<Vec<Holder>> {
+/// Limits the reads for a hint.
+const HINT_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// Returns the holders of the permits, by slot. The service does not store the number of permits.
+pub(crate) async fn permits(service: &Service, locks: &LockClient, name: &str) -> Result<Vec<Holder>> {
+    // These list a prefix with one range read. Others scan all locks, or on Redis the whole database.
+    if service.uses("postgres") || service.uses("etcd") {
+        match list_slots(locks, name).await {
+            Err(error) if matches!(error.kind(), ErrorKind::Unsupported | ErrorKind::Denied) => {}
+            listed => return listed,
+        }
+    }
+    read_slots(locks, name).await
+}
+
+async fn list_slots(locks: &LockClient, name: &str) -> Result<Vec<Holder>> {
+    let prefix = format!("{name}/permit/");
+    let slot = |holder: &Holder| holder.name.as_str().strip_prefix(&prefix)?.parse::<u8>().ok();
+    let mut permits = locks.list(&prefix).await?;
+    permits.retain(|holder| slot(holder).is_some());
+    permits.sort_by_key(slot);
+    Ok(permits)
+}
+
+/// Reads every possible slot, or as many as the user's permissions and the length of the name allow.
+async fn read_slots(locks: &LockClient, name: &str) -> Result<Vec<Holder>> {
     let semaphore = locks.semaphore(name, Semaphore::MAX_PERMITS);
-    // The longest name comes first and alone, so that an invalid name or a missing permission costs one request.
-    let last = semaphore.slot(Semaphore::MAX_PERMITS - 1).inspect().await?;
-    let reads = stream::iter(0..Semaphore::MAX_PERMITS - 1).map(|slot| semaphore.slot(slot).inspect());
-    let slots: Vec<_> = reads.buffered(CONCURRENT_READS).try_collect().await?;
-    Ok(slots.into_iter().chain([last]).flatten().collect())
+    // Alone, so that a missing permission costs one request.
+    let mut permits = Vec::from_iter(semaphore.slot(0).inspect().await?);
+    let reads = stream::iter(1..Semaphore::MAX_PERMITS).map(|slot| semaphore.slot(slot).inspect());
+    let mut reads = pin!(reads.buffered(CONCURRENT_READS));
+    while let Some(read) = reads.next().await {
+        match read {
+            Err(error) if matches!(error.kind(), ErrorKind::Denied | ErrorKind::InvalidName) => break,
+            read => permits.extend(read?),
+        }
+    }
+    Ok(permits)
 }
 
 /// Returns the clients that wait for a permit. Without a queue, only the first one is known: it holds the gate.
@@ -32,14 +64,15 @@ pub(crate) async fn waiters(locks: &LockClient, name: &str) -> Result<Vec<Holder
     Ok(std::iter::once(first).chain(queue).collect())
 }
 
-/// Tells a user who has named a free lock that a semaphore of that name is in use. `advice` gets the name of a permit.
-pub(crate) async fn mention_permits(locks: &LockClient, name: &str, advice: impl FnOnce(String) -> String) {
-    // This is only a hint, and the command reports its own errors.
-    if let Some(permit) = permits(locks, name).await.unwrap_or_default().first() {
+/// Reports it if `name` is a semaphore in use, and advises to apply the command `verb` to one of its permits.
+pub(crate) async fn mention_permits(service: &Service, locks: &LockClient, name: &str, verb: &str) {
+    if let Ok(Ok(permits)) = timeout(HINT_TIMEOUT, permits(service, locks, name)).await
+        && let Some(first) = permits.first()
+    {
         say(format_args!(
-            "{} is a semaphore with held permits; {}",
+            "{} is a semaphore with held permits; {verb} one of them, such as {:?}",
             quoted(name),
-            advice(quoted(permit.name.as_str()))
+            first.name
         ));
     }
 }

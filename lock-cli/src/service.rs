@@ -6,7 +6,7 @@ use std::time::Duration;
 use lock_config::{LockConfig, Schemes};
 use lock_core::internal::{printable, read_text, show_path};
 use lock_core::migration::Migration;
-use lock_core::{Capabilities, Finding, LockClient, LockClientBuilder, LockName, Scope};
+use lock_core::{Capabilities, Finding, LockClient, LockClientBuilder, LockName, LockUrl, Scope};
 use lock_file::FileConfig;
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -143,7 +143,7 @@ impl Service {
 
     /// Returns the URL, after checking the whole configuration.
     #[cfg(feature = "postgres")]
-    pub(crate) fn validated_url(&self, schemes: &Schemes) -> Result<&lock_core::LockUrl, Failure> {
+    pub(crate) fn validated_url(&self, schemes: &Schemes) -> Result<&LockUrl, Failure> {
         schemes.builder(&self.config).map(drop)?;
         Ok(self.config.url()?)
     }
@@ -156,6 +156,12 @@ impl Service {
                            --config, and without --url";
             Failure::new(Status::CONFIG, message)
         })
+    }
+
+    /// Returns whether the URL, or that of a migration's new service, is one of this backend, with or without TLS.
+    pub(crate) fn uses(&self, backend: &str) -> bool {
+        let new = self.source["migrate_to"].as_str().and_then(|url| url.trim().parse::<LockUrl>().ok());
+        self.config.url().into_iter().chain(&new).any(|url| url.scheme().starts_with(backend))
     }
 
     fn is_migrating(&self) -> bool {

@@ -1,4 +1,5 @@
 use std::ffi::OsString;
+use std::fs;
 use std::process::ExitCode;
 use std::sync::Arc;
 
@@ -11,10 +12,20 @@ use crate::args::ConformanceArgs;
 use crate::exit::Failure;
 use crate::service::{CLOSE_WITHIN, Service};
 
+/// How many cases run concurrently on services that limit connections, of which one case opens up to 24. By default,
+/// PostgreSQL accepts 100 in total, which the application also needs, and ZooKeeper accepts 60 from one address.
+const PARALLELISM: [(&str, usize); 3] = [("postgres", 2), ("zookeeper", 8), ("zk", 8)];
+
 /// Runs the conformance suite on the operator's own service, in names that nobody else uses.
 ///
 /// What only the service's own tools can do, such as a restart, is not done to it: those cases are skipped.
 pub(crate) fn conformance(args: &ConformanceArgs, schemes: &Schemes, runtime: &Runtime) -> Result<ExitCode, Failure> {
+    // If this run ends early, a CI system must not publish the previous one's results.
+    for file in args.report.iter().chain(&args.junit) {
+        if !args.more.contains(&"--list".into()) && file.symlink_metadata().is_ok_and(|file| file.is_file()) {
+            let _ = fs::remove_file(file);
+        }
+    }
     let service = Service::find(&args.service)?;
     // Otherwise every case would fail in its own way, where one line would do.
     let locks = runtime.block_on(service.connect(schemes))?;
@@ -27,7 +38,11 @@ pub(crate) fn conformance(args: &ConformanceArgs, schemes: &Schemes, runtime: &R
         arguments.extend(file.iter().flat_map(|file| [option.into(), file.into()]));
     }
     arguments.extend(args.more.iter().cloned());
-    Ok(suite(&service.address()?, &service.to_json(), schemes).run_with(arguments))
+    let mut suite = suite(&service.address()?, &service.to_json(), schemes);
+    if let Some((_, cases)) = PARALLELISM.iter().find(|(backend, _)| service.uses(backend)) {
+        suite = suite.with_parallelism(*cases);
+    }
+    Ok(suite.run_with(arguments))
 }
 
 /// The work of a process that a case has started.

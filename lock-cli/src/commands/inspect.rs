@@ -1,3 +1,4 @@
+use std::future::pending;
 use std::time::SystemTime;
 
 use humantime::format_rfc3339_seconds;
@@ -18,14 +19,21 @@ pub(crate) async fn inspect(args: InspectArgs, schemes: &Schemes) -> Result<Stat
     let locks = service.open(schemes)?;
     let lock = job::with_job(locks.lock(args.name.as_str()), args.job.as_deref());
     if args.follow {
+        let hint = async {
+            if !args.json {
+                semaphore::mention_permits(&service, &locks, &args.name, "follow").await;
+            }
+            pending().await
+        };
         tokio::select! {
-            result = follow(&locks, &lock, &service, args.json) => result?,
+            () = hint => {}
+            result = follow(&lock, &service, args.json) => result?,
             () = reader_has_gone() => {}
         }
     } else if args.last_period {
         show_last_period(&lock, &args).await?;
     } else if args.semaphore {
-        show_semaphore(&locks, &args).await?;
+        show_semaphore(&service, &locks, &args).await?;
     } else if args.json {
         let mut json = holder::lock_to_json(&lock.holders().await?);
         if !json.is_null() {
@@ -44,7 +52,7 @@ async fn show_all(locks: &LockClient, lock: &Lock, service: &Service, args: &Ins
     // Before further requests, which may be slow.
     print(&describe_holders(&holders))?;
     let (waiters, permits, period) =
-        tokio::join!(lock.waiters(), semaphore::permits(locks, &args.name), lock.last_period());
+        tokio::join!(lock.waiters(), semaphore::permits(service, locks, &args.name), lock.last_period());
     let permits = optional("permits", permits).unwrap_or_default();
     if holders.is_empty() && permits.is_empty() {
         service.tell_of_missing_directory();
@@ -71,8 +79,8 @@ fn optional<T>(what: &str, result: lock_core::Result<T>) -> Option<T> {
     result.ok()
 }
 
-async fn show_semaphore(locks: &LockClient, args: &InspectArgs) -> Result<(), Failure> {
-    let permits = semaphore::permits(locks, &args.name).await?;
+async fn show_semaphore(service: &Service, locks: &LockClient, args: &InspectArgs) -> Result<(), Failure> {
+    let permits = semaphore::permits(service, locks, &args.name).await?;
     let waiters = semaphore::waiters(locks, &args.name).await?;
     if args.json {
         return print_json(&json!({ "name": args.name, "permits": permits, "waiters": waiters }));
@@ -120,13 +128,12 @@ fn describe_period(args: &InspectArgs, start: Option<SystemTime>) -> String {
 }
 
 /// Prints a line for each change, until the reader has gone or an error occurs that a retry cannot fix.
-async fn follow(locks: &LockClient, lock: &Lock, service: &Service, is_json: bool) -> Result<(), Failure> {
+async fn follow(lock: &Lock, service: &Service, is_json: bool) -> Result<(), Failure> {
     if !is_json {
         service.tell_of_missing_directory();
     }
     let name = lock.name();
     let mut leaders = lock.observe();
-    let mut is_first = true;
     while let Some(leader) = leaders.next().await {
         let (state, holder, error) = match leader {
             Leader::Is(holder) => ("held", Some(holder), None),
@@ -142,9 +149,6 @@ async fn follow(locks: &LockClient, lock: &Lock, service: &Service, is_json: boo
         };
         if !print_while_read(&format!("{line}\n"))? {
             break;
-        }
-        if std::mem::take(&mut is_first) && state == "free" && !is_json {
-            semaphore::mention_permits(locks, name, |permit| format!("follow one of them, such as {permit}")).await;
         }
     }
     Ok(())

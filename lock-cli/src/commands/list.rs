@@ -10,7 +10,7 @@ use crate::args::ListArgs;
 use crate::exit::{Failure, Status};
 use crate::holder;
 use crate::holder::{field, in_short, rounded};
-use crate::layout::{GAP, column_widths, line, table, wrap};
+use crate::layout::{GAP, column_widths, line, split, table, wrap};
 use crate::output::{print, print_json, terminal_width};
 use crate::service::Service;
 
@@ -88,7 +88,7 @@ fn fitted_table(holders: &[Holder], width: usize) -> String {
     for (index, row) in rows.iter_mut().enumerate() {
         let holder = row.pop().filter(|_| index > 0);
         if row[0].width() > room {
-            text += &wrap("", &std::mem::take(&mut row[0]), Some(width));
+            text += &split(&std::mem::take(&mut row[0]), width);
         }
         text += &line(row, &widths);
         text.extend(holder.map(|holder| wrap("  by ", &holder, Some(width))));

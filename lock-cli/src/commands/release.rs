@@ -23,23 +23,27 @@ pub(crate) async fn release(args: ReleaseArgs, schemes: &Schemes) -> Result<Stat
                        concurrently with the next holder";
         return Err(Failure::new(Status::USAGE, message));
     }
-    let locks = Service::find(&args.service)?.open(schemes)?;
+    let service = Service::find(&args.service)?;
+    let locks = service.open(schemes)?;
     let lock = locks.lock(args.name.as_str());
     let removed = force_release(&lock, args.if_token).await?;
     let holders = read_holders(&lock).await;
     if args.json {
-        let (released, removed) = (removed.is_some(), removed.unwrap_or_default());
+        let released = removed.is_some();
+        let removed = Some(removed.unwrap_or_default()).filter(|removed| !released || !removed.is_empty());
         print_json(&json!({ "name": args.name, "released": released, "removed": removed, "holders": holders }))?;
         return Ok(Status::DONE);
     }
     print(&describe(&args, removed.as_deref(), holders.as_deref()))?;
     if removed.is_none() && holders.is_some_and(|holders| holders.is_empty()) {
-        semaphore::mention_permits(&locks, &args.name, |permit| format!("release one of them, such as {permit}")).await;
+        semaphore::mention_permits(&service, &locks, &args.name, "release").await;
     }
     Ok(Status::DONE)
 }
 
-/// Returns the holders that are known to have been removed, or `None` if nothing was released.
+/// Returns the former holders that are known, or `None` if nothing was released.
+///
+/// Readers are released atomically, so those returned are the ones just before the request.
 async fn force_release(lock: &Lock, only: Option<FencingToken>) -> lock_core::Result<Option<Vec<Holder>>> {
     let mut holders = read_holders(lock).await.unwrap_or_default();
     if only.is_some() {
@@ -65,6 +69,7 @@ fn describe(args: &ReleaseArgs, removed: Option<&[Holder]>, holders: Option<&[Ho
         String::from_iter(holders.iter().map(|holder| format!("{name} {verb} by {}\n", describe_with_token(holder))))
     };
     let outcome = match (removed, args.if_token, holders) {
+        (Some([]), ..) => format!("{name} was force-released; its former holder is unknown\n"),
         (Some(removed), ..) => format!("{name} was force-released\n{}", lines("was held", removed)),
         (None, None, _) | (None, _, Some([])) => format!("{name} was not held\n"),
         (None, Some(token), _) => format!("{name} was not released: no holder has fencing token {token}\n"),

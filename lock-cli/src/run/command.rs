@@ -2,6 +2,7 @@ use std::ffi::OsString;
 use std::fmt::Display;
 use std::future::{pending, ready};
 use std::io;
+use std::path::Path;
 use std::pin::pin;
 use std::time::Duration;
 
@@ -192,11 +193,7 @@ impl CommandRun {
     /// The exit status of the command, or the reason why it can't be used.
     pub(crate) fn verdict(self, command: &[OsString], lock: &str) -> Result<Status, Failure> {
         if let Some(error) = self.not_started {
-            let program = show_path(command[0].as_ref());
-            let is_line = command.len() == 1 && command[0].as_encoded_bytes().contains(&b' ');
-            let hint =
-                if is_line && error.kind() == io::ErrorKind::NotFound { "; for a shell command, use -c" } else { "" };
-            return Err(Failure::new(Status::of_start(&error), format!("cannot run {program}: {error}{hint}")));
+            return Err(not_started(command, &error));
         }
         if self.left {
             let message = "cannot terminate some of the command's processes; they may keep running without the lock";
@@ -254,6 +251,23 @@ pub(crate) fn lost(lock: &str, why: impl Display) -> Failure {
     Failure::new(Status::LOST, format!("lock {} was lost while the command ran: {why}", quoted(lock)))
 }
 
+fn not_started(command: &[OsString], error: &io::Error) -> Failure {
+    let path = Path::new(&command[0]);
+    let text = path.to_string_lossy();
+    let message = match text.split_once(' ').filter(|_| !path.exists()) {
+        None => format!("cannot run {}: {error}", show_path(path)),
+        Some((program, rest)) => {
+            // The arguments in a shell command may include a password.
+            let shown = if path.is_absolute() || rest.chars().all(char::is_lowercase) {
+                show_path(path)
+            } else {
+                format!("{} and its arguments as one program", show_path(program.as_ref()))
+            };
+            format!("cannot run {shown}: {error}; for a shell command, use -c")
+        }
+    };
+    Failure::new(Status::of_start(error), message)
+}
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -138,7 +138,7 @@ async fn run_locked(
         Err(failure) if failure.status == Status::LOST => (name, failure),
         Err(failure) => return Err(failure),
         Ok(status) => {
-            log_step(|| format!("the command exited with status {status}"));
+            log_step(|| format!("the command ended with status {status}"));
             if let Some(run) = target.periodic_run().filter(|_| args.record_on_success && status == Status::DONE) {
                 run.record_success(held.first()).await?;
             }

@@ -1,11 +1,12 @@
 //! etcd and ZooKeeper with their default timing and many clients. Other tests shorten the ticks, and hold few locks.
+mod conformance;
 mod elections;
 mod ensemble;
 mod logins;
 mod paused_leader;
 mod peer_network;
 
-use lock_lab::{ETCD, Extra, ZOOKEEPER, tests};
+use lock_lab::{ETCD, Extra, POSTGRES, ZOOKEEPER, tests};
 
 use crate::support::registry::{Tests, needing};
 
@@ -18,5 +19,12 @@ pub(crate) fn tests() -> Tests {
         paused_leader::etcd_holders_are_notified_and_a_fence_rejects_their_writes,
     ]);
     let on_zookeeper = Extra::DEFAULTS.tests(tests![elections::zookeeper_holders_survive_each_failure_of_the_leader]);
-    [needing(Some(ETCD), on_etcd, []), needing(Some(ZOOKEEPER), on_zookeeper, [])].concat()
+    let on_postgres =
+        Extra::DEFAULTS.tests(tests![conformance::the_newest_suite_needs_half_of_the_connections_of_postgres]);
+    [
+        needing(Some(ETCD), on_etcd, []),
+        needing(Some(POSTGRES), on_postgres, []),
+        needing(Some(ZOOKEEPER), on_zookeeper, []),
+    ]
+    .concat()
 }

@@ -106,6 +106,8 @@ pub(crate) async fn a_misplaced_or_misspelled_field_causes_a_warning() {
     };
     for (file, text, options, warning) in [
         ("c.yaml", "locks:\n  url: URL\nrequire: [scope:network]", "", r#""require" is outside "locks""#),
+        ("c.yaml", "locks: URL\ntll: 1m", "", r#"move it there, as "ttl""#),
+        ("c.toml", "locks = 'URL'\n[[a.jobs]]\nrequire = 'scope:network'", "", r#""a.jobs.require" is outside"#),
         ("c.yaml", "locks: URL\nttl: 1m", "", r#""ttl" is outside "locks""#),
         ("c.yaml", "locks:\n  url: URL\n  token_offset: 1\ntoken_offset: 2", "", r#""token_offset" is outside"#),
         ("c.json", r#"{"locks": {"url": "URL"}, "migrateTo": "file:"}"#, "", r#"move it there, as "migrate_to""#),
@@ -120,7 +122,7 @@ pub(crate) async fn a_misplaced_or_misspelled_field_causes_a_warning() {
     let inline = r#"LOCK_CONFIG="{\"locks\": \"$LOCAL\", \"require\": \"scope:network\"}" lockctl list"#;
     shell.expect(inline, "", 0, r#"warning: LOCK_CONFIG: "require" is outside"#).await;
 
-    let settings =
-        "url: https://app\nttl: 5\nlabels: [a]\ntls: true\ndb: {require: ssl, ttl: 1}\nlocks: {url: URL, ttl: 1m}";
+    let settings = "url: https://app\nttl: 5\nlabels: [a]\nbabel: {}\nrequires: [libfoo]\nrequire: {php: 8}\n\
+        tls: true\ndb: {require: ssl, ttl: 1}\nlocks: {url: URL, ttl: 1m}";
     assert_eq!(run("c.yaml", settings, "").await, (0, String::new()), "an application's own fields");
 }

@@ -153,6 +153,10 @@ pub(crate) async fn an_ordinary_mistake_is_not_masked() {
     ] {
         shell.expect(script, "", status, part).await;
     }
+    for line in ["sqlplus scott/tiger", "add_user app tiger"] {
+        let output = shell.expect(r#"lockctl run --url $LOCAL job "$1""#, line, 127, "use -c").await;
+        assert!(!output.contains("tiger"), "{output}");
+    }
 }
 
 pub(crate) async fn a_postgres_role_is_masked_only_if_it_may_be_a_password() {

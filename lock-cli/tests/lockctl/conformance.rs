@@ -39,14 +39,17 @@ async fn the_default_says_what_it_left_out_and_latest_runs_it() {
     let last = "Suite version 1 left out 1 newer case (semaphores). To include them, pass --suite latest.\n";
     assert!(default.status == Some(0) && default.stdout.ends_with(last), "{default:?}");
 
-    let [json, xml] = ["report.json", "report.xml"].map(|name| locks.path(name).display().to_string());
+    let [json, xml] = ["report.json", "new/report.xml"].map(|name| locks.path(name).display().to_string());
     let args = ["conformance", CASE, "--suite", "latest", "--strict", "--report", &json, "--junit", &xml];
     let latest = done(&mut locks.lockctl(&args)).await;
     assert!(latest.stdout.contains(" 1 passed;") && !latest.stdout.contains("left out"), "{latest:?}");
     let report: serde_json::Value = serde_json::from_slice(&std::fs::read(json).unwrap()).unwrap();
     assert_eq!(report["suite"]["version"], lock_conformance::Suite::VERSION);
     assert_eq!(report["suite"]["strict"], true);
-    assert!(std::fs::read_to_string(xml).unwrap().contains(&format!(r#"name="{CASE}""#)));
+    assert!(std::fs::read_to_string(&xml).unwrap().contains(&format!(r#"name="{CASE}""#)));
+
+    done(&mut locks.lockctl(&["conformance", "--url", "file:/proc/no/such", "--junit", &xml])).await;
+    assert!(!locks.path("new/report.xml").exists(), "the report of an earlier run is left");
 
     for version in ["0", "99", "newest"] {
         let refused = done(&mut locks.lockctl(&["conformance", "--suite", version])).await;

@@ -23,7 +23,7 @@ async fn each_step_is_reported_on_standard_error() {
     let locks = Locks::new();
     let run = done(&mut locks.run("a", &["-v"], "echo $LOCK_TOKEN; exit 3")).await;
     assert_eq!((run.status, run.stdout.as_str()), (Some(3), "1\n"));
-    assert_steps(&run.stderr, &[CONNECTING, ACQUIRING, ACQUIRED, "the command exited with status 3", RELEASED]);
+    assert_steps(&run.stderr, &[CONNECTING, ACQUIRING, ACQUIRED, "the command ended with status 3", RELEASED]);
     assert!(run.stderr.contains("fencing token 1"), "{run:?}");
 
     let missing = done(&mut locks.lockctl(&["run", "--verbose", "a", "/no/such"])).await;

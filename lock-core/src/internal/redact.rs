@@ -21,19 +21,20 @@ const SECRET_MARKERS: [&str; 8] = ["auth", "basic", "bearer", "key", "pass", "pw
 
 /// Returns the part of a rejected value that an error may show, and masks the rest.
 ///
-/// The value may be a misplaced URL, connection string or command line. So the excerpt has the first word, and then
-/// ends before any word that [may be a secret](may_be_secret). A value in which text precedes an `@` is masked whole.
+/// The value may be a misplaced URL, connection string or command line. So the excerpt ends before the first word that
+/// may be a secret, but has at least a leading word, number or path. A value with text before an `@` is masked whole.
 pub fn excerpt(value: &str) -> String {
     if value.chars().skip(1).any(|c| c == '@') {
         return MASK.to_owned();
     }
     let mut end = 0;
-    for piece in value.split_inclusive(is_separator) {
-        if end > EXCERPT_LIMIT || (end > 0 && may_be_secret(&value[..end], piece.trim_end_matches(is_separator))) {
+    for word in value.split_inclusive(char::is_whitespace) {
+        if end > EXCERPT_LIMIT || announces_secret(&value[..end]) || !is_ordinary(word.trim_end()) {
             break;
         }
-        end += piece.len();
+        end += word.len();
     }
+    let end = end.max(value.split_inclusive(is_separator).next().map_or(0, str::len));
     printable(&truncate(&value[..end], EXCERPT_LIMIT)) + if end == value.len() { "" } else { MASK }
 }
 
@@ -41,26 +42,28 @@ fn is_separator(c: char) -> bool {
     !c.is_alphanumeric() && !"-_./~+".contains(c)
 }
 
-/// Returns whether `word` may be a secret, or the start of one. `before` is the text that precedes it.
-fn may_be_secret(before: &str, word: &str) -> bool {
-    if word.is_empty() {
-        return false;
-    }
+/// Returns whether the word after `text` may be the value of a flag, or a password.
+fn announces_secret(text: &str) -> bool {
+    let is_flag = |word: &str| word.strip_prefix('-').is_some_and(|rest| !rest.starts_with(char::is_numeric));
+    let text = text.to_lowercase();
+    text.split_whitespace().any(is_flag) || SECRET_MARKERS.iter().any(|marker| text.contains(marker))
+}
+
+/// Returns whether a word without whitespace is a plain word, number or path, also within quotes or brackets.
+fn is_ordinary(word: &str) -> bool {
+    let core = word.trim_start_matches(['"', '\'', '(', '[', '{', '$', '@']);
+    let core = core.trim_end_matches(['"', '\'', ')', ']', '}', ',', ';']);
     // As in `1,5s` and `0:30`.
-    let is_numeric = |text: &str| text.starts_with(|c: char| c.is_ascii_digit());
-    let continues_number = is_numeric(word) && is_numeric(before) && !before.contains(char::is_alphabetic);
-    let is_value = (before.contains([':', '=']) || before.ends_with([',', ';'])) && !continues_number;
-    let follows_flag = before.split(is_separator).any(|word| word.starts_with('-') && !is_numeric(&word[1..]));
+    let is_number = core.trim_end_matches(char::is_lowercase).split([',', ':']).all(|part| part.parse::<u8>().is_ok());
+    let is_operator = core.chars().all(|c| "#&|<>*".contains(c));
     // As in `-phunter2`.
-    let is_flag_with_value = word.starts_with('-') && !word.starts_with("--") && word.len() > 4;
-    let before = before.to_lowercase();
-    let is_announced = SECRET_MARKERS.iter().any(|marker| before.contains(marker));
-    let is_random = !word.split(|c: char| !c.is_alphanumeric()).all(is_ordinary);
-    is_value || follows_flag || is_flag_with_value || is_announced || is_random
+    let is_flag_with_value = core.starts_with('-') && !core.starts_with("--") && core.len() > 4;
+    let is_plain = !core.contains(is_separator) && core.split(|c: char| !c.is_alphanumeric()).all(is_word_or_number);
+    (is_number && core.len() <= 10) || is_operator || (is_plain && !is_flag_with_value)
 }
 
 /// Returns whether a run of letters and digits is a word, a small number or a duration.
-fn is_ordinary(run: &str) -> bool {
+fn is_word_or_number(run: &str) -> bool {
     let length = run.chars().count();
     let is_word = run.chars().all(char::is_alphabetic)
         && (!run.chars().skip(1).any(char::is_uppercase) || !run.contains(char::is_lowercase));
@@ -70,7 +73,11 @@ fn is_ordinary(run: &str) -> bool {
 
 /// Returns whether a PostgreSQL user is spelled as roles usually are. Any other may be a misplaced password.
 pub fn is_plain_role(user: &str) -> bool {
-    user.len() < 32 && user.chars().all(|c| c.is_lowercase() || c.is_ascii_digit() || "_-.@".contains(c))
+    let is_name = |run: &str| run.len() <= 7 || run.trim_end_matches(char::is_numeric).chars().all(char::is_lowercase);
+    !user.contains(char::is_uppercase)
+        && user
+            .split(['_', '-', '.', '@'])
+            .all(|run| run.len() < 24 && run.chars().all(char::is_alphanumeric) && is_name(run))
 }
 
 /// Returns a configured path in quotes. A relative one that does not exist could be a URL or the file's intended
@@ -148,7 +155,10 @@ mod tests {
             ("true\u{200b}", r"true\u{200b}"),
             ("user:swordfish", "user:***"),
             ("user:1234", "user:***"),
-            ("pw = swordfish", "pw = ***"),
+            ("pw = swordfish", "pw ***"),
+            (":swordfish", ":***"),
+            ("k9#mQ2$vL8!xZ", "k9#***"),
+            ("add_user app Summer!2024", "add_user app ***"),
             ("1,password=hunter2", "1,***"),
             ("1;swordfish", "1;***"),
             ("hunter2@host", "***"),

@@ -41,6 +41,7 @@ fn every_form_is_read_and_shown_masked() {
         ("etcd://h/my app/ล็", "etcd host=h path=/my app/ล็", "etcd://h/my%20app/%E0%B8%A5%E0%B9%87"),
         ("x:?prefix={a},b:&dn=CN=a,O=b", "x prefix={a},b: dn=CN=a,O=b", "x:?prefix=%7Ba%7D%2Cb:&dn=CN%3Da%2CO%3Db"),
         ("postgres://app_1@h", "postgres user=app_1 host=h", "postgres://app_1@h"),
+        ("postgres://5f4dcc3b5aa7@h", "postgres user=5f4dcc3b5aa7 host=h", "postgres://***@h"),
         ("postgres://app%3Apw@h", "postgres user=app:pw host=h", "postgres://***@h"),
         ("redis://me:pw@h", "redis user=me password=pw host=h", "redis://me:***@h"),
         ("redis://:pw@h", "redis password=pw host=h", "redis://:***@h"),

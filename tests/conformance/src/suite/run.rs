@@ -1,5 +1,6 @@
 //! The suite as a test program: its arguments, what it prints, and its report.
 use std::ffi::OsString;
+use std::fs;
 use std::io::Write;
 use std::process::ExitCode;
 use std::sync::Arc;
@@ -97,8 +98,9 @@ fn run(suites: impl IntoIterator<Item = Suite>, arguments: impl IntoIterator<Ite
     let runs = Vec::from_iter(runs.iter().map(|run| (&run.0, &run.1)));
     print_summary(&runs, &arguments, matches_nothing);
     let json = options.report.map(|file| (file, json::render(&runs)));
-    for (file, text) in json.into_iter().chain(options.junit.map(|file| (file, junit::render(&runs)))) {
-        if let Err(error) = std::fs::write(&file, text) {
+    let junit = options.junit.filter(|_| !arguments.list).map(|file| (file, junit::render(&runs)));
+    for (file, text) in json.into_iter().chain(junit) {
+        if let Err(error) = file.parent().map_or(Ok(()), fs::create_dir_all).and_then(|()| fs::write(&file, text)) {
             eprintln!("error: cannot write the report {}: {error}", file.display());
             status = ExitCode::FAILURE;
         }

@@ -114,6 +114,18 @@ fn a_panic_of_the_evict_hook_is_retried_only_if_the_lease_may_have_expired() {
 }
 
 #[test]
+fn a_slow_task_does_not_hide_the_wrong_result_of_another() {
+    let both = case(&[], |t| {
+        Box::pin(async {
+            let slow = tokio::spawn(async { too_slow("a late response") });
+            let wrong = tokio::spawn(async { crate::suite::failure::refute!("two holders") });
+            t.all::<()>([slow, wrong]).await;
+        })
+    });
+    assert_eq!(message(memory().run_case(&both, |retry| panic!("{retry}"))), "two holders");
+}
+
+#[test]
 fn a_panic_is_a_failure_and_not_the_end_of_the_run() {
     let outcome = memory().outcome(&case(&[], |_| Box::pin(async { std::panic::resume_unwind(Box::new("oh")) })));
     assert!(matches!(&outcome, Outcome::Failed(failure) if failure.evidence == Evidence::Panic), "{outcome:?}");

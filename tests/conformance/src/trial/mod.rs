@@ -25,10 +25,10 @@ use lock_core::{
 };
 use tokio::runtime::Handle;
 use tokio::task::{JoinHandle, JoinSet, spawn_blocking};
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use self::times::MANY;
-use crate::suite::failure::{Evidence, fail, too_slow};
+use crate::suite::failure::{Evidence, Raised, fail, too_slow};
 use crate::trial::instance::Instance;
 use crate::trial::locking::Locking;
 use crate::trial::story::Story;
@@ -270,15 +270,28 @@ impl Trial {
         if self.paused_time { runtime.spawn(work) } else { spawn_blocking(move || runtime.block_on(work)) }
     }
 
-    /// Waits for all of `tasks`, and fails as the first of them that failed.
+    /// Waits for all of `tasks`, and fails as the first of them that failed. A failure that is retried gives way to one
+    /// that is not.
     pub(crate) async fn all<T>(&self, tasks: impl IntoIterator<Item = JoinHandle<T>>) -> Vec<T> {
         // An iterator may start each task only when it is asked for it.
-        let tasks = tasks.into_iter().collect::<Vec<_>>();
+        let mut tasks = Vec::from_iter(tasks).into_iter();
         let mut values = Vec::new();
-        for task in tasks {
+        while let Some(task) = tasks.next() {
             match task.await {
                 Ok(value) => values.push(value),
-                Err(ended) => std::panic::resume_unwind(ended.into_panic()),
+                Err(ended) => {
+                    let mut failure = Raised::from(ended.into_panic());
+                    // The other tasks may be waiting for the one that failed.
+                    let deadline = Instant::now() + self.steady_ttl();
+                    for task in tasks {
+                        if failure.may_be_slowness
+                            && let Ok(Err(ended)) = timeout_at(deadline, task).await
+                        {
+                            failure = Raised::from(ended.into_panic());
+                        }
+                    }
+                    std::panic::resume_unwind(Box::new(failure));
+                }
             }
         }
         values

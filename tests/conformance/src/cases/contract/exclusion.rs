@@ -1,4 +1,7 @@
 //! While a grant lives, no other owner is granted the same name.
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
 use lock_core::{Attempt, LockName};
 
 use crate::Trial;
@@ -37,12 +40,16 @@ async fn of_many_claims_at_once_no_two_are_granted(t: &Trial) {
     let clients: Vec<_> = (0..4).map(|_| t.contender()).collect();
     for round in 0..5 {
         let name = t.name_with(round);
+        let has_holder = Arc::new(AtomicBool::new(false));
         let askers = (0..16).map(|number| {
-            let mut asker = clients[number % clients.len()].sibling_for(&name);
-            t.start_beside(async move { matches!(asker.tries().await.answer, Attempt::Granted(_)) })
+            let (mut asker, has_holder) = (clients[number % clients.len()].sibling_for(&name), Arc::clone(&has_holder));
+            t.start_beside(async move {
+                let is_granted = matches!(asker.tries().await.answer, Attempt::Granted(_));
+                let is_second = is_granted && has_holder.swap(true, Ordering::Relaxed);
+                ensure!(!is_second, "two of 16 concurrent claims were granted the same lock");
+            })
         });
-        let granted = t.all(askers).await.into_iter().filter(|granted| *granted).count();
-        ensure!(granted <= 1, "{granted} of 16 concurrent claims were granted the same lock");
+        t.all(askers).await;
     }
 }
 

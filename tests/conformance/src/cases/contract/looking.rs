@@ -132,7 +132,8 @@ async fn waiters_are_listed_unless_that_is_unsupported(t: &Trial) {
     let guard = t.lock().acquires().await;
     let observer = t.lock();
     let waiters = match observer.waiters().await {
-        Err(error) if error.kind() == ErrorKind::Unsupported => return,
+        // A service may also work without the permissions for its queue.
+        Err(error) if matches!(error.kind(), ErrorKind::Unsupported | ErrorKind::Denied) => return,
         waiters => waiters.succeeds(),
     };
     ensure!(waiters.is_empty(), "no client waits for {guard:?}, but the queue has {waiters:?}");

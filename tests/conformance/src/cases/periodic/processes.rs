@@ -73,20 +73,32 @@ impl<'a> Fleet<'a> {
     }
 }
 
-async fn finish(orders: [GivenOrder; SKEWS.len()]) {
+/// Waits for the responses. It checks the job's log first, since a failed response may cause a retry.
+async fn finish(fleet: &Fleet<'_>, orders: [GivenOrder; SKEWS.len()]) {
+    let at = Location::caller();
+    let mut failed = Vec::new();
     for mut order in orders {
-        match order.answer(Location::caller()).await {
+        match order.answer(at).await {
             Answer::Done => {}
-            Answer::Failed { kind, message } if is_expiry(kind, &message) => too_slow(message),
-            other => order.fail(Location::caller(), "to run or skip its job", &other),
+            answer => failed.push((order, answer)),
         }
+    }
+    let periods = fleet.periods();
+    ensure!(periods.is_sorted_by(|one, next| one < next), "a period ran twice: {periods:?}");
+    let has_expired = |answer: &Answer| matches!(answer, Answer::Failed { kind, message } if is_expiry(*kind, message));
+    if let Some((order, answer)) = failed.iter().find(|(_, answer)| !has_expired(answer)) {
+        order.fail(at, "to run or skip its job", answer);
+    }
+    if let Some((_, answer)) = failed.first() {
+        too_slow(format_args!("a lease expired: {answer:?}"));
     }
 }
 
 async fn five_processes_with_skewed_clocks_run_twenty_periods_once_each(t: &Trial) {
     let mut fleet = Fleet::new(t, Duration::ZERO);
     for period in 0..PERIODS {
-        finish(fleet.start_all(period)).await;
+        let orders = fleet.start_all(period);
+        finish(&fleet, orders).await;
     }
     let periods = fleet.periods();
     ensure!(periods.iter().copied().eq(0..PERIODS), "expected each of {PERIODS} periods to run once, got {periods:?}");
@@ -113,10 +125,9 @@ async fn no_period_runs_twice_while_processes_are_killed(t: &Trial) {
         if let Some(victim) = victim {
             orders[victim] = fleet.restart(victim, period);
         }
-        finish(orders).await;
+        finish(&fleet, orders).await;
         ensure!(period % 10 != 1 || victim.is_some(), "no process started the job within {:?} ({seed})", t.patience());
         let periods = fleet.periods();
-        ensure!(periods.is_sorted_by(|one, next| one < next), "a period ran twice ({seed}): {periods:?}");
         ensure!(victim.is_some() || periods.contains(&period), "period {period} did not run ({seed}): {periods:?}");
     }
 }

@@ -1,4 +1,6 @@
 //! Readers exclude writers and not each other, and each reader has its own grant.
+use std::sync::{Arc, Mutex, PoisonError};
+
 use lock_core::{Attempt, FencingToken, Mode};
 use tokio::time::sleep;
 
@@ -58,15 +60,20 @@ async fn of_concurrent_claims_no_conflicting_two_are_granted(t: &Trial) {
     let clients = [t.contender(), t.contender(), t.contender()];
     for round in 0..4 {
         let name = t.name_with(round);
+        let grants = Arc::new(Mutex::new(Vec::new()));
         let claims = (0..8).map(|number| {
+            let grants = Arc::clone(&grants);
             let claim = clients[number % 3].sibling_for(&name);
             let mut claim = if number % 4 == round { claim } else { claim.shared() };
             t.start_beside(async move {
-                matches!(claim.tries().await.answer, Attempt::Granted(_)).then_some(claim.claim().mode)
+                if matches!(claim.tries().await.answer, Attempt::Granted(_)) {
+                    let mut modes = grants.lock().unwrap_or_else(PoisonError::into_inner);
+                    modes.push(claim.claim().mode);
+                    ensure!(modes.len() == 1 || !modes.contains(&Mode::Exclusive), "concurrent grants: {modes:?}");
+                }
             })
         });
-        let granted = Vec::from_iter(t.all(claims).await.into_iter().flatten());
-        ensure!(granted.len() <= 1 || !granted.contains(&Mode::Exclusive), "concurrent grants: {granted:?}");
+        t.all(claims).await;
     }
 }
 
