@@ -26,7 +26,9 @@ fn skips(cases: &[&CaseResult]) -> Vec<String> {
     let mut by_reason = BTreeMap::<&str, usize>::new();
     for case in cases {
         if let Outcome::Skipped(reason) | Outcome::Unavailable(reason) = &case.outcome {
-            *by_reason.entry(reason).or_default() += 1;
+            // A case with several unmet needs counts for the first one.
+            let first = reason.split_once(", needs ").map_or(reason.as_str(), |(first, _)| first);
+            *by_reason.entry(first).or_default() += 1;
         }
     }
     if by_reason.is_empty() {

@@ -105,7 +105,7 @@ impl Flaw for HandsOneLockOfASetToARival {
     }
 }
 
-/// It reports an eviction late, and a loss of the set's other lock before that.
+/// It reports a loss of the set's other lock instead of the evicted one.
 #[derive(Clone, Default)]
 struct LosesOneExtensionOfASet;
 
@@ -115,8 +115,10 @@ impl Flaw for LosesOneExtensionOfASet {
         if claim.name.as_str().ends_with("-second") {
             return Ok(Extension::Lost);
         }
-        sleep(Duration::from_millis(100)).await;
-        sound.extend(claim).await
+        match sound.extend(claim).await? {
+            Extension::Lost => pending().await,
+            extended => Ok(extended),
+        }
     }
 
     async fn watch(&self, _: &Remote, _: &Claim, _: Watching) {
