@@ -137,8 +137,8 @@ pub(crate) struct ServiceArgs {
 
 /// Show the holder of a lock
 ///
-/// A shared lock has a line for each reader. Further lines show the waiters if the backend has a queue, the held permits
-/// if NAME is a semaphore, and the last period that ran with `lockctl run --once-per`.
+/// A shared lock has a line for each reader. Further lines show the waiters if the backend has a queue, the held
+/// permits if NAME is a semaphore, and the last period that ran with `lockctl run --once-per`.
 ///
 /// The JSON describes the holder, or the reader with the lowest fencing token. Its key holders has all of them, and its
 /// key waiters has the queue, or null if that is unknown.

@@ -17,8 +17,8 @@ use crate::service::Service;
 /// How many shared locks are read concurrently.
 const CONCURRENT_READS: usize = 16;
 
-const LEGEND: &str = "TOKEN is the fencing token. EXPIRES is the time that is left unless the holder extends its lease. \
-                      A dash means that the service does not store the value.";
+const LEGEND: &str = "TOKEN is the fencing token. EXPIRES is the time that is left unless the holder extends its \
+                      lease. A dash means that the service does not store the value.";
 
 /// Shows the locks that are held.
 pub(crate) async fn list(args: &ListArgs, schemes: &Schemes) -> Result<Status, Failure> {

@@ -50,7 +50,7 @@ pub struct Capabilities {
     /// Whether the backend stores [watermarks](crate::contract#watermarks), which
     /// [`run_once_per`](crate::Lock::run_once_per) needs.
     pub has_watermarks: bool,
-    /// Whether an extension can block on a service that still serves releases, for example while it waits for a replica.
+    /// Whether an extension can block on a service that still serves releases, such as while it waits for a replica.
     /// The client then sends a release without waiting for the claim's pending extension.
     pub extension_may_block: bool,
     /// Whether a failed or pending acquire may hold a part of the lock. The core then replaces the claim after an

@@ -155,8 +155,8 @@ pub trait Backend: fmt::Debug + Send + Sync + 'static {
         Err(Error::unsupported("listing locks"))
     }
 
-    /// Returns the claims in the lock's queue, in its order. They may include the holders. A claim has only an owner and
-    /// a mode, unless the service stores its [`About`].
+    /// Returns the claims in the lock's queue, in its order. They may include the holders. A claim has only an owner
+    /// and a mode, unless the service stores its [`About`].
     ///
     /// # Errors
     ///

@@ -38,8 +38,8 @@ const AT_ONCE: usize = 16;
 /// How often a case is tried on a machine that is too slow for its times, with doubled times each time.
 const TRIES: usize = 4;
 
-/// The cases that delete a watermark or read a queue. This is not a [`Need`], because the needs of a released case never
-/// change.
+/// The cases that delete a watermark or read a queue. This is not a [`Need`], because the needs of a released case
+/// never change.
 const CASES_FOR_ALL_SERVERS: [&str; 4] = [
     "looking::waiters_are_listed_unless_that_is_unsupported",
     "once_per_period::a_period_in_the_future_is_an_error_until_it_is_reset",
