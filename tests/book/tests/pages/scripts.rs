@@ -67,8 +67,8 @@ pub(crate) async fn the_steps_of_the_conformance_workflow_run() {
     let script = Vec::from_iter(variables.chain(steps.map(str::to_owned))).join("\n");
     let terminal = Terminal::for_code(&script).await;
     terminal.run("sh", &format!("{script} 1_exclusion")).await.well();
-    let report = terminal.noted("conformance.json").concat();
-    assert!(report.contains("\"passed\""), "{report}");
+    let report = terminal.noted("conformance.xml").concat();
+    assert!(report.contains("name=\"1_exclusion::") && report.contains("failures=\"0\""), "{report}");
 }
 
 pub(crate) async fn locks_that_are_held_for_too_long_are_found() {

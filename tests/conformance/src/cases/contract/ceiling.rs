@@ -142,27 +142,28 @@ async fn a_place_in_the_queue_ends_of_itself(t: &Trial) {
 
 /// Each ask renews the place, so a waiter that asks in time is not overtaken.
 async fn a_place_that_is_asked_for_again_lives_on(t: &Trial) {
+    let ttl = t.steady_ttl();
     let mut holder = t.contender();
-    let mut first = t.contender().with_ttl(t.ttl()).queueing();
+    let mut first = t.contender().with_ttl(ttl).queueing();
     let mut second = t.contender().queueing();
     holder.acquires().await;
     let mut asked = t.clock().now();
     first.is_refused().await;
     second.is_refused().await;
     for _ in 0..4 {
-        sleep(t.ttl() / 2).await;
+        sleep(ttl / 2).await;
         let told = first.tries().await;
         let is_held = told.answered < holder.promised_until();
         let is_refused = matches!(told.answer, Attempt::Contended(_));
         ensure!(is_refused || !is_held, "{first} was granted a lock that {holder} holds");
-        if !is_refused || told.answered >= t.promised_until(asked, t.ttl()) {
+        if !is_refused || told.answered >= t.promised_until(asked, ttl) {
             too_slow("a waiter retried after its queue position expired");
         }
         asked = told.sent;
     }
     holder.releases().await;
     let told = second.tries().await;
-    if told.answered >= t.promised_until(asked, t.ttl()) {
+    if told.answered >= t.promised_until(asked, ttl) {
         too_slow("the second waiter retried after the first waiter's queue position expired");
     }
     ensure!(matches!(told.answer, Attempt::Contended(_)), "{second} overtook {first}, which had retried in time");
