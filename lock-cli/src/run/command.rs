@@ -258,7 +258,8 @@ fn not_started(command: &[OsString], error: &io::Error) -> Failure {
         None => format!("cannot run {}: {error}", show_path(path)),
         Some((program, rest)) => {
             // The arguments in a shell command may include a password.
-            let shown = if path.is_absolute() || rest.chars().all(char::is_lowercase) {
+            let is_one_path = path.is_absolute() && !Path::new(program).is_file();
+            let shown = if is_one_path || rest.chars().all(char::is_lowercase) {
                 show_path(path)
             } else {
                 format!("{} and its arguments as one program", show_path(program.as_ref()))
@@ -268,6 +269,7 @@ fn not_started(command: &[OsString], error: &io::Error) -> Failure {
     };
     Failure::new(Status::of_start(error), message)
 }
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -147,13 +147,14 @@ pub(crate) async fn an_ordinary_mistake_is_not_masked() {
         ("lockctl run --config 'my app/locks.toml' job true", 78, r#""my app/locks.toml""#),
         ("lockctl run --url $LOCAL job 'echo hello'", 127, r#""echo hello": No such file"#),
         ("lockctl run --url $LOCAL job 'echo hello'", 127, "use -c"),
+        ("lockctl run --url $LOCAL job '/no/my app/run.sh'", 127, r#""/no/my app/run.sh""#),
         ("lockctl run --ttl '1,5s' job true", 64, "'1,5s'"),
         ("lockctl run --once-per @daily job true", 64, "'@daily'"),
         ("lockctl list --url 'redis+unix:///no/socket?connect_timeout=${TIMEOUT}'", 78, r#""${TIMEOUT}""#),
     ] {
         shell.expect(script, "", status, part).await;
     }
-    for line in ["sqlplus scott/tiger", "add_user app tiger"] {
+    for line in ["sqlplus scott/tiger", "add_user app tiger", "/bin/sh -ptiger"] {
         let output = shell.expect(r#"lockctl run --url $LOCAL job "$1""#, line, 127, "use -c").await;
         assert!(!output.contains("tiger"), "{output}");
     }
