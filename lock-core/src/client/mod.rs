@@ -279,6 +279,7 @@ impl LockClient {
             let result = loop {
                 let mut timer = Timer::new(&shared.clock);
                 tokio::select! {
+                    biased;
                     result = shared.admin_call(&mut timer, &mut call) => break result,
                     () = progress.notified() => match shared.check_open() {
                         Err(error) => break Err(error),

@@ -4,9 +4,9 @@ use std::sync::{Arc, Mutex, PoisonError, mpsc};
 use std::time::Duration;
 
 use tokio::runtime::{Builder, Handle};
-use tokio::sync::{oneshot, watch};
+use tokio::sync::oneshot;
 
-use super::{Shared, busy_poll, exit};
+use super::{Observable, Shared, busy_poll, exit};
 use crate::{Error, ErrorKind, Result};
 
 /// Where the keepers of a client and the connections of its backend run.
@@ -18,9 +18,9 @@ pub(crate) struct Background {
     pub(crate) shared: Arc<Shared>,
     runtime: Mutex<Runtime>,
     /// Set when the last client and lock are gone, or the client was closed.
-    leaving: watch::Sender<bool>,
+    leaving: Arc<Observable<bool>>,
     /// Set when everything has ended.
-    left: watch::Sender<bool>,
+    left: Arc<Observable<bool>>,
 }
 
 enum Runtime {
@@ -35,8 +35,7 @@ enum Runtime {
 impl Background {
     pub(crate) fn new(shared: Arc<Shared>, given: Option<Handle>) -> Self {
         let runtime = Mutex::new(given.map_or(Runtime::NotStarted, Runtime::Given));
-        let (leaving, left) = (watch::Sender::new(false), watch::Sender::new(false));
-        let background = Self { shared, runtime, leaving, left };
+        let background = Self { shared, runtime, leaving: Arc::default(), left: Arc::default() };
         background.flush_at_exit();
         background
     }
@@ -108,8 +107,8 @@ impl Background {
     /// backend once every keeper is done. It does nothing for mere waiters: these look at the clock every other second
     /// anyway, and hundreds of waiting processes must not wake up for nothing.
     fn attendant(&self) -> impl Future<Output = ()> + Send + 'static {
-        let (shared, left) = (Arc::clone(&self.shared), SetOnDrop(self.left.clone()));
-        let mut leaving = self.leaving.subscribe();
+        let (shared, left) = (Arc::clone(&self.shared), SetOnDrop(Arc::clone(&self.left)));
+        let leaving = Arc::clone(&self.leaving);
         async move {
             let stay = async {
                 loop {
@@ -124,8 +123,7 @@ impl Background {
             };
             tokio::select! {
                 biased;
-                // This can't fail: the sender sets it before it is dropped.
-                _ = leaving.wait_for(|leaving| *leaving) => {}
+                () = leaving.wait_until_set() => {}
                 () = stay => {}
             }
             let stay = async {
@@ -147,19 +145,18 @@ impl Background {
 
     /// Resolves when the client is closed.
     pub(crate) async fn closed(&self) {
-        // This can't fail: the sender lives in `self`.
-        let _ = self.leaving.subscribe().wait_for(|leaving| *leaving).await;
+        self.leaving.wait_until_set().await;
     }
 
     /// Lets the thread end when all keepers are done. The receiver hears of that, or of the end of `deadline`. `None`
     /// if nothing has ever run.
     pub(crate) fn leave(&self, deadline: Duration) -> Option<oneshot::Receiver<()>> {
-        self.leaving.send_replace(true);
-        let mut left = self.left.subscribe();
+        self.leaving.set();
+        let left = Arc::clone(&self.left);
         let (reply, ended) = oneshot::channel();
         let wait = async move {
             // The timer runs in the background, since the caller may have none.
-            let _ = tokio::time::timeout(deadline, left.wait_for(|left| *left)).await;
+            let _ = tokio::time::timeout(deadline, left.wait_until_set()).await;
             let _ = reply.send(());
         };
         let runtime = self.runtime.lock().unwrap_or_else(PoisonError::into_inner);
@@ -174,17 +171,17 @@ impl Background {
 }
 
 /// Says that the attendant has ended, whatever ended it.
-struct SetOnDrop(watch::Sender<bool>);
+struct SetOnDrop(Arc<Observable<bool>>);
 
 impl Drop for SetOnDrop {
     fn drop(&mut self) {
-        self.0.send_replace(true);
+        self.0.set();
     }
 }
 
 impl Drop for Background {
     fn drop(&mut self) {
-        self.leaving.send_replace(true);
+        self.leaving.set();
     }
 }
 

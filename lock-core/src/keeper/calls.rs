@@ -3,9 +3,7 @@ use std::pin::pin;
 use std::sync::PoisonError;
 use std::time::Duration;
 
-use tokio::sync::watch;
-
-use super::{Shared, Timer};
+use super::{Observable, Shared, Timer};
 use crate::{Error, ErrorKind, Result};
 
 /// Long enough for every watch task to be polled, and so to drop its watch.
@@ -99,7 +97,7 @@ impl Shared {
 
     /// Stops all watches until it is dropped.
     pub(crate) fn slow_call(&self) -> SlowCall<'_> {
-        self.slow_calls.send_modify(|calls| *calls += 1);
+        self.slow_calls.update(|calls| *calls += 1);
         SlowCall(&self.slow_calls)
     }
 
@@ -117,16 +115,15 @@ impl Shared {
 
     /// Resolves when some call is slow, or when none is.
     pub(crate) async fn calls_are(&self, slow: bool) {
-        // This can't fail: the sender lives in `self`.
-        let _ = self.slow_calls.subscribe().wait_for(|calls| (*calls > 0) == slow).await;
+        self.slow_calls.wait_for(|calls| (*calls > 0) == slow).await;
     }
 }
 
 /// Counts a slow call of the backend, until this is dropped.
-pub(crate) struct SlowCall<'a>(&'a watch::Sender<usize>);
+pub(crate) struct SlowCall<'a>(&'a Observable<usize>);
 
 impl Drop for SlowCall<'_> {
     fn drop(&mut self) {
-        self.0.send_modify(|calls| *calls -= 1);
+        self.0.update(|calls| *calls -= 1);
     }
 }

@@ -17,6 +17,7 @@ mod extending;
 mod highest_tokens;
 mod holding;
 mod local_queue;
+mod observable;
 mod releasing;
 mod replies;
 mod shared;
@@ -38,6 +39,7 @@ pub(crate) use self::caller::{Caller, Outcome};
 pub(crate) use self::commands::{Command, Commands};
 pub(crate) use self::highest_tokens::HighestTokens;
 pub(crate) use self::local_queue::Ticket;
+pub(crate) use self::observable::Observable;
 pub(crate) use self::shared::{Shared, jittered};
 pub(crate) use self::waiting::HINT_PAUSE;
 

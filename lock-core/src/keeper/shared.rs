@@ -4,11 +4,12 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use hashbrown::HashMap;
-use tokio::sync::{Notify, oneshot, watch};
+use tokio::sync::{Notify, oneshot};
 
 use super::Bell;
 use super::highest_tokens::HighestTokens;
 use super::local_queue::LocalQueues;
+use super::observable::Observable;
 use super::replies::Replies;
 use crate::client::LockOptions;
 use crate::telemetry::{ClientMetrics, FailureLog};
@@ -40,7 +41,7 @@ pub(crate) struct Shared {
     owners: Mutex<Vec<OwnerId>>,
     is_closing: AtomicBool,
     /// How many calls of the backend are slow at this moment.
-    pub(super) slow_calls: watch::Sender<usize>,
+    pub(super) slow_calls: Observable<usize>,
     /// The earliest time at which [`admin_call`](Self::admin_call) may interrupt the watches again.
     pub(super) next_interruption: Mutex<BootTime>,
     /// How many keepers have only their claim's release left to do.
@@ -100,7 +101,7 @@ impl Shared {
             has_stop_margin: false,
             owners: Mutex::default(),
             is_closing: AtomicBool::new(false),
-            slow_calls: watch::Sender::new(0),
+            slow_calls: Observable::default(),
             next_interruption: Mutex::new(BootTime::from_boot(Duration::ZERO)),
             cleanups: AtomicUsize::new(0),
             holds: AtomicUsize::new(0),
@@ -165,7 +166,9 @@ impl Shared {
 
     /// Lets every keeper check the clock, and whether the client is being closed.
     pub(crate) fn wake_keepers(&self) {
-        self.kept().values().for_each(|(_, bell)| bell.ring());
+        // In the order of their tickets, since that of the map is random and cannot be seeded.
+        let bells = BTreeMap::from_iter(self.kept().iter().map(|(ticket, (_, bell))| (*ticket, Arc::clone(bell))));
+        bells.values().for_each(|bell| bell.ring());
     }
 
     /// Watches the clock for a moment. If it has run ahead of the timers, all keepers have to check it.

@@ -2,10 +2,9 @@ use std::slice;
 use std::sync::{Arc, Mutex, PoisonError, Weak};
 use std::time::Duration;
 
-use tokio::sync::watch;
-
 use super::Observer;
 use crate::client::run_under;
+use crate::keeper::Observable;
 use crate::telemetry::Role;
 use crate::{ErrorKind, Lease, Lock, LockClient, Result};
 
@@ -31,7 +30,7 @@ use crate::{ErrorKind, Lease, Lock, LockClient, Result};
 #[non_exhaustive]
 pub struct Election {
     lock: Lock,
-    has_resigned: watch::Sender<bool>,
+    has_resigned: Arc<Observable<bool>>,
     /// The lease of the latest term.
     term: Arc<Mutex<Weak<Lease>>>,
 }
@@ -41,7 +40,7 @@ impl LockClient {
     pub fn election(&self, name: impl Into<String>) -> Election {
         // A candidate waits for as long as it takes, regardless of the client's default.
         let lock = self.lock(name).in_role(Role::Leader).wait(Duration::MAX);
-        Election { lock, has_resigned: watch::Sender::new(false), term: Arc::default() }
+        Election { lock, has_resigned: Arc::default(), term: Arc::default() }
     }
 }
 
@@ -91,7 +90,7 @@ impl Election {
     ///
     /// This is permanent, so it also ends a campaign that starts later. To run again, create a new candidate.
     pub fn resign(&self) {
-        self.has_resigned.send_replace(true);
+        self.has_resigned.set();
     }
 
     /// Returns whether this candidate is the leader, by the local clock. See [`Lease::is_held`].
@@ -111,10 +110,9 @@ impl Election {
     }
 
     async fn unless_resigned<B: Future>(&self, start: impl FnOnce() -> B) -> Option<B::Output> {
-        let mut has_resigned = self.has_resigned.subscribe();
         tokio::select! {
             biased;
-            _ = has_resigned.wait_for(|has_resigned| *has_resigned) => None,
+            () = self.has_resigned.wait_until_set() => None,
             output = async { start().await } => Some(output),
         }
     }

@@ -1,0 +1,43 @@
+//! A value whose changes tasks can wait for.
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use tokio::sync::Notify;
+
+/// Like tokio's `watch`, which wakes its receivers in a random order that the simulation cannot seed.
+#[derive(Debug, Default)]
+pub(crate) struct Observable<T> {
+    value: Mutex<T>,
+    changed: Notify,
+}
+
+impl<T> Observable<T> {
+    pub(crate) fn update(&self, change: impl FnOnce(&mut T)) {
+        change(&mut self.value());
+        self.changed.notify_waiters();
+    }
+
+    pub(crate) async fn wait_for(&self, condition: impl Fn(&T) -> bool) {
+        loop {
+            // It receives each notification from its creation, so a change after the check is not missed.
+            let changed = self.changed.notified();
+            if condition(&self.value()) {
+                return;
+            }
+            changed.await;
+        }
+    }
+
+    fn value(&self) -> MutexGuard<'_, T> {
+        self.value.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Observable<bool> {
+    pub(crate) fn set(&self) {
+        self.update(|is_set| *is_set = true);
+    }
+
+    pub(crate) async fn wait_until_set(&self) {
+        self.wait_for(|is_set| *is_set).await;
+    }
+}
