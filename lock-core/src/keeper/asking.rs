@@ -140,7 +140,6 @@ impl Keeper {
             lease: Arc::clone(&lease),
             granted_at,
             asked: None,
-            longest_pending: Duration::ZERO,
             confirmed_at: sent_at,
             extend_at,
             is_over: false,

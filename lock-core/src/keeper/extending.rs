@@ -89,7 +89,7 @@ impl Keeper {
         let (sent_at, mut claim) = (shared.clock.now(), self.claim.clone());
         claim.ttl = ttl;
         let asked = held.asked.get_or_insert_default();
-        held.longest_pending = if asked.is_empty() { ttl } else { ttl.max(held.longest_pending) };
+        self.longest_pending = if asked.is_empty() { ttl } else { ttl.max(self.longest_pending) };
         asked.spawn({
             let shared = Arc::clone(&shared);
             let metrics = self.metrics.clone();
@@ -106,7 +106,7 @@ impl Keeper {
                 Answered { sent_at, requested: ttl, extends, answer }
             }
         });
-        let limit = sent_at + shared.op_timeout.min(lease.ttl() / 4).max(self.min_interval());
+        let limit = self.response_deadline(held, sent_at);
         while let Some(end) = self.end(held, shared.clock.now()) {
             tokio::select! {
                 biased;
@@ -125,6 +125,15 @@ impl Keeper {
             }
         }
         Err(lease.ended_error())
+    }
+
+    /// Returns when an extension that was sent at `sent_at` counts as failed.
+    fn response_deadline(&self, held: &KeptLease, sent_at: BootTime) -> BootTime {
+        let ttl = held.lease.ttl();
+        let timeout = sent_at + self.shared.op_timeout.min(ttl / 4).max(self.min_interval());
+        // An outage of half the TTL has ended by then, and its requests may never get a response.
+        let last_retry = held.confirmed_at + ttl / 8 * 7 - self.stop_margin(ttl);
+        if self.options.auto_extend && sent_at < last_retry { timeout.min(last_retry) } else { timeout }
     }
 
     /// Handles an answer, whenever it comes.
@@ -175,8 +184,10 @@ impl Keeper {
                 answered = next_answer(&mut held.asked) => drop(self.hear(held, answered)),
                 () = self.alarm.timer.at(until) => {
                     if self.shared.clock.now() >= until {
-                        self.note_call(held.longest_pending);
+                        self.note_call(self.longest_pending);
                         self.note_error(&self.shared.no_response());
+                        // This cancels them. One that has not started yet would otherwise follow the release.
+                        held.asked = None;
                         return;
                     }
                 }
@@ -190,9 +201,13 @@ impl Keeper {
         if !self.options.auto_extend {
             return NEVER;
         }
-        let margin = if self.shared.has_stop_margin { stop_margin(ttl) } else { Duration::ZERO };
+        let margin = self.stop_margin(ttl);
         let after = (ttl / 3).saturating_sub(margin).mul_f32(part.start + (part.end - part.start) * fastrand::f32());
         (sent_at + after).max(self.shared.clock.now() + self.min_interval())
+    }
+
+    fn stop_margin(&self, ttl: Duration) -> Duration {
+        if self.shared.has_stop_margin { stop_margin(ttl) } else { Duration::ZERO }
     }
 
     /// Returns [`PAUSE_MIN`], or less if the requested TTL is too short to be extended at that interval.

@@ -23,8 +23,6 @@ pub(super) struct KeptLease {
     pub(super) granted_at: BootTime,
     /// The extensions that have not been answered yet. `None` before the first one.
     pub(super) asked: Option<JoinSet<Answered>>,
-    /// The longest TTL that an extension has requested since `asked` was last empty.
-    pub(super) longest_pending: Duration,
     /// When the latest call was sent to which the service has said yes.
     pub(super) confirmed_at: BootTime,
     /// When to extend next. Never, if the lease is not to be extended.

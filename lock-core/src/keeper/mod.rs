@@ -23,7 +23,12 @@ mod replies;
 mod shared;
 mod waiting;
 
+use std::future::poll_fn;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::pin::{Pin, pin};
 use std::sync::Arc;
+use std::task::Poll;
+use std::time::Duration;
 
 use self::alarm::{Alarm, Bell, NEVER};
 use self::asking::{Heard, too_late};
@@ -56,6 +61,8 @@ pub(crate) struct Keeper {
     traces: bool,
     /// By when the grant will certainly have ended by itself.
     free_by: BootTime,
+    /// The longest TTL that an extension has requested since none was last pending.
+    longest_pending: Duration,
     heard: Heard,
     metrics: Metrics,
     kept: Kept,
@@ -71,8 +78,19 @@ impl Keeper {
     ) -> Self {
         let kept = shared.keeping(ticket.number(), &claim.name, &ticket.bell);
         let alarm = Alarm { bell: Arc::clone(&ticket.bell), timer: Timer::new(&shared.clock) };
-        let free_by = BootTime::from_boot(std::time::Duration::ZERO);
-        Self { shared, claim, ticket, options, alarm, traces: false, free_by, heard: Heard::Nothing, metrics, kept }
+        Self {
+            shared,
+            claim,
+            ticket,
+            options,
+            alarm,
+            traces: false,
+            free_by: BootTime::from_boot(Duration::ZERO),
+            longest_pending: Duration::ZERO,
+            heard: Heard::Nothing,
+            metrics,
+            kept,
+        }
     }
 
     /// Treats the service as available until a request fails or is overdue.
@@ -80,8 +98,18 @@ impl Keeper {
         self.heard = Heard::Contended;
     }
 
-    /// The claim's whole life.
-    pub(crate) async fn keep(mut self, mut caller: Caller) {
+    /// Runs the claim's whole life. It releases the claim even if the backend panics, since a grant that belongs to a
+    /// session would otherwise last as long as the client's other locks.
+    pub(crate) async fn keep(mut self, caller: Caller) {
+        if has_panicked(pin!(self.acquire_and_hold(caller))).await {
+            self.claim.unsure = true;
+            self.note_call(self.longest_pending);
+            self.ticket.leave();
+            self.release(None).await;
+        }
+    }
+
+    async fn acquire_and_hold(&mut self, mut caller: Caller) {
         let held = if self.claim.may_queue { self.wait(&mut caller).await } else { self.try_once(&mut caller).await };
         match held {
             Some(held) => self.hold(held).await,
@@ -111,7 +139,15 @@ impl Keeper {
     }
 }
 
-/// A keeper that panics or ends with its runtime leaves its claim at the service.
+/// Runs `task` until it completes or panics.
+fn has_panicked(mut task: Pin<&mut impl Future<Output = ()>>) -> impl Future<Output = bool> {
+    poll_fn(move |cx| match catch_unwind(AssertUnwindSafe(|| task.as_mut().poll(cx))) {
+        Ok(polled) => polled.map(|()| false),
+        Err(_) => Poll::Ready(true),
+    })
+}
+
+/// A keeper whose release panics, or that ends with its runtime, leaves its claim at the service.
 impl Drop for Keeper {
     fn drop(&mut self) {
         if self.traces {

@@ -240,7 +240,8 @@ impl Shared {
         let now = self.clock.now();
         let mut left = self.left.lock().unwrap_or_else(PoisonError::into_inner);
         left.retain(|_, ended| *ended > now);
-        left.insert(name.clone(), ended);
+        let latest = left.entry(name.clone()).or_insert(ended);
+        *latest = ended.max(*latest);
     }
 }
 

@@ -2,7 +2,7 @@ use std::future::pending;
 use std::sync::Arc;
 use std::time::Duration;
 
-use tokio::task::JoinSet;
+use tokio::task::{JoinHandle, JoinSet};
 
 use super::Keeper;
 use super::alarm::NEVER;
@@ -67,6 +67,7 @@ impl Keeper {
         let mut waiting = Waiting::new(self.shared.capabilities.wakeup);
         loop {
             // At first, so that even the shortest wait asks once if nobody is ahead of it.
+            let mut has_queued = false;
             while !self.ticket.is_at_front() {
                 caller.awaits_first_attempt = false;
                 if let Some(gave_up) = caller.gave_up() {
@@ -76,6 +77,11 @@ impl Keeper {
                     return None;
                 }
                 caller.news(&mut self.alarm, NEVER).await;
+                has_queued = true;
+            }
+            if has_queued && matches!(self.heard, Heard::Nothing) && self.ticket.trouble().is_none() {
+                // The wait may be almost over. Ending it during the first request is then no sign of an outage.
+                self.assume_responsive();
             }
             if self.shared.is_closing() {
                 // A client that is being closed lets go of its locks, and its own waiters must not take them.
@@ -96,7 +102,7 @@ impl Keeper {
                         let error = too_late(&grant);
                         self.shared.log.acquire_failed(&self.claim, &error);
                         self.heard = Heard::Trouble(error);
-                        self.start_anew();
+                        waiting.cleanup = self.start_anew();
                         waiting.unanswered(None);
                     }
                     Err(error) => {
@@ -108,7 +114,7 @@ impl Keeper {
                 Err(error) if error.kind().is_transient() => {
                     self.shared.log.acquire_failed(&self.claim, &error);
                     if self.shared.capabilities.has_partial_grants {
-                        self.start_anew();
+                        waiting.cleanup = self.start_anew();
                     }
                     waiting.unanswered(Some(error));
                 }
@@ -123,23 +129,24 @@ impl Keeper {
                     caller.tell_why(gave_up, self.heard.trouble(&self.shared));
                     return None;
                 }
-                () = waiting.pause(&self.shared, &self.claim) => {}
+                () = waiting.next_attempt(&self.shared, &self.claim) => {}
             }
         }
     }
 
-    /// Goes on with a new claim, and releases the old one meanwhile: a release is a claim's last word.
-    fn start_anew(&mut self) {
-        if self.traces {
+    /// Continues with a new claim, since a release is a claim's last request. Returns the task that releases the old one.
+    fn start_anew(&mut self) -> Option<JoinHandle<()>> {
+        let cleanup = self.traces.then(|| {
             let beside = self.shared.queues.beside(&self.claim.name, self.claim.mode);
             let mut old =
                 Self::new(Arc::clone(&self.shared), self.claim.clone(), beside, self.options, self.metrics.clone());
             (old.traces, old.free_by) = (true, self.free_by);
-            tokio::spawn(async move { old.release(None).await });
-        }
+            tokio::spawn(async move { old.release(None).await })
+        });
         self.claim.owner = self.shared.new_owner();
         (self.claim.unsure, self.claim.token, self.claim.place) = (false, None, None);
         self.traces = false;
+        cleanup
     }
 }
 
@@ -159,6 +166,8 @@ struct Waiting {
     /// The error of the last request, which may set the delay before the next one.
     error: Option<Error>,
     last: Option<(Option<Place>, Option<FencingToken>)>,
+    /// The release of the claim that this one has replaced.
+    cleanup: Option<JoinHandle<()>>,
 }
 
 impl Waiting {
@@ -177,6 +186,16 @@ impl Waiting {
             retry_after: None,
             error: None,
             last: None,
+            cleanup: None,
+        }
+    }
+
+    /// Waits until the next request is due.
+    async fn next_attempt(&mut self, shared: &Arc<Shared>, claim: &Claim) {
+        self.pause(shared, claim).await;
+        // Otherwise each attempt during an outage would add a task that retries a release.
+        if let Some(cleanup) = self.cleanup.take() {
+            let _ = cleanup.await;
         }
     }
 

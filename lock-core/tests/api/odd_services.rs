@@ -3,7 +3,7 @@
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use lock_core::{Attempt, Contention, Error, ErrorKind, Extension, LeaseState, LossReason, Op, Release};
+use lock_core::{Attempt, Clock, Contention, Error, ErrorKind, Extension, LeaseState, LossReason, Op, Release};
 use tokio::time::{Instant, sleep};
 
 use crate::scripted::*;
@@ -245,4 +245,43 @@ async fn watches_that_break_now_and_then_do_not_increase_the_backoff() {
     service.hints.notify_waiters();
     assert_eq!(guard.lost().await, LossReason::Gone);
     assert!(start.elapsed() < Duration::from_millis(100), "{:?}", start.elapsed());
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_claim_is_released_after_a_panic_of_the_backend() {
+    let (service, client) = Scripted { grants_belong_to_a_session: true, ..Scripted::default() }.client();
+    service.will_extend(None);
+    let guard = client.lock("a").acquire().await.unwrap();
+    assert_eq!(guard.lost().await, LossReason::Abandoned);
+    assert_eq!(client.close(TTL).await, []);
+    let releases = service.asked(Op::Release);
+    assert!(matches!(&releases[..], [claim] if claim.owner == guard.owner() && claim.unsure), "{releases:?}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn close_reports_a_lock_until_the_last_of_its_unreleased_grants_has_expired() {
+    let (service, client) = Scripted::default().client();
+    for ttl in [TTL, TTL / 10] {
+        locked(&service.releases).push_back(Some(Err(Error::new(ErrorKind::Denied, "denied"))));
+        client.lock("a").ttl(ttl).acquire().await.unwrap().release().await.unwrap_err();
+    }
+    sleep(TTL / 2).await;
+    assert_eq!(client.close(TTL).await, ["a".parse().unwrap()]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_extension_that_has_not_started_does_not_follow_the_release() {
+    let clock = Clock::tokio();
+    let service = Scripted { extension_may_block: true, grants_belong_to_a_session: true, ..Scripted::default() };
+    let (service, client) = service.client_with(clock.clone());
+    // The keeper then waits to retry the release, which gives other tasks a turn.
+    locked(&service.releases).push_back(Some(no_answer()));
+    let guard = client.lock("a").acquire().await.unwrap();
+    sleep(Duration::from_secs(1)).await;
+    clock.jump(TTL);
+    service.hints.notify_waiters();
+    sleep(Duration::from_secs(1)).await;
+    assert!(!guard.is_held());
+    let requests = Vec::from_iter(locked(&service.asked).iter().map(|(op, _)| *op));
+    assert_eq!(requests, [Op::TryAcquire, Op::Release, Op::Release]);
 }

@@ -2,7 +2,9 @@
 
 use std::time::Duration;
 
-use lock_core::{ErrorKind, Op, TestLocks};
+use lock_core::internal::stop_margin;
+use lock_core::{ErrorKind, LockClient, Op, TestLocks};
+use tokio::runtime::Handle;
 use tokio::time::{Instant, sleep};
 
 const TTL: Duration = Duration::from_secs(30);
@@ -206,4 +208,42 @@ async fn the_shortest_wait_asks_once() {
     locks.hang(Op::TryAcquire);
     let busy = locks.client().lock("b").wait(Duration::from_nanos(1));
     assert_eq!(busy.acquire().await.unwrap_err().kind(), ErrorKind::Unavailable);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_wait_that_ends_just_after_a_local_release_is_a_timeout() {
+    let locks = TestLocks::new();
+    let client = locks.client();
+    let guard = client.lock("a").await.unwrap();
+    let waiter = tokio::spawn(client.lock("a").wait(Duration::from_secs(1)).acquire());
+    sleep(Duration::from_millis(995)).await;
+    locks.delay_next(Op::TryAcquire, Duration::from_millis(10));
+    drop(guard);
+    assert_eq!(waiter.await.unwrap().unwrap_err().kind(), ErrorKind::Timeout);
+}
+
+/// Each outage begins with an extension, and none of its requests ever gets a response.
+#[tokio::test(start_paused = true)]
+async fn a_holder_survives_half_a_ttl_of_lost_requests() {
+    let step = Duration::from_millis(10);
+    for has_stop_margin in [false, true] {
+        let locks = TestLocks::new();
+        let builder = LockClient::builder(locks.clone()).clock(locks.clock().clone()).on_runtime(Handle::current());
+        let builder = if has_stop_margin { builder.with_stop_margin() } else { builder };
+        let margin = if has_stop_margin { stop_margin(TTL) } else { Duration::ZERO };
+        let guard = builder.build().lock("a").ttl(TTL).await.unwrap();
+        for _ in 0..30 {
+            let before = locks.calls(Op::Extend);
+            (0..100).for_each(|_| locks.delay_next(Op::Extend, TTL * 100));
+            while locks.calls(Op::Extend) == before {
+                sleep(step).await;
+            }
+            sleep(TTL / 2 - step).await;
+            locks.heal();
+            while guard.remaining() < TTL * 9 / 10 {
+                assert!(guard.remaining() > margin, "{guard:?}");
+                sleep(step).await;
+            }
+        }
+    }
 }

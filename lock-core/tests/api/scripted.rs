@@ -27,12 +27,17 @@ pub(crate) struct Scripted {
     pub(crate) hints: Notify,
     pub(crate) ttl_is_fixed: bool,
     pub(crate) grants_belong_to_a_session: bool,
+    pub(crate) extension_may_block: bool,
 }
 
 impl Scripted {
     pub(crate) fn client(self) -> (&'static Self, LockClient) {
+        self.client_with(Clock::tokio())
+    }
+
+    pub(crate) fn client_with(self, clock: Clock) -> (&'static Self, LockClient) {
         let service: &Self = Box::leak(Box::new(self));
-        (service, LockClient::builder(service).clock(Clock::tokio()).on_runtime(Handle::current()).build())
+        (service, LockClient::builder(service).clock(clock).on_runtime(Handle::current()).build())
     }
 
     pub(crate) fn will_attempt(&self, answer: Result<Attempt>) {
@@ -64,6 +69,7 @@ impl Backend for &'static Scripted {
             capabilities.ttl_per = TtlPer::Session;
         }
         capabilities.wakeup = Notice::Push;
+        capabilities.extension_may_block = self.extension_may_block;
         capabilities
     }
 

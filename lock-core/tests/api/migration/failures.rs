@@ -140,3 +140,18 @@ async fn a_client_that_closes_while_the_new_service_hangs_releases_the_old_lock(
     assert_eq!(services.held().await, [false; 2]);
     assert_eq!(waiter.await.unwrap().unwrap_err().kind(), ErrorKind::Closed);
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_waiter_retries_only_one_release_during_an_outage() {
+    let services = Services::new().await;
+    REQUESTS.into_iter().for_each(|op| services.new.hang(op));
+    let waiter = tokio::spawn(services.both().lock("a").ttl(TTL * 10).acquire());
+    sleep(TTL * 5).await;
+    let before = services.old.calls(Op::Release);
+    sleep(TTL).await;
+    // Each attempt takes the timeout of 5 s.
+    let releases = services.old.calls(Op::Release) - before;
+    assert!((1..=6).contains(&releases), "{releases} releases on the healthy service");
+    services.new.heal();
+    assert!(waiter.await.unwrap().unwrap().is_held());
+}
