@@ -7,8 +7,8 @@ use std::sync::{Arc, Mutex};
 use libtest_mimic::{Arguments, Failed, Trial};
 use lock_conformance::{Suite, cases};
 use lock_core::{
-    Attempt, Backend, Capabilities, Claim, Error, ErrorKind, Extension, Holder, LockName, MemoryBackend, Release,
-    Result, Scope, async_trait,
+    Attempt, Backend, Capabilities, Claim, Clock, Error, ErrorKind, Extension, Holder, LockName, MemoryBackend,
+    Release, Result, Scope, async_trait,
 };
 use quick_xml::Reader;
 use quick_xml::events::Event;
@@ -30,6 +30,7 @@ fn main() -> ExitCode {
         Ok("memory and unordered") => Suite::run_together([memory(), unordered()]),
         Ok("unavailable once") => unavailable(1).run(),
         Ok("always unavailable") => unavailable(usize::MAX).run(),
+        Ok("printing") => printing().run(),
         Ok("absent") => Suite::starting("absent", || Err::<fn() -> MemoryBackend, _>("no server")).run(),
         Ok(other) => panic!("there is no suite {other}"),
         Err(_) => libtest_mimic::run(&Arguments::from_args(), tests()).exit_code(),
@@ -44,12 +45,21 @@ fn memory() -> Suite {
 /// Memory that promises the least.
 fn unordered() -> Suite {
     let store = MemoryBackend::new();
-    Suite::new("unordered", move || Unordered(store.clone(), Arc::default()))
+    Suite::new("unordered", move || Unordered(store.clone(), Arc::default(), None))
 }
 
 fn unavailable(failures: usize) -> Suite {
     let (store, failures) = (MemoryBackend::new(), Arc::new(Mutex::new(failures)));
-    Suite::new("a<b>", move || Unordered(store.clone(), Arc::clone(&failures)))
+    Suite::new("a<b>", move || Unordered(store.clone(), Arc::clone(&failures), None))
+}
+
+fn printing() -> Suite {
+    let start = || {
+        let clock = Clock::tokio();
+        let store = MemoryBackend::with_clock(clock.clone());
+        Ok::<_, String>(move || Unordered(store.clone(), Arc::default(), Some(clock.clone())))
+    };
+    Suite::starting("printing", start).with_paused_time()
 }
 
 fn skips_of_unordered() -> Vec<String> {
@@ -57,9 +67,9 @@ fn skips_of_unordered() -> Vec<String> {
     cases().filter(|case| case.needs().iter().any(needs_more)).map(lock_conformance::Case::name).collect()
 }
 
-/// It also has the number of `inspect` calls that are yet to fail.
+/// It also has the number of `inspect` calls that are yet to fail, and a clock if it prints the time of each acquire.
 #[derive(Clone, Debug)]
-struct Unordered(MemoryBackend, Arc<Mutex<usize>>);
+struct Unordered(MemoryBackend, Arc<Mutex<usize>>, Option<Clock>);
 
 #[async_trait]
 impl Backend for Unordered {
@@ -70,6 +80,9 @@ impl Backend for Unordered {
     }
 
     async fn try_acquire(&self, claim: &Claim) -> Result<Attempt> {
+        if let Some(clock) = &self.2 {
+            println!("acquire at {:?}", clock.now());
+        }
         self.0.try_acquire(claim).await
     }
 
@@ -93,7 +106,8 @@ impl Backend for Unordered {
 }
 
 fn tests() -> Vec<Trial> {
-    let tests: [(&str, fn()); 18] = [
+    let tests: [(&str, fn()); 19] = [
+        ("a_seed_repeats_a_stress_case_on_paused_time", a_seed_repeats_a_stress_case_on_paused_time),
         ("a_retry_is_printed_and_reported", a_retry_is_printed_and_reported),
         ("strict_mode_fails_instead_of_retrying", strict_mode_fails_instead_of_retrying),
         ("the_junit_report_has_every_outcome", the_junit_report_has_every_outcome),
@@ -336,4 +350,14 @@ fn the_summary_stays_out_of_json_output() {
     let output = run("memory", &["semaphores", "--format", "json"]);
     assert!(said(&output).lines().all(|line| serde_json::from_str::<Value>(line).is_ok()), "{output:?}");
     assert!(String::from_utf8_lossy(&output.stderr).contains("--suite latest"), "{output:?}");
+}
+
+fn a_seed_repeats_a_stress_case_on_paused_time() {
+    let [first, second, other] = ["1", "1", "2"].map(|seed| {
+        let mut suite = suite("printing", &["--exact", "stress::the_history_of_a_crowd_is_sound"]);
+        let output = said(&suite.env("LOCK_CONFORMANCE_SEED", seed).output().unwrap());
+        Vec::from_iter(output.lines().filter(|line| line.contains("acquire at")).map(str::to_owned))
+    });
+    assert!(first.len() > 100 && first != other, "{first:?}");
+    assert!(first == second, "the same seed gave two histories");
 }

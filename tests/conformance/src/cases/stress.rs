@@ -43,6 +43,8 @@ async fn the_history_of_readers_and_writers_is_sound(t: &Trial) {
 
 async fn run_tasks(t: &Trial, seed: Seed, tasks: usize, has_readers: bool) {
     const ROUNDS: usize = 12;
+    // On paused time the clients run on this thread, so this makes the whole run repeatable.
+    let _seeded = seed.seed_thread();
     let recorder = Recorder::new(t.clock().clone());
     let names = ["/a", "/b", "/c", "/d"].map(|end| t.name_with(end)).to_vec();
     let crowd = Crowd {

@@ -30,9 +30,27 @@ impl Seed {
         seed
     }
 
+    /// Seeds the thread's generator, from which a client on this thread takes its jitter, until the result is dropped.
+    pub(crate) fn seed_thread(self) -> SeededThread {
+        let previous = fastrand::get_seed();
+        fastrand::seed(self.0);
+        SeededThread { previous }
+    }
+
     /// The random numbers of one of many tasks, independent of what the others do.
     pub(crate) fn rng(self, number: usize) -> Rng {
         Rng::with_seed(self.0.wrapping_add(number as u64))
+    }
+}
+
+/// Restores the thread's generator, so that later cases do not repeat their random lock names.
+pub(crate) struct SeededThread {
+    previous: u64,
+}
+
+impl Drop for SeededThread {
+    fn drop(&mut self) {
+        fastrand::seed(self.previous);
     }
 }
 
