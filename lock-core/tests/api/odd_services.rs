@@ -277,7 +277,8 @@ async fn an_extension_that_has_not_started_does_not_follow_the_release() {
     // The keeper then waits to retry the release, which gives other tasks a turn.
     locked(&service.releases).push_back(Some(no_answer()));
     let guard = client.lock("a").acquire().await.unwrap();
-    sleep(Duration::from_secs(1)).await;
+    // Between two checks of the clock, so that the hint is the first thing that the keeper notices.
+    sleep(Duration::from_millis(1050)).await;
     clock.jump(TTL);
     service.hints.notify_waiters();
     sleep(Duration::from_secs(1)).await;
