@@ -1,0 +1,143 @@
+//! The faults of a run, as data. All times are measured from the start of the run.
+use std::fmt;
+use std::time::Duration;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Fault {
+    /// The request never arrives, and the call never ends.
+    LostRequest,
+    /// The request takes effect, and the call never ends.
+    LostResponse,
+    /// The call fails immediately, and the request arrives later.
+    Reset,
+    /// The request or the response is late, so that others overtake it.
+    Delay,
+    /// The request arrives twice.
+    Duplicate,
+    /// The call fails without effect, and may request a delay before the retry.
+    Refusal,
+    /// The call fails with `Denied`.
+    Rejection,
+    /// The request takes effect, and the call fails with `Unexpected`.
+    InvalidResponse,
+    /// The backend panics, before or after it sends the request.
+    Panic,
+    /// Requests, responses and notifications wait for the end of the episode.
+    Partition,
+    LostNotification,
+    SpuriousNotification,
+    /// All clocks advance, and no timer does.
+    Suspend,
+    /// All clocks and timers advance, and no task runs.
+    Stall,
+    /// A service loses the grants of one lock. It also enables force-releases by clients.
+    ForceRelease,
+    /// A host closes its client, and continues with a new one.
+    Close,
+}
+
+impl Fault {
+    pub(super) const ALL: [Self; 16] = [
+        Self::LostRequest,
+        Self::LostResponse,
+        Self::Reset,
+        Self::Delay,
+        Self::Duplicate,
+        Self::Refusal,
+        Self::Rejection,
+        Self::InvalidResponse,
+        Self::Panic,
+        Self::Partition,
+        Self::LostNotification,
+        Self::SpuriousNotification,
+        Self::Suspend,
+        Self::Stall,
+        Self::ForceRelease,
+        Self::Close,
+    ];
+
+    pub(super) fn is_pause(self) -> bool {
+        matches!(self, Self::Suspend | Self::Stall)
+    }
+
+    pub(super) fn is_instant(self) -> bool {
+        matches!(self, Self::ForceRelease | Self::Close)
+    }
+
+    pub(super) fn affects_only_watches(self) -> bool {
+        matches!(self, Self::LostNotification | Self::SpuriousNotification)
+    }
+}
+
+/// A period in which one kind of fault occurs.
+#[derive(Clone, Debug)]
+pub(super) struct Episode {
+    pub(super) fault: Fault,
+    /// `None` means all hosts.
+    pub(super) host: Option<usize>,
+    /// `None` means both services of a migration.
+    pub(super) service: Option<usize>,
+    pub(super) start: Duration,
+    pub(super) end: Duration,
+    /// The percentage of the messages that it affects.
+    pub(super) percent: u8,
+    /// The longest delay that it adds to a call.
+    pub(super) delay: Duration,
+}
+
+impl Episode {
+    /// Returns when its last message has arrived.
+    pub(super) fn drained_at(&self) -> Duration {
+        self.end + self.delay
+    }
+
+    pub(super) fn affects(&self, host: usize) -> bool {
+        self.host.is_none_or(|affected| affected == host)
+    }
+}
+
+impl fmt::Display for Episode {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{:?}", self.fault)?;
+        self.host.map_or(Ok(()), |host| write!(f, " on host {host}"))?;
+        self.service.map_or(Ok(()), |service| write!(f, " at service {service}"))?;
+        if !self.fault.is_instant() {
+            write!(f, " until {:.3}", self.end.as_secs_f64())?;
+        }
+        if self.percent < 100 {
+            write!(f, ", {} % of the messages", self.percent)?;
+        }
+        Ok(())
+    }
+}
+
+/// The episodes of a run, sorted by start.
+#[derive(Debug)]
+pub(super) struct Schedule(pub(super) Vec<Episode>);
+
+impl Schedule {
+    /// Returns the episodes that are in effect on the link between `host` and `service`.
+    pub(super) fn active(&self, host: usize, service: usize, now: Duration) -> impl Iterator<Item = &Episode> {
+        self.0.iter().filter(move |episode| {
+            (episode.start..episode.end).contains(&now)
+                && episode.affects(host)
+                && episode.service.is_none_or(|affected| affected == service)
+        })
+    }
+
+    /// Returns the episodes that may have delayed or failed something between `from` and `to`.
+    pub(super) fn between(&self, from: Duration, to: Duration) -> impl Iterator<Item = &Episode> {
+        self.0
+            .iter()
+            .filter(move |episode| !episode.fault.is_instant() && episode.start <= to && episode.drained_at() >= from)
+    }
+
+    /// Returns the end of the last suspend or stall between `from` and `to`.
+    pub(super) fn last_pause(&self, from: Duration, to: Duration) -> Option<Duration> {
+        self.between(from, to).filter(|episode| episode.fault.is_pause()).map(|episode| episode.end).max()
+    }
+
+    pub(super) fn end(&self) -> Duration {
+        self.0.iter().map(Episode::drained_at).max().unwrap_or_default()
+    }
+}

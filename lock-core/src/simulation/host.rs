@@ -1,0 +1,123 @@
+//! The hosts, their clients, and the services that they connect to.
+use std::cell::{Cell, RefCell};
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::runtime::Handle;
+
+use super::backend::SimulatedBackend;
+use super::ledger::ClientRecord;
+use super::network::Network;
+use super::safety;
+use super::scenario::up_to;
+use super::service::Service;
+use super::world::World;
+use crate::migration::Migration;
+use crate::{Clock, LockClient, LockClientBuilder};
+
+/// The configuration of a new client.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Config {
+    One { service: usize, token_offset: u64 },
+    Migrating,
+}
+
+/// A client, with its number in the ledger.
+#[derive(Clone)]
+pub(super) struct Client {
+    pub(super) number: usize,
+    pub(super) locks: LockClient,
+}
+
+pub(super) struct Hosts {
+    pub(super) world: Arc<World>,
+    pub(super) services: Vec<Arc<Service>>,
+    pub(super) config: Cell<Config>,
+    /// The last one is that of a migration's operator.
+    clocks: Vec<Clock>,
+    /// Each host's latest client is its current one.
+    pub(super) clients: RefCell<Vec<(usize, Client)>>,
+}
+
+impl Hosts {
+    pub(super) fn new(world: &Arc<World>) -> Self {
+        let mut rng = world.fork_rng();
+        let clocks = (0..=world.scenario.hosts).map(|_| {
+            let clock = Clock::tokio();
+            clock.jump(up_to(&mut rng, Duration::from_secs(1)));
+            clock
+        });
+        let clocks = clocks.collect();
+        let is_migrating = world.scenario.services.len() > 1 && rng.bool();
+        let hosts = Self {
+            world: Arc::clone(world),
+            services: (0..world.scenario.services.len()).map(|index| Arc::new(Service::new(world, index))).collect(),
+            config: Cell::new(if is_migrating {
+                Config::Migrating
+            } else {
+                Config::One { service: 0, token_offset: 0 }
+            }),
+            clocks,
+            clients: RefCell::default(),
+        };
+        (0..world.scenario.hosts).for_each(|host| hosts.connect(host));
+        hosts
+    }
+
+    pub(super) fn client(&self, host: usize) -> Client {
+        let clients = self.clients.borrow();
+        clients.iter().rfind(|(of, _)| *of == host).expect("each host has a client").1.clone()
+    }
+
+    /// Replaces the client of `host`, and closes the old one.
+    pub(super) async fn restart(&self, host: usize, deadline: Duration) {
+        let world = &self.world;
+        let old = self.client(host);
+        let started_at = world.now();
+        self.connect(host);
+        world.log(&[], format_args!("host {host}: closes its client, and continues with {:?}", self.config.get()));
+        world.ledger().clients[old.number].closed_at = Some(started_at);
+        let reported = old.locks.close(deadline).await;
+        world.log(&[], format_args!("host {host}: close reports {reported:?}"));
+        safety::check_closed(world, old.number, &reported);
+        if world.now() > started_at + deadline && world.scenario.faults.last_pause(started_at, world.now()).is_none() {
+            world.fail(None, format!("close on host {host} has exceeded its deadline of {deadline:?}"));
+        }
+    }
+
+    pub(super) fn suspend(&self, length: Duration) {
+        self.clocks.iter().for_each(|clock| clock.jump(length));
+        self.world.suspend(length);
+    }
+
+    pub(super) fn open_migration(&self) -> Migration {
+        let client = self.register(self.world.scenario.hosts);
+        Migration::new([0, 1].map(|service| self.builder(client, service)), "memory", 0).expect("the name is valid")
+    }
+
+    fn connect(&self, host: usize) {
+        let number = self.register(host);
+        let builder = match self.config.get() {
+            Config::One { service, token_offset } => self.builder(number, service).token_offset(token_offset),
+            Config::Migrating => Migration::builder([0, 1].map(|service| self.builder(number, service)), "memory", 0)
+                .expect("both services have watermarks"),
+        };
+        self.clients.borrow_mut().push((host, Client { number, locks: builder.build() }));
+    }
+
+    fn register(&self, host: usize) -> usize {
+        let clients = &mut self.world.ledger().clients;
+        clients.push(ClientRecord { host, closed_at: None });
+        clients.len() - 1
+    }
+
+    fn builder(&self, client: usize, service: usize) -> LockClientBuilder {
+        let host = self.world.ledger().clients[client].host;
+        let network = Arc::new(Network::new(&self.world, host, service));
+        LockClient::builder(SimulatedBackend { client, network, service: Arc::clone(&self.services[service]) })
+            .clock(self.clocks[host].clone())
+            .on_runtime(Handle::current())
+            .op_timeout(self.world.scenario.op_timeout)
+            .ttl(self.world.scenario.ttl)
+    }
+}

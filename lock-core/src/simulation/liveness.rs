@@ -1,0 +1,178 @@
+//! What must happen in time. Most of these checks apply only where no fault explains a delay or a failure.
+use std::time::Duration;
+
+use super::ledger::{ClaimRecord, Ledger, OperationRecord};
+use super::plan::Wait;
+use super::scenario::Kind;
+use super::world::{World, check};
+use crate::internal::tolerated_outage;
+use crate::{Error, ErrorKind, LossReason};
+
+/// How long a client takes to act on a notification. It starts to watch a grant after 100 ms.
+const NOTIFICATION_TIME: Duration = Duration::from_millis(100);
+
+/// The longest interval between two requests of a waiter.
+const POLL_INTERVAL: Duration = Duration::from_secs(2);
+
+/// How long a semaphore's waiter may take to find a free slot that the gate's holder does not try.
+const SLOT_SEARCH_TIME: Duration = Duration::from_secs(7);
+
+/// How long a client takes to notice a suspend.
+const SUSPEND_DETECTION_TIME: Duration = Duration::from_millis(125);
+
+/// Checks how and when an operation's wait has ended: with a lease (`Ok(true)`), without one, or with an error.
+pub(super) fn check_wait(world: &World, number: usize, outcome: Result<bool, &Error>) {
+    let scenario = &world.scenario;
+    let ledger = world.ledger();
+    let OperationRecord { plan, client, started_at, .. } = &ledger.operations[number];
+    let client = &ledger.clients[*client];
+    let name = plan.names[0];
+    let elapsed = world.now() - *started_at;
+    let wait = match plan.wait {
+        Wait::None => Duration::ZERO,
+        Wait::For(wait) => wait,
+        Wait::Unlimited => Duration::MAX,
+    };
+    let was_paused = scenario.faults.last_pause(*started_at, world.now()).is_some();
+    if !plan.is_starved() && !plan.kind.is_periodic() && !was_paused {
+        let limit = if wait.is_zero() { scenario.op_timeout * plan.permits.max(plan.names.len()) as u32 } else { wait };
+        // A set waits briefly for its rollback.
+        let rollback = if plan.kind == Kind::Set { scenario.op_timeout / 10 } else { Duration::ZERO };
+        let is_in_time = elapsed <= limit.saturating_add(rollback + scenario.slack());
+        check!(world, name, is_in_time, "op {number} has waited for {elapsed:?}");
+    }
+    let may_be_evicted = scenario.has_force_releases();
+    let is_explained = match outcome.map_err(Error::kind) {
+        Ok(true) => true,
+        Ok(false) | Err(ErrorKind::Timeout) => {
+            elapsed >= wait || plan.kind.is_periodic() || plan.kind == Kind::Election
+        }
+        Err(ErrorKind::Closed | ErrorKind::Lost) if client.closed_at.is_some() => true,
+        Err(ErrorKind::Lost) if plan.is_starved() || plan.limits_hold() || may_be_evicted => true,
+        // A grant that arrives too late is not passed on.
+        Err(ErrorKind::Lost) if plan.kind != Kind::Set && !plan.kind.is_periodic() => was_paused,
+        Err(ErrorKind::Unavailable) if !plan.kind.is_periodic() && !wait.is_zero() && elapsed < wait => false,
+        // The wait has ended before the first response.
+        Err(ErrorKind::Unavailable) if !wait.is_zero() && wait <= scenario.slack() => true,
+        Err(ErrorKind::Unavailable) if scenario.services.len() > 1 && may_be_evicted => true,
+        Err(
+            ErrorKind::Unavailable | ErrorKind::Lost | ErrorKind::Denied | ErrorKind::Unexpected | ErrorKind::Closed,
+        ) => !world.is_healthy(client.host, *started_at),
+        Err(_) => false,
+    };
+    check!(world, name, is_explained, "op {number} has ended after {elapsed:?} for no reason, with {outcome:?}");
+}
+
+/// Checks why and when the holder of claim `number` has lost a lease of `ttl`, which was valid until `deadline`.
+pub(super) fn check_loss(world: &World, number: usize, reason: LossReason, ttl: Duration, deadline: Duration) {
+    let now = world.now();
+    let ledger = world.ledger();
+    let record = &ledger.claims[number];
+    let name = record.name().as_str();
+    let plan = ledger.plan_of(record).expect("only operations receive leases");
+    let client = &ledger.clients[record.client];
+    let granted_at = record.first_granted_at.expect("a lease needs a grant");
+    let is_explained = match reason {
+        LossReason::Expired => now >= deadline && !(plan.auto_extend && is_tolerated(world, client.host, ttl)),
+        LossReason::Gone => record.force_released_at.is_some(),
+        LossReason::MaxHold => plan.max_hold.is_some_and(|max_hold| now >= granted_at + max_hold),
+        LossReason::Closed => client.closed_at.is_some(),
+        LossReason::Abandoned => record.has_panicked,
+    };
+    check!(world, name, is_explained, "the lease of claim {number} is lost for no reason: {reason:?}");
+    let resumed_at = world.scenario.faults.last_pause(granted_at, now);
+    let limit = resumed_at.map_or(deadline, |resumed_at| deadline.max(resumed_at) + SUSPEND_DETECTION_TIME);
+    let is_in_time = now <= limit + Duration::from_millis(2);
+    check!(world, name, is_in_time, "claim {number} has learned only now that its lease expired at {deadline:?}");
+}
+
+/// Returns whether the faults of `host` during the last `ttl` fit into an outage that a holder has to survive.
+fn is_tolerated(world: &World, host: usize, ttl: Duration) -> bool {
+    let now = world.now();
+    let faults = || {
+        let recent = world.scenario.faults.between(now.saturating_sub(ttl), now);
+        recent.filter(|episode| episode.affects(host) && !episode.fault.affects_only_watches())
+    };
+    let (Some(start), Some(end)) = (faults().map(|e| e.start).min(), faults().map(|e| e.drained_at()).max()) else {
+        return true;
+    };
+    end - start + world.scenario.latency * 4 + Duration::from_millis(4) <= tolerated_outage(ttl).min(ttl / 2)
+}
+
+/// Checks that nothing is overdue. It runs periodically.
+pub(super) fn check_progress(world: &World) {
+    let ledger = world.ledger();
+    for (number, record) in ledger.claims.iter().enumerate() {
+        if record.stored.iter().any(|stored| stored.exists(world.now())) {
+            check_cleanup(world, &ledger, number, record);
+        }
+        if let Some(force_released_at) = record.force_released_at {
+            check_eviction(world, &ledger, number, force_released_at);
+        }
+    }
+    for (number, operation) in ledger.operations.iter().enumerate() {
+        if operation.wait_ended_at.is_none() && operation.plan.kind.acquires() && !operation.plan.is_starved() {
+            check_waiter(world, &ledger, number, operation);
+        }
+    }
+}
+
+/// A client removes a claim that no task needs, and does not leave it to expire.
+fn check_cleanup(world: &World, ledger: &Ledger, number: usize, record: &ClaimRecord) {
+    let Some(operation) = record.operation.map(|operation| &ledger.operations[operation]) else { return };
+    let needed_until = match (&record.lease, operation.plan.kind) {
+        (Some(lease), _) => lease.needed_until,
+        (None, Kind::Election) => operation.ended_at,
+        // A job that is skipped has received its guard.
+        (None, kind) if kind.is_periodic() => operation.wait_ended_at.map(|at| at + operation.plan.min_hold),
+        (None, _) => operation.wait_ended_at,
+    };
+    // The client stops retrying a release once the claim should have expired.
+    let has_given_up = record.had_late_request
+        && record.stored.iter().any(|stored| stored.release_sent_at.is_some() && !stored.has_release_arrived);
+    let host = ledger.clients[record.client].host;
+    // A release waits briefly for an extension whose response was lost.
+    let wait =
+        if world.is_healthy(host, operation.started_at) { Duration::ZERO } else { world.scenario.op_timeout / 10 };
+    let since = world.now().saturating_sub(wait + world.scenario.slack());
+    let is_overdue = needed_until.is_some_and(|until| until < since)
+        && !record.is_abandoned
+        && !has_given_up
+        && world.is_healthy(host, since);
+    check!(world, record.name().as_str(), !is_overdue, "claim {number} is still stored, although no task needs it");
+}
+
+/// A holder learns of a force-release by a notification, or else at its next extension.
+fn check_eviction(world: &World, ledger: &Ledger, number: usize, force_released_at: Duration) {
+    let record = &ledger.claims[number];
+    let (Some(lease), Some(granted_at)) = (record.held_lease(), record.first_granted_at) else { return };
+    let limit = match ledger.plan_of(record) {
+        _ if world.scenario.has_notifications() => NOTIFICATION_TIME,
+        Some(plan) if plan.auto_extend => lease.ttl() * 2 / 5,
+        _ => return,
+    };
+    let is_overdue = world.now() > force_released_at + limit + world.scenario.slack()
+        && world.is_healthy(ledger.clients[record.client].host, granted_at);
+    check!(world, record.name().as_str(), !is_overdue, "claim {number} has not noticed its force-release");
+}
+
+/// A lock does not stay free while a task waits for it.
+fn check_waiter(world: &World, ledger: &Ledger, number: usize, operation: &OperationRecord) {
+    let plan = &operation.plan;
+    let name = plan.names[0];
+    let (free_since, limit) = if plan.kind == Kind::Permit {
+        let slots = (0..plan.permits).map(|slot| ledger.busy_until(&format!("{name}/permit/{slot}")));
+        (slots.min(), SLOT_SEARCH_TIME)
+    } else {
+        // A watch from the time of a fault may be dead, and its waiter may be ahead of this one.
+        let oldest = ledger.operations.iter().find(|operation| operation.ended_at.is_none()).unwrap_or(operation);
+        let is_notified = world.scenario.has_notifications() && world.is_settled(oldest.started_at);
+        let polling = POLL_INTERVAL.min(world.scenario.longest_ttl() / 3);
+        let limit = if is_notified { NOTIFICATION_TIME } else { polling };
+        (plan.names.iter().map(|name| ledger.busy_until(name)).max(), limit)
+    };
+    let since = world.now().saturating_sub(limit + world.scenario.slack());
+    let free_since = free_since.unwrap_or_default();
+    let is_overdue = free_since.max(operation.started_at) < since && world.is_settled(since);
+    check!(world, name, !is_overdue, "op {number} still waits for {name}, which has been free since {free_since:?}");
+}

@@ -1,0 +1,141 @@
+//! The network between one client and one service.
+use std::future::pending;
+use std::panic::resume_unwind;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use fastrand::Rng;
+use tokio::sync::oneshot;
+
+use super::faults::Fault;
+use super::scenario::{chance, skewed, up_to};
+use super::world::{World, locked};
+use crate::{Error, ErrorKind, Result};
+
+pub(super) struct Network {
+    pub(super) world: Arc<World>,
+    pub(super) host: usize,
+    service: usize,
+    rng: Mutex<Rng>,
+}
+
+/// What happens to one call.
+#[derive(Clone, Copy)]
+pub(super) struct Fate {
+    pub(super) fault: Option<Fault>,
+    delay: Duration,
+    /// Selects between two variants of the fault.
+    coin: bool,
+}
+
+impl Network {
+    pub(super) fn new(world: &Arc<World>, host: usize, service: usize) -> Self {
+        Self { world: Arc::clone(world), host, service, rng: Mutex::new(world.fork_rng()) }
+    }
+
+    /// Draws one of the active faults for which `applies` is true.
+    fn draw(&self, applies: impl Fn(Fault) -> bool) -> Fate {
+        let rng = &mut *locked(&self.rng);
+        let mut active = self.world.scenario.faults.active(self.host, self.service, self.world.now());
+        let episode = active.find(|episode| applies(episode.fault) && chance(rng, episode.percent));
+        let delay = episode.map_or(Duration::ZERO, |episode| up_to(rng, episode.delay));
+        Fate { fault: episode.map(|episode| episode.fault), delay, coin: rng.bool() }
+    }
+
+    pub(super) fn fate_of_call(&self) -> Fate {
+        self.draw(|fault| !fault.affects_only_watches() && !fault.is_pause())
+    }
+
+    /// Makes a call. `handle` runs at the service, even if the call was dropped, and learns whether the call has ended.
+    ///
+    /// A duplicate arrives after the response only if `is_repeatable`. The contract does not allow that for an acquire,
+    /// since the client would not know that it needs a tombstone.
+    pub(super) async fn call<T: Send + 'static>(
+        self: &Arc<Self>,
+        fate: Fate,
+        is_repeatable: bool,
+        handle: impl Fn(bool) -> Result<T> + Send + 'static,
+    ) -> Result<T> {
+        let Fate { fault, delay, coin } = fate;
+        let unavailable = |message: &str| Error::new(ErrorKind::Unavailable, message);
+        match fault {
+            None if self.world.scenario.latency.is_zero() => return handle(false),
+            Some(Fault::LostRequest) => return pending().await,
+            Some(Fault::Rejection) => return Err(Error::new(ErrorKind::Denied, "rejected")),
+            Some(Fault::Refusal) if coin => return Err(unavailable("refused").without_effect()),
+            Some(Fault::Refusal) => return Err(unavailable("starting").without_effect().with_retry_after(delay)),
+            Some(Fault::Panic) if coin => inject_panic(),
+            _ => {}
+        }
+        let (sender, response) = oneshot::channel();
+        let network = Arc::clone(self);
+        tokio::spawn(async move {
+            let delay_if = |is_delayed: bool| if is_delayed { delay } else { Duration::ZERO };
+            network.transmit(delay_if(fault == Some(Fault::Reset) || (fault == Some(Fault::Delay) && coin))).await;
+            let mut response = handle(sender.is_closed());
+            if fault == Some(Fault::Duplicate) && !is_repeatable {
+                network.wait(delay).await;
+                response = handle(sender.is_closed());
+            }
+            network.transmit(delay_if(fault == Some(Fault::Delay) && !coin)).await;
+            let _ = sender.send(response);
+            if fault == Some(Fault::Duplicate) && is_repeatable {
+                network.wait(delay).await;
+                let _ = handle(true);
+            }
+        });
+        if fault == Some(Fault::Reset) {
+            return Err(unavailable("connection reset"));
+        }
+        let response = response.await.unwrap_or_else(|_| Err(unavailable("the run has ended")));
+        match fault {
+            Some(Fault::LostResponse) => pending().await,
+            Some(Fault::InvalidResponse) => Err(Error::new(ErrorKind::Unexpected, "invalid response")),
+            Some(Fault::Panic) => inject_panic(),
+            _ => response,
+        }
+    }
+
+    /// Runs `watch` at the service, and delivers its notification.
+    pub(super) async fn subscribe(&self, watch: impl Future<Output = ()>) {
+        let breaks = |fault| matches!(fault, Fault::LostRequest | Fault::Refusal | Fault::Panic);
+        match self.draw(|fault| breaks(fault) || fault == Fault::SpuriousNotification).fault {
+            Some(Fault::SpuriousNotification) => {
+                let delay = skewed(&mut locked(&self.rng), self.world.scenario.ttl / 8);
+                return self.transmit(delay).await;
+            }
+            Some(Fault::Panic) => inject_panic(),
+            Some(_) => pending().await,
+            None => {}
+        }
+        self.transmit(Duration::ZERO).await;
+        watch.await;
+        match self.draw(|fault| matches!(fault, Fault::LostNotification | Fault::LostResponse | Fault::Delay)) {
+            Fate { fault: None | Some(Fault::Delay), delay, .. } => self.transmit(delay).await,
+            _ => pending().await,
+        }
+    }
+
+    /// Waits until a message has arrived.
+    async fn transmit(&self, delay: Duration) {
+        let latency = up_to(&mut locked(&self.rng), self.world.scenario.latency);
+        self.wait(delay + latency).await;
+        while let Some(end) = self.end_of_partition() {
+            self.world.sleep_until(end).await;
+        }
+    }
+
+    async fn wait(&self, time: Duration) {
+        self.world.sleep_until(self.world.now() + time).await;
+    }
+
+    fn end_of_partition(&self) -> Option<Duration> {
+        let mut active = self.world.scenario.faults.active(self.host, self.service, self.world.now());
+        active.find(|episode| episode.fault == Fault::Partition).map(|episode| episode.end)
+    }
+}
+
+/// Unwinds without the panic hook, which reports all other panics as violations.
+fn inject_panic() -> ! {
+    resume_unwind(Box::new("injected panic"))
+}

@@ -1,0 +1,107 @@
+//! Records the steps of one operation in the ledger, and shows each to the checks.
+use std::fmt;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::FutureExt;
+use tokio::task::spawn_local;
+
+use super::ledger::OperationRecord;
+use super::plan::Plan;
+use super::world::World;
+use super::{liveness, safety};
+use crate::{Error, Lease, Result};
+
+pub(super) struct Operation {
+    pub(super) world: Arc<World>,
+    pub(super) number: usize,
+    pub(super) host: usize,
+    pub(super) plan: Plan,
+}
+
+impl Operation {
+    pub(super) fn begin(world: &Arc<World>, client: usize, plan: Plan) -> Self {
+        let mut ledger = world.ledger();
+        let number = ledger.operations.len();
+        let host = ledger.clients[client].host;
+        world.log(&plan.names, format_args!("op {number}: starts on host {host}: {plan}"));
+        ledger.operations.push(OperationRecord {
+            plan: plan.clone(),
+            client,
+            started_at: world.now(),
+            wait_ended_at: None,
+            ended_at: None,
+        });
+        Self { world: Arc::clone(world), number, host, plan }
+    }
+
+    pub(super) fn name(&self) -> &'static str {
+        self.plan.names[0]
+    }
+
+    pub(super) fn log(&self, text: fmt::Arguments<'_>) {
+        self.world.log(&self.plan.names, format_args!("op {}: {text}", self.number));
+    }
+
+    /// Fails the run unless `condition` is true.
+    pub(super) fn check(&self, condition: bool, violation: &str) {
+        if !condition {
+            self.world.fail(Some(self.name()), format!("op {} {violation}", self.number));
+        }
+    }
+
+    /// Records leases that the API has just returned, and follows them to their end.
+    pub(super) fn receive(&self, leases: &[Arc<Lease>]) {
+        for lease in leases {
+            let claim = safety::check_new_lease(&self.world, self.number, lease);
+            let deadline = safety::check_deadline(&self.world, claim, lease);
+            spawn_local(follow_lease(Arc::clone(&self.world), claim, Arc::clone(lease), deadline, self.plan.min_hold));
+        }
+        self.end_wait(Ok(true));
+    }
+
+    /// Records whether the wait has ended with a lease. Only the first call counts.
+    pub(super) fn end_wait(&self, outcome: Result<bool, &Error>) {
+        let is_waiting = self.world.ledger().operations[self.number].wait_ended_at.is_none();
+        if is_waiting && self.plan.kind.acquires() {
+            liveness::check_wait(&self.world, self.number, outcome);
+            self.world.ledger().operations[self.number].wait_ended_at = Some(self.world.now());
+        }
+    }
+
+    /// `result` is `None` after a cancellation.
+    pub(super) fn end(&self, result: Option<Result<()>>) {
+        match &result {
+            Some(Ok(())) => self.log(format_args!("ends")),
+            Some(Err(error)) => self.log(format_args!("fails: {}: {error}", error.kind())),
+            None => self.log(format_args!("is cancelled")),
+        }
+        if let Some(result) = &result {
+            self.end_wait(result.as_ref().map(|()| false));
+        }
+        let record = &mut self.world.ledger().operations[self.number];
+        record.wait_ended_at.get_or_insert(self.world.now());
+        record.ended_at = Some(self.world.now());
+    }
+
+    pub(super) fn was_force_released(&self) -> bool {
+        let ledger = self.world.ledger();
+        ledger.claims.iter().any(|record| record.operation == Some(self.number) && record.force_released_at.is_some())
+    }
+}
+
+async fn follow_lease(world: Arc<World>, claim: usize, lease: Arc<Lease>, mut deadline: Duration, min_hold: Duration) {
+    while lease.is_held() {
+        deadline = safety::check_deadline(&world, claim, &lease);
+        lease.deadline_moved(lease.deadline()).await;
+    }
+    let loss = lease.lost().now_or_never();
+    if let Some(reason) = loss {
+        world.log(&[lease.name().as_str()], format_args!("claim {claim}: the lease is lost ({reason:?})"));
+        liveness::check_loss(&world, claim, reason, lease.ttl(), deadline);
+    }
+    let mut ledger = world.ledger();
+    let record = ledger.claims[claim].lease.as_mut().expect("the lease is recorded");
+    let held_until = if loss.is_none() { record.received_at + min_hold } else { Duration::ZERO };
+    record.needed_until = Some(held_until.max(world.now()));
+}

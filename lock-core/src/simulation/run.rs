@@ -1,0 +1,133 @@
+//! One run: faults and workload, then more work without faults, and then the check that nothing remains.
+use std::cell::RefCell;
+use std::panic::{set_hook, take_hook};
+use std::rc::Rc;
+use std::sync::{Arc, Once};
+use std::time::Duration;
+
+use futures_util::FutureExt;
+use futures_util::future::join_all;
+use tokio::runtime::{Builder, Handle};
+use tokio::task::{JoinHandle, LocalSet, spawn_local};
+use tokio::time::{sleep, timeout};
+
+use super::host::Hosts;
+use super::service::ready;
+use super::world::World;
+use super::{liveness, operator, workload};
+use crate::Backend;
+
+thread_local! {
+    /// The world of the run on this thread.
+    static CURRENT: RefCell<Option<Arc<World>>> = const { RefCell::new(None) };
+}
+
+/// Returns the world as the run has left it.
+pub(super) fn run(seed: u64, records_events: bool) -> Arc<World> {
+    report_panics();
+    let runtime = Builder::new_current_thread().enable_time().start_paused(true).build().unwrap();
+    LocalSet::new().block_on(&runtime, async {
+        let world = Arc::new(World::new(seed, records_events));
+        CURRENT.set(Some(Arc::clone(&world)));
+        tokio::select! {
+            biased;
+            () = world.failed.notified() => {}
+            _ = spawn_local(run_phases(Arc::clone(&world))) => {}
+        }
+        CURRENT.set(None);
+        world
+    })
+}
+
+/// Makes a panic during a run a violation. The runtime would otherwise hide that of a background task.
+fn report_panics() {
+    static INSTALL: Once = Once::new();
+    INSTALL.call_once(|| {
+        let previous = take_hook();
+        set_hook(Box::new(move |panic| match CURRENT.take() {
+            Some(world) => world.fail(None, panic.to_string()),
+            None => previous(panic),
+        }));
+    });
+}
+
+async fn run_phases(world: Arc<World>) {
+    let scenario = &world.scenario;
+    let hosts = Rc::new(Hosts::new(&world));
+    let monitor = spawn_local(monitor(Arc::clone(&world)));
+    let mut tasks = start_tasks(&hosts, 3);
+    tasks.push(spawn_local(operator::inject_faults(Rc::clone(&hosts))));
+    if scenario.services.len() > 1 {
+        tasks.push(spawn_local(operator::migrate(Rc::clone(&hosts))));
+    }
+    world.sleep_until(scenario.faults.end()).await;
+    finish(&world, tasks).await;
+
+    sleep(scenario.settling_time()).await;
+    world.log(&[], format_args!("all faults have ended"));
+    finish(&world, start_tasks(&hosts, 1)).await;
+
+    sleep(scenario.settling_time()).await;
+    monitor.abort();
+    check_nothing_remains(&hosts);
+    drop(hosts);
+    sleep(Duration::from_millis(1)).await;
+    let tasks = Handle::current().metrics().num_alive_tasks();
+    if tasks > 0 {
+        world.fail(None, format!("{tasks} tasks outlive the clients"));
+    }
+}
+
+fn start_tasks(hosts: &Rc<Hosts>, operations: usize) -> Vec<JoinHandle<()>> {
+    let scenario = &hosts.world.scenario;
+    let tasks = 0..scenario.hosts * scenario.tasks_per_host;
+    tasks.map(|task| spawn_local(workload::run_task(Rc::clone(hosts), task % scenario.hosts, operations))).collect()
+}
+
+/// Waits for `tasks`, for much longer than they would need even one after another.
+async fn finish(world: &World, tasks: Vec<JoinHandle<()>>) {
+    let limit = world.scenario.settling_time() * 10 * tasks.len() as u32;
+    if timeout(limit, join_all(tasks)).await.is_err() {
+        let ledger = world.ledger();
+        match ledger.operations.iter().enumerate().find(|(_, operation)| operation.ended_at.is_none()) {
+            Some((number, operation)) => world.fail(Some(operation.plan.names[0]), format!("op {number} never ends")),
+            None => world.fail(None, "the migration never ends".to_owned()),
+        }
+    }
+}
+
+async fn monitor(world: Arc<World>) {
+    loop {
+        sleep((world.scenario.ttl / 4).max(Duration::from_millis(150))).await;
+        liveness::check_progress(&world);
+    }
+}
+
+fn check_nothing_remains(hosts: &Hosts) {
+    let world = &hosts.world;
+    for (number, record) in world.ledger().claims.iter().enumerate() {
+        let name = Some(record.name().as_str());
+        for service in &hosts.services {
+            let holders = ready(service.memory.holders(record.name())).unwrap();
+            if !holders.is_empty() || !ready(service.memory.queued_claims(record.name())).unwrap().is_empty() {
+                world.fail(name, format!("{} remains in service {}", record.name(), service.index));
+            }
+        }
+        if record.lease.as_ref().is_some_and(|lease| lease.lease.strong_count() > 0) {
+            world.fail(name, format!("the lease of claim {number} remains in memory"));
+        }
+    }
+    for (host, client) in &*hosts.clients.borrow() {
+        let shared = client.locks.shared();
+        let leftovers = [
+            ("a keeper", shared.nothing_kept().now_or_never().is_none()),
+            ("a local queue", format!("{:?}", shared.queues) != "{}"),
+            ("a hold", shared.is_holding()),
+            ("a cleanup", shared.has_pending_cleanups()),
+            ("a slow call", shared.calls_are(false).now_or_never().is_none()),
+        ];
+        if let Some((what, _)) = leftovers.into_iter().find(|(_, remains)| *remains) {
+            world.fail(None, format!("{what} remains in a client of host {host}"));
+        }
+    }
+}

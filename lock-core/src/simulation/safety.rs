@@ -1,0 +1,161 @@
+//! What must never happen, whatever the faults. Only a force-release excuses a lease, and only that one.
+use std::sync::Arc;
+use std::time::Duration;
+
+use super::ledger::LeaseRecord;
+use super::plan::Wait;
+use super::scenario::{Kind, Queue};
+use super::service::Service;
+use super::world::{World, check};
+use crate::{Claim, Lease, LeaseState, LockName};
+
+/// No workload needs this many requests. Without the limit, a busy loop would keep the paused clock from advancing.
+const MAX_REQUESTS: usize = 50_000;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Request {
+    Acquire,
+    Extend,
+    Release,
+}
+
+/// Checks a request for the claim `number` as the client sends it.
+pub(super) fn check_request(service: &Service, number: usize, request: Request, claim: &Claim) {
+    let world = &service.world;
+    let name = claim.name.as_str();
+    let ledger = &mut *world.ledger();
+    ledger.requests += 1;
+    check!(world, name, ledger.requests <= MAX_REQUESTS, "the clients are in a busy loop");
+    let record = &ledger.claims[number];
+    if request != Request::Release {
+        let was_released = record.stored[service.index].release_sent_at.is_some();
+        check!(world, name, !was_released, "claim {number} sends {request:?} after its release");
+        let lacks_place = service.behavior.queue == Queue::ByPlace && claim.place.is_none();
+        let is_incomplete = request == Request::Extend && (claim.token.is_none() || lacks_place);
+        check!(world, name, !is_incomplete, "claim {number} is extended without its token or place");
+        return;
+    }
+    check!(world, name, record.held_lease().is_none(), "claim {number} is released while its lease is valid");
+    let client = &ledger.clients[record.client];
+    if let Some(lease) = record.lease.as_ref().and_then(|lease| lease.lease.upgrade())
+        && let (Some(plan), Some(granted_at)) = (ledger.plan_of(record), record.first_granted_at)
+        && lease.state() == LeaseState::Released
+        && plan.auto_extend
+        && client.closed_at.is_none()
+        && record.force_released_at.is_none()
+        && world.is_healthy(client.host, granted_at)
+    {
+        check!(world, name, world.now() >= granted_at + plan.min_hold, "claim {number} is released before min_hold");
+    }
+    ledger.claims[number].stored[service.index].release_sent_at.get_or_insert(world.now());
+}
+
+/// Checks a watch as the client starts it.
+pub(super) fn check_watch(service: &Service, claim: &Claim) {
+    let world = &service.world;
+    let ledger = world.ledger();
+    if let Some(number) = ledger.number_of(claim.owner) {
+        let was_released = ledger.claims[number].stored[service.index].release_sent_at.is_some();
+        check!(world, claim.name.as_str(), !was_released, "claim {number} starts a watch after its release");
+    }
+}
+
+/// Checks and records a lease that `operation` has just received. Returns the number of its claim.
+pub(super) fn check_new_lease(world: &World, operation: usize, lease: &Arc<Lease>) -> usize {
+    let name = lease.name().as_str();
+    let token = lease.token();
+    let ledger = &mut *world.ledger();
+    let number = ledger.number_of(lease.owner()).expect("a lease needs a request");
+    let plan = &ledger.operations[operation].plan;
+    world.log(&[name], format_args!("op {operation}: holds {name} by claim {number}, token {token}"));
+    check!(world, name, lease.is_held(), "op {operation} has received a lease that had ended");
+    if ledger.claims[number].force_released_at.is_none() {
+        for (other, record) in ledger.claims.iter().enumerate() {
+            let Some(earlier) = record.lease.as_ref().filter(|_| record.conflicts_with(lease.name(), lease.mode()))
+            else {
+                continue;
+            };
+            check!(world, name, record.protected_lease().is_none(), "claims {other} and {number} both hold {name}");
+            check!(world, name, token > earlier.token, "token {token} follows {} of claim {other}", earlier.token);
+        }
+    }
+    // With one holder for each slot, this limits the number of permits.
+    if plan.kind == Kind::Permit {
+        let is_own_slot = |slot| slot < plan.permits && name.ends_with(&format!("/permit/{slot}"));
+        check!(world, name, lease.slot().is_some_and(is_own_slot), "{name} is not one of {} permits", plan.permits);
+    }
+    let queues = |kind, wait| kind == Kind::Exclusive && !matches!(wait, Wait::None | Wait::For(Duration::ZERO));
+    let overtaken = ledger.operations[..operation].iter().position(|earlier| {
+        earlier.wait_ended_at.is_none()
+            && earlier.client == ledger.operations[operation].client
+            && earlier.plan.names == plan.names
+            && earlier.plan.interruption.is_none()
+            && queues(earlier.plan.kind, earlier.plan.wait)
+    });
+    if let Some(earlier) = overtaken.filter(|_| queues(plan.kind, plan.wait)) {
+        world.fail(Some(name), format!("op {operation} has overtaken op {earlier} of the same client"));
+    }
+    ledger.claims[number].lease = Some(LeaseRecord {
+        lease: Arc::downgrade(lease),
+        token,
+        received_at: world.now(),
+        needed_until: None,
+        has_expired: false,
+    });
+    number
+}
+
+/// Checks the deadline of a valid lease, whenever it has moved. Returns it in the world's time.
+pub(super) fn check_deadline(world: &World, number: usize, lease: &Lease) -> Duration {
+    let name = lease.name().as_str();
+    let deadline = world.now() + lease.remaining();
+    let ledger = world.ledger();
+    let record = &ledger.claims[number];
+    let received = record.lease.as_ref().expect("the lease is recorded");
+    check!(world, name, !received.has_expired, "the lease of claim {number} is valid again after it had expired");
+    let plan = ledger.plan_of(record).expect("only operations receive leases");
+    let length = deadline - received.received_at;
+    check!(world, name, plan.max_hold.is_none_or(|max| length <= max), "claim {number} outlasts its max_hold");
+    let may_be_extended = plan.auto_extend || plan.manual_extensions > 0;
+    check!(world, name, may_be_extended || length < plan.ttl, "claim {number} is extended without auto_extend");
+    let expiry = record.stored.iter().filter_map(|stored| stored.granted_until).min().unwrap_or_default();
+    check!(
+        world,
+        name,
+        deadline < expiry || record.force_released_at.is_some(),
+        "the lease of claim {number} is valid until {deadline:?}, and its grant expires at {expiry:?}"
+    );
+    deadline
+}
+
+/// Records the leases that expire during a pause of this `length`, which is about to begin.
+pub(super) fn record_pause(world: &World, length: Duration) {
+    for record in &mut world.ledger().claims {
+        let expires = record.held_lease().is_some_and(|lease| lease.remaining() <= length);
+        if let Some(lease) = &mut record.lease {
+            lease.has_expired |= expires;
+        }
+    }
+}
+
+/// Records that `operation` has started its job, or has succeeded if only a success counts.
+pub(super) fn check_period(world: &World, operation: usize, period: u64) {
+    let ledger = &mut *world.ledger();
+    let plan = &ledger.operations[operation].plan;
+    let name = plan.names[0];
+    world.log(&[name], format_args!("op {operation}: has used the period {period}"));
+    if let Some(earlier) = ledger.periods.insert((name, plan.kind, period), operation) {
+        world.fail(Some(name), format!("ops {earlier} and {operation} have both run the period {period}"));
+    }
+}
+
+/// Checks the result of `close`: it reports each lock that still blocks other clients.
+pub(super) fn check_closed(world: &World, client: usize, reported: &[LockName]) {
+    let now = world.now();
+    for (number, record) in world.ledger().claims.iter().enumerate().filter(|(_, record)| record.client == client) {
+        let name = record.name().as_str();
+        check!(world, name, record.held_lease().is_none(), "the lease of claim {number} is valid after close");
+        let remains = record.stored.iter().any(|stored| stored.exists(now)) && !record.had_late_request;
+        check!(world, name, !remains || reported.contains(record.name()), "close does not report claim {number}");
+    }
+}

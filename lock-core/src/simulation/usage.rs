@@ -1,0 +1,211 @@
+//! Each kind of operation as an application would write it, with checks of what the API returns.
+use std::sync::Arc;
+use std::time::Duration;
+
+use fastrand::Rng;
+use futures_util::FutureExt;
+use futures_util::future::join;
+use tokio::time::{sleep, timeout};
+
+use super::ledger::label;
+use super::operation::Operation;
+use super::plan::{Ending, Wait};
+use super::safety;
+use super::scenario::{Kind, chance, pick, skewed};
+use crate::{
+    Election, ErrorKind, Leader, Lease, LeaseSet, Lock, LockClient, LockGuard, LockSet, Mode, PeriodicRun, Permit,
+    Result,
+};
+
+/// Applies the plan's options to a lock, a semaphore or a set. They have the same methods, but no common trait.
+macro_rules! configure {
+    ($op:expr, $target:expr) => {{
+        let plan = &$op.plan;
+        let target = $target.ttl(plan.ttl).label(label($op.number));
+        let target = target.auto_extend(plan.auto_extend).min_hold(plan.min_hold);
+        let target = if let Some(max_hold) = plan.max_hold { target.max_hold(max_hold) } else { target };
+        match plan.wait {
+            Wait::None => target.wait(Duration::ZERO),
+            Wait::For(wait) => target.wait(wait),
+            Wait::Unlimited => target,
+        }
+    }};
+}
+
+/// Acquires, holds and releases `target`. `body` is for its `run`, and `leases` returns the leases of its guard.
+macro_rules! acquire_and_hold {
+    ($op:expr, $rng:expr, $target:expr, $body:expr, $leases:expr) => {{
+        let target = configure!($op, $target);
+        let guard = match ($op.plan.ending, $op.plan.wait) {
+            (Ending::Run, _) => return target.run($body).await,
+            (_, Wait::None) => target.try_acquire().await?,
+            (_, Wait::For(wait)) => target.try_acquire_for(wait).await?,
+            (_, Wait::Unlimited) => Some(target.acquire().await?),
+        };
+        let Some(guard) = guard else { return Ok(()) };
+        let leases: Vec<Arc<Lease>> = $leases(&guard);
+        hold($op, $rng, &leases, async |ttl| guard.extend(ttl).await).await;
+        let was_held = guard.is_held();
+        match $op.plan.ending {
+            Ending::Release => guard.release().await.map(drop),
+            Ending::Finish => check_finish($op, was_held, guard.finish().await),
+            Ending::Drop | Ending::Run => Ok(()),
+        }
+    }};
+}
+
+pub(super) async fn perform(op: &Operation, locks: &LockClient, mut rng: Rng) -> Result<()> {
+    let lock = locks.lock(op.name());
+    match op.plan.kind {
+        Kind::Exclusive | Kind::Shared => {
+            let lock = if op.plan.kind == Kind::Shared { lock.shared() } else { lock };
+            acquire_and_hold!(op, rng, lock, |lease| work(op, vec![lease]), |guard: &LockGuard| vec![guard.lease()])
+        }
+        Kind::Permit => {
+            let semaphore = locks.semaphore(op.name(), op.plan.permits);
+            let leases = |permit: &Permit| vec![permit.lease()];
+            acquire_and_hold!(op, rng, semaphore, |_, lease| work(op, vec![lease]), leases)
+        }
+        Kind::Set => {
+            let members = op.plan.names.iter().map(|name| locks.lock(*name));
+            let set = locks.all(members.map(|lock| if chance(&mut rng, 30) { lock.shared() } else { lock }));
+            let leases = |set: &LockSet| leases_of(op, set);
+            acquire_and_hold!(op, rng, set, |set| work(op, leases_of(op, &set)), leases)
+        }
+        Kind::Election => campaign(op, locks.election(op.name()), rng).await,
+        Kind::Observer => {
+            observe(op, &locks.election(op.name())).await;
+            Ok(())
+        }
+        Kind::RunOncePer | Kind::SucceedOncePer => run_job(op, lock, rng.bool()).await,
+        Kind::ForceRelease => {
+            let only = if rng.bool() { lock.inspect().await?.and_then(|holder| holder.token) } else { None };
+            lock.force_release(only).await.map(drop)
+        }
+    }
+}
+
+fn leases_of(op: &Operation, set: &LeaseSet) -> Vec<Arc<Lease>> {
+    op.check(op.plan.names.iter().all(|name| set.token(name).is_some()), "has received only a part of its set");
+    set.iter().cloned().collect()
+}
+
+/// Works in a body that is dropped when a lease is lost.
+async fn work(op: &Operation, leases: Vec<Arc<Lease>>) {
+    op.receive(&leases);
+    sleep(op.plan.work).await;
+    op.check(leases.iter().all(|lease| lease.is_held()), "still works after the loss of its lease");
+}
+
+/// Works under a guard, whether or not it is lost.
+async fn hold(op: &Operation, mut rng: Rng, leases: &[Arc<Lease>], extend: impl AsyncFn(Duration) -> Result<()>) {
+    let world = &op.world;
+    op.receive(leases);
+    let step = op.plan.work / (op.plan.manual_extensions + 1);
+    for _ in 0..op.plan.manual_extensions {
+        sleep(step).await;
+        let ttl = leases.iter().map(|lease| lease.remaining()).fold(op.plan.ttl * pick(&mut rng, &[1, 2]), Ord::max);
+        let started_at = world.now();
+        let result = extend(ttl).await;
+        op.log(format_args!("extend({ttl:?}) returns {:?}", result.as_ref().map_err(|error| error.kind())));
+        let granted = if world.scenario.services.iter().any(|service| service.halves_ttl) { ttl / 2 } else { ttl };
+        let promised = started_at + granted * 99 / 100 - Duration::from_millis(2);
+        let mut held = leases.iter().filter(|lease| lease.is_held());
+        let is_correct = match result {
+            Ok(()) => op.plan.max_hold.is_some() || held.all(|lease| world.now() + lease.remaining() >= promised),
+            Err(error) if error.kind() == ErrorKind::Lost => held.count() < leases.len(),
+            Err(_) => !world.is_healthy(op.host, started_at),
+        };
+        op.check(is_correct, "has received a wrong result from extend");
+    }
+    if !step.is_zero() {
+        sleep(step).await;
+    }
+}
+
+fn check_finish(op: &Operation, was_held: bool, result: Result<()>) -> Result<()> {
+    if result.as_ref().is_err_and(|error| error.kind() == ErrorKind::Lost) {
+        op.check(!was_held || op.was_force_released(), "has not lost its lease, and finish reports a loss");
+    } else {
+        op.check(was_held, "has lost its lease, and finish does not report that");
+    }
+    result
+}
+
+async fn campaign(op: &Operation, election: Election, mut rng: Rng) -> Result<()> {
+    let election = election.ttl(op.plan.ttl).label(label(op.number));
+    let campaign = election.campaign(|lease| async {
+        op.check(election.is_leader(), "works, and is not the leader");
+        work(op, vec![lease]).await;
+    });
+    let campaign = campaign.inspect(|result| {
+        op.end_wait(result.as_ref().map(|_| false));
+        op.check(!election.is_leader(), "still leads after its campaign");
+    });
+    let resign = async {
+        if rng.bool() {
+            sleep(skewed(&mut rng, op.plan.ttl * 2)).await;
+            election.resign();
+        }
+    };
+    join(campaign, resign).await.0.map(drop)
+}
+
+async fn observe(op: &Operation, election: &Election) {
+    let world = &op.world;
+    let mut observer = election.observe();
+    let mut last = None;
+    let mut highest = None;
+    let follow = async {
+        while let Some(leader) = observer.next().await {
+            if let Leader::Is(holder) = &leader
+                && holder.token.is_some()
+            {
+                op.check(holder.token >= highest, "observes an earlier term after a later one");
+                highest = holder.token;
+            }
+            last = Some(leader);
+        }
+    };
+    // An observer reads the lock at least once a second.
+    let lag = Duration::from_secs(1) + world.scenario.slack();
+    let is_closed = timeout(op.plan.work + lag, follow).await.is_ok();
+    let since = world.now().saturating_sub(lag);
+    if is_closed || op.plan.is_starved() || !world.is_healthy(op.host, since) {
+        return;
+    }
+    let ledger = world.ledger();
+    let leader = ledger.claims.iter().find(|record| {
+        record
+            .protected_lease()
+            .is_some_and(|lease| lease.name().as_str() == op.name() && lease.mode() == Mode::Exclusive)
+            && record.lease.as_ref().is_some_and(|lease| lease.received_at < since)
+    });
+    let is_current = match (leader, last) {
+        (Some(leader), Some(Leader::Is(holder))) => holder.owner == leader.claim.owner.to_string(),
+        (Some(_), _) => false,
+        (None, last) => matches!(last, Some(Leader::Nobody)) || ledger.busy_until(op.name()) >= since,
+    };
+    op.check(is_current, "has missed a change of the leader");
+}
+
+async fn run_job(op: &Operation, lock: Lock, succeeds: bool) -> Result<()> {
+    let length = Duration::from_secs(op.world.scenario.ttl.as_secs().max(1) * 2);
+    let lock = configure!(op, lock).job(format!("{:?}", op.plan.kind));
+    let period = PeriodicRun::new(lock.clone(), length)?.start();
+    if op.plan.kind == Kind::RunOncePer {
+        let job = async |lease| {
+            safety::check_period(&op.world, op.number, period);
+            work(op, vec![lease]).await;
+        };
+        return lock.run_once_per(length, job).await.map(drop);
+    }
+    let job = async |lease| {
+        work(op, vec![lease]).await;
+        if succeeds { Ok(()) } else { Err(()) }
+    };
+    if lock.succeed_once_per(length, job).await? == Some(Ok(())) && !op.was_force_released() {
+        safety::check_period(&op.world, op.number, period);
+    }
+    Ok(())
+}

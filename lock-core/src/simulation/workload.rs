@@ -1,0 +1,64 @@
+//! The application's tasks: each runs random operations, and may interrupt them at any await point.
+use std::future::poll_fn;
+use std::pin::{Pin, pin};
+use std::rc::Rc;
+use std::task::Poll;
+
+use tokio::task::yield_now;
+use tokio::time::{sleep, timeout};
+
+use super::host::Hosts;
+use super::operation::Operation;
+use super::plan::{Interruption, Plan};
+use super::scenario::{chance, skewed};
+use super::usage::perform;
+
+/// Runs `count` operations on `host`, one after another.
+pub(super) async fn run_task(hosts: Rc<Hosts>, host: usize, count: usize) {
+    let world = &hosts.world;
+    let mut rng = world.fork_rng();
+    for _ in 0..count {
+        if chance(&mut rng, 70) {
+            sleep(skewed(&mut rng, world.scenario.ttl)).await;
+        }
+        let client = hosts.client(host);
+        let operation = Operation::begin(world, client.number, Plan::new(&world.scenario, &mut rng));
+        let result = interrupt(operation.plan.interruption, pin!(perform(&operation, &client.locks, rng.fork()))).await;
+        operation.end(result);
+    }
+}
+
+/// Returns `None` if the future is to be dropped.
+async fn interrupt<F: Future>(interruption: Option<Interruption>, mut future: Pin<&mut F>) -> Option<F::Output> {
+    match interruption {
+        None => Some(future.await),
+        Some(Interruption::Timeout(time)) => timeout(time, future).await.ok(),
+        Some(Interruption::CancelAfterYields { polls, yields }) => {
+            let output = poll_at_most(polls, future).await;
+            if output.is_none() {
+                for _ in 0..yields {
+                    yield_now().await;
+                }
+            }
+            output
+        }
+        Some(Interruption::Starve { polls, time, is_dropped }) => {
+            if let Some(output) = poll_at_most(polls, future.as_mut()).await {
+                return Some(output);
+            }
+            sleep(time).await;
+            if is_dropped { None } else { Some(future.await) }
+        }
+    }
+}
+
+async fn poll_at_most<F: Future>(mut polls: usize, mut future: Pin<&mut F>) -> Option<F::Output> {
+    poll_fn(|cx| {
+        polls -= 1;
+        match future.as_mut().poll(cx) {
+            Poll::Pending if polls == 0 => Poll::Ready(None),
+            polled => polled.map(Some),
+        }
+    })
+    .await
+}
