@@ -11,7 +11,8 @@ pub fn stop_margin(ttl: Duration) -> Duration {
 
 /// Returns the longest outage, including the time to reconnect, that a holder always survives.
 ///
-/// At worst, the outage begins when an extension is due, and ends just after a retry.
+/// At worst, the outage begins when an extension is due, and ends just after a retry. This assumes that a pending call
+/// fails or completes once the backend has reconnected. Otherwise the limit is half the TTL.
 pub fn tolerated_outage(ttl: Duration) -> Duration {
     let backoff = (ttl / 20).clamp(Duration::from_millis(10), Duration::from_secs(2));
     (ttl / 100 * REMAINING_PERCENT).saturating_sub(backoff)

@@ -52,6 +52,7 @@ impl Keeper {
     /// Extends the lease to `ttl` from now.
     pub(super) async fn extend(&mut self, held: &mut KeptLease, ttl: Duration) -> Result<()> {
         let lease = Arc::clone(&held.lease);
+        let sent_at = self.shared.clock.now();
         let extended = self.ask_to_extend(held, ttl, true).await;
         let loss = lease.loss();
         // A release, `max_hold` or `close` may end the lease first, which says nothing about the extension.
@@ -69,6 +70,7 @@ impl Keeper {
                 // A requested delay must leave time for a retry before the lease expires.
                 let longest = backoff.max(lease.remaining() / 4 * 3);
                 let again = now + error.retry_delay(backoff).clamp(self.min_interval(), longest);
+                let again = again.min(self.retry_by(held, sent_at));
                 if held.extend_at != NEVER {
                     held.extend_at = if held.extend_at > now { held.extend_at.min(again) } else { again };
                 }
@@ -106,7 +108,8 @@ impl Keeper {
                 Answered { sent_at, requested: ttl, extends, answer }
             }
         });
-        let limit = self.response_deadline(held, sent_at);
+        let timeout = shared.op_timeout.min(lease.ttl() / 4).max(self.min_interval());
+        let limit = self.retry_by(held, sent_at).min(sent_at + timeout);
         while let Some(end) = self.end(held, shared.clock.now()) {
             tokio::select! {
                 biased;
@@ -127,13 +130,12 @@ impl Keeper {
         Err(lease.ended_error())
     }
 
-    /// Returns when an extension that was sent at `sent_at` counts as failed.
-    fn response_deadline(&self, held: &KeptLease, sent_at: BootTime) -> BootTime {
+    /// Returns the latest time for the retry of an extension that was sent at `sent_at`. An outage of half the TTL has
+    /// ended by then, and its requests may never get a response.
+    fn retry_by(&self, held: &KeptLease, sent_at: BootTime) -> BootTime {
         let ttl = held.lease.ttl();
-        let timeout = sent_at + self.shared.op_timeout.min(ttl / 4).max(self.min_interval());
-        // An outage of half the TTL has ended by then, and its requests may never get a response.
         let last_retry = held.confirmed_at + ttl / 8 * 7 - self.stop_margin(ttl);
-        if self.options.auto_extend && sent_at < last_retry { timeout.min(last_retry) } else { timeout }
+        if self.options.auto_extend && sent_at < last_retry { last_retry } else { NEVER }
     }
 
     /// Handles an answer, whenever it comes.
@@ -147,7 +149,7 @@ impl Keeper {
                 if sent_at >= held.confirmed_at {
                     (held.confirmed_at, self.claim.place) = (sent_at, place);
                     if extends && !lease.extend(sent_at, ttl) {
-                        self.lose(&lease, LossReason::Expired);
+                        self.lose(held, LossReason::Expired);
                         held.is_over = true;
                         return Err(lease.ended_error());
                     }
@@ -158,7 +160,7 @@ impl Keeper {
                 Ok(())
             }
             Ok(Extension::Lost) => {
-                self.lose(&lease, LossReason::Gone);
+                self.lose(held, LossReason::Gone);
                 held.is_over = true;
                 Err(lease.ended_error())
             }

@@ -99,9 +99,9 @@ impl Keeper {
         }
         // Neither makes a difference to a holder that has released it.
         if now >= end {
-            self.lose(&held.lease, LossReason::Expired);
+            self.lose(held, LossReason::Expired);
         } else if self.shared.is_closing() {
-            self.lose(&held.lease, LossReason::Closed);
+            self.lose(held, LossReason::Closed);
         } else {
             return Some(end);
         }
@@ -111,9 +111,10 @@ impl Keeper {
 
     /// Ends a lease as lost, unless it has ended before, and lets the next one in the queue ask, without waiting for
     /// the clean-up.
-    pub(super) fn lose(&self, lease: &Lease, reason: LossReason) {
-        if lease.end(End::Lost(reason)).is_some() {
-            self.ticket.leave();
+    pub(super) fn lose(&self, held: &KeptLease, reason: LossReason) {
+        if held.lease.end(End::Lost(reason)).is_some() {
+            let is_outage = held.is_silent && reason == LossReason::Expired;
+            self.ticket.leave_with(is_outage.then(|| self.shared.no_response()));
         }
     }
 }

@@ -195,12 +195,20 @@ impl Ticket {
 
     /// Leaves the queue, so that the next one can ask.
     pub(crate) fn leave(&self) {
+        self.leave_with(None);
+    }
+
+    /// Like [`leave`](Self::leave). A holder also passes on the `outage` in which its last request has failed.
+    pub(crate) fn leave_with(&self, outage: Option<Error>) {
         let mut names = self.queues.by_name();
         let Some(queue) = names.get_mut(&self.name) else { return };
         queue.waiting.remove(self.number);
-        queue.writer.take_if(|(ticket, _)| *ticket == self.number);
-        queue.readers.remove(&self.number);
+        let was_writer = queue.writer.take_if(|(ticket, _)| *ticket == self.number).is_some();
+        let was_holder = was_writer || queue.readers.remove(&self.number).is_some();
         if queue.waiting.head.is_some() {
+            if was_holder && outage.is_some() {
+                queue.trouble = outage;
+            }
             queue.wake_front();
         } else if queue.writer.is_none() && queue.readers.is_empty() {
             names.remove(&self.name);

@@ -36,7 +36,7 @@ use self::holding::KeptLease;
 use self::shared::Kept;
 use crate::client::HoldOptions;
 use crate::telemetry::Metrics;
-use crate::{Attempt, BootTime, Claim, TtlPer};
+use crate::{Attempt, BootTime, Claim, Lease, TtlPer};
 
 pub(crate) use self::alarm::Timer;
 pub(crate) use self::background::Background;
@@ -98,21 +98,21 @@ impl Keeper {
         self.heard = Heard::Contended;
     }
 
-    /// Runs the claim's whole life. It releases the claim even if the backend panics, since a grant that belongs to a
-    /// session would otherwise last as long as the client's other locks.
+    /// Runs the claim's whole life.
     pub(crate) async fn keep(mut self, caller: Caller) {
-        if has_panicked(pin!(self.acquire_and_hold(caller))).await {
-            self.claim.unsure = true;
-            self.note_call(self.longest_pending);
-            self.ticket.leave();
-            self.release(None).await;
+        let mut lease = None;
+        if has_panicked(pin!(self.acquire_and_hold(caller, &mut lease))).await {
+            self.release_after_panic(lease.map(|lease| lease.deadline())).await;
         }
     }
 
-    async fn acquire_and_hold(&mut self, mut caller: Caller) {
+    async fn acquire_and_hold(&mut self, mut caller: Caller, lease: &mut Option<Arc<Lease>>) {
         let held = if self.claim.may_queue { self.wait(&mut caller).await } else { self.try_once(&mut caller).await };
         match held {
-            Some(held) => self.hold(held).await,
+            Some(held) => {
+                *lease = Some(Arc::clone(&held.lease));
+                self.hold(held).await;
+            }
             None => {
                 self.ticket.leave();
                 if self.traces {

@@ -2,6 +2,7 @@
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use tokio::sync::Notify;
+use tokio::task::coop::cooperative;
 
 /// Like tokio's `watch`, which wakes its receivers in a random order that the simulation cannot seed.
 #[derive(Debug, Default)]
@@ -17,14 +18,18 @@ impl<T> Observable<T> {
     }
 
     pub(crate) async fn wait_for(&self, condition: impl Fn(&T) -> bool) {
-        loop {
-            // It receives each notification from its creation, so a change after the check is not missed.
-            let changed = self.changed.notified();
-            if condition(&self.value()) {
-                return;
+        let wait = async {
+            loop {
+                // It receives each notification from its creation, so a change after the check is not missed.
+                let changed = self.changed.notified();
+                if condition(&self.value()) {
+                    return;
+                }
+                changed.await;
             }
-            changed.await;
-        }
+        };
+        // A loop in which the condition always holds must still yield to other tasks.
+        cooperative(wait).await;
     }
 
     fn value(&self) -> MutexGuard<'_, T> {

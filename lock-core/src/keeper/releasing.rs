@@ -4,7 +4,7 @@ use std::time::Duration;
 use super::Keeper;
 use super::shared::jittered;
 use crate::telemetry::{Operation, log_event};
-use crate::{Claim, FencingToken, Lease, Release, Result, TtlPer};
+use crate::{BootTime, Claim, FencingToken, Lease, Release, Result, TtlPer};
 
 /// The first pause between two tries to release, doubled up to [`PAUSE_MAX`].
 const PAUSE: Duration = Duration::from_millis(50);
@@ -28,7 +28,8 @@ impl Keeper {
             request.finish(&released);
             if lease.is_some() {
                 // Whatever the service said: the next one in the queue asks for itself.
-                self.ticket.leave();
+                let outage = released.as_ref().err().filter(|error| error.kind().is_transient());
+                self.ticket.leave_with(outage.cloned());
             }
             let is_done = match &released {
                 Ok(_) => true,
@@ -59,6 +60,18 @@ impl Keeper {
                 self.alarm.at(again).await;
             }
         }
+    }
+
+    /// Releases the claim after a panic of the backend: a grant that belongs to a session would otherwise last as long
+    /// as the client's other locks. It waits for the lease's `deadline`, since the holder may still be working.
+    pub(super) async fn release_after_panic(&mut self, deadline: Option<BootTime>) {
+        self.claim.unsure = true;
+        self.note_call(self.longest_pending);
+        self.ticket.leave();
+        while let Some(deadline) = deadline.filter(|at| self.shared.clock.now() < *at && !self.shared.is_closing()) {
+            self.alarm.at(deadline).await;
+        }
+        self.release(None).await;
     }
 
     fn log_release(&self, response: &Result<Release>, is_final: bool) {

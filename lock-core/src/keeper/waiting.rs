@@ -102,7 +102,7 @@ impl Keeper {
                         let error = too_late(&grant);
                         self.shared.log.acquire_failed(&self.claim, &error);
                         self.heard = Heard::Trouble(error);
-                        waiting.cleanup = self.start_anew();
+                        self.start_anew();
                         waiting.unanswered(None);
                     }
                     Err(error) => {
@@ -166,7 +166,7 @@ struct Waiting {
     /// The error of the last request, which may set the delay before the next one.
     error: Option<Error>,
     last: Option<(Option<Place>, Option<FencingToken>)>,
-    /// The release of the claim that this one has replaced.
+    /// The release of the claim that this one has replaced after an error.
     cleanup: Option<JoinHandle<()>>,
 }
 

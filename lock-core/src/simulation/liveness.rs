@@ -1,6 +1,7 @@
 //! What must happen in time. Most of these checks apply only where no fault explains a delay or a failure.
 use std::time::Duration;
 
+use super::faults::Fault;
 use super::ledger::{ClaimRecord, Ledger, OperationRecord};
 use super::plan::Wait;
 use super::scenario::Kind;
@@ -44,6 +45,7 @@ pub(super) fn check_wait(world: &World, number: usize, outcome: Result<bool, &Er
     let may_be_evicted = scenario.has_force_releases();
     let is_explained = match outcome.map_err(Error::kind) {
         Ok(true) => true,
+        Ok(false) | Err(ErrorKind::Timeout) if is_in_outage(world, &ledger, &ledger.operations[number]) => false,
         Ok(false) | Err(ErrorKind::Timeout) => {
             elapsed >= wait || plan.kind.is_periodic() || plan.kind == Kind::Election
         }
@@ -61,6 +63,28 @@ pub(super) fn check_wait(world: &World, number: usize, outcome: Result<bool, &Er
         Err(_) => false,
     };
     check!(world, name, is_explained, "op {number} has ended after {elapsed:?} for no reason, with {outcome:?}");
+}
+
+/// Returns whether the wait for a lock has ended in an outage that its client must have noticed.
+fn is_in_outage(world: &World, ledger: &Ledger, operation: &OperationRecord) -> bool {
+    let scenario = &world.scenario;
+    let now = world.now();
+    let overdue = scenario.op_timeout / 10 + scenario.slack();
+    let since = now.saturating_sub(scenario.recovery_time() + overdue);
+    let is_held_locally = ledger.claims.iter().any(|record| {
+        record.client == operation.client
+            && record.name().as_str() == operation.plan.names[0]
+            && record.first_granted_at.is_some()
+            && record.stored.iter().all(|stored| stored.release_sent_at.is_none_or(|at| at >= since))
+    });
+    let mut episodes = scenario.faults.active(ledger.clients[operation.client].host, 0, now);
+    matches!(operation.plan.kind, Kind::Exclusive | Kind::Shared)
+        && !operation.plan.is_starved()
+        && !is_held_locally
+        && now > operation.started_at + overdue * 2
+        && scenario.faults.last_pause(since, now).is_none()
+        && episodes
+            .any(|episode| episode.fault == Fault::Partition && episode.service.is_none() && episode.start < since)
 }
 
 /// Checks why and when the holder of claim `number` has lost a lease of `ttl`, which was valid until `deadline`.
@@ -134,6 +158,12 @@ fn check_cleanup(world: &World, ledger: &Ledger, number: usize, record: &ClaimRe
     // A release waits briefly for an extension whose response was lost.
     let wait =
         if world.is_healthy(host, operation.started_at) { Duration::ZERO } else { world.scenario.op_timeout / 10 };
+    // After a panic, the release waits for the lease's deadline, on a timer that a suspend stops.
+    let wait = match world.scenario.faults.last_pause(operation.started_at, world.now()) {
+        _ if !record.has_panicked => wait,
+        None => operation.plan.min_hold + world.scenario.longest_ttl(),
+        Some(_) => return,
+    };
     let since = world.now().saturating_sub(wait + world.scenario.slack());
     let is_overdue = needed_until.is_some_and(|until| until < since)
         && !record.is_abandoned

@@ -6,7 +6,7 @@ use std::sync::{Arc, Once};
 use std::time::Duration;
 
 use futures_util::FutureExt;
-use futures_util::future::join_all;
+use futures_util::future::try_join_all;
 use tokio::runtime::{Builder, Handle};
 use tokio::task::{JoinHandle, LocalSet, spawn_local};
 use tokio::time::{sleep, timeout};
@@ -87,12 +87,12 @@ fn start_tasks(hosts: &Rc<Hosts>, operations: usize) -> Vec<JoinHandle<()>> {
 /// Waits for `tasks`, for much longer than they would need even one after another.
 async fn finish(world: &World, tasks: Vec<JoinHandle<()>>) {
     let limit = world.scenario.settling_time() * 10 * tasks.len() as u32;
-    if timeout(limit, join_all(tasks)).await.is_err() {
-        let ledger = world.ledger();
-        match ledger.operations.iter().enumerate().find(|(_, operation)| operation.ended_at.is_none()) {
-            Some((number, operation)) => world.fail(Some(operation.plan.names[0]), format!("op {number} never ends")),
-            None => world.fail(None, "the migration never ends".to_owned()),
-        }
+    if timeout(limit, try_join_all(tasks)).await.is_ok_and(|joined| joined.is_ok()) {
+        return;
+    }
+    match world.ledger().operations.iter().enumerate().find(|(_, operation)| operation.ended_at.is_none()) {
+        Some((number, operation)) => world.fail(Some(operation.plan.names[0]), format!("op {number} never ends")),
+        None => world.fail(None, "the operator's work never ends".to_owned()),
     }
 }
 

@@ -119,10 +119,11 @@ pub(super) fn check_deadline(world: &World, number: usize, lease: &Lease) -> Dur
     let may_be_extended = plan.auto_extend || plan.manual_extensions > 0;
     check!(world, name, may_be_extended || length < plan.ttl, "claim {number} is extended without auto_extend");
     let expiry = record.stored.iter().filter_map(|stored| stored.granted_until).min().unwrap_or_default();
+    // It would have to hold even if the service's clock ran 0.1 % faster.
     check!(
         world,
         name,
-        deadline < expiry || record.force_released_at.is_some(),
+        deadline + lease.remaining() / 1000 < expiry || record.force_released_at.is_some(),
         "the lease of claim {number} is valid until {deadline:?}, and its grant expires at {expiry:?}"
     );
     deadline

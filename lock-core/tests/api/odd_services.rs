@@ -4,7 +4,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use lock_core::{Attempt, Clock, Contention, Error, ErrorKind, Extension, LeaseState, LossReason, Op, Release};
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, sleep_until};
 
 use crate::scripted::*;
 
@@ -248,14 +248,36 @@ async fn watches_that_break_now_and_then_do_not_increase_the_backoff() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_claim_is_released_after_a_panic_of_the_backend() {
+async fn after_a_panic_of_the_backend_a_claim_is_released_at_its_deadline() {
     let (service, client) = Scripted { grants_belong_to_a_session: true, ..Scripted::default() }.client();
     service.will_extend(None);
     let guard = client.lock("a").acquire().await.unwrap();
+    let start = Instant::now();
     assert_eq!(guard.lost().await, LossReason::Abandoned);
-    assert_eq!(client.close(TTL).await, []);
+    sleep_until(start + TTL * 99 / 100).await;
+    assert!(service.asked(Op::Release).is_empty());
+    sleep_until(start + TTL).await;
     let releases = service.asked(Op::Release);
     assert!(matches!(&releases[..], [claim] if claim.owner == guard.owner() && claim.unsure), "{releases:?}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn close_reports_a_lock_that_a_panicked_extension_may_have_prolonged() {
+    let (service, client) = Scripted::default().client();
+    service.will_extend(None);
+    locked(&service.releases).push_back(None);
+    let guard = client.lock("a").acquire().await.unwrap();
+    guard.extend(TTL * 10).await.unwrap_err();
+    sleep(TTL * 5).await;
+    assert_eq!(client.close(TTL).await, ["a".parse().unwrap()]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_waiter_does_not_wait_for_the_release_of_a_grant_that_came_too_late() {
+    let (service, client) = Scripted { grants_belong_to_a_session: true, ..Scripted::default() }.client();
+    service.will_attempt(Ok(grant(1, Duration::ZERO)));
+    locked(&service.releases).extend(vec![Some(no_answer()); 100]);
+    assert!(client.lock("a").wait(Duration::from_secs(1)).await.unwrap().is_held());
 }
 
 #[tokio::test(start_paused = true)]

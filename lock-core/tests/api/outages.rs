@@ -222,25 +222,37 @@ async fn a_wait_that_ends_just_after_a_local_release_is_a_timeout() {
     assert_eq!(waiter.await.unwrap().unwrap_err().kind(), ErrorKind::Timeout);
 }
 
+#[tokio::test(start_paused = true)]
+async fn a_wait_that_ends_just_after_a_local_holder_has_failed_is_an_outage() {
+    // The lease expires after 29.94 s, and a release times out after 5 s.
+    for (is_released, wait) in [(false, TTL), (true, Duration::from_millis(5100))] {
+        let locks = TestLocks::new();
+        let client = locks.client();
+        let _guard = Some(client.lock("a").await.unwrap()).filter(|_| !is_released);
+        [Op::TryAcquire, Op::Extend, Op::Release].into_iter().for_each(|op| locks.hang(op));
+        assert_eq!(client.lock("a").wait(wait).await.unwrap_err().kind(), ErrorKind::Unavailable);
+    }
+}
+
 /// Each outage begins with an extension, and none of its requests ever gets a response.
 #[tokio::test(start_paused = true)]
 async fn a_holder_survives_half_a_ttl_of_lost_requests() {
-    let step = Duration::from_millis(10);
-    for has_stop_margin in [false, true] {
+    for (ttl, has_stop_margin) in [(TTL, false), (TTL, true), (Duration::from_millis(100), false)] {
+        let step = (ttl / 1000).max(Duration::from_millis(1));
         let locks = TestLocks::new();
         let builder = LockClient::builder(locks.clone()).clock(locks.clock().clone()).on_runtime(Handle::current());
         let builder = if has_stop_margin { builder.with_stop_margin() } else { builder };
-        let margin = if has_stop_margin { stop_margin(TTL) } else { Duration::ZERO };
-        let guard = builder.build().lock("a").ttl(TTL).await.unwrap();
+        let margin = if has_stop_margin { stop_margin(ttl) } else { Duration::ZERO };
+        let guard = builder.build().lock("a").ttl(ttl).await.unwrap();
         for _ in 0..30 {
             let before = locks.calls(Op::Extend);
-            (0..100).for_each(|_| locks.delay_next(Op::Extend, TTL * 100));
+            (0..100).for_each(|_| locks.delay_next(Op::Extend, ttl * 100));
             while locks.calls(Op::Extend) == before {
                 sleep(step).await;
             }
-            sleep(TTL / 2 - step).await;
+            sleep(ttl / 2 - step).await;
             locks.heal();
-            while guard.remaining() < TTL * 9 / 10 {
+            while guard.remaining() < ttl * 9 / 10 {
                 assert!(guard.remaining() > margin, "{guard:?}");
                 sleep(step).await;
             }

@@ -73,3 +73,14 @@ async fn a_rejection_or_a_closed_client_ends_the_campaign() {
     client.close(SECOND).await;
     assert_eq!(timeout(SECOND, campaign).await.unwrap().unwrap().unwrap_err().kind(), ErrorKind::Closed);
 }
+
+#[tokio::test(start_paused = true)]
+async fn campaigns_after_a_resignation_yield_to_other_tasks() {
+    let election = TestLocks::new().client().election("a");
+    election.resign();
+    let other = tokio::spawn(async {});
+    for _ in 0..1000 {
+        assert_eq!(election.campaign(async |_| ()).await.unwrap(), None);
+    }
+    assert!(other.is_finished());
+}
