@@ -114,7 +114,7 @@ impl Keeper {
     pub(super) fn lose(&self, held: &KeptLease, reason: LossReason) {
         if held.lease.end(End::Lost(reason)).is_some() {
             let is_outage = held.is_silent && reason == LossReason::Expired;
-            self.ticket.leave_with(is_outage.then(|| self.shared.no_response()));
+            self.ticket.leave_with(is_outage.then(|| self.shared.no_response()).as_ref());
         }
     }
 }

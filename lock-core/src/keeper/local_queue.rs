@@ -193,13 +193,21 @@ impl Ticket {
         }
     }
 
+    /// Returns the lease of this ticket's claim, while that is a holder.
+    pub(crate) fn lease(&self) -> Option<Arc<Lease>> {
+        let names = self.queues.by_name();
+        let queue = names.get(&self.name)?;
+        let writer = queue.writer.as_ref().filter(|(ticket, _)| *ticket == self.number);
+        writer.map(|(_, lease)| lease).or_else(|| queue.readers.get(&self.number)).cloned()
+    }
+
     /// Leaves the queue, so that the next one can ask.
     pub(crate) fn leave(&self) {
         self.leave_with(None);
     }
 
     /// Like [`leave`](Self::leave). A holder also passes on the `outage` in which its last request has failed.
-    pub(crate) fn leave_with(&self, outage: Option<Error>) {
+    pub(crate) fn leave_with(&self, outage: Option<&Error>) {
         let mut names = self.queues.by_name();
         let Some(queue) = names.get_mut(&self.name) else { return };
         queue.waiting.remove(self.number);
@@ -207,7 +215,7 @@ impl Ticket {
         let was_holder = was_writer || queue.readers.remove(&self.number).is_some();
         if queue.waiting.head.is_some() {
             if was_holder && outage.is_some() {
-                queue.trouble = outage;
+                queue.trouble = outage.cloned();
             }
             queue.wake_front();
         } else if queue.writer.is_none() && queue.readers.is_empty() {

@@ -36,7 +36,7 @@ use self::holding::KeptLease;
 use self::shared::Kept;
 use crate::client::HoldOptions;
 use crate::telemetry::Metrics;
-use crate::{Attempt, BootTime, Claim, Lease, TtlPer};
+use crate::{Attempt, BootTime, Claim, TtlPer};
 
 pub(crate) use self::alarm::Timer;
 pub(crate) use self::background::Background;
@@ -99,20 +99,17 @@ impl Keeper {
     }
 
     /// Runs the claim's whole life.
-    pub(crate) async fn keep(mut self, caller: Caller) {
-        let mut lease = None;
-        if has_panicked(pin!(self.acquire_and_hold(caller, &mut lease))).await {
-            self.release_after_panic(lease.map(|lease| lease.deadline())).await;
+    pub(crate) async fn keep(mut self, mut caller: Caller) {
+        if has_panicked(pin!(self.acquire_and_hold(&mut caller))).await {
+            drop(caller);
+            self.release_after_panic().await;
         }
     }
 
-    async fn acquire_and_hold(&mut self, mut caller: Caller, lease: &mut Option<Arc<Lease>>) {
-        let held = if self.claim.may_queue { self.wait(&mut caller).await } else { self.try_once(&mut caller).await };
+    async fn acquire_and_hold(&mut self, caller: &mut Caller) {
+        let held = if self.claim.may_queue { self.wait(caller).await } else { self.try_once(caller).await };
         match held {
-            Some(held) => {
-                *lease = Some(Arc::clone(&held.lease));
-                self.hold(held).await;
-            }
+            Some(held) => self.hold(held).await,
             None => {
                 self.ticket.leave();
                 if self.traces {

@@ -4,7 +4,7 @@ use std::time::Duration;
 use super::Keeper;
 use super::shared::jittered;
 use crate::telemetry::{Operation, log_event};
-use crate::{BootTime, Claim, FencingToken, Lease, Release, Result, TtlPer};
+use crate::{Claim, FencingToken, Lease, Release, Result, TtlPer};
 
 /// The first pause between two tries to release, doubled up to [`PAUSE_MAX`].
 const PAUSE: Duration = Duration::from_millis(50);
@@ -29,7 +29,7 @@ impl Keeper {
             if lease.is_some() {
                 // Whatever the service said: the next one in the queue asks for itself.
                 let outage = released.as_ref().err().filter(|error| error.kind().is_transient());
-                self.ticket.leave_with(outage.cloned());
+                self.ticket.leave_with(outage);
             }
             let is_done = match &released {
                 Ok(_) => true,
@@ -63,8 +63,9 @@ impl Keeper {
     }
 
     /// Releases the claim after a panic of the backend: a grant that belongs to a session would otherwise last as long
-    /// as the client's other locks. It waits for the lease's `deadline`, since the holder may still be working.
-    pub(super) async fn release_after_panic(&mut self, deadline: Option<BootTime>) {
+    /// as the client's other locks. It waits for the lease's deadline, since the holder may still be working.
+    pub(super) async fn release_after_panic(&mut self) {
+        let deadline = self.ticket.lease().map(|lease| lease.deadline());
         self.claim.unsure = true;
         self.note_call(self.longest_pending);
         self.ticket.leave();

@@ -155,14 +155,17 @@ fn check_cleanup(world: &World, ledger: &Ledger, number: usize, record: &ClaimRe
     let has_given_up = record.had_late_request
         && record.stored.iter().any(|stored| stored.release_sent_at.is_some() && !stored.has_release_arrived);
     let host = ledger.clients[record.client].host;
-    // A release waits briefly for an extension whose response was lost.
-    let wait =
-        if world.is_healthy(host, operation.started_at) { Duration::ZERO } else { world.scenario.op_timeout / 10 };
-    // After a panic, the release waits for the lease's deadline, on a timer that a suspend stops.
-    let wait = match world.scenario.faults.last_pause(operation.started_at, world.now()) {
-        _ if !record.has_panicked => wait,
-        None => operation.plan.min_hold + world.scenario.longest_ttl(),
-        Some(_) => return,
+    let wait = if record.has_panicked {
+        // The release waits for the lease's deadline, on a timer that a suspend stops.
+        if world.scenario.faults.last_pause(operation.started_at, world.now()).is_some() {
+            return;
+        }
+        operation.plan.min_hold + world.scenario.longest_ttl()
+    } else if world.is_healthy(host, operation.started_at) {
+        Duration::ZERO
+    } else {
+        // The release waits briefly for an extension whose response was lost.
+        world.scenario.op_timeout / 10
     };
     let since = world.now().saturating_sub(wait + world.scenario.slack());
     let is_overdue = needed_until.is_some_and(|until| until < since)

@@ -43,9 +43,9 @@ const KEPT_SEEDS: [u64; 6] = [
     169,    // no release after a panic
     1164,   // an extension follows the release
     1355,   // a timeout is reported as an outage
-    9431,   // close forgets a lock
     12_239, // no retry after half a TTL
     41_876, // releases pile up in a migration
+    74_517, // close forgets a lock
 ];
 
 #[test]
