@@ -48,7 +48,6 @@ pub(crate) fn tests() -> Tests {
         outage::whoever_waits_for_a_free_lock_is_told_what_is_in_the_way,
     ];
     let on_redis = tests![
-        redis::processes_that_count_under_a_lock_come_out_right,
         redis::the_count_comes_out_right_even_if_holders_are_killed,
         redis::the_command_of_a_stopped_holder_is_dead_before_the_next_one_runs,
         redis::the_command_of_a_holder_that_is_cut_off_is_dead_before_the_next_one_runs,
@@ -59,7 +58,6 @@ pub(crate) fn tests() -> Tests {
         redis::fencing_tokens_go_on_rising_when_locks_move_to_another_service_and_back,
         redis::the_doctor_says_what_is_wrong_with_a_server_and_what_it_means,
         redis::doctor_notes_a_missing_permission_for_watermarks,
-        redlock::the_count_comes_out_right_while_one_server_after_the_other_dies,
         redlock::new_servers_are_all_that_it_takes,
         redlock::the_suite_runs_on_an_operators_servers,
     ];
@@ -71,6 +69,14 @@ pub(crate) fn tests() -> Tests {
             [],
         ),
         needing(Some(REDIS), on_redis, []),
+        needing(
+            Some(REDIS),
+            Extra::SLOW.tests(tests![
+                redis::processes_that_count_under_a_lock_come_out_right,
+                redlock::the_count_comes_out_right_while_one_server_after_the_other_dies,
+            ]),
+            [],
+        ),
         needing(
             Some(REDIS),
             Extra::TOPOLOGIES.tests(tests![sentinel::a_command_survives_a_failover_with_the_ttl_that_doctor_advises]),
