@@ -144,7 +144,8 @@ impl Keeper {
         let lease = Arc::clone(&held.lease);
         match answer {
             Ok(Extension::Extended { ttl, place }) => {
-                self.note_call(ttl);
+                // A backend that combines several services returns the shortest of their TTLs.
+                self.note_call(ttl.max(requested));
                 // Calls may overtake each other. What an older one says is out of date.
                 if sent_at >= held.confirmed_at {
                     (held.confirmed_at, self.claim.place) = (sent_at, place);

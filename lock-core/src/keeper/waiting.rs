@@ -134,7 +134,7 @@ impl Keeper {
         }
     }
 
-    /// Continues with a new claim, since a release is a claim's last request. Returns the task that releases the old one.
+    /// Continues with a new claim, since nothing may follow a release. Returns the task that releases the old one.
     fn start_anew(&mut self) -> Option<JoinHandle<()>> {
         let cleanup = self.traces.then(|| {
             let beside = self.shared.queues.beside(&self.claim.name, self.claim.mode);

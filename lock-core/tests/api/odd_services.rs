@@ -273,6 +273,18 @@ async fn close_reports_a_lock_that_a_panicked_extension_may_have_prolonged() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn close_reports_a_lock_that_may_last_longer_than_its_extension_has_confirmed() {
+    let (service, client) = Scripted::default().client();
+    service.will_extend(Some(Ok(Extension::extended(TTL))));
+    locked(&service.releases).push_back(Some(Err(Error::new(ErrorKind::Denied, "denied"))));
+    let guard = client.lock("a").acquire().await.unwrap();
+    guard.extend(TTL * 10).await.unwrap();
+    guard.release().await.unwrap_err();
+    sleep(TTL * 5).await;
+    assert_eq!(client.close(TTL).await, ["a".parse().unwrap()]);
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_waiter_does_not_wait_for_the_release_of_a_grant_that_came_too_late() {
     let (service, client) = Scripted { grants_belong_to_a_session: true, ..Scripted::default() }.client();
     service.will_attempt(Ok(grant(1, Duration::ZERO)));
