@@ -6,6 +6,9 @@ use std::time::{Duration, SystemTime};
 
 use tokio::sync::Notify;
 
+/// A deadline that is never reached.
+pub(crate) const NEVER: BootTime = BootTime::from_boot(Duration::MAX);
+
 /// How often a client with locks compares the clock with the timers' clock, to wake everything that sleeps when the
 /// machine has slept. A tenth of a second is shorter than any useful ttl, and costs too little to be measured.
 const JUMP_CHECK: Duration = Duration::from_millis(100);

@@ -10,9 +10,14 @@ pub type Result<T, E = Error> = std::result::Result<T, E>;
 ///
 /// Contention is not always an error: [`Lock::try_acquire`](crate::Lock::try_acquire) returns `None` if the lock is
 /// held. See `docs/errors.md` for how to handle each kind.
+#[derive(Clone, thiserror::Error)]
+#[error(transparent)]
+pub struct Error(Box<Details>);
+
+/// Boxed, so that a `Result` is cheap to move.
 #[derive(Clone, Debug, thiserror::Error)]
 #[error("{message}")]
-pub struct Error {
+struct Details {
     kind: ErrorKind,
     message: String,
     retry_after: Option<Duration>,
@@ -67,8 +72,9 @@ pub enum ErrorKind {
 }
 
 impl ErrorKind {
-    /// Whether the service has decided: the call did nothing, and repeating it won't help.
-    pub(crate) fn is_an_answer(self) -> bool {
+    /// Returns whether the service has rejected the call, so that a retry will not help.
+    #[doc(hidden)]
+    pub fn is_rejection(self) -> bool {
         matches!(self, Self::Denied | Self::Unsupported | Self::InvalidName | Self::InvalidConfig)
     }
 
@@ -85,30 +91,39 @@ impl Error {
         let message = message.into();
         // Each error is one line: whatever a service has put into its answer must not break up a log.
         let message = if message.contains(char::is_control) { message.replace(char::is_control, " ") } else { message };
-        let without_effect = kind.is_an_answer();
-        Self { kind, message, retry_after: None, may_recover_earlier: false, without_effect, source: None }
+        let without_effect = kind.is_rejection();
+        Self(Box::new(Details {
+            kind,
+            message,
+            retry_after: None,
+            may_recover_earlier: false,
+            without_effect,
+            source: None,
+        }))
     }
 
     /// Adds the cause. [`source`](std::error::Error::source) returns it, and it can be downcast to its type.
     #[must_use]
     pub fn with_source(mut self, source: impl Into<Box<dyn std::error::Error + Send + Sync>>) -> Self {
-        self.source = Some(Source(Arc::from(source.into())));
+        self.0.source = Some(Source(Arc::from(source.into())));
         self
     }
 
     /// Sets the delay before a retry. The client waits that long, unless a lease or a queue entry would expire first.
     #[must_use]
     pub fn with_retry_after(mut self, retry_after: Duration) -> Self {
-        self.retry_after = Some(retry_after);
-        self.may_recover_earlier = false;
+        self.0.retry_after = Some(retry_after);
+        self.0.may_recover_earlier = false;
         self
     }
 
     /// Like [`with_retry_after`](Self::with_retry_after), for a service that may also recover earlier. The client does
     /// not lengthen its backoff for it.
     #[must_use]
-    pub fn with_retry_within(self, limit: Duration) -> Self {
-        Self { retry_after: Some(limit), may_recover_earlier: true, ..self }
+    pub fn with_retry_within(mut self, limit: Duration) -> Self {
+        self.0.retry_after = Some(limit);
+        self.0.may_recover_earlier = true;
+        self
     }
 
     /// Marks the call as having had no effect at the service, so that it can be retried without cleanup. Use it if the
@@ -119,7 +134,7 @@ impl Error {
     /// or may take effect later, and cleans up after it.
     #[must_use]
     pub fn without_effect(mut self) -> Self {
-        self.without_effect = true;
+        self.0.without_effect = true;
         self
     }
 
@@ -128,21 +143,21 @@ impl Error {
     /// and the default of kinds such as [`Denied`](ErrorKind::Denied).
     #[must_use]
     pub fn with_possible_effect(mut self) -> Self {
-        self.without_effect = false;
+        self.0.without_effect = false;
         self
     }
 
     /// Prefixes the message with `context` and a colon.
     #[must_use]
     pub fn in_context(mut self, context: impl fmt::Display) -> Self {
-        self.message = format!("{context}: {}", self.message);
+        self.0.message = format!("{context}: {}", self.0.message);
         self
     }
 
     /// Adds something after the message.
     #[must_use]
     pub(crate) fn followed_by(mut self, sign: &str, more: &str) -> Self {
-        self.message = format!("{}{sign}{more}", self.message);
+        self.0.message = format!("{}{sign}{more}", self.0.message);
         self
     }
 
@@ -151,9 +166,15 @@ impl Error {
     #[must_use]
     pub fn with_rejection_hint(self, hint: Option<&str>) -> Self {
         match hint {
-            Some(hint) if self.kind == ErrorKind::Denied => self.followed_by("; ", hint),
+            Some(hint) if self.0.kind == ErrorKind::Denied => self.followed_by("; ", hint),
             _ => self,
         }
+    }
+
+    /// Returns the error while a response is overdue.
+    #[doc(hidden)]
+    pub fn no_response(service: &str) -> Self {
+        Self::new(ErrorKind::Unavailable, format!("no response from the {service}"))
     }
 
     /// This backend can't do `what`.
@@ -163,7 +184,7 @@ impl Error {
 
     /// Returns the error's kind.
     pub fn kind(&self) -> ErrorKind {
-        self.kind
+        self.0.kind
     }
 
     /// Returns whether the same call may succeed later without any change: `true` for
@@ -173,26 +194,40 @@ impl Error {
     /// it can run again. And after a retryable error from [`finish`](crate::LockGuard::finish), do not repeat the work:
     /// only the release has failed, and the client retries that itself.
     pub fn is_retryable(&self) -> bool {
-        matches!(self.kind, ErrorKind::Timeout | ErrorKind::Unavailable)
+        matches!(self.0.kind, ErrorKind::Timeout | ErrorKind::Unavailable)
     }
 
     /// Returns whether the call certainly had no effect at the service.
     pub fn had_no_effect(&self) -> bool {
-        self.without_effect
+        self.0.without_effect
     }
 
     /// Returns the delay after which a retry may succeed, if the backend reported one.
     pub fn retry_after(&self) -> Option<Duration> {
-        self.retry_after
+        self.0.retry_after
     }
 
     /// Returns the delay before a retry, for a caller whose own backoff is `backoff`.
-    pub(crate) fn retry_delay(&self, backoff: Duration) -> Duration {
-        match self.retry_after {
-            Some(limit) if self.may_recover_earlier => limit.min(backoff),
+    #[doc(hidden)]
+    pub fn retry_delay(&self, backoff: Duration) -> Duration {
+        match self.0.retry_after {
+            Some(limit) if self.0.may_recover_earlier => limit.min(backoff),
             Some(delay) => delay,
             None => backoff,
         }
+    }
+}
+
+impl fmt::Debug for Error {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Error")
+            .field("kind", &self.0.kind)
+            .field("message", &self.0.message)
+            .field("retry_after", &self.0.retry_after)
+            .field("may_recover_earlier", &self.0.may_recover_earlier)
+            .field("without_effect", &self.0.without_effect)
+            .field("source", &self.0.source)
+            .finish()
     }
 }
 

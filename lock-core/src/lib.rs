@@ -62,8 +62,10 @@
 
 // The way into the code:
 //
-// - `client` has what an application holds, a file for each type: the client, a lock, the guard of a held lock, its lease.
-// - `keeper` is what happens behind that: one task keeps one lock, and asks, waits, extends and releases.
+// - `client` has what an application holds, a file for each type: the client, a lock, the guard of a held lock.
+// - `lifecycle` decides when a claim is acquired, extended and released. It is a state machine without I/O.
+// - `keeper` drives it, with one task for each claim.
+// - `lease` has what a holder and its keeper both use.
 // - `primitives` builds semaphores, sets of locks, leader election and periodic jobs on the client.
 // - `backend` has what a service's crate implements, and the contract for it.
 // - `migration` has the backend that holds each lock on two services, and the switch between them.
@@ -73,12 +75,16 @@
 //
 // Beside them is what all of these speak of.
 mod backend;
+mod backoff;
 mod client;
 mod clock;
 mod error;
 #[doc(hidden)]
 pub mod internal;
 mod keeper;
+mod lease;
+mod lifecycle;
+mod loss_reason;
 #[doc(hidden)]
 pub mod migration;
 mod name;
@@ -100,9 +106,11 @@ pub use backend::{
     Level, MemoryBackend, Mode, Notice, Order, Page, Place, Release, Restart, Scope, Timeouts, TtlChange, TtlPer,
     Watching, contract, report_progress,
 };
-pub use client::{Lease, LeaseState, Lock, LockClient, LockClientBuilder, LockGuard, LossReason, Lost};
+pub use client::{Lock, LockClient, LockClientBuilder, LockGuard};
 pub use clock::{BootTime, Clock};
 pub use error::{Error, ErrorKind, Result};
+pub use lease::{Lease, LeaseState, Lost};
+pub use loss_reason::LossReason;
 pub use name::LockName;
 pub use owner::OwnerId;
 #[doc(hidden)]

@@ -7,7 +7,9 @@ use tokio::sync::oneshot;
 
 use super::gone;
 use super::options::check_ttl;
-use crate::keeper::{Caller, Keeper, Outcome, Ticket};
+use crate::clock::NEVER;
+use crate::keeper::{Keeper, Outcome, Ticket};
+use crate::lifecycle::{AcquireOptions, Lifecycle};
 use crate::{About, BootTime, Claim, Error, ErrorKind, Lock, LockGuard, LockName, Result};
 
 impl Lock {
@@ -126,7 +128,7 @@ impl Lock {
 
     /// Returns the end of a wait that starts now.
     pub(crate) fn deadline(&self) -> BootTime {
-        self.client.shared().clock.now() + self.options.wait.unwrap_or(Duration::MAX)
+        self.options.wait.map_or(NEVER, |wait| self.client.context().clock.now() + wait)
     }
 
     /// Returns the error for a refusal with a wait of zero.
@@ -135,11 +137,11 @@ impl Lock {
             Ok(name) => name,
             Err(error) => return error,
         };
-        let holder = self.client.shared().queues.describe_holder(&name, self.options.mode);
+        let holder = self.client.context().queues.describe_holder(&name, self.options.mode);
         Error::new(ErrorKind::Timeout, format!("lock {name:?} not granted (wait is zero): {holder}"))
     }
 
-    async fn request(&self, attempts: Attempts) -> Outcome {
+    async fn request(&self, attempts: Attempts) -> Result<Option<LockGuard>> {
         let wait = self.metrics.begin_wait();
         let outcome = self.reserve(attempts).await;
         let outcome = outcome.and_then(|guard| guard.map(|guard| guard.receive().map(|()| guard)).transpose());
@@ -149,7 +151,7 @@ impl Lock {
 
     /// Starts an acquisition immediately. Until its guard is [received](LockGuard::receive), `min_hold` does not apply,
     /// and the metrics count only its requests.
-    pub(crate) fn reserve(&self, attempts: Attempts) -> impl Future<Output = Outcome> + Send + use<> {
+    pub(crate) fn reserve(&self, attempts: Attempts) -> impl Future<Output = Result<Option<LockGuard>>> + Send + use<> {
         self.reserve_with(attempts, None)
     }
 
@@ -158,20 +160,19 @@ impl Lock {
         &self,
         attempts: Attempts,
         ticket: Option<Ticket>,
-    ) -> impl Future<Output = Outcome> + Send + use<> {
+    ) -> impl Future<Output = Result<Option<LockGuard>>> + Send + use<> {
         let spawned = self.spawn_keeper(attempts, ticket);
+        let context = Arc::clone(self.client.context());
         async move {
-            match spawned? {
-                Some(outcome) => outcome.await.unwrap_or_else(|_| Err(gone())),
-                None => Ok(None),
-            }
+            let Some(outcome) = spawned? else { return Ok(None) };
+            Ok(outcome.await.map_err(|_| gone())??.map(|lease| LockGuard::new(lease, context)))
         }
     }
 
     /// Checks that the lock can be requested, and returns its name.
     pub(crate) fn check(&self) -> Result<LockName> {
         let name = self.valid_name()?;
-        self.client.shared().check_open()?;
+        self.client.context().check_open()?;
         self.check_options()?;
         Ok(name)
     }
@@ -184,30 +185,30 @@ impl Lock {
     /// Returns `None` if no request is needed to know that the lock is held.
     fn spawn_keeper(&self, attempts: Attempts, ticket: Option<Ticket>) -> Result<Option<oneshot::Receiver<Outcome>>> {
         let name = self.valid_name()?;
-        let shared = Arc::clone(self.client.shared());
-        shared.check_open()?;
+        let context = Arc::clone(self.client.context());
+        context.check_open()?;
         let mode = self.options.mode;
-        if attempts == Attempts::UnlessHeldLocally && shared.queues.is_held_against(&name, mode) {
+        if attempts == Attempts::UnlessHeldLocally && context.queues.is_held_against(&name, mode) {
             return Ok(None);
         }
         self.check_options()?;
         let (outcome, receiver) = oneshot::channel();
-        let (until, ticket) = match attempts {
-            Attempts::Until(deadline) => (deadline, ticket.unwrap_or_else(|| shared.queues.join(&name, mode))),
-            _ => (BootTime::from_boot(Duration::MAX), shared.queues.beside(&name, mode)),
+        let (deadline, ticket) = match attempts {
+            Attempts::Until(deadline) => (deadline, ticket.unwrap_or_else(|| context.queues.join(&name, mode))),
+            _ => (NEVER, context.queues.bypass(&name, mode)),
         };
-        let mut claim = Claim::of(shared.new_owner(), About::of(shared.process), name, self.options.ttl());
+        let mut claim = Claim::of(context.new_owner(), About::of(context.process), name, self.options.ttl());
         claim.mode = mode;
         claim.may_queue = matches!(attempts, Attempts::Until(_));
         claim.about.label.clone_from(&self.options.label);
-        let mut caller = Caller::new(&claim, Arc::clone(&shared), outcome, until);
-        caller.awaits_first_attempt = self.options.finishes_first_attempt;
-        let mut keeper = Keeper::new(shared, claim, ticket, self.options.hold, self.metrics.clone());
-        if self.options.follows_response {
-            keeper.assume_responsive();
-        }
-        // Boxed, since tokio moves a task several times, and all of this with it.
-        self.client.background.spawn(Box::pin(keeper.keep(caller)))?;
+        let options = AcquireOptions {
+            deadline,
+            finishes_first_attempt: self.options.finishes_first_attempt,
+            follows_response: self.options.follows_response,
+        };
+        let lifecycle = Lifecycle::new(claim, &context.settings.capabilities, options, self.options.hold);
+        let keeper = Keeper::new(context, lifecycle, ticket, self.metrics.clone());
+        self.client.inner.background.spawn(keeper.keep(outcome))?;
         Ok(Some(receiver))
     }
 }

@@ -3,9 +3,9 @@ use std::time::Duration;
 
 use tokio::runtime::Handle;
 
-use super::LockOptions;
+use super::{Inner, LockOptions};
 use crate::backend::OffsetTokens;
-use crate::keeper::{Background, Shared};
+use crate::keeper::{Background, ClientContext};
 use crate::{Backend, Capabilities, Clock, Error, ErrorKind, LockClient, Result, Timeouts};
 
 /// A builder for a [`LockClient`], created by [`LockClient::builder`].
@@ -177,9 +177,10 @@ impl LockClientBuilder {
     pub fn build(self) -> LockClient {
         let timeouts = Timeouts::new(self.op_timeout, self.connect_timeout);
         self.backend.set_timeouts(timeouts);
-        let mut shared = Shared::new(self.backend, self.clock, timeouts, self.options, self.has_name_labels);
-        shared.is_on_given_runtime = self.runtime.is_some();
-        shared.has_stop_margin = self.has_stop_margin;
-        LockClient { background: Arc::new(Background::new(Arc::new(shared), self.runtime)) }
+        let mut context = ClientContext::new(self.backend, self.clock, timeouts, self.has_name_labels);
+        context.is_on_given_runtime = self.runtime.is_some();
+        context.settings.has_stop_margin = self.has_stop_margin;
+        let background = Background::new(Arc::new(context), self.runtime);
+        LockClient { inner: Arc::new(Inner { background, defaults: self.options }) }
     }
 }

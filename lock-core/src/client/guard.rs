@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use tokio::sync::oneshot;
 
-use super::End;
 use super::options::check_ttl;
-use crate::keeper::{Command, Shared};
+use crate::keeper::ClientContext;
+use crate::lease::{Command, End, PendingLease};
 use crate::{
     Error, ErrorKind, FencingToken, Lease, LeaseState, LockName, LossReason, Lost, Mode, OwnerId, Release, Result,
     TtlChange,
@@ -47,17 +47,17 @@ use crate::{
 #[must_use = "dropping the guard releases the lock"]
 pub struct LockGuard {
     lease: Arc<Lease>,
-    pub(super) shared: Arc<Shared>,
+    pub(super) context: Arc<ClientContext>,
 }
 
 impl LockGuard {
-    pub(crate) fn new(lease: Arc<Lease>, shared: Arc<Shared>) -> Self {
-        Self { lease, shared }
+    pub(super) fn new(lease: PendingLease, context: Arc<ClientContext>) -> Self {
+        Self { lease: lease.into_lease(), context }
     }
 
     /// Records that the application has the guard. Fails if the lease has ended since the grant.
     pub(crate) fn receive(&self) -> Result<()> {
-        if self.lease.take() { Ok(()) } else { Err(self.ended_error()) }
+        if self.lease.note_received() { Ok(()) } else { Err(self.ended_error()) }
     }
 
     // `Deref` does not apply to paths such as `LockGuard::token`, so these accessors are forwarded explicitly.
@@ -167,8 +167,8 @@ impl LockGuard {
     /// # }
     /// ```
     pub async fn extend(&self, ttl: Duration) -> Result<()> {
-        self.shared.check_here()?;
-        let (lease, capabilities, left) = (&self.lease, &self.shared.capabilities, self.remaining());
+        self.context.check_process()?;
+        let (lease, capabilities, left) = (&self.lease, &self.context.settings.capabilities, self.remaining());
         let name = lease.name();
         // A busy service may have granted less than its own minimum, and less than is left of the grant before.
         let ttl = if ttl == lease.ttl() { ttl.max(capabilities.ttl_min).max(left) } else { ttl };
@@ -192,11 +192,11 @@ impl LockGuard {
     /// Checks that the service still has the grant, by an extension with the current TTL.
     pub(crate) async fn confirm(&self) -> Result<()> {
         self.check_not_lost()?;
-        self.request_extension(self.ttl().max(self.shared.capabilities.ttl_min)).await
+        self.request_extension(self.ttl().max(self.context.settings.capabilities.ttl_min)).await
     }
 
     async fn request_extension(&self, ttl: Duration) -> Result<()> {
-        match self.ask(|reply| Command::Extend { ttl, reply }) {
+        match self.send(|reply| Command::Extend { ttl, reply }) {
             Some(answer) => answer.await.unwrap_or_else(|_| Err(self.lease.ended_error())),
             None => Err(self.lease.ended_error()),
         }
@@ -310,10 +310,10 @@ impl LockGuard {
 
     /// Ends the lease and asks the keeper to give the grant back; `None` when it was lost.
     fn begin_release(&self) -> Result<Option<oneshot::Receiver<Result<Release>>>> {
-        self.shared.check_here()?;
+        self.context.check_process()?;
         // Before the lease ends: the keeper sees that at once, and must know by then that somebody waits for its
         // answer.
-        let answer = self.ask(|reply| Command::Release { reply });
+        let answer = self.send(|reply| Command::Release { reply });
         if self.lease.end(End::Released).is_some() {
             return Ok(None);
         }
@@ -325,7 +325,7 @@ impl LockGuard {
     }
 
     /// Sends a command to the keeper, if it still is there.
-    fn ask<T>(&self, command: impl FnOnce(oneshot::Sender<T>) -> Command) -> Option<oneshot::Receiver<T>> {
+    fn send<T>(&self, command: impl FnOnce(oneshot::Sender<T>) -> Command) -> Option<oneshot::Receiver<T>> {
         let (reply, answer) = oneshot::channel();
         self.lease.commands.send(command(reply)).then_some(answer)
     }

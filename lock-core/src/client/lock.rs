@@ -37,9 +37,9 @@ pub struct Lock {
 
 impl Lock {
     pub(crate) fn new(client: LockClient, name: String) -> Self {
-        let options = client.shared().options.clone();
+        let options = client.inner.defaults.clone();
         let name = LockName::from_ref(&name).map_err(|_| name);
-        let metrics = client.shared().metrics.for_lock(name.as_ref().ok());
+        let metrics = client.context().metrics.for_lock(name.as_ref().ok());
         Self { client, name, options, metrics }
     }
 
@@ -60,7 +60,7 @@ impl Lock {
 
     /// Also counts the lock's holds in the gauge of `role`.
     pub(crate) fn in_role(self, role: Role) -> Self {
-        Self { metrics: self.client.shared().metrics.in_role(&self.metrics, role, self.name.as_ref().ok()), ..self }
+        Self { metrics: self.client.context().metrics.in_role(&self.metrics, role, self.name.as_ref().ok()), ..self }
     }
 
     pub(crate) fn valid_name(&self) -> Result<LockName> {
@@ -191,7 +191,7 @@ impl Lock {
         let name = self.valid_name();
         async move {
             let name = name?;
-            client.ask(async move |backend| backend.inspect(&name).await).await
+            client.call_backend(async move |backend| backend.inspect(&name).await).await
         }
     }
 
@@ -221,7 +221,7 @@ impl Lock {
         let name = self.valid_name();
         async move {
             let name = name?;
-            client.ask(async move |backend| backend.holders(&name).await).await
+            client.call_backend(async move |backend| backend.holders(&name).await).await
         }
     }
 
@@ -255,7 +255,7 @@ impl Lock {
         let lock = self.clone();
         async move {
             let name = lock.valid_name()?;
-            let mut queue = lock.client.ask(async move |backend| backend.queued_claims(&name).await).await?;
+            let mut queue = lock.client.call_backend(async move |backend| backend.queued_claims(&name).await).await?;
             if !queue.is_empty() {
                 let holders = lock.holders().await?;
                 queue.retain(|claim| holders.iter().all(|holder| holder.owner != claim.owner));
@@ -298,9 +298,9 @@ impl Lock {
         let name = self.valid_name();
         async move {
             let name = name?;
-            let queues = Arc::clone(&client.shared().queues);
+            let queues = Arc::clone(&client.context().queues);
             client
-                .ask(async move |backend| {
+                .call_backend(async move |backend| {
                     let released = backend.force_release(&name, only).await;
                     queues.verify(&name);
                     released

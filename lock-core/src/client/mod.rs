@@ -1,13 +1,10 @@
-//! What an application uses: the client of a service, a lock, the guard of a held lock, and its lease.
+//! What an application uses: the client of a service, a lock, and the guard of a held lock.
 
 mod acquire;
 mod blocking;
 mod builder;
 mod guard;
-mod lease;
-mod lease_state;
 mod lock;
-mod loss;
 mod options;
 mod run;
 mod task;
@@ -22,19 +19,14 @@ use std::time::Duration;
 use tokio::sync::{Notify, oneshot};
 
 use crate::backend::PROGRESS;
-use crate::keeper::{Background, Shared, Timer};
+use crate::keeper::{Background, ClientContext};
 use crate::{Backend, Capabilities, Error, ErrorKind, Finding, Holder, LockName, Page, Result};
 
 pub(crate) use self::acquire::Attempts;
 pub use self::builder::LockClientBuilder;
 pub use self::guard::LockGuard;
-pub use self::lease::Lease;
-pub(crate) use self::lease::deadline;
-pub(crate) use self::lease_state::End;
-pub use self::lease_state::LeaseState;
 pub use self::lock::Lock;
-pub use self::loss::{LossReason, Lost};
-pub(crate) use self::options::{HoldOptions, LABEL_MAX, LockOptions};
+pub(crate) use self::options::{LABEL_MAX, LockOptions};
 pub(crate) use self::run::run_under;
 
 /// A client for one lock service. It is cheap to clone, and clones share the same state.
@@ -57,7 +49,13 @@ pub(crate) use self::run::run_under;
 /// ```
 #[derive(Clone)]
 pub struct LockClient {
-    background: Arc<Background>,
+    inner: Arc<Inner>,
+}
+
+struct Inner {
+    background: Background,
+    /// The options that a new lock starts with.
+    defaults: LockOptions,
 }
 
 impl LockClient {
@@ -105,13 +103,13 @@ impl LockClient {
     /// # }
     /// ```
     pub fn lock(&self, name: impl Into<String>) -> Lock {
-        self.background.flush_at_exit();
+        self.inner.background.flush_at_exit();
         Lock::new(self.clone(), name.into())
     }
 
     /// Returns the backend's guarantees and limits.
     pub fn capabilities(&self) -> &Capabilities {
-        &self.shared().capabilities
+        &self.context().settings.capabilities
     }
 
     /// Returns the holders of all locks whose names start with `prefix`, sorted by name. A shared lock appears
@@ -160,7 +158,7 @@ impl LockClient {
     ) -> Result<Vec<T>> {
         let (mut found, mut after) = (Vec::new(), None);
         loop {
-            let page = self.ask(|backend| read_page(backend, after.clone())).await?;
+            let page = self.call_backend(|backend| read_page(backend, after.clone())).await?;
             found.extend(page.items);
             match page.next {
                 Some(next) if after.as_ref().is_some_and(|after| next <= *after) => {
@@ -195,8 +193,8 @@ impl LockClient {
     }
 
     async fn run_preflight(self, is_quick: bool) -> Result<Vec<Finding>> {
-        let ttl = self.shared().options.ttl();
-        self.ask(async move |backend| {
+        let ttl = self.inner.defaults.ttl();
+        self.call_backend(async move |backend| {
             let findings = if is_quick { backend.quick_preflight(ttl).await } else { backend.preflight(ttl).await };
             if findings.is_empty() {
                 // This backend has no checks of its own. Any request shows whether the service is there.
@@ -241,47 +239,46 @@ impl LockClient {
     pub fn close(&self, deadline: Duration) -> impl Future<Output = Vec<LockName>> + Send + use<> {
         let client = self.clone();
         async move {
-            let shared = client.shared();
-            if !shared.is_here() {
+            let context = client.context();
+            if !context.is_same_process() {
                 return Vec::new();
             }
-            shared.close();
-            if let Some(ended) = client.background.leave(deadline) {
+            context.keepers.close();
+            if let Some(ended) = client.inner.background.stop(deadline) {
                 // An error means that the runtime has shut down.
                 let _ = ended.await;
             }
-            shared.left()
+            context.keepers.unreleased(context.clock.now())
         }
     }
 
-    pub(crate) fn shared(&self) -> &Arc<Shared> {
-        &self.background.shared
+    pub(crate) fn context(&self) -> &Arc<ClientContext> {
+        &self.inner.background.context
     }
 
     /// Returns whether `other` is this client or a clone of it.
     pub(crate) fn is_same_client(&self, other: &Self) -> bool {
-        Arc::ptr_eq(&self.background, &other.background)
+        Arc::ptr_eq(&self.inner, &other.inner)
     }
 
     /// Runs a call of the backend in the background. It times out unless it ends or reports progress in time.
-    pub(crate) async fn ask<T: Send + 'static, F>(&self, call: impl FnOnce(Arc<dyn Backend>) -> F) -> Result<T>
+    pub(crate) async fn call_backend<T: Send + 'static, F>(&self, call: impl FnOnce(Arc<dyn Backend>) -> F) -> Result<T>
     where
         F: Future<Output = Result<T>> + Send + 'static,
     {
-        self.shared().check_open()?;
+        self.context().check_open()?;
         let (reply, answer) = oneshot::channel();
-        let call = call(Arc::clone(&self.shared().backend));
+        let call = call(Arc::clone(&self.context().service.backend));
         let client = self.clone();
-        self.background.spawn(async move {
-            let shared = client.shared();
+        self.inner.background.spawn(async move {
+            let context = client.context();
             let progress = Arc::new(Notify::new());
             let mut call = pin!(PROGRESS.scope(Arc::clone(&progress), call));
             let result = loop {
-                let mut timer = Timer::new(&shared.clock);
                 tokio::select! {
                     biased;
-                    result = shared.admin_call(&mut timer, &mut call) => break result,
-                    () = progress.notified() => match shared.check_open() {
+                    result = context.service.admin_call(&mut call) => break result,
+                    () = progress.notified() => match context.check_open() {
                         Err(error) => break Err(error),
                         Ok(()) if reply.is_closed() => return,
                         Ok(()) => {}
@@ -302,6 +299,6 @@ pub(crate) fn gone() -> Error {
 
 impl fmt::Debug for LockClient {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("LockClient").field("backend", &self.shared().backend).finish_non_exhaustive()
+        f.debug_struct("LockClient").field("backend", &self.context().service.backend).finish_non_exhaustive()
     }
 }

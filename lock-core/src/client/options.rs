@@ -2,6 +2,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::internal::excerpt;
+use crate::lifecycle::HoldOptions;
 use crate::{Capabilities, Error, ErrorKind, Mode, Result};
 
 /// Long enough to survive a short outage of service or network, and short enough that a crashed holder does not block
@@ -29,20 +30,6 @@ pub(crate) struct LockOptions {
     /// Selects the record of a periodic job.
     pub(crate) job: Option<Arc<str>>,
     pub(crate) hold: HoldOptions,
-}
-
-/// The options that the keeper needs while the lock is held.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct HoldOptions {
-    pub(crate) auto_extend: bool,
-    pub(crate) min_hold: Duration,
-    pub(crate) max_hold: Option<Duration>,
-}
-
-impl Default for HoldOptions {
-    fn default() -> Self {
-        Self { auto_extend: true, min_hold: Duration::ZERO, max_hold: None }
-    }
 }
 
 impl LockOptions {

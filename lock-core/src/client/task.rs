@@ -10,19 +10,19 @@ impl LockClient {
         &self,
         task: impl Future<Output = Result<T>> + Send + 'static,
     ) -> Result<T> {
-        self.shared().check_open()?;
+        self.context().check_open()?;
         let (mut sender, result) = oneshot::channel();
         let client = self.clone();
         let task = Box::pin(task);
-        self.background.spawn(async move {
+        self.inner.background.spawn(async move {
             let result = tokio::select! {
                 biased;
                 () = sender.closed() => return,
-                () = client.background.closed() => return,
+                () = client.inner.background.closed() => return,
                 result = task => result,
             };
             let _ = sender.send(result);
         })?;
-        result.await.unwrap_or_else(|_| self.shared().check_open().and(Err(gone())))
+        result.await.unwrap_or_else(|_| self.context().check_open().and(Err(gone())))
     }
 }

@@ -13,7 +13,7 @@ pub use self::backports::{display_fn, pop_front_if};
 pub use self::blocking::block_on;
 pub use self::duration::{DurationError, parse_duration};
 pub use self::file::{read_pem, read_text};
-pub use self::outage::{stop_margin, tolerated_outage, ttl_for_outage};
+pub use self::outage::{MIN_EXTENSION_INTERVAL, extension_backoff, stop_margin, tolerated_outage, ttl_for_outage};
 pub use self::redact::{MASK, URL_LIMIT, excerpt, is_plain_role, scrub, show_path};
 pub use self::text::{is_invisible, printable, quoted, truncate};
 pub use self::watermark::{names_after, parse_watermark};

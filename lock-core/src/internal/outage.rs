@@ -4,6 +4,15 @@ use std::time::Duration;
 /// The percentage of its TTL that a holder has left, at least, when an extension is due.
 const REMAINING_PERCENT: u32 = 63;
 
+/// The shortest time for one extension, and between two. A service that grants almost nothing must not cause a busy loop.
+pub const MIN_EXTENSION_INTERVAL: Duration = Duration::from_millis(10);
+
+/// Returns the backoff after a failed extension. It is short even for a long TTL: the service may have lost the lock
+/// during the outage, and the holder should learn that soon.
+pub fn extension_backoff(ttl: Duration) -> Duration {
+    (ttl / 20).min(Duration::from_secs(2))
+}
+
 /// Returns how long before its lease expires `lockctl run` sends SIGTERM to its command. It extends that much sooner.
 pub fn stop_margin(ttl: Duration) -> Duration {
     (ttl / 5).min(Duration::from_secs(5))
@@ -14,7 +23,7 @@ pub fn stop_margin(ttl: Duration) -> Duration {
 /// At worst, the outage begins when an extension is due, and ends just after a retry. This assumes that a pending call
 /// fails or completes once the backend has reconnected. Otherwise the limit is half the TTL.
 pub fn tolerated_outage(ttl: Duration) -> Duration {
-    let backoff = (ttl / 20).clamp(Duration::from_millis(10), Duration::from_secs(2));
+    let backoff = extension_backoff(ttl).max(MIN_EXTENSION_INTERVAL);
     (ttl / 100 * REMAINING_PERCENT).saturating_sub(backoff)
 }
 

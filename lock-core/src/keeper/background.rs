@@ -6,53 +6,55 @@ use std::time::Duration;
 use tokio::runtime::{Builder, Handle};
 use tokio::sync::oneshot;
 
-use super::{Observable, Shared, busy_poll, exit};
+use super::context::ClientContext;
+use super::observable::Observable;
+use super::{busy_poll, exit};
 use crate::{Error, ErrorKind, Result};
 
 /// Where the keepers of a client and the connections of its backend run.
 ///
-/// By default that is a thread of the client's own, started by the first call. There, a blocking call of the
-/// application can't hold up extensions. Guards can be dropped outside of any runtime, and programs without a runtime
+/// By default that is a dedicated thread, started by the first call. There, a blocking call of the
+/// application cannot delay extensions. Guards can be dropped outside of any runtime, and programs without a runtime
 /// can use locks.
 pub(crate) struct Background {
-    pub(crate) shared: Arc<Shared>,
+    pub(crate) context: Arc<ClientContext>,
     runtime: Mutex<Runtime>,
     /// Set when the last client and lock are gone, or the client was closed.
-    leaving: Arc<Observable<bool>>,
+    stopping: Arc<Observable<bool>>,
     /// Set when everything has ended.
-    left: Arc<Observable<bool>>,
+    stopped: Arc<Observable<bool>>,
 }
 
 enum Runtime {
     /// The thread has not been needed yet.
     NotStarted,
-    /// The caller's runtime. The attendant has not been started there yet.
+    /// The caller's runtime. The supervisor has not been started there yet.
     Given(Handle),
-    /// The attendant runs there.
+    /// The supervisor runs there.
     Running(Handle),
 }
 
 impl Background {
-    pub(crate) fn new(shared: Arc<Shared>, given: Option<Handle>) -> Self {
+    pub(crate) fn new(context: Arc<ClientContext>, given: Option<Handle>) -> Self {
         let runtime = Mutex::new(given.map_or(Runtime::NotStarted, Runtime::Given));
-        let background = Self { shared, runtime, leaving: Arc::default(), left: Arc::default() };
+        let background = Self { context, runtime, stopping: Arc::default(), stopped: Arc::default() };
         background.flush_at_exit();
         background
     }
 
     /// Makes the process wait for pending releases when it exits, if this is its main thread.
     pub(crate) fn flush_at_exit(&self) {
-        exit::install_hook(self.shared.process);
+        exit::install_hook(self.context.process);
     }
 
-    /// Runs a task there.
+    /// Runs a task on the client's runtime.
     pub(crate) fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) -> Result<()> {
         let mut runtime = self.runtime.lock().unwrap_or_else(PoisonError::into_inner);
         let handle = match &*runtime {
             Runtime::Running(handle) => handle.clone(),
             Runtime::Given(handle) => {
                 let handle = handle.clone();
-                handle.spawn(self.attendant());
+                handle.spawn(self.supervisor());
                 *runtime = Runtime::Running(handle.clone());
                 handle
             }
@@ -71,8 +73,8 @@ impl Background {
         fn failed(error: std::io::Error) -> Error {
             Error::new(ErrorKind::Unexpected, format!("cannot start the client's thread: {error}")).with_source(error)
         }
-        let (attendant, (started, start)) = (self.attendant(), mpsc::channel());
-        let shared = Arc::clone(&self.shared);
+        let (supervisor, (started, start)) = (self.supervisor(), mpsc::channel());
+        let context = Arc::clone(&self.context);
         let thread = std::thread::Builder::new().name("lock-client".to_owned());
         let thread = thread.spawn(move || {
             let mut runtime = Builder::new_current_thread();
@@ -89,74 +91,72 @@ impl Background {
                     return;
                 }
             };
-            let registration = exit::register(shared, runtime.handle().clone());
+            let registration = exit::register(context, runtime.handle().clone());
             let _ = started.send(Ok(runtime.handle().clone()));
             runtime.spawn(busy_poll);
-            runtime.block_on(attendant);
+            runtime.block_on(supervisor);
             drop(registration);
             // A blocking call that hangs in a backend must not keep this thread.
             runtime.shutdown_background();
         });
-        // Nobody joins the thread: it ends by itself when everything that runs on it has ended.
+        // The thread is not joined: it exits when the supervisor does.
         thread.map_err(failed)?;
         let handle = start.recv().unwrap_or_else(|_| Err(std::io::Error::other("the thread exited during startup")));
         handle.map_err(failed)
     }
 
     /// Runs for as long as the client. While locks are held, it notices when the clock jumps. At the end, it closes the
-    /// backend once every keeper is done. It does nothing for mere waiters: these look at the clock every other second
-    /// anyway, and hundreds of waiting processes must not wake up for nothing.
-    fn attendant(&self) -> impl Future<Output = ()> + Send + 'static {
-        let (shared, left) = (Arc::clone(&self.shared), SetOnDrop(Arc::clone(&self.left)));
-        let leaving = Arc::clone(&self.leaving);
+    /// backend once every keeper is done. It does nothing for mere waiters: they read the clock every 2 s anyway,
+    /// and hundreds of waiting processes must not wake up needlessly.
+    fn supervisor(&self) -> impl Future<Output = ()> + Send + 'static {
+        let (context, stopped) = (Arc::clone(&self.context), SetOnDrop(Arc::clone(&self.stopped)));
+        let stopping = Arc::clone(&self.stopping);
         async move {
-            let stay = async {
+            let checks = async {
                 loop {
-                    shared.first_hold().await;
-                    // It checks that again after each look at the clock, and not at the end of each hold, since most
+                    context.keepers.wait_until_holding().await;
+                    // It checks that again after each check of the clock, and not at the end of each hold, since most
                     // are short.
-                    while shared.is_holding() {
-                        shared.notice_jump().await;
-                        shared.metrics.refresh();
+                    while context.keepers.is_holding() {
+                        check_clock(&context).await;
                     }
                 }
             };
             tokio::select! {
                 biased;
-                () = leaving.wait_until_set() => {}
-                () = stay => {}
+                () = stopping.wait_until_set() => {}
+                () = checks => {}
             }
-            let stay = async {
+            let checks = async {
                 loop {
-                    shared.notice_jump().await;
-                    shared.metrics.refresh();
+                    check_clock(&context).await;
                 }
             };
             tokio::select! {
                 biased;
-                () = shared.nothing_kept() => {}
-                () = stay => {}
+                () = context.keepers.wait_until_empty() => {}
+                () = checks => {}
             }
             // A backend that can't close in time is abandoned. Its connections end with the runtime.
-            let _ = tokio::time::timeout(shared.op_timeout, shared.backend.close()).await;
-            drop(left);
+            let _ = tokio::time::timeout(context.settings.op_timeout, context.service.backend.close()).await;
+            drop(stopped);
         }
     }
 
     /// Resolves when the client is closed.
     pub(crate) async fn closed(&self) {
-        self.leaving.wait_until_set().await;
+        self.stopping.wait_until_set().await;
     }
 
-    /// Lets the thread end when all keepers are done. The receiver hears of that, or of the end of `deadline`. `None`
+    /// Stops the thread when all keepers are done. The receiver is notified then, or after `deadline`. Returns `None`
     /// if nothing has ever run.
-    pub(crate) fn leave(&self, deadline: Duration) -> Option<oneshot::Receiver<()>> {
-        self.leaving.set();
-        let left = Arc::clone(&self.left);
+    pub(crate) fn stop(&self, deadline: Duration) -> Option<oneshot::Receiver<()>> {
+        self.stopping.set();
+        let stopped = Arc::clone(&self.stopped);
         let (reply, ended) = oneshot::channel();
         let wait = async move {
             // The timer runs in the background, since the caller may have none.
-            let _ = tokio::time::timeout(deadline, left.wait_until_set()).await;
+            let _ = tokio::time::timeout(deadline, stopped.wait_until_set()).await;
             let _ = reply.send(());
         };
         let runtime = self.runtime.lock().unwrap_or_else(PoisonError::into_inner);
@@ -170,7 +170,15 @@ impl Background {
     }
 }
 
-/// Says that the attendant has ended, whatever ended it.
+/// Watches the clock for a moment. If it has run ahead of the timers, all keepers have to read it.
+async fn check_clock(context: &ClientContext) {
+    if context.clock.has_jumped().await {
+        context.keepers.wake_all();
+    }
+    context.metrics.refresh();
+}
+
+/// Records that the supervisor has ended, whatever ended it.
 struct SetOnDrop(Arc<Observable<bool>>);
 
 impl Drop for SetOnDrop {
@@ -181,12 +189,12 @@ impl Drop for SetOnDrop {
 
 impl Drop for Background {
     fn drop(&mut self) {
-        self.leaving.set();
+        self.stopping.set();
     }
 }
 
 impl fmt::Debug for Background {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Background").field("process", &self.shared.process).finish_non_exhaustive()
+        f.debug_struct("Background").field("process", &self.context.process).finish_non_exhaustive()
     }
 }

@@ -13,7 +13,7 @@ use tokio::runtime::Handle;
 use tokio::task::yield_now;
 use tokio::time::sleep;
 
-use super::Shared;
+use super::context::ClientContext;
 use crate::Clock;
 
 /// The longest delay of an exit, which is reached when a service is unavailable.
@@ -22,7 +22,7 @@ const TIMEOUT: Duration = Duration::from_secs(1);
 const POLL_INTERVAL: Duration = Duration::from_micros(500);
 
 /// The clients that have a dedicated thread, with its runtime.
-static CLIENTS: Mutex<Vec<(Arc<Shared>, Handle)>> = Mutex::new(Vec::new());
+static CLIENTS: Mutex<Vec<(Arc<ClientContext>, Handle)>> = Mutex::new(Vec::new());
 
 thread_local! {
     static HOOK: Hook = Hook { is_main_thread: thread::current().name() == Some("main"), process: Cell::new(0) };
@@ -35,7 +35,7 @@ struct Hook {
 }
 
 /// Keeps a client in the list until it is dropped.
-pub(super) struct Registration(Arc<Shared>);
+pub(super) struct Registration(Arc<ClientContext>);
 
 /// Installs the hook for the current thread. It has an effect only on the main thread of `process`.
 pub(super) fn install_hook(process: u32) {
@@ -45,26 +45,26 @@ pub(super) fn install_hook(process: u32) {
     }
 }
 
-pub(super) fn register(shared: Arc<Shared>, runtime: Handle) -> Registration {
-    clients().push((Arc::clone(&shared), runtime));
-    Registration(shared)
+pub(super) fn register(context: Arc<ClientContext>, runtime: Handle) -> Registration {
+    clients().push((Arc::clone(&context), runtime));
+    Registration(context)
 }
 
-fn clients() -> MutexGuard<'static, Vec<(Arc<Shared>, Handle)>> {
+fn clients() -> MutexGuard<'static, Vec<(Arc<ClientContext>, Handle)>> {
     CLIENTS.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-async fn flush(shared: Arc<Shared>) {
+async fn flush(context: Arc<ClientContext>) {
     // The keepers of dropped guards and futures are already scheduled. This lets them start their cleanup.
     yield_now().await;
-    while shared.has_pending_cleanups() {
+    while context.keepers.has_pending_cleanups() {
         sleep(POLL_INTERVAL).await;
     }
 }
 
 impl Drop for Registration {
     fn drop(&mut self) {
-        clients().retain(|(shared, _)| !Arc::ptr_eq(shared, &self.0));
+        clients().retain(|(context, _)| !Arc::ptr_eq(context, &self.0));
     }
 }
 
@@ -75,8 +75,8 @@ impl Drop for Hook {
         }
         let mut clients = clients().clone();
         // `close` has had its own deadline.
-        clients.retain(|(shared, _)| shared.is_here() && !shared.is_closing());
-        let flushes = Vec::from_iter(clients.into_iter().map(|(shared, runtime)| runtime.spawn(flush(shared))));
+        clients.retain(|(context, _)| context.is_same_process() && !context.keepers.is_closing());
+        let flushes = Vec::from_iter(clients.into_iter().map(|(context, runtime)| runtime.spawn(flush(context))));
         let clock = Clock::system();
         let deadline = clock.now() + TIMEOUT;
         while clock.now() < deadline && !flushes.iter().all(|flush| flush.is_finished()) {

@@ -3,20 +3,20 @@ use std::sync::{Mutex, PoisonError};
 
 use lru::LruCache;
 
-use crate::{FencingToken, LockName};
+use crate::{Attempt, Contention, FencingToken, Grant, LockName};
 
 /// For how many names a client remembers the highest token: enough for any program's working set, a megabyte at most.
 const NAMES: NonZeroUsize = NonZeroUsize::new(8192).expect("not zero");
 
 /// The highest token that this client has seen for each recently used name.
 ///
-/// It is sent with each claim, so that a service that has lost its memory grants no lower one.
+/// It is sent with each claim, so that a service that has lost its data grants no lower one.
 #[derive(Debug)]
 pub(crate) struct HighestTokens(Mutex<LruCache<LockName, FencingToken>>);
 
 impl Default for HighestTokens {
     fn default() -> Self {
-        // With a capacity from the start, it would allocate all of it at once, even for a program with a single lock.
+        // With a capacity from the start, it would allocate all of it immediately, even for a program with a single lock.
         let mut highest = LruCache::unbounded();
         highest.resize(NAMES);
         Self(Mutex::new(highest))
@@ -26,6 +26,15 @@ impl Default for HighestTokens {
 impl HighestTokens {
     pub(crate) fn get(&self, name: &LockName) -> Option<FencingToken> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner).get(name).copied()
+    }
+
+    pub(super) fn note_attempt(&self, name: &LockName, attempt: &Attempt) {
+        match *attempt {
+            Attempt::Granted(Grant { token, .. }) | Attempt::Contended(Contention { token: Some(token), .. }) => {
+                self.note(name, token);
+            }
+            Attempt::Contended(_) => {}
+        }
     }
 
     pub(crate) fn note(&self, name: &LockName, token: FencingToken) {

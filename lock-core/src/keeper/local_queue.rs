@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use hashbrown::HashMap;
 
-use super::{Bell, Command};
+use crate::lease::{Command, Signal};
 use crate::{Error, Lease, LeaseState, LockName, Mode};
 
 /// How many readers at the front of a queue send requests concurrently.
@@ -30,7 +30,7 @@ struct Queue {
     readers: BTreeMap<u64, Arc<Lease>>,
     waiting: Waiters,
     /// The last error that the front got instead of a response.
-    trouble: Option<Error>,
+    outage: Option<Error>,
 }
 
 impl Queue {
@@ -50,14 +50,14 @@ impl Queue {
     }
 
     fn wake_front(&self) {
-        self.front().for_each(|waiter| waiter.bell.ring());
+        self.front().for_each(|waiter| waiter.signal.notify());
     }
 }
 
 /// The waiters, by the numbers of their tickets. Most of the time there is only one, which needs no allocation.
 #[derive(Default)]
 struct Waiters {
-    /// The head, if there is anybody.
+    /// `None` only if there are no others.
     head: Option<Waiter>,
     others: BTreeMap<u64, Waiter>,
 }
@@ -65,7 +65,7 @@ struct Waiters {
 struct Waiter {
     ticket: u64,
     mode: Mode,
-    bell: Arc<Bell>,
+    signal: Arc<Signal>,
 }
 
 impl Waiters {
@@ -89,14 +89,15 @@ impl Waiters {
     }
 }
 
-/// A claim's place in its queue, given up by dropping it.
+/// A claim's place in its queue, until it is dropped.
 pub(crate) struct Ticket {
     queues: Arc<LocalQueues>,
-    name: LockName,
-    number: u64,
+    pub(super) name: LockName,
+    pub(super) number: u64,
     mode: Mode,
-    /// Rung when it may be this ticket's turn.
-    pub(crate) bell: Arc<Bell>,
+    is_in_queue: bool,
+    /// Notified when it may be this ticket's turn.
+    pub(super) signal: Arc<Signal>,
 }
 
 impl LocalQueues {
@@ -104,20 +105,28 @@ impl LocalQueues {
         self.by_name.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// A ticket at the end of the queue.
+    /// Returns a ticket at the end of the queue.
     pub(crate) fn join(self: &Arc<Self>, name: &LockName, mode: Mode) -> Ticket {
         let mut names = self.by_name();
         // Under the mutex, so that a later waiter cannot get ahead of one that is already at the front.
-        let ticket = self.beside(name, mode);
-        let waiter = Waiter { ticket: ticket.number, mode, bell: Arc::clone(&ticket.bell) };
+        let mut ticket = self.bypass(name, mode);
+        ticket.is_in_queue = true;
+        let waiter = Waiter { ticket: ticket.number, mode, signal: Arc::clone(&ticket.signal) };
         names.entry(name.clone()).or_default().waiting.push(waiter);
         ticket
     }
 
-    /// A ticket for a claim that asks once and does not wait.
-    pub(crate) fn beside(self: &Arc<Self>, name: &LockName, mode: Mode) -> Ticket {
+    /// Returns a ticket for a claim that does not wait.
+    pub(crate) fn bypass(self: &Arc<Self>, name: &LockName, mode: Mode) -> Ticket {
         let number = self.last_ticket.fetch_add(1, Ordering::Relaxed);
-        Ticket { queues: Arc::clone(self), name: name.clone(), number, mode, bell: Arc::default() }
+        Ticket {
+            queues: Arc::clone(self),
+            name: name.clone(),
+            number,
+            mode,
+            is_in_queue: false,
+            signal: Arc::default(),
+        }
     }
 
     /// Returns whether this client certainly holds the lock in a mode that conflicts with `mode`.
@@ -126,14 +135,14 @@ impl LocalQueues {
     }
 
     /// Returns the error of the last request from the queue's front, if that failed.
-    pub(crate) fn trouble(&self, name: &LockName) -> Option<Error> {
-        self.by_name().get(name).and_then(|queue| queue.trouble.clone())
+    pub(crate) fn outage(&self, name: &LockName) -> Option<Error> {
+        self.by_name().get(name).and_then(|queue| queue.outage.clone())
     }
 
     /// Records whether the service responds, for the tasks that wait for `name`.
-    pub(crate) fn report(&self, name: &LockName, trouble: Option<Error>) {
+    pub(crate) fn report_outage(&self, name: &LockName, outage: Option<Error>) {
         if let Some(queue) = self.by_name().get_mut(name) {
-            queue.trouble = trouble;
+            queue.outage = outage;
         }
     }
 
@@ -161,29 +170,32 @@ impl LocalQueues {
 }
 
 impl Ticket {
-    pub(crate) fn number(&self) -> u64 {
-        self.number
-    }
-
     /// Returns whether this ticket's claim may send requests.
     pub(crate) fn is_at_front(&self) -> bool {
+        self.position().0
+    }
+
+    /// Returns [`is_at_front`](Self::is_at_front), and the outage that the front has reported.
+    pub(super) fn position(&self) -> (bool, Option<Error>) {
         let names = self.queues.by_name();
-        names.get(&self.name).is_some_and(|queue| queue.front().any(|waiter| waiter.ticket == self.number))
+        let Some(queue) = names.get(&self.name) else { return (false, None) };
+        (queue.front().any(|waiter| waiter.ticket == self.number), queue.outage.clone())
     }
 
     /// Waits until [`is_at_front`](Self::is_at_front), for a ticket that no keeper uses.
     pub(crate) async fn reach_front(&self) {
         while !self.is_at_front() {
-            poll_fn(|cx| self.bell.poll(cx)).await;
+            poll_fn(|cx| self.signal.poll(cx)).await;
         }
     }
 
     /// Makes this ticket's claim a holder.
-    pub(crate) fn hold(&self, lease: Arc<Lease>) {
+    pub(crate) fn hold(&mut self, lease: Arc<Lease>) {
+        self.is_in_queue = true;
         let mut names = self.queues.by_name();
         let queue = names.entry(self.name.clone()).or_default();
         queue.waiting.remove(self.number);
-        queue.trouble = None;
+        queue.outage = None;
         match self.mode {
             Mode::Exclusive => queue.writer = Some((self.number, lease)),
             Mode::Shared => {
@@ -201,13 +213,11 @@ impl Ticket {
         writer.map(|(_, lease)| lease).or_else(|| queue.readers.get(&self.number)).cloned()
     }
 
-    /// Leaves the queue, so that the next one can ask.
-    pub(crate) fn leave(&self) {
-        self.leave_with(None);
-    }
-
-    /// Like [`leave`](Self::leave). A holder also passes on the `outage` in which its last request has failed.
-    pub(crate) fn leave_with(&self, outage: Option<&Error>) {
+    /// Lets the next waiter send requests. A holder also passes on the `outage` in which its last request has failed.
+    pub(super) fn leave(&mut self, outage: Option<Error>) {
+        if !std::mem::take(&mut self.is_in_queue) {
+            return;
+        }
         let mut names = self.queues.by_name();
         let Some(queue) = names.get_mut(&self.name) else { return };
         queue.waiting.remove(self.number);
@@ -215,28 +225,18 @@ impl Ticket {
         let was_holder = was_writer || queue.readers.remove(&self.number).is_some();
         if queue.waiting.head.is_some() {
             if was_holder && outage.is_some() {
-                queue.trouble = outage.cloned();
+                queue.outage = outage;
             }
             queue.wake_front();
         } else if queue.writer.is_none() && queue.readers.is_empty() {
             names.remove(&self.name);
         }
     }
-
-    /// Tells those behind whether the service answers.
-    pub(crate) fn report(&self, trouble: Option<Error>) {
-        self.queues.report(&self.name, trouble);
-    }
-
-    /// The last error that the front got instead of a response.
-    pub(crate) fn trouble(&self) -> Option<Error> {
-        self.queues.trouble(&self.name)
-    }
 }
 
 impl Drop for Ticket {
     fn drop(&mut self) {
-        self.leave();
+        self.leave(None);
     }
 }
 
@@ -264,12 +264,12 @@ mod tests {
     }
 
     #[test]
-    fn trouble_is_told_to_those_behind_and_forgotten_with_the_queue() {
+    fn an_outage_is_visible_to_later_waiters_until_it_is_cleared() {
         let (queues, name) = (Arc::<LocalQueues>::default(), LockName::new("a").unwrap());
-        let (first, second) = (queues.join(&name, Mode::Exclusive), queues.join(&name, Mode::Exclusive));
-        first.report(Some(Error::unsupported("fly")));
-        assert!(second.trouble().is_some());
-        first.report(None);
-        assert!(second.trouble().is_none());
+        let (_first, second) = (queues.join(&name, Mode::Exclusive), queues.join(&name, Mode::Exclusive));
+        queues.report_outage(&name, Some(Error::unsupported("fly")));
+        assert!(second.position().1.is_some());
+        queues.report_outage(&name, None);
+        assert!(second.position().1.is_none());
     }
 }

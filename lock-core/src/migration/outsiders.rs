@@ -118,7 +118,7 @@ async fn read_lock(clients: &Clients, id: &Id, name: LockName) -> Result<Outside
             }
         }
         let name = name.clone();
-        let queue = client.ask(async move |backend| backend.queued_claims(&name).await).await;
+        let queue = client.call_backend(async move |backend| backend.queued_claims(&name).await).await;
         let queue = queue.map_err(|error| error.in_context(ROLES[service])).or_else(|error| {
             if !matches!(error.kind(), ErrorKind::Unsupported | ErrorKind::Denied) {
                 return Err(error);

@@ -3,8 +3,9 @@
 use std::time::Duration;
 
 use super::slots::Slots;
-use crate::client::{HoldOptions, LABEL_MAX};
-use crate::keeper::jittered;
+use crate::backoff::jitter;
+use crate::client::LABEL_MAX;
+use crate::lifecycle::HoldOptions;
 use crate::{Holder, Lock, Mode, TtlPer};
 
 /// The gate's maximum TTL, which limits how long a paused or killed waiter delays the others.
@@ -54,18 +55,18 @@ pub(super) enum Untried {
 
 /// Waits until the gate's holder is known to have a lower limit than `slots`.
 pub(super) async fn untried(slots: &Slots) -> Untried {
-    let shared = slots.template.client.shared();
-    let sleep = |delay| shared.clock.sleep_until(shared.clock.now() + delay);
+    let context = slots.template.client.context();
+    let sleep = |delay| context.clock.sleep_until(context.clock.now() + delay);
     // This queue exists only within the client. Its tasks take turns, so that the load does not grow with their number.
     let readers = slots.template.renamed(format!("{}/gate/r{}", slots.template.name(), slots.count));
-    let turn = shared.queues.join(&readers.valid_name().expect("the semaphore's name was checked"), Mode::Exclusive);
+    let turn = context.queues.join(&readers.valid_name().expect("the semaphore's name was checked"), Mode::Exclusive);
     turn.reach_front().await;
     let gate = lock(slots);
     let mut candidates = (slots.first + 1..slots.count).rev().cycle();
     let mut delay = FIRST_READ;
     loop {
         sleep(delay).await;
-        delay = jittered(READ_INTERVAL);
+        delay = jitter(READ_INTERVAL, fastrand::f32());
         // The wait for the gate reports an outage.
         let Ok(Some(holder)) = gate.inspect().await else { continue };
         match limit_of(&holder) {

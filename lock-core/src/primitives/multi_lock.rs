@@ -56,7 +56,7 @@ impl LockClient {
             is_duplicate
         });
         let first_name = locks.first().and_then(|lock| lock.valid_name().ok());
-        MultiLock { client: self.clone(), locks, metrics: self.shared().metrics.for_set(first_name.as_ref()) }
+        MultiLock { client: self.clone(), locks, metrics: self.context().metrics.for_set(first_name.as_ref()) }
     }
 }
 

@@ -1,14 +1,13 @@
 use std::fmt;
 use std::pin::Pin;
-use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
 use futures_util::stream::{self, BoxStream, Stream, StreamExt};
-use tokio::task::JoinSet;
 
+use crate::backoff::{Backoff, HINT_BACKOFF};
 use crate::internal::block_on;
-use crate::keeper::HINT_PAUSE;
+use crate::keeper::{Target, Watches};
 use crate::{Error, ErrorKind, Holder, Lock, Result};
 
 /// The longest time between two reads. Not every change has a notification, and an outage has none.
@@ -141,37 +140,27 @@ async fn read(lock: &Lock) -> Leader {
 
 /// Reads the lock until its state differs from `last`.
 async fn next_change(lock: &Lock, last: Option<&Leader>) -> Leader {
-    let clock = &lock.client.shared().clock;
-    let mut backoff = if matches!(last, Some(Leader::Nobody)) { VACANCY_BACKOFF } else { POLL_INTERVAL };
-    let mut watch = JoinSet::new();
+    let context = lock.client.context();
+    let first_poll = if matches!(last, Some(Leader::Nobody)) { VACANCY_BACKOFF } else { POLL_INTERVAL };
+    let mut backoff = Backoff::new(first_poll, POLL_INTERVAL);
+    let mut watch = Watches::default();
     let mut watch_delay = Duration::ZERO;
     loop {
         let leader = read(lock).await;
         if !last.is_some_and(|last| last.is_same(&leader)) {
             return leader;
         }
-        if watch.is_empty() {
-            match leader {
-                Leader::Is(holder) => start_watch(&mut watch, lock, Some(holder), watch_delay),
-                Leader::Nobody => start_watch(&mut watch, lock, None, watch_delay),
-                Leader::Unknown(_) => {}
-            }
+        if watch.is_empty() && !matches!(leader, Leader::Unknown(_)) {
+            let name = lock.valid_name().expect("the lock has been read");
+            let seen = if let Leader::Is(holder) = leader { Some(holder) } else { None };
+            watch.start(context, Target::Holder(name, seen), watch_delay, ());
         }
-        tokio::select! {
-            biased;
+        let poll = context.clock.sleep_until(context.clock.now() + backoff.current);
+        if watch.hint_or_poll(poll).await.or_else(|| watch.try_hint()).is_some() {
             // In case that this hint brings no change.
-            Some(Ok(())) = watch.join_next() => watch_delay = HINT_PAUSE,
-            () = clock.sleep_until(clock.now() + backoff) => backoff = POLL_INTERVAL.min(backoff * 2),
+            watch_delay = HINT_BACKOFF;
+        } else {
+            backoff.advance();
         }
     }
-}
-
-/// A watch has a task of its own, so that it continues during reads, and a panic in it costs only the hint.
-fn start_watch(watch: &mut JoinSet<()>, lock: &Lock, seen: Option<Holder>, delay: Duration) {
-    let name = lock.valid_name().expect("the lock has been read");
-    let shared = Arc::clone(lock.client.shared());
-    watch.spawn(async move {
-        shared.clock.sleep_until(shared.clock.now() + delay).await;
-        shared.watch(|| shared.backend.watch_holder(&name, seen.as_ref())).await;
-    });
 }

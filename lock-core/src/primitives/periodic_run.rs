@@ -7,11 +7,12 @@ use std::time::Duration;
 
 use super::job_record::JobRecord;
 use super::period::{NO_PERIOD, Period};
+use crate::backoff::Backoff;
 use crate::telemetry::{Skip, log_event};
 use crate::{Clock, Error, ErrorKind, Lock, LockGuard, Mode, Result};
 
-/// The first and the longest interval between two requests for the watermark.
-const BACKOFF: (Duration, Duration) = (Duration::from_millis(50), Duration::from_secs(2));
+/// The interval between two requests for the watermark.
+const BACKOFF: Backoff = Backoff::new(Duration::from_millis(50), Duration::from_secs(2));
 
 /// One client's attempt to run a job in the current period. lockctl uses these steps directly.
 #[derive(Clone, Debug)]
@@ -44,7 +45,7 @@ impl PeriodicRun {
         if !lock.client.capabilities().has_watermarks {
             return Err(Error::unsupported("watermarks, which a job needs to run once per period"));
         }
-        let period = Period::at(lock.client.shared().clock.unix_time(), length)?;
+        let period = Period::at(lock.client.context().clock.unix_time(), length)?;
         Ok(Self { record: JobRecord::of(&lock)?, lock: lock.finish_first_attempt(), period })
     }
 
@@ -169,7 +170,7 @@ impl PeriodicRun {
 
     /// Polls the watermark, so that a waiter does not wait for the end of another client's run.
     async fn until_recorded(&self) -> Result<u64> {
-        let mut backoff = BACKOFF.0;
+        let mut backoff = BACKOFF;
         loop {
             self.back_off(&mut backoff).await?;
             match self.recorded().await {
@@ -194,7 +195,7 @@ impl PeriodicRun {
     /// Retries `request` during an outage, for one TTL and while the lock is held.
     async fn retry<T, F: Future<Output = Result<T>>>(&self, guard: &LockGuard, request: impl Fn() -> F) -> Result<T> {
         let deadline = self.clock().now() + guard.ttl();
-        let mut backoff = BACKOFF.0;
+        let mut backoff = BACKOFF;
         loop {
             match request().await {
                 Err(error) if error.is_retryable() && guard.is_held() && self.clock().now() < deadline => {}
@@ -204,8 +205,8 @@ impl PeriodicRun {
         }
     }
 
-    async fn back_off(&self, backoff: &mut Duration) -> Result<()> {
-        let delay = std::mem::replace(backoff, BACKOFF.1.min(*backoff * 2));
+    async fn back_off(&self, backoff: &mut Backoff) -> Result<()> {
+        let delay = backoff.advance();
         let sleep = async move {
             tokio::time::sleep(delay).await;
             Ok(())
@@ -214,6 +215,6 @@ impl PeriodicRun {
     }
 
     fn clock(&self) -> &Clock {
-        &self.lock.client.shared().clock
+        &self.lock.client.context().clock
     }
 }

@@ -5,8 +5,8 @@ use std::time::Duration;
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 
+use crate::backoff::jitter;
 use crate::client::Attempts;
-use crate::keeper::jittered;
 use crate::{Error, ErrorKind, Lock, LockGuard, Result};
 
 /// The backoff after a loss, so that a lease that ends too soon for the other locks does not cause a busy loop.
@@ -17,8 +17,8 @@ pub(super) struct Refused(pub(super) Lock);
 
 /// Reserves all `locks`, which are sorted by name, or none of them.
 pub(super) async fn acquire(mut locks: Vec<Lock>, attempts: Attempts) -> Result<Result<Vec<LockGuard>, Refused>> {
-    let shared = Arc::clone(locks[0].client.shared());
-    let clock = &shared.clock;
+    let context = Arc::clone(locks[0].client.context());
+    let clock = &context.clock;
     locks[1..].iter_mut().for_each(|lock| lock.options.follows_response = true);
     loop {
         let mut guards = Vec::new();
@@ -31,11 +31,12 @@ pub(super) async fn acquire(mut locks: Vec<Lock>, attempts: Attempts) -> Result<
         tokio::select! {
             biased;
             _ = LockGuard::release_all(&guards) => {}
-            () = clock.sleep_until(clock.now() + shared.overdue()) => {}
+            () = clock.sleep_until(clock.now() + context.service.overdue()) => {}
         }
         match (failure, attempts) {
             (Err(error), Attempts::Until(deadline)) if error.kind() == ErrorKind::Lost => {
-                clock.sleep_until(deadline.min(clock.now() + jittered(RESTART_BACKOFF))).await;
+                let backoff = jitter(RESTART_BACKOFF, fastrand::f32());
+                clock.sleep_until(deadline.min(clock.now() + backoff)).await;
                 if clock.now() >= deadline {
                     return Err(Error::new(ErrorKind::Timeout, format!("locks not granted in time: {error}")));
                 }

@@ -5,19 +5,18 @@
 //! for the remaining slots, in the same way and at a second gate.
 use std::future::pending;
 use std::pin::pin;
-use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use tokio::sync::Notify;
-use tokio::task::JoinSet;
 
 use super::Permit;
 use super::gate::{self, Untried};
 use super::slots::Slots;
+use crate::backoff::{Backoff, HINT_BACKOFF, jitter};
 use crate::client::Attempts;
-use crate::keeper::{HINT_PAUSE, jittered};
+use crate::keeper::{Target, Watches};
 use crate::telemetry::log_event;
 use crate::{BootTime, Claim, Error, ErrorKind, Lock, LockName, Notice, Result, Watching};
 
@@ -39,7 +38,7 @@ pub(super) async fn wait(slots: &Slots) -> Result<Permit> {
     let must_try_all = slots.template.options.finishes_first_attempt;
     let mut gate = gate::lock(slots);
     // Before the task starts, so that the client's tasks are served in the order of their first poll.
-    let ticket = client.shared().queues.join(&gate.valid_name()?, gate.options.mode);
+    let ticket = client.context().queues.join(&gate.valid_name()?, gate.options.mode);
     let slots = slots.clone();
     let task = async move {
         if ticket.is_at_front()
@@ -87,7 +86,7 @@ fn wait_for_untried_slot(slots: &Slots) -> BoxFuture<'_, Permit> {
 ///
 /// It gives up if the service is slow or unavailable, because the wait for the gate handles that.
 async fn try_without_gate(slots: &Slots, gate: &mut Lock, deadline: BootTime) -> Result<Option<Permit>> {
-    let shared = slots.template.client.shared();
+    let context = slots.template.client.context();
     let attempt = async {
         let Ok(waiter) = gate.inspect().await else { return Ok(None) };
         gate.options.follows_response = true;
@@ -96,20 +95,20 @@ async fn try_without_gate(slots: &Slots, gate: &mut Lock, deadline: BootTime) ->
     tokio::select! {
         biased;
         tried = attempt => tried.or_else(|error| if error.kind().is_transient() { Ok(None) } else { Err(error) }),
-        () = shared.clock.sleep_until(deadline.min(shared.clock.now() + shared.overdue())) => Ok(None),
+        () = context.clock.sleep_until(deadline.min(context.clock.now() + context.service.overdue())) => Ok(None),
     }
 }
 
 /// Finds a slot for the holder of `gate`.
 async fn search(slots: &Slots, gate: &LockName, deadline: BootTime) -> Result<Permit> {
     let swept = &Notify::new();
-    let mut search =
-        Search { slots, gate, swept, watches: JoinSet::new(), refusals: 0, backoff: MIN_BACKOFF, error: None };
+    let backoff = Backoff::new(MIN_BACKOFF, MAX_BACKOFF);
+    let mut search = Search { slots, gate, swept, watches: Watches::default(), refusals: 0, backoff, error: None };
     let timeout = async {
         if slots.template.options.finishes_first_attempt {
             swept.notified().await;
         }
-        slots.template.client.shared().clock.sleep_until(deadline).await;
+        slots.template.client.context().clock.sleep_until(deadline).await;
     };
     tokio::select! {
         biased;
@@ -130,10 +129,10 @@ struct Search<'a> {
     gate: &'a LockName,
     /// Notified when a sweep has ended or failed.
     swept: &'a Notify,
-    watches: JoinSet<Hint>,
+    watches: Watches<Hint>,
     /// The number of refusals since the last error.
     refusals: usize,
-    backoff: Duration,
+    backoff: Backoff,
     /// Set if the last request has failed, or the pending one is overdue.
     error: Option<Error>,
 }
@@ -141,13 +140,13 @@ struct Search<'a> {
 /// A slot that may be free.
 struct Hint {
     slot: usize,
-    /// The delay before the watch began. It grows with each wrong hint for the slot.
-    delay: Duration,
+    /// The delay before the next watch, if this hint is wrong.
+    backoff: Backoff,
 }
 
 impl Search<'_> {
     async fn run(&mut self) -> Result<Permit> {
-        let clock = &self.slots.template.client.shared().clock;
+        let clock = &self.slots.template.client.context().clock;
         loop {
             let mut found = self.sweep().await;
             self.swept.notify_one();
@@ -159,7 +158,7 @@ impl Search<'_> {
                 Ok(None) => {}
                 Err(error) if error.kind().is_transient() => {
                     // A watch that exists during an outage may never have been armed.
-                    self.watches = JoinSet::new();
+                    self.watches = Watches::default();
                     self.refusals = 0;
                     let delay = error.retry_delay(self.next_backoff()).max(MIN_BACKOFF);
                     clock.sleep_until(clock.now() + delay).await;
@@ -172,7 +171,7 @@ impl Search<'_> {
     async fn sweep(&mut self) -> Result<Option<Permit>> {
         for slot in self.slots.sweep() {
             // One hint at a time, so that a watch that keeps returning cannot stall the sweep.
-            if let Some(Ok(hint)) = self.watches.try_join_next()
+            if let Some(hint) = self.watches.try_hint()
                 && let Some(permit) = self.follow_hint(hint).await?
             {
                 return Ok(Some(permit));
@@ -182,7 +181,9 @@ impl Search<'_> {
             }
             self.refusals += 1;
             if self.refusals == FEW_REFUSALS.min(self.slots.count - self.slots.first) {
-                (self.slots.first..self.slots.count).for_each(|slot| self.watch(slot, Duration::ZERO));
+                let backoff = Backoff::new(HINT_BACKOFF, MAX_BACKOFF);
+                (self.slots.first..self.slots.count)
+                    .for_each(|slot| self.watch(Hint { slot, backoff }, Duration::ZERO));
             }
         }
         Ok(None)
@@ -190,39 +191,36 @@ impl Search<'_> {
 
     /// Follows hints until the next sweep is due.
     async fn follow_hints(&mut self) -> Result<Option<Permit>> {
-        let shared = self.slots.template.client.shared();
-        if shared.capabilities.wakeup == Notice::Push {
-            self.backoff = MAX_BACKOFF;
+        let context = self.slots.template.client.context();
+        if context.settings.capabilities.wakeup == Notice::Push {
+            self.backoff.skip_to_max();
         }
-        let next_sweep = shared.clock.now() + self.next_backoff();
-        loop {
-            let hint = tokio::select! {
-                biased;
-                () = shared.clock.sleep_until(next_sweep) => return Ok(None),
-                Some(Ok(hint)) = self.watches.join_next() => hint,
-            };
+        let next_sweep = context.clock.now() + self.next_backoff();
+        while let Some(hint) = self.watches.hint_or_poll(context.clock.sleep_until(next_sweep)).await {
             if let Some(permit) = self.follow_hint(hint).await? {
                 return Ok(Some(permit));
             }
         }
+        Ok(None)
     }
 
-    async fn follow_hint(&mut self, Hint { slot, delay }: Hint) -> Result<Option<Permit>> {
-        let permit = self.try_slot(slot).await?;
+    async fn follow_hint(&mut self, mut hint: Hint) -> Result<Option<Permit>> {
+        let permit = self.try_slot(hint.slot).await?;
         if permit.is_none() {
-            self.watch(slot, (delay * 2).clamp(HINT_PAUSE, MAX_BACKOFF));
+            let delay = hint.backoff.advance();
+            self.watch(hint, delay);
         }
         Ok(permit)
     }
 
     async fn try_slot(&mut self, slot: usize) -> Result<Option<Permit>> {
-        let shared = self.slots.template.client.shared();
+        let context = self.slots.template.client.context();
         let mut request = pin!(self.slots.try_slot(slot));
         let tried = tokio::select! {
             biased;
             tried = &mut request => tried,
-            () = shared.clock.sleep_until(shared.clock.now() + shared.overdue()) => {
-                self.set_error(Some(self.error.clone().unwrap_or_else(|| shared.no_response())));
+            () = context.clock.sleep_until(context.clock.now() + context.service.overdue()) => {
+                self.set_error(Some(self.error.clone().unwrap_or_else(|| Error::no_response(context.service.name()))));
                 request.await
             }
         };
@@ -232,24 +230,17 @@ impl Search<'_> {
 
     /// The client's other waiters need the error too, to distinguish a timeout from an outage.
     fn set_error(&mut self, error: Option<Error>) {
-        self.slots.template.client.shared().queues.report(self.gate, error.clone());
+        self.slots.template.client.context().queues.report_outage(self.gate, error.clone());
         self.error = error;
     }
 
-    fn watch(&mut self, slot: usize, delay: Duration) {
-        let lock = self.slots.lock(slot);
+    fn watch(&mut self, hint: Hint, delay: Duration) {
+        let lock = self.slots.lock(hint.slot);
         let claim = Claim::new(lock.valid_name().expect("the semaphore's name was checked"), lock.options.ttl());
-        let shared = Arc::clone(lock.client.shared());
-        self.watches.spawn(async move {
-            shared.clock.sleep_until(shared.clock.now() + delay).await;
-            shared.watch(|| shared.backend.watch(&claim, Watching::Turn)).await;
-            Hint { slot, delay }
-        });
+        self.watches.start(lock.client.context(), Target::Claim(claim, Watching::Turn), delay, hint);
     }
 
     fn next_backoff(&mut self) -> Duration {
-        let backoff = jittered(self.backoff.min(self.slots.template.options.ttl() / 3).max(MIN_BACKOFF));
-        self.backoff = MAX_BACKOFF.min(self.backoff * 2);
-        backoff
+        jitter(self.backoff.advance().min(self.slots.template.options.ttl() / 3).max(MIN_BACKOFF), fastrand::f32())
     }
 }

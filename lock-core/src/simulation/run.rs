@@ -118,13 +118,13 @@ fn check_nothing_remains(hosts: &Hosts) {
         }
     }
     for (host, client) in &*hosts.clients.borrow() {
-        let shared = client.locks.shared();
+        let context = client.locks.context();
         let leftovers = [
-            ("a keeper", shared.nothing_kept().now_or_never().is_none()),
-            ("a local queue", format!("{:?}", shared.queues) != "{}"),
-            ("a hold", shared.is_holding()),
-            ("a cleanup", shared.has_pending_cleanups()),
-            ("a slow call", shared.calls_are(false).now_or_never().is_none()),
+            ("a keeper", context.keepers.wait_until_empty().now_or_never().is_none()),
+            ("a local queue", format!("{:?}", context.queues) != "{}"),
+            ("a hold", context.keepers.is_holding()),
+            ("a cleanup", context.keepers.has_pending_cleanups()),
+            ("a slow call", context.service.wait_for_no_slow_calls().now_or_never().is_none()),
         ];
         if let Some((what, _)) = leftovers.into_iter().find(|(_, remains)| *remains) {
             world.fail(None, format!("{what} remains in a client of host {host}"));

@@ -5,28 +5,15 @@ use std::time::Duration;
 
 use tokio::sync::Notify;
 
-use super::lease_state::{End, LeaseState, Progress};
-use crate::keeper::{Commands, Shared};
+use super::commands::Commands;
+use super::signal::Signal;
+use super::state::{End, LeaseState, Progress};
+use super::status::LeaseStatus;
+use super::validity::Validity;
 use crate::telemetry::{Metrics, log_event};
 use crate::{
-    BootTime, Claim, Clock, Error, ErrorKind, FencingToken, Grant, LockName, LossReason, Lost, Mode, OwnerId, Release,
-    Result,
+    BootTime, Claim, Clock, Error, ErrorKind, FencingToken, LockName, LossReason, Mode, OwnerId, Release, Result,
 };
-
-/// How much slower this machine's clock may run than the service's: one part in 500, well above the drift of quartz
-/// clocks.
-const DRIFT: u32 = 500;
-
-/// What is subtracted as well, for clocks that count in milliseconds.
-const ROUNDING: Duration = Duration::from_millis(2);
-
-/// Until when a grant of `ttl`, asked for at `sent_at`, is certainly alive.
-///
-/// It counts from before the request was sent, never from the answer: model checking finds two holders in 17 steps with the
-/// latter. See "Is the algorithm asynchronous?" in <https://redis.io/docs/latest/develop/use/patterns/distributed-locks/>.
-pub(crate) fn deadline(sent_at: BootTime, ttl: Duration) -> BootTime {
-    sent_at + ttl.saturating_sub(ttl / DRIFT).saturating_sub(ROUNDING)
-}
 
 /// A live, read-only view of one grant of a lock, for the holder and for code that works under the lock.
 ///
@@ -43,9 +30,9 @@ pub struct Lease {
     /// The process whose keeper extends the lease: a fork has a copy of the lease, and no keeper.
     process: u32,
     progress: Mutex<Progress>,
-    /// For those who wait for the deadline to move, or for the end.
+    /// Notified when the deadline moves, or the lease ends.
     changed: Notify,
-    /// What holder and client ask of the keeper.
+    /// Requests from the holder and the client to the keeper.
     pub(crate) commands: Commands,
     metrics: Metrics,
 }
@@ -102,13 +89,7 @@ impl Lease {
 
     /// Returns the state of the lease, by the local clock. This sends no request.
     pub fn state(&self) -> LeaseState {
-        if self.is_here() { self.progress().state(self.clock.now()) } else { LeaseState::Lost }
-    }
-
-    /// Returns a future that resolves when the lease is lost. It resolves immediately if the lease is already lost, and
-    /// never if the lock was released first.
-    pub fn lost(self: &Arc<Self>) -> Lost {
-        Lost::new(Arc::clone(self))
+        if self.is_same_process() { self.progress().state(self.clock.now()) } else { LeaseState::Lost }
     }
 
     /// Waits until the [deadline](Self::deadline) differs from `known`, or the lease has ended.
@@ -119,7 +100,7 @@ impl Lease {
     ///
     /// Dropping the future has no effect.
     pub async fn deadline_moved(&self, known: BootTime) {
-        self.change(|| {
+        self.wait_for(|| {
             let progress = self.progress();
             (progress.deadline != known || progress.end.is_some()).then_some(())
         })
@@ -128,23 +109,23 @@ impl Lease {
 
     /// Why the lease was lost, if it was.
     pub(crate) fn loss(&self) -> Option<LossReason> {
-        if self.is_here() { self.progress().loss(self.clock.now()) } else { Some(LossReason::Abandoned) }
+        if self.is_same_process() { self.progress().loss(self.clock.now()) } else { Some(LossReason::Abandoned) }
     }
 
-    /// Resolves when a look at the lease finds something.
-    pub(crate) async fn change<T>(&self, look: impl Fn() -> Option<T>) -> T {
+    /// Waits until `check` returns a value.
+    pub(crate) async fn wait_for<T>(&self, check: impl Fn() -> Option<T>) -> T {
         loop {
             let mut changed = pin!(self.changed.notified());
-            // Before the look: a change between the two must not be missed.
+            // Before the check: a change between the two must not be missed.
             changed.as_mut().enable();
-            if let Some(found) = look() {
+            if let Some(found) = check() {
                 return found;
             }
             changed.await;
         }
     }
 
-    fn is_here(&self) -> bool {
+    fn is_same_process(&self) -> bool {
         self.process == std::process::id()
     }
 
@@ -153,92 +134,77 @@ impl Lease {
     }
 }
 
-/// The keeper's side of it.
+/// What the keeper and the guard change.
 impl Lease {
-    /// The lease of a `grant` that was asked for at `sent_at`.
+    /// Creates the lease of a `claim` that has been granted. Its changes wake the keeper through `signal`.
     pub(crate) fn new(
-        shared: &Shared,
         claim: &Claim,
-        grant: &Grant,
-        sent_at: BootTime,
-        max_until: Option<BootTime>,
-        commands: Commands,
+        validity: Validity,
+        clock: &Clock,
+        process: u32,
+        signal: &Arc<Signal>,
         metrics: Metrics,
     ) -> Self {
-        let until = deadline(sent_at, grant.ttl);
-        let progress = Mutex::new(Progress {
-            deadline: max_until.map_or(until, |max| until.min(max)),
-            ttl: grant.ttl,
-            longest_ttl: claim.ttl.max(grant.ttl),
-            max_until,
-            extension_failed: false,
-            risk_was_told: false,
-            taken: false,
-            hold: None,
-            end: None,
-            release: None,
-            was_gone: false,
-        });
         Self {
             name: claim.name.clone(),
             owner: claim.owner,
             mode: claim.mode,
-            token: grant.token,
+            token: claim.token.expect("the claim has been granted"),
             slot: OnceLock::new(),
-            clock: shared.clock.clone(),
-            process: shared.process,
-            progress,
+            clock: clock.clone(),
+            process,
+            progress: Mutex::new(Progress::new(validity, claim.ttl)),
             changed: Notify::new(),
-            commands,
+            commands: Commands::new(signal),
             metrics,
         }
     }
 
-    /// The longest ttl that an extension may ask for, if the ttl is fixed by the first request.
+    /// Returns the longest TTL that an extension may request, if the backend fixes the TTL at acquisition.
     pub(crate) fn longest_ttl(&self) -> Duration {
         self.progress().longest_ttl
     }
 
-    /// Moves the deadline after the service has said yes to the request of `sent_at`. False if the yes came too late to
-    /// count.
-    pub(crate) fn extend(&self, sent_at: BootTime, ttl: Duration) -> bool {
+    /// Moves the deadline, unless it has passed. This reads the clock under the same mutex as
+    /// [`is_held`](Self::is_held), so a lease that any thread has seen as lost cannot become valid again.
+    pub(crate) fn extend(&self, validity: Validity) {
         let mut progress = self.progress();
         if self.clock.now() >= progress.deadline || matches!(progress.end, Some(End::Lost(_))) {
-            return false;
+            drop(progress);
+            self.end(End::Lost(LossReason::Expired));
+            return;
         }
-        let until = deadline(sent_at, ttl).max(progress.deadline);
-        progress.deadline = progress.max_until.map_or(until, |max| until.min(max));
-        (progress.ttl, progress.longest_ttl) = (ttl, progress.longest_ttl.max(ttl));
-        (progress.extension_failed, progress.risk_was_told) = (false, false);
+        progress.deadline = validity.deadline;
+        progress.ttl = validity.ttl;
+        progress.longest_ttl = progress.longest_ttl.max(validity.ttl);
+        (progress.extension_failed, progress.was_risk_logged) = (false, false);
         drop(progress);
         self.changed.notify_waiters();
-        true
     }
 
-    /// Notes a failed extension. True if the lease is at risk by now and nobody has been told yet.
-    pub(crate) fn extension_failed(&self) -> bool {
+    /// Returns whether this failure is the first that puts the lease at risk.
+    pub(crate) fn note_failed_extension(&self) -> bool {
         let mut progress = self.progress();
         progress.extension_failed = true;
-        let news = progress.state(self.clock.now()) == LeaseState::AtRisk && !progress.risk_was_told;
-        progress.risk_was_told |= news;
-        news
+        progress.state(self.clock.now()) == LeaseState::AtRisk
+            && !std::mem::replace(&mut progress.was_risk_logged, true)
     }
 
-    /// Notes that somebody has the guard, who from now on decides when to release. False if the lease was lost before.
-    pub(crate) fn take(&self) -> bool {
+    /// Records that the application has the guard. Returns `false` if the lease was lost before that.
+    pub(crate) fn note_received(&self) -> bool {
         let mut progress = self.progress();
-        progress.taken = progress.loss(self.clock.now()).is_none();
-        progress.hold = progress.taken.then(|| self.metrics.begin_hold());
-        progress.taken
+        progress.was_received = progress.loss(self.clock.now()).is_none();
+        progress.hold = progress.was_received.then(|| self.metrics.begin_hold());
+        progress.was_received
     }
 
-    /// When the grant is to be given back: when the lease is over, or as soon as its holder has ended it, but not before `kept_until`.
-    pub(crate) fn give_back_at(&self, kept_until: BootTime) -> BootTime {
+    pub(crate) fn status(&self) -> LeaseStatus {
         let progress = self.progress();
         match progress.end {
-            None => progress.deadline,
-            Some(End::Released) if progress.taken => progress.deadline.min(kept_until),
-            Some(_) => BootTime::from_boot(Duration::ZERO),
+            None => LeaseStatus::Active,
+            Some(End::Released) if progress.was_received => LeaseStatus::Released,
+            Some(End::Released) => LeaseStatus::Unused,
+            Some(End::Lost(_)) => LeaseStatus::Lost,
         }
     }
 
@@ -249,8 +215,7 @@ impl Lease {
             if let Some(end) = progress.end {
                 return end.loss();
             }
-            // After the deadline the lease is lost, whatever ends it now: somebody may have looked in between and been
-            // told so.
+            // After the deadline the lease is lost, whatever ends it now: another thread may have seen that.
             let end = progress.loss(self.clock.now()).map_or(end, End::Lost);
             progress.end = Some(end);
             if let (Some(_hold), End::Lost(reason)) = (progress.hold.take(), end) {
@@ -259,7 +224,7 @@ impl Lease {
             end.loss()
         };
         self.changed.notify_waiters();
-        self.commands.ring();
+        self.commands.signal.notify();
         if let Some(reason) = loss {
             self.log_loss(reason);
         }
@@ -275,12 +240,7 @@ impl Lease {
         log_event!(WARN, "lock.lost", %name, %owner, token = token.as_u64(), %reason, "lock lost");
     }
 
-    /// Whether somebody has noticed that the lease has ended, in whatever way.
-    pub(crate) fn has_ended(&self) -> bool {
-        self.progress().end.is_some()
-    }
-
-    /// The error for a holder who asks for something after the end.
+    /// Returns the error for a call on a lease that has ended.
     pub(crate) fn ended_error(&self) -> Error {
         let loss = self.loss().or_else(|| self.was_gone_at_release().then_some(LossReason::Gone));
         let why = loss.map_or_else(|| "it was released".to_owned(), |reason| reason.to_string());
@@ -291,7 +251,7 @@ impl Lease {
     pub(crate) fn note_release(&self, release: &Result<Release>) {
         let mut progress = self.progress();
         let is_first = progress.release.replace(release.clone()).is_none();
-        if !(is_first && progress.taken && progress.end == Some(End::Released)) {
+        if !(is_first && progress.was_received && progress.end == Some(End::Released)) {
             return;
         }
         self.metrics.count_release(release);
@@ -304,7 +264,7 @@ impl Lease {
         }
     }
 
-    /// The outcome of giving the grant back. Only known once the keeper has ended.
+    /// Returns the result of the release, for a call after the keeper has ended.
     pub(crate) fn release(&self) -> Result<Release> {
         match &self.progress().release {
             Some(Ok(_)) => Ok(Release::NotHeld),
@@ -332,20 +292,45 @@ impl fmt::Debug for Lease {
     }
 }
 
+/// A lease on its way to the caller. Dropping it releases the lock.
+pub(crate) struct PendingLease(Option<Arc<Lease>>);
+
+impl PendingLease {
+    pub(crate) fn new(lease: Arc<Lease>) -> Self {
+        Self(Some(lease))
+    }
+
+    /// Makes the caller responsible for ending the lease.
+    pub(crate) fn into_lease(mut self) -> Arc<Lease> {
+        self.0.take().expect("only this method removes the lease")
+    }
+}
+
+impl Drop for PendingLease {
+    fn drop(&mut self) {
+        if let Some(lease) = &self.0 {
+            lease.end(End::Released);
+        }
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::client::LockOptions;
-    use crate::{MemoryBackend, Timeouts};
+    use crate::telemetry::ClientMetrics;
+
+    const TTL: Duration = Duration::from_secs(30);
+
+    fn lease(clock: &Clock) -> Lease {
+        let mut claim = Claim::new(LockName::new("a").unwrap(), TTL);
+        claim.token = Some(FencingToken::MAX);
+        let metrics = ClientMetrics::new(clock, false).for_lock(None);
+        Lease::new(&claim, Validity::new(clock.now(), TTL), clock, std::process::id(), &Arc::default(), metrics)
+    }
 
     #[test]
     fn a_fork_has_a_copy_that_is_lost() {
-        let (clock, ttl) = (Clock::system(), Duration::from_secs(30));
-        let claim = Claim::new(LockName::new("a").unwrap(), ttl);
-        let backend = Arc::new(MemoryBackend::with_clock(clock.clone()));
-        let shared = Shared::new(backend, clock.clone(), Timeouts::default(), LockOptions::default(), false);
-        let (grant, commands) = (Grant::new(FencingToken::MAX, ttl), Commands::new(&Arc::default()));
-        let mut lease = Lease::new(&shared, &claim, &grant, clock.now(), None, commands, shared.metrics.for_lock(None));
+        let mut lease = lease(&Clock::system());
         assert!(lease.is_held() && lease.remaining() > Duration::ZERO);
         lease.process += 1;
         assert!(!lease.is_held() && lease.remaining().is_zero());
@@ -353,9 +338,12 @@ mod tests {
     }
 
     #[test]
-    fn nothing_is_left_of_a_ttl_that_the_allowances_eat() {
-        let sent_at = BootTime::from_boot(Duration::from_secs(1));
-        assert_eq!(deadline(sent_at, Duration::from_millis(2)), sent_at);
-        assert_eq!(deadline(sent_at, Duration::from_secs(1)).since(sent_at), Duration::from_millis(996));
+    fn a_lease_that_expires_just_before_its_extension_stays_lost() {
+        let clock = Clock::system();
+        let lease = lease(&clock);
+        let extended = Validity::new(clock.now() + TTL / 2, TTL);
+        clock.jump(TTL);
+        lease.extend(extended);
+        assert_eq!((lease.status(), lease.loss()), (LeaseStatus::Lost, Some(LossReason::Expired)));
     }
 }

@@ -1,6 +1,7 @@
 //! The mutable part of a lease, and the state that follows from it at a given time.
 use std::time::Duration;
 
+use super::validity::Validity;
 use crate::telemetry::Hold;
 use crate::{BootTime, LossReason, Release, Result};
 
@@ -11,12 +12,12 @@ pub(super) struct Progress {
     /// The TTL that was requested first, or a longer one that the service has granted since.
     pub(super) longest_ttl: Duration,
     /// When `max_hold` expires.
-    pub(super) max_until: Option<BootTime>,
+    limit: BootTime,
     pub(super) extension_failed: bool,
-    pub(super) risk_was_told: bool,
+    pub(super) was_risk_logged: bool,
     /// Whether the caller has received the guard.
-    pub(super) taken: bool,
-    /// Set from the moment that the guard is taken until the lease ends.
+    pub(super) was_received: bool,
+    /// Set from the moment that the guard is received until the lease ends.
     pub(super) hold: Option<Hold>,
     pub(super) end: Option<End>,
     /// The response to the last release request.
@@ -40,7 +41,7 @@ pub enum LeaseState {
     Released,
 }
 
-/// How a lease ended. The first end is the end.
+/// How a lease ended. Only the first end counts.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum End {
     Released,
@@ -57,12 +58,28 @@ impl End {
 }
 
 impl Progress {
+    pub(super) fn new(validity: Validity, requested_ttl: Duration) -> Self {
+        Self {
+            deadline: validity.deadline,
+            ttl: validity.ttl,
+            longest_ttl: requested_ttl.max(validity.ttl),
+            limit: validity.limit,
+            extension_failed: false,
+            was_risk_logged: false,
+            was_received: false,
+            hold: None,
+            end: None,
+            release: None,
+            was_gone: false,
+        }
+    }
+
     /// A lease expires at its deadline, even if no end has been recorded yet.
     pub(super) fn loss(&self, now: BootTime) -> Option<LossReason> {
         match self.end {
             Some(end) => end.loss(),
             None if now < self.deadline => None,
-            None if self.max_until == Some(self.deadline) => Some(LossReason::MaxHold),
+            None if self.limit == self.deadline => Some(LossReason::MaxHold),
             None => Some(LossReason::Expired),
         }
     }

@@ -1,0 +1,38 @@
+//! Exponential backoff. The caller supplies the random numbers, so that a test can choose them.
+use std::time::Duration;
+
+/// The shortest backoff after a hint that brought no change. Without it, a watch that always returns would busy-loop.
+pub(crate) const HINT_BACKOFF: Duration = Duration::from_millis(50);
+
+/// A delay that doubles up to a limit.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Backoff {
+    min: Duration,
+    pub(crate) max: Duration,
+    pub(crate) current: Duration,
+}
+
+impl Backoff {
+    pub(crate) const fn new(min: Duration, max: Duration) -> Self {
+        Self { min, max, current: min }
+    }
+
+    /// Returns the current delay, and doubles it for the next call.
+    pub(crate) fn advance(&mut self) -> Duration {
+        let next = self.current.saturating_mul(2).min(self.max).max(self.min);
+        std::mem::replace(&mut self.current, next)
+    }
+
+    pub(crate) fn reset(&mut self) {
+        self.current = self.min;
+    }
+
+    pub(crate) fn skip_to_max(&mut self) {
+        self.current = self.max;
+    }
+}
+
+/// Returns between half of `delay` and all of it, so that clients do not retry in step. `random` is in `0.0..1.0`.
+pub(crate) fn jitter(delay: Duration, random: f32) -> Duration {
+    delay / 2 + delay.mul_f32(random / 2.0)
+}

@@ -1,0 +1,117 @@
+use std::sync::{Arc, Mutex, PoisonError};
+
+use tokio::sync::oneshot;
+
+use super::highest_tokens::HighestTokens;
+use super::local_queue::LocalQueues;
+use super::registry::Registry;
+use super::replies::Replies;
+use super::service::Service;
+use crate::lifecycle::Settings;
+use crate::telemetry::{ClientMetrics, FailureLog};
+use crate::{Backend, Clock, Error, ErrorKind, OwnerId, Result, Timeouts};
+
+/// Above this many claims, sending their results together increases throughput. Below, it only adds latency.
+const MANY_CLAIMS: usize = 32;
+
+/// What all tasks of one client use.
+pub(crate) struct ClientContext {
+    pub(crate) settings: Settings,
+    pub(crate) clock: Clock,
+    pub(crate) service: Service,
+    pub(crate) keepers: Arc<Registry>,
+    pub(crate) queues: Arc<LocalQueues>,
+    pub(super) highest_tokens: HighestTokens,
+    pub(crate) metrics: ClientMetrics,
+    pub(super) log: FailureLog,
+    /// The process that created the client. A fork has a copy of the client, but no keepers.
+    pub(crate) process: u32,
+    /// Whether the keepers run on a runtime of the application.
+    pub(crate) is_on_given_runtime: bool,
+    unused_owners: Mutex<Vec<OwnerId>>,
+    replies: Replies,
+}
+
+impl ClientContext {
+    pub(crate) fn new(backend: Arc<dyn Backend>, clock: Clock, timeouts: Timeouts, has_name_labels: bool) -> Self {
+        let capabilities = backend.capabilities().normalized();
+        let service = Service::new(backend, &clock, timeouts);
+        Self {
+            settings: Settings {
+                has_partial_grants: capabilities.has_partial_grants,
+                capabilities,
+                op_timeout: timeouts.op_timeout,
+                overdue: service.overdue(),
+                has_stop_margin: false,
+                random: fastrand::f32,
+            },
+            service,
+            keepers: Arc::default(),
+            queues: Arc::default(),
+            highest_tokens: HighestTokens::default(),
+            metrics: ClientMetrics::new(&clock, has_name_labels),
+            log: FailureLog::new(&clock),
+            clock,
+            process: std::process::id(),
+            is_on_given_runtime: false,
+            unused_owners: Mutex::default(),
+            replies: Replies::default(),
+        }
+    }
+
+    pub(crate) fn is_same_process(&self) -> bool {
+        self.process == std::process::id()
+    }
+
+    /// Fails with `Closed` in a fork.
+    pub(crate) fn check_process(&self) -> Result<()> {
+        if self.is_same_process() {
+            return Ok(());
+        }
+        let message = "the client cannot be used after a fork; create a new client in this process";
+        Err(Error::new(ErrorKind::Closed, message))
+    }
+
+    /// Fails with `Closed` if no new work may start.
+    pub(crate) fn check_open(&self) -> Result<()> {
+        self.check_process()?;
+        if self.keepers.is_closing() {
+            return Err(Error::new(ErrorKind::Closed, "the client was closed"));
+        }
+        Ok(())
+    }
+
+    /// It must not be called in a fork, which would return the same IDs as its parent.
+    pub(crate) fn new_owner(&self) -> OwnerId {
+        let mut owners = self.unused_owners.lock().unwrap_or_else(PoisonError::into_inner);
+        owners.pop().unwrap_or_else(|| {
+            let [new, others @ ..] = OwnerId::random_many();
+            owners.extend(others);
+            new
+        })
+    }
+
+    /// Sends the result of an acquire or a release to its caller. Returns `false` if the caller is known to have gone.
+    pub(super) fn reply<T: Send + 'static>(&self, sender: oneshot::Sender<T>, value: T) -> bool {
+        if self.is_on_given_runtime || self.keepers.len() <= MANY_CLAIMS {
+            return sender.send(value).is_ok();
+        }
+        self.replies.send_later(sender, value);
+        true
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::MemoryBackend;
+
+    #[test]
+    fn a_fork_cannot_use_the_client() {
+        let mut context =
+            ClientContext::new(Arc::new(MemoryBackend::new()), Clock::system(), Timeouts::default(), false);
+        assert!(context.check_open().is_ok());
+        context.process += 1;
+        assert_eq!(context.check_open().unwrap_err().kind(), ErrorKind::Closed);
+    }
+}

@@ -1,0 +1,240 @@
+use std::future::poll_fn;
+use std::panic::{AssertUnwindSafe, resume_unwind};
+use std::pin::pin;
+use std::sync::Arc;
+use std::task::{Context, Poll, Poll::Ready};
+use std::time::Duration;
+
+use futures_util::FutureExt;
+use futures_util::future::{Fuse, FusedFuture};
+use tokio::sync::oneshot;
+use tokio::task::{JoinHandle, JoinSet};
+
+use super::context::ClientContext;
+use super::local_queue::Ticket;
+use super::outcome::{KeptLease, Outcome, log_release, log_waiting, outcome_of, record};
+use super::registry::Registration;
+use super::service::CallTimeout;
+use super::timer::Timer;
+use super::watch::{Target, Watches};
+use crate::clock::NEVER;
+use crate::lease::{End, LeaseStatus, PendingLease, Validity};
+use crate::lifecycle::{Action, Conditions, Event, ExtendRequest, Lifecycle};
+use crate::telemetry::{Metrics, Operation, log_event};
+use crate::{BootTime, Claim, Clock, FencingToken, Lease};
+
+/// The task of one claim. It outlives its caller, so a dropped future or guard leaves no lock behind.
+pub(crate) struct Keeper {
+    lifecycle: Lifecycle,
+    driver: Driver,
+}
+
+/// Reports events to a lifecycle, and performs its actions.
+struct Driver {
+    context: Arc<ClientContext>,
+    metrics: Metrics,
+    timer: Timer,
+    io: Io,
+    ticket: Ticket,
+    registration: Registration,
+}
+
+/// What a panic of the backend discards.
+#[derive(Default)]
+struct Io {
+    /// The pending acquire or release request.
+    request: Option<(Operation, CallTimeout)>,
+    extensions: Option<JoinSet<Event>>,
+    watch: Watches<()>,
+    old_claim: Option<JoinHandle<()>>,
+    kept: Option<KeptLease>,
+    caller: Option<oneshot::Sender<Outcome>>,
+}
+
+impl Keeper {
+    pub(crate) fn new(context: Arc<ClientContext>, lifecycle: Lifecycle, ticket: Ticket, metrics: Metrics) -> Self {
+        let registration = context.keepers.register(&ticket);
+        let timer = Timer::new(&context.clock);
+        Self { lifecycle, driver: Driver { context, metrics, timer, io: Io::default(), ticket, registration } }
+    }
+
+    pub(crate) fn keep(mut self, caller: oneshot::Sender<Outcome>) -> impl Future<Output = ()> {
+        self.driver.io.caller = Some(caller);
+        // Boxed, since tokio moves a task several times.
+        Box::pin(async move {
+            if AssertUnwindSafe(self.run(false)).catch_unwind().await.is_err() {
+                self.driver.io = Io::default();
+                self.run(true).await;
+            }
+        })
+    }
+
+    async fn run(&mut self, has_panicked: bool) {
+        let Self { lifecycle, driver } = self;
+        let (context, metrics) = (Arc::clone(&driver.context), driver.metrics.clone());
+        let lease_deadline = || driver.ticket.lease().map(|lease| lease.deadline());
+        let mut event = if has_panicked { Event::Panicked(lease_deadline()) } else { Event::Wakeup };
+        let mut call = pin!(Fuse::terminated());
+        loop {
+            let deadline = {
+                let at = driver.conditions(&context, &event);
+                lifecycle.handle(&at, event, &mut |action, claim| driver.perform(action, claim, at.now))
+            };
+            let Some(deadline) = deadline else { return };
+            if let (Some((operation, _)), true) = (&driver.io.request, call.is_terminated()) {
+                call.set(send(&context, &metrics, *operation, lifecycle.remote.claim.clone()).fuse());
+            }
+            event = poll_fn(|cx| match call.poll_unpin(cx) {
+                Poll::Pending => driver.poll_event(cx, deadline),
+                response => response,
+            })
+            .await;
+            if matches!(event, Event::AcquireResponse(_) | Event::ReleaseResponse(_)) {
+                call.set(Fuse::terminated());
+                driver.io.request = None;
+            }
+        }
+    }
+}
+
+/// A keeper whose release fails, or whose runtime shuts down, leaves its claim at the service.
+impl Drop for Keeper {
+    fn drop(&mut self) {
+        let (context, remote) = (&self.driver.context, &self.lifecycle.remote);
+        if remote.needs_release() {
+            let until = remote.expires_by(&context.settings.capabilities);
+            context.keepers.note_unreleased(&remote.claim.name, until, context.clock.now());
+        }
+    }
+}
+
+async fn send(context: &ClientContext, metrics: &Metrics, operation: Operation, claim: Claim) -> Event {
+    let backend = &*context.service.backend;
+    if let Operation::Release = operation {
+        return Event::ReleaseResponse(record(context, metrics, operation, backend.release(&claim)).await);
+    }
+    let response = record(context, metrics, operation, claim.try_acquire_on(backend)).await;
+    Event::AcquireResponse(response.inspect(|attempt| context.highest_tokens.note_attempt(&claim.name, attempt)))
+}
+
+impl Driver {
+    fn conditions<'a>(&mut self, context: &'a ClientContext, event: &Event) -> Conditions<'a> {
+        let lease = self.io.kept.as_ref().map(|kept| &kept.lease);
+        let may_send = self.io.caller.is_some() && !matches!(event, Event::AcquireResponse(_));
+        let (is_at_front, queue_outage) = if may_send { self.ticket.position() } else { (false, None) };
+        Conditions {
+            settings: &context.settings,
+            is_closing: context.keepers.is_closing(),
+            is_caller_gone: self.io.caller.take_if(|caller| caller.is_closed()).is_some(),
+            is_at_front,
+            queue_outage,
+            highest_token: may_send.then(|| context.highest_tokens.get(&self.ticket.name)).flatten(),
+            lease: lease.map_or(LeaseStatus::Active, |lease| lease.status()),
+            command: lease.and_then(|lease| lease.commands.peek()),
+            service: context.service.name(),
+            now: context.clock.now(),
+        }
+    }
+
+    fn poll_event(&mut self, cx: &mut Context<'_>, deadline: BootTime) -> Poll<Event> {
+        let Io { request, extensions, watch, old_claim, caller, .. } = &mut self.io;
+        match extensions.as_mut().map(|extensions| extensions.poll_join_next(cx)) {
+            Some(Ready(Some(Ok(response)))) => return Ready(response),
+            Some(Ready(Some(Err(error)))) if error.is_panic() => resume_unwind(error.into_panic()),
+            _ => {}
+        }
+        if old_claim.take_if(|keeper| keeper.poll_unpin(cx).is_ready()).is_some() {
+            return Ready(Event::OldClaimDone);
+        }
+        let deadline = deadline.min(request.as_ref().map_or(NEVER, |(_, timeout)| timeout.next_check()));
+        let is_caller_gone = caller.as_mut().is_some_and(|caller| caller.poll_closed(cx).is_ready());
+        if !is_caller_gone && self.timer.poll_with_signal(cx, deadline, &self.ticket.signal).is_pending() {
+            return watch.poll_hint(cx).map(|()| Event::Hint);
+        }
+        Ready(match request.as_mut().map(|(operation, timeout)| (operation, timeout.check(&self.context.service))) {
+            None | Some((_, Ok(false))) => Event::Wakeup,
+            Some((_, Ok(true))) => Event::Overdue,
+            Some((Operation::Release, Err(timeout))) => Event::ReleaseResponse(Err(timeout)),
+            Some((_, Err(timeout))) => Event::AcquireResponse(Err(timeout)),
+        })
+    }
+
+    fn perform(&mut self, action: Action, claim: &mut Claim, now: BootTime) {
+        let Self { context, metrics, io, ticket, .. } = self;
+        match (action, &mut io.kept) {
+            (Action::SendAcquire, _) => {
+                // If the lock is granted, it has been held since now.
+                claim.about.since = Clock::wall();
+                let timeout = CallTimeout::new(now, context.settings.overdue, context.service.call_timeout());
+                io.request = Some((Operation::Acquire, timeout));
+            }
+            (Action::SendRelease, _) => {
+                let limit = context.service.call_timeout();
+                io.request = Some((Operation::Release, CallTimeout::new(now, limit / 10, limit)));
+                self.registration.begin_cleanup();
+            }
+            (Action::SendExtend(request), _) => self.send_extend(request, claim),
+            (Action::TimeOutAcquire, _) => io.request.iter_mut().for_each(|(_, timeout)| timeout.time_out_when_slow()),
+            (Action::CancelExtensions, _) => io.extensions = None,
+            (Action::Watch(what), _) => {
+                io.watch = Watches::default();
+                if let Some(what) = what {
+                    io.watch.start(context, Target::Claim(claim.clone(), what), Duration::ZERO, ());
+                }
+            }
+            (Action::ReplaceClaim(old), _) => {
+                claim.owner = context.new_owner();
+                io.old_claim = old.map(|old| {
+                    let ticket = context.queues.bypass(&claim.name, claim.mode);
+                    let mut old = Keeper::new(context.clone(), Lifecycle::replaced(*old, now), ticket, metrics.clone());
+                    tokio::spawn(async move { old.run(false).await })
+                });
+            }
+            (Action::ReportOutage(outage), _) => context.queues.report_outage(&claim.name, outage),
+            (Action::LeaveQueue(outage), _) => ticket.leave(outage),
+            (Action::BeginCleanup, _) => self.registration.begin_cleanup(),
+            (Action::Grant(validity), _) => self.grant(validity, claim),
+            (Action::Reply(reply), _) => {
+                io.caller.take().map(|caller| context.reply(caller, outcome_of(reply, context, claim)));
+            }
+            (Action::ExtendLease(validity), Some(kept)) => kept.lease.extend(validity),
+            (Action::EndLease(reason, outage), Some(kept)) => {
+                if kept.lease.end(End::Lost(reason)).is_some() {
+                    ticket.leave(outage);
+                }
+            }
+            (Action::TakeCommand, Some(kept)) => kept.extension = kept.lease.commands.take_next(),
+            (Action::ReportExtension(result), Some(kept)) => kept.report_extension(context, metrics, claim, result),
+            (Action::ReportRelease { response, will_retry }, kept) => {
+                log_release(context, claim, &response, will_retry);
+                kept.iter().for_each(|kept| kept.report_release(context, response.clone()));
+            }
+            (Action::LogWaiting, _) => log_waiting(context, claim),
+            (Action::LogRetry(error), _) => context.log.acquire_failed(claim, &error),
+            (_, None) => unreachable!("the claim has no lease"),
+        }
+    }
+
+    /// An extension has a task of its own, so that its response still counts after the next one was sent.
+    fn send_extend(&mut self, request: ExtendRequest, claim: &Claim) {
+        let (context, metrics) = (Arc::clone(&self.context), self.metrics.clone());
+        let claim = Claim { ttl: request.ttl, ..claim.clone() };
+        self.io.extensions.get_or_insert_default().spawn(async move {
+            let call = context.service.call(request.timeout, context.service.backend.extend(&claim));
+            Event::ExtendResponse(request, record(&context, &metrics, Operation::Extend, call).await)
+        });
+    }
+
+    fn grant(&mut self, validity: Validity, claim: &Claim) {
+        let Self { context, metrics, io, ticket, .. } = self;
+        let lease = Lease::new(claim, validity, &context.clock, context.process, &ticket.signal, metrics.clone());
+        let lease = Arc::new(lease);
+        ticket.hold(Arc::clone(&lease));
+        io.kept = Some(KeptLease { lease: Arc::clone(&lease), extension: None, _count: context.keepers.count_hold() });
+        let pending = PendingLease::new(lease);
+        if io.caller.take().is_some_and(|caller| context.reply(caller, Ok(Some(pending)))) {
+            let (name, owner, token) = (&claim.name, claim.owner, claim.token.map(FencingToken::as_u64));
+            log_event!(DEBUG, "lock.acquired", %name, %owner, token, "lock acquired");
+        }
+    }
+}

@@ -1,0 +1,116 @@
+//! Passes the results of a claim to the tasks that wait for them, to the log and to the metrics.
+use std::sync::Arc;
+
+use tokio::sync::oneshot;
+
+use super::context::ClientContext;
+use super::registry::HoldCount;
+use crate::lease::{End, PendingLease};
+use crate::lifecycle::Reply;
+use crate::telemetry::{Metrics, Operation, log_event};
+use crate::{Claim, Error, ErrorKind, FencingToken, Lease, LossReason, Release, Result};
+
+/// How an acquisition ends. It is `None` if a single attempt has found the lock held.
+pub(crate) type Outcome = Result<Option<PendingLease>>;
+
+pub(super) fn outcome_of(reply: Reply, context: &ClientContext, Claim { name, mode, .. }: &Claim) -> Outcome {
+    let error = match reply {
+        Reply::Contended => return Ok(None),
+        Reply::Closed => return Err(Error::new(ErrorKind::Closed, format!("lock {name:?}: the client was closed"))),
+        Reply::Failed(error) => error.in_context(format_args!("lock {name:?}")),
+        Reply::TimedOut(outage) => outage
+            .unwrap_or_else(|| Error::new(ErrorKind::Timeout, context.queues.describe_holder(name, *mode)))
+            .in_context(format_args!("lock {name:?} not granted in time")),
+    };
+    match error.kind() {
+        ErrorKind::Closed => {}
+        // Many programs wait only briefly, and then do something else.
+        ErrorKind::Timeout => log_event!(INFO, "lock.not_acquired", %name, %error, "lock not acquired"),
+        ErrorKind::Unavailable => context.log.not_acquired(name, &error),
+        _ => log_event!(WARN, "lock.not_acquired", %name, %error, "lock not acquired"),
+    }
+    Err(error)
+}
+
+pub(super) async fn record<T>(
+    context: &ClientContext,
+    metrics: &Metrics,
+    operation: Operation,
+    call: impl Future<Output = Result<T>>,
+) -> Result<T> {
+    let request = metrics.begin_request(operation);
+    let response = call.await;
+    request.finish(&response);
+    response.inspect(|_| context.log.request_succeeded())
+}
+
+pub(super) fn log_waiting(context: &ClientContext, Claim { name, mode, .. }: &Claim) {
+    if let Some(error) = context.queues.outage(name) {
+        log_event!(INFO, "lock.waiting", %name, %error, "waiting for the lock service");
+    } else {
+        let reason = context.queues.describe_holder(name, *mode);
+        log_event!(INFO, "lock.waiting", %name, reason, "waiting for a lock");
+    }
+}
+
+pub(super) fn log_release(context: &ClientContext, claim: &Claim, response: &Result<Release>, will_retry: bool) {
+    let Claim { name, owner, token, .. } = claim;
+    if let Err(error) = response {
+        context.log.release_failed(claim, error, will_retry);
+    } else if let Ok(Release::Released) = response {
+        log_event!(DEBUG, "lock.released", %name, %owner, token = token.map(FencingToken::as_u64), "lock released");
+    }
+}
+
+/// The keeper's side of a lease. If the keeper panics or its runtime shuts down, dropping this ends the lease.
+pub(super) struct KeptLease {
+    pub(super) lease: Arc<Lease>,
+    /// The holder that waits for the current extension.
+    pub(super) extension: Option<oneshot::Sender<Result<()>>>,
+    pub(super) _count: HoldCount,
+}
+
+impl KeptLease {
+    pub(super) fn report_extension(
+        &mut self,
+        context: &ClientContext,
+        metrics: &Metrics,
+        claim: &Claim,
+        result: Option<Result<()>>,
+    ) {
+        let Claim { name, owner, .. } = claim;
+        let loss = self.lease.loss();
+        // A release, `max_hold` or `close` may end the lease first, which says nothing about the extension.
+        if result.is_some() || matches!(loss, Some(LossReason::Gone | LossReason::Expired)) {
+            metrics.count_extension(matches!((&result, loss), (Some(Ok(())), None)), loss);
+        }
+        let result = match result {
+            Some(Ok(())) if loss.is_none() => Ok(()),
+            Some(Err(error)) => {
+                context.log.extension_failed(claim, &error);
+                if self.lease.note_failed_extension() {
+                    log_event!(WARN, "lock.at_risk", %name, %owner, %error, "lock at risk");
+                }
+                Err(error.in_context(format_args!("extension of lock {name:?}")))
+            }
+            _ => Err(self.lease.ended_error()),
+        };
+        if let Some(holder) = self.extension.take() {
+            let _ = holder.send(result);
+        }
+    }
+
+    pub(super) fn report_release(&self, context: &ClientContext, response: Result<Release>) {
+        let result =
+            response.map_err(|error| error.in_context(format_args!("release of lock {:?}", self.lease.name())));
+        self.lease.note_release(&result);
+        self.lease.commands.take_releases().for_each(|holder| _ = context.reply(holder, result.clone()));
+    }
+}
+
+impl Drop for KeptLease {
+    fn drop(&mut self) {
+        self.lease.end(End::Lost(LossReason::Abandoned));
+        self.lease.commands.close();
+    }
+}

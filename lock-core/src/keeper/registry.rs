@@ -1,0 +1,142 @@
+//! The running keepers of a client, and the claims that they could not release.
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use hashbrown::HashMap;
+use tokio::sync::Notify;
+
+use super::local_queue::Ticket;
+use crate::lease::Signal;
+use crate::{BootTime, LockName};
+
+type Keepers = HashMap<u64, (LockName, Arc<Signal>)>;
+
+#[derive(Default)]
+pub(crate) struct Registry {
+    is_closing: AtomicBool,
+    /// By the numbers of their tickets.
+    running: Mutex<Keepers>,
+    emptied: Notify,
+    /// How many keepers have only a release left to do.
+    cleanups: AtomicUsize,
+    /// How many keepers have a lease.
+    holds: AtomicUsize,
+    first_hold: Notify,
+    /// When the grants that could not be released will have expired.
+    unreleased: Mutex<BTreeMap<LockName, BootTime>>,
+}
+
+/// Keeps a keeper in the registry until it is dropped.
+pub(super) struct Registration {
+    registry: Arc<Registry>,
+    ticket: u64,
+    is_cleaning_up: bool,
+}
+
+/// Counts a lease until it is dropped.
+pub(super) struct HoldCount(Arc<Registry>);
+
+impl Registry {
+    pub(super) fn register(self: &Arc<Self>, ticket: &Ticket) -> Registration {
+        self.running().insert(ticket.number, (ticket.name.clone(), Arc::clone(&ticket.signal)));
+        if self.is_closing() {
+            // The client may have been closed before the signal was registered.
+            ticket.signal.notify();
+        }
+        Registration { registry: Arc::clone(self), ticket: ticket.number, is_cleaning_up: false }
+    }
+
+    /// Refuses new work, and makes all keepers finish.
+    pub(crate) fn close(&self) {
+        self.is_closing.store(true, Ordering::SeqCst);
+        self.wake_all();
+    }
+
+    pub(crate) fn is_closing(&self) -> bool {
+        self.is_closing.load(Ordering::SeqCst)
+    }
+
+    pub(super) fn wake_all(&self) {
+        // In the order of their tickets, since that of the map is random and cannot be seeded.
+        let signals = BTreeMap::from_iter(self.running().iter().map(|(ticket, (_, signal))| (*ticket, signal.clone())));
+        signals.values().for_each(|signal| signal.notify());
+    }
+
+    pub(super) fn len(&self) -> usize {
+        self.running().len()
+    }
+
+    pub(crate) async fn wait_until_empty(&self) {
+        while self.len() > 0 {
+            self.emptied.notified().await;
+        }
+    }
+
+    pub(crate) fn has_pending_cleanups(&self) -> bool {
+        self.cleanups.load(Ordering::Relaxed) > 0
+    }
+
+    pub(super) fn count_hold(self: &Arc<Self>) -> HoldCount {
+        if self.holds.fetch_add(1, Ordering::SeqCst) == 0 {
+            self.first_hold.notify_one();
+        }
+        HoldCount(Arc::clone(self))
+    }
+
+    pub(crate) fn is_holding(&self) -> bool {
+        self.holds.load(Ordering::SeqCst) > 0
+    }
+
+    pub(super) async fn wait_until_holding(&self) {
+        while !self.is_holding() {
+            self.first_hold.notified().await;
+        }
+    }
+
+    /// Returns the names that the service may still store for this client.
+    pub(crate) fn unreleased(&self, now: BootTime) -> Vec<LockName> {
+        let running = self.running();
+        let unreleased = self.unreleased.lock().unwrap_or_else(PoisonError::into_inner);
+        let unexpired = unreleased.iter().filter(|(_, until)| **until > now).map(|(name, _)| name);
+        running.values().map(|(name, _)| name).chain(unexpired).cloned().collect::<BTreeSet<_>>().into_iter().collect()
+    }
+
+    pub(super) fn note_unreleased(&self, name: &LockName, until: BootTime, now: BootTime) {
+        let mut unreleased = self.unreleased.lock().unwrap_or_else(PoisonError::into_inner);
+        unreleased.retain(|_, until| *until > now);
+        let latest = unreleased.entry(name.clone()).or_insert(until);
+        *latest = until.max(*latest);
+    }
+
+    fn running(&self) -> MutexGuard<'_, Keepers> {
+        self.running.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Registration {
+    pub(super) fn begin_cleanup(&mut self) {
+        if !std::mem::replace(&mut self.is_cleaning_up, true) {
+            self.registry.cleanups.fetch_add(1, Ordering::Relaxed);
+        }
+    }
+}
+
+impl Drop for Registration {
+    fn drop(&mut self) {
+        if self.is_cleaning_up {
+            self.registry.cleanups.fetch_sub(1, Ordering::Relaxed);
+        }
+        let mut running = self.registry.running();
+        running.remove(&self.ticket);
+        if running.is_empty() {
+            self.registry.emptied.notify_one();
+        }
+    }
+}
+
+impl Drop for HoldCount {
+    fn drop(&mut self) {
+        self.0.holds.fetch_sub(1, Ordering::SeqCst);
+    }
+}

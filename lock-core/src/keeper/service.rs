@@ -1,0 +1,162 @@
+//! The backend, with timeouts for its calls. While a call is slow no watch runs, since a watch may hold what the call
+//! waits for, such as the last connection of a pool or a mutex.
+use std::pin::pin;
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
+
+use super::observable::Observable;
+use super::timer::Timer;
+use crate::{Backend, BootTime, Clock, Error, Result, Timeouts};
+
+/// Long enough for every watch task to be polled, and so to drop its watch.
+const WATCH_INTERRUPTION: Duration = Duration::from_millis(20);
+
+pub(crate) struct Service {
+    pub(crate) backend: Arc<dyn Backend>,
+    clock: Clock,
+    timeouts: Timeouts,
+    slow_calls: Arc<Observable<usize>>,
+    /// The earliest time at which [`admin_call`](Self::admin_call) may interrupt the watches again.
+    next_interruption: Mutex<BootTime>,
+}
+
+impl Service {
+    pub(super) fn new(backend: Arc<dyn Backend>, clock: &Clock, timeouts: Timeouts) -> Self {
+        let next_interruption = Mutex::new(BootTime::from_boot(Duration::ZERO));
+        Self { backend, clock: clock.clone(), timeouts, slow_calls: Arc::default(), next_interruption }
+    }
+
+    /// Returns the time after which a response is overdue. The client keeps waiting for it, but a caller whose wait
+    /// ends meanwhile gets `Unavailable`.
+    pub(crate) fn overdue(&self) -> Duration {
+        self.timeouts.op_timeout / 10
+    }
+
+    /// Returns the timeout for a call that starts now.
+    pub(super) fn call_timeout(&self) -> Duration {
+        let Timeouts { op_timeout, connect_timeout } = self.timeouts;
+        if self.backend.needs_connection() { connect_timeout + op_timeout } else { op_timeout }
+    }
+
+    /// Returns how errors name the service that does not respond.
+    pub(crate) fn name(&self) -> &'static str {
+        self.backend.unresponsive_service().unwrap_or("service")
+    }
+
+    fn timed_out(&self, limit: Duration) -> Error {
+        Error::no_response(self.name()).followed_by(" within ", &format!("{limit:?}"))
+    }
+
+    /// Limits the time of a backend's call.
+    pub(super) async fn call<T>(&self, limit: Duration, call: impl Future<Output = Result<T>>) -> Result<T> {
+        let mut call = pin!(call);
+        let mut timer = Timer::new(&self.clock);
+        let mut timeout = CallTimeout::new(self.clock.now(), limit / 10, limit);
+        loop {
+            tokio::select! {
+                biased;
+                response = &mut call => return response,
+                () = timer.at(timeout.next_check()) => timeout.check(self)?,
+            };
+        }
+    }
+
+    /// Limits the time of a call that no lease depends on, such as `list`. While it is slow, the watches are only
+    /// interrupted a few times, which lets it have a connection that they hold.
+    pub(crate) async fn admin_call<T>(&self, call: impl Future<Output = Result<T>>) -> Result<T> {
+        let limit = self.call_timeout();
+        let started = self.clock.now();
+        let mut timer = Timer::new(&self.clock);
+        let timeout = async {
+            for tenths in [1, 2, 4, 8] {
+                timer.sleep_until(started + limit / 10 * tenths).await;
+                if self.may_interrupt_watches() {
+                    let _interruption = self.slow_call();
+                    timer.sleep_until(self.clock.now() + WATCH_INTERRUPTION.min(limit / 20)).await;
+                }
+            }
+            timer.sleep_until(started + limit).await;
+        };
+        tokio::select! {
+            biased;
+            result = call => result,
+            () = timeout => Err(self.timed_out(limit)),
+        }
+    }
+
+    /// Keeps many concurrent calls from adding up to one long interruption.
+    fn may_interrupt_watches(&self) -> bool {
+        let now = self.clock.now();
+        let mut next = self.next_interruption.lock().unwrap_or_else(PoisonError::into_inner);
+        let is_due = now >= *next;
+        if is_due {
+            *next = now + self.overdue() / 2;
+        }
+        is_due
+    }
+
+    fn slow_call(&self) -> SlowCall {
+        self.slow_calls.update(|calls| *calls += 1);
+        SlowCall(Arc::clone(&self.slow_calls))
+    }
+
+    /// Runs a watch until it returns. It is dropped while a call is slow, and started again afterwards.
+    pub(super) async fn watch<F: Future<Output = ()>>(&self, start: impl Fn() -> F) {
+        loop {
+            self.wait_for_no_slow_calls().await;
+            tokio::select! {
+                biased;
+                () = self.slow_calls.wait_for(|calls| *calls > 0) => {}
+                () = start() => return,
+            }
+        }
+    }
+
+    pub(crate) async fn wait_for_no_slow_calls(&self) {
+        self.slow_calls.wait_for(|calls| *calls == 0).await;
+    }
+}
+
+/// The timeout of a pending call.
+pub(super) struct CallTimeout {
+    started_at: BootTime,
+    slow_after: Duration,
+    limit: Duration,
+    slow: Option<SlowCall>,
+}
+
+impl CallTimeout {
+    pub(super) fn new(now: BootTime, slow_after: Duration, limit: Duration) -> Self {
+        Self { started_at: now, slow_after, limit, slow: None }
+    }
+
+    pub(super) fn next_check(&self) -> BootTime {
+        self.started_at + if self.slow.is_none() { self.slow_after } else { self.limit }
+    }
+
+    /// Fails if the call has timed out. Otherwise it returns whether the call has just become slow.
+    pub(super) fn check(&mut self, service: &Service) -> Result<bool> {
+        let elapsed = service.clock.now().since(self.started_at);
+        if elapsed >= self.limit {
+            return Err(service.timed_out(self.limit));
+        }
+        let has_become_slow = self.slow.is_none() && elapsed >= self.slow_after;
+        if has_become_slow {
+            self.slow = Some(service.slow_call());
+        }
+        Ok(has_become_slow)
+    }
+
+    pub(super) fn time_out_when_slow(&mut self) {
+        self.limit = self.slow_after;
+    }
+}
+
+/// Stops all watches until it is dropped.
+struct SlowCall(Arc<Observable<usize>>);
+
+impl Drop for SlowCall {
+    fn drop(&mut self) {
+        self.0.update(|calls| *calls -= 1);
+    }
+}

@@ -1,0 +1,63 @@
+//! The backend's watches, for waiters, holders, semaphores and observers. A hint can be missing or wrong. So each of
+//! them also polls, checks a hint with a request, and delays the next watch or hint if that has found no change.
+use std::future::poll_fn;
+use std::pin::pin;
+use std::sync::Arc;
+use std::task::{Context, Poll, Poll::Ready};
+use std::time::Duration;
+
+use tokio::task::JoinSet;
+
+use super::context::ClientContext;
+use crate::{Claim, Holder, LockName, Watching};
+
+pub(crate) enum Target {
+    Claim(Claim, Watching),
+    Holder(LockName, Option<Holder>),
+}
+
+/// Each watch is a task, so that it continues during requests, and a panic in it costs only its hint. Dropping this
+/// stops them.
+pub(crate) struct Watches<H>(Option<JoinSet<H>>);
+
+impl<H> Default for Watches<H> {
+    fn default() -> Self {
+        Self(None)
+    }
+}
+
+impl<H: Send + 'static> Watches<H> {
+    /// Starts a watch after `delay`, which yields `hint` when it returns.
+    pub(crate) fn start(&mut self, context: &Arc<ClientContext>, target: Target, delay: Duration, hint: H) {
+        let context = Arc::clone(context);
+        self.0.get_or_insert_default().spawn(async move {
+            let ClientContext { clock, service, .. } = &*context;
+            clock.sleep_until(clock.now() + delay).await;
+            let watch = || match &target {
+                Target::Claim(claim, what) => service.backend.watch(claim, *what),
+                Target::Holder(name, seen) => service.backend.watch_holder(name, seen.as_ref()),
+            };
+            service.watch(watch).await;
+            hint
+        });
+    }
+
+    /// Waits for a hint, or returns `None` when `poll` says that it is time to poll anyway.
+    pub(crate) async fn hint_or_poll(&mut self, poll: impl Future<Output = ()>) -> Option<H> {
+        let mut poll = pin!(poll);
+        poll_fn(|cx| if poll.as_mut().poll(cx).is_ready() { Ready(None) } else { self.poll_hint(cx).map(Some) }).await
+    }
+
+    pub(super) fn poll_hint(&mut self, cx: &mut Context<'_>) -> Poll<H> {
+        let joined = self.0.as_mut().map(|tasks| tasks.poll_join_next(cx));
+        if let Some(Ready(Some(Ok(hint)))) = joined { Ready(hint) } else { Poll::Pending }
+    }
+
+    pub(crate) fn try_hint(&mut self) -> Option<H> {
+        self.0.as_mut()?.try_join_next()?.ok()
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        self.0.as_ref().is_none_or(JoinSet::is_empty)
+    }
+}

@@ -1,0 +1,87 @@
+use std::collections::VecDeque;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use tokio::sync::oneshot;
+
+use super::signal::Signal;
+use super::status::CommandKind;
+use crate::{Release, Result};
+
+/// A request to a keeper. If it is dropped, its sender learns that there will be no reply.
+#[derive(Debug)]
+pub(crate) enum Command {
+    Extend {
+        ttl: Duration,
+        reply: oneshot::Sender<Result<()>>,
+    },
+    Release {
+        reply: oneshot::Sender<Result<Release>>,
+    },
+    /// Check that the grant still exists.
+    Verify,
+}
+
+/// A channel to a keeper. One of tokio's channels would use a kilobyte for each lock.
+pub(crate) struct Commands {
+    pub(super) signal: Arc<Signal>,
+    /// `None` once the keeper has ended.
+    queue: Mutex<Option<VecDeque<Command>>>,
+}
+
+impl Commands {
+    pub(super) fn new(signal: &Arc<Signal>) -> Self {
+        Self { signal: Arc::clone(signal), queue: Mutex::new(Some(VecDeque::new())) }
+    }
+
+    /// Returns `false` if the keeper has ended.
+    pub(crate) fn send(&self, command: Command) -> bool {
+        match &mut *self.queue() {
+            Some(queue) => queue.push_back(command),
+            None => return false,
+        }
+        self.signal.notify();
+        true
+    }
+
+    /// Returns the oldest command. It first drops extensions that were cancelled.
+    pub(crate) fn peek(&self) -> Option<CommandKind> {
+        let mut queue = self.queue();
+        loop {
+            match queue.as_ref()?.front()? {
+                Command::Extend { ttl, reply } if !reply.is_closed() => return Some(CommandKind::Extend(*ttl)),
+                Command::Extend { .. } => drop(queue.as_mut()?.pop_front()),
+                Command::Release { .. } => return Some(CommandKind::Release),
+                Command::Verify => return Some(CommandKind::Verify),
+            }
+        }
+    }
+
+    /// Removes the oldest command, and returns its sender if it is an extension.
+    pub(crate) fn take_next(&self) -> Option<oneshot::Sender<Result<()>>> {
+        match self.queue().as_mut()?.pop_front()? {
+            Command::Extend { reply, .. } => Some(reply),
+            _ => None,
+        }
+    }
+
+    /// Removes all commands, and returns the senders of those that wait for the release.
+    pub(crate) fn take_releases(&self) -> impl Iterator<Item = oneshot::Sender<Result<Release>>> + use<> {
+        let commands = self.queue().as_mut().map(std::mem::take);
+        commands.into_iter().flatten().filter_map(|command| match command {
+            Command::Release { reply } => Some(reply),
+            _ => None,
+        })
+    }
+
+    /// Drops all commands, and refuses new ones.
+    pub(crate) fn close(&self) {
+        let commands = self.queue().take();
+        // After the mutex is unlocked, since their senders may continue immediately.
+        drop(commands);
+    }
+
+    fn queue(&self) -> MutexGuard<'_, Option<VecDeque<Command>>> {
+        self.queue.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}

@@ -1,0 +1,24 @@
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::task::{Context, Poll};
+
+use atomic_waker::AtomicWaker;
+
+/// Wakes one keeper after a change that concerns its claim. The keeper finds out what has changed.
+#[derive(Debug, Default)]
+pub(crate) struct Signal {
+    is_set: AtomicBool,
+    keeper: AtomicWaker,
+}
+
+impl Signal {
+    pub(crate) fn notify(&self) {
+        // A swap and not a store: after two concurrent calls, the keeper must see the changes of both.
+        self.is_set.swap(true, Ordering::AcqRel);
+        self.keeper.wake();
+    }
+
+    pub(crate) fn poll(&self, cx: &Context<'_>) -> Poll<()> {
+        self.keeper.register(cx.waker());
+        if self.is_set.swap(false, Ordering::Acquire) { Poll::Ready(()) } else { Poll::Pending }
+    }
+}

@@ -1,0 +1,21 @@
+//! What a lifecycle sees of a lease and its holder.
+use std::time::Duration;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub(crate) enum LeaseStatus {
+    /// Nothing has ended the lease, although its deadline may have passed. This is also the status before the grant.
+    Active,
+    /// The holder has released it.
+    Released,
+    /// It was dropped before the application received it, so `min_hold` does not apply.
+    Unused,
+    Lost,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub(crate) enum CommandKind {
+    /// With the TTL.
+    Extend(Duration),
+    Verify,
+    Release,
+}

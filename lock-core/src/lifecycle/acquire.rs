@@ -1,0 +1,248 @@
+//! The states before a grant: queueing, attempts, retries and cancellation. The caller gets at most one reply.
+use std::ops::ControlFlow::{self, Break, Continue};
+use std::time::Duration;
+
+use super::interface::{Action, Event, Reply, Step};
+use super::polling::Polling;
+use crate::clock::NEVER;
+use crate::lease::Validity;
+use crate::{Attempt, BootTime, Capabilities, Error, ErrorKind, Grant, Result};
+
+/// How often a waiting claim is logged.
+const LOG_INTERVAL: Duration = Duration::from_secs(60);
+
+/// A claim that [may not queue](crate::Claim::may_queue) makes a single attempt, and has no deadline.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct AcquireOptions {
+    pub(crate) deadline: BootTime,
+    /// Suspends the deadline until the first response, unless the claim has to queue.
+    pub(crate) finishes_first_attempt: bool,
+    /// Whether the service has just responded to the same caller.
+    pub(crate) follows_response: bool,
+}
+
+#[derive(Clone, Debug)]
+pub(super) struct Acquisition {
+    state: State,
+    options: AcquireOptions,
+    next_log: BootTime,
+    /// False once the caller has had its reply, or has gone.
+    has_caller: bool,
+    /// A wait that ends without a response is an outage, and not a timeout.
+    last_response: LastResponse,
+    /// Whether the next attempt waits for the release of a replaced claim. Otherwise those would pile up in an outage.
+    awaits_old_claim: bool,
+    polling: Polling,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum State {
+    Queued { has_waited: bool },
+    Acquiring { sent_at: BootTime, is_overdue: bool },
+    BackingOff,
+    Replacing,
+}
+
+#[derive(Clone, Debug)]
+enum LastResponse {
+    None,
+    Contended,
+    Failed(Error),
+}
+
+/// Breaks when the acquisition has ended, with or without a grant.
+type Flow = ControlFlow<Option<Validity>>;
+
+impl Acquisition {
+    pub(super) fn new(capabilities: &Capabilities, options: AcquireOptions) -> Self {
+        Self {
+            state: State::Queued { has_waited: false },
+            options,
+            next_log: NEVER,
+            has_caller: true,
+            last_response: if options.follows_response { LastResponse::Contended } else { LastResponse::None },
+            awaits_old_claim: false,
+            polling: Polling::new(capabilities.wakeup),
+        }
+    }
+
+    pub(super) fn handle(&mut self, step: &mut Step<'_>, event: Event) -> Flow {
+        let flow = self.decide(step, event);
+        if flow.is_break() && self.polling.next_attempt() != NEVER {
+            step.act(Action::Watch(None));
+        }
+        if let Break(None) = flow {
+            step.act(Action::LeaveQueue(None));
+        }
+        flow
+    }
+
+    fn decide(&mut self, step: &mut Step<'_>, event: Event) -> Flow {
+        self.has_caller &= !step.at.is_caller_gone;
+        self.next_log = self.next_log.min(step.at.now + LOG_INTERVAL);
+        match (&mut self.state, event) {
+            (&mut State::Acquiring { sent_at, .. }, Event::AcquireResponse(response)) => {
+                return self.on_response(step, sent_at, response);
+            }
+            (State::Acquiring { is_overdue, .. }, Event::Overdue) => {
+                *is_overdue = true;
+                if matches!(self.last_response, LastResponse::Contended) {
+                    self.last_response = LastResponse::None;
+                }
+                step.act(Action::ReportOutage(self.outage(step)));
+            }
+            (_, Event::Hint) => self.polling.has_hint = true,
+            (_, Event::OldClaimDone) => self.awaits_old_claim = false,
+            _ => {}
+        }
+        if let State::Queued { has_waited } = self.state {
+            return self.send_if_at_front(step, has_waited);
+        }
+        let has_given_up = self.gives_up(step, Self::outage);
+        match self.state {
+            // The request continues without a caller, since its response shows what has to be released.
+            State::Acquiring { is_overdue, .. } if has_given_up => {
+                step.act(Action::BeginCleanup);
+                if is_overdue && step.at.settings.has_partial_grants {
+                    step.act(Action::TimeOutAcquire);
+                }
+            }
+            _ if has_given_up => return Break(None),
+            State::BackingOff if step.at.now >= self.polling.next_attempt() => {
+                self.polling.on_due(step.at.now);
+                self.state = State::Replacing;
+            }
+            _ => {}
+        }
+        if self.state == State::Replacing && !self.awaits_old_claim {
+            return self.send_if_at_front(step, false);
+        }
+        Continue(())
+    }
+
+    /// Even the shortest wait sends one request if no other waiter is ahead.
+    fn send_if_at_front(&mut self, step: &mut Step<'_>, has_waited: bool) -> Flow {
+        if step.remote.claim.may_queue && !step.at.is_at_front {
+            self.state = State::Queued { has_waited: true };
+            self.options.finishes_first_attempt = false;
+            return if self.gives_up(step, Self::outage_in_queue) { Break(None) } else { Continue(()) };
+        }
+        if step.remote.claim.may_queue && step.at.is_closing {
+            // The client is releasing its locks, and its own waiters must not acquire them.
+            return self.reply(step, Reply::Closed);
+        }
+        if has_waited && step.at.queue_outage.is_none() && matches!(self.last_response, LastResponse::None) {
+            // The wait may be almost over. If it ends during the first request, that is no sign of an outage.
+            self.last_response = LastResponse::Contended;
+        }
+        self.state = State::Acquiring { sent_at: step.at.now, is_overdue: false };
+        step.remote.on_acquire_sent(step.at.highest_token);
+        step.act(Action::SendAcquire);
+        Continue(())
+    }
+
+    fn on_response(&mut self, step: &mut Step<'_>, sent_at: BootTime, response: Result<Attempt>) -> Flow {
+        step.remote.on_acquire_response(step.at.now, &step.at.settings.capabilities, &response);
+        self.options.finishes_first_attempt = false;
+        let may_retry = step.remote.claim.may_queue;
+        match response {
+            Ok(Attempt::Granted(_)) if may_retry && !self.has_caller => Break(None),
+            Ok(Attempt::Granted(grant)) => self.on_grant(step, sent_at, &grant),
+            Ok(Attempt::Contended(_)) if !may_retry => self.reply(step, Reply::Contended),
+            Ok(Attempt::Contended(contention)) => {
+                step.act(Action::ReportOutage(None));
+                self.back_off(step, LastResponse::Contended)?;
+                self.polling.after_contention(step, contention);
+                Continue(())
+            }
+            Err(error) => {
+                if may_retry {
+                    step.act(Action::ReportOutage(Some(error.clone())));
+                }
+                if !may_retry || !self.has_caller || error.kind() != ErrorKind::Unavailable {
+                    return self.reply(step, Reply::Failed(error));
+                }
+                self.awaits_old_claim = step.at.settings.has_partial_grants && replace_claim(step);
+                self.retry_after(step, &error)
+            }
+        }
+    }
+
+    fn on_grant(&mut self, step: &mut Step<'_>, sent_at: BootTime, grant: &Grant) -> Flow {
+        if let Err(error) = grant.token.check_rise(step.remote.claim.above) {
+            return self.reply(step, Reply::Failed(error));
+        }
+        let validity = Validity::new(sent_at, grant.ttl);
+        if step.at.now < validity.deadline {
+            return Break(Some(validity));
+        }
+        let message = format!("the response arrived after the granted TTL of {:?} had expired", grant.ttl);
+        let error = Error::new(ErrorKind::Unavailable, message);
+        if !step.remote.claim.may_queue {
+            return self.reply(step, Reply::Failed(error));
+        }
+        replace_claim(step);
+        self.retry_after(step, &error)
+    }
+
+    fn retry_after(&mut self, step: &mut Step<'_>, error: &Error) -> Flow {
+        step.act(Action::LogRetry(error.clone()));
+        self.back_off(step, LastResponse::Failed(error.clone()))?;
+        self.polling.after_failure(step, error);
+        Continue(())
+    }
+
+    fn back_off(&mut self, step: &mut Step<'_>, response: LastResponse) -> Flow {
+        self.state = State::BackingOff;
+        self.last_response = response;
+        if self.gives_up(step, Self::outage) { Break(None) } else { Continue(()) }
+    }
+
+    /// Replies if the client is closing or the deadline has passed. Returns whether the caller has stopped waiting.
+    fn gives_up(&mut self, step: &mut Step<'_>, outage: fn(&Self, &Step<'_>) -> Option<Error>) -> bool {
+        if step.at.is_closing {
+            return self.reply(step, Reply::Closed).is_break();
+        }
+        if step.at.now >= self.options.deadline && !self.options.finishes_first_attempt {
+            return self.reply(step, Reply::TimedOut(outage(self, step))).is_break();
+        }
+        if self.has_caller && step.at.now >= self.next_log {
+            self.next_log = step.at.now + LOG_INTERVAL;
+            step.act(Action::LogWaiting);
+        }
+        !self.has_caller
+    }
+
+    fn reply(&mut self, step: &mut Step<'_>, reply: Reply) -> Flow {
+        if std::mem::take(&mut self.has_caller) {
+            step.act(Action::Reply(reply));
+        }
+        Break(None)
+    }
+
+    fn outage(&self, step: &Step<'_>) -> Option<Error> {
+        match &self.last_response {
+            LastResponse::None => Some(Error::no_response(step.at.service)),
+            LastResponse::Contended => None,
+            LastResponse::Failed(error) => Some(error.clone()),
+        }
+    }
+
+    fn outage_in_queue(&self, step: &Step<'_>) -> Option<Error> {
+        step.at.queue_outage.clone().or_else(|| self.outage(step).filter(|_| step.remote.needs_release()))
+    }
+
+    pub(super) fn next_deadline(&self) -> BootTime {
+        let deadline = if self.options.finishes_first_attempt { NEVER } else { self.options.deadline };
+        let next_attempt = if self.state == State::BackingOff { self.polling.next_attempt() } else { NEVER };
+        if self.has_caller { deadline.min(self.next_log).min(next_attempt) } else { NEVER }
+    }
+}
+
+/// Continues with a new owner ID, since no request may follow a release. Returns whether the old one needs a release.
+fn replace_claim(step: &mut Step<'_>) -> bool {
+    let old = step.remote.replace().map(Box::new);
+    let needs_release = old.is_some();
+    step.act(Action::ReplaceClaim(old));
+    needs_release
+}
