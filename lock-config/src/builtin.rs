@@ -1,5 +1,4 @@
-use std::sync::LazyLock;
-
+use lock_core::internal::PerProcess;
 use lock_core::{LockUrl, MemoryBackend, Result};
 
 use crate::Scheme;
@@ -141,8 +140,8 @@ fn postgres(url: &LockUrl) -> Result<lock_postgres::PostgresBackend> {
 fn memory(url: &LockUrl) -> Result<MemoryBackend> {
     /// One for the whole process: the URL has to mean the same locks wherever it is used, and the promised scope is the
     /// process.
-    static LOCKS: LazyLock<MemoryBackend> = LazyLock::new(MemoryBackend::new);
+    static LOCKS: PerProcess<MemoryBackend> = PerProcess::new(|_| MemoryBackend::new());
 
     url.settings().finish()?;
-    Ok(LOCKS.clone())
+    Ok(LOCKS.get().clone())
 }

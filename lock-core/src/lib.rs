@@ -79,6 +79,9 @@ mod backoff;
 mod client;
 mod clock;
 mod error;
+#[cfg(test)]
+#[cfg(unix)]
+mod in_a_fork;
 #[doc(hidden)]
 pub mod internal;
 mod keeper;
@@ -92,6 +95,7 @@ mod owner;
 mod primitives;
 #[cfg(test)]
 mod simulation;
+mod statics;
 mod telemetry;
 #[cfg(feature = "test-util")]
 mod test_locks;

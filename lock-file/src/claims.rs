@@ -1,9 +1,9 @@
 use std::collections::hash_map::Entry;
 use std::collections::{HashMap, VecDeque};
-use std::sync::{Arc, LazyLock, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use lock_core::internal::pop_front_if;
+use lock_core::internal::{PerProcess, pop_front_if};
 use lock_core::{BootTime, Clock, OwnerId};
 use tokio::sync::OwnedMutexGuard;
 
@@ -23,10 +23,10 @@ struct Claims {
     marks: VecDeque<(BootTime, OwnerId)>,
 }
 
-static CLAIMS: LazyLock<Mutex<Claims>> = LazyLock::new(Mutex::default);
+static CLAIMS: PerProcess<Mutex<Claims>> = PerProcess::new(|_| Mutex::default());
 
 fn claims() -> MutexGuard<'static, Claims> {
-    CLAIMS.lock().unwrap_or_else(PoisonError::into_inner)
+    CLAIMS.get().lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// The turn of one call among those of its claim. When it is dropped, the next call gets its turn.
@@ -136,5 +136,14 @@ mod tests {
         note_ended(other);
         assert!(take_ended(released) && !take_ended(released));
         assert!(is_released(released) && !take_ended(other));
+    }
+
+    #[test]
+    fn a_fork_can_lock_although_the_claims_were_in_use() {
+        crate::in_a_fork::check("the_claims_were_in_use", claims, || {
+            let directory = tempfile::tempdir().unwrap();
+            let backend = crate::FileBackend::new(crate::FileConfig::new(directory.path()));
+            lock_core::LockClient::new(backend).lock("a").acquire_blocking().unwrap().finish_blocking().unwrap();
+        });
     }
 }

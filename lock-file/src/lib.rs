@@ -37,6 +37,8 @@ mod backend;
 mod claims;
 mod config;
 mod error;
+#[cfg(test)]
+mod in_a_fork;
 mod inspect;
 mod liveness;
 mod locks;

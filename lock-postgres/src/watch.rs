@@ -1,8 +1,9 @@
 //! Watches for waiters, holders and observers. Each one polls while notifications do not arrive.
 use std::future::pending;
-use std::sync::{Arc, LazyLock};
+use std::sync::Arc;
 use std::time::Duration;
 
+use lock_core::internal::Lazy;
 use lock_core::{Claim, Holder, LockName, Watching};
 use tokio::time::{Instant, sleep_until};
 
@@ -64,7 +65,7 @@ async fn wait(
 
 /// Returns the next multiple of `interval`. All watches poll at these times, and so share one request.
 fn next_tick(interval: Duration) -> Instant {
-    static EPOCH: LazyLock<Instant> = LazyLock::new(Instant::now);
+    static EPOCH: Lazy<Instant> = Lazy::new(Instant::now);
     let ticks = EPOCH.elapsed().div_duration_f64(interval).floor() + 1.0;
     *EPOCH + interval.mul_f64(ticks)
 }

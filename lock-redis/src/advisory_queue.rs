@@ -1,9 +1,10 @@
 //! The queue of waiters on its own, for Redlock, whose locks are granted by other scripts.
 //!
 //! These requests never connect or fail, and take at most a few turns: without a response, a claim does not queue.
-use std::sync::{Arc, LazyLock};
+use std::sync::Arc;
 use std::time::Duration;
 
+use lock_core::internal::Lazy;
 use lock_core::{Claim, ErrorKind, Place};
 use redis::Value;
 use tokio::time::timeout;
@@ -13,8 +14,8 @@ use crate::queue::{Position, TURN, ticket_of};
 use crate::script::{Script, Word, millis};
 use crate::server::Server;
 
-static SCRIPT: LazyLock<Script> =
-    LazyLock::new(|| Script::eager(concat!(include_str!("queue.lua"), include_str!("advisory_queue.lua"))));
+static SCRIPT: Lazy<Script> =
+    Lazy::new(|| Script::eager(concat!(include_str!("queue.lua"), include_str!("advisory_queue.lua"))));
 
 /// A claim's entry in a queue.
 #[doc(hidden)]

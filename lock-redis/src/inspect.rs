@@ -1,7 +1,8 @@
 use std::collections::BTreeMap;
-use std::sync::{Arc, LazyLock};
+use std::sync::Arc;
 
 use futures_util::future::try_join_all;
+use lock_core::internal::Lazy;
 use lock_core::{Error, ErrorKind, Holder, LockName, Mode, Result, report_progress};
 
 use crate::connection::{Connection, PATIENCE};
@@ -11,10 +12,10 @@ use crate::script::{Script, Word, script};
 use crate::server::{Server, values};
 use crate::stored_grant::StoredGrant;
 
-static INSPECT: LazyLock<Script> =
-    LazyLock::new(|| Script::inspecting(concat!(include_str!("primary.lua"), include_str!("inspect.lua"))));
+static INSPECT: Lazy<Script> =
+    Lazy::new(|| Script::inspecting(concat!(include_str!("primary.lua"), include_str!("inspect.lua"))));
 
-static WAITERS: LazyLock<Script> = script!("waiters.lua");
+static WAITERS: Lazy<Script> = script!("waiters.lua");
 
 /// Inspecting and listing locks.
 impl Server {

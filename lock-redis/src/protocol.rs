@@ -1,7 +1,8 @@
 //! Acquires, extends and releases locks on one server.
-use std::sync::{Arc, LazyLock};
+use std::sync::Arc;
 use std::time::Duration;
 
+use lock_core::internal::Lazy;
 use lock_core::{Attempt, Claim, Contention, Extension, FencingToken, Grant, LockName, Mode, OwnerId, Release, Result};
 use redis::Value;
 
@@ -16,8 +17,8 @@ use crate::server::{Server, values};
 use crate::shared::{SHARED, has_intent};
 use crate::stored_grant::StoredGrant;
 
-static ACQUIRE: LazyLock<Script> = script!("primary.lua", "queue.lua", "acquire.lua");
-static RELEASE: LazyLock<Script> = script!("primary.lua", "queue.lua", "release.lua");
+static ACQUIRE: Lazy<Script> = script!("primary.lua", "queue.lua", "acquire.lua");
+static RELEASE: Lazy<Script> = script!("primary.lua", "queue.lua", "release.lua");
 
 /// The result of one acquire request.
 struct Response {

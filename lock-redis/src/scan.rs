@@ -1,14 +1,15 @@
 //! Iterates over the string keys of one primary, or fails.
-use std::sync::{Arc, LazyLock};
+use std::sync::Arc;
 
+use lock_core::internal::Lazy;
 use lock_core::{Error, ErrorKind, Result, report_progress};
 
 use crate::connection::{Connection, PATIENCE};
 use crate::error::classify;
 use crate::script::Script;
 
-static CHECK: LazyLock<Script> =
-    LazyLock::new(|| Script::new(concat!(include_str!("primary.lua"), "require_primary(KEYS[1])")));
+static CHECK: Lazy<Script> =
+    Lazy::new(|| Script::new(concat!(include_str!("primary.lua"), "require_primary(KEYS[1])")));
 
 /// How many keys the server examines in one step. It runs nothing else meanwhile.
 const STEP: usize = 1000;

@@ -23,7 +23,7 @@ pub const PRIMARY_LUA: &str = include_str!("primary.lua");
 /// Returns a lazily created script that consists of these files.
 macro_rules! script {
     ($($file:literal),+) => {
-        std::sync::LazyLock::new(|| $crate::script::Script::new(concat!($(include_str!($file)),+)))
+        lock_core::internal::Lazy::new(|| $crate::script::Script::new(concat!($(include_str!($file)),+)))
     };
 }
 pub(crate) use script;

@@ -1,8 +1,8 @@
 //! The hash slots of Redis Cluster.
 use std::ops::RangeInclusive;
-use std::sync::LazyLock;
 
 use crc::{CRC_16_XMODEM, Crc};
+use lock_core::internal::Lazy;
 
 /// The number of slots in every cluster.
 pub(crate) const SLOTS: u16 = 16384;
@@ -10,7 +10,7 @@ pub(crate) const SLOTS: u16 = 16384;
 static CRC: Crc<u16> = Crc::<u16>::new(&CRC_16_XMODEM);
 
 /// For each slot, the smallest number whose decimal digits hash to it. This is a part of the stored format.
-static TAGS: LazyLock<Vec<u32>> = LazyLock::new(|| {
+static TAGS: Lazy<Vec<u32>> = Lazy::new(|| {
     let mut tags = vec![None; SLOTS.into()];
     for number in 0..=LARGEST_TAG {
         tags[usize::from(hash(&[&number.to_string()]))].get_or_insert(number);

@@ -1,7 +1,6 @@
 //! Raises, clears and lists watermarks on one server.
-use std::sync::LazyLock;
 
-use lock_core::internal::parse_watermark;
+use lock_core::internal::{Lazy, parse_watermark};
 use lock_core::{LockName, Result};
 use redis::Value;
 
@@ -11,7 +10,7 @@ use crate::scan::Scan;
 use crate::script::{Script, Word, script};
 use crate::server::Server;
 
-static WATERMARK: LazyLock<Script> = script!("primary.lua", "watermark.lua");
+static WATERMARK: Lazy<Script> = script!("primary.lua", "watermark.lua");
 
 impl Server {
     /// As [`Backend::raise_watermark`](lock_core::Backend::raise_watermark).

@@ -1,8 +1,9 @@
 //! The arguments and the results of the Lua scripts.
-use std::sync::{Arc, LazyLock};
+use std::sync::Arc;
 use std::time::Duration;
 
 use lock_core::Result;
+use lock_core::internal::Lazy;
 use lock_redis::parts::{
     Connection, Keys, PRIMARY_LUA, READERS_LUA, Script, StoredGrant, Word, millis, patience, unexpected,
 };
@@ -11,10 +12,9 @@ use redis::Value;
 use crate::instance::{Answer, Request};
 use crate::rules::{Action, FENCE_AHEAD, Grant, TOKEN_WINDOW};
 
-static ACQUIRE: LazyLock<Script> = LazyLock::new(|| Script::new(with_prelude(&[include_str!("acquire.lua")])));
-static END: LazyLock<Script> = LazyLock::new(|| Script::eager(with_prelude(&[include_str!("end.lua")])));
-static READER: LazyLock<Script> =
-    LazyLock::new(|| Script::eager(with_prelude(&[READERS_LUA, include_str!("reader.lua")])));
+static ACQUIRE: Lazy<Script> = Lazy::new(|| Script::new(with_prelude(&[include_str!("acquire.lua")])));
+static END: Lazy<Script> = Lazy::new(|| Script::eager(with_prelude(&[include_str!("end.lua")])));
+static READER: Lazy<Script> = Lazy::new(|| Script::eager(with_prelude(&[READERS_LUA, include_str!("reader.lua")])));
 
 fn with_prelude(files: &[&str]) -> &'static str {
     [&[PRIMARY_LUA, include_str!("record.lua")], files].concat().concat().leak()

@@ -1,9 +1,10 @@
 use std::borrow::Cow;
 use std::fmt;
 use std::str::FromStr;
-use std::sync::{Arc, LazyLock};
+use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
+use crate::statics::Lazy;
 use crate::{
     Attempt, Backend, Clock, Error, ErrorKind, Extension, FencingToken, LockName, OwnerId, Release, Result,
     report_progress,
@@ -171,7 +172,7 @@ impl About {
     }
 
     pub(crate) fn of(pid: u32) -> Self {
-        static HOST: LazyLock<String> = LazyLock::new(|| {
+        static HOST: Lazy<String> = Lazy::new(|| {
             // If it has none, there are still pid and label.
             #[cfg(unix)]
             let host = nix::unistd::gethostname().ok();

@@ -15,6 +15,7 @@ use tokio::time::sleep;
 
 use super::context::ClientContext;
 use crate::Clock;
+use crate::statics::PerProcess;
 
 /// The longest delay of an exit, which is reached when a service is unavailable.
 const TIMEOUT: Duration = Duration::from_secs(1);
@@ -22,7 +23,9 @@ const TIMEOUT: Duration = Duration::from_secs(1);
 const POLL_INTERVAL: Duration = Duration::from_micros(500);
 
 /// The clients that have a dedicated thread, with its runtime.
-static CLIENTS: Mutex<Vec<(Arc<ClientContext>, Handle)>> = Mutex::new(Vec::new());
+static CLIENTS: PerProcess<Mutex<Clients>> = PerProcess::new(|_| Mutex::default());
+
+type Clients = Vec<(Arc<ClientContext>, Handle)>;
 
 thread_local! {
     static HOOK: Hook = Hook { is_main_thread: thread::current().name() == Some("main"), process: Cell::new(0) };
@@ -30,7 +33,7 @@ thread_local! {
 
 struct Hook {
     is_main_thread: bool,
-    /// A fork inherits the hook and the list of clients, but not their threads.
+    /// A fork inherits the hook, but not the clients' threads.
     process: Cell<u32>,
 }
 
@@ -50,8 +53,8 @@ pub(super) fn register(context: Arc<ClientContext>, runtime: Handle) -> Registra
     Registration(context)
 }
 
-fn clients() -> MutexGuard<'static, Vec<(Arc<ClientContext>, Handle)>> {
-    CLIENTS.lock().unwrap_or_else(PoisonError::into_inner)
+fn clients() -> MutexGuard<'static, Clients> {
+    CLIENTS.get().lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 async fn flush(context: Arc<ClientContext>) {
@@ -75,7 +78,7 @@ impl Drop for Hook {
         }
         let mut clients = clients().clone();
         // `close` has had its own deadline.
-        clients.retain(|(context, _)| context.is_same_process() && !context.keepers.is_closing());
+        clients.retain(|(context, _)| !context.keepers.is_closing());
         let flushes = Vec::from_iter(clients.into_iter().map(|(context, runtime)| runtime.spawn(flush(context))));
         let clock = Clock::system();
         let deadline = clock.now() + TIMEOUT;
@@ -86,5 +89,19 @@ impl Drop for Hook {
             )]
             thread::sleep(POLL_INTERVAL);
         }
+    }
+}
+
+#[cfg(test)]
+#[cfg(unix)]
+mod tests {
+    use crate::{LockClient, MemoryBackend, in_a_fork};
+
+    #[test]
+    fn a_fork_can_lock_although_the_list_of_clients_was_in_use() {
+        in_a_fork::check("the_list_of_clients_was_in_use", super::clients, || {
+            let guard = LockClient::new(MemoryBackend::new()).lock("a").acquire_blocking().unwrap();
+            guard.finish_blocking().unwrap();
+        });
     }
 }

@@ -7,6 +7,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use metrics::{Gauge, Recorder};
 
+use crate::statics::PerProcess;
 use crate::{BootTime, Clock, LockName};
 
 /// Identifies a series by the address of its recorder and by its `lock` label.
@@ -15,7 +16,9 @@ type SeriesId = (usize, Option<LockName>);
 /// The start of each hold of a series, oldest first.
 type Holds = BTreeMap<u64, (BootTime, AgeGauge)>;
 
-static HOLDS: Mutex<BTreeMap<SeriesId, Holds>> = Mutex::new(BTreeMap::new());
+type AllHolds = Mutex<BTreeMap<SeriesId, Holds>>;
+
+static HOLDS: PerProcess<AllHolds> = PerProcess::new(|_| Mutex::default());
 
 /// One client's handle of the gauge.
 #[derive(Clone)]
@@ -23,6 +26,8 @@ pub(super) struct AgeGauge(Arc<Inner>);
 
 struct Inner {
     gauge: Gauge,
+    /// Kept here, so that a hold needs no system call to find it.
+    all: &'static AllHolds,
     series: SeriesId,
     client: u64,
     clock: Clock,
@@ -43,13 +48,13 @@ impl AgeGauge {
         clock: &Clock,
     ) -> Self {
         let series = (std::ptr::from_ref(recorder).addr(), name.cloned());
-        Self(Arc::new(Inner { gauge, series, client, clock: clock.clone() }))
+        Self(Arc::new(Inner { gauge, all: HOLDS.get(), series, client, clock: clock.clone() }))
     }
 
     pub(super) fn insert(&self, started: BootTime) -> Entry {
         static NEXT_NUMBER: AtomicU64 = AtomicU64::new(0);
         let number = NEXT_NUMBER.fetch_add(1, Ordering::Relaxed);
-        all_holds().entry(self.0.series.clone()).or_default().insert(number, (started, self.clone()));
+        locked(self.0.all).entry(self.0.series.clone()).or_default().insert(number, (started, self.clone()));
         Entry { gauge: self.clone(), number }
     }
 
@@ -60,7 +65,7 @@ impl AgeGauge {
 
 /// Updates the series whose oldest hold belongs to `client`.
 pub(super) fn refresh_ages(client: u64) {
-    for (started, gauge) in all_holds().values().filter_map(|holds| holds.values().next()) {
+    for (started, gauge) in locked(HOLDS.get()).values().filter_map(|holds| holds.values().next()) {
         if gauge.0.client == client {
             gauge.set_since(*started);
         }
@@ -70,7 +75,7 @@ pub(super) fn refresh_ages(client: u64) {
 impl Drop for Entry {
     fn drop(&mut self) {
         let Inner { gauge, series, .. } = &*self.gauge.0;
-        let mut all = all_holds();
+        let mut all = locked(self.gauge.0.all);
         let Some(holds) = all.get_mut(series) else { return };
         holds.remove(&self.number);
         match holds.values().next() {
@@ -83,6 +88,24 @@ impl Drop for Entry {
     }
 }
 
-fn all_holds() -> MutexGuard<'static, BTreeMap<SeriesId, Holds>> {
-    HOLDS.lock().unwrap_or_else(PoisonError::into_inner)
+fn locked(all: &AllHolds) -> MutexGuard<'_, BTreeMap<SeriesId, Holds>> {
+    all.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+#[cfg(test)]
+#[cfg(unix)]
+mod tests {
+    use crate::{LockClient, MemoryBackend, in_a_fork};
+
+    #[test]
+    fn a_fork_can_lock_although_the_list_of_holds_was_in_use() {
+        in_a_fork::check(
+            "the_list_of_holds_was_in_use",
+            || super::locked(super::HOLDS.get()),
+            || {
+                let guard = LockClient::new(MemoryBackend::new()).lock("a").acquire_blocking().unwrap();
+                guard.finish_blocking().unwrap();
+            },
+        );
+    }
 }

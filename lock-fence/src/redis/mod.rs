@@ -1,16 +1,16 @@
 use std::fmt;
 use std::future::ready;
 use std::mem::take;
-use std::sync::LazyLock;
 
 use lock_core::Lease;
+use lock_core::internal::Lazy;
 use redis::aio::ConnectionLike;
 use redis::{Arg, Cmd, FromRedisValue, Pipeline, RedisFuture, Script, Value, from_redis_value};
 
 use crate::error::{Error, Result};
 use crate::holder::Holder;
 
-static SCRIPT: LazyLock<Script> = LazyLock::new(|| Script::new(include_str!("fence.lua")));
+static SCRIPT: Lazy<Script> = Lazy::new(|| Script::new(include_str!("fence.lua")));
 
 /// Lua's `unpack` fails at about 8,000 values, by which time the earlier commands would have been applied.
 const MAX_WORDS: usize = 7900;

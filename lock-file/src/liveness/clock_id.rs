@@ -1,7 +1,7 @@
 use std::fs;
 use std::os::unix::fs::MetadataExt;
-use std::sync::OnceLock;
 
+use lock_core::internal::OnceBox;
 use lock_core::{Error, ErrorKind, Result};
 use nix::unistd::gethostname;
 
@@ -26,11 +26,8 @@ impl ClockId {
     ///
     /// Unavailable when the kernel does not tell.
     pub(crate) fn here() -> Result<&'static Self> {
-        static HERE: OnceLock<ClockId> = OnceLock::new();
-        match HERE.get() {
-            Some(here) => Ok(here),
-            None => Self::read().map(|read| HERE.get_or_init(|| read)),
-        }
+        static HERE: OnceBox<ClockId> = OnceBox::new();
+        HERE.get_or_try_init(|| Self::read().map(Box::new))
     }
 
     /// Returns whether this clock is from an earlier boot of the machine that `here` is on.

@@ -5,11 +5,11 @@ use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::io;
 use std::os::fd::{AsFd, OwnedFd};
 use std::path::{Path, PathBuf};
-use std::process;
 use std::str::FromStr;
-use std::sync::{LazyLock, Mutex, MutexGuard, PoisonError};
+use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use lock_core::internal::PerProcess;
 use lock_core::{BootTime, OwnerId, Result};
 use nix::fcntl::{FcntlArg, fcntl};
 use nix::libc::{self, c_int, flock};
@@ -71,13 +71,6 @@ const BYTES: i64 = 1 << 41;
 /// As many slots as a file has bytes for.
 const SLOTS: u32 = 1 << 22;
 
-/// The life files of this process: one in each directory of locks.
-#[derive(Debug, Default)]
-struct LifeFiles {
-    process: u32,
-    files: Vec<LifeFile>,
-}
-
 /// It is a pipe, although nothing is ever written: whoever has it open for reading is told when nobody has it open for
 /// writing any more.
 #[derive(Debug)]
@@ -99,15 +92,18 @@ struct Kept {
     until: i64,
 }
 
-static LIFE_FILES: LazyLock<Mutex<LifeFiles>> = LazyLock::new(Mutex::default);
-
-fn known() -> MutexGuard<'static, LifeFiles> {
-    let mut files = LIFE_FILES.lock().unwrap_or_else(PoisonError::into_inner);
-    if files.process != process::id() {
-        // After a fork these are the parent's, whose grants end with both.
-        *files = LifeFiles { process: process::id(), files: Vec::new() };
+/// The life files of this process: one in each directory of locks.
+static LIFE_FILES: PerProcess<Mutex<Vec<LifeFile>>> = PerProcess::new(|inherited| {
+    // A fork closes its copies of its parent's files. If the list is in use, they stay open, and the grants of a parent
+    // that crashes last until their deadlines.
+    if let Some(Ok(mut files)) = inherited.map(Mutex::try_lock) {
+        files.clear();
     }
-    files
+    Mutex::default()
+});
+
+fn known() -> MutexGuard<'static, Vec<LifeFile>> {
+    LIFE_FILES.get().lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// Lets the kernel know that `subject` has a grant until `deadline`, or for as long as this process and its children
@@ -115,17 +111,17 @@ fn known() -> MutexGuard<'static, LifeFiles> {
 pub(crate) fn begin(pipes: &impl LifeDirectory, subject: LifeKey, deadline: BootTime) -> Result<HolderLife> {
     let mut life_files = known();
     // A directory may have been removed or replaced, and what is in it with it.
-    let found = life_files.files.iter().position(|life| life.next < SLOTS && pipes.leads_to(&life.name, &life.file));
+    let found = life_files.iter().position(|life| life.next < SLOTS && pipes.leads_to(&life.name, &life.file));
     let index = if let Some(index) = found {
         index
     } else {
         let root = pipes.root()?;
         let (name, path, file) = pipes.life_file()?;
         let grants = HashMap::new();
-        life_files.files.push(LifeFile { file, path, name, root, is_root_locked: false, next: 0, grants });
-        life_files.files.len() - 1
+        life_files.push(LifeFile { file, path, name, root, is_root_locked: false, next: 0, grants });
+        life_files.len() - 1
     };
-    let life = &mut life_files.files[index];
+    let life = &mut life_files[index];
     // No slot is used twice, since a record that could not be marked as free may still point to it.
     let slot = life.next;
     life.next += 1;
@@ -136,7 +132,7 @@ pub(crate) fn begin(pipes: &impl LifeDirectory, subject: LifeKey, deadline: Boot
 /// Extends the grant of `subject` until `deadline`. `false` if this process has none.
 pub(crate) fn prolong(subject: LifeKey, deadline: BootTime) -> Result<bool> {
     let mut life_files = known();
-    for life in &mut life_files.files {
+    for life in life_files.iter_mut() {
         if let Some(slot) = life.grants.get(&subject).map(|kept| kept.slot) {
             return life.keep(subject, slot, deadline).map(|()| true);
         }
@@ -147,7 +143,7 @@ pub(crate) fn prolong(subject: LifeKey, deadline: BootTime) -> Result<bool> {
 /// Lets the kernel forget the grant of `subject`. Returns whether there was one.
 pub(crate) fn end(subject: LifeKey) -> bool {
     let mut has_ended = false;
-    for life in &mut known().files {
+    for life in known().iter_mut() {
         if let Some(kept) = life.grants.remove(&subject) {
             // It could fail only if it had to split a range and there was no memory for that, and it splits none.
             has_ended = life.set(libc::F_UNLCK, kept).is_ok();
@@ -166,12 +162,12 @@ pub(crate) fn end(subject: LifeKey) -> bool {
 ///
 /// Returns an error if a descriptor cannot be duplicated because the process has too many open files.
 pub fn life_files() -> io::Result<Vec<OwnedFd>> {
-    known().files.iter().map(|life| life.file.as_fd().try_clone_to_owned()).collect()
+    known().iter().map(|life| life.file.as_fd().try_clone_to_owned()).collect()
 }
 
 /// Removes the life files that no grant needs.
 pub(crate) fn tidy() {
-    known().files.retain(|life| {
+    known().retain(|life| {
         if life.grants.is_empty() {
             let _ = fs::remove_file(&life.path);
         }
@@ -303,5 +299,14 @@ mod tests {
         for text in ["", "7", " 7", "file", "file x", "../file 7", "a/b 7", ". 7", &format!("file {SLOTS}")] {
             assert!(text.parse::<HolderLife>().is_err(), "{text:?}");
         }
+    }
+
+    #[test]
+    fn a_fork_can_lock_although_the_life_files_were_in_use() {
+        crate::in_a_fork::check("the_life_files_were_in_use", known, || {
+            let directory = tempfile::tempdir().unwrap();
+            let backend = crate::FileBackend::new(crate::FileConfig::new(directory.path()));
+            lock_core::LockClient::new(backend).lock("a").acquire_blocking().unwrap().finish_blocking().unwrap();
+        });
     }
 }

@@ -4,10 +4,10 @@
 //! temporary files, including its life file.
 use std::fs;
 use std::os::unix::fs::MetadataExt;
-use std::sync::LazyLock;
 use std::time::Duration;
 
 use lock_core::BootTime;
+use lock_core::internal::Lazy;
 
 use crate::liveness::clock_id::ClockId;
 
@@ -21,7 +21,7 @@ pub(crate) struct TimeOffset(i64);
 impl TimeOffset {
     /// Returns the offset of this process, whose clock is `here`, if the kernel reports it.
     pub(crate) fn here(here: &ClockId) -> Option<Self> {
-        static OFFSET: LazyLock<Option<TimeOffset>> = LazyLock::new(read);
+        static OFFSET: Lazy<Option<TimeOffset>> = Lazy::new(read);
         if here.is_initial() { Some(Self::default()) } else { *OFFSET }
     }
 

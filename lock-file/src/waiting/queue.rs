@@ -1,6 +1,7 @@
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 
+use lock_core::internal::PerProcess;
 use lock_core::{Clock, LockName, Result};
 use tokio::runtime::Handle;
 use tokio::sync::{Semaphore, SemaphorePermit};
@@ -9,11 +10,11 @@ use crate::storage::directory_name::directory_name;
 use crate::storage::temporaries::{SECONDS, Temporaries, is_in_use};
 
 /// How many claims of this process stand in queues at once. Each takes two open files. The others watch their lock's directory.
-static PLACES: Semaphore = Semaphore::const_new(64);
+static PLACES: PerProcess<Semaphore> = PerProcess::new(|_| Semaphore::new(64));
 
 /// Permits one more waiter to keep pipes open, unless this process has too many.
 pub(crate) fn reserve_files() -> Option<SemaphorePermit<'static>> {
-    PLACES.try_acquire().ok()
+    PLACES.get().try_acquire().ok()
 }
 
 /// The place of a claim among all that wait for the same lock, in whatever process.

@@ -1,6 +1,7 @@
 //! The keys, arguments and results of the batch scripts.
-use std::sync::{Arc, LazyLock};
+use std::sync::Arc;
 
+use lock_core::internal::Lazy;
 use lock_core::{Claim, FencingToken, Result};
 
 use crate::connection::{Connection, PATIENCE, patience};
@@ -8,9 +9,9 @@ use crate::error::unexpected;
 use crate::keys::Keys;
 use crate::script::{Script, Words, millis};
 
-static ACQUIRE: LazyLock<Script> = LazyLock::new(|| Script::new(include_str!("acquire.lua")));
-static EXTEND: LazyLock<Script> = LazyLock::new(|| Script::new(include_str!("extend.lua")));
-static RELEASE: LazyLock<Script> = LazyLock::new(|| Script::new(include_str!("release.lua")));
+static ACQUIRE: Lazy<Script> = Lazy::new(|| Script::new(include_str!("acquire.lua")));
+static EXTEND: Lazy<Script> = Lazy::new(|| Script::new(include_str!("extend.lua")));
+static RELEASE: Lazy<Script> = Lazy::new(|| Script::new(include_str!("release.lua")));
 
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
 pub(crate) enum Operation {

@@ -1,9 +1,10 @@
 //! Blocks new readers for a waiting writer that has no queue entry, such as one behind a proxy.
 //!
 //! The intent has its own request, so that a lock without readers needs no other key or permission.
-use std::sync::{Arc, LazyLock};
+use std::sync::Arc;
 use std::time::Duration;
 
+use lock_core::internal::Lazy;
 use lock_core::{Attempt, Claim, Place, Result};
 
 use crate::connection::{Connection, patience};
@@ -11,7 +12,7 @@ use crate::keys::RELEASED_FOR;
 use crate::script::{Script, Word, millis};
 use crate::server::Server;
 
-static INTENT: LazyLock<Script> = LazyLock::new(|| Script::new(include_str!("intent.lua")));
+static INTENT: Lazy<Script> = Lazy::new(|| Script::new(include_str!("intent.lua")));
 
 /// How long an intent lasts without a request, at most. A waiter sends one at least every 2 s.
 const LIFETIME: Duration = Duration::from_secs(6);

@@ -1,9 +1,10 @@
 //! The requests for the readers of a lock. `readers.lua` describes how they are stored.
 mod intent;
 
-use std::sync::{Arc, LazyLock};
+use std::sync::Arc;
 use std::time::Duration;
 
+use lock_core::internal::Lazy;
 use lock_core::{Claim, ErrorKind, Finding, Holder, LockName, Mode, OwnerId, Result, Watching};
 use redis::Value;
 
@@ -23,17 +24,17 @@ pub const SHARED: &[u8] = b"shared";
 #[doc(hidden)]
 pub const READERS_LUA: &str = include_str!("readers.lua");
 
-static ACQUIRE: LazyLock<Script> = script!("../queue.lua", "readers.lua", "acquire.lua");
-static EXTEND: LazyLock<Script> = script!("../primary.lua", "readers.lua", "extend.lua");
-static RELEASE: LazyLock<Script> = script!("../primary.lua", "../queue.lua", "readers.lua", "release.lua");
-static INSPECT: LazyLock<Script> = LazyLock::new(|| {
+static ACQUIRE: Lazy<Script> = script!("../queue.lua", "readers.lua", "acquire.lua");
+static EXTEND: Lazy<Script> = script!("../primary.lua", "readers.lua", "extend.lua");
+static RELEASE: Lazy<Script> = script!("../primary.lua", "../queue.lua", "readers.lua", "release.lua");
+static INSPECT: Lazy<Script> = Lazy::new(|| {
     Script::inspecting(concat!(
         include_str!("../primary.lua"),
         include_str!("readers.lua"),
         include_str!("inspect.lua")
     ))
 });
-static CHECK: LazyLock<Script> = script!("../queue.lua", "readers.lua", "check.lua");
+static CHECK: Lazy<Script> = script!("../queue.lua", "readers.lua", "check.lua");
 
 impl Server {
     /// The arguments and the response are those of an exclusive claim.

@@ -1,0 +1,103 @@
+//! Statics that also work after a fork.
+//!
+//! A child has only the thread that forked. A mutex that another thread held stays locked there, and a `LazyLock` or
+//! `OnceLock` that it was initializing blocks forever. These types never wait for another thread. Instead, several may
+//! run an initializer concurrently, and one result is kept.
+use std::ops::Deref;
+
+pub use once_cell::race::OnceBox;
+
+/// A constant that is computed on first use.
+#[derive(Debug)]
+pub struct Lazy<T> {
+    value: OnceBox<T>,
+    init: fn() -> T,
+}
+
+impl<T> Lazy<T> {
+    /// `init` may run more than once.
+    pub const fn new(init: fn() -> T) -> Self {
+        Self { value: OnceBox::new(), init }
+    }
+}
+
+impl<T> Deref for Lazy<T> {
+    type Target = T;
+
+    fn deref(&self) -> &T {
+        self.value.get_or_init(|| Box::new((self.init)()))
+    }
+}
+
+/// Mutable state, of which each process has its own. A child keeps its parent's value in memory, and never drops it.
+#[derive(Debug)]
+pub struct PerProcess<T> {
+    /// The values of this process's ancestors, and last its own.
+    first: OnceBox<Node<T>>,
+    init: fn(Option<&T>) -> T,
+}
+
+#[derive(Debug)]
+struct Node<T> {
+    process: u32,
+    value: T,
+    next: OnceBox<Self>,
+}
+
+impl<T> PerProcess<T> {
+    /// `init` receives the inherited value, if there is one, and must not wait for a mutex in it.
+    pub const fn new(init: fn(Option<&T>) -> T) -> Self {
+        Self { first: OnceBox::new(), init }
+    }
+
+    /// Returns the value of this process. This is a system call.
+    pub fn get(&self) -> &T {
+        let process = std::process::id();
+        let mut last = None::<&Node<T>>;
+        loop {
+            let link = last.map_or(&self.first, |node| &node.next);
+            // Only the last node counts: an ancestor that has exited may have had the same process ID.
+            if let Some(node) = last.filter(|node| node.process == process && link.get().is_none()) {
+                return &node.value;
+            }
+            let value = || (self.init)(last.map(|node| &node.value));
+            last = Some(link.get_or_init(|| Box::new(Node { process, value: value(), next: OnceBox::new() })));
+        }
+    }
+}
+
+#[cfg(test)]
+#[cfg(unix)]
+mod tests {
+    use std::sync::Barrier;
+    use std::sync::atomic::{AtomicBool, Ordering};
+
+    use super::*;
+    use crate::in_a_fork;
+
+    #[test]
+    fn a_child_gets_its_own_value_once() {
+        static GENERATION: PerProcess<u32> = PerProcess::new(|inherited| inherited.map_or(1, |parent| parent + 1));
+        in_a_fork::check(
+            "a_child_gets_its_own_value_once",
+            || assert_eq!([GENERATION.get(), GENERATION.get()], [&1; 2]),
+            || assert_eq!([GENERATION.get(), GENERATION.get()], [&2; 2]),
+        );
+    }
+
+    #[test]
+    fn a_child_does_not_wait_for_an_initializer_of_its_parent() {
+        static IS_FIRST: AtomicBool = AtomicBool::new(true);
+        static STARTED: Barrier = Barrier::new(2);
+        static VALUE: Lazy<u32> = Lazy::new(|| {
+            if IS_FIRST.swap(false, Ordering::Relaxed) {
+                STARTED.wait();
+                // This one has no partner, so it never returns.
+                STARTED.wait();
+            }
+            7
+        });
+        let start = || (std::thread::spawn(|| *VALUE), STARTED.wait());
+        in_a_fork::check("an_initializer_of_its_parent", start, || assert_eq!(*VALUE, 7));
+    }
+}

@@ -1,0 +1,1 @@
+../../lock-core/src/in_a_fork.rs
