@@ -71,7 +71,7 @@ pub(crate) enum Event {
 }
 
 /// Identifies an extension. Several can be pending, but no two of those were sent at the same time.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct ExtendRequest {
     pub(crate) sent_at: BootTime,
     pub(crate) ttl: Duration,

@@ -1,0 +1,61 @@
+//! Checks lock-core's `Lifecycle` in every interleaving of two claims, a service, a network and a clock.
+//!
+//! The lifecycle is private, so this program compiles its source files again. That also shows that they need nothing
+//! else of lock-core's private code. `scripts/test-mutants` has a flaw for each property.
+#![cfg(test)]
+
+#[path = "../../../../lock-core/src/backoff.rs"]
+mod backoff;
+#[path = "../../../../lock-core/src/lifecycle/mod.rs"]
+#[expect(dead_code, unused_imports, reason = "the model needs no errors or logs")]
+mod lifecycle;
+#[path = "../../../../lock-core/src/lease/status.rs"]
+mod status;
+#[path = "../../../../lock-core/src/lease/validity.rs"]
+mod validity;
+
+mod keeper;
+mod model;
+mod scenario;
+mod service;
+
+mod clock {
+    pub(crate) const NEVER: crate::BootTime = crate::BootTime::from_boot(std::time::Duration::MAX);
+}
+
+mod lease {
+    pub(crate) use crate::status::{CommandKind, LeaseStatus};
+    pub(crate) use crate::validity::Validity;
+}
+
+use std::collections::BTreeSet;
+
+use lock_core::*;
+use stateright::{Checker, HasDiscoveries, Model};
+
+use self::scenario::Scenario;
+
+fn check(disturbances: u8) {
+    let mut reached = BTreeSet::new();
+    for scenario in Scenario::all(disturbances) {
+        let name = scenario.name;
+        let checker = scenario.checker().finish_when(HasDiscoveries::AnyFailures).spawn_dfs().join();
+        for (property, path) in checker.discoveries() {
+            assert!(keeper::STATES.contains(&property), "violated: {property}\n{name}: {:?}", path.into_actions());
+            reached.insert(property);
+        }
+        println!("{name}: {} states", checker.unique_state_count());
+    }
+    assert_eq!(reached, BTreeSet::from(keeper::STATES));
+}
+
+#[test]
+fn the_properties_hold() {
+    check(1);
+}
+
+#[test]
+#[ignore = "run scripts/test --full model"]
+fn the_properties_hold_with_two_disturbances() {
+    check(2);
+}

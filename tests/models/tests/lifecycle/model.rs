@@ -1,0 +1,262 @@
+//! What can happen in each state, and what has to be true in it.
+//!
+//! The clock can advance at any step, so the first claim and its messages can be late by any time. Clocks do not
+//! drift, and the service loses no data.
+use lock_core::{Attempt, BootTime, Contention, Error, ErrorKind, Extension, FencingToken, Grant, Release};
+use stateright::{Model, Property};
+
+use crate::keeper::{Call, Keeper, START, STATES, Stage};
+use crate::lease::{CommandKind, LeaseStatus};
+use crate::lifecycle::Event;
+use crate::scenario::{Scenario, TICK, TTL};
+use crate::service::{Request, Response, Service};
+
+/// The index of the second claim's keeper.
+const SECOND: usize = 1;
+
+#[derive(Clone, Debug, PartialEq, Hash)]
+pub(crate) struct World {
+    now: BootTime,
+    service: Service,
+    keepers: Vec<Keeper>,
+    disturbances: u8,
+    /// Whether a request has arrived after its keeper gave up on it. Only a release can then limit how long it lasts.
+    had_late_request: bool,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub(crate) enum Step {
+    Tick,
+    /// With the index of a keeper.
+    Normal(usize, Normal),
+    Disturb(usize, Disturbance),
+}
+
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub(crate) enum Normal {
+    Wakeup,
+    /// Moves the call with this index to its next stage.
+    Call(usize),
+    OldClaimDone,
+    Release,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub(crate) enum Disturbance {
+    Overdue(usize),
+    Timeout(usize),
+    Reject(usize),
+    Panic,
+    Hint,
+    Cancel,
+    Close,
+    Command(CommandKind),
+}
+
+impl Model for Scenario {
+    type State = World;
+    type Action = Step;
+
+    fn init_states(&self) -> Vec<World> {
+        let keepers = vec![Keeper::new(self, true), Keeper::new(self, false)];
+        let disturbances = self.disturbances;
+        vec![World { now: START, service: Service::default(), keepers, disturbances, had_late_request: false }]
+    }
+
+    fn actions(&self, world: &World, steps: &mut Vec<Step>) {
+        steps.extend((world.now < START + TICK * self.ticks).then_some(Step::Tick));
+        for (index, keeper) in world.keepers.iter().enumerate() {
+            steps.extend(world.normal_steps(keeper).map(|step| Step::Normal(index, step)));
+            if index != SECOND && world.disturbances > 0 && keeper.wakes_at.is_some() {
+                steps.extend(world.disturbances_of(keeper).into_iter().map(|step| Step::Disturb(index, step)));
+            }
+        }
+    }
+
+    fn next_state(&self, world: &World, step: Step) -> Option<World> {
+        let mut world = world.clone();
+        world.apply(self, step);
+        // Once the second claim has started, nothing delays it. That saves most of the states.
+        while world.keepers[SECOND].has_started() {
+            let next = world.normal_steps(&world.keepers[SECOND]).find(|step| *step != Normal::Release);
+            let Some(step) = next else { break };
+            world.apply(self, Step::Normal(SECOND, step));
+        }
+        Some(world)
+    }
+
+    fn properties(&self) -> Vec<Property<Self>> {
+        fn reaches<const STATE: usize>() -> Property<Scenario> {
+            Property::sometimes(STATES[STATE], |_, world: &World| world.keepers[0].snapshot.state == STATE)
+        }
+        let mut properties = vec![
+            Property::<Self>::always("exclusion", |_, world| {
+                world.keepers.iter().filter(|keeper| keeper.holds(world.now)).count() <= 1
+            }),
+            Property::<Self>::always("release comes last", |_, world| {
+                world.keepers.iter().all(|keeper| !keeper.has_sent_after_release)
+            }),
+            Property::<Self>::always("one reply", |_, world| {
+                let is_unanswered = |keeper: &Keeper| keeper.replies == 0 && !keeper.is_caller_gone;
+                world
+                    .keepers
+                    .iter()
+                    .all(|keeper| keeper.replies <= 1 && !(keeper.wakes_at.is_none() && is_unanswered(keeper)))
+            }),
+            Property::<Self>::always("nothing is forgotten", |scenario, world| {
+                let mut entries = world.service.holder.iter().chain(&world.service.waiter);
+                entries.all(|entry| {
+                    let mut keepers = world.keepers.iter();
+                    keepers.any(|keeper| keeper.owner() == entry.owner && world.accounts_for_entry(scenario, keeper))
+                })
+            }),
+        ];
+        properties.extend([reaches::<0>(), reaches::<1>(), reaches::<2>(), reaches::<3>(), reaches::<4>()]);
+        properties.extend([reaches::<5>(), reaches::<6>(), reaches::<7>(), reaches::<8>(), reaches::<9>()]);
+        properties.push(reaches::<10>());
+        properties
+    }
+}
+
+impl World {
+    fn apply(&mut self, scenario: &Scenario, step: Step) {
+        let (index, event) = match step {
+            Step::Tick => {
+                self.now = self.now + TICK;
+                return self.service.expire(self.now);
+            }
+            Step::Normal(index, step) => (index, self.proceed(scenario, index, step)),
+            Step::Disturb(index, disturbance) => (index, self.disturb(index, disturbance)),
+        };
+        if let Some(old) = event.and_then(|event| self.keepers[index].handle(scenario, self.now, event)) {
+            self.keepers[index].old_claim = Some(self.keepers.len());
+            self.keepers.push(old);
+        }
+    }
+
+    /// Returns whether `keeper` is still running, or `close` would report its lock.
+    fn accounts_for_entry(&self, scenario: &Scenario, keeper: &Keeper) -> bool {
+        let remote = &keeper.snapshot.lifecycle.remote;
+        let is_unexpired = self.now < remote.expires_by(&scenario.settings.capabilities) || self.had_late_request;
+        keeper.wakes_at.is_some() || (remote.needs_release() && is_unexpired)
+    }
+
+    fn normal_steps(&self, keeper: &Keeper) -> impl Iterator<Item = Normal> + use<> {
+        let is_due = keeper.wakes_at.is_some_and(|deadline| deadline <= self.now);
+        let is_old_done = keeper.old_claim.is_some_and(|old| self.keepers[old].wakes_at.is_none());
+        let steps = [
+            (is_due, Normal::Wakeup),
+            (is_old_done && keeper.wakes_at.is_some(), Normal::OldClaimDone),
+            (keeper.holds(self.now), Normal::Release),
+        ];
+        let calls = (0..keeper.calls.len()).map(Normal::Call);
+        steps.into_iter().filter_map(|(is_possible, step)| is_possible.then_some(step)).chain(calls)
+    }
+
+    fn disturbances_of(&self, keeper: &Keeper) -> Vec<Disturbance> {
+        let mut possible = Vec::new();
+        for (index, call) in keeper.calls.iter().enumerate() {
+            if matches!(call.stage, Stage::Sent | Stage::Responded(_)) {
+                possible.extend([Disturbance::Timeout(index), Disturbance::Panic]);
+                let may_be_overdue = !call.is_overdue && matches!(call.request, Request::Acquire { .. });
+                possible.extend(may_be_overdue.then_some(Disturbance::Overdue(index)));
+            }
+            possible.extend((call.stage == Stage::Sent).then_some(Disturbance::Reject(index)));
+        }
+        possible.extend(keeper.is_watching.then_some(Disturbance::Hint));
+        possible.extend((keeper.replies == 0 && !keeper.is_caller_gone).then_some(Disturbance::Cancel));
+        possible.extend((!keeper.is_closing).then_some(Disturbance::Close));
+        if keeper.holds(self.now) && keeper.command.is_none() {
+            possible.extend([CommandKind::Extend(TTL + TICK), CommandKind::Verify].map(Disturbance::Command));
+        }
+        possible
+    }
+
+    fn proceed(&mut self, scenario: &Scenario, index: usize, step: Normal) -> Option<Event> {
+        let keeper = &mut self.keepers[index];
+        match step {
+            Normal::Wakeup => return Some(Event::Wakeup),
+            Normal::OldClaimDone => return keeper.old_claim.take().map(|_| Event::OldClaimDone),
+            Normal::Release => {
+                keeper.command.get_or_insert(CommandKind::Release);
+                keeper.end_lease(LeaseStatus::Released);
+                keeper.signal();
+            }
+            Normal::Call(number) => {
+                let Call { owner, request, stage, .. } = keeper.calls[number];
+                let mut arrive = || self.service.handle(&scenario.settings.capabilities, self.now, owner, request);
+                match stage {
+                    Stage::Spawned => keeper.start_call(number),
+                    Stage::Sent => keeper.calls[number].stage = Stage::Responded(arrive()),
+                    Stage::Responded(response) => return Some(event_of(keeper.calls.remove(number).request, response)),
+                    Stage::Orphaned => {
+                        arrive();
+                        keeper.calls.remove(number);
+                        self.had_late_request |= !matches!(request, Request::Release { .. });
+                    }
+                }
+            }
+        }
+        None
+    }
+
+    fn disturb(&mut self, index: usize, disturbance: Disturbance) -> Option<Event> {
+        self.disturbances -= 1;
+        let keeper = &mut self.keepers[index];
+        match disturbance {
+            Disturbance::Overdue(number) => {
+                keeper.calls[number].is_overdue = true;
+                return Some(Event::Overdue);
+            }
+            Disturbance::Timeout(number) => {
+                let call = keeper.calls[number];
+                keeper.cancel(|other| *other == call);
+                return Some(event_of(call.request, Response::Timeout));
+            }
+            Disturbance::Reject(number) => {
+                return Some(event_of(keeper.calls.remove(number).request, Response::Rejection));
+            }
+            Disturbance::Panic => {
+                let lease = keeper.lease.take().filter(|lease| lease.status != LeaseStatus::Lost);
+                keeper.cancel(|_| true);
+                (keeper.is_caller_gone, keeper.is_watching) = (true, false);
+                (keeper.command, keeper.old_claim) = (None, None);
+                return Some(Event::Panicked(lease.map(|lease| lease.deadline)));
+            }
+            Disturbance::Hint => {
+                keeper.is_watching = false;
+                return Some(Event::Hint);
+            }
+            Disturbance::Cancel => keeper.is_caller_gone = true,
+            Disturbance::Close => keeper.is_closing = true,
+            Disturbance::Command(command) => keeper.command = Some(command),
+        }
+        keeper.signal();
+        None
+    }
+}
+
+fn event_of(request: Request, response: Response) -> Event {
+    let has_succeeded = match response {
+        Response::Success => Ok(true),
+        Response::Refusal => Ok(false),
+        Response::Rejection => Err(Error::new(ErrorKind::Denied, "rejected")),
+        Response::Timeout => Err(Error::new(ErrorKind::Unavailable, "timed out")),
+    };
+    match request {
+        Request::Acquire { ttl, .. } => Event::AcquireResponse(has_succeeded.map(|is_granted| {
+            if is_granted {
+                Attempt::Granted(Grant::new(FencingToken::MAX, ttl))
+            } else {
+                Attempt::Contended(Contention::new())
+            }
+        })),
+        Request::Extend(request) => Event::ExtendResponse(
+            request,
+            has_succeeded.map(|is_held| if is_held { Extension::extended(request.ttl) } else { Extension::Lost }),
+        ),
+        Request::Release { .. } => Event::ReleaseResponse(
+            has_succeeded.map(|was_held| if was_held { Release::Released } else { Release::NotHeld }),
+        ),
+    }
+}

@@ -1,0 +1,56 @@
+//! The settings of one run. No single run can combine them all.
+use std::time::Duration;
+
+use lock_core::{Capabilities, Notice, Order, Scope, TtlPer};
+
+use crate::lifecycle::{HoldOptions, Settings};
+
+/// The clock moves in these steps, and each shorter timer is due after one.
+pub(crate) const TICK: Duration = Duration::from_secs(1);
+
+pub(crate) const TTL: Duration = Duration::from_secs(3);
+
+/// The first claim has these options, and suffers the disturbances. The second makes one attempt at any time.
+pub(crate) struct Scenario {
+    pub(crate) name: &'static str,
+    pub(crate) settings: Settings,
+    /// `None` for a single attempt.
+    pub(crate) wait: Option<Duration>,
+    pub(crate) hold: HoldOptions,
+    pub(crate) ticks: u32,
+    /// How many faults, hints, cancellations, commands and closes a run has in total.
+    pub(crate) disturbances: u8,
+}
+
+impl Scenario {
+    pub(crate) fn all(disturbances: u8) -> Vec<Self> {
+        let scenario = |name, change: fn(&mut Self)| {
+            let settings = Settings {
+                capabilities: Capabilities::new(Scope::Network, "a model"),
+                has_partial_grants: false,
+                op_timeout: TTL,
+                overdue: TICK / 2,
+                has_stop_margin: false,
+                random: || 0.0,
+            };
+            let hold = HoldOptions::default();
+            let mut scenario = Self { name, settings, wait: Some(TICK * 2), hold, ticks: 4, disturbances };
+            change(&mut scenario);
+            scenario
+        };
+        vec![
+            scenario("a single attempt", |scenario| scenario.wait = None),
+            scenario("a queue and sessions", |scenario| {
+                let capabilities = &mut scenario.settings.capabilities;
+                capabilities.order = Order::Fifo;
+                capabilities.wakeup = Notice::Push;
+                capabilities.ttl_per = TtlPer::Session;
+                capabilities.extension_may_block = true;
+            }),
+            scenario("a migration, with manual extensions and min_hold", |scenario| {
+                scenario.settings.has_partial_grants = true;
+                scenario.hold = HoldOptions { auto_extend: false, min_hold: TICK, max_hold: None };
+            }),
+        ]
+    }
+}

@@ -1,0 +1,79 @@
+//! A service for one lock that follows the backend contract.
+use std::time::Duration;
+
+use lock_core::{BootTime, Capabilities, Order, OwnerId, TtlPer};
+
+use crate::clock::NEVER;
+use crate::lifecycle::ExtendRequest;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub(crate) enum Request {
+    Acquire { ttl: Duration, may_queue: bool },
+    Extend(ExtendRequest),
+    Release { unsure: bool },
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub(crate) enum Response {
+    /// Granted, extended or released.
+    Success,
+    /// Contended, lost or not held.
+    Refusal,
+    Rejection,
+    Timeout,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
+pub(crate) struct Service {
+    pub(crate) holder: Option<Entry>,
+    /// There are only two claims, so at most one waits.
+    pub(crate) waiter: Option<Entry>,
+    tombstones: Vec<OwnerId>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub(crate) struct Entry {
+    pub(crate) owner: OwnerId,
+    expires_at: BootTime,
+}
+
+impl Service {
+    pub(crate) fn expire(&mut self, now: BootTime) {
+        self.holder.take_if(|entry| entry.expires_at <= now);
+        self.waiter.take_if(|entry| entry.expires_at <= now);
+    }
+
+    pub(crate) fn handle(&mut self, kind: &Capabilities, now: BootTime, owner: OwnerId, request: Request) -> Response {
+        let entry = |ttl| Entry { owner, expires_at: if kind.ttl_per == TtlPer::Session { NEVER } else { now + ttl } };
+        let is_own = |entry: &mut Entry| entry.owner == owner;
+        match request {
+            Request::Acquire { .. } if self.tombstones.contains(&owner) => Response::Refusal,
+            Request::Acquire { ttl, may_queue } => {
+                self.waiter.take_if(is_own);
+                if self.holder.map_or(self.waiter.is_none(), |holder| holder.owner == owner) {
+                    return self.keep(entry(ttl));
+                }
+                if may_queue && kind.order == Order::Fifo && self.waiter.is_none() {
+                    self.waiter = Some(entry(ttl));
+                }
+                Response::Refusal
+            }
+            Request::Extend(request) if self.holder.as_mut().is_some_and(is_own) => self.keep(entry(request.ttl)),
+            Request::Extend(_) => Response::Refusal,
+            Request::Release { unsure } => {
+                if unsure && !self.tombstones.contains(&owner) {
+                    self.tombstones.push(owner);
+                }
+                self.waiter.take_if(is_own);
+                if self.holder.take_if(is_own).is_some() { Response::Success } else { Response::Refusal }
+            }
+        }
+    }
+
+    /// A grant is never shortened.
+    fn keep(&mut self, entry: Entry) -> Response {
+        let expires_at = self.holder.map_or(entry.expires_at, |holder| holder.expires_at.max(entry.expires_at));
+        self.holder = Some(Entry { expires_at, ..entry });
+        Response::Success
+    }
+}
