@@ -171,12 +171,6 @@ impl Error {
         }
     }
 
-    /// Returns the error while a response is overdue.
-    #[doc(hidden)]
-    pub fn no_response(service: &str) -> Self {
-        Self::new(ErrorKind::Unavailable, format!("no response from the {service}"))
-    }
-
     /// This backend can't do `what`.
     pub(crate) fn unsupported(what: &str) -> Self {
         Self::new(ErrorKind::Unsupported, format!("this backend does not support {what}"))

@@ -30,6 +30,8 @@ impl<T> Deref for Lazy<T> {
 }
 
 /// Mutable state, of which each process has its own. A child keeps its parent's value in memory, and never drops it.
+///
+/// This assumes that a child's process ID differs from that of the last ancestor that used the value.
 #[derive(Debug)]
 pub struct PerProcess<T> {
     /// The values of this process's ancestors, and last its own.

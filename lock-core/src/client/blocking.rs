@@ -104,7 +104,7 @@ impl LockGuard {
     /// A worker that drops its tasks at shutdown does not look like async code. But if a task's destructor blocked on
     /// a keeper in the same runtime, the worker would never get to cancel that keeper.
     pub(crate) fn check_runtime(&self) -> Result<()> {
-        let Some(runtime) = Handle::try_current().ok().filter(|_| self.context.is_on_given_runtime) else {
+        let Some(runtime) = Handle::try_current().ok().filter(|_| self.context.is_on_external_runtime) else {
             return Ok(());
         };
         if let Poll::Ready(Err(_)) = pin!(runtime.spawn(async {})).poll(&mut Context::from_waker(Waker::noop())) {

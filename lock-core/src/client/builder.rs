@@ -178,7 +178,7 @@ impl LockClientBuilder {
         let timeouts = Timeouts::new(self.op_timeout, self.connect_timeout);
         self.backend.set_timeouts(timeouts);
         let mut context = ClientContext::new(self.backend, self.clock, timeouts, self.has_name_labels);
-        context.is_on_given_runtime = self.runtime.is_some();
+        context.is_on_external_runtime = self.runtime.is_some();
         context.settings.has_stop_margin = self.has_stop_margin;
         let background = Background::new(Arc::new(context), self.runtime);
         LockClient { inner: Arc::new(Inner { background, defaults: self.options }) }

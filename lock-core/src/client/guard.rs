@@ -1,6 +1,7 @@
 use std::fmt;
 use std::ops::Deref;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use tokio::sync::oneshot;
@@ -48,16 +49,18 @@ use crate::{
 pub struct LockGuard {
     lease: Arc<Lease>,
     pub(super) context: Arc<ClientContext>,
+    /// Saves the check of the process ID, a system call, when a released guard is dropped.
+    was_released: AtomicBool,
 }
 
 impl LockGuard {
     pub(super) fn new(lease: PendingLease, context: Arc<ClientContext>) -> Self {
-        Self { lease: lease.into_lease(), context }
+        Self { lease: lease.into_lease(), context, was_released: AtomicBool::new(false) }
     }
 
     /// Records that the application has the guard. Fails if the lease has ended since the grant.
     pub(crate) fn receive(&self) -> Result<()> {
-        if self.lease.note_received() { Ok(()) } else { Err(self.ended_error()) }
+        if self.lease.record_received() { Ok(()) } else { Err(self.ended_error()) }
     }
 
     // `Deref` does not apply to paths such as `LockGuard::token`, so these accessors are forwarded explicitly.
@@ -314,6 +317,7 @@ impl LockGuard {
         // Before the lease ends: the keeper sees that at once, and must know by then that somebody waits for its
         // answer.
         let answer = self.send(|reply| Command::Release { reply });
+        self.was_released.store(true, Ordering::Relaxed);
         if self.lease.end(End::Released).is_some() {
             return Ok(None);
         }
@@ -341,8 +345,11 @@ impl Deref for LockGuard {
 
 impl Drop for LockGuard {
     fn drop(&mut self) {
-        // At once, and not when the keeper comes to it: nobody who looks at the lease may see "held" after this.
-        self.lease.end(End::Released);
+        // A fork has no keeper to notify, and the lease's mutexes may be locked there.
+        if !*self.was_released.get_mut() && self.context.is_same_process() {
+            // Here and not in the keeper, so that the lease never counts as held after the drop.
+            self.lease.end(End::Released);
+        }
     }
 }
 

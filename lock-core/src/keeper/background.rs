@@ -29,14 +29,14 @@ enum Runtime {
     /// The thread has not been needed yet.
     NotStarted,
     /// The caller's runtime. The supervisor has not been started there yet.
-    Given(Handle),
+    External(Handle),
     /// The supervisor runs there.
     Running(Handle),
 }
 
 impl Background {
-    pub(crate) fn new(context: Arc<ClientContext>, given: Option<Handle>) -> Self {
-        let runtime = Mutex::new(given.map_or(Runtime::NotStarted, Runtime::Given));
+    pub(crate) fn new(context: Arc<ClientContext>, external: Option<Handle>) -> Self {
+        let runtime = Mutex::new(external.map_or(Runtime::NotStarted, Runtime::External));
         let background = Self { context, runtime, stopping: Arc::default(), stopped: Arc::default() };
         background.flush_at_exit();
         background
@@ -52,7 +52,7 @@ impl Background {
         let mut runtime = self.runtime.lock().unwrap_or_else(PoisonError::into_inner);
         let handle = match &*runtime {
             Runtime::Running(handle) => handle.clone(),
-            Runtime::Given(handle) => {
+            Runtime::External(handle) => {
                 let handle = handle.clone();
                 handle.spawn(self.supervisor());
                 *runtime = Runtime::Running(handle.clone());
@@ -82,7 +82,7 @@ impl Background {
             // in 31, and the backend's connection would send each command separately although more are about to come.
             runtime.global_queue_interval(2);
             let busy_poll = busy_poll::install(&mut runtime);
-            // Made on this thread: a runtime that turns out not to be needed can't be dropped inside another one.
+            // Made on this thread: a runtime that turns out not to be needed cannot be dropped inside another one.
             let runtime = match runtime.enable_all().build() {
                 Ok(runtime) => runtime,
                 Err(error) => {
@@ -106,7 +106,7 @@ impl Background {
     }
 
     /// Runs for as long as the client. While locks are held, it notices when the clock jumps. At the end, it closes the
-    /// backend once every keeper is done. It does nothing for mere waiters: they read the clock every 2 s anyway,
+    /// backend once every keeper is done. It does nothing for waiters: they read the clock every 2 s anyway,
     /// and hundreds of waiting processes must not wake up needlessly.
     fn supervisor(&self) -> impl Future<Output = ()> + Send + 'static {
         let (context, stopped) = (Arc::clone(&self.context), SetOnDrop(Arc::clone(&self.stopped)));
@@ -137,7 +137,7 @@ impl Background {
                 () = context.keepers.wait_until_empty() => {}
                 () = checks => {}
             }
-            // A backend that can't close in time is abandoned. Its connections end with the runtime.
+            // A backend that cannot close in time is abandoned. Its connections end with the runtime.
             let _ = tokio::time::timeout(context.settings.op_timeout, context.service.backend.close()).await;
             drop(stopped);
         }
@@ -161,7 +161,7 @@ impl Background {
         };
         let runtime = self.runtime.lock().unwrap_or_else(PoisonError::into_inner);
         match &*runtime {
-            Runtime::NotStarted | Runtime::Given(_) => None,
+            Runtime::NotStarted | Runtime::External(_) => None,
             Runtime::Running(handle) => {
                 handle.spawn(wait);
                 Some(ended)
@@ -170,7 +170,7 @@ impl Background {
     }
 }
 
-/// Watches the clock for a moment. If it has run ahead of the timers, all keepers have to read it.
+/// Checks the clock over one interval. If it has run ahead of the timers, all keepers have to read it.
 async fn check_clock(context: &ClientContext) {
     if context.clock.has_jumped().await {
         context.keepers.wake_all();
@@ -189,7 +189,10 @@ impl Drop for SetOnDrop {
 
 impl Drop for Background {
     fn drop(&mut self) {
-        self.stopping.set();
+        // A fork has no supervisor, and the mutexes for waking it may be locked.
+        if self.context.is_same_process() {
+            self.stopping.set();
+        }
     }
 }
 

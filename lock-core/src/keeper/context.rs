@@ -27,7 +27,7 @@ pub(crate) struct ClientContext {
     /// The process that created the client. A fork has a copy of the client, but no keepers.
     pub(crate) process: u32,
     /// Whether the keepers run on a runtime of the application.
-    pub(crate) is_on_given_runtime: bool,
+    pub(crate) is_on_external_runtime: bool,
     unused_owners: Mutex<Vec<OwnerId>>,
     replies: Replies,
 }
@@ -53,7 +53,7 @@ impl ClientContext {
             log: FailureLog::new(&clock),
             clock,
             process: std::process::id(),
-            is_on_given_runtime: false,
+            is_on_external_runtime: false,
             unused_owners: Mutex::default(),
             replies: Replies::default(),
         }
@@ -93,7 +93,7 @@ impl ClientContext {
 
     /// Sends the result of an acquire or a release to its caller. Returns `false` if the caller is known to have gone.
     pub(super) fn reply<T: Send + 'static>(&self, sender: oneshot::Sender<T>, value: T) -> bool {
-        if self.is_on_given_runtime || self.keepers.len() <= MANY_CLAIMS {
+        if self.is_on_external_runtime || self.keepers.len() <= MANY_CLAIMS {
             return sender.send(value).is_ok();
         }
         self.replies.send_later(sender, value);

@@ -12,7 +12,7 @@ use tokio::task::{JoinHandle, JoinSet};
 
 use super::context::ClientContext;
 use super::local_queue::Ticket;
-use super::outcome::{KeptLease, Outcome, log_release, log_waiting, outcome_of, record};
+use super::outcome::{HeldLease, Outcome, log_release, log_waiting, outcome_of, record};
 use super::registry::Registration;
 use super::service::CallTimeout;
 use super::timer::Timer;
@@ -42,12 +42,12 @@ struct Driver {
 /// What a panic of the backend discards.
 #[derive(Default)]
 struct Io {
-    /// The pending acquire or release request.
+    /// The pending acquire or release request. [`Keeper::run`] starts and polls its call.
     request: Option<(Operation, CallTimeout)>,
     extensions: Option<JoinSet<Event>>,
     watch: Watches<()>,
     old_claim: Option<JoinHandle<()>>,
-    kept: Option<KeptLease>,
+    held: Option<HeldLease>,
     caller: Option<oneshot::Sender<Outcome>>,
 }
 
@@ -76,11 +76,7 @@ impl Keeper {
         let mut event = if has_panicked { Event::Panicked(lease_deadline()) } else { Event::Wakeup };
         let mut call = pin!(Fuse::terminated());
         loop {
-            let deadline = {
-                let at = driver.conditions(&context, &event);
-                lifecycle.handle(&at, event, &mut |action, claim| driver.perform(action, claim, at.now))
-            };
-            let Some(deadline) = deadline else { return };
+            let Some(deadline) = driver.deliver(lifecycle, &context, event) else { return };
             if let (Some((operation, _)), true) = (&driver.io.request, call.is_terminated()) {
                 call.set(send(&context, &metrics, *operation, lifecycle.remote.claim.clone()).fuse());
             }
@@ -103,7 +99,7 @@ impl Drop for Keeper {
         let (context, remote) = (&self.driver.context, &self.lifecycle.remote);
         if remote.needs_release() {
             let until = remote.expires_by(&context.settings.capabilities);
-            context.keepers.note_unreleased(&remote.claim.name, until, context.clock.now());
+            context.keepers.record_unreleased(&remote.claim.name, until, context.clock.now());
         }
     }
 }
@@ -114,26 +110,28 @@ async fn send(context: &ClientContext, metrics: &Metrics, operation: Operation, 
         return Event::ReleaseResponse(record(context, metrics, operation, backend.release(&claim)).await);
     }
     let response = record(context, metrics, operation, claim.try_acquire_on(backend)).await;
-    Event::AcquireResponse(response.inspect(|attempt| context.highest_tokens.note_attempt(&claim.name, attempt)))
+    Event::AcquireResponse(response.inspect(|attempt| context.highest_tokens.record_attempt(&claim.name, attempt)))
 }
 
 impl Driver {
-    fn conditions<'a>(&mut self, context: &'a ClientContext, event: &Event) -> Conditions<'a> {
-        let lease = self.io.kept.as_ref().map(|kept| &kept.lease);
-        let may_send = self.io.caller.is_some() && !matches!(event, Event::AcquireResponse(_));
-        let (is_at_front, queue_outage) = if may_send { self.ticket.position() } else { (false, None) };
-        Conditions {
+    fn deliver(&mut self, lifecycle: &mut Lifecycle, context: &ClientContext, event: Event) -> Option<BootTime> {
+        let is_between_attempts = self.io.caller.is_some() && !matches!(event, Event::AcquireResponse(_));
+        let (is_at_front, queue_outage) = if is_between_attempts { self.ticket.position() } else { (false, None) };
+        self.io.caller.take_if(|caller| caller.is_closed());
+        let lease = self.io.held.as_ref().map(|held| &held.lease);
+        let at = Conditions {
             settings: &context.settings,
             is_closing: context.keepers.is_closing(),
-            is_caller_gone: self.io.caller.take_if(|caller| caller.is_closed()).is_some(),
+            is_caller_gone: self.io.caller.is_none(),
             is_at_front,
             queue_outage,
-            highest_token: may_send.then(|| context.highest_tokens.get(&self.ticket.name)).flatten(),
+            highest_token: is_between_attempts.then(|| context.highest_tokens.get(&self.ticket.name)).flatten(),
             lease: lease.map_or(LeaseStatus::Active, |lease| lease.status()),
             command: lease.and_then(|lease| lease.commands.peek()),
-            service: context.service.name(),
+            no_response: &|| context.service.no_response(),
             now: context.clock.now(),
-        }
+        };
+        lifecycle.handle(&at, event, &mut |action, claim| self.perform(action, claim, at.now))
     }
 
     fn poll_event(&mut self, cx: &mut Context<'_>, deadline: BootTime) -> Poll<Event> {
@@ -161,7 +159,7 @@ impl Driver {
 
     fn perform(&mut self, action: Action, claim: &mut Claim, now: BootTime) {
         let Self { context, metrics, io, ticket, .. } = self;
-        match (action, &mut io.kept) {
+        match (action, &mut io.held) {
             (Action::SendAcquire, _) => {
                 // If the lock is granted, it has been held since now.
                 claim.about.since = Clock::wall();
@@ -197,17 +195,17 @@ impl Driver {
             (Action::Reply(reply), _) => {
                 io.caller.take().map(|caller| context.reply(caller, outcome_of(reply, context, claim)));
             }
-            (Action::ExtendLease(validity), Some(kept)) => kept.lease.extend(validity),
-            (Action::EndLease(reason, outage), Some(kept)) => {
-                if kept.lease.end(End::Lost(reason)).is_some() {
+            (Action::ExtendLease(validity), Some(held)) => held.lease.extend(validity),
+            (Action::EndLease(reason, outage), Some(held)) => {
+                if held.lease.end(End::Lost(reason)).is_some() {
                     ticket.leave(outage);
                 }
             }
-            (Action::TakeCommand, Some(kept)) => kept.extension = kept.lease.commands.take_next(),
-            (Action::ReportExtension(result), Some(kept)) => kept.report_extension(context, metrics, claim, result),
-            (Action::ReportRelease { response, will_retry }, kept) => {
+            (Action::TakeCommand, Some(held)) => held.extension = held.lease.commands.take_next(),
+            (Action::ReportExtension(result), Some(held)) => held.report_extension(context, claim, result),
+            (Action::ReportRelease { response, will_retry }, held) => {
                 log_release(context, claim, &response, will_retry);
-                kept.iter().for_each(|kept| kept.report_release(context, response.clone()));
+                held.iter().for_each(|held| held.report_release(context, response.clone()));
             }
             (Action::LogWaiting, _) => log_waiting(context, claim),
             (Action::LogRetry(error), _) => context.log.acquire_failed(claim, &error),
@@ -215,7 +213,7 @@ impl Driver {
         }
     }
 
-    /// An extension has a task of its own, so that its response still counts after the next one was sent.
+    /// An extension has a dedicated task, so that its response still counts after the next one was sent.
     fn send_extend(&mut self, request: ExtendRequest, claim: &Claim) {
         let (context, metrics) = (Arc::clone(&self.context), self.metrics.clone());
         let claim = Claim { ttl: request.ttl, ..claim.clone() };
@@ -230,7 +228,7 @@ impl Driver {
         let lease = Lease::new(claim, validity, &context.clock, context.process, &ticket.signal, metrics.clone());
         let lease = Arc::new(lease);
         ticket.hold(Arc::clone(&lease));
-        io.kept = Some(KeptLease { lease: Arc::clone(&lease), extension: None, _count: context.keepers.count_hold() });
+        io.held = Some(HeldLease { lease: Arc::clone(&lease), extension: None, _count: context.keepers.count_hold() });
         let pending = PendingLease::new(lease);
         if io.caller.take().is_some_and(|caller| context.reply(caller, Ok(Some(pending)))) {
             let (name, owner, token) = (&claim.name, claim.owner, claim.token.map(FencingToken::as_u64));

@@ -95,7 +95,20 @@ impl Drop for Hook {
 #[cfg(test)]
 #[cfg(unix)]
 mod tests {
-    use crate::{LockClient, MemoryBackend, in_a_fork};
+    use futures_util::FutureExt;
+
+    use super::*;
+    use crate::{LockClient, MemoryBackend, Op, TestLocks, in_a_fork};
+
+    #[tokio::test(start_paused = true)]
+    async fn the_exit_waits_for_an_acquisition_that_was_cancelled_before_its_first_request() {
+        let locks = TestLocks::new();
+        locks.delay_next(Op::TryAcquire, Duration::from_millis(30));
+        let client = locks.client();
+        assert!(client.lock("a").acquire().now_or_never().is_none());
+        flush(Arc::clone(client.context())).await;
+        assert_eq!([Op::TryAcquire, Op::Release].map(|op| locks.calls(op)), [1, 1]);
+    }
 
     #[test]
     fn a_fork_can_lock_although_the_list_of_clients_was_in_use() {

@@ -28,16 +28,16 @@ impl HighestTokens {
         self.0.lock().unwrap_or_else(PoisonError::into_inner).get(name).copied()
     }
 
-    pub(super) fn note_attempt(&self, name: &LockName, attempt: &Attempt) {
+    pub(super) fn record_attempt(&self, name: &LockName, attempt: &Attempt) {
         match *attempt {
             Attempt::Granted(Grant { token, .. }) | Attempt::Contended(Contention { token: Some(token), .. }) => {
-                self.note(name, token);
+                self.record(name, token);
             }
             Attempt::Contended(_) => {}
         }
     }
 
-    pub(crate) fn note(&self, name: &LockName, token: FencingToken) {
+    pub(crate) fn record(&self, name: &LockName, token: FencingToken) {
         let mut highest = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         match highest.get_mut(name) {
             Some(known) => *known = token.max(*known),

@@ -63,32 +63,26 @@ pub(super) fn log_release(context: &ClientContext, claim: &Claim, response: &Res
 }
 
 /// The keeper's side of a lease. If the keeper panics or its runtime shuts down, dropping this ends the lease.
-pub(super) struct KeptLease {
+pub(super) struct HeldLease {
     pub(super) lease: Arc<Lease>,
     /// The holder that waits for the current extension.
     pub(super) extension: Option<oneshot::Sender<Result<()>>>,
     pub(super) _count: HoldCount,
 }
 
-impl KeptLease {
-    pub(super) fn report_extension(
-        &mut self,
-        context: &ClientContext,
-        metrics: &Metrics,
-        claim: &Claim,
-        result: Option<Result<()>>,
-    ) {
+impl HeldLease {
+    pub(super) fn report_extension(&mut self, context: &ClientContext, claim: &Claim, result: Option<Result<()>>) {
         let Claim { name, owner, .. } = claim;
         let loss = self.lease.loss();
         // A release, `max_hold` or `close` may end the lease first, which says nothing about the extension.
         if result.is_some() || matches!(loss, Some(LossReason::Gone | LossReason::Expired)) {
-            metrics.count_extension(matches!((&result, loss), (Some(Ok(())), None)), loss);
+            self.lease.metrics.count_extension(matches!((&result, loss), (Some(Ok(())), None)), loss);
         }
         let result = match result {
             Some(Ok(())) if loss.is_none() => Ok(()),
             Some(Err(error)) => {
                 context.log.extension_failed(claim, &error);
-                if self.lease.note_failed_extension() {
+                if self.lease.record_failed_extension() {
                     log_event!(WARN, "lock.at_risk", %name, %owner, %error, "lock at risk");
                 }
                 Err(error.in_context(format_args!("extension of lock {name:?}")))
@@ -103,12 +97,12 @@ impl KeptLease {
     pub(super) fn report_release(&self, context: &ClientContext, response: Result<Release>) {
         let result =
             response.map_err(|error| error.in_context(format_args!("release of lock {:?}", self.lease.name())));
-        self.lease.note_release(&result);
+        self.lease.record_release(&result);
         self.lease.commands.take_releases().for_each(|holder| _ = context.reply(holder, result.clone()));
     }
 }
 
-impl Drop for KeptLease {
+impl Drop for HeldLease {
     fn drop(&mut self) {
         self.lease.end(End::Lost(LossReason::Abandoned));
         self.lease.commands.close();

@@ -102,7 +102,7 @@ impl Registry {
         running.values().map(|(name, _)| name).chain(unexpired).cloned().collect::<BTreeSet<_>>().into_iter().collect()
     }
 
-    pub(super) fn note_unreleased(&self, name: &LockName, until: BootTime, now: BootTime) {
+    pub(super) fn record_unreleased(&self, name: &LockName, until: BootTime, now: BootTime) {
         let mut unreleased = self.unreleased.lock().unwrap_or_else(PoisonError::into_inner);
         unreleased.retain(|_, until| *until > now);
         let latest = unreleased.entry(name.clone()).or_insert(until);

@@ -7,28 +7,28 @@ use tokio::sync::oneshot;
 
 /// The results that the client's thread has not sent yet.
 #[derive(Default)]
-pub(crate) struct Replies(Mutex<Weak<Burst>>);
+pub(crate) struct Replies(Mutex<Weak<Batch>>);
 
 /// Sends its results when it is dropped.
 #[derive(Default)]
-struct Burst(Mutex<Vec<Box<dyn FnOnce() + Send>>>);
+struct Batch(Mutex<Vec<Box<dyn FnOnce() + Send>>>);
 
 impl Replies {
     /// Sends `value` once the tasks that are ready now have run. It is dropped if the receiver has gone by then.
     pub(crate) fn send_later<T: Send + 'static>(&self, sender: oneshot::Sender<T>, value: T) {
         let mut current = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let burst = current.upgrade().unwrap_or_else(|| {
-            let burst = Arc::new(Burst::default());
-            *current = Arc::downgrade(&burst);
-            let owned = Arc::clone(&burst);
+        let batch = current.upgrade().unwrap_or_else(|| {
+            let batch = Arc::new(Batch::default());
+            *current = Arc::downgrade(&batch);
+            let owned = Arc::clone(&batch);
             tokio::spawn(async move { drop(owned) });
-            burst
+            batch
         });
-        burst.0.lock().unwrap_or_else(PoisonError::into_inner).push(Box::new(|| drop(sender.send(value))));
+        batch.0.lock().unwrap_or_else(PoisonError::into_inner).push(Box::new(|| drop(sender.send(value))));
     }
 }
 
-impl Drop for Burst {
+impl Drop for Batch {
     fn drop(&mut self) {
         self.0.get_mut().unwrap_or_else(PoisonError::into_inner).drain(..).for_each(|send| send());
     }

@@ -1,12 +1,12 @@
-//! The backend, with timeouts for its calls. While a call is slow no watch runs, since a watch may hold what the call
-//! waits for, such as the last connection of a pool or a mutex.
+//! The backend, with timeouts for its calls. A call is slow after a tenth of its timeout. No watch runs meanwhile,
+//! since a watch may hold what the call waits for, such as the last connection of a pool or a mutex.
 use std::pin::pin;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use super::observable::Observable;
 use super::timer::Timer;
-use crate::{Backend, BootTime, Clock, Error, Result, Timeouts};
+use crate::{Backend, BootTime, Clock, Error, ErrorKind, Result, Timeouts};
 
 /// Long enough for every watch task to be polled, and so to drop its watch.
 const WATCH_INTERRUPTION: Duration = Duration::from_millis(20);
@@ -38,13 +38,14 @@ impl Service {
         if self.backend.needs_connection() { connect_timeout + op_timeout } else { op_timeout }
     }
 
-    /// Returns how errors name the service that does not respond.
-    pub(crate) fn name(&self) -> &'static str {
-        self.backend.unresponsive_service().unwrap_or("service")
+    /// Returns the error while a response is overdue.
+    pub(crate) fn no_response(&self) -> Error {
+        let service = self.backend.unresponsive_service().unwrap_or("service");
+        Error::new(ErrorKind::Unavailable, format!("no response from the {service}"))
     }
 
     fn timed_out(&self, limit: Duration) -> Error {
-        Error::no_response(self.name()).followed_by(" within ", &format!("{limit:?}"))
+        self.no_response().followed_by(" within ", &format!("{limit:?}"))
     }
 
     /// Limits the time of a backend's call.

@@ -34,7 +34,7 @@ pub struct Lease {
     changed: Notify,
     /// Requests from the holder and the client to the keeper.
     pub(crate) commands: Commands,
-    metrics: Metrics,
+    pub(crate) metrics: Metrics,
 }
 
 impl Lease {
@@ -183,7 +183,7 @@ impl Lease {
     }
 
     /// Returns whether this failure is the first that puts the lease at risk.
-    pub(crate) fn note_failed_extension(&self) -> bool {
+    pub(crate) fn record_failed_extension(&self) -> bool {
         let mut progress = self.progress();
         progress.extension_failed = true;
         progress.state(self.clock.now()) == LeaseState::AtRisk
@@ -191,7 +191,7 @@ impl Lease {
     }
 
     /// Records that the application has the guard. Returns `false` if the lease was lost before that.
-    pub(crate) fn note_received(&self) -> bool {
+    pub(crate) fn record_received(&self) -> bool {
         let mut progress = self.progress();
         progress.was_received = progress.loss(self.clock.now()).is_none();
         progress.hold = progress.was_received.then(|| self.metrics.begin_hold());
@@ -248,7 +248,7 @@ impl Lease {
     }
 
     /// Records the response to a release request.
-    pub(crate) fn note_release(&self, release: &Result<Release>) {
+    pub(crate) fn record_release(&self, release: &Result<Release>) {
         let mut progress = self.progress();
         let is_first = progress.release.replace(release.clone()).is_none();
         if !(is_first && progress.was_received && progress.end == Some(End::Released)) {
@@ -335,6 +335,15 @@ mod tests {
         lease.process += 1;
         assert!(!lease.is_held() && lease.remaining().is_zero());
         assert_eq!((lease.state(), lease.loss()), (LeaseState::Lost, Some(LossReason::Abandoned)));
+    }
+
+    #[test]
+    #[cfg(unix)]
+    fn a_fork_can_drop_a_guard_whose_lease_was_in_use() {
+        let client = crate::LockClient::new(crate::MemoryBackend::new());
+        let guard = client.lock("a").acquire_blocking().unwrap();
+        let lease = guard.lease();
+        crate::in_a_fork::check("whose_lease_was_in_use", || lease.progress(), || drop((guard, client)));
     }
 
     #[test]

@@ -95,29 +95,28 @@ impl Acquisition {
             (_, Event::OldClaimDone) => self.awaits_old_claim = false,
             _ => {}
         }
-        if let State::Queued { has_waited } = self.state {
-            return self.send_if_at_front(step, has_waited);
-        }
-        let has_given_up = self.gives_up(step, Self::outage);
         match self.state {
-            // The request continues without a caller, since its response shows what has to be released.
-            State::Acquiring { is_overdue, .. } if has_given_up => {
-                step.act(Action::BeginCleanup);
-                if is_overdue && step.at.settings.has_partial_grants {
-                    step.act(Action::TimeOutAcquire);
+            State::Queued { has_waited } => return self.send_if_at_front(step, has_waited),
+            State::Acquiring { is_overdue, .. } => {
+                // The request continues without a caller, since its response shows what has to be released.
+                if self.end_wait_if_due(step, Self::outage).is_break() {
+                    step.act(Action::BeginCleanup);
+                    if is_overdue && step.at.settings.has_partial_grants {
+                        step.act(Action::TimeOutAcquire);
+                    }
                 }
+                return Continue(());
             }
-            _ if has_given_up => return Break(None),
-            State::BackingOff if step.at.now >= self.polling.next_attempt() => {
-                self.polling.on_due(step.at.now);
-                self.state = State::Replacing;
-            }
-            _ => {}
+            State::BackingOff | State::Replacing => self.end_wait_if_due(step, Self::outage)?,
         }
-        if self.state == State::Replacing && !self.awaits_old_claim {
-            return self.send_if_at_front(step, false);
+        if self.state == State::BackingOff && !self.polling.is_due(step.at.now) {
+            return Continue(());
         }
-        Continue(())
+        if self.awaits_old_claim {
+            self.state = State::Replacing;
+            return Continue(());
+        }
+        self.send_if_at_front(step, false)
     }
 
     /// Even the shortest wait sends one request if no other waiter is ahead.
@@ -125,7 +124,7 @@ impl Acquisition {
         if step.remote.claim.may_queue && !step.at.is_at_front {
             self.state = State::Queued { has_waited: true };
             self.options.finishes_first_attempt = false;
-            return if self.gives_up(step, Self::outage_in_queue) { Break(None) } else { Continue(()) };
+            return self.end_wait_if_due(step, Self::outage_in_queue);
         }
         if step.remote.claim.may_queue && step.at.is_closing {
             // The client is releasing its locks, and its own waiters must not acquire them.
@@ -138,6 +137,9 @@ impl Acquisition {
         self.state = State::Acquiring { sent_at: step.at.now, is_overdue: false };
         step.remote.on_acquire_sent(step.at.highest_token);
         step.act(Action::SendAcquire);
+        if !self.has_caller {
+            step.act(Action::BeginCleanup);
+        }
         Continue(())
     }
 
@@ -162,6 +164,7 @@ impl Acquisition {
                 if !may_retry || !self.has_caller || error.kind() != ErrorKind::Unavailable {
                     return self.reply(step, Reply::Failed(error));
                 }
+                step.act(Action::LogRetry(error.clone().in_context(format_args!("lock {:?}", step.remote.claim.name))));
                 self.awaits_old_claim = step.at.settings.has_partial_grants && replace_claim(step);
                 self.retry_after(step, &error)
             }
@@ -181,12 +184,12 @@ impl Acquisition {
         if !step.remote.claim.may_queue {
             return self.reply(step, Reply::Failed(error));
         }
+        step.act(Action::LogRetry(error.clone()));
         replace_claim(step);
         self.retry_after(step, &error)
     }
 
     fn retry_after(&mut self, step: &mut Step<'_>, error: &Error) -> Flow {
-        step.act(Action::LogRetry(error.clone()));
         self.back_off(step, LastResponse::Failed(error.clone()))?;
         self.polling.after_failure(step, error);
         Continue(())
@@ -195,22 +198,22 @@ impl Acquisition {
     fn back_off(&mut self, step: &mut Step<'_>, response: LastResponse) -> Flow {
         self.state = State::BackingOff;
         self.last_response = response;
-        if self.gives_up(step, Self::outage) { Break(None) } else { Continue(()) }
+        self.end_wait_if_due(step, Self::outage)
     }
 
-    /// Replies if the client is closing or the deadline has passed. Returns whether the caller has stopped waiting.
-    fn gives_up(&mut self, step: &mut Step<'_>, outage: fn(&Self, &Step<'_>) -> Option<Error>) -> bool {
+    /// Replies if the client is closing or the deadline has passed. Breaks if the caller no longer waits.
+    fn end_wait_if_due(&mut self, step: &mut Step<'_>, outage: fn(&Self, &Step<'_>) -> Option<Error>) -> Flow {
         if step.at.is_closing {
-            return self.reply(step, Reply::Closed).is_break();
+            return self.reply(step, Reply::Closed);
         }
         if step.at.now >= self.options.deadline && !self.options.finishes_first_attempt {
-            return self.reply(step, Reply::TimedOut(outage(self, step))).is_break();
+            return self.reply(step, Reply::TimedOut(outage(self, step)));
         }
         if self.has_caller && step.at.now >= self.next_log {
             self.next_log = step.at.now + LOG_INTERVAL;
             step.act(Action::LogWaiting);
         }
-        !self.has_caller
+        if self.has_caller { Continue(()) } else { Break(None) }
     }
 
     fn reply(&mut self, step: &mut Step<'_>, reply: Reply) -> Flow {
@@ -222,7 +225,7 @@ impl Acquisition {
 
     fn outage(&self, step: &Step<'_>) -> Option<Error> {
         match &self.last_response {
-            LastResponse::None => Some(Error::no_response(step.at.service)),
+            LastResponse::None => Some((step.at.no_response)()),
             LastResponse::Contended => None,
             LastResponse::Failed(error) => Some(error.clone()),
         }

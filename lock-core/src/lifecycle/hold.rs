@@ -33,8 +33,7 @@ pub(super) struct Hold {
     state: State,
     validity: Validity,
     auto_extend: bool,
-    /// When `min_hold` elapses.
-    kept_until: BootTime,
+    min_hold_until: BootTime,
     extend_at: BootTime,
     /// Whether the last extension has failed.
     is_failing: bool,
@@ -61,7 +60,7 @@ impl Hold {
             state: State::Held,
             validity: validity.limited_to(options.max_hold.map_or(NEVER, |max| step.at.now + max)),
             auto_extend: options.auto_extend,
-            kept_until: step.at.now + options.min_hold,
+            min_hold_until: step.at.now + options.min_hold,
             extend_at: NEVER,
             is_failing: false,
             watch: GrantWatch::new(step.at.now),
@@ -78,7 +77,7 @@ impl Hold {
             (_, Event::ExtendResponse(request, response)) => self.on_response(step, request, response),
             (_, Event::Hint) => self.watch.has_hint = true,
             (State::Extending { request, until }, _) if now >= until => {
-                self.on_failure(step, request, Error::no_response(step.at.service));
+                self.on_failure(step, request, (step.at.no_response)());
             }
             (State::Draining { until }, _) if now >= until => {
                 step.remote.on_cancelled(now, &step.at.settings.capabilities);
@@ -194,13 +193,14 @@ impl Hold {
         request.moves_deadline
     }
 
+    /// Starts draining. The `reason` applies only if the holder has not released the lease.
     fn end(&mut self, step: &mut Step<'_>, reason: LossReason) {
         if matches!(self.state, State::Draining { .. }) {
             return;
         }
         let is_outage = self.is_failing && reason == LossReason::Expired;
         if matches!(step.at.lease, LeaseStatus::Active | LeaseStatus::Lost) {
-            step.act(Action::EndLease(reason, is_outage.then(|| Error::no_response(step.at.service))));
+            step.act(Action::EndLease(reason, is_outage.then(step.at.no_response)));
         }
         if let State::Extending { request, .. } = self.state {
             self.finish(step, request, None);
@@ -235,7 +235,7 @@ impl Hold {
     fn ends_at(&self, at: &Conditions<'_>) -> BootTime {
         match at.lease {
             LeaseStatus::Active => self.validity.deadline,
-            LeaseStatus::Released => self.validity.deadline.min(self.kept_until),
+            LeaseStatus::Released => self.validity.deadline.min(self.min_hold_until),
             LeaseStatus::Unused | LeaseStatus::Lost => at.now,
         }
     }

@@ -27,7 +27,7 @@ pub(crate) struct Conditions<'a> {
     pub(crate) now: BootTime,
     pub(crate) is_closing: bool,
     pub(crate) is_caller_gone: bool,
-    /// Whether the claim is at the front of the client's queue. This and the next two are needed only between attempts.
+    /// Whether the claim is at the front of the client's queue. This and the next two are set only between attempts.
     pub(crate) is_at_front: bool,
     /// The outage that the queue's front has reported.
     pub(crate) queue_outage: Option<Error>,
@@ -36,15 +36,17 @@ pub(crate) struct Conditions<'a> {
     pub(crate) lease: LeaseStatus,
     /// The oldest command for the lease.
     pub(crate) command: Option<CommandKind>,
-    /// How errors name the service.
-    pub(crate) service: &'static str,
+    /// Builds the error for a response that is overdue.
+    pub(crate) no_response: &'a dyn Fn() -> Error,
 }
+
+pub(super) type Perform<'a> = &'a mut dyn FnMut(Action, &mut Claim);
 
 /// What a phase can read and change while it handles one event.
 pub(super) struct Step<'a> {
     pub(super) at: &'a Conditions<'a>,
     pub(super) remote: &'a mut RemoteState,
-    pub(super) perform: &'a mut dyn FnMut(Action, &mut Claim),
+    pub(super) perform: Perform<'a>,
 }
 
 impl Step<'_> {
@@ -65,8 +67,8 @@ pub(crate) enum Event {
     ReleaseResponse(Result<Release>),
     /// The claim that was replaced last is done.
     OldClaimDone,
-    /// The keeper has ended the lease, and dropped the caller and all requests. It has the lease's deadline, unless
-    /// the claim had left the queue.
+    /// The keeper has ended the lease, and dropped the caller and all requests. The value is the lease's deadline,
+    /// unless the claim had left the queue.
     Panicked(Option<BootTime>),
 }
 

@@ -31,7 +31,7 @@ use std::ops::ControlFlow::{Break, Continue};
 
 use self::acquire::Acquisition;
 use self::hold::Hold;
-use self::interface::Step;
+use self::interface::{Perform, Step};
 use self::release::Release;
 use crate::{BootTime, Capabilities, Claim};
 
@@ -62,17 +62,12 @@ impl Lifecycle {
 
     /// Returns a claim that only has to be released, for [`Action::ReplaceClaim`].
     pub(crate) fn replaced(remote: RemoteState, now: BootTime) -> Self {
-        Self { phase: Phase::Release(Release::new(release::State::Retrying { at: now })), remote }
+        Self { phase: Phase::Release(Release::new(release::State::Retrying { until: now })), remote }
     }
 
     /// Passes the actions that follow from `event` to `perform`, in order. Returns when the next [`Event::Wakeup`] is
     /// due, or `None` if the claim is done.
-    pub(crate) fn handle(
-        &mut self,
-        at: &Conditions<'_>,
-        event: Event,
-        perform: &mut dyn FnMut(Action, &mut Claim),
-    ) -> Option<BootTime> {
+    pub(crate) fn handle(&mut self, at: &Conditions<'_>, event: Event, perform: Perform<'_>) -> Option<BootTime> {
         let step = &mut Step { at, remote: &mut self.remote, perform };
         match (&mut self.phase, event) {
             (_, Event::Panicked(lease_deadline)) => self.phase = Phase::Release(Release::abandon(step, lease_deadline)),

@@ -21,8 +21,8 @@ pub(super) struct Polling {
     pub(super) has_hint: bool,
     /// Whether a hint caused the last request.
     was_hinted: bool,
-    /// Whether the watch can be kept. The service may never have registered one that was started during an outage.
-    is_watch_sound: bool,
+    /// The service may never have registered a watch that was started during an outage.
+    can_keep_watch: bool,
     /// The claim's place and the holder's token in the last response.
     last_response: Option<(Option<Place>, Option<FencingToken>)>,
 }
@@ -36,7 +36,7 @@ impl Polling {
             hints_from: NEVER,
             has_hint: false,
             was_hinted: false,
-            is_watch_sound: false,
+            can_keep_watch: false,
             last_response: None,
         }
     }
@@ -45,8 +45,10 @@ impl Polling {
         if self.has_hint { self.poll_at.min(self.hints_from) } else { self.poll_at }
     }
 
-    pub(super) fn on_due(&mut self, now: BootTime) {
+    /// Also records whether a hint or the poll has made the attempt due.
+    pub(super) fn is_due(&mut self, now: BootTime) -> bool {
         self.was_hinted = now < self.poll_at;
+        now >= self.next_attempt()
     }
 
     pub(super) fn after_contention(&mut self, step: &mut Step<'_>, contention: Contention) {
@@ -59,7 +61,7 @@ impl Polling {
         } else if has_changed {
             self.backoff.reset();
         }
-        if !std::mem::replace(&mut self.is_watch_sound, true) || has_moved || self.was_hinted {
+        if !std::mem::replace(&mut self.can_keep_watch, true) || has_moved || self.was_hinted {
             self.watch(step, Some(Watching::Turn));
         }
         self.poll_at = step.at.now + self.interval(step, contention.retry_after.unwrap_or(MAX_INTERVAL));
@@ -71,7 +73,7 @@ impl Polling {
         let delay = error.retry_delay(interval);
         // No hint may shorten a delay that the backend has requested.
         self.watch(step, (delay == interval).then_some(Watching::Turn));
-        self.is_watch_sound = false;
+        self.can_keep_watch = false;
         // A place in the service's queue expires unless a request renews it.
         let limit = if step.remote.claim.place.is_some() { step.remote.claim.ttl / 3 } else { Duration::MAX };
         self.poll_at = step.at.now + delay.min(limit).max(MIN_INTERVAL);

@@ -22,7 +22,7 @@ pub(super) struct Release {
 pub(super) enum State {
     Releasing,
     Retrying {
-        at: BootTime,
+        until: BootTime,
     },
     /// Without a release, a grant that belongs to a session would last as long as the client's other locks.
     Abandoned {
@@ -55,7 +55,7 @@ impl Release {
             (_, Event::ReleaseResponse(response)) => return self.on_response(step, response),
             (State::Releasing, _) => false,
             // With a command, a task may be waiting for the result.
-            (State::Retrying { at }, _) => step.at.now >= at || step.at.command.is_some(),
+            (State::Retrying { until }, _) => step.at.now >= until || step.at.command.is_some(),
             (State::Abandoned { until }, _) => step.at.now >= until || step.at.is_closing,
         };
         if is_due {
@@ -75,7 +75,7 @@ impl Release {
         if let Some(error) = retried {
             let delay = error.retry_delay(jitter(self.backoff.advance(), (step.at.settings.random)()));
             self.state =
-                State::Retrying { at: now + delay.clamp(MIN_BACKOFF / 2, step.remote.claim.ttl.max(MAX_BACKOFF)) };
+                State::Retrying { until: now + delay.clamp(MIN_BACKOFF / 2, step.remote.claim.ttl.max(MAX_BACKOFF)) };
         }
         let will_retry = retried.is_some();
         step.act(Action::ReportRelease { response, will_retry });
@@ -85,7 +85,7 @@ impl Release {
     pub(super) fn next_deadline(&self) -> BootTime {
         match self.state {
             State::Releasing => NEVER,
-            State::Retrying { at: deadline } | State::Abandoned { until: deadline } => deadline,
+            State::Retrying { until } | State::Abandoned { until } => until,
         }
     }
 }

@@ -64,7 +64,7 @@ impl RemoteState {
     pub(super) fn on_acquire_response(&mut self, now: BootTime, limits: &Capabilities, response: &Result<Attempt>) {
         self.is_acquiring = false;
         let granted = if let Ok(Attempt::Granted(grant)) = response { grant.ttl } else { Duration::ZERO };
-        self.may_last(now, limits, granted);
+        self.raise_expiry(now, limits, granted);
         match response {
             Ok(Attempt::Granted(grant)) => {
                 self.entry = Entry::Stored;
@@ -96,10 +96,10 @@ impl RemoteState {
         self.pending_extensions -= 1;
         match response {
             // A backend that combines several services returns the shortest of their TTLs.
-            Ok(Extension::Extended { ttl, .. }) => self.may_last(now, limits, requested.max(*ttl)),
+            Ok(Extension::Extended { ttl, .. }) => self.raise_expiry(now, limits, requested.max(*ttl)),
             Ok(Extension::Lost) => {}
             Err(error) => {
-                self.may_last(now, limits, if error.had_no_effect() { Duration::ZERO } else { requested });
+                self.raise_expiry(now, limits, if error.had_no_effect() { Duration::ZERO } else { requested });
                 self.on_error(error);
             }
         }
@@ -109,7 +109,7 @@ impl RemoteState {
     pub(super) fn on_cancelled(&mut self, now: BootTime, limits: &Capabilities) {
         self.pending_extensions = 0;
         self.claim.unsure = true;
-        self.may_last(now, limits, self.longest_pending);
+        self.raise_expiry(now, limits, self.longest_pending);
     }
 
     pub(super) fn on_release_response(&mut self, response: &Result<Release>) {
@@ -123,7 +123,7 @@ impl RemoteState {
         self.claim.unsure |= !error.had_no_effect();
     }
 
-    fn may_last(&mut self, now: BootTime, limits: &Capabilities, ttl: Duration) {
+    fn raise_expiry(&mut self, now: BootTime, limits: &Capabilities, ttl: Duration) {
         self.expires_by = self.expires_by.max(now + limits.longest_life(ttl.max(self.claim.ttl)));
     }
 }

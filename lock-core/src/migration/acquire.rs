@@ -62,7 +62,7 @@ impl Services {
         }
         match service.call(|backend| claim.try_acquire_on(backend)).await? {
             Attempt::Granted(grant) => {
-                service.highest_tokens.note(&claim.name, grant.token);
+                service.highest_tokens.record(&claim.name, grant.token);
                 side.token = Some(grant.token);
                 side.place = grant.place;
                 Ok(None)

@@ -220,7 +220,7 @@ impl Search<'_> {
             biased;
             tried = &mut request => tried,
             () = context.clock.sleep_until(context.clock.now() + context.service.overdue()) => {
-                self.set_error(Some(self.error.clone().unwrap_or_else(|| Error::no_response(context.service.name()))));
+                self.set_error(Some(self.error.clone().unwrap_or_else(|| context.service.no_response())));
                 request.await
             }
         };

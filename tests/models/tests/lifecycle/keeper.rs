@@ -3,7 +3,7 @@ use std::hash::{DefaultHasher, Hash, Hasher};
 use std::sync::Arc;
 use std::time::SystemTime;
 
-use lock_core::{BootTime, Claim, LockName, OwnerId};
+use lock_core::{BootTime, Claim, Error, ErrorKind, LockName, OwnerId};
 
 use crate::clock::NEVER;
 use crate::lease::{CommandKind, LeaseStatus};
@@ -191,7 +191,7 @@ impl Keeper {
             highest_token: None,
             lease: self.lease.map_or(LeaseStatus::Active, |lease| lease.status),
             command: self.command,
-            service: "service",
+            no_response: &|| Error::new(ErrorKind::Unavailable, "no response"),
         };
         let mut lifecycle = Lifecycle::clone(&self.snapshot.lifecycle);
         let mut old = None;
