@@ -39,10 +39,9 @@ use self::run::run;
 use self::search::{SEED_VARIABLE, search};
 
 /// Each of these seeds has found a fault. `scripts/test-mutants` checks that it still does if the fault is restored.
-const KEPT_SEEDS: [u64; 7] = [
+const KEPT_SEEDS: [u64; 6] = [
     169,                       // no release after a panic
-    1164,                      // an extension follows the release
-    1355,                      // a timeout is reported as an outage
+    2736,                      // a timeout is reported as an outage
     12_239,                    // no retry after half a TTL
     41_876,                    // releases pile up in a migration
     74_517,                    // close forgets a lock

@@ -330,3 +330,14 @@ async fn each_try_to_extend_leaves_time_for_another() {
     assert!(guard.is_held());
     assert!(locks.calls(Op::Extend) >= 2, "{}", locks.calls(Op::Extend));
 }
+
+#[tokio::test(start_paused = true)]
+async fn extensions_that_a_release_overtakes_fail_without_waiting_for_min_hold() {
+    let locks = TestLocks::new();
+    let guard = locks.client().lock("a").min_hold(Duration::from_secs(5)).await.unwrap();
+    let started = Instant::now();
+    let extend = async || (guard.extend(Duration::from_secs(60)).await.unwrap_err().kind(), started.elapsed());
+    let (first, second, released) = tokio::join!(extend(), extend(), guard.release());
+    assert_eq!([first, second], [(ErrorKind::Lost, Duration::ZERO); 2]);
+    assert_eq!((released.unwrap(), started.elapsed()), (Release::Released, Duration::from_secs(5)));
+}
