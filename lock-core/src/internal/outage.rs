@@ -4,7 +4,7 @@ use std::time::Duration;
 /// The percentage of its TTL that a holder has left, at least, when an extension is due.
 const REMAINING_PERCENT: u32 = 63;
 
-/// The shortest time for one extension, and between two. A service that grants almost nothing must not cause a busy loop.
+/// The shortest time for one extension, and between two, so that a tiny granted TTL causes no busy loop.
 pub const MIN_EXTENSION_INTERVAL: Duration = Duration::from_millis(10);
 
 /// Returns the backoff after a failed extension. It is short even for a long TTL: the service may have lost the lock

@@ -16,7 +16,7 @@ pub(crate) struct HighestTokens(Mutex<LruCache<LockName, FencingToken>>);
 
 impl Default for HighestTokens {
     fn default() -> Self {
-        // With a capacity from the start, it would allocate all of it immediately, even for a program with a single lock.
+        // An initial capacity would be allocated immediately, even for a program with a single lock.
         let mut highest = LruCache::unbounded();
         highest.resize(NAMES);
         Self(Mutex::new(highest))

@@ -94,7 +94,7 @@ pub(crate) async fn every_cargo_feature_is_documented() {
 pub(crate) async fn every_error_kind_and_loss_reason_is_documented() {
     let kinds = variants("lock-core/src/error.rs", "ErrorKind");
     assert_eq!(documented("errors.md", "Error kinds", "kind", None), kinds);
-    let reasons = variants("lock-core/src/client/loss.rs", "LossReason");
+    let reasons = variants("lock-core/src/loss_reason.rs", "LossReason");
     assert_eq!(documented("errors.md", "Loss reasons", "reason", None), reasons);
 }
 
