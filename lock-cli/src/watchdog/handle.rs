@@ -119,12 +119,15 @@ impl Watchdog {
     pub(crate) async fn kill_command(&mut self, group: Option<Pid>) {
         self.tell(ToWatchdog::Lost);
         let Some(watchdog) = self.id() else { return };
-        // Once the watchdog has reaped the command, the kernel may reuse the group's ID.
-        if let Some(group) = group
-            && matches!(Process::read(group.as_raw_pid()), Ok(Some(leader)) if leader.parent == watchdog.as_raw_pid())
-        {
-            let _ = kill_process_group(group, Signal::KILL);
-        }
+        let is_child =
+            |id: Pid| matches!(Process::read(id.as_raw_pid()), Ok(Some(it)) if it.parent == watchdog.as_raw_pid());
+        let _ = match group {
+            Some(group) if is_child(group) => kill_process_group(group, Signal::KILL),
+            // The watchdog has reaped the command, so the kernel may reuse the group's ID.
+            Some(_) => Ok(()),
+            // It may have been stopped before its first report. Only the watchdog can find the command without a scan.
+            None => kill_process(watchdog, Signal::CONT),
+        };
         Descendants::ALL.below(watchdog).kill_all(|| false).await;
         // So that it reaps them, and reports.
         let _ = kill_process(watchdog, Signal::CONT);

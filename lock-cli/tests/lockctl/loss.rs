@@ -147,6 +147,21 @@ async fn a_slow_scan_delays_neither_lockctl_nor_its_watchdog() {
     tokio::join!(expire(false), expire(true));
 }
 
+/// lockctl does not know the command's group in this case.
+#[tokio::test]
+async fn a_slow_scan_does_not_matter_if_the_watchdog_is_stopped_before_its_first_report() {
+    let locks = Locks::new();
+    let code = concat!(include_str!("../support/slow_proc.c"), include_str!("stop_after_spawn.c"));
+    let preload = compile(&locks, code, &["-shared", "-fPIC", "-DDELAY=3"]).await;
+    let command = ["run", "-s", "a", "--ttl", "5s", "sh", "-c", "sleep 1000 & echo $$ $!; wait"];
+    let mut holder = locks.lockctl_after("trap '' XFSZ", &command).env("LD_PRELOAD", preload).spawn().unwrap();
+    let members: [_; 2] = Output::of(&mut holder).pids().await.try_into().unwrap();
+    until(|| state(parent(members[0])) == Some('T')).await;
+    prlimit(Some(pid(&holder)), Resource::Fsize, Rlimit { current: Some(0), maximum: None }).unwrap();
+    locks.next_runs_alone(members).await;
+    assert_eq!(finished(holder).await.status, Some(70));
+}
+
 #[tokio::test]
 async fn a_process_in_another_session_is_found_without_the_kernel_s_lists_of_children() {
     let locks = Locks::new();
