@@ -114,6 +114,37 @@ fn a_panic_of_the_evict_hook_is_retried_only_if_the_lease_may_have_expired() {
 }
 
 #[test]
+fn a_claim_that_outlives_its_ttl_is_retried_only_after_a_call_that_may_have_been_resent() {
+    /// A copy of the request arrives after the response to a call that took `millis`.
+    async fn renewed_late(t: &Trial, millis: u64, is_waiter: bool) {
+        let mut holder = t.contender();
+        let mut silent = t.contender().with_ttl(t.ttl()).queueing();
+        if is_waiter {
+            holder.acquires().await;
+        }
+        silent.tries().await;
+        silent.tells(t.clock().now(), "try_acquire", &(), Duration::from_millis(millis));
+        tokio::join!(silent.falls_silent(), async {
+            tokio::time::sleep(t.ttl() / 2).await;
+            silent.claim().try_acquire_on(&silent.backend()).await.unwrap();
+        });
+        crate::suite::failure::refute!("not expired");
+    }
+    let result = |body| {
+        let suite = Suite::starting("memory", || {
+            let store = MemoryBackend::new();
+            Ok::<_, String>(move || store.clone())
+        });
+        let mut retries = 0;
+        let outcome = suite.with_paused_time().run_case(&case(&[], body), |_| retries += 1);
+        (retries, message(outcome).contains("slow enough to be resent"))
+    };
+    assert_eq!(result(|t| Box::pin(renewed_late(t, 99, false))), (0, false));
+    assert_eq!(result(|t| Box::pin(renewed_late(t, 100, false))), (3, true));
+    assert_eq!(result(|t| Box::pin(renewed_late(t, 100, true))), (3, true));
+}
+
+#[test]
 fn a_slow_task_does_not_hide_the_wrong_result_of_another() {
     let both = case(&[], |t| {
         Box::pin(async {

@@ -14,6 +14,7 @@ use crate::suite::failure::{Evidence, fail, fail_with_error, too_slow};
 use crate::trial::instance::Instance;
 use crate::trial::locking::OVERDUE;
 use crate::trial::polls::poll_times;
+use crate::trial::times::EARLIEST_RETRY;
 
 /// A backend may resend a request that is this slow. If the second copy of a release finds no grant, the backend cannot
 /// always tell whether the first copy or a force-release removed it.
@@ -32,6 +33,8 @@ pub(crate) struct Contender {
     yes: Option<Yes>,
     /// Whether it was granted the lock, and has not sent a release since.
     is_unreleased: AtomicBool,
+    /// Whether one of its calls was slow enough for the backend to resend a request.
+    may_have_resent: AtomicBool,
 }
 
 /// When the service last said yes, and to what.
@@ -56,7 +59,8 @@ type At = &'static Location<'static>;
 impl Contender {
     pub(crate) fn new(trial: &Trial, who: String, backend: Instance, name: LockName) -> Self {
         let claim = Claim::new(name, trial.long_ttl());
-        Self { trial: trial.clone(), who, backend, claim, yes: None, is_unreleased: AtomicBool::new(false) }
+        let (is_unreleased, may_have_resent) = Default::default();
+        Self { trial: trial.clone(), who, backend, claim, yes: None, is_unreleased, may_have_resent }
     }
 
     /// Another claim to the same lock, from the same client.
@@ -266,6 +270,10 @@ impl Contender {
         let now = self.trial.clock().now();
         let yes = self.yes.unwrap_or(Yes { sent: now, answered: now, ttl: self.claim.ttl });
         self.trial.clock().sleep_until(self.trial.over_at(yes.answered, yes.ttl)).await;
+        // The other copy of a resent request may have arrived after the response, and renewed the claim.
+        if self.may_have_resent.load(Ordering::Relaxed) && self.trial.stores(&self.claim).await {
+            too_slow("a claim outlived its TTL after a call that was slow enough to be resent");
+        }
     }
 
     /// The moment until which its last yes holds for certain.
@@ -346,6 +354,7 @@ impl Contender {
 
     /// Records a call that was made in another way.
     pub(crate) fn tells(&self, sent: BootTime, what: &str, answer: &dyn fmt::Debug, took: Duration) {
+        self.may_have_resent.fetch_or(took >= EARLIEST_RETRY, Ordering::Relaxed);
         self.trial.story().tell(sent, &self.who, what, answer, took);
     }
 

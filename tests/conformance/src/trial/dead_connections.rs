@@ -6,10 +6,8 @@ use lock_core::Backend;
 use tokio::time::{sleep, timeout};
 
 use crate::suite::failure::ensure;
+use crate::trial::times::EARLIEST_RETRY;
 use crate::{Contender, Network, Trial};
-
-/// Backends are assumed not to resend a request on a new connection sooner than this.
-const EARLIEST_RETRY: Duration = Duration::from_millis(100);
 
 /// A scheduling delay can hide a leak or imitate one, so a link fails when it leaks in `LEAKS` of `ROUNDS` rounds.
 const ROUNDS: usize = 8;

@@ -307,6 +307,14 @@ impl Trial {
         }
     }
 
+    /// Returns whether the service reports `claim` as a holder or a waiter. A failed request reports none.
+    pub(crate) async fn stores(&self, claim: &Claim) -> bool {
+        let backend = self.visitor().backend();
+        let both = async { [backend.holders(&claim.name).await, backend.queued_claims(&claim.name).await] };
+        let results = self.soon(both, "the holders and the queue").await;
+        results.into_iter().flatten().flatten().any(|stored| stored.owner == claim.owner.to_string())
+    }
+
     /// Waits until somebody holds the case's lock.
     pub(crate) async fn until_held(&self) {
         while self.holder().await.is_none() {

@@ -8,6 +8,9 @@ use crate::Trial;
 /// A number of locks or waiters that makes a crowd, and that a real service serves in a moment.
 pub(super) const MANY: usize = 300;
 
+/// Backends are assumed not to resend a request sooner than this.
+pub(super) const EARLIEST_RETRY: Duration = Duration::from_millis(100);
+
 /// How long things may take in this run, and how long what was promised lasts.
 impl Trial {
     /// A ttl for a grant that is to end within the case.

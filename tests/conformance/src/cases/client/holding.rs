@@ -106,6 +106,9 @@ async fn a_holder_learns_that_its_lock_was_taken_away(t: &Trial) {
     }
     let successor = operator.acquires().await;
     let reason = t.soon(guard.lost(), "the loss notification").await;
+    if reason == LossReason::Expired {
+        too_slow("the lease expired before the next request to the service");
+    }
     ensure!(reason == LossReason::Gone, "the lock was force-released, but the loss reason is {reason:?}");
     guard.has_lost().await;
     guard.has_nothing_to_release().await;

@@ -47,6 +47,7 @@ async fn a_grant_ends_of_itself_while_others_ask(t: &Trial) {
         rival.tries().await;
         sleep(t.ttl() / 10).await;
     }
+    t.all([silence]).await;
     rival.acquires().await;
 }
 
