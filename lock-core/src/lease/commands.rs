@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use tokio::sync::oneshot;
 
+use super::lifecycle_input::CommandKind;
 use super::signal::Signal;
-use super::status::CommandKind;
 use crate::{Release, Result};
 
 /// A request to a keeper. If it is dropped, its sender learns that there will be no reply.

@@ -6,9 +6,9 @@ use std::time::Duration;
 use tokio::sync::Notify;
 
 use super::commands::Commands;
+use super::lifecycle_input::LeaseStatus;
 use super::signal::Signal;
 use super::state::{End, LeaseState, Progress};
-use super::status::LeaseStatus;
 use super::validity::Validity;
 use crate::telemetry::{Metrics, log_event};
 use crate::{

@@ -2,18 +2,18 @@
 
 mod commands;
 mod handle;
+mod lifecycle_input;
 mod lost;
 mod signal;
 mod state;
-mod status;
 mod validity;
 
 pub(crate) use self::commands::Command;
 pub use self::handle::Lease;
 pub(crate) use self::handle::PendingLease;
+pub(crate) use self::lifecycle_input::{CommandKind, LeaseStatus};
 pub use self::lost::Lost;
 pub(crate) use self::signal::Signal;
 pub(crate) use self::state::End;
 pub use self::state::LeaseState;
-pub(crate) use self::status::{CommandKind, LeaseStatus};
 pub(crate) use self::validity::Validity;

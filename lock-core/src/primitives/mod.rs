@@ -7,7 +7,6 @@
 //! [reserved](crate::Lock::reserve), and count as held only when the caller receives them.
 
 mod election;
-mod gate;
 mod job_record;
 mod lease_set;
 mod lock_set;
@@ -17,11 +16,8 @@ mod once_per;
 mod options;
 mod period;
 mod periodic_run;
-mod permit;
 mod semaphore;
 mod set_acquisition;
-mod slot_search;
-mod slots;
 
 pub use self::election::Election;
 pub use self::lease_set::LeaseSet;
@@ -29,5 +25,4 @@ pub use self::lock_set::LockSet;
 pub use self::multi_lock::MultiLock;
 pub use self::observer::{Leader, Observer};
 pub use self::periodic_run::PeriodicRun;
-pub use self::permit::Permit;
-pub use self::semaphore::Semaphore;
+pub use self::semaphore::{Permit, Semaphore};

@@ -9,8 +9,8 @@ mod backoff;
 #[path = "../../../../lock-core/src/lifecycle/mod.rs"]
 #[expect(dead_code, unused_imports, reason = "the model needs no errors or logs")]
 mod lifecycle;
-#[path = "../../../../lock-core/src/lease/status.rs"]
-mod status;
+#[path = "../../../../lock-core/src/lease/lifecycle_input.rs"]
+mod lifecycle_input;
 #[path = "../../../../lock-core/src/lease/validity.rs"]
 mod validity;
 
@@ -24,7 +24,7 @@ mod clock {
 }
 
 mod lease {
-    pub(crate) use crate::status::{CommandKind, LeaseStatus};
+    pub(crate) use crate::lifecycle_input::{CommandKind, LeaseStatus};
     pub(crate) use crate::validity::Validity;
 }
 

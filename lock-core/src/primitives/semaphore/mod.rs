@@ -1,10 +1,15 @@
+mod gate;
+mod permit;
+mod slot_locks;
+mod waiting;
+
 use std::slice;
 use std::sync::Arc;
 use std::time::Duration;
 
+pub use self::permit::Permit;
+use self::slot_locks::Slots;
 use super::options::{acquire_forms, lock_options};
-use super::slots::Slots;
-use super::{Permit, slot_search};
 use crate::client::run_under;
 use crate::internal::block_on;
 use crate::telemetry::Role;
@@ -163,7 +168,7 @@ impl Semaphore {
         let outcome = async {
             self.check()?;
             let permit = if may_wait {
-                Some(slot_search::wait(&self.slots).await?)
+                Some(waiting::wait(&self.slots).await?)
             } else {
                 self.slots.try_some(self.permits()).await?
             };

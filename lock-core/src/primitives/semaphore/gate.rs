@@ -2,7 +2,7 @@
 //! that limit in its label, so that waiters with a higher one can use the other slots.
 use std::time::Duration;
 
-use super::slots::Slots;
+use super::slot_locks::Slots;
 use crate::backoff::jitter;
 use crate::client::LABEL_MAX;
 use crate::lifecycle::HoldOptions;

@@ -11,9 +11,9 @@ use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use tokio::sync::Notify;
 
-use super::Permit;
 use super::gate::{self, Untried};
-use super::slots::Slots;
+use super::permit::Permit;
+use super::slot_locks::Slots;
 use crate::backoff::{Backoff, HINT_BACKOFF, jitter};
 use crate::client::Attempts;
 use crate::keeper::{Target, Watches};

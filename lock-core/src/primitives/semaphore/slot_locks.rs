@@ -1,5 +1,5 @@
 //! The locks of a semaphore's slots.
-use super::Permit;
+use super::permit::Permit;
 use crate::client::Attempts;
 use crate::internal::quoted;
 use crate::{Error, ErrorKind, Lock, Result};
