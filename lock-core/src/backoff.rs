@@ -6,24 +6,31 @@ pub(crate) const HINT_BACKOFF: Duration = Duration::from_millis(50);
 
 /// A delay that doubles up to a limit.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Backoff {
+pub struct Backoff {
     min: Duration,
     pub(crate) max: Duration,
     pub(crate) current: Duration,
 }
 
 impl Backoff {
-    pub(crate) const fn new(min: Duration, max: Duration) -> Self {
+    /// Starts at `min`.
+    pub const fn new(min: Duration, max: Duration) -> Self {
         Self { min, max, current: min }
     }
 
+    /// Starts with one retry without a delay, and continues at `min`.
+    pub const fn after_immediate_retry(min: Duration, max: Duration) -> Self {
+        Self { min, max, current: Duration::ZERO }
+    }
+
     /// Returns the current delay, and doubles it for the next call.
-    pub(crate) fn advance(&mut self) -> Duration {
+    pub fn advance(&mut self) -> Duration {
         let next = self.current.saturating_mul(2).min(self.max).max(self.min);
         std::mem::replace(&mut self.current, next)
     }
 
-    pub(crate) fn reset(&mut self) {
+    /// Returns to the shortest delay.
+    pub fn reset(&mut self) {
         self.current = self.min;
     }
 
@@ -33,6 +40,6 @@ impl Backoff {
 }
 
 /// Returns between half of `delay` and all of it, so that clients do not retry in step. `random` is in `0.0..1.0`.
-pub(crate) fn jitter(delay: Duration, random: f32) -> Duration {
+pub fn jitter(delay: Duration, random: f32) -> Duration {
     delay / 2 + delay.mul_f32(random / 2.0)
 }

@@ -1,6 +1,7 @@
 //! Connects to the service, within the time that `--wait` allows.
 use std::time::Duration;
 
+use lock_core::internal::Backoff;
 use lock_core::{Clock, LockClient};
 use tokio::time::{sleep, timeout};
 
@@ -9,8 +10,7 @@ use crate::metrics::Connecting;
 use crate::run::waiting::{FIRST_NOTICE, NEXT_NOTICE};
 use crate::service::Service;
 
-/// The first and the longest backoff between attempts.
-const BACKOFF: (Duration, Duration) = (Duration::from_millis(50), Duration::from_secs(1));
+const BACKOFF: Backoff = Backoff::new(Duration::from_millis(50), Duration::from_secs(1));
 
 /// Returns what is left of `wait`. An unavailable service is retried only if there is a `wait`.
 ///
@@ -25,7 +25,7 @@ pub(crate) async fn connect(
     let started = clock.now();
     let left = || wait.map(|wait| wait.saturating_sub(clock.now().since(started)));
     let mut next_notice = started + FIRST_NOTICE;
-    let mut backoff = BACKOFF.0;
+    let mut backoff = BACKOFF;
     let check = async || {
         let started = clock.now();
         service.check(locks).await.inspect_err(|_| metrics.attempt_failed(clock.now().since(started)))
@@ -42,10 +42,9 @@ pub(crate) async fn connect(
             next_notice = clock.now() + NEXT_NOTICE;
         }
         let retry = async {
-            sleep(backoff).await;
+            sleep(backoff.advance()).await;
             check().await
         };
         result = timeout(left, retry).await.map_err(|_| failure)?;
-        backoff = BACKOFF.1.min(backoff * 2);
     }
 }

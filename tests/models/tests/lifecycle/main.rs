@@ -5,6 +5,7 @@
 #![cfg(test)]
 
 #[path = "../../../../lock-core/src/backoff.rs"]
+#[expect(dead_code, unreachable_pub, reason = "the backends use more of it")]
 mod backoff;
 #[path = "../../../../lock-core/src/lifecycle/mod.rs"]
 #[expect(dead_code, unused_imports, reason = "the model needs no errors or logs")]
