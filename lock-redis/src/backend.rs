@@ -12,9 +12,9 @@ use lock_core::{
 
 use crate::config::{Endpoint, RedisConfig};
 use crate::protocol::Grants;
-use crate::router::Router;
-use crate::shared::{SHARED, check_shared};
+use crate::protocol::shared::{SHARED, check_shared};
 use crate::stored_grant::StoredGrant;
+use crate::topology::Router;
 use crate::watch::watch_for_release;
 
 /// How many shared locks a listing reads concurrently.

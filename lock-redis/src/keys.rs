@@ -4,7 +4,7 @@ use std::time::Duration;
 use lock_core::internal::display_fn;
 use lock_core::{LockName, OwnerId};
 
-use crate::slot::{hash_tag, slot_of, tag_for};
+use crate::hash_slot::{hash_tag, slot_of, tag_for};
 
 /// The lifetime of a tombstone. The kernel gives up a closed socket after less than two minutes, and this is many times
 /// that.

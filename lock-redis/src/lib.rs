@@ -26,65 +26,43 @@
 //!
 #![cfg_attr(not(doctest), doc = include_str!("../manual.md"))]
 
-mod advisory_queue;
 mod backend;
-mod batch;
-mod cluster;
 mod config;
 mod connection;
-mod describe;
-mod dial;
 mod error;
-mod error_response;
-mod failover_time;
-mod handshake;
-mod info;
+mod hash_slot;
 mod inspect;
 mod keys;
-mod liveness;
 mod preflight;
-mod probes;
 mod protocol;
 mod queue;
-mod replication;
-mod router;
-mod scan;
 mod script;
-mod sentinel;
-mod sentinel_config;
 mod server;
-mod server_run;
-mod settings;
-mod shared;
-mod slot;
 mod stored_grant;
-mod subscriber;
-mod subscriptions;
-mod survey;
+mod topology;
 mod unwind_safety;
-mod url;
 mod watch;
 mod watermark;
 
 pub use backend::RedisBackend;
 pub use config::RedisConfig;
+pub use config::sentinel::SentinelConfig;
 pub use lock_core::Tls;
-pub use sentinel_config::SentinelConfig;
 
 /// Building blocks for backends that use several Redis servers: connections, scripts, key names and stored values.
 pub mod parts {
-    #[doc(hidden)]
-    pub use crate::advisory_queue::{QueueEntry, QueueState};
+    pub use crate::connection::server_run::ServerRun;
     pub use crate::connection::{Connection, patience};
     pub use crate::error::unexpected;
     pub use crate::keys::Keys;
     #[doc(hidden)]
+    pub use crate::protocol::shared::{READERS_LUA, SHARED, check_shared};
+    #[doc(hidden)]
+    pub use crate::queue::advisory::{QueueEntry, QueueState};
+    #[doc(hidden)]
     pub use crate::script::PRIMARY_LUA;
     pub use crate::script::{Script, Word, millis};
     pub use crate::server::Server;
-    pub use crate::server_run::ServerRun;
-    #[doc(hidden)]
-    pub use crate::shared::{READERS_LUA, SHARED, check_shared};
     pub use crate::stored_grant::StoredGrant;
     #[doc(hidden)]
     pub use crate::watch::watch_for_release;

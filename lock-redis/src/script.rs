@@ -18,7 +18,7 @@ pub struct Script {
 
 /// The Lua function `require_primary`, for the scripts of Redlock.
 #[doc(hidden)]
-pub const PRIMARY_LUA: &str = include_str!("primary.lua");
+pub const PRIMARY_LUA: &str = include_str!("require_primary.lua");
 
 /// Returns a lazily created script that consists of these files.
 macro_rules! script {

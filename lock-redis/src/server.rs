@@ -8,11 +8,11 @@ use redis::Value;
 use tokio::sync::watch;
 
 use crate::RedisConfig;
-use crate::batch::Batches;
+use crate::connection::dial::Dialer;
 use crate::connection::{Connection, IdentityCheck};
-use crate::dial::Dialer;
 use crate::error::{Unanswered, unexpected};
 use crate::keys::Keys;
+use crate::protocol::batch::Batches;
 use crate::queue::Queues;
 use crate::script::{Script, Word};
 

@@ -7,11 +7,11 @@ use lock_core::{Claim, Error, Holder, LockName, Mode, Result, Watching};
 use redis::{RedisError, Value};
 use tokio::time::timeout;
 
+use crate::connection::pubsub::Subscription;
 use crate::connection::{Connection, PATIENCE};
 use crate::queue::{ALARM, Position, TURN};
 use crate::server::Server;
 use crate::stored_grant::is_of;
-use crate::subscriptions::Subscription;
 
 impl Server {
     /// Waits until the event `what` may have occurred, as [`Backend::watch`](lock_core::Backend::watch) does.

@@ -1,0 +1,314 @@
+pub(crate) mod sentinel;
+mod url;
+
+use std::fmt;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use lock_core::internal::{URL_LIMIT, excerpt, truncate};
+use lock_core::{Address, CredentialsProvider, Password, Secret, Tls};
+
+use crate::config::sentinel::SentinelConfig;
+use crate::hash_slot::hash_tag;
+
+pub(crate) const REDLOCK_NEEDS_SERVERS: &str = "Redlock cannot use a proxy, because it reads each server's identity \
+    and uptime from INFO to detect restarts; list the servers themselves";
+
+/// Configuration for Redis or Valkey: a server's address, its sentinels or a cluster's seeds, and the protocol, TLS,
+/// credentials, database, key prefix and replicas.
+///
+/// See `docs/redis.md` for the URL options, the required ACL permissions and the stored format.
+#[derive(Clone, Debug)]
+pub struct RedisConfig {
+    pub(crate) endpoint: Endpoint,
+    /// Masked, since redis-cli reads the user of `redis://word@host` as a password.
+    pub(crate) user: Option<Secret>,
+    pub(crate) password: Option<Password>,
+    pub(crate) database: u32,
+    pub(crate) prefix: String,
+    pub(crate) is_eviction_allowed: bool,
+    pub(crate) replicas: u32,
+    pub(crate) replica_timeout: Duration,
+    pub(crate) is_resp2: bool,
+    pub(crate) is_proxied: bool,
+}
+
+/// Where the server listens.
+#[derive(Clone, Debug)]
+pub(crate) enum Endpoint {
+    Tcp { server: Address, tls: Option<Tls>, role: Role },
+    Unix(PathBuf),
+    Sentinel(Box<SentinelConfig>),
+    Cluster { seeds: Vec<Address>, tls: Option<Tls> },
+}
+
+/// What a server is expected to be.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Role {
+    Any,
+    /// The primary that the sentinels have named.
+    Primary,
+    /// One of its replicas, which only the preflight connects to.
+    Replica,
+    Sentinel,
+    /// A node of a cluster.
+    Node,
+    /// A node of a cluster that is importing a slot. It serves that slot only directly after `ASKING`.
+    Importer,
+}
+
+impl Role {
+    pub(crate) fn is_in_cluster(self) -> bool {
+        matches!(self, Self::Node | Self::Importer)
+    }
+}
+
+impl RedisConfig {
+    /// The default Redis port, used when a URL has none.
+    pub const DEFAULT_PORT: u16 = 6379;
+
+    /// Creates a configuration that connects over TCP, without TLS. URL: `redis://host:port` or `valkey://host:port`.
+    pub fn new(host: impl Into<String>, port: u16) -> Self {
+        Self::at(Endpoint::Tcp { server: (host, port).into(), tls: None, role: Role::Any })
+    }
+
+    /// Creates a configuration that connects over TLS. URL: `rediss://host:port` or `valkeys://host:port`.
+    ///
+    /// `tls` corresponds to the URL options `ca`, `cert`, `key`, `tls_server_name`, and `tls_verify` or
+    /// `ssl_cert_reqs`.
+    pub fn over_tls(host: impl Into<String>, port: u16, tls: Tls) -> Self {
+        Self::at(Endpoint::Tcp { server: (host, port).into(), tls: Some(tls), role: Role::Any })
+    }
+
+    /// Creates a configuration that connects to a Unix socket. URL: `redis+unix:///path/to/redis.sock`.
+    pub fn at_socket(path: impl Into<PathBuf>) -> Self {
+        Self::at(Endpoint::Unix(path.into()))
+    }
+
+    /// Creates a configuration that connects to the primary which the sentinels name, and follows each failover. URL:
+    /// `redis+sentinel://host1,host2,host3/service`.
+    ///
+    /// A failover can lose locks unless [`with_replicas`](Self::with_replicas) is set. Redlock does not accept this
+    /// configuration.
+    pub fn via_sentinel(sentinels: SentinelConfig) -> Self {
+        Self::at(Endpoint::Sentinel(Box::new(sentinels)))
+    }
+
+    /// Creates a configuration for the Redis Cluster to which the nodes `seeds` belong. URL:
+    /// `redis+cluster://host1,host2`.
+    ///
+    /// One reachable seed is enough. A failover can lose locks unless [`with_replicas`](Self::with_replicas) is set.
+    /// Redlock does not accept this configuration.
+    ///
+    /// Every operation fails with [`InvalidConfig`](lock_core::ErrorKind::InvalidConfig) if `seeds` is empty, the
+    /// database is not 0, or the prefix has a `{` but no hash tag.
+    pub fn in_cluster<A: Into<Address>>(seeds: impl IntoIterator<Item = A>) -> Self {
+        Self::at(Endpoint::Cluster { seeds: seeds.into_iter().map(Into::into).collect(), tls: None })
+    }
+
+    /// Like [`in_cluster`](Self::in_cluster), with TLS to every node. URL: `rediss+cluster://host1,host2`.
+    pub fn in_cluster_over_tls<A: Into<Address>>(seeds: impl IntoIterator<Item = A>, tls: Tls) -> Self {
+        Self::at(Endpoint::Cluster { seeds: seeds.into_iter().map(Into::into).collect(), tls: Some(tls) })
+    }
+
+    /// Returns the server's address as it appears in messages, such as `redis at localhost:6379`.
+    pub fn address(&self) -> impl fmt::Display + '_ {
+        &self.endpoint
+    }
+
+    pub(crate) fn tls(&self) -> Option<&Tls> {
+        match &self.endpoint {
+            Endpoint::Tcp { tls, .. } | Endpoint::Cluster { tls, .. } => tls.as_ref(),
+            Endpoint::Sentinel(sentinels) => sentinels.tls.as_ref(),
+            Endpoint::Unix(_) => None,
+        }
+    }
+
+    pub(crate) fn role(&self) -> Role {
+        match self.endpoint {
+            Endpoint::Tcp { role, .. } => role,
+            Endpoint::Unix(_) | Endpoint::Sentinel(_) | Endpoint::Cluster { .. } => Role::Any,
+        }
+    }
+
+    pub(crate) fn uses_resp2(&self) -> bool {
+        self.is_resp2 || self.is_proxied
+    }
+
+    /// Returns why the settings cannot be combined, if they cannot.
+    pub(crate) fn conflict(&self) -> Option<&'static str> {
+        let is_cluster = matches!(self.endpoint, Endpoint::Cluster { .. }) || self.role().is_in_cluster();
+        let is_direct = matches!(self.endpoint, Endpoint::Unix(_) | Endpoint::Tcp { role: Role::Any, .. });
+        if is_cluster && self.database != 0 {
+            Some("invalid database for a cluster: expected 0; separate the locks with prefix= instead")
+        } else if is_cluster && self.prefix.contains('{') && hash_tag(&self.prefix).is_none() {
+            Some("invalid prefix for a cluster: expected no \"{\", or a hash tag that is not empty, as in {locks}:")
+        } else if self.is_proxied && !is_direct {
+            Some("proxy=true needs the proxy's own address, as in redis://host:port?proxy=true")
+        } else if self.is_proxied && self.database != 0 {
+            Some("invalid database with proxy=true: expected 0, because proxies do not forward SELECT")
+        } else if self.is_proxied && self.replicas > 0 {
+            Some("replicas cannot be combined with proxy=true, because proxies do not forward WAIT")
+        } else {
+            None
+        }
+    }
+
+    /// Returns the advice for a server that turns out to be a node of a cluster.
+    pub(crate) fn cluster_advice(&self) -> String {
+        let scheme = if self.tls().is_some() { "rediss+cluster" } else { "redis+cluster" };
+        let host = match &self.endpoint {
+            Endpoint::Tcp { server, .. } => server.to_string(),
+            _ => "HOST:PORT".to_owned(),
+        };
+        let database = if self.database == 0 { "" } else { ", but without the database" };
+        format!("use {scheme}://{host} with the same credentials and options{database}")
+    }
+
+    /// Returns why Redlock cannot use this configuration, if it cannot.
+    #[doc(hidden)]
+    pub fn redlock_conflict(&self) -> Option<&'static str> {
+        if self.is_proxied {
+            Some(REDLOCK_NEEDS_SERVERS)
+        } else if self.replicas > 0 || matches!(self.endpoint, Endpoint::Sentinel(_) | Endpoint::Cluster { .. }) {
+            Some("Redlock needs independent servers; use the Redis backend for Sentinel, Cluster and replicas")
+        } else {
+            None
+        }
+    }
+
+    pub(crate) fn at(endpoint: Endpoint) -> Self {
+        Self {
+            endpoint,
+            user: None,
+            password: None,
+            database: 0,
+            prefix: "lock:".to_owned(),
+            is_eviction_allowed: false,
+            replicas: 0,
+            replica_timeout: Duration::from_secs(1),
+            is_resp2: false,
+            is_proxied: false,
+        }
+    }
+
+    /// Sets the ACL user to authenticate as. URL: `redis://user@host`.
+    ///
+    /// The default is the server's `default` user.
+    #[must_use]
+    pub fn with_user(mut self, user: impl Into<String>) -> Self {
+        self.user = Some(Secret::new(user));
+        self
+    }
+
+    /// Sets the password to authenticate with. URL: `redis://user:password@host` or `redis://:password@host`.
+    ///
+    /// By default, no password is sent.
+    #[must_use]
+    pub fn with_password(mut self, password: Secret) -> Self {
+        self.password = Some(Password::Given(password));
+        self
+    }
+
+    /// Reads the password from `file`, ignoring a trailing newline. URL option: `password_file`.
+    ///
+    /// The file is read again for each new connection, so the password can be rotated.
+    #[must_use]
+    pub fn with_password_file(mut self, file: impl Into<PathBuf>) -> Self {
+        self.password = Some(Password::InFile(file.into()));
+        self
+    }
+
+    /// Authenticates each connection with credentials from `provider`, in place of a password.
+    #[must_use]
+    pub fn with_credentials(mut self, provider: CredentialsProvider) -> Self {
+        self.password = Some(Password::Provider(provider));
+        self
+    }
+
+    /// Selects the logical database that stores the locks. URL: the path, as in `redis://host/1`, or the option `db`.
+    ///
+    /// The default is 0.
+    #[must_use]
+    pub fn with_database(mut self, database: u32) -> Self {
+        self.database = database;
+        self
+    }
+
+    /// Sets the prefix of all keys. URL option: `prefix`.
+    ///
+    /// The default is `lock:`, which separates locks from application data. For mutual exclusion with another Redis
+    /// lock library, use the same prefix as that library, which may be empty.
+    #[must_use]
+    pub fn with_prefix(mut self, prefix: impl Into<String>) -> Self {
+        self.prefix = prefix.into();
+        self
+    }
+
+    /// Sets whether to accept a server that evicts keys when it reaches `maxmemory`. URL option: `eviction=allowed`.
+    ///
+    /// By default, the preflight checks reject such a server when the client connects. Many eviction policies evict
+    /// lock keys first, and evicting a held lock allows two concurrent holders.
+    #[must_use]
+    pub fn with_eviction_allowed(mut self, is_allowed: bool) -> Self {
+        self.is_eviction_allowed = is_allowed;
+        self
+    }
+
+    /// Sets how many replicas must confirm each grant and extension. URL option: `replicas`.
+    ///
+    /// The default is 0. With fewer confirmations, the operation fails with
+    /// [`Unavailable`](lock_core::ErrorKind::Unavailable). A lock survives a failover if the promoted replica has
+    /// confirmed it. Redlock does not accept this setting.
+    #[must_use]
+    pub fn with_replicas(mut self, replicas: u32) -> Self {
+        self.replicas = replicas;
+        self
+    }
+
+    /// Sets how long to wait for the [replicas](Self::with_replicas). URL option: `replica_timeout`.
+    ///
+    /// The default is 1 s. The wait is at least 1 ms, and is cut to just under half of the client's `op_timeout`.
+    #[must_use]
+    pub fn with_replica_timeout(mut self, timeout: Duration) -> Self {
+        self.replica_timeout = timeout;
+        self
+    }
+
+    /// Sets whether to use RESP2, for a server that does not support RESP3. URL option: `protocol=resp2`.
+    ///
+    /// The default is RESP3. With RESP2, the client opens a second connection when it first subscribes to a lock.
+    #[must_use]
+    pub fn with_resp2(mut self, is_resp2: bool) -> Self {
+        self.is_resp2 = is_resp2;
+        self
+    }
+
+    /// Sets whether the server is a proxy such as twemproxy or Envoy. URL option: `proxy=true`.
+    ///
+    /// The client then uses RESP2, and sends only `AUTH`, `PING`, `EVAL` and `EVALSHA`. It polls, cannot list locks and
+    /// cannot check the server's settings. Every operation fails with
+    /// [`InvalidConfig`](lock_core::ErrorKind::InvalidConfig) in combination with Sentinel, a cluster, replicas or a
+    /// database other than 0. Redlock does not accept this setting.
+    #[must_use]
+    pub fn with_proxy(mut self, is_proxied: bool) -> Self {
+        self.is_proxied = is_proxied;
+        self
+    }
+}
+
+/// As messages show the server.
+impl fmt::Display for Endpoint {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Sentinel(sentinels) => write!(f, "redis service \"{}\"", excerpt(&sentinels.service)),
+            Self::Cluster { seeds, .. } => {
+                let seeds = Vec::from_iter(seeds.iter().map(ToString::to_string)).join(",");
+                write!(f, "redis cluster at {}", truncate(&seeds, URL_LIMIT))
+            }
+            Self::Tcp { server, role: Role::Sentinel, .. } => write!(f, "sentinel at {server}"),
+            Self::Tcp { server, .. } => write!(f, "redis at {server}"),
+            Self::Unix(path) => write!(f, "redis at {}", truncate(&path.to_string_lossy(), URL_LIMIT)),
+        }
+    }
+}

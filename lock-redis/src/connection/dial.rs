@@ -1,0 +1,220 @@
+use std::collections::BTreeMap;
+use std::future::pending;
+use std::net::SocketAddr;
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
+
+use futures_util::TryFutureExt;
+use futures_util::future::{BoxFuture, join_all};
+use lock_core::internal::ConnectionLog;
+use lock_core::{Address, Error, ErrorKind, Result, Secret, Tls};
+use lock_net::{Authenticator, Login, RemoteHost, SharedTimeouts, Stream, TlsClient};
+use redis::aio::PubSub;
+use tokio::time::timeout;
+
+use crate::RedisConfig;
+use crate::config::{Endpoint, Role};
+use crate::connection::handshake::{Handshake, Wire};
+use crate::connection::info::Info;
+
+/// How long one address is tried before the next one starts beside it. It outlasts the pause of a fork, since another
+/// address may by mistake be another server, with other locks.
+const ATTEMPT_DELAY: Duration = Duration::from_secs(1);
+
+/// How long a new client waits at most for a majority of its sentinels or seeds, once one has responded. That one may
+/// be wrong, and nearer than the others.
+const MAJORITY_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// Where an address came from that is not in the URL.
+#[derive(Clone, Copy)]
+pub(crate) struct Announcer {
+    pub(crate) name: &'static str,
+    /// How to make it announce another address.
+    pub(crate) settings: &'static str,
+}
+
+/// Returns a future that looks for a failover, and resolves once the server has been replaced.
+pub(crate) type FailoverCheck = Box<dyn Fn() -> BoxFuture<'static, ()> + Send + Sync>;
+
+/// Opens the connections to one server.
+pub(crate) struct Dialer {
+    pub(crate) config: RedisConfig,
+    pub(crate) timeouts: SharedTimeouts,
+    pub(crate) log: Arc<ConnectionLog>,
+    pub(crate) failover_check: Option<FailoverCheck>,
+    pub(crate) announcer: Option<Announcer>,
+    target: Target,
+    authenticator: Arc<Authenticator>,
+    is_for_redlock: bool,
+}
+
+enum Target {
+    Tcp(Box<RemoteHost>, Option<Tls>),
+    Unix(PathBuf),
+    /// A configuration that cannot be dialed, and why.
+    Invalid(&'static str),
+}
+
+impl Dialer {
+    pub(crate) fn new(config: RedisConfig) -> Self {
+        let target = match config.endpoint.clone() {
+            Endpoint::Tcp { server, tls, .. } => {
+                Target::Tcp(Box::new(RemoteHost::new(server).with_attempt_delay(ATTEMPT_DELAY)), tls)
+            }
+            Endpoint::Unix(path) => Target::Unix(path),
+            Endpoint::Sentinel(_) | Endpoint::Cluster { .. } => Target::Invalid("expected the address of one server"),
+        };
+        Self {
+            target: config.conflict().map_or(target, Target::Invalid),
+            authenticator: Arc::new(Authenticator::new(config.user.clone(), config.password.clone())),
+            timeouts: SharedTimeouts::default(),
+            log: Arc::default(),
+            failover_check: None,
+            announcer: None,
+            is_for_redlock: false,
+            config,
+        }
+    }
+
+    /// Returns a dialer that connects only to an independent server.
+    pub(crate) fn for_redlock(config: RedisConfig) -> Self {
+        let dialer = Self::new(config);
+        let target = dialer.config.redlock_conflict().map_or(dialer.target, Target::Invalid);
+        Self { target, is_for_redlock: true, ..dialer }
+    }
+
+    /// Returns a dialer for one server of this deployment, which shares the timeouts and the accepted credentials.
+    pub(crate) fn for_server(&self, server: Address, role: Role) -> Self {
+        let endpoint = Endpoint::Tcp { server, tls: self.config.tls().cloned(), role };
+        Self {
+            timeouts: self.timeouts.clone(),
+            // A shared log reports each other server as a failover.
+            log: if role == Role::Primary { Arc::clone(&self.log) } else { Arc::default() },
+            authenticator: Arc::clone(&self.authenticator),
+            ..Self::new(RedisConfig { endpoint, ..self.config.clone() })
+        }
+    }
+
+    pub(crate) fn majority_timeout(&self) -> Duration {
+        MAJORITY_TIMEOUT.min(self.timeouts.request() / 2)
+    }
+
+    /// Resolves if a failover replaces the server. Only a request that waits for a connection or is overdue polls this.
+    pub(crate) async fn replaced(&self) {
+        match &self.failover_check {
+            Some(check) => check().await,
+            None => pending().await,
+        }
+    }
+
+    pub(crate) async fn dial(&self) -> Result<Wire> {
+        let open = |login| self.open(login).map_err(|error| self.with_origin(error));
+        let wire = self.authenticator.authenticate(&self.timeouts, open).await;
+        // No command about a lock was sent.
+        wire.map_err(|error| error.without_effect().in_context(format_args!("connecting to {}", self.config.endpoint)))
+    }
+
+    fn with_origin(&self, error: Error) -> Error {
+        let Some(Announcer { name, settings }) = self.announcer.filter(|_| error.kind() == ErrorKind::Unavailable)
+        else {
+            return error;
+        };
+        let origin = format!("{name} announced this address; behind NAT or port mapping, {settings}");
+        Error::new(error.kind(), format!("{error}; {origin}"))
+    }
+
+    /// Opens a connection for subscriptions to the server that `wire` is connected to.
+    pub(crate) async fn dial_pubsub(&self, wire: &Wire) -> Result<PubSub> {
+        let open = |login: Option<Login>| async move {
+            let login = login.or_else(|| self.login_without_password());
+            let handshake = self.handshake(login.as_ref());
+            match (&self.target, wire.address) {
+                (Target::Tcp(host, tls), Some(address)) => {
+                    let tls = TlsClient::load(tls.as_ref(), &host.address().host).await?;
+                    handshake.pubsub(Stream::connect(address, tls.as_ref()).await?).await
+                }
+                (Target::Unix(path), _) => handshake.pubsub(connect_unix(path).await?).await,
+                _ => Err(Error::new(ErrorKind::Unexpected, "the connection has no address")),
+            }
+        };
+        let open = |login| self.timeouts.connect_deadline().run("the server", open(login));
+        self.authenticator.authenticate(&self.timeouts, open).await
+    }
+
+    /// Returns one address for each distinct primary that the host name leads to, if it has several addresses.
+    pub(crate) async fn primaries(&self) -> Result<Vec<SocketAddr>> {
+        let Target::Tcp(host, tls) = &self.target else { return Ok(Vec::new()) };
+        let addresses = &host.resolve().await?;
+        if addresses.len() == 1 {
+            return Ok(Vec::new());
+        }
+        let tls = TlsClient::load(tls.as_ref(), &host.address().host).await?;
+        let login = self.authenticator.accepted().or_else(|| self.login_without_password());
+        let identify = async |address: SocketAddr| {
+            let info = self.connect(address, tls.as_ref(), login.as_ref()).await.ok()?.info().await?;
+            Some((info.get("run_id").filter(|_| info.get("role") == Some("master"))?.to_owned(), address))
+        };
+        let limit = self.timeouts.request() / 3;
+        let servers = join_all(addresses.iter().map(|address| timeout(limit, identify(*address)))).await;
+        Ok(BTreeMap::from_iter(servers.into_iter().flatten().flatten()).into_values().collect())
+    }
+
+    async fn open(&self, login: Option<Login>) -> Result<Wire> {
+        let deadline = self.timeouts.connect_deadline();
+        let login = login.or_else(|| self.login_without_password());
+        let login = login.as_ref();
+        let (host, tls) = match &self.target {
+            Target::Tcp(host, tls) => (host, &TlsClient::load(tls.as_ref(), &host.address().host).await?),
+            Target::Unix(path) => {
+                let connect = async { self.handshake(login).wire(connect_unix(path).await?).await };
+                return deadline.run("the server", connect).await;
+            }
+            Target::Invalid(reason) => return Err(Error::new(ErrorKind::InvalidConfig, *reason)),
+        };
+        // A server that cannot grant locks is the last resort. It can still be inspected, and reports why it cannot.
+        let last_resort = &Mutex::new(None);
+        let attempt = |address, has_others| async move {
+            let mut wire = self.connect(address, tls.as_ref(), login).await?;
+            let is_unfit = |info: Info| info.get("role") == Some("slave") || info.get("loading") == Some("1");
+            if has_others && !self.config.is_proxied && wire.info().await.is_some_and(is_unfit) {
+                last_resort.lock().unwrap_or_else(PoisonError::into_inner).replace(wire);
+                return Err(Error::new(ErrorKind::Unavailable, "the server is a replica, or is loading its data"));
+            }
+            Ok(wire)
+        };
+        let wire = host.connect(deadline, attempt).await;
+        wire.or_else(|error| last_resort.lock().unwrap_or_else(PoisonError::into_inner).take().ok_or(error))
+    }
+
+    async fn connect(&self, address: SocketAddr, tls: Option<&TlsClient>, login: Option<&Login>) -> Result<Wire> {
+        let stream = Stream::connect(address, tls).await?;
+        let status = stream.status();
+        let mut wire = Handshake { status: Some(&status), ..self.handshake(login) }.wire(stream).await?;
+        wire.address = Some(address);
+        Ok(wire)
+    }
+
+    /// Without a password, the client crate would skip authentication and ignore the user.
+    fn login_without_password(&self) -> Option<Login> {
+        let hint = match self.config.role() {
+            Role::Sentinel => "sentinel_username was given without a password",
+            _ => "a user was given without a password; for a password alone, use redis://:password@host",
+        };
+        self.config.user.clone().map(|user| Login { user: Some(user), password: Secret::new(""), hint: Some(hint) })
+    }
+
+    fn handshake<'a>(&'a self, login: Option<&'a Login>) -> Handshake<'a> {
+        Handshake { config: &self.config, login, is_for_redlock: self.is_for_redlock, status: None }
+    }
+}
+
+#[cfg(unix)]
+async fn connect_unix(path: &Path) -> Result<tokio::net::UnixStream> {
+    tokio::net::UnixStream::connect(path).await.map_err(lock_net::io_error)
+}
+
+#[cfg(not(unix))]
+async fn connect_unix(_path: &Path) -> Result<Stream> {
+    Err(Error::new(ErrorKind::InvalidConfig, "Unix sockets are not supported on this platform; use redis://host"))
+}

@@ -1,0 +1,181 @@
+//! Turns a stream into an authenticated connection.
+use std::future::poll_fn;
+use std::net::SocketAddr;
+use std::pin::pin;
+use std::sync::{Arc, Weak};
+use std::task::Poll;
+
+use lock_core::{Error, ErrorKind, Result, Secret};
+use lock_net::{Login, StreamStatus};
+use redis::aio::{MultiplexedConnection, PubSub};
+use redis::{AsyncConnectionConfig, ProtocolVersion, RedisConnectionInfo, RedisError};
+use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::task::AbortHandle;
+
+use crate::config::{REDLOCK_NEEDS_SERVERS, RedisConfig, Role};
+use crate::connection::info::Info;
+use crate::connection::pubsub::Subscriptions;
+use crate::error::response::ErrorResponse;
+use crate::error::{classify_handshake, unexpected_cluster};
+
+/// How many commands may wait to be written. Any more would only wait elsewhere.
+const QUEUE: usize = 1024;
+
+/// An authenticated connection, and the task that drives it until this is dropped.
+pub(crate) struct Wire {
+    pub(crate) redis: MultiplexedConnection,
+    /// Each request that is under way has a clone.
+    pub(crate) requests: Arc<()>,
+    pub(crate) subscriptions: Arc<Subscriptions>,
+    /// `None` for a Unix socket.
+    pub(crate) address: Option<SocketAddr>,
+    driver: AbortHandle,
+}
+
+impl Wire {
+    /// Returns `None` if `INFO` is denied or fails.
+    pub(crate) async fn info(&mut self) -> Option<Info> {
+        redis::cmd("INFO").query_async(&mut self.redis).await.ok().map(Info)
+    }
+}
+
+impl Drop for Wire {
+    fn drop(&mut self) {
+        self.driver.abort();
+    }
+}
+
+/// The settings and credentials for one handshake.
+#[derive(Clone, Copy)]
+pub(crate) struct Handshake<'a> {
+    pub(crate) config: &'a RedisConfig,
+    pub(crate) login: Option<&'a Login>,
+    pub(crate) is_for_redlock: bool,
+    /// Reports a failure of TLS, which the client crate sees only as a closed connection.
+    pub(crate) status: Option<&'a StreamStatus>,
+}
+
+impl Handshake<'_> {
+    /// Opens a connection for commands. With RESP3, it also carries Pub/Sub messages.
+    pub(crate) async fn wire(self, stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static) -> Result<Wire> {
+        let subscriptions = Arc::new(Subscriptions::new());
+        let mut settings = AsyncConnectionConfig::new()
+            // Each request has its own timeout.
+            .set_response_timeout(None)
+            .set_connection_timeout(None)
+            .set_pipeline_buffer_size(QUEUE);
+        if !self.config.uses_resp2() {
+            let receiver = Arc::clone(&subscriptions);
+            settings = settings.set_push_sender(move |push| receiver.push(push));
+        }
+        let opened = MultiplexedConnection::new_with_config(&self.connection_info(), stream, settings).await;
+        let (redis, driver) = opened.map_err(|error| self.explain(error))?;
+        let requests = Arc::new(());
+        let driver = tokio::spawn(drive(driver, Arc::downgrade(&requests), Arc::clone(&subscriptions))).abort_handle();
+        let mut wire = Wire { redis, requests, subscriptions, address: None, driver };
+        if self.config.uses_resp2() {
+            self.verify(&mut wire).await?;
+        }
+        Ok(wire)
+    }
+
+    /// Opens a connection for subscriptions only, which RESP2 needs.
+    pub(crate) async fn pubsub(self, stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static) -> Result<PubSub> {
+        PubSub::new(&self.connection_info(), stream).await.map_err(|error| self.explain(error))
+    }
+
+    /// Sends one command, since a RESP2 handshake may be empty. It shows a server that is unresponsive, is full or
+    /// needs a password. `INFO` also shows a proxy that would otherwise close the connection later, under a request.
+    async fn verify(self, wire: &mut Wire) -> Result<()> {
+        let command: &[&str] = if self.config.is_proxied { &["PING"] } else { &["INFO", "server"] };
+        match redis::Cmd::new().arg(command).exec_async(&mut wire.redis).await {
+            Err(error) if ErrorResponse::parse(&error).is_none_or(ErrorResponse::rejects_the_connection) => {
+                Err(self.explain(error))
+            }
+            _ => Ok(()),
+        }
+    }
+
+    fn connection_info(self) -> RedisConnectionInfo {
+        let protocol = if self.config.uses_resp2() { ProtocolVersion::RESP2 } else { ProtocolVersion::RESP3 };
+        let mut info = RedisConnectionInfo::default()
+            .set_db(self.config.database.into())
+            .set_protocol(protocol)
+            .set_skip_set_lib_name();
+        if let Some(Login { user, password, .. }) = self.login {
+            info = info.set_password(password.expose());
+            if let Some(user) = user {
+                info = info.set_username(user.expose());
+            }
+        }
+        info
+    }
+
+    fn explain(self, error: RedisError) -> Error {
+        let dropped = || Error::new(ErrorKind::Unavailable, "the server closed the connection during the handshake");
+        if let Some(error) = self.status.and_then(StreamStatus::failure).or(error.is_connection_dropped().then(dropped))
+        {
+            // twemproxy closes the connection on a command that it does not forward.
+            return if error.kind() == ErrorKind::Unavailable { self.with_proxy_hint(error) } else { error };
+        }
+        if !self.config.uses_resp2() && self.lacks_resp3(&error) {
+            // The text is fixed, since the response can echo a password.
+            let message = "the server does not support HELLO 3 (RESP3); add the option protocol=resp2";
+            return self.with_proxy_hint(Error::new(ErrorKind::Unsupported, message));
+        }
+        if let Some(error) = unexpected_cluster(&error, self.config) {
+            return error;
+        }
+        let secret = match self.login {
+            // A user without a password may be a misplaced password.
+            Some(Login { user: Some(user), password, .. }) if password.expose().is_empty() => user,
+            Some(login) => &login.password,
+            None => &Secret::new(""),
+        };
+        let options = "sentinels use sentinel_username, and sentinel_password or sentinel_password_file";
+        let hint = self.login.and_then(|it| it.hint).or((self.config.role() == Role::Sentinel).then_some(options));
+        classify_handshake(error, secret).with_rejection_hint(hint)
+    }
+
+    fn lacks_resp3(self, error: &RedisError) -> bool {
+        match ErrorResponse::parse(error) {
+            None => error.kind() == redis::ErrorKind::RESP3NotSupported,
+            // Some versions of Envoy require AUTH before they look at HELLO and its credentials.
+            Some(response) if response.code == "NOAUTH" => self.login.is_some(),
+            Some(response) => response.code == "NOPROTO" || response.is_unknown_command("hello"),
+        }
+    }
+
+    fn with_proxy_hint(self, error: Error) -> Error {
+        let hint = match self.config.role() {
+            _ if self.is_for_redlock => REDLOCK_NEEDS_SERVERS,
+            _ if self.config.is_proxied => match self.login.and_then(|login| login.user.as_ref()) {
+                Some(_) => "twemproxy accepts no user, so write redis://:password@host",
+                None => return error,
+            },
+            Role::Any => "for a proxy such as twemproxy or Envoy, add the option proxy=true",
+            Role::Node => "for a proxy such as twemproxy or Envoy, use redis://host:port?proxy=true",
+            Role::Primary | Role::Replica | Role::Sentinel | Role::Importer => return error,
+        };
+        Error::new(error.kind(), format!("{error}; {hint}"))
+    }
+}
+
+/// Drives a connection. With several requests in flight, it lets the tasks that are ready run first, so that their
+/// requests share one write.
+async fn drive(driver: impl Future<Output = ()>, requests: Weak<()>, subscriptions: Arc<Subscriptions>) {
+    let mut driver = pin!(driver);
+    let mut has_yielded = false;
+    poll_fn(|cx| {
+        // One reference belongs to the connection.
+        has_yielded = requests.strong_count() > 2 && !has_yielded;
+        if has_yielded {
+            cx.waker().wake_by_ref();
+            return Poll::Pending;
+        }
+        driver.as_mut().poll(cx)
+    })
+    .await;
+    // With RESP2, nothing else reports a closed connection.
+    subscriptions.end();
+}

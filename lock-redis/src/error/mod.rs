@@ -1,0 +1,103 @@
+pub(crate) mod response;
+
+use std::fmt;
+use std::time::Duration;
+
+use lock_core::internal::scrub;
+use lock_core::{Error, ErrorKind, Secret};
+use redis::{ErrorKind as RedisKind, RedisError};
+
+use crate::config::{RedisConfig, Role};
+use crate::error::response::ErrorResponse;
+
+/// Converts an error of the client crate.
+pub(crate) fn classify(error: RedisError) -> Error {
+    if let Some(response) = ErrorResponse::parse(&error) {
+        return response.to_error().with_source(error);
+    }
+    let (kind, remedy) = match error.kind() {
+        RedisKind::AuthenticationFailed => (ErrorKind::Denied, "; check the user and the password"),
+        RedisKind::InvalidClientConfig => (ErrorKind::InvalidConfig, ""),
+        RedisKind::Parse | RedisKind::UnexpectedReturnType => (ErrorKind::Unexpected, ""),
+        _ => (ErrorKind::Unavailable, ""),
+    };
+    Error::new(kind, format!("{error}{remedy}")).with_source(error)
+}
+
+/// Returns the error for a response that shows a cluster, if `config` does not expect one.
+pub(crate) fn unexpected_cluster(error: &RedisError, config: &RedisConfig) -> Option<Error> {
+    const HASH_TAG: &str = "use a prefix with a hash tag, such as prefix={locks}:";
+
+    let response = ErrorResponse::parse(error).filter(|it| it.shows_a_cluster() && !config.role().is_in_cluster())?;
+    let advice = config.cluster_advice();
+    let remedy = match response.code {
+        "CROSSSLOT" if config.is_proxied => format!("the proxy leads to a cluster; {HASH_TAG}"),
+        "CROSSSLOT" => format!("for a cluster node, {advice}; for a sharded database behind one address, {HASH_TAG}"),
+        _ if config.is_proxied => "the proxy does not follow the redirects of its cluster".to_owned(),
+        _ => format!("the server is a cluster node; {advice}"),
+    };
+    Some(Error::new(ErrorKind::Unsupported, format!("{response}; {remedy}")).without_effect())
+}
+
+/// Converts an error of the handshake, which has sent `secret`.
+///
+/// Known errors get a fixed message. Redis echoes the arguments of an unknown command, and a mask within a well-known
+/// message would reveal a password such as "password".
+pub(crate) fn classify_handshake(error: RedisError, secret: &Secret) -> Error {
+    if error.code() == Some("WRONGPASS") {
+        Error::new(
+            ErrorKind::Denied,
+            "WRONGPASS: invalid credentials or a disabled user; check the user and the password",
+        )
+    } else {
+        // The source can contain echoed arguments that the message omits.
+        let error =
+            ErrorResponse::parse(&error).map(ErrorResponse::to_handshake_error).unwrap_or_else(|| classify(error));
+        scrub(error, secret.expose())
+    }
+}
+
+/// Whether a new connection is needed: this one broke, or its server can't serve and the host name may lead to a new
+/// primary by now.
+pub(crate) fn wants_another_connection(error: &RedisError, role: Role) -> bool {
+    // Within a cluster, the slots lead to the new primary.
+    let demoted: &[&str] = if role.is_in_cluster() { &[] } else { &["READONLY", "MASTERDOWN", "CLUSTERDOWN"] };
+    error.is_io_error()
+        || error.is_unrecoverable_error()
+        || ErrorResponse::parse(error).is_some_and(|response| demoted.contains(&response.code))
+}
+
+/// Returns an [`ErrorKind::Unexpected`] error for a response that no lock script produces.
+pub fn unexpected(answer: &impl fmt::Debug) -> Error {
+    Error::new(ErrorKind::Unexpected, format!("unexpected response from a Redis lock script: {answer:?}"))
+}
+
+/// Why a request has no result.
+#[derive(Debug)]
+pub(crate) enum Unanswered {
+    /// An error of the server or the system.
+    Error(RedisError),
+    /// There was no response for this long.
+    Timeout(Duration),
+    /// The connection has ended, or was found to be dead.
+    Disconnected,
+    /// A failover has replaced the unresponsive server.
+    Replaced,
+    /// The request needs a primary.
+    Replica,
+}
+
+impl From<Unanswered> for Error {
+    fn from(unanswered: Unanswered) -> Self {
+        match unanswered {
+            Unanswered::Error(error) => classify(error),
+            Unanswered::Timeout(limit) => Self::new(ErrorKind::Unavailable, format!("no response within {limit:?}")),
+            Unanswered::Disconnected => Self::new(ErrorKind::Unavailable, "the connection was lost"),
+            Unanswered::Replaced => Self::new(ErrorKind::Unavailable, "a failover replaced this primary"),
+            Unanswered::Replica => {
+                Self::new(ErrorKind::Unavailable, "the server is a replica; this request needs the primary")
+                    .without_effect()
+            }
+        }
+    }
+}

@@ -1,0 +1,67 @@
+//! Iterates over the string keys of one primary, or fails.
+use std::sync::Arc;
+
+use lock_core::internal::Lazy;
+use lock_core::{Error, ErrorKind, Result, report_progress};
+
+use crate::connection::{Connection, PATIENCE};
+use crate::error::classify;
+use crate::script::Script;
+
+static CHECK: Lazy<Script> =
+    Lazy::new(|| Script::new(concat!(include_str!("../require_primary.lua"), "require_primary(KEYS[1])")));
+
+/// How many keys the server examines in one step. It runs nothing else meanwhile.
+const STEP: usize = 1000;
+
+/// A scan stays on one connection, because a cursor is valid only on the server that has returned it.
+pub(crate) struct Scan {
+    pub(crate) connection: Arc<Connection>,
+    pattern: String,
+    /// `None` after the last step.
+    cursor: Option<String>,
+}
+
+impl Scan {
+    pub(crate) async fn start(connection: Arc<Connection>, pattern: String) -> Result<Self> {
+        let scan = Self { connection, pattern, cursor: Some("0".to_owned()) };
+        scan.check_has_all_keys().await.map(|()| scan)
+    }
+
+    /// Returns the keys of the next step, or `None` if the scan is complete.
+    pub(crate) async fn next(&mut self) -> Result<Option<Vec<Vec<u8>>>> {
+        let Some(cursor) = &self.cursor else { return self.check_has_all_keys().await.map(|()| None) };
+        let mut scan = redis::cmd("SCAN");
+        scan.arg(cursor).arg("MATCH").arg(&self.pattern).arg("COUNT").arg(STEP);
+        // SCAN has had TYPE since Redis 6, like RESP3.
+        if !self.connection.config().uses_resp2() {
+            scan.arg("TYPE").arg("string");
+        }
+        let response = self.connection.send(&scan, PATIENCE).await;
+        let response = response.map_err(|error| self.connection.explain(error, &self.pattern))?;
+        report_progress();
+        let (cursor, keys): (String, _) = redis::from_redis_value(response).map_err(|error| classify(error.into()))?;
+        self.cursor = Some(cursor).filter(|cursor| cursor != "0");
+        Ok(Some(keys))
+    }
+
+    /// Fails on a replica, and on a cluster node that is used as a single server. A cluster's list has its own check.
+    ///
+    /// The two keys are in different slots, unless the prefix has a hash tag. A node that serves it has all locks.
+    async fn check_has_all_keys(&self) -> Result<()> {
+        let config = self.connection.config();
+        if config.role().is_in_cluster() {
+            return Ok(());
+        }
+        let [one, other] = ["a", "b"].map(|last| format!("{}\t{last}", config.prefix));
+        let result = self.connection.run(&CHECK, &[&one, &other], &[], PATIENCE).await;
+        report_progress();
+        let Err(error) = result else { return Ok(()) };
+        if error.kind() != ErrorKind::Unavailable && self.connection.mode().await.as_deref() == Some("cluster") {
+            let message = format!("the server is a cluster node; {}", config.cluster_advice());
+            return Err(Error::new(ErrorKind::Unsupported, message).without_effect().in_context(&config.endpoint));
+        }
+        // An ACL may cover only some of the keys under the prefix.
+        if error.kind() == ErrorKind::Denied { Ok(()) } else { Err(error) }
+    }
+}

@@ -1,0 +1,65 @@
+//! Recognizes a sentinel in the place of a server, and suggests the URL for its service.
+use std::sync::Arc;
+
+use lock_core::internal::{URL_LIMIT, truncate};
+use lock_core::{Address, Error, ErrorKind, Finding, Password};
+
+use crate::config::{Endpoint, RedisConfig, Role};
+use crate::connection::Connection;
+use crate::connection::dial::Dialer;
+use crate::server::Server;
+use crate::topology::sentinel::client::{Fields, services};
+
+/// Returns a refusal if `server` is a sentinel.
+pub(crate) async fn check(server: &Server) -> Option<Finding> {
+    let config = server.config();
+    if config.is_proxied || config.role() != Role::Any {
+        return None;
+    }
+    // A sentinel rejects SELECT.
+    let mut dialer = Dialer::new(config.clone().with_database(0).with_replicas(0));
+    dialer.timeouts = server.dialer.timeouts.clone();
+    let connection = Connection::open(Arc::new(dialer), None).await.ok()?;
+    if connection.mode().await? != "sentinel" {
+        return None;
+    }
+    let services = services(&connection).await;
+    let (service, peers, choices) = match services.as_slice() {
+        [] => ("SERVICE", Vec::new(), String::new()),
+        [service] => (service.as_str(), peers(&connection, service).await, String::new()),
+        several => ("SERVICE", Vec::new(), format!("; SERVICE is one of {}", several.join(", "))),
+    };
+    let remedy = format!("use {} and keep the other options{choices}", url(config, &peers, service));
+    let error = Error::new(ErrorKind::Unsupported, "the server is a sentinel, which stores no locks");
+    Some(Finding::refused("role", error, truncate(&remedy, URL_LIMIT)))
+}
+
+/// Returns the other sentinels that monitor `service`.
+async fn peers(connection: &Arc<Connection>, service: &str) -> Vec<Address> {
+    let listed = connection.query(redis::cmd("SENTINEL").arg("SENTINELS").arg(service)).await;
+    let listed: Vec<Fields> = listed.unwrap_or_default();
+    listed.iter().filter_map(|peer| Some((peer.get("ip")?, peer.get("port")?.parse().ok()?).into())).collect()
+}
+
+fn url(config: &RedisConfig, peers: &[Address], service: &str) -> String {
+    let scheme = if config.tls().is_some() { "rediss+sentinel" } else { "redis+sentinel" };
+    // These credentials have worked on the sentinel, which may or may not require them.
+    let has_user = config.user.is_some();
+    let (userinfo, options) = match &config.password {
+        Some(Password::Given(_)) if has_user => {
+            ("USER:PASSWORD@", "?sentinel_username=USER&sentinel_password=PASSWORD")
+        }
+        Some(Password::Given(_)) => (":PASSWORD@", "?sentinel_password=PASSWORD"),
+        Some(Password::InFile(_)) if has_user => ("USER@", "?sentinel_username=USER&sentinel_password_file=FILE"),
+        Some(Password::InFile(_)) => ("", "?sentinel_password_file=FILE"),
+        _ if has_user => ("USER@", "?sentinel_username=USER"),
+        _ => ("", ""),
+    };
+    let first = match &config.endpoint {
+        Endpoint::Tcp { server, .. } => server.to_string(),
+        _ => "HOST".to_owned(),
+    };
+    let hosts = [first].into_iter().chain(peers.iter().map(ToString::to_string)).collect::<Vec<_>>().join(",");
+    let database = if config.database == 0 { String::new() } else { format!("/{}", config.database) };
+    format!("{scheme}://{userinfo}{hosts}/{service}{database}{options}")
+}

@@ -1,0 +1,145 @@
+//! The client's side of the queue of waiters, which `queue.lua` keeps on the server.
+//!
+//! A client subscribes to a channel of its own before it joins a lock's queue. So the server can call one waiter, and
+//! can tell from the number of receivers that a waiter has exited.
+pub(crate) mod advisory;
+
+use std::fmt::Display;
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
+
+use lock_core::internal::display_fn;
+use lock_core::{Claim, ErrorKind, LockName, OwnerId, Place, Result};
+use tokio::time::{Instant, timeout};
+
+use crate::connection::Connection;
+use crate::connection::pubsub::Subscription;
+use crate::keys::Keys;
+
+/// How long a free lock is reserved for the waiter that was called. `TURN` in `queue.lua` is the same.
+pub(crate) const TURN: Duration = Duration::from_millis(120);
+
+/// How long after the alarm's last message every waiter checks. A turn can start up to `ALARM_INTERVAL` of `queue.lua`
+/// after that message, and the second waiter then has 20 ms to cancel the alarm.
+pub(crate) const ALARM: Duration = Duration::from_millis(220);
+
+/// How long a client works without the queue after the server has rejected it.
+const SUSPENSION: Duration = Duration::from_secs(60);
+
+/// One client's use of the queues on one server.
+pub(crate) struct Queues {
+    /// Distinguishes this client's channels from those of others.
+    pub(crate) client: OwnerId,
+    suspended_until: Mutex<Option<Instant>>,
+}
+
+impl Queues {
+    pub(crate) fn new() -> Self {
+        Self { client: OwnerId::random(), suspended_until: Mutex::default() }
+    }
+
+    pub(crate) fn channels(&self, keys: &Keys, name: &LockName) -> Channels {
+        let alarm = keys.queue(name).to_string();
+        Channels { own: format!("{alarm} {}", self.client), alarm }
+    }
+
+    /// Returns `None` if a subscription fails or takes longer than a turn. Such a client would miss every turn.
+    pub(crate) async fn subscribe(
+        &self,
+        connection: &Arc<Connection>,
+        channels: &Channels,
+    ) -> Option<[Subscription; 2]> {
+        let result = timeout(TURN, channels.subscribe(connection)).await.ok()?;
+        if result.as_ref().is_err_and(|error| error.kind() != ErrorKind::Unavailable) {
+            self.suspend();
+        }
+        result.ok()
+    }
+
+    pub(crate) fn are_suspended(&self) -> bool {
+        self.suspended_until.lock().unwrap_or_else(PoisonError::into_inner).is_some_and(|until| Instant::now() < until)
+    }
+
+    /// Stops using the queues for a while, so that a missing permission is not logged by the server for each request.
+    pub(crate) fn suspend(&self) {
+        *self.suspended_until.lock().unwrap_or_else(PoisonError::into_inner) = Some(Instant::now() + SUSPENSION);
+    }
+}
+
+/// The channels of a client's waiter for one lock.
+pub(crate) struct Channels {
+    pub(crate) own: String,
+    /// Shared by all waiters.
+    pub(crate) alarm: String,
+}
+
+impl Channels {
+    /// Returns the subscriptions to its own channel and to the alarm.
+    pub(crate) async fn subscribe(&self, connection: &Arc<Connection>) -> Result<[Subscription; 2]> {
+        let [own, alarm] = [&self.own, &self.alarm].map(|channel| Subscription::new(connection, channel));
+        Ok(tokio::try_join!(own, alarm)?.into())
+    }
+
+    /// Returns the messages so far, or `None` unless both channels are subscribed.
+    pub(crate) fn received(&self, connection: &Connection) -> Option<Counts> {
+        let own = connection.subscriptions.received(&self.own)?;
+        let alarm = connection.subscriptions.received(&self.alarm)?;
+        Some(Counts { calls: own.immediate, own: own.total, alarm: alarm.total })
+    }
+}
+
+/// How many messages a waiter's channels have received.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Counts {
+    /// Those on its own channel that are not a standby.
+    pub(crate) calls: u64,
+    pub(crate) own: u64,
+    pub(crate) alarm: u64,
+}
+
+/// The scripts' ticket for a claim whose entry has to be searched for.
+pub(crate) const ANY_TICKET: &str = "any";
+
+/// Returns the claim's ticket as an argument of a script.
+pub(crate) fn ticket_of(claim: &Claim) -> impl Display + Sync + '_ {
+    display_fn(|f| match Position::of(claim) {
+        Some(position) => position.ticket.fmt(f),
+        None => f.write_str(if claim.unsure { ANY_TICKET } else { "" }),
+    })
+}
+
+/// The [`Place`] of a queued claim.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Position {
+    /// The score of its entry.
+    pub(crate) ticket: u64,
+    /// The messages before its last request. Any later one is for its watch.
+    pub(crate) received: Counts,
+    /// Whether it also has to watch the lock's channel, on which clients without the queue publish a release.
+    pub(crate) watches_lock: bool,
+    pub(crate) has_alarm: bool,
+    /// The highest token that it has seen, since the core does not raise `above` once a claim has a place.
+    pub(crate) above: u64,
+}
+
+impl Position {
+    pub(crate) fn of(claim: &Claim) -> Option<Self> {
+        let text = std::str::from_utf8(claim.place.as_ref()?.as_bytes()).ok()?;
+        let mut numbers = text.split(' ').map(|number| number.parse::<u64>().ok());
+        let mut next = || numbers.next().flatten();
+        Some(Self {
+            ticket: next()?,
+            received: Counts { calls: next()?, own: next()?, alarm: next()? },
+            watches_lock: next()? == 1,
+            has_alarm: next()? == 1,
+            above: next()?,
+        })
+    }
+}
+
+impl From<Position> for Place {
+    fn from(position: Position) -> Self {
+        let Position { ticket, received: Counts { calls, own, alarm }, watches_lock, has_alarm, above } = position;
+        Self::new(format!("{ticket} {calls} {own} {alarm} {} {} {above}", u8::from(watches_lock), u8::from(has_alarm)))
+    }
+}

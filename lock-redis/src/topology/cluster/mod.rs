@@ -1,0 +1,159 @@
+//! Sends each request to the primary of its slot in a Redis Cluster.
+//!
+//! The cluster client of the `redis` crate is not used, because it resends requests whose response was lost.
+mod list;
+mod membership;
+mod node;
+mod preflight;
+mod responses;
+mod seeds;
+mod slot_map;
+
+use std::collections::BTreeMap;
+use std::future::pending;
+use std::sync::Arc;
+use std::time::Duration;
+
+use lock_core::{Address, Claim, Error, ErrorKind, Finding, LockName, Release, Result, Watching};
+use tokio::time::timeout;
+
+use self::node::Node;
+use self::responses::Redirect;
+use self::slot_map::SlotMap;
+use crate::connection::dial::Dialer;
+use crate::hash_slot::slot_of;
+use crate::protocol::Grants;
+use crate::server::Server;
+use crate::stored_grant::StoredGrant;
+
+/// The most nodes that one request is sent to. Nodes can redirect to each other while they disagree.
+const ATTEMPTS: usize = 5;
+
+/// How long a failed request waits for new slots, to continue on another primary.
+const REFRESH_TIMEOUT: Duration = Duration::from_millis(500);
+
+/// The nodes of one cluster.
+pub(crate) struct Cluster {
+    map: Arc<SlotMap>,
+}
+
+impl Cluster {
+    pub(crate) fn new(seeds: Vec<Address>, dialer: Dialer) -> Self {
+        Self { map: Arc::new(SlotMap::new(seeds, dialer)) }
+    }
+
+    pub(crate) fn dialer(&self) -> &Dialer {
+        &self.map.dialer
+    }
+
+    /// Runs `request` on the primary that has the keys of `name`.
+    ///
+    /// It goes to another node only if the previous one certainly did not run it. The rare steps are boxed, to keep the
+    /// future small.
+    pub(crate) async fn on_server_of<T>(
+        &self,
+        name: &LockName,
+        request: impl AsyncFnOnce(&Server) -> Result<T> + Copy,
+    ) -> Result<T> {
+        let slot = slot_of(&self.dialer().config.prefix, name.as_str());
+        let mut node = match self.map.owner(slot) {
+            Some(owner) => owner,
+            None => Box::pin(self.discover(slot)).await?,
+        };
+        let mut is_importing = false;
+        let mut attempts = 1..;
+        loop {
+            let server = if is_importing { &node.importer } else { &node.server };
+            let error = match node.run(server, request).await {
+                Err(error) if error.kind() == ErrorKind::Unavailable && !responses::is_try_again(&error) => error,
+                // The server that has rejected the connection may have been given the address of a removed node.
+                Err(error) if error.had_no_effect() && server.needs_connection() => error,
+                result => return result,
+            };
+            if !error.had_no_effect() || attempts.next() == Some(ATTEMPTS) {
+                self.map.begin_refresh();
+                return Err(error);
+            }
+            (node, is_importing) = Box::pin(self.next_node(slot, &node, is_importing, error)).await?;
+        }
+    }
+
+    /// Releases a claim. While its slot migrates, only the grant's keys can be used. If the claim needs a tombstone or
+    /// has a place, the error then makes the client retry.
+    pub(crate) async fn release(&self, claim: &Claim) -> Result<Release> {
+        match self.on_server_of(&claim.name, async |server| server.release(claim).await).await {
+            Err(error) if responses::is_try_again(&error) => {
+                let result = Box::pin(self.delete_grant(&claim.name, Grants::of(claim))).await;
+                if claim.unsure || claim.place.is_some() { Err(error.with_possible_effect()) } else { result }
+            }
+            result => result,
+        }
+    }
+
+    pub(crate) async fn force_release(&self, name: &LockName, grants: Grants) -> Result<Release> {
+        match self.on_server_of(name, async |server| server.end_grant(name, grants).await).await {
+            Err(error) if responses::is_try_again(&error) => self.delete_grant(name, grants).await,
+            result => result,
+        }
+    }
+
+    async fn delete_grant(&self, name: &LockName, grants: Grants) -> Result<Release> {
+        self.on_server_of(name, async |server| server.delete_grant(name, grants).await).await
+    }
+
+    pub(crate) async fn watch(&self, claim: &Claim, what: Watching) {
+        if self.on_server_of(&claim.name, async |server| server.try_watch(claim, what).await).await.is_err() {
+            pending().await
+        }
+    }
+
+    pub(crate) async fn list(&self, beginning: &str) -> Result<Vec<(LockName, StoredGrant)>> {
+        let locks = list::on_primaries(&self.map, async |server| server.list(beginning).await).await?;
+        Ok(BTreeMap::from_iter(locks).into_iter().collect())
+    }
+
+    pub(crate) async fn list_watermarks(&self) -> Result<Vec<LockName>> {
+        list::on_primaries(&self.map, async |server| server.list_watermarks().await).await
+    }
+
+    pub(crate) async fn preflight(
+        &self,
+        ttl: Duration,
+        is_quick: bool,
+        try_out: impl AsyncFnOnce(&Claim) -> Result<()> + Copy,
+    ) -> Vec<Finding> {
+        preflight::findings(&self.map, ttl, is_quick, try_out).await
+    }
+
+    pub(crate) fn needs_connection(&self) -> bool {
+        self.map.needs_connection()
+    }
+
+    pub(crate) fn close(&self) {
+        self.map.close();
+    }
+
+    async fn discover(&self, slot: u16) -> Result<Arc<Node>> {
+        self.map.refresh().await?;
+        self.map.owner(slot).ok_or_else(|| self.map.unserved(slot))
+    }
+
+    /// Returns where to send a request that `node` has not run, and whether that node is importing the slot.
+    async fn next_node(&self, slot: u16, node: &Node, is_importing: bool, error: Error) -> Result<(Arc<Node>, bool)> {
+        match Redirect::parse(&error, &node.address) {
+            Some(Redirect::Ask(address)) => Ok((self.map.node(&address), true)),
+            Some(Redirect::Moved(address)) => {
+                let owner = self.map.node(&address);
+                self.map.set_owner(slot, &owner);
+                // Other slots have probably moved too.
+                self.map.begin_refresh();
+                Ok((owner, false))
+            }
+            None if is_importing => Err(error),
+            None => {
+                let _ = timeout(REFRESH_TIMEOUT, self.map.refresh()).await;
+                self.map.owner(slot).filter(|owner| !std::ptr::eq(&**owner, node)).map(|it| (it, false)).ok_or(error)
+            }
+        }
+    }
+}

@@ -1,0 +1,149 @@
+//! The requests to one node about the cluster.
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
+
+use lock_core::{Address, BootTime, Clock, Error, ErrorKind, Result};
+use redis::FromRedisValue;
+use tokio::time::sleep;
+
+use super::membership::Members;
+use super::responses::{OwnSlots, SlotRange};
+use crate::config::Role;
+use crate::connection::IdentityCheck;
+use crate::connection::dial::{Announcer, Dialer};
+use crate::server::Server;
+
+/// How often an overdue request checks for a failover.
+const FAILOVER_CHECK: Duration = Duration::from_millis(500);
+
+/// How long a node can go unused before it is checked again. It keeps its connections if it joins another cluster.
+const IDLE_TIME: Duration = Duration::from_secs(15);
+
+pub(super) const ANNOUNCER: Announcer =
+    Announcer { name: "the cluster", settings: "set cluster-announce-ip and cluster-announce-port" };
+
+/// A node of the cluster. It connects on first use.
+pub(super) struct Node {
+    pub(super) address: Address,
+    pub(super) server: Server,
+    /// The same node, on a connection that sends `ASKING` before each command.
+    pub(super) importer: Server,
+    /// The cluster that each new connection must lead to.
+    cluster: Arc<Mutex<Members>>,
+    /// When the last request was sent that it has served.
+    last_served: Mutex<BootTime>,
+    /// Lets concurrent requests to an idle node share one check.
+    idle_check: tokio::sync::Mutex<()>,
+    is_replaced: Arc<AtomicBool>,
+}
+
+impl Node {
+    /// `refresh` is called at intervals while a request waits for this node in vain.
+    pub(super) fn new(
+        address: Address,
+        is_seed: bool,
+        dialer: &Dialer,
+        refresh: impl Fn() + Clone + Send + Sync + 'static,
+    ) -> Self {
+        let cluster = Arc::default();
+        let is_replaced = Arc::new(AtomicBool::new(false));
+        let flag = Arc::clone(&is_replaced);
+        let mut dialers = [Role::Node, Role::Importer].map(|role| dialer.for_server(address.clone(), role));
+        dialers[0].failover_check =
+            Some(Box::new(move || Box::pin(wait_for_failover(Arc::clone(&flag), refresh.clone()))));
+        let [server, importer] = dialers.map(|mut dialer| {
+            dialer.announcer = (!is_seed).then_some(ANNOUNCER);
+            Server::with_dialer(dialer).with_identity_check(identity_check(Arc::clone(&cluster), address.clone()))
+        });
+        let last_served = Mutex::new(Clock::system().now());
+        Self { address, server, importer, cluster, last_served, idle_check: tokio::sync::Mutex::default(), is_replaced }
+    }
+
+    /// Runs `request` on `server`, which is one of this node's, if the node is still in the cluster.
+    pub(super) async fn run<T>(&self, server: &Server, request: impl AsyncFnOnce(&Server) -> Result<T>) -> Result<T> {
+        let now = Clock::system().now();
+        // A new connection has its own check.
+        if self.is_idle(now) && !server.needs_connection() {
+            Box::pin(self.check_after_idling(now)).await.map_err(Error::without_effect)?;
+        }
+        request(server).await.inspect(|_| self.record_service(now))
+    }
+
+    async fn check_after_idling(&self, now: BootTime) -> Result<()> {
+        let _turn = self.idle_check.lock().await;
+        if self.is_idle(now) {
+            self.slot_ranges().await?;
+            self.record_service(now);
+        }
+        Ok(())
+    }
+
+    fn is_idle(&self, now: BootTime) -> bool {
+        now.since(*self.last_served.lock().unwrap_or_else(PoisonError::into_inner)) > IDLE_TIME
+    }
+
+    fn record_service(&self, sent: BootTime) {
+        let mut last = self.last_served.lock().unwrap_or_else(PoisonError::into_inner);
+        *last = sent.max(*last);
+    }
+
+    /// From now on, the node is used only if it is in this cluster.
+    pub(super) fn set_cluster(&self, members: &Members) {
+        self.cluster.lock().unwrap_or_else(PoisonError::into_inner).clone_from(members);
+    }
+
+    /// Ends the watches and the overdue requests of a former primary. Holders then verify their locks on its successor,
+    /// and waiters subscribe there.
+    pub(super) fn mark_replaced(&self) {
+        self.is_replaced.store(true, Ordering::Relaxed);
+        self.server.end_watches();
+    }
+
+    pub(super) fn close(&self) {
+        self.server.close();
+        self.importer.close();
+    }
+
+    /// Returns the slots of all primaries, as far as this node knows them.
+    pub(super) async fn slot_ranges(&self) -> Result<Vec<SlotRange>> {
+        let connection = self.server.connection().await?;
+        let ranges = current(&self.cluster).read_slots(&connection, &self.address).await;
+        ranges.map_err(|error| error.in_context(self.server.address()))
+    }
+
+    pub(super) async fn own_slots(&self) -> Result<OwnSlots> {
+        let invalid = || Error::new(ErrorKind::Unexpected, "unexpected response to CLUSTER NODES");
+        let response: String = self.query(&["CLUSTER", "NODES"]).await?;
+        OwnSlots::parse(&response).ok_or_else(|| invalid().in_context(self.server.address()))
+    }
+
+    pub(super) async fn query<T: FromRedisValue>(&self, command: &[&str]) -> Result<T> {
+        let response = self.server.connection().await?.query(redis::Cmd::new().arg(command)).await;
+        response.map_err(|error| error.in_context(format_args!("{}, {}", self.server.address(), command.join(" "))))
+    }
+}
+
+fn current(cluster: &Mutex<Members>) -> Members {
+    cluster.lock().unwrap_or_else(PoisonError::into_inner).clone()
+}
+
+fn identity_check(cluster: Arc<Mutex<Members>>, address: Address) -> IdentityCheck {
+    Arc::new(move |connection| {
+        let members = current(&cluster);
+        let address = address.clone();
+        Box::pin(async move {
+            if members.is_empty() { Ok(()) } else { members.read_slots(&connection, &address).await.map(drop) }
+        })
+    })
+}
+
+async fn wait_for_failover(is_replaced: Arc<AtomicBool>, refresh: impl Fn()) {
+    loop {
+        sleep(FAILOVER_CHECK).await;
+        if is_replaced.load(Ordering::Relaxed) {
+            return;
+        }
+        refresh();
+    }
+}

@@ -1,0 +1,221 @@
+//! The preflight checks of each primary, and of the cluster as a whole.
+use std::collections::HashMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::future::{join_all, select_ok};
+use lock_core::internal::{URL_LIMIT, truncate};
+use lock_core::{Address, Claim, Error, ErrorKind, Finding, Level, Result, report_progress};
+use tokio::sync::watch;
+use tokio::time::{sleep, timeout};
+
+use super::membership::is_other_cluster;
+use super::node::{ANNOUNCER, Node};
+use super::responses::{SlotRange, is_try_again, nodes_without_slots};
+use super::slot_map::{SlotMap, distinct};
+use crate::error::Unanswered;
+use crate::topology::failover_time::{self, Failover};
+use crate::topology::survey::Survey;
+
+/// How long a quick preflight waits for the other primaries, after the first one has passed.
+const QUICK_GRACE: Duration = Duration::from_secs(1);
+
+/// How long an election and the announcement of its result take, after the failure is known.
+const ELECTION: Duration = Duration::from_secs(3);
+
+const NODE_TIMEOUT: &str = "cluster-node-timeout";
+
+/// A quick preflight only warns about unavailable primaries if another one passes, so that its locks remain usable.
+pub(super) async fn findings(
+    map: &Arc<SlotMap>,
+    ttl: Duration,
+    is_quick: bool,
+    try_out: impl AsyncFnOnce(&Claim) -> Result<()> + Copy,
+) -> Vec<Finding> {
+    let ranges = match map.refresh().await {
+        Ok(ranges) => ranges,
+        Err(error) if is_other_cluster(&error) && !is_quick => return vec![mixed_seeds(&error)],
+        Err(error) => return vec![Finding::refused("connection", error, "")],
+    };
+    report_progress();
+    let primaries = map.primaries(&ranges);
+    let unserved = map.missing_slot(ranges.iter().map(|range| &range.slots)).map(|slot| map.unserved(slot));
+    let limit = map.dialer.timeouts.request() / 2;
+    let grace = if is_quick { QUICK_GRACE.min(limit) } else { limit };
+    let has_passed = &watch::Sender::new(false);
+    let checks = primaries.iter().map(|(node, slot)| async move {
+        // One unresponsive primary must not use up the client's timeout.
+        let is_late = async {
+            let _ = has_passed.subscribe().wait_for(|has_passed| *has_passed).await;
+            sleep(grace).await;
+        };
+        let mut findings = tokio::select! {
+            findings = node.server.check_server(Some(*slot), is_quick, try_out) => findings,
+            () = is_late => vec![Finding::refused("connection", Unanswered::Timeout(grace).into(), "")],
+        };
+        report_progress();
+        for finding in findings.iter_mut().filter(|finding| finding.error.as_ref().is_some_and(is_try_again)) {
+            let found = format!("not checked: slot {slot} is migrating");
+            *finding = Finding::note(finding.check, found, "the locks in this slot cannot be acquired meanwhile");
+        }
+        if findings.iter().all(|finding| finding.level != Level::Refused) {
+            has_passed.send_replace(true);
+        }
+        findings
+    });
+    let topology = async { if is_quick { Vec::new() } else { topology(map, &ranges, ttl, limit).await } };
+    let (mut findings, checks) = tokio::join!(topology, join_all(checks));
+    findings.extend(unserved.map(|error| Finding::refused("slots", error, "assign every slot to a primary")));
+    findings.extend(merge(primaries.iter().map(|(node, _)| &node.address).zip(checks)));
+    if is_quick && *has_passed.borrow() {
+        let is_outage = |it: &&mut Finding| it.error.as_ref().is_some_and(|it| it.kind() == ErrorKind::Unavailable);
+        for finding in findings.iter_mut().filter(is_outage) {
+            let consequence = "the locks in these slots are unavailable, and their server was not checked";
+            *finding = Finding::warning(finding.check, &finding.found, consequence, "run lockctl doctor");
+        }
+    }
+    findings
+}
+
+/// Reports equal findings once, with the primaries that they apply to.
+fn merge<'a>(primaries: impl ExactSizeIterator<Item = (&'a Address, Vec<Finding>)>) -> Vec<Finding> {
+    let count = primaries.len();
+    let mut merged = Vec::<(Vec<String>, Finding)>::new();
+    for (address, findings) in primaries {
+        for finding in findings {
+            match merged.iter_mut().find(|(_, other)| (other.check, &other.found) == (finding.check, &finding.found)) {
+                Some((addresses, _)) => addresses.push(address.to_string()),
+                None => merged.push((vec![address.to_string()], finding)),
+            }
+        }
+    }
+    let label = |(addresses, mut finding): (Vec<String>, Finding)| {
+        let label =
+            if addresses.len() == count && count > 1 { format!("all {count} primaries") } else { list(&addresses) };
+        if !finding.found.contains(&label) {
+            finding.found = format!("{label}: {}", finding.found);
+            finding.error = finding.error.map(|error| error.in_context(label));
+        }
+        finding
+    };
+    merged.into_iter().map(label).collect()
+}
+
+async fn topology(map: &Arc<SlotMap>, ranges: &[SlotRange], ttl: Duration, limit: Duration) -> Vec<Finding> {
+    let primaries = Vec::from_iter(map.primaries(ranges).into_iter().map(|(node, _)| node));
+    let (seeds, survey, counts, resharding, node_timeout) = tokio::join!(
+        seeds(map, limit),
+        survey(map, ranges, limit),
+        join_all(primaries.iter().map(|node| count_replicas(node, limit))),
+        resharding(&primaries, limit),
+        node_timeout(&primaries, limit)
+    );
+    let shards = shards(&primaries, &counts);
+    let shards = survey.unreachable(&shards.found, ANNOUNCER).unwrap_or(shards);
+    let failover = failover(node_timeout, map.dialer.config.replicas, counts.into_iter().flatten().min(), ttl);
+    vec![seeds, shards, survey.clocks(ttl), resharding, failover]
+}
+
+/// Surveys every node that has not failed, since resharding or a failover can give it locks.
+async fn survey(map: &Arc<SlotMap>, ranges: &[SlotRange], limit: Duration) -> Survey {
+    let primaries = Vec::from_iter(distinct(ranges.iter().map(|range| &range.primary)).iter().map(|it| map.node(it)));
+    let lists = primaries.iter().map(|node| Box::pin(within(limit, node, node.query::<String>(&["CLUSTER", "NODES"]))));
+    let unlisted = select_ok(lists).await.map(|(nodes, _)| nodes_without_slots(&nodes, ranges)).unwrap_or_default();
+    report_progress();
+    let listed = ranges.iter().flat_map(SlotRange::addresses);
+    let nodes = Vec::from_iter(distinct(listed.chain(&unlisted)).iter().map(|address| map.node(address)));
+    let survey = Survey::run(&Vec::from_iter(nodes.iter().map(|node| (&node.address, &node.server))), limit).await;
+    report_progress();
+    survey
+}
+
+async fn seeds(map: &Arc<SlotMap>, limit: Duration) -> Finding {
+    let responses = join_all(map.seeds.iter().map(|seed| async move {
+        let node = map.node(seed);
+        within(limit, &node, node.slot_ranges()).await
+    }));
+    let errors = Vec::from_iter(responses.await.into_iter().filter_map(Result::err));
+    if let Some(error) = errors.iter().find(|error| is_other_cluster(error)) {
+        return mixed_seeds(error);
+    }
+    if errors.is_empty() {
+        return Finding::good("seeds", format!("{} responded, and all are in one cluster", map.seeds.len()));
+    }
+    let found = Vec::from_iter(errors.iter().map(ToString::to_string)).join("; ");
+    Finding::warning("seeds", found, "a new client needs a working seed", "fix or remove these seeds")
+}
+
+fn mixed_seeds(error: &Error) -> Finding {
+    Finding::refused("seeds", Error::new(ErrorKind::InvalidConfig, error.to_string()), "list the nodes of one cluster")
+        .with_consequence("clients that reach different clusters can hold the same lock concurrently")
+}
+
+async fn count_replicas(primary: &Node, limit: Duration) -> Option<u32> {
+    let read = async { primary.server.connection().await?.info(Some("replication")).await };
+    within(limit, primary, read).await.ok()?.get("connected_slaves")?.parse().ok()
+}
+
+/// `counts` are the numbers of the primaries' replicas.
+fn shards(primaries: &[Arc<Node>], counts: &[Option<u32>]) -> Finding {
+    let all = Vec::from_iter(primaries.iter().map(|node| node.address.to_string()));
+    let alone =
+        Vec::from_iter(all.iter().zip(counts).filter(|(_, count)| **count == Some(0)).map(|(it, _)| it.clone()));
+    let found = format!("the locks are on {}", list(&all));
+    if alone.is_empty() {
+        return Finding::good("topology", found);
+    }
+    Finding::note("topology", format!("{found}; no replica for {}", list(&alone)), "these shards cannot fail over")
+}
+
+/// Checks for migrations, and for the commands that only they and `list` need.
+async fn resharding(primaries: &[Arc<Node>], limit: Duration) -> Finding {
+    let check = async |node: &Node| {
+        let connection = node.importer.connection().await?;
+        let context = |error: Error| error.in_context(format_args!("{}, ASKING", node.server.address()));
+        connection.query::<()>(&redis::cmd("ASKING")).await.map_err(context)?;
+        Ok(node.own_slots().await?.migrating)
+    };
+    let results = join_all(primaries.iter().map(|node| within(limit, node, check(node)))).await;
+    match results.into_iter().collect::<Result<Vec<_>>>().map(|slots| slots.concat()).as_deref() {
+        Ok([]) => Finding::good("resharding", "no slot is migrating"),
+        Ok([slot, ..]) => Finding::warning(
+            "resharding",
+            format!("slot {slot} is migrating"),
+            "its locks cannot be acquired, list fails, and a failover of either node can lose them",
+            "wait, or complete an interrupted migration with redis-cli --cluster fix",
+        ),
+        Err(error) => Finding::warning(
+            "resharding",
+            format!("not checked: {error}"),
+            "list needs CLUSTER NODES, and a holder needs ASKING while its slot migrates",
+            "resolve the error, and run the check again",
+        ),
+    }
+}
+
+/// Returns the longest timeout of any primary, in milliseconds.
+async fn node_timeout(primaries: &[Arc<Node>], limit: Duration) -> Option<u32> {
+    let read = async |node: &Node| node.query::<HashMap<String, u32>>(&["CONFIG", "GET", NODE_TIMEOUT]).await;
+    let settings = join_all(primaries.iter().map(|node| within(limit, node, read(node)))).await;
+    settings.iter().flatten().filter_map(|settings| settings.get(NODE_TIMEOUT).copied()).max()
+}
+
+fn failover(node_timeout: Option<u32>, required: u32, replicas: Option<u32>, ttl: Duration) -> Finding {
+    let Some(millis) = node_timeout else {
+        let found = format!("not checked: CONFIG GET does not report {NODE_TIMEOUT}");
+        return Finding::note("failover", found, failover_time::RISK);
+    };
+    // A node may be pinged only half a timeout after its last response.
+    let promotion = Duration::from_millis(millis.into()) * 3 / 2 + ELECTION;
+    Failover { promotion, setting: (NODE_TIMEOUT, millis), required, replicas }.finding(ttl)
+}
+
+async fn within<T>(limit: Duration, node: &Node, request: impl Future<Output = Result<T>>) -> Result<T> {
+    timeout(limit, request)
+        .await
+        .map_err(|_| Error::from(Unanswered::Timeout(limit)).in_context(node.server.address()))?
+}
+
+fn list(addresses: &[String]) -> String {
+    truncate(&addresses.join(", "), URL_LIMIT)
+}

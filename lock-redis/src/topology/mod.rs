@@ -1,0 +1,160 @@
+//! Finds the server that has a lock's keys. This is the only layer that depends on the topology.
+mod cluster;
+mod failover_time;
+pub(crate) mod sentinel;
+mod survey;
+
+use std::future::pending;
+use std::time::Duration;
+
+use lock_core::{Claim, Error, ErrorKind, Finding, LockName, Release, Result, Timeouts, Watching};
+
+use crate::config::{Endpoint, RedisConfig};
+use crate::connection::dial::Dialer;
+use crate::protocol::Grants;
+use crate::server::Server;
+use crate::stored_grant::StoredGrant;
+use crate::topology::cluster::Cluster;
+use crate::topology::sentinel::Sentinels;
+
+/// The servers of one deployment.
+///
+/// It never resends a request that may have run: a repeated force-release would end the next holder's grant.
+pub(crate) enum Router {
+    Single(Server),
+    Sentinel(Sentinels),
+    Cluster(Cluster),
+}
+
+impl Router {
+    pub(crate) fn new(config: RedisConfig) -> Self {
+        let dialer = Dialer::new(config);
+        match dialer.config.endpoint.clone() {
+            // Its dialer reports the conflict.
+            _ if dialer.config.conflict().is_some() => Self::Single(Server::with_dialer(dialer)),
+            Endpoint::Tcp { .. } | Endpoint::Unix(_) => Self::Single(Server::with_dialer(dialer)),
+            Endpoint::Sentinel(sentinels) => Self::Sentinel(Sentinels::new(&sentinels, dialer)),
+            Endpoint::Cluster { seeds, .. } => Self::Cluster(Cluster::new(seeds, dialer)),
+        }
+    }
+
+    pub(crate) fn config(&self) -> &RedisConfig {
+        &self.dialer().config
+    }
+
+    /// Runs `request` on the server that has the keys of the lock `name`.
+    pub(crate) async fn on_server_of<T>(
+        &self,
+        name: &LockName,
+        request: impl AsyncFnOnce(&Server) -> Result<T> + Copy,
+    ) -> Result<T> {
+        match self {
+            Self::Single(server) => request(server).await,
+            // Boxed to keep the future of a single server's request small.
+            Self::Sentinel(sentinels) => Box::pin(sentinels.on_primary(request)).await,
+            Self::Cluster(cluster) => cluster.on_server_of(name, request).await,
+        }
+    }
+
+    pub(crate) async fn release(&self, claim: &Claim) -> Result<Release> {
+        match self {
+            Self::Cluster(cluster) => cluster.release(claim).await,
+            _ => self.on_server_of(&claim.name, async |server| server.release(claim).await).await,
+        }
+    }
+
+    pub(crate) async fn force_release(&self, name: &LockName, grants: Grants) -> Result<Release> {
+        match self {
+            Self::Cluster(cluster) => cluster.force_release(name, grants).await,
+            _ => self.on_server_of(name, async |server| server.end_grant(name, grants).await).await,
+        }
+    }
+
+    pub(crate) async fn watch(&self, claim: &Claim, what: Watching) {
+        match self {
+            Self::Single(server) => server.watch(claim, what).await,
+            Self::Sentinel(sentinels) => {
+                let watched = sentinels.on_primary(async |server| {
+                    server.watch(claim, what).await;
+                    Ok(())
+                });
+                // An error without effect means that no server was found. Any other is a failover.
+                if Box::pin(watched).await.is_err_and(|error| error.had_no_effect()) {
+                    pending().await
+                }
+            }
+            Self::Cluster(cluster) => cluster.watch(claim, what).await,
+        }
+    }
+
+    /// Returns all held locks whose names start with `beginning`, sorted by name.
+    pub(crate) async fn list(&self, beginning: &str) -> Result<Vec<(LockName, StoredGrant)>> {
+        match self {
+            Self::Single(server) => server.list(beginning).await,
+            Self::Sentinel(sentinels) => sentinels.on_primary(async |server| server.list(beginning).await).await,
+            Self::Cluster(cluster) => cluster.list(beginning).await,
+        }
+    }
+
+    pub(crate) async fn list_watermarks(&self) -> Result<Vec<LockName>> {
+        match self {
+            Self::Single(server) => server.list_watermarks().await,
+            Self::Sentinel(sentinels) => sentinels.on_primary(async |server| server.list_watermarks().await).await,
+            Self::Cluster(cluster) => cluster.list_watermarks().await,
+        }
+    }
+
+    /// Checks every primary. Unless it `is_quick`, it also checks the topology, such as the duration of a failover.
+    pub(crate) async fn preflight(
+        &self,
+        ttl: Duration,
+        is_quick: bool,
+        try_out: impl AsyncFnOnce(&Claim) -> Result<()> + Copy,
+    ) -> Vec<Finding> {
+        match self {
+            Self::Single(server) => server.run_preflight(is_quick, try_out).await,
+            Self::Sentinel(sentinels) => {
+                let (topology, primary) = tokio::join!(
+                    async { if is_quick { Vec::new() } else { sentinels.check(ttl).await } },
+                    sentinels.on_primary(async |server| Ok(server.run_preflight(is_quick, try_out).await)),
+                );
+                let refusal = |error: Error| {
+                    let is_outage = error.kind() == ErrorKind::Unavailable;
+                    let remedy =
+                        if is_outage { "check that the listed sentinels are reachable, and agree" } else { "" };
+                    vec![Finding::refused("connection", error, remedy)]
+                };
+                [topology, primary.unwrap_or_else(refusal)].concat()
+            }
+            Self::Cluster(cluster) => cluster.preflight(ttl, is_quick, try_out).await,
+        }
+    }
+
+    pub(crate) fn set_timeouts(&self, timeouts: Timeouts) {
+        self.dialer().timeouts.set(timeouts);
+    }
+
+    pub(crate) fn needs_connection(&self) -> bool {
+        match self {
+            Self::Single(server) => server.needs_connection(),
+            Self::Sentinel(sentinels) => sentinels.needs_connection(),
+            Self::Cluster(cluster) => cluster.needs_connection(),
+        }
+    }
+
+    pub(crate) fn close(&self) {
+        match self {
+            Self::Single(server) => server.close(),
+            Self::Sentinel(sentinels) => sentinels.close(),
+            Self::Cluster(cluster) => cluster.close(),
+        }
+    }
+
+    fn dialer(&self) -> &Dialer {
+        match self {
+            Self::Single(server) => &server.dialer,
+            Self::Sentinel(sentinels) => &sentinels.dialer,
+            Self::Cluster(cluster) => cluster.dialer(),
+        }
+    }
+}

@@ -1,0 +1,153 @@
+//! Follows the primary of a service that Redis Sentinel monitors.
+//!
+//! The old primary cannot be relied on to report a failover: after `SENTINEL FAILOVER` it calls itself the primary and
+//! accepts writes for about 10 s. So a task stays connected to every sentinel, and switches when they name another.
+pub(crate) mod client;
+mod identity;
+mod preflight;
+mod primary_choice;
+
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use lock_core::{Address, Error, ErrorKind, Finding, Result};
+use tokio::sync::watch;
+use tokio::time::timeout;
+
+use self::client::{ANNOUNCER, Primary, Sentinel};
+use self::primary_choice::Reports;
+use crate::config::Role;
+use crate::config::sentinel::SentinelConfig;
+use crate::connection::dial::Dialer;
+use crate::server::Server;
+
+/// The current primary, or why none was found. It is `None` while the first search is in progress.
+type Discovery = Option<Result<Arc<Server>>>;
+
+/// The sentinels of one service.
+pub(crate) struct Sentinels {
+    /// Has the settings for each primary.
+    pub(crate) dialer: Arc<Dialer>,
+    sentinels: Arc<[Sentinel]>,
+    /// The task that updates it ends when the last receiver is dropped.
+    discovery: Mutex<Option<watch::Receiver<Discovery>>>,
+}
+
+impl Sentinels {
+    pub(crate) fn new(config: &SentinelConfig, dialer: Dialer) -> Self {
+        let sentinels = config.sentinels.iter().map(|address| Sentinel::new(config, address, &dialer));
+        Self { sentinels: sentinels.collect(), dialer: Arc::new(dialer), discovery: Mutex::default() }
+    }
+
+    /// Runs `request` on the current primary, and abandons it if the primary is replaced meanwhile.
+    pub(crate) async fn on_primary<T>(&self, request: impl AsyncFnOnce(&Server) -> Result<T>) -> Result<T> {
+        let mut discovery = self.discover();
+        let primary = discovered(&mut discovery).await?;
+        tokio::select! {
+            biased;
+            Ok(()) = discovery.changed() => {
+                let message = format!("{}: a failover replaced this primary during the request", primary.address());
+                Err(Error::new(ErrorKind::Unavailable, message))
+            }
+            result = request(&primary) => result,
+        }
+    }
+
+    pub(crate) async fn check(&self, ttl: Duration) -> Vec<Finding> {
+        let mut discovery = self.discover();
+        preflight::findings(&self.sentinels, &self.dialer, discovered(&mut discovery), ttl).await
+    }
+
+    pub(crate) fn needs_connection(&self) -> bool {
+        let primary = self.discovery().as_ref().and_then(|discovery| discovery.borrow().clone()?.ok());
+        primary.is_none_or(|primary| primary.needs_connection())
+    }
+
+    pub(crate) fn close(&self) {
+        self.discovery().take();
+        self.sentinels.iter().for_each(Sentinel::close);
+    }
+
+    /// Starts the task that follows the sentinels, unless it is running.
+    fn discover(&self) -> watch::Receiver<Discovery> {
+        let mut current = self.discovery();
+        let is_running = |it: &&watch::Receiver<Discovery>| it.has_changed().is_ok();
+        if let Some(discovery) = current.as_ref().filter(is_running) {
+            return discovery.clone();
+        }
+        let (sender, discovery) = watch::channel(None);
+        tokio::spawn(follow(Arc::clone(&self.sentinels), Arc::clone(&self.dialer), sender));
+        current.insert(discovery).clone()
+    }
+
+    fn discovery(&self) -> MutexGuard<'_, Option<watch::Receiver<Discovery>>> {
+        self.discovery.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+async fn discovered(discovery: &mut watch::Receiver<Discovery>) -> Result<Arc<Server>> {
+    let found = discovery.wait_for(Option::is_some).await.ok().and_then(|found| found.clone());
+    found.ok_or_else(|| Error::new(ErrorKind::Unavailable, "the runtime has shut down").without_effect())?
+}
+
+/// Publishes each primary that the sentinels name. If they name none at first, publishes the error and returns.
+async fn follow(sentinels: Arc<[Sentinel]>, dialer: Arc<Dialer>, discovery: watch::Sender<Discovery>) {
+    let (sender, reports) = watch::channel(Reports::new(sentinels.len()));
+    let sender = &sender;
+    let polls = sentinels.iter().enumerate().map(|(index, sentinel)| {
+        sentinel.follow(move |report| sender.send_modify(|reports| reports.set(index, report)))
+    });
+    tokio::select! {
+        biased;
+        () = discovery.closed() => {}
+        error = publish_primaries(reports, &dialer, &discovery) => {
+            discovery.send_replace(Some(Err(error.without_effect().in_context(&dialer.config.endpoint))));
+        }
+        _ = join_all(polls) => {}
+    }
+}
+
+/// Returns only if no primary is found. Once there is one, it stays in use even if all sentinels fail, but not while
+/// they contradict each other.
+async fn publish_primaries(
+    mut reports: watch::Receiver<Reports>,
+    dialer: &Dialer,
+    discovery: &watch::Sender<Discovery>,
+) -> Error {
+    let mut current: Option<Primary> = None;
+    loop {
+        if discovery.borrow().is_none() && reports.borrow().have_a_primary() {
+            let _ = timeout(dialer.majority_timeout(), reports.wait_for(Reports::are_sufficient)).await;
+        }
+        let chosen = reports.borrow_and_update().choose(current.as_ref());
+        let is_published = matches!(*discovery.borrow(), Some(Ok(_)));
+        match chosen {
+            Ok(Some(primary)) => {
+                if !is_published || current.is_none_or(|current| current.address != primary.address) {
+                    discovery.send_replace(Some(Ok(server_at(&primary.address, dialer, reports.clone()))));
+                }
+                current = Some(primary);
+            }
+            Ok(None) => {
+                if let Some(error) = reports.borrow().failure().filter(|_| current.is_none()) {
+                    return error;
+                }
+            }
+            Err(conflict) => {
+                dialer.log.failed(&conflict);
+                discovery.send_replace(Some(Err(conflict.without_effect().in_context(&dialer.config.endpoint))));
+            }
+        }
+        // This cannot fail while `follow` holds the sender.
+        let _ = reports.changed().await;
+    }
+}
+
+fn server_at(address: &Address, dialer: &Dialer, reports: watch::Receiver<Reports>) -> Arc<Server> {
+    let mut dialer = dialer.for_server(address.clone(), Role::Primary);
+    dialer.announcer = Some(ANNOUNCER);
+    let address = address.clone();
+    let check = identity::check(move || reports.borrow().sightings(&address));
+    Arc::new(Server::with_dialer(dialer).with_identity_check(check))
+}

@@ -1,0 +1,99 @@
+//! Checks that the client can reach every server that is or may become a primary, and compares their clocks.
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use lock_core::internal::{URL_LIMIT, truncate};
+use lock_core::{Address, Error, ErrorKind, Finding};
+use tokio::time::{Instant, timeout_at};
+
+use crate::connection::dial::Announcer;
+use crate::error::Unanswered;
+use crate::server::Server;
+
+/// The largest difference between clocks that passes, unless a tenth of the TTL is less. `lockctl run` kills its
+/// command that long before the lease expires.
+const MAX_SKEW: Duration = Duration::from_secs(1);
+
+const CLOCK_RISK: &str = "a lock that moves to a server whose clock is ahead expires early, which allows two \
+                          concurrent holders";
+
+/// The result for each server.
+pub(crate) struct Survey(Vec<(Address, Reading)>);
+
+enum Reading {
+    /// The bounds of the server's time when the survey began, in microseconds.
+    Clock {
+        earliest: i128,
+        latest: i128,
+    },
+    NoClock,
+    Unreachable(Error),
+}
+
+impl Survey {
+    pub(crate) async fn run(servers: &[(&Address, &Server)], limit: Duration) -> Self {
+        let start = Instant::now();
+        let elapsed = || start.elapsed().as_micros().cast_signed();
+        let read = async |server: &Server| {
+            let connection = server.connection().await?;
+            let sent = elapsed();
+            let Ok(time) = connection.time().await.map(i128::from) else { return Ok(Reading::NoClock) };
+            Ok(Reading::Clock { earliest: time - elapsed(), latest: time - sent })
+        };
+        let readings = servers.iter().map(|(address, server)| async {
+            let unresponsive = |_| Err(Error::from(Unanswered::Timeout(limit)).in_context(server.address()));
+            let reading = timeout_at(start + limit, read(server)).await.unwrap_or_else(unresponsive);
+            ((*address).clone(), reading.unwrap_or_else(Reading::Unreachable))
+        });
+        Self(join_all(readings).await)
+    }
+
+    /// Returns a warning about the topology `found` if a server is unreachable.
+    pub(crate) fn unreachable(&self, found: &str, Announcer { name, settings }: Announcer) -> Option<Finding> {
+        let error = self.0.iter().find_map(|(_, reading)| match reading {
+            Reading::Unreachable(error) => Some(error),
+            _ => None,
+        })?;
+        let addresses = self.addresses(|reading| matches!(reading, Reading::Unreachable(_)));
+        let remedy = match error.kind() {
+            ErrorKind::Denied => "create the same user on every server, and check the certificates".to_owned(),
+            _ => format!("check the addresses that {name} announced; behind NAT or port mapping, {settings}"),
+        };
+        let error = error.to_string();
+        // The rest of the message is the remedy.
+        let cause = error.split("; ").next().unwrap_or_default();
+        Some(Finding::warning(
+            "topology",
+            format!("{found}; unreachable from this client: {addresses} ({cause})"),
+            "locks are unavailable to this client while such a server is a primary",
+            remedy,
+        ))
+    }
+
+    /// Reports only a difference that the round trips cannot explain.
+    pub(crate) fn clocks(&self, ttl: Duration) -> Finding {
+        let clocks = self.0.iter().filter_map(|(address, reading)| match reading {
+            Reading::Clock { earliest, latest } => Some((address, *earliest, *latest)),
+            _ => None,
+        });
+        let fastest = clocks.clone().max_by_key(|(_, earliest, _)| *earliest);
+        let slowest = clocks.min_by_key(|(_, _, latest)| *latest);
+        let tolerance = MAX_SKEW.min(ttl / 10);
+        if let Some(((ahead, earliest, _), (behind, _, latest))) = fastest.zip(slowest)
+            && let Ok(skew) = u64::try_from(earliest - latest).map(Duration::from_micros)
+            && skew > tolerance
+        {
+            let found = format!("the clock of {ahead} is {:.1} s ahead of that of {behind}", skew.as_secs_f64());
+            return Finding::warning("clock", found, CLOCK_RISK, "synchronize the servers' clocks");
+        }
+        match self.addresses(|reading| !matches!(reading, Reading::Clock { .. })).as_str() {
+            "" => Finding::good("clock", format!("no clock is more than {tolerance:?} ahead of another")),
+            unread => Finding::note("clock", format!("not checked: the clock of {unread}"), CLOCK_RISK),
+        }
+    }
+
+    fn addresses(&self, is_selected: impl Fn(&Reading) -> bool) -> String {
+        let selected = self.0.iter().filter(|(_, reading)| is_selected(reading));
+        truncate(&Vec::from_iter(selected.map(|(address, _)| address.to_string())).join(", "), URL_LIMIT)
+    }
+}
