@@ -1,3 +1,5 @@
+//! The [`Backend`] implementation and its capabilities.
+use std::collections::BTreeMap;
 use std::fmt;
 use std::future::pending;
 use std::time::Duration;
@@ -11,9 +13,9 @@ use lock_core::{
 };
 
 use crate::config::{Endpoint, RedisConfig};
-use crate::protocol::Grants;
-use crate::protocol::shared::{SHARED, check_shared};
-use crate::stored_grant::StoredGrant;
+use crate::preflight::check_shared;
+use crate::protocol::GrantFilter;
+use crate::stored_grant::{SHARED, StoredGrant};
 use crate::topology::Router;
 use crate::watch::watch_for_release;
 
@@ -116,7 +118,7 @@ impl Backend for RedisBackend {
     }
 
     async fn force_release(&self, name: &LockName, only: Option<FencingToken>) -> Result<Release> {
-        let release = self.router.force_release(name, only.map_or(Grants::Any, Grants::With)).await?;
+        let release = self.router.force_release(name, only.map_or(GrantFilter::Any, GrantFilter::With)).await?;
         if release == Release::Released || only.is_none() {
             return Ok(release);
         }
@@ -126,7 +128,7 @@ impl Backend for RedisBackend {
             _ => Ok(Vec::new()),
         });
         match holders.await?.into_iter().find(is_selected) {
-            Some(reader) => self.router.force_release(name, Grants::OfReader(reader.owner.parse()?)).await,
+            Some(reader) => self.router.force_release(name, GrantFilter::OfReader(reader.owner.parse()?)).await,
             None => Ok(Release::NotHeld),
         }
     }
@@ -136,8 +138,8 @@ impl Backend for RedisBackend {
             let message = "listing locks is not supported with proxy=true; list them on each server behind the proxy";
             return Err(Error::new(ErrorKind::Unsupported, message).without_effect());
         }
-        let mut found = self.router.list(prefix).await?;
-        found.retain(|(name, _)| after.is_none_or(|after| name > after));
+        let found = BTreeMap::from_iter(self.router.on_primaries(async |server| server.list(prefix).await).await?);
+        let found = Vec::from_iter(found.into_iter().filter(|(name, _)| after.is_none_or(|after| name > after)));
         let mut items = Vec::new();
         for batch in found.chunks(CONCURRENT_READS) {
             let holders = try_join_all(batch.iter().map(|(name, stored)| self.holders_of(name, stored))).await?;
@@ -163,7 +165,7 @@ impl Backend for RedisBackend {
         if self.router.config().is_proxied {
             return Err(Error::new(ErrorKind::Unsupported, "listing watermarks is not supported with proxy=true"));
         }
-        Ok(names_after(self.router.list_watermarks().await?, after))
+        Ok(names_after(self.router.on_primaries(async |server| server.list_watermarks().await).await?, after))
     }
 
     async fn preflight(&self, ttl: Duration) -> Vec<Finding> {

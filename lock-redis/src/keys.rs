@@ -1,14 +1,16 @@
+//! The names of the keys and channels, which are a part of the stored format.
 use std::fmt::{self, Display};
 use std::time::Duration;
 
 use lock_core::internal::display_fn;
 use lock_core::{LockName, OwnerId};
 
+use crate::config::RedisConfig;
 use crate::hash_slot::{hash_tag, slot_of, tag_for};
 
-/// The lifetime of a tombstone. The kernel gives up a closed socket after less than two minutes, and this is many times
-/// that.
-pub(crate) const RELEASED_FOR: Duration = Duration::from_secs(15 * 60);
+/// The lifetime of a tombstone. It far exceeds the two minutes for which the kernel may still deliver the data of a
+/// closed socket.
+pub(crate) const TOMBSTONE_TTL: Duration = Duration::from_secs(15 * 60);
 
 /// Builds the Redis key names for one prefix.
 ///
@@ -22,7 +24,11 @@ pub struct Keys {
 }
 
 impl Keys {
-    pub(crate) fn new(prefix: &str, is_in_cluster: bool) -> Self {
+    pub(crate) fn of(config: &RedisConfig) -> Self {
+        Self::new(&config.prefix, config.role().is_in_cluster())
+    }
+
+    fn new(prefix: &str, is_in_cluster: bool) -> Self {
         Self { prefix: prefix.to_owned(), needs_tag: is_in_cluster && hash_tag(prefix).is_none() }
     }
 
@@ -33,39 +39,37 @@ impl Keys {
 
     /// Returns the key of the highest token that was issued under the prefix, or in a cluster, in the lock's slot.
     pub(crate) fn highest_token<'a>(&'a self, name: &'a LockName) -> impl Display + Sync + 'a {
-        display_fn(move |f| self.write_start(f, name).and_then(|()| f.write_str("highest token")))
+        self.auxiliary(name, "highest token", "")
     }
 
     /// Returns the key of the tombstone of a released claim.
-    pub(crate) fn released<'a>(&'a self, name: &'a LockName, owner: OwnerId) -> impl Display + Sync + 'a {
-        display_fn(move |f| {
-            self.write_start(f, name).and_then(|()| f.write_str("released ")).and_then(|()| owner.fmt(f))
-        })
+    pub(crate) fn tombstone<'a>(&'a self, name: &'a LockName, owner: OwnerId) -> impl Display + Sync + 'a {
+        display_fn(move |f| self.auxiliary(name, "released ", "").fmt(f).and_then(|()| owner.fmt(f)))
     }
 
     /// Returns the key of a lock's queue of waiters.
     pub(crate) fn queue<'a>(&'a self, name: &'a LockName) -> impl Display + Sync + 'a {
-        display_fn(move |f| self.write_start(f, name).and_then(|()| write_all(f, ["queue ", name.as_str()])))
+        self.auxiliary(name, "queue ", name.as_str())
     }
 
     /// Returns the key that names the waiter whose turn it is.
     pub(crate) fn turn<'a>(&'a self, name: &'a LockName) -> impl Display + Sync + 'a {
-        display_fn(move |f| self.write_start(f, name).and_then(|()| write_all(f, ["turn ", name.as_str()])))
+        self.auxiliary(name, "turn ", name.as_str())
     }
 
     /// Returns the key of a lock's readers.
     pub(crate) fn readers<'a>(&'a self, name: &'a LockName) -> impl Display + Sync + 'a {
-        display_fn(move |f| self.write_start(f, name).and_then(|()| write_all(f, ["readers ", name.as_str()])))
+        self.auxiliary(name, "readers ", name.as_str())
     }
 
     /// Returns the key with which a writer outside the queue blocks new readers.
     pub(crate) fn intent<'a>(&'a self, name: &'a LockName) -> impl Display + Sync + 'a {
-        display_fn(move |f| self.write_start(f, name).and_then(|()| write_all(f, ["writer ", name.as_str()])))
+        self.auxiliary(name, "writer ", name.as_str())
     }
 
     /// Returns the key of the watermark with a lock's name.
     pub(crate) fn watermark<'a>(&'a self, name: &'a LockName) -> impl Display + Sync + 'a {
-        display_fn(move |f| self.write_start(f, name).and_then(|()| write_all(f, ["watermark ", name.as_str()])))
+        self.auxiliary(name, "watermark ", name.as_str())
     }
 
     /// Returns a number that is equal for locks that one script can use, or `None` if that is unlikely for any other.
@@ -76,12 +80,12 @@ impl Keys {
         }
     }
 
-    /// Writes the start of a key that is in the slot of the lock `name`.
-    fn write_start(&self, f: &mut fmt::Formatter<'_>, name: &LockName) -> fmt::Result {
-        match self.needs_tag {
-            true => write!(f, "{}\t{{{}}}", self.prefix, tag_for(slot_of(&self.prefix, name.as_str()))),
-            false => write_all(f, [&self.prefix, "\t"]),
-        }
+    /// Returns a key that is in the slot of the lock `name`, and ends with `kind` and `suffix`.
+    fn auxiliary<'a>(&'a self, name: &'a LockName, kind: &'a str, suffix: &'a str) -> impl Display + Sync + 'a {
+        display_fn(move |f| match self.needs_tag {
+            true => write!(f, "{}\t{{{}}}{kind}{suffix}", self.prefix, tag_for(slot_of(&self.prefix, name.as_str()))),
+            false => write_all(f, [&self.prefix, "\t", kind, suffix]),
+        })
     }
 
     /// Returns an auxiliary key for a lock: `<prefix>\t<word> <name>`.
@@ -89,10 +93,10 @@ impl Keys {
         display_fn(move |f| write!(f, "{}\t{word} {name}", self.prefix))
     }
 
-    /// The pattern for the keys of all locks whose names begin with `beginning`.
-    pub(crate) fn pattern(&self, beginning: &str) -> String {
+    /// Returns a pattern for the keys of all locks whose names start with `name_prefix`.
+    pub(crate) fn pattern(&self, name_prefix: &str) -> String {
         let mut pattern = String::new();
-        for c in self.prefix.chars().chain(beginning.chars()) {
+        for c in self.prefix.chars().chain(name_prefix.chars()) {
             if matches!(c, '*' | '?' | '[' | ']' | '\\') {
                 pattern.push('\\');
             }
@@ -114,7 +118,7 @@ impl Keys {
         (key == expected).then_some(name)
     }
 
-    /// The name of the lock with this key, if it is one.
+    /// Returns the name of the lock with this key, if it is one.
     pub(crate) fn name(&self, key: &[u8]) -> Option<LockName> {
         let name = std::str::from_utf8(key).ok()?.strip_prefix(&self.prefix)?;
         LockName::new(name).ok()
@@ -122,9 +126,8 @@ impl Keys {
 }
 
 /// This is faster than `write!`.
-fn write_all(f: &mut fmt::Formatter<'_>, [start, end]: [&str; 2]) -> fmt::Result {
-    f.write_str(start)?;
-    f.write_str(end)
+fn write_all<const N: usize>(f: &mut fmt::Formatter<'_>, parts: [&str; N]) -> fmt::Result {
+    parts.into_iter().try_for_each(|part| f.write_str(part))
 }
 
 #[cfg(test)]
@@ -132,12 +135,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_key_tells_its_lock_and_what_is_kept_beside_is_none() {
+    fn only_the_key_of_a_lock_maps_back_to_a_name() {
         for prefix in ["lock:", "", "a*"] {
             let (keys, owner) = (Keys::new(prefix, false), OwnerId::random());
             let name = LockName::new("orders/{1}").unwrap();
             assert_eq!(keys.name(keys.lock(&name).to_string().as_bytes()), Some(name.clone()));
-            for key in [keys.highest_token(&name).to_string(), keys.released(&name, owner).to_string()] {
+            for key in [keys.highest_token(&name).to_string(), keys.tombstone(&name, owner).to_string()] {
                 assert_eq!(keys.name(key.as_bytes()), None, "{key:?}");
             }
             assert_eq!(keys.name(b"\xff"), None);
@@ -157,7 +160,7 @@ mod tests {
     }
 
     #[test]
-    fn a_pattern_means_what_it_says() {
+    fn a_pattern_escapes_glob_characters() {
         assert_eq!(Keys::new("l*:", false).pattern("a?[b]\\"), r"l\*:a\?\[b\]\\*");
     }
 }

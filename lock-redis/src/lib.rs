@@ -52,11 +52,9 @@ pub use lock_core::Tls;
 /// Building blocks for backends that use several Redis servers: connections, scripts, key names and stored values.
 pub mod parts {
     pub use crate::connection::server_run::ServerRun;
-    pub use crate::connection::{Connection, patience};
+    pub use crate::connection::{Connection, stall_timeout_for as patience};
     pub use crate::error::unexpected;
     pub use crate::keys::Keys;
-    #[doc(hidden)]
-    pub use crate::protocol::shared::{READERS_LUA, SHARED, check_shared};
     #[doc(hidden)]
     pub use crate::queue::advisory::{QueueEntry, QueueState};
     #[doc(hidden)]
@@ -66,4 +64,6 @@ pub mod parts {
     pub use crate::stored_grant::StoredGrant;
     #[doc(hidden)]
     pub use crate::watch::watch_for_release;
+    #[doc(hidden)]
+    pub use crate::{preflight::check_shared, protocol::shared::READERS_LUA, stored_grant::SHARED};
 }

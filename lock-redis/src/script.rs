@@ -1,3 +1,4 @@
+//! Lua scripts, and the encoding of their arguments.
 use std::fmt;
 use std::time::Duration;
 
@@ -20,10 +21,11 @@ pub struct Script {
 #[doc(hidden)]
 pub const PRIMARY_LUA: &str = include_str!("require_primary.lua");
 
-/// Returns a lazily created script that consists of these files.
+/// Returns a lazily created script that consists of these files. A constructor other than `new` can precede them.
 macro_rules! script {
-    ($($file:literal),+) => {
-        lock_core::internal::Lazy::new(|| $crate::script::Script::new(concat!($(include_str!($file)),+)))
+    ($($file:literal),+) => { script!(new: $($file),+) };
+    ($new:ident: $($file:literal),+) => {
+        lock_core::internal::Lazy::new(|| $crate::script::Script::$new(concat!($(include_str!($file)),+)))
     };
 }
 pub(crate) use script;
@@ -32,7 +34,7 @@ pub(crate) use script;
 pub type Word<'a> = &'a (dyn fmt::Display + Sync);
 
 /// The usual maximum size of one claim in a command, without long names and labels.
-const USUAL: usize = 512;
+const BYTES_PER_CLAIM: usize = 512;
 
 impl Script {
     /// Creates a script from its Lua source code.
@@ -54,18 +56,18 @@ impl Script {
 
     /// Returns `EVALSHA`, or `EVAL` if it is to be sent `with_code`. `write` adds the number of keys, the keys and the
     /// arguments of this many `claims`.
-    pub(crate) fn command(&self, with_code: bool, claims: usize, write: impl Fn(&mut Words)) -> Cmd {
-        let mut words = Words(Cmd::with_capacity(8 + 6 * claims, USUAL * claims));
-        words.extend(if with_code { ["EVAL", self.code] } else { ["EVALSHA", &self.hash] });
-        write(&mut words);
-        words.0
+    pub(crate) fn command(&self, with_code: bool, claims: usize, write: impl Fn(&mut CommandWriter)) -> Cmd {
+        let mut command = CommandWriter(Cmd::with_capacity(8 + 6 * claims, BYTES_PER_CLAIM * claims));
+        command.extend(if with_code { ["EVAL", self.code] } else { ["EVALSHA", &self.hash] });
+        write(&mut command);
+        command.0
     }
 }
 
 /// A command that is being written.
-pub(crate) struct Words(Cmd);
+pub(crate) struct CommandWriter(Cmd);
 
-impl Words {
+impl CommandWriter {
     pub(crate) fn push(&mut self, word: impl fmt::Display) -> &mut Self {
         self.0.write_arg_fmt(word);
         self

@@ -1,9 +1,14 @@
+//! Parses the value of a lock's key: `<owner> <token> <about>`.
 use std::time::Duration;
 
 use lock_core::{FencingToken, Holder, LockName, OwnerId, Result};
 use redis::Value;
 
-use crate::server::values;
+use crate::error::unexpected;
+
+/// The value of a lock's key while it has readers.
+#[doc(hidden)]
+pub const SHARED: &[u8] = b"shared";
 
 /// The contents of a lock's key: its holder and its remaining TTL.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -20,36 +25,34 @@ impl StoredGrant {
         Self { value: value.into(), left }
     }
 
-    /// Reads the answer about one lock. `None` if it is free.
-    pub(crate) fn from_answer(answer: Value) -> Result<Option<Self>> {
-        Ok(Self::read(&mut values(answer)?))
+    /// Parses a script's response about one lock. Returns `None` if the lock is free.
+    pub(crate) fn from_response(response: Value) -> Result<Option<Self>> {
+        Ok(Self::read(&mut values(response)?.into_iter()))
     }
 
     /// Reads the next two elements of a script's response: the key's value and its remaining TTL in milliseconds.
     ///
     /// Returns `None` if the lock is free.
-    pub fn read(answer: &mut impl Iterator<Item = Value>) -> Option<Self> {
-        match (answer.next()?, answer.next()?) {
-            (Value::BulkString(value), Value::Int(left)) => {
-                Some(Self { value, left: u64::try_from(left).ok().map(Duration::from_millis) })
-            }
+    pub fn read(response: &mut impl Iterator<Item = Value>) -> Option<Self> {
+        match (response.next()?, response.next()?) {
+            (Value::BulkString(value), Value::Int(left)) => Some(Self { value, left: remaining(left) }),
             _ => None,
         }
     }
 
     /// Returns the grant's fencing token, or `None` if the value is not in this crate's format.
     pub fn token(&self) -> Option<FencingToken> {
-        Some(self.words()?.1)
+        Some(self.fields()?.1)
     }
 
     /// Returns whether `owner` holds the lock.
     pub fn belongs_to(&self, owner: OwnerId) -> bool {
-        is_of(&self.value, owner)
+        has_owner(&self.value, owner)
     }
 
     /// Describes the lock's holder. If another lock library wrote the value, the raw value is reported as the owner.
     pub fn holder(&self, name: LockName) -> Holder {
-        let mut holder = match self.words() {
+        let mut holder = match self.fields() {
             None => {
                 let raw = std::str::from_utf8(&self.value)
                     .map_or_else(|_| self.value.escape_ascii().to_string(), str::to_owned);
@@ -67,16 +70,29 @@ impl StoredGrant {
         holder
     }
 
-    /// Owner, token and about, if the value is of this protocol.
-    fn words(&self) -> Option<(&str, FencingToken, &str)> {
-        let mut words = std::str::from_utf8(&self.value).ok()?.splitn(3, ' ');
-        let owner = words.next().filter(|owner| owner.parse::<OwnerId>().is_ok())?;
-        let token = words.next()?.parse().ok()?;
-        Some((owner, token, words.next().unwrap_or_default()))
+    /// Returns the owner, the token and the description, if the value is in this crate's format.
+    fn fields(&self) -> Option<(&str, FencingToken, &str)> {
+        let mut fields = std::str::from_utf8(&self.value).ok()?.splitn(3, ' ');
+        let owner = fields.next().filter(|owner| owner.parse::<OwnerId>().is_ok())?;
+        let token = fields.next()?.parse().ok()?;
+        Some((owner, token, fields.next().unwrap_or_default()))
     }
 }
 
-/// Whether a lock's value says that this owner has it.
-pub(crate) fn is_of(value: &[u8], owner: OwnerId) -> bool {
+/// Returns whether a lock's value is a grant of `owner`.
+pub(crate) fn has_owner(value: &[u8], owner: OwnerId) -> bool {
     value.strip_prefix(owner.to_string().as_bytes()).is_some_and(|rest| rest.starts_with(b" "))
+}
+
+/// Converts the result of `PTTL`, which is negative without an expiry.
+pub(crate) fn remaining(millis: i64) -> Option<Duration> {
+    u64::try_from(millis).ok().map(Duration::from_millis)
+}
+
+/// Returns the elements of a response that must be an array.
+pub(crate) fn values(response: Value) -> Result<Vec<Value>> {
+    match response {
+        Value::Array(values) => Ok(values),
+        other => Err(unexpected(&other)),
+    }
 }

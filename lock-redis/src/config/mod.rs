@@ -1,3 +1,4 @@
+//! The typed configuration.
 pub(crate) mod sentinel;
 mod url;
 
@@ -297,7 +298,6 @@ impl RedisConfig {
     }
 }
 
-/// As messages show the server.
 impl fmt::Display for Endpoint {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {

@@ -1,3 +1,4 @@
+//! The typed configuration for Sentinel.
 use std::path::PathBuf;
 
 use lock_core::{Address, CredentialsProvider, Password, Secret, Tls};

@@ -198,7 +198,7 @@ mod tests {
     }
 
     #[test]
-    fn the_plainest_url_is_a_host() {
+    fn a_url_needs_only_a_host() {
         let config = read("redis://db").unwrap();
         assert_eq!(config.address().to_string(), "redis at db:6379");
         assert_eq!((config.database, config.prefix.as_str(), config.is_eviction_allowed), (0, "lock:", false));
@@ -242,7 +242,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_not_supported_is_an_error_that_says_so() {
+    fn an_invalid_url_is_rejected_with_the_reason() {
         for (url, part) in [
             ("redis:", "missing host"),
             ("redis://a,b:7/main", "for Sentinel, use redis+sentinel://a,b:7/SERVICE"),

@@ -1,3 +1,4 @@
+//! Resolves a server's address, and opens TCP, TLS or Unix connections to it.
 use std::collections::BTreeMap;
 use std::future::pending;
 use std::net::SocketAddr;
@@ -13,13 +14,12 @@ use lock_net::{Authenticator, Login, RemoteHost, SharedTimeouts, Stream, TlsClie
 use redis::aio::PubSub;
 use tokio::time::timeout;
 
-use crate::RedisConfig;
-use crate::config::{Endpoint, Role};
+use crate::config::{Endpoint, RedisConfig, Role};
 use crate::connection::handshake::{Handshake, Wire};
 use crate::connection::info::Info;
 
-/// How long one address is tried before the next one starts beside it. It outlasts the pause of a fork, since another
-/// address may by mistake be another server, with other locks.
+/// How long one address is tried before the next one is tried concurrently. It outlasts the pause of a fork, since
+/// another address may by mistake be another server, with other locks.
 const ATTEMPT_DELAY: Duration = Duration::from_secs(1);
 
 /// How long a new client waits at most for a majority of its sentinels or seeds, once one has responded. That one may
@@ -34,7 +34,7 @@ pub(crate) struct Announcer {
     pub(crate) settings: &'static str,
 }
 
-/// Returns a future that looks for a failover, and resolves once the server has been replaced.
+/// Returns a future that checks for a failover, and resolves once the server has been replaced.
 pub(crate) type FailoverCheck = Box<dyn Fn() -> BoxFuture<'static, ()> + Send + Sync>;
 
 /// Opens the connections to one server.
@@ -176,8 +176,8 @@ impl Dialer {
         let last_resort = &Mutex::new(None);
         let attempt = |address, has_others| async move {
             let mut wire = self.connect(address, tls.as_ref(), login).await?;
-            let is_unfit = |info: Info| info.get("role") == Some("slave") || info.get("loading") == Some("1");
-            if has_others && !self.config.is_proxied && wire.info().await.is_some_and(is_unfit) {
+            let cannot_grant = |info: Info| info.get("role") == Some("slave") || info.get("loading") == Some("1");
+            if has_others && !self.config.is_proxied && wire.info().await.is_some_and(cannot_grant) {
                 last_resort.lock().unwrap_or_else(PoisonError::into_inner).replace(wire);
                 return Err(Error::new(ErrorKind::Unavailable, "the server is a replica, or is loading its data"));
             }

@@ -14,19 +14,19 @@ use tokio::task::AbortHandle;
 
 use crate::config::{REDLOCK_NEEDS_SERVERS, RedisConfig, Role};
 use crate::connection::info::Info;
-use crate::connection::pubsub::Subscriptions;
+use crate::connection::pubsub::Channels;
 use crate::error::response::ErrorResponse;
 use crate::error::{classify_handshake, unexpected_cluster};
 
 /// How many commands may wait to be written. Any more would only wait elsewhere.
-const QUEUE: usize = 1024;
+const PIPELINE_SIZE: usize = 1024;
 
 /// An authenticated connection, and the task that drives it until this is dropped.
 pub(crate) struct Wire {
     pub(crate) redis: MultiplexedConnection,
-    /// Each request that is under way has a clone.
+    /// Each request in flight has a clone.
     pub(crate) requests: Arc<()>,
-    pub(crate) subscriptions: Arc<Subscriptions>,
+    pub(crate) channels: Arc<Channels>,
     /// `None` for a Unix socket.
     pub(crate) address: Option<SocketAddr>,
     driver: AbortHandle,
@@ -58,21 +58,21 @@ pub(crate) struct Handshake<'a> {
 impl Handshake<'_> {
     /// Opens a connection for commands. With RESP3, it also carries Pub/Sub messages.
     pub(crate) async fn wire(self, stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static) -> Result<Wire> {
-        let subscriptions = Arc::new(Subscriptions::new());
+        let channels = Arc::new(Channels::new());
         let mut settings = AsyncConnectionConfig::new()
             // Each request has its own timeout.
             .set_response_timeout(None)
             .set_connection_timeout(None)
-            .set_pipeline_buffer_size(QUEUE);
+            .set_pipeline_buffer_size(PIPELINE_SIZE);
         if !self.config.uses_resp2() {
-            let receiver = Arc::clone(&subscriptions);
+            let receiver = Arc::clone(&channels);
             settings = settings.set_push_sender(move |push| receiver.push(push));
         }
         let opened = MultiplexedConnection::new_with_config(&self.connection_info(), stream, settings).await;
         let (redis, driver) = opened.map_err(|error| self.explain(error))?;
         let requests = Arc::new(());
-        let driver = tokio::spawn(drive(driver, Arc::downgrade(&requests), Arc::clone(&subscriptions))).abort_handle();
-        let mut wire = Wire { redis, requests, subscriptions, address: None, driver };
+        let driver = tokio::spawn(drive(driver, Arc::downgrade(&requests), Arc::clone(&channels))).abort_handle();
+        let mut wire = Wire { redis, requests, channels, address: None, driver };
         if self.config.uses_resp2() {
             self.verify(&mut wire).await?;
         }
@@ -163,7 +163,7 @@ impl Handshake<'_> {
 
 /// Drives a connection. With several requests in flight, it lets the tasks that are ready run first, so that their
 /// requests share one write.
-async fn drive(driver: impl Future<Output = ()>, requests: Weak<()>, subscriptions: Arc<Subscriptions>) {
+async fn drive(driver: impl Future<Output = ()>, requests: Weak<()>, channels: Arc<Channels>) {
     let mut driver = pin!(driver);
     let mut has_yielded = false;
     poll_fn(|cx| {
@@ -177,5 +177,5 @@ async fn drive(driver: impl Future<Output = ()>, requests: Weak<()>, subscriptio
     })
     .await;
     // With RESP2, nothing else reports a closed connection.
-    subscriptions.end();
+    channels.close();
 }

@@ -1,15 +1,38 @@
-//! Distinguishes a slow connection from one that may be dead.
+//! Distinguishes a slow connection from a dead one.
+//!
+//! A connection is stalled while a response is overdue. It is dead if the server meanwhile responds on a new one.
+use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
-use tokio::sync::watch;
-use tokio::time::Instant;
+use tokio::sync::{OnceCell, watch};
+use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 
-/// The timing of the responses on one connection.
-#[derive(Debug)]
-pub(crate) struct Liveness(watch::Sender<State>);
+use super::dial::Dialer;
+use crate::error::RequestError;
 
-#[derive(Debug)]
-struct State {
+/// How long a response may be overdue before the connection counts as stalled, unless the request sets a shorter time.
+pub(crate) const STALL_TIMEOUT: Duration = Duration::from_millis(500);
+
+/// How long a connection is stalled before each check whether the server responds on a new one.
+const PROBE_DELAY: Duration = Duration::from_secs(1);
+
+/// Returns how long a response may be overdue before the connection counts as stalled: a fifth of `ttl`, and at most
+/// 500 ms.
+///
+/// The client sends another request after a quarter of the TTL, and that request must be able to use a new connection.
+pub fn stall_timeout_for(ttl: Duration) -> Duration {
+    STALL_TIMEOUT.min(ttl / 5)
+}
+
+pub(super) struct Liveness {
+    timing: watch::Sender<Timing>,
+    /// Set once the server has responded on a new connection while this one was stalled.
+    dead: OnceCell<()>,
+    /// Whether the `PING` after a cancelled request is in flight.
+    pub(super) is_pinging: AtomicBool,
+}
+
+struct Timing {
     last_response: Instant,
     last_latency: Duration,
     /// Whether a response is overdue, and none has arrived since.
@@ -17,38 +40,85 @@ struct State {
 }
 
 impl Liveness {
-    pub(crate) fn new() -> Self {
-        let state = State { last_response: Instant::now(), last_latency: Duration::ZERO, is_stalled: false };
-        Self(watch::Sender::new(state))
+    pub(super) fn new() -> Self {
+        let timing = Timing { last_response: Instant::now(), last_latency: Duration::ZERO, is_stalled: false };
+        Self { timing: watch::Sender::new(timing), dead: OnceCell::new(), is_pinging: AtomicBool::new(false) }
     }
 
     /// Returns when the response to a request is expected, or the time of the last response if that is later.
-    pub(crate) fn expected(&self, sent: Instant) -> Instant {
-        let state = self.0.borrow();
-        state.last_response.max(sent + state.last_latency)
+    pub(super) fn expected(&self, sent: Instant) -> Instant {
+        let timing = self.timing.borrow();
+        timing.last_response.max(sent + timing.last_latency)
     }
 
-    pub(crate) fn has_responded_since(&self, moment: Instant) -> bool {
-        self.0.borrow().last_response > moment
-    }
-
-    pub(crate) fn record_response(&self, sent: Instant) {
+    pub(super) fn record_response(&self, sent: Instant) {
         let now = Instant::now();
-        let next = State { last_response: now, last_latency: now - sent, is_stalled: false };
-        self.0.send_if_modified(|state| std::mem::replace(state, next).is_stalled);
+        let next = Timing { last_response: now, last_latency: now - sent, is_stalled: false };
+        self.timing.send_if_modified(|timing| std::mem::replace(timing, next).is_stalled);
     }
 
-    pub(crate) fn record_stall(&self) {
-        self.0.send_modify(|state| state.is_stalled = true);
-    }
-
-    pub(crate) fn is_stalled(&self) -> bool {
-        self.0.borrow().is_stalled
+    pub(super) fn is_stalled(&self) -> bool {
+        self.timing.borrow().is_stalled
     }
 
     /// Waits until the connection is not stalled.
-    pub(crate) async fn recovered(&self) {
+    pub(super) async fn recovered(&self) {
         // This cannot fail while `self` holds the sender.
-        let _ = self.0.subscribe().wait_for(|state| !state.is_stalled).await;
+        let _ = self.timing.subscribe().wait_for(|timing| !timing.is_stalled).await;
+    }
+
+    /// Returns when an overdue request has timed out, the connection is dead, or the server has been replaced.
+    pub(super) async fn failure(
+        &self,
+        dialer: &Dialer,
+        sent: Instant,
+        stall: Duration,
+        limit: Duration,
+    ) -> RequestError {
+        tokio::select! {
+            dead = timeout_at(sent + limit, self.wait_until_dead(dialer, sent, stall)) => {
+                dead.map_or(RequestError::Timeout(limit), |()| RequestError::Disconnected)
+            }
+            () = dialer.replaced() => RequestError::Replaced,
+        }
+    }
+
+    /// Returns whether a [`failure`](Self::failure) ends the connection. A timeout does not while responses arrive.
+    pub(super) fn is_fatal(&self, failure: &RequestError, sent: Instant) -> bool {
+        match failure {
+            RequestError::Timeout(_) => self.is_stalled() || self.timing.borrow().last_response <= sent,
+            other => matches!(other, RequestError::Disconnected),
+        }
+    }
+
+    async fn wait_until_dead(&self, dialer: &Dialer, sent: Instant, stall_timeout: Duration) {
+        // Responses to earlier requests move this.
+        let overdue = || self.expected(sent) + stall_timeout;
+        loop {
+            while overdue() > Instant::now() {
+                sleep_until(overdue()).await;
+            }
+            self.timing.send_modify(|timing| timing.is_stalled = true);
+            tokio::select! {
+                biased;
+                () = self.recovered() => {}
+                _ = self.dead.get_or_init(|| probe_server(dialer)) => return,
+            }
+        }
+    }
+}
+
+/// Returns once the server has responded on a new connection, and the stalled one has had time to do the same.
+async fn probe_server(dialer: &Dialer) {
+    loop {
+        sleep(PROBE_DELAY).await;
+        let Ok(mut wire) = dialer.dial().await else { continue };
+        // Unlike PING, a script waits during `CLIENT PAUSE WRITE`, as the stalled request does.
+        // A proxy needs a key to choose a server.
+        let keys = Vec::from_iter(dialer.config.is_proxied.then(|| format!("{}\t", dialer.config.prefix)));
+        let response = redis::cmd("EVAL").arg("return 0").arg(keys.len()).arg(keys).exec_async(&mut wire.redis).await;
+        if !response.is_err_and(|error| error.is_io_error()) {
+            return sleep(STALL_TIMEOUT).await;
+        }
     }
 }

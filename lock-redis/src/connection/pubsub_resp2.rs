@@ -1,53 +1,52 @@
 //! The second connection that RESP2 needs for subscriptions.
 use std::sync::Arc;
-use std::time::Duration;
 
 use futures_util::StreamExt;
-use lock_core::Result;
-use redis::aio::{PubSub, PubSubSink};
+use lock_core::{Error, Result};
+use redis::aio::PubSubSink;
+use tokio::sync::OnceCell;
 use tokio::task::AbortHandle;
 use tokio::time::timeout;
 
-use crate::connection::pubsub::Subscriptions;
-use crate::error::{Unanswered, classify};
+use super::dial::Dialer;
+use super::handshake::Wire;
+use crate::error::{RequestError, classify};
 
-/// A connection that delivers its messages to the subscriptions of another one, until this is dropped.
-pub(crate) struct Subscriber {
-    sink: PubSubSink,
-    subscriptions: Arc<Subscriptions>,
-    task: AbortHandle,
-}
+/// Connects on first use, and delivers its messages to the channels of the main connection until it is dropped. If it
+/// fails or is unresponsive, it closes those channels, so that both connections are replaced together.
+#[derive(Default)]
+pub(super) struct Subscriber(OnceCell<(PubSubSink, AbortHandle)>);
 
 impl Subscriber {
-    /// When `pubsub` breaks or is unresponsive, `subscriptions` end, so that both connections are replaced together.
-    pub(crate) fn new(pubsub: PubSub, subscriptions: &Arc<Subscriptions>) -> Self {
-        let (sink, mut messages) = pubsub.split();
-        let receiver = Arc::clone(subscriptions);
-        let task = tokio::spawn(async move {
-            while let Some(message) = messages.next().await {
-                receiver.notify(message.get_channel_name(), message.get_payload_bytes());
-            }
-            receiver.end();
-        });
-        Self { sink, subscriptions: Arc::clone(subscriptions), task: task.abort_handle() }
-    }
-
-    pub(crate) async fn set_subscribed(&self, channel: &str, is_subscribed: bool, limit: Duration) -> Result<()> {
-        let mut sink = self.sink.clone();
-        let request =
-            async { if is_subscribed { sink.subscribe(channel).await } else { sink.unsubscribe(channel).await } };
+    pub(super) async fn set_subscribed(&self, dialer: &Dialer, main: &Wire, channel: &str, is_on: bool) -> Result<()> {
+        let open = async || {
+            let (sink, mut messages) = dialer.dial_pubsub(main).await?.split();
+            let channels = Arc::clone(&main.channels);
+            let task = tokio::spawn(async move {
+                while let Some(message) = messages.next().await {
+                    channels.notify(message.get_channel_name(), message.get_payload_bytes());
+                }
+                channels.close();
+            });
+            Ok::<_, Error>((sink, task.abort_handle()))
+        };
+        let mut sink = self.0.get_or_try_init(open).await?.0.clone();
+        let request = async { if is_on { sink.subscribe(channel).await } else { sink.unsubscribe(channel).await } };
+        let limit = dialer.timeouts.request();
         let error = match timeout(limit, request).await {
             Ok(Err(error)) if error.is_io_error() => classify(error),
             Ok(result) => return result.map_err(classify),
-            Err(_) => Unanswered::Timeout(limit).into(),
+            Err(_) => RequestError::Timeout(limit).into(),
         };
-        self.subscriptions.end();
+        main.channels.close();
         Err(error)
     }
 }
 
 impl Drop for Subscriber {
     fn drop(&mut self) {
-        self.task.abort();
+        if let Some((_, task)) = self.0.get() {
+            task.abort();
+        }
     }
 }

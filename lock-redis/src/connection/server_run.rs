@@ -1,3 +1,4 @@
+//! The identity and the uptime of a server process.
 use std::time::Duration;
 
 use lock_core::{BootTime, Clock, Error, ErrorKind, Result};
@@ -9,8 +10,9 @@ use crate::connection::info::Info;
 pub struct ServerRun {
     /// The `run_id` that `INFO` reports, which is unique to each run of each server.
     pub id: String,
-    /// How long it had lasted at least, and at what time.
-    known: (Duration, BootTime),
+    /// A lower bound on the uptime at `read_at`.
+    uptime: Duration,
+    read_at: BootTime,
     has_negative_uptime: bool,
 }
 
@@ -20,8 +22,7 @@ const ROUNDING: Duration = Duration::from_secs(1);
 impl ServerRun {
     /// Returns a lower bound on the server's current uptime.
     pub fn age(&self) -> Duration {
-        let (age, at) = self.known;
-        age + Clock::system().now().since(at)
+        self.uptime + Clock::system().now().since(self.read_at)
     }
 
     /// Returns whether the server's clock was set back past its start. The age then counts from the connect.
@@ -30,7 +31,7 @@ impl ServerRun {
         self.has_negative_uptime
     }
 
-    /// Reads what the server has just said about itself.
+    /// Parses a response that has just arrived.
     pub(crate) fn read(info: &Info) -> Result<Self> {
         let uptime = info.get("uptime_in_seconds").and_then(|uptime| uptime.parse::<i64>().ok());
         let has_negative_uptime = uptime.is_some_and(i64::is_negative);
@@ -39,11 +40,8 @@ impl ServerRun {
             let message = "INFO omits run_id or uptime_in_seconds; use Valkey, or Redis 6.0 or later";
             return Err(Error::new(ErrorKind::Unsupported, message));
         };
-        Ok(Self {
-            id: id.to_owned(),
-            known: (uptime.saturating_sub(ROUNDING), Clock::system().now()),
-            has_negative_uptime,
-        })
+        let uptime = uptime.saturating_sub(ROUNDING);
+        Ok(Self { id: id.to_owned(), uptime, read_at: Clock::system().now(), has_negative_uptime })
     }
 }
 
@@ -52,7 +50,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_server_is_never_taken_for_older_than_it_is() {
+    fn the_uptime_is_never_overestimated() {
         let read = |info: &str| ServerRun::read(&Info(info.to_owned()));
         let run = read("# Server\r\nrun_id:abc\r\nuptime_in_seconds:61\r\n").unwrap();
         assert_eq!(run.id, "abc");

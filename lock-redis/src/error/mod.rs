@@ -1,3 +1,4 @@
+//! Classifies the errors of the server and of the client crate.
 pub(crate) mod response;
 
 use std::fmt;
@@ -57,9 +58,8 @@ pub(crate) fn classify_handshake(error: RedisError, secret: &Secret) -> Error {
     }
 }
 
-/// Whether a new connection is needed: this one broke, or its server can't serve and the host name may lead to a new
-/// primary by now.
-pub(crate) fn wants_another_connection(error: &RedisError, role: Role) -> bool {
+/// Returns whether the connection has failed, or its server cannot serve and the host name may lead to a new primary.
+pub(crate) fn needs_new_connection(error: &RedisError, role: Role) -> bool {
     // Within a cluster, the slots lead to the new primary.
     let demoted: &[&str] = if role.is_in_cluster() { &[] } else { &["READONLY", "MASTERDOWN", "CLUSTERDOWN"] };
     error.is_io_error()
@@ -68,15 +68,19 @@ pub(crate) fn wants_another_connection(error: &RedisError, role: Role) -> bool {
 }
 
 /// Returns an [`ErrorKind::Unexpected`] error for a response that no lock script produces.
-pub fn unexpected(answer: &impl fmt::Debug) -> Error {
-    Error::new(ErrorKind::Unexpected, format!("unexpected response from a Redis lock script: {answer:?}"))
+pub fn unexpected(response: &impl fmt::Debug) -> Error {
+    Error::new(ErrorKind::Unexpected, format!("unexpected response from a Redis lock script: {response:?}"))
+}
+
+pub(crate) fn runtime_shut_down() -> Error {
+    Error::new(ErrorKind::Unavailable, "the runtime has shut down")
 }
 
 /// Why a request has no result.
 #[derive(Debug)]
-pub(crate) enum Unanswered {
-    /// An error of the server or the system.
-    Error(RedisError),
+pub(crate) enum RequestError {
+    /// An error response, or an I/O error.
+    Redis(RedisError),
     /// There was no response for this long.
     Timeout(Duration),
     /// The connection has ended, or was found to be dead.
@@ -87,14 +91,14 @@ pub(crate) enum Unanswered {
     Replica,
 }
 
-impl From<Unanswered> for Error {
-    fn from(unanswered: Unanswered) -> Self {
-        match unanswered {
-            Unanswered::Error(error) => classify(error),
-            Unanswered::Timeout(limit) => Self::new(ErrorKind::Unavailable, format!("no response within {limit:?}")),
-            Unanswered::Disconnected => Self::new(ErrorKind::Unavailable, "the connection was lost"),
-            Unanswered::Replaced => Self::new(ErrorKind::Unavailable, "a failover replaced this primary"),
-            Unanswered::Replica => {
+impl From<RequestError> for Error {
+    fn from(error: RequestError) -> Self {
+        match error {
+            RequestError::Redis(error) => classify(error),
+            RequestError::Timeout(limit) => Self::new(ErrorKind::Unavailable, format!("no response within {limit:?}")),
+            RequestError::Disconnected => Self::new(ErrorKind::Unavailable, "the connection was lost"),
+            RequestError::Replaced => Self::new(ErrorKind::Unavailable, "a failover replaced this primary"),
+            RequestError::Replica => {
                 Self::new(ErrorKind::Unavailable, "the server is a replica; this request needs the primary")
                     .without_effect()
             }

@@ -1,6 +1,6 @@
--- Answers with the value of each key and with what is left of its life in ms: two of each. Follows require_primary.lua.
+-- Returns two elements for each key: its value, and its remaining time in ms. Follows require_primary.lua.
 -- ARGV: optionally the command that reads a key. MGET skips a key of another type, and GET fails.
-local answer = {}
+local response = {}
 local missing
 for _, key in ipairs(KEYS) do
     local value = redis.call(ARGV[1] or 'GET', key)
@@ -11,10 +11,10 @@ for _, key in ipairs(KEYS) do
         missing = key
     end
     -- Other data under the prefix can have 512 MB per key.
-    answer[#answer + 1] = value and value:sub(1, 65536)
-    answer[#answer + 1] = redis.call('PTTL', key)
+    response[#response + 1] = value and value:sub(1, 65536)
+    response[#response + 1] = redis.call('PTTL', key)
 end
 if missing then
     require_primary(missing)
 end
-return answer
+return response

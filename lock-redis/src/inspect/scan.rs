@@ -4,7 +4,7 @@ use std::sync::Arc;
 use lock_core::internal::Lazy;
 use lock_core::{Error, ErrorKind, Result, report_progress};
 
-use crate::connection::{Connection, PATIENCE};
+use crate::connection::{Connection, STALL_TIMEOUT, role};
 use crate::error::classify;
 use crate::script::Script;
 
@@ -15,15 +15,15 @@ static CHECK: Lazy<Script> =
 const STEP: usize = 1000;
 
 /// A scan stays on one connection, because a cursor is valid only on the server that has returned it.
-pub(crate) struct Scan {
-    pub(crate) connection: Arc<Connection>,
+pub(crate) struct Scan<'a> {
+    connection: &'a Arc<Connection>,
     pattern: String,
     /// `None` after the last step.
     cursor: Option<String>,
 }
 
-impl Scan {
-    pub(crate) async fn start(connection: Arc<Connection>, pattern: String) -> Result<Self> {
+impl<'a> Scan<'a> {
+    pub(crate) async fn start(connection: &'a Arc<Connection>, pattern: String) -> Result<Self> {
         let scan = Self { connection, pattern, cursor: Some("0".to_owned()) };
         scan.check_has_all_keys().await.map(|()| scan)
     }
@@ -37,7 +37,7 @@ impl Scan {
         if !self.connection.config().uses_resp2() {
             scan.arg("TYPE").arg("string");
         }
-        let response = self.connection.send(&scan, PATIENCE).await;
+        let response = self.connection.send(&scan, STALL_TIMEOUT).await;
         let response = response.map_err(|error| self.connection.explain(error, &self.pattern))?;
         report_progress();
         let (cursor, keys): (String, _) = redis::from_redis_value(response).map_err(|error| classify(error.into()))?;
@@ -54,10 +54,10 @@ impl Scan {
             return Ok(());
         }
         let [one, other] = ["a", "b"].map(|last| format!("{}\t{last}", config.prefix));
-        let result = self.connection.run(&CHECK, &[&one, &other], &[], PATIENCE).await;
+        let result = self.connection.run(&CHECK, &[&one, &other], &[], STALL_TIMEOUT).await;
         report_progress();
         let Err(error) = result else { return Ok(()) };
-        if error.kind() != ErrorKind::Unavailable && self.connection.mode().await.as_deref() == Some("cluster") {
+        if error.kind() != ErrorKind::Unavailable && role::mode(self.connection).await.as_deref() == Some("cluster") {
             let message = format!("the server is a cluster node; {}", config.cluster_advice());
             return Err(Error::new(ErrorKind::Unsupported, message).without_effect().in_context(&config.endpoint));
         }

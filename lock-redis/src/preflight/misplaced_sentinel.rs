@@ -1,29 +1,28 @@
 //! Recognizes a sentinel in the place of a server, and suggests the URL for its service.
+use std::collections::HashMap;
 use std::sync::Arc;
 
 use lock_core::internal::{URL_LIMIT, truncate};
 use lock_core::{Address, Error, ErrorKind, Finding, Password};
 
 use crate::config::{Endpoint, RedisConfig, Role};
-use crate::connection::Connection;
 use crate::connection::dial::Dialer;
-use crate::server::Server;
-use crate::topology::sentinel::client::{Fields, services};
+use crate::connection::{Connection, reconnect, role};
 
-/// Returns a refusal if `server` is a sentinel.
-pub(crate) async fn check(server: &Server) -> Option<Finding> {
-    let config = server.config();
+/// Returns a refusal if `server` leads to a sentinel.
+pub(super) async fn check(server: &Dialer) -> Option<Finding> {
+    let config = &server.config;
     if config.is_proxied || config.role() != Role::Any {
         return None;
     }
     // A sentinel rejects SELECT.
     let mut dialer = Dialer::new(config.clone().with_database(0).with_replicas(0));
-    dialer.timeouts = server.dialer.timeouts.clone();
-    let connection = Connection::open(Arc::new(dialer), None).await.ok()?;
-    if connection.mode().await? != "sentinel" {
+    dialer.timeouts = server.timeouts.clone();
+    let connection = reconnect::open(Arc::new(dialer), None).await.ok()?;
+    if role::mode(&connection).await? != "sentinel" {
         return None;
     }
-    let services = services(&connection).await;
+    let services = role::monitored_services(&connection).await;
     let (service, peers, choices) = match services.as_slice() {
         [] => ("SERVICE", Vec::new(), String::new()),
         [service] => (service.as_str(), peers(&connection, service).await, String::new()),
@@ -37,7 +36,7 @@ pub(crate) async fn check(server: &Server) -> Option<Finding> {
 /// Returns the other sentinels that monitor `service`.
 async fn peers(connection: &Arc<Connection>, service: &str) -> Vec<Address> {
     let listed = connection.query(redis::cmd("SENTINEL").arg("SENTINELS").arg(service)).await;
-    let listed: Vec<Fields> = listed.unwrap_or_default();
+    let listed: Vec<HashMap<String, String>> = listed.unwrap_or_default();
     listed.iter().filter_map(|peer| Some((peer.get("ip")?, peer.get("port")?.parse().ok()?).into())).collect()
 }
 

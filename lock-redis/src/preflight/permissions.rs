@@ -4,10 +4,9 @@ use std::sync::Arc;
 use futures_util::future::join_all;
 use lock_core::{Error, ErrorKind, Finding, LockName, Result};
 
-use crate::connection::{Connection, PATIENCE};
-use crate::error::Unanswered;
-use crate::keys::Keys;
-use crate::queue::Channels;
+use crate::connection::{Connection, STALL_TIMEOUT};
+use crate::error::RequestError;
+use crate::queue::Queues;
 
 const NOT_CHECKED: &str = "not checked";
 
@@ -92,7 +91,8 @@ pub(crate) async fn commands(connection: &Arc<Connection>, key: &str) -> Failure
 }
 
 /// Probes the commands that notify waiters of a release.
-pub(crate) async fn notification(connection: &Arc<Connection>, channel: &str, prefix: &str) -> Finding {
+pub(crate) async fn notification(connection: &Arc<Connection>, channel: &str) -> Finding {
+    let prefix = &connection.config().prefix;
     let consequence = "a waiter may notice a release only at its next retry, up to 2 s later";
     if connection.config().is_proxied {
         return Finding::note("notification", "waiters poll, because a proxy does not forward SUBSCRIBE", consequence);
@@ -117,9 +117,10 @@ pub(crate) async fn notification(connection: &Arc<Connection>, channel: &str, pr
 }
 
 /// Probes the keys, the commands and the channels of the queue of waiters for `name`, which no client may use.
-pub(crate) async fn queue(connection: &Arc<Connection>, keys: &Keys, name: &LockName, channels: &Channels) -> Finding {
-    let queue = keys.queue(name).to_string();
-    let turn = keys.turn(name).to_string();
+pub(crate) async fn queue(connection: &Arc<Connection>, queues: &Queues, name: &LockName) -> Finding {
+    let channels = queues.channels(connection, name);
+    let queue = connection.keys.queue(name).to_string();
+    let turn = connection.keys.turn(name).to_string();
     let probes: [(&'static str, &[&str]); 6] = [
         ("ZADD", &[&queue, "XX", "0", ""]),
         ("ZREM", &[&queue, ""]),
@@ -143,8 +144,8 @@ pub(crate) async fn queue(connection: &Arc<Connection>, keys: &Keys, name: &Lock
 }
 
 async fn send(connection: &Arc<Connection>, command: &str, args: &[&str]) -> Result<()> {
-    match connection.send(redis::cmd(command).arg(args), PATIENCE).await {
-        Err(Unanswered::Error(error)) if error.code() == Some("NOSCRIPT") => Ok(()),
+    match connection.send(redis::cmd(command).arg(args), STALL_TIMEOUT).await {
+        Err(RequestError::Redis(error)) if error.code() == Some("NOSCRIPT") => Ok(()),
         result => result.map(drop).map_err(Error::from),
     }
 }

@@ -1,26 +1,49 @@
 //! What a server's settings mean for locks. A field that `INFO` omits is never reported as good.
-use lock_core::{Error, ErrorKind, Finding};
+use std::sync::Arc;
+
+use lock_core::{Error, ErrorKind, Finding, Result};
 
 use crate::config::RedisConfig;
+use crate::connection::Connection;
 use crate::connection::info::Info;
 
 const EVICTION_RISK: &str = "a held lock may be evicted, which allows two concurrent holders";
 const RESTART_RISK: &str = "a restart may lose locks, which allows two concurrent holders with different tokens";
-pub(crate) const FAILOVER_RISK: &str =
-    "a failover may lose locks, which allows two concurrent holders with different tokens";
+const FAILOVER_RISK: &str = "a failover may lose locks, which allows two concurrent holders with different tokens";
 
-pub(crate) fn findings(info: &Info, config: &RedisConfig) -> Vec<Finding> {
+/// Fails if the preflight would refuse the server's current settings, such as its role or its eviction policy.
+pub(crate) async fn require_safe(connection: &Arc<Connection>) -> Result<()> {
+    let endpoint = &connection.config().endpoint;
+    let check = async {
+        // Boxed to keep the future of every request small.
+        let findings = match Box::pin(connection.info(None)).await {
+            Ok(info) => findings(&info, connection.config()),
+            // The preflight only warns about this.
+            Err(error) if error.kind() == ErrorKind::Denied => Vec::new(),
+            Err(error) => return Err(error.in_context(endpoint)),
+        };
+        let refusal = findings.into_iter().find_map(Finding::into_error);
+        if refusal.as_ref().is_some_and(|error| error.kind() == ErrorKind::Unavailable) {
+            // The server is a replica, and its host name may resolve to a primary by now.
+            connection.end();
+        }
+        Ok(refusal.map_or(Ok(()), |error| Err(error.in_context(endpoint))))
+    };
+    connection.settings.get_or_check(check).await
+}
+
+pub(super) fn findings(info: &Info, config: &RedisConfig) -> Vec<Finding> {
     vec![version(info), role(info, config), eviction(info, config.is_eviction_allowed), persistence(info)]
 }
 
 /// Returns the finding for the servers behind a proxy.
-pub(crate) fn behind_proxy() -> Finding {
+pub(super) fn behind_proxy() -> Finding {
     let found = "maxmemory-policy was not checked, because a proxy does not forward INFO";
     Finding::warning("settings", found, EVICTION_RISK, "verify that the policy is noeviction on every server")
 }
 
 /// Returns the finding for a server on which `INFO` has failed.
-pub(crate) fn unreadable(error: &Error) -> Finding {
+pub(super) fn unreadable(error: &Error) -> Finding {
     let found = format!("maxmemory-policy was not checked, because INFO failed: {error}");
     let proxy = if error.kind() == ErrorKind::Unsupported { "; for a proxy, add proxy=true" } else { "" };
     let remedy = format!("allow INFO, or verify that the policy is noeviction{proxy}");
@@ -87,13 +110,37 @@ fn persistence(info: &Info) -> Finding {
     }
 }
 
+/// Checks whether `required` confirmations cover every replica that can be promoted.
+///
+/// `WAIT` counts replicas without naming them, and also counts those with priority 0. Only a confirmation from all of
+/// them is certain to include the one that is promoted.
+pub(super) fn replica_coverage(required: u32, info: Option<&Info>) -> Finding {
+    let connected = info.and_then(|info| info.get("connected_slaves")?.parse::<u32>().ok());
+    match connected {
+        _ if required == 0 => Finding::note("replicas", "grants are not confirmed by replicas", FAILOVER_RISK),
+        None => Finding::note("replicas", "not checked: INFO does not report the replicas", FAILOVER_RISK),
+        Some(connected) if required < connected => Finding::warning(
+            "replicas",
+            format!("replicas={required} does not cover all {connected} connected replicas"),
+            "a failover may promote a replica that lacks a grant, or another replica may keep confirming the old \
+             primary's extensions; either allows two concurrent holders",
+            format!("set replicas={connected}, which makes locks unavailable while any server is down"),
+        ),
+        Some(_) => Finding::note(
+            "replicas",
+            format!("replicas={required} covers every connected replica"),
+            "no lock can be acquired or extended while any of these servers is down",
+        ),
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use lock_core::Level;
 
     use super::*;
 
-    /// Turns a server's answer into a finding.
+    /// Returns one of the findings for a response to `INFO`.
     fn found(check: &str, info: &str, is_eviction_allowed: bool) -> Finding {
         let config = RedisConfig::new("db", 7).with_eviction_allowed(is_eviction_allowed);
         let findings = findings(&Info(info.replace('\n', "\r\n")), &config);
@@ -101,7 +148,7 @@ mod tests {
     }
 
     #[test]
-    fn a_server_that_throws_locks_away_is_refused_unless_that_is_accepted() {
+    fn a_server_that_evicts_keys_is_refused_unless_that_is_allowed() {
         let evicting = "maxmemory:100\nmaxmemory_policy:volatile-lru\n";
         let error = found("eviction", evicting, false).into_error().unwrap();
         assert!(
@@ -115,7 +162,7 @@ mod tests {
     }
 
     #[test]
-    fn what_the_server_is_decides_whether_it_can_keep_locks() {
+    fn a_replica_or_a_cluster_node_is_refused() {
         assert_eq!(found("role", "role:master\nconnected_slaves:0", false).level, Level::Good);
         assert_eq!(found("role", "role:master\nconnected_slaves:2", false).level, Level::Note);
         let replica = found("role", "role:slave\nmaster_host:db\nmaster_port:7", false).into_error().unwrap();
@@ -125,7 +172,7 @@ mod tests {
     }
 
     #[test]
-    fn version_and_persistence_are_told() {
+    fn the_version_and_the_persistence_are_reported() {
         assert_eq!(found("version", "redis_version:7.0.15", false).found, "Redis 7.0.15");
         assert_eq!(found("version", "redis_version:7.2.4\nvalkey_version:9.1.2", false).found, "Valkey 9.1.2");
         assert_eq!(found("persistence", "aof_enabled:1", false).level, Level::Good);

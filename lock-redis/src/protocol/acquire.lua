@@ -1,4 +1,4 @@
--- Grants the lock if it is free, or extends the claim's grant. Follows require_primary.lua and queue.lua.
+-- Grants the lock if it is free, or extends the claim's grant. Follows require_primary.lua, token.lua and queue.lua.
 --
 -- Returns the lock's value and its remaining time in ms, or nothing if an extension finds no grant. For a lock that is
 -- reserved for another waiter, these are nil and the time until a check. A refusal by the queue also has the claim's
@@ -34,16 +34,12 @@ end
 if held then
     return {held:sub(1, 65536), left}
 end
-local time = redis.call('TIME')
-local token = math.max(time[1] * 1000000 + time[2], (tonumber(highest) or 0) + 1, ARGV[3] + 1)
-if token >= 9007199254740992 then
-    return redis.error_reply(string.format('NOTOKEN fencing tokens are exhausted: cannot exceed %.0f', token - 1))
+local base, exhausted = reserve_tokens(KEYS[2], highest, ARGV[3], 1)
+if exhausted then
+    return exhausted
 end
--- All its digits: Lua itself would write 1.7959506998847e+15.
-token = string.format('%.0f', token)
-held = ARGV[1] .. ' ' .. token .. ' ' .. ARGV[4]
+held = ARGV[1] .. string.format(' %.0f ', base + 1) .. ARGV[4]
 -- The lock comes last, so that an error leaves nothing that excludes other clients.
-redis.call('SET', KEYS[2], token)
 if redis.call('SET', KEYS[1], held, 'NX', 'PX', ARGV[2]) then
     return {held, ttl}
 end

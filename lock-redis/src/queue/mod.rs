@@ -1,7 +1,7 @@
 //! The client's side of the queue of waiters, which `queue.lua` keeps on the server.
 //!
-//! A client subscribes to a channel of its own before it joins a lock's queue. So the server can call one waiter, and
-//! can tell from the number of receivers that a waiter has exited.
+//! A client subscribes to a private channel before it joins a lock's queue. So the server can call one waiter, and
+//! the number of receivers shows whether that waiter has exited.
 pub(crate) mod advisory;
 
 use std::fmt::Display;
@@ -10,11 +10,12 @@ use std::time::Duration;
 
 use lock_core::internal::display_fn;
 use lock_core::{Claim, ErrorKind, LockName, OwnerId, Place, Result};
+use redis::Value;
 use tokio::time::{Instant, timeout};
 
 use crate::connection::Connection;
-use crate::connection::pubsub::Subscription;
-use crate::keys::Keys;
+use crate::connection::subscription::Subscription;
+use crate::script::{Script, Word};
 
 /// How long a free lock is reserved for the waiter that was called. `TURN` in `queue.lua` is the same.
 pub(crate) const TURN: Duration = Duration::from_millis(120);
@@ -30,34 +31,52 @@ const SUSPENSION: Duration = Duration::from_secs(60);
 pub(crate) struct Queues {
     /// Distinguishes this client's channels from those of others.
     pub(crate) client: OwnerId,
+    is_proxied: bool,
     suspended_until: Mutex<Option<Instant>>,
 }
 
 impl Queues {
-    pub(crate) fn new() -> Self {
-        Self { client: OwnerId::random(), suspended_until: Mutex::default() }
+    pub(crate) fn new(is_proxied: bool) -> Self {
+        Self { client: OwnerId::random(), is_proxied, suspended_until: Mutex::default() }
     }
 
-    pub(crate) fn channels(&self, keys: &Keys, name: &LockName) -> Channels {
-        let alarm = keys.queue(name).to_string();
-        Channels { own: format!("{alarm} {}", self.client), alarm }
+    pub(crate) fn channels(&self, connection: &Connection, name: &LockName) -> WaiterChannels {
+        let alarm = connection.keys.queue(name).to_string();
+        WaiterChannels { own: format!("{alarm} {}", self.client), alarm }
     }
 
-    /// Returns `None` if a subscription fails or takes longer than a turn. Such a client would miss every turn.
-    pub(crate) async fn subscribe(
+    /// Returns whether scripts should use the queue's keys.
+    pub(crate) fn are_enabled(&self) -> bool {
+        let suspended_until = *self.suspended_until.lock().unwrap_or_else(PoisonError::into_inner);
+        !self.is_proxied && suspended_until.is_none_or(|until| Instant::now() >= until)
+    }
+
+    /// Runs `script` with the first list of keys, or with the second, which omits the queue's, if those are denied.
+    pub(crate) async fn run(
         &self,
         connection: &Arc<Connection>,
-        channels: &Channels,
-    ) -> Option<[Subscription; 2]> {
-        let result = timeout(TURN, channels.subscribe(connection)).await.ok()?;
+        script: &Script,
+        [with_queue, without]: [&[Word<'_>]; 2],
+        args: &[Word<'_>],
+        stall_timeout: Duration,
+    ) -> Result<Value> {
+        let has_queue = self.are_enabled();
+        match connection.run(script, if has_queue { with_queue } else { without }, args, stall_timeout).await {
+            Err(error) if has_queue && error.kind() == ErrorKind::Denied => {
+                // Boxed to keep the future of every other request small.
+                Box::pin(connection.run(script, without, args, stall_timeout)).await.inspect(|_| self.suspend())
+            }
+            result => result,
+        }
+    }
+
+    /// Returns `None` if `request` fails or takes longer than a turn. Such a client would miss every turn.
+    pub(crate) async fn within_turn<T>(&self, request: impl Future<Output = Result<T>>) -> Option<T> {
+        let result = timeout(TURN, request).await.ok()?;
         if result.as_ref().is_err_and(|error| error.kind() != ErrorKind::Unavailable) {
             self.suspend();
         }
         result.ok()
-    }
-
-    pub(crate) fn are_suspended(&self) -> bool {
-        self.suspended_until.lock().unwrap_or_else(PoisonError::into_inner).is_some_and(|until| Instant::now() < until)
     }
 
     /// Stops using the queues for a while, so that a missing permission is not logged by the server for each request.
@@ -67,13 +86,13 @@ impl Queues {
 }
 
 /// The channels of a client's waiter for one lock.
-pub(crate) struct Channels {
+pub(crate) struct WaiterChannels {
     pub(crate) own: String,
     /// Shared by all waiters.
     pub(crate) alarm: String,
 }
 
-impl Channels {
+impl WaiterChannels {
     /// Returns the subscriptions to its own channel and to the alarm.
     pub(crate) async fn subscribe(&self, connection: &Arc<Connection>) -> Result<[Subscription; 2]> {
         let [own, alarm] = [&self.own, &self.alarm].map(|channel| Subscription::new(connection, channel));
@@ -81,16 +100,16 @@ impl Channels {
     }
 
     /// Returns the messages so far, or `None` unless both channels are subscribed.
-    pub(crate) fn received(&self, connection: &Connection) -> Option<Counts> {
-        let own = connection.subscriptions.received(&self.own)?;
-        let alarm = connection.subscriptions.received(&self.alarm)?;
-        Some(Counts { calls: own.immediate, own: own.total, alarm: alarm.total })
+    pub(crate) fn received(&self, connection: &Connection) -> Option<MessageCounts> {
+        let own = connection.channels().received(&self.own)?;
+        let alarm = connection.channels().received(&self.alarm)?;
+        Some(MessageCounts { calls: own.immediate, own: own.total, alarm: alarm.total })
     }
 }
 
 /// How many messages a waiter's channels have received.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Counts {
+pub(crate) struct MessageCounts {
     /// Those on its own channel that are not a standby.
     pub(crate) calls: u64,
     pub(crate) own: u64,
@@ -114,7 +133,7 @@ pub(crate) struct Position {
     /// The score of its entry.
     pub(crate) ticket: u64,
     /// The messages before its last request. Any later one is for its watch.
-    pub(crate) received: Counts,
+    pub(crate) received: MessageCounts,
     /// Whether it also has to watch the lock's channel, on which clients without the queue publish a release.
     pub(crate) watches_lock: bool,
     pub(crate) has_alarm: bool,
@@ -129,7 +148,7 @@ impl Position {
         let mut next = || numbers.next().flatten();
         Some(Self {
             ticket: next()?,
-            received: Counts { calls: next()?, own: next()?, alarm: next()? },
+            received: MessageCounts { calls: next()?, own: next()?, alarm: next()? },
             watches_lock: next()? == 1,
             has_alarm: next()? == 1,
             above: next()?,
@@ -139,7 +158,8 @@ impl Position {
 
 impl From<Position> for Place {
     fn from(position: Position) -> Self {
-        let Position { ticket, received: Counts { calls, own, alarm }, watches_lock, has_alarm, above } = position;
+        let Position { ticket, received: MessageCounts { calls, own, alarm }, watches_lock, has_alarm, above } =
+            position;
         Self::new(format!("{ticket} {calls} {own} {alarm} {} {} {above}", u8::from(watches_lock), u8::from(has_alarm)))
     }
 }

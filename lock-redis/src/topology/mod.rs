@@ -1,7 +1,7 @@
 //! Finds the server that has a lock's keys. This is the only layer that depends on the topology.
 mod cluster;
 mod failover_time;
-pub(crate) mod sentinel;
+mod sentinel;
 mod survey;
 
 use std::future::pending;
@@ -9,13 +9,12 @@ use std::time::Duration;
 
 use lock_core::{Claim, Error, ErrorKind, Finding, LockName, Release, Result, Timeouts, Watching};
 
+use self::cluster::Cluster;
+use self::sentinel::Sentinels;
 use crate::config::{Endpoint, RedisConfig};
 use crate::connection::dial::Dialer;
-use crate::protocol::Grants;
+use crate::protocol::GrantFilter;
 use crate::server::Server;
-use crate::stored_grant::StoredGrant;
-use crate::topology::cluster::Cluster;
-use crate::topology::sentinel::Sentinels;
 
 /// The servers of one deployment.
 ///
@@ -31,8 +30,8 @@ impl Router {
         let dialer = Dialer::new(config);
         match dialer.config.endpoint.clone() {
             // Its dialer reports the conflict.
-            _ if dialer.config.conflict().is_some() => Self::Single(Server::with_dialer(dialer)),
-            Endpoint::Tcp { .. } | Endpoint::Unix(_) => Self::Single(Server::with_dialer(dialer)),
+            _ if dialer.config.conflict().is_some() => Self::Single(Server::with_dialer(dialer, None)),
+            Endpoint::Tcp { .. } | Endpoint::Unix(_) => Self::Single(Server::with_dialer(dialer, None)),
             Endpoint::Sentinel(sentinels) => Self::Sentinel(Sentinels::new(&sentinels, dialer)),
             Endpoint::Cluster { seeds, .. } => Self::Cluster(Cluster::new(seeds, dialer)),
         }
@@ -63,10 +62,10 @@ impl Router {
         }
     }
 
-    pub(crate) async fn force_release(&self, name: &LockName, grants: Grants) -> Result<Release> {
+    pub(crate) async fn force_release(&self, name: &LockName, filter: GrantFilter) -> Result<Release> {
         match self {
-            Self::Cluster(cluster) => cluster.force_release(name, grants).await,
-            _ => self.on_server_of(name, async |server| server.end_grant(name, grants).await).await,
+            Self::Cluster(cluster) => cluster.force_release(name, filter).await,
+            _ => self.on_server_of(name, async |server| server.force_release(name, filter).await).await,
         }
     }
 
@@ -87,20 +86,15 @@ impl Router {
         }
     }
 
-    /// Returns all held locks whose names start with `beginning`, sorted by name.
-    pub(crate) async fn list(&self, beginning: &str) -> Result<Vec<(LockName, StoredGrant)>> {
+    /// Returns what `list` finds on each primary, in any order and possibly repeated.
+    pub(crate) async fn on_primaries<T>(
+        &self,
+        list: impl AsyncFnOnce(&Server) -> Result<Vec<T>> + Copy,
+    ) -> Result<Vec<T>> {
         match self {
-            Self::Single(server) => server.list(beginning).await,
-            Self::Sentinel(sentinels) => sentinels.on_primary(async |server| server.list(beginning).await).await,
-            Self::Cluster(cluster) => cluster.list(beginning).await,
-        }
-    }
-
-    pub(crate) async fn list_watermarks(&self) -> Result<Vec<LockName>> {
-        match self {
-            Self::Single(server) => server.list_watermarks().await,
-            Self::Sentinel(sentinels) => sentinels.on_primary(async |server| server.list_watermarks().await).await,
-            Self::Cluster(cluster) => cluster.list_watermarks().await,
+            Self::Single(server) => list(server).await,
+            Self::Sentinel(sentinels) => sentinels.on_primary(list).await,
+            Self::Cluster(cluster) => cluster.on_primaries(list).await,
         }
     }
 
@@ -109,14 +103,14 @@ impl Router {
         &self,
         ttl: Duration,
         is_quick: bool,
-        try_out: impl AsyncFnOnce(&Claim) -> Result<()> + Copy,
+        run_trial: impl AsyncFnOnce(&Claim) -> Result<()> + Copy,
     ) -> Vec<Finding> {
         match self {
-            Self::Single(server) => server.run_preflight(is_quick, try_out).await,
+            Self::Single(server) => server.run_preflight(is_quick, run_trial).await,
             Self::Sentinel(sentinels) => {
                 let (topology, primary) = tokio::join!(
                     async { if is_quick { Vec::new() } else { sentinels.check(ttl).await } },
-                    sentinels.on_primary(async |server| Ok(server.run_preflight(is_quick, try_out).await)),
+                    sentinels.on_primary(async |server| Ok(server.run_preflight(is_quick, run_trial).await)),
                 );
                 let refusal = |error: Error| {
                     let is_outage = error.kind() == ErrorKind::Unavailable;
@@ -126,7 +120,7 @@ impl Router {
                 };
                 [topology, primary.unwrap_or_else(refusal)].concat()
             }
-            Self::Cluster(cluster) => cluster.preflight(ttl, is_quick, try_out).await,
+            Self::Cluster(cluster) => cluster.preflight(ttl, is_quick, run_trial).await,
         }
     }
 
@@ -152,7 +146,7 @@ impl Router {
 
     fn dialer(&self) -> &Dialer {
         match self {
-            Self::Single(server) => &server.dialer,
+            Self::Single(server) => &server.connector.dialer,
             Self::Sentinel(sentinels) => &sentinels.dialer,
             Self::Cluster(cluster) => cluster.dialer(),
         }

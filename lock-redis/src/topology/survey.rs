@@ -1,13 +1,14 @@
 //! Checks that the client can reach every server that is or may become a primary, and compares their clocks.
+use std::fmt::Display;
 use std::time::Duration;
 
 use futures_util::future::join_all;
 use lock_core::internal::{URL_LIMIT, truncate};
-use lock_core::{Address, Error, ErrorKind, Finding};
-use tokio::time::{Instant, timeout_at};
+use lock_core::{Address, Error, ErrorKind, Finding, Result};
+use tokio::time::{Instant, timeout};
 
 use crate::connection::dial::Announcer;
-use crate::error::Unanswered;
+use crate::error::RequestError;
 use crate::server::Server;
 
 /// The largest difference between clocks that passes, unless a tenth of the TTL is less. `lockctl run` kills its
@@ -41,8 +42,7 @@ impl Survey {
             Ok(Reading::Clock { earliest: time - elapsed(), latest: time - sent })
         };
         let readings = servers.iter().map(|(address, server)| async {
-            let unresponsive = |_| Err(Error::from(Unanswered::Timeout(limit)).in_context(server.address()));
-            let reading = timeout_at(start + limit, read(server)).await.unwrap_or_else(unresponsive);
+            let reading = within(limit, server.address(), read(server)).await;
             ((*address).clone(), reading.unwrap_or_else(Reading::Unreachable))
         });
         Self(join_all(readings).await)
@@ -96,4 +96,13 @@ impl Survey {
         let selected = self.0.iter().filter(|(_, reading)| is_selected(reading));
         truncate(&Vec::from_iter(selected.map(|(address, _)| address.to_string())).join(", "), URL_LIMIT)
     }
+}
+
+/// Limits a check's request, so that one unresponsive `server` does not use up the client's timeout.
+pub(super) async fn within<T>(
+    limit: Duration,
+    server: impl Display,
+    request: impl Future<Output = Result<T>>,
+) -> Result<T> {
+    timeout(limit, request).await.map_err(|_| Error::from(RequestError::Timeout(limit)).in_context(server))?
 }

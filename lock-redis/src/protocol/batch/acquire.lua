@@ -1,4 +1,5 @@
 -- Grants each lock that is free and has no waiters. Returns each claim's token, or 0 if it has to be sent alone.
+-- Follows token.lua.
 --
 -- KEYS: the locks, the keys that must not exist (the tombstones, then optionally the turns), the highest token
 -- ARGV: a token to exceed; for each claim the owner, the TTL in ms and the holder's description
@@ -7,14 +8,11 @@
 local KEYS, ARGV, call, format = KEYS, ARGV, redis.call, string.format
 local count = (#ARGV - 1) / 3
 local found = call('MGET', unpack(KEYS, count + 1))
-local time = call('TIME')
-local highest = tonumber(table.remove(found)) or 0
-local base = math.max(time[1] * 1000000 + time[2] - 1, highest, tonumber(ARGV[1]))
-if base + count >= 9007199254740992 then
-    return redis.error_reply('NOTOKEN fencing tokens are exhausted')
-end
 -- This comes first: no later write can fail once one has succeeded.
-call('SET', KEYS[#KEYS], format('%.0f', base + count))
+local base, exhausted = reserve_tokens(KEYS[#KEYS], table.remove(found), ARGV[1], count)
+if exhausted then
+    return exhausted
+end
 -- %d is faster, but overflows on a 32-bit server.
 local digits = format('%d', 2 ^ 40) == '1099511627776' and ' %d ' or ' %.0f '
 local tokens = {}

@@ -7,13 +7,13 @@ mod scripts;
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, PoisonError, Weak};
 
-use lock_core::{Claim, Error, ErrorKind, Result};
+use lock_core::{Claim, Result};
 use tokio::sync::oneshot;
 use tokio::task::yield_now;
 
 pub(crate) use self::scripts::Operation;
 use crate::connection::Connection;
-use crate::keys::Keys;
+use crate::error::runtime_shut_down;
 
 /// The most claims in one call. The server runs nothing else meanwhile, and larger batches save little.
 const MAX_SIZE: usize = 64;
@@ -40,20 +40,14 @@ struct Batch {
 
 impl Batches {
     /// Sends `claim` in a batch. Returns the script's result for it, or `None` if the caller has to send it alone.
-    pub(crate) async fn send(&self, connection: &Arc<Connection>, keys: &Keys, group: Group, claim: &Claim) -> Outcome {
-        let Some(outcome) = self.join(connection, keys, group, claim) else { return Ok(None) };
-        let stopped = |_| Error::new(ErrorKind::Unavailable, "the runtime has shut down");
-        outcome.await.map_err(stopped)?.map_err(|error| connection.in_context(error, &keys.lock(&claim.name)))
+    pub(crate) async fn send(&self, connection: &Arc<Connection>, group: Group, claim: &Claim) -> Outcome {
+        let Some(outcome) = self.join(connection, group, claim) else { return Ok(None) };
+        let outcome = outcome.await.map_err(|_| runtime_shut_down())?;
+        outcome.map_err(|error| connection.in_context(error, &connection.keys.lock(&claim.name)))
     }
 
     /// Returns `None` if the connection is idle, so that a lone request is not delayed.
-    fn join(
-        &self,
-        connection: &Arc<Connection>,
-        keys: &Keys,
-        group: Group,
-        claim: &Claim,
-    ) -> Option<oneshot::Receiver<Outcome>> {
+    fn join(&self, connection: &Arc<Connection>, group: Group, claim: &Claim) -> Option<oneshot::Receiver<Outcome>> {
         let mut open = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let batch = match open.get(&group).and_then(Weak::upgrade) {
             // `WAIT` confirms only what was sent on the caller's own connection.
@@ -63,7 +57,7 @@ impl Batches {
                 let batch = Arc::new(Batch { connection: Arc::clone(connection), members: Mutex::default() });
                 open.insert(group, Arc::downgrade(&batch));
                 // In a task, since the other members depend on it even if this caller is cancelled.
-                tokio::spawn(Self(Arc::clone(&self.0)).flush(Arc::clone(&batch), keys.clone(), group));
+                tokio::spawn(Self(Arc::clone(&self.0)).flush(Arc::clone(&batch), group));
                 batch
             }
         };
@@ -76,7 +70,7 @@ impl Batches {
         Some(outcome)
     }
 
-    async fn flush(self, batch: Arc<Batch>, keys: Keys, group: Group) {
+    async fn flush(self, batch: Arc<Batch>, group: Group) {
         // Lets the tasks that are ready run first. One yield can end before all of them have.
         let mut previous = 0;
         let mut size = 1;
@@ -88,7 +82,7 @@ impl Batches {
         let (claims, senders): (Vec<_>, Vec<_>) = self.close(&batch, group).into_iter().unzip();
         let results = match claims.len() {
             1 => Ok(Vec::new()),
-            _ => scripts::run(&batch.connection, &keys, group.operation, group.has_queue, &claims).await,
+            _ => scripts::run(&batch.connection, group.operation, group.has_queue, &claims).await,
         };
         for (index, sender) in senders.into_iter().enumerate() {
             let _ = sender.send(match &results {

@@ -1,4 +1,4 @@
--- Adds a reader, unless a writer holds the lock or waits for it. Follows queue.lua and readers.lua.
+-- Adds a reader, unless a writer holds the lock or waits for it. Follows token.lua, queue.lua and readers.lua.
 --
 -- The arguments and the results are those of ../acquire.lua.
 --
@@ -41,12 +41,10 @@ end
 if not can_join then
     return refusal(left)
 end
-local token = math.max(readers.micros, (tonumber(highest) or 0) + 1, ARGV[3] + 1)
-if token >= 9007199254740992 then
-    return redis.error_reply(string.format('NOTOKEN fencing tokens are exhausted: cannot exceed %.0f', token - 1))
+local base, exhausted = reserve_tokens(KEYS[2], highest, ARGV[3], 1)
+if exhausted then
+    return exhausted
 end
-token = string.format('%.0f', token)
-redis.call('SET', KEYS[2], token)
-local grant = token .. ' ' .. ARGV[4]
+local grant = string.format('%.0f ', base + 1) .. ARGV[4]
 readers.store(owner, grant, ttl)
 return {owner .. ' ' .. grant, ttl}

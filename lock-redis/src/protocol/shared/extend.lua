@@ -1,5 +1,5 @@
--- Extends a reader's grant. Returns it and its remaining time in ms, or nothing if it is gone. Follows require_primary.lua
--- and readers.lua.
+-- Extends a reader's grant. Returns it and its remaining time in ms, or nothing if it is lost.
+-- Follows require_primary.lua and readers.lua.
 --
 -- KEYS: the lock, the readers
 -- ARGV: the owner, the TTL in ms

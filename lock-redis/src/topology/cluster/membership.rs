@@ -4,7 +4,6 @@
 //! cluster if it reports a known one. Its own proves little: it keeps that when it is moved to another cluster.
 use std::collections::BTreeMap;
 use std::error::Error as _;
-use std::fmt;
 use std::sync::Arc;
 
 use lock_core::{Address, Error, ErrorKind, Result};
@@ -67,16 +66,9 @@ impl Members {
 }
 
 /// The source of the errors of [`other_cluster`].
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
+#[error("the nodes have no node ID in common")]
 struct OtherCluster;
-
-impl fmt::Display for OtherCluster {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("the nodes have no node ID in common")
-    }
-}
-
-impl std::error::Error for OtherCluster {}
 
 pub(super) fn other_cluster(message: impl Into<String>) -> Error {
     Error::new(ErrorKind::Unavailable, message).with_source(OtherCluster)

@@ -9,7 +9,6 @@ mod responses;
 mod seeds;
 mod slot_map;
 
-use std::collections::BTreeMap;
 use std::future::pending;
 use std::sync::Arc;
 use std::time::Duration;
@@ -22,9 +21,8 @@ use self::responses::Redirect;
 use self::slot_map::SlotMap;
 use crate::connection::dial::Dialer;
 use crate::hash_slot::slot_of;
-use crate::protocol::Grants;
+use crate::protocol::GrantFilter;
 use crate::server::Server;
-use crate::stored_grant::StoredGrant;
 
 /// The most nodes that one request is sent to. Nodes can redirect to each other while they disagree.
 const ATTEMPTS: usize = 5;
@@ -83,22 +81,22 @@ impl Cluster {
     pub(crate) async fn release(&self, claim: &Claim) -> Result<Release> {
         match self.on_server_of(&claim.name, async |server| server.release(claim).await).await {
             Err(error) if responses::is_try_again(&error) => {
-                let result = Box::pin(self.delete_grant(&claim.name, Grants::of(claim))).await;
+                let result = Box::pin(self.delete_grant(&claim.name, GrantFilter::of(claim))).await;
                 if claim.unsure || claim.place.is_some() { Err(error.with_possible_effect()) } else { result }
             }
             result => result,
         }
     }
 
-    pub(crate) async fn force_release(&self, name: &LockName, grants: Grants) -> Result<Release> {
-        match self.on_server_of(name, async |server| server.end_grant(name, grants).await).await {
-            Err(error) if responses::is_try_again(&error) => self.delete_grant(name, grants).await,
+    pub(crate) async fn force_release(&self, name: &LockName, filter: GrantFilter) -> Result<Release> {
+        match self.on_server_of(name, async |server| server.force_release(name, filter).await).await {
+            Err(error) if responses::is_try_again(&error) => self.delete_grant(name, filter).await,
             result => result,
         }
     }
 
-    async fn delete_grant(&self, name: &LockName, grants: Grants) -> Result<Release> {
-        self.on_server_of(name, async |server| server.delete_grant(name, grants).await).await
+    async fn delete_grant(&self, name: &LockName, filter: GrantFilter) -> Result<Release> {
+        self.on_server_of(name, async |server| server.delete_grant(name, filter).await).await
     }
 
     pub(crate) async fn watch(&self, claim: &Claim, what: Watching) {
@@ -107,22 +105,20 @@ impl Cluster {
         }
     }
 
-    pub(crate) async fn list(&self, beginning: &str) -> Result<Vec<(LockName, StoredGrant)>> {
-        let locks = list::on_primaries(&self.map, async |server| server.list(beginning).await).await?;
-        Ok(BTreeMap::from_iter(locks).into_iter().collect())
-    }
-
-    pub(crate) async fn list_watermarks(&self) -> Result<Vec<LockName>> {
-        list::on_primaries(&self.map, async |server| server.list_watermarks().await).await
+    pub(crate) async fn on_primaries<T>(
+        &self,
+        list: impl AsyncFnOnce(&Server) -> Result<Vec<T>> + Copy,
+    ) -> Result<Vec<T>> {
+        list::on_primaries(&self.map, list).await
     }
 
     pub(crate) async fn preflight(
         &self,
         ttl: Duration,
         is_quick: bool,
-        try_out: impl AsyncFnOnce(&Claim) -> Result<()> + Copy,
+        run_trial: impl AsyncFnOnce(&Claim) -> Result<()> + Copy,
     ) -> Vec<Finding> {
-        preflight::findings(&self.map, ttl, is_quick, try_out).await
+        preflight::findings(&self.map, ttl, is_quick, run_trial).await
     }
 
     pub(crate) fn needs_connection(&self) -> bool {

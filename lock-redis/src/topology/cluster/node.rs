@@ -10,8 +10,8 @@ use tokio::time::sleep;
 use super::membership::Members;
 use super::responses::{OwnSlots, SlotRange};
 use crate::config::Role;
-use crate::connection::IdentityCheck;
 use crate::connection::dial::{Announcer, Dialer};
+use crate::connection::reconnect::IdentityCheck;
 use crate::server::Server;
 
 /// How often an overdue request checks for a failover.
@@ -39,7 +39,7 @@ pub(super) struct Node {
 }
 
 impl Node {
-    /// `refresh` is called at intervals while a request waits for this node in vain.
+    /// `refresh` is called at intervals while a request to this node is overdue.
     pub(super) fn new(
         address: Address,
         is_seed: bool,
@@ -54,7 +54,7 @@ impl Node {
             Some(Box::new(move || Box::pin(wait_for_failover(Arc::clone(&flag), refresh.clone()))));
         let [server, importer] = dialers.map(|mut dialer| {
             dialer.announcer = (!is_seed).then_some(ANNOUNCER);
-            Server::with_dialer(dialer).with_identity_check(identity_check(Arc::clone(&cluster), address.clone()))
+            Server::with_dialer(dialer, Some(identity_check(Arc::clone(&cluster), address.clone())))
         });
         let last_served = Mutex::new(Clock::system().now());
         Self { address, server, importer, cluster, last_served, idle_check: tokio::sync::Mutex::default(), is_replaced }
@@ -97,7 +97,7 @@ impl Node {
     /// and waiters subscribe there.
     pub(super) fn mark_replaced(&self) {
         self.is_replaced.store(true, Ordering::Relaxed);
-        self.server.end_watches();
+        self.server.connector.current().inspect(|connection| connection.end());
     }
 
     pub(super) fn close(&self) {

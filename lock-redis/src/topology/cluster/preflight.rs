@@ -7,15 +7,17 @@ use futures_util::future::{join_all, select_ok};
 use lock_core::internal::{URL_LIMIT, truncate};
 use lock_core::{Address, Claim, Error, ErrorKind, Finding, Level, Result, report_progress};
 use tokio::sync::watch;
-use tokio::time::{sleep, timeout};
+use tokio::time::sleep;
 
 use super::membership::is_other_cluster;
 use super::node::{ANNOUNCER, Node};
 use super::responses::{SlotRange, is_try_again, nodes_without_slots};
 use super::slot_map::{SlotMap, distinct};
-use crate::error::Unanswered;
+use crate::error::RequestError;
+use crate::preflight::check_server;
+use crate::server::Server;
 use crate::topology::failover_time::{self, Failover};
-use crate::topology::survey::Survey;
+use crate::topology::survey::{Survey, within};
 
 /// How long a quick preflight waits for the other primaries, after the first one has passed.
 const QUICK_GRACE: Duration = Duration::from_secs(1);
@@ -30,7 +32,7 @@ pub(super) async fn findings(
     map: &Arc<SlotMap>,
     ttl: Duration,
     is_quick: bool,
-    try_out: impl AsyncFnOnce(&Claim) -> Result<()> + Copy,
+    run_trial: impl AsyncFnOnce(&Claim) -> Result<()> + Copy,
 ) -> Vec<Finding> {
     let ranges = match map.refresh().await {
         Ok(ranges) => ranges,
@@ -49,9 +51,10 @@ pub(super) async fn findings(
             let _ = has_passed.subscribe().wait_for(|has_passed| *has_passed).await;
             sleep(grace).await;
         };
+        let Server { connector, protocol, .. } = &node.server;
         let mut findings = tokio::select! {
-            findings = node.server.check_server(Some(*slot), is_quick, try_out) => findings,
-            () = is_late => vec![Finding::refused("connection", Unanswered::Timeout(grace).into(), "")],
+            findings = check_server(connector, protocol, Some(*slot), is_quick, run_trial) => findings,
+            () = is_late => vec![Finding::refused("connection", RequestError::Timeout(grace).into(), "")],
         };
         report_progress();
         for finding in findings.iter_mut().filter(|finding| finding.error.as_ref().is_some_and(is_try_again)) {
@@ -119,7 +122,9 @@ async fn topology(map: &Arc<SlotMap>, ranges: &[SlotRange], ttl: Duration, limit
 /// Surveys every node that has not failed, since resharding or a failover can give it locks.
 async fn survey(map: &Arc<SlotMap>, ranges: &[SlotRange], limit: Duration) -> Survey {
     let primaries = Vec::from_iter(distinct(ranges.iter().map(|range| &range.primary)).iter().map(|it| map.node(it)));
-    let lists = primaries.iter().map(|node| Box::pin(within(limit, node, node.query::<String>(&["CLUSTER", "NODES"]))));
+    let lists = primaries
+        .iter()
+        .map(|node| Box::pin(within(limit, node.server.address(), node.query::<String>(&["CLUSTER", "NODES"]))));
     let unlisted = select_ok(lists).await.map(|(nodes, _)| nodes_without_slots(&nodes, ranges)).unwrap_or_default();
     report_progress();
     let listed = ranges.iter().flat_map(SlotRange::addresses);
@@ -132,7 +137,7 @@ async fn survey(map: &Arc<SlotMap>, ranges: &[SlotRange], limit: Duration) -> Su
 async fn seeds(map: &Arc<SlotMap>, limit: Duration) -> Finding {
     let responses = join_all(map.seeds.iter().map(|seed| async move {
         let node = map.node(seed);
-        within(limit, &node, node.slot_ranges()).await
+        within(limit, node.server.address(), node.slot_ranges()).await
     }));
     let errors = Vec::from_iter(responses.await.into_iter().filter_map(Result::err));
     if let Some(error) = errors.iter().find(|error| is_other_cluster(error)) {
@@ -152,7 +157,7 @@ fn mixed_seeds(error: &Error) -> Finding {
 
 async fn count_replicas(primary: &Node, limit: Duration) -> Option<u32> {
     let read = async { primary.server.connection().await?.info(Some("replication")).await };
-    within(limit, primary, read).await.ok()?.get("connected_slaves")?.parse().ok()
+    within(limit, primary.server.address(), read).await.ok()?.get("connected_slaves")?.parse().ok()
 }
 
 /// `counts` are the numbers of the primaries' replicas.
@@ -175,7 +180,7 @@ async fn resharding(primaries: &[Arc<Node>], limit: Duration) -> Finding {
         connection.query::<()>(&redis::cmd("ASKING")).await.map_err(context)?;
         Ok(node.own_slots().await?.migrating)
     };
-    let results = join_all(primaries.iter().map(|node| within(limit, node, check(node)))).await;
+    let results = join_all(primaries.iter().map(|node| within(limit, node.server.address(), check(node)))).await;
     match results.into_iter().collect::<Result<Vec<_>>>().map(|slots| slots.concat()).as_deref() {
         Ok([]) => Finding::good("resharding", "no slot is migrating"),
         Ok([slot, ..]) => Finding::warning(
@@ -196,7 +201,7 @@ async fn resharding(primaries: &[Arc<Node>], limit: Duration) -> Finding {
 /// Returns the longest timeout of any primary, in milliseconds.
 async fn node_timeout(primaries: &[Arc<Node>], limit: Duration) -> Option<u32> {
     let read = async |node: &Node| node.query::<HashMap<String, u32>>(&["CONFIG", "GET", NODE_TIMEOUT]).await;
-    let settings = join_all(primaries.iter().map(|node| within(limit, node, read(node)))).await;
+    let settings = join_all(primaries.iter().map(|node| within(limit, node.server.address(), read(node)))).await;
     settings.iter().flatten().filter_map(|settings| settings.get(NODE_TIMEOUT).copied()).max()
 }
 
@@ -208,12 +213,6 @@ fn failover(node_timeout: Option<u32>, required: u32, replicas: Option<u32>, ttl
     // A node may be pinged only half a timeout after its last response.
     let promotion = Duration::from_millis(millis.into()) * 3 / 2 + ELECTION;
     Failover { promotion, setting: (NODE_TIMEOUT, millis), required, replicas }.finding(ttl)
-}
-
-async fn within<T>(limit: Duration, node: &Node, request: impl Future<Output = Result<T>>) -> Result<T> {
-    timeout(limit, request)
-        .await
-        .map_err(|_| Error::from(Unanswered::Timeout(limit)).in_context(node.server.address()))?
 }
 
 fn list(addresses: &[String]) -> String {

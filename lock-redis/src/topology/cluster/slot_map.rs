@@ -15,6 +15,7 @@ use super::node::Node;
 use super::responses::SlotRange;
 use super::seeds::{self, Agreement};
 use crate::connection::dial::Dialer;
+use crate::error::runtime_shut_down;
 use crate::hash_slot::{SLOTS, common, hash_tag, slot_of};
 
 /// The shortest time between two refreshes, however many requests fail.
@@ -130,7 +131,7 @@ impl SlotMap {
     /// Reads the slots from a node, and returns them.
     pub(super) async fn refresh(self: &Arc<Self>) -> Result<Arc<[SlotRange]>> {
         let result = self.begin_refresh().wait_for(Option::is_some).await.ok().and_then(|result| result.clone());
-        let result = result.unwrap_or_else(|| Err(Error::new(ErrorKind::Unavailable, "the runtime has shut down")));
+        let result = result.unwrap_or_else(|| Err(runtime_shut_down()));
         result.map_err(|error| error.without_effect().in_context(&self.dialer.config.endpoint))
     }
 

@@ -13,9 +13,9 @@ use tokio::time::sleep;
 use super::identity::Sighting;
 use crate::config::sentinel::SentinelConfig;
 use crate::config::{Endpoint, RedisConfig, Role};
-use crate::connection::Connection;
 use crate::connection::dial::{Announcer, Dialer};
-use crate::connection::pubsub::Subscription;
+use crate::connection::subscription::Subscription;
+use crate::connection::{Connection, role};
 use crate::server::Server;
 
 /// The time between two requests for the primary, and between two attempts to connect.
@@ -31,7 +31,7 @@ pub(super) const ANNOUNCER: Announcer = Announcer {
 };
 
 /// What a sentinel reports about a primary, a replica or another sentinel.
-pub(crate) type Fields = HashMap<String, String>;
+pub(super) type Fields = HashMap<String, String>;
 
 /// The server that a sentinel names as the primary.
 #[derive(Clone, Debug)]
@@ -83,7 +83,7 @@ impl Sentinel {
             RedisConfig { user: config.user.clone(), password: config.password.clone(), ..RedisConfig::at(endpoint) };
         let mut dialer = Dialer::new(redis.with_resp2(primary.config.is_resp2));
         dialer.timeouts = primary.timeouts.clone();
-        Self { server: Server::with_dialer(dialer), service: config.service.clone() }
+        Self { server: Server::with_dialer(dialer, None), service: config.service.clone() }
     }
 
     pub(super) fn address(&self) -> &Endpoint {
@@ -109,7 +109,8 @@ impl Sentinel {
         let [mut switch, mut promotion] = subscribe(&connection).await;
         let mut listed = None;
         while !connection.has_ended() {
-            let found = self.primary(&connection).await.inspect_err(|error| self.server.dialer.log.failed(error));
+            let found =
+                self.primary(&connection).await.inspect_err(|error| self.server.connector.dialer.log.failed(error));
             let (mut primary, service) = found?;
             let version = (address_of(&service), primary.epoch, number::<usize>(&service, "num-slaves"));
             if listed.as_ref().is_none_or(|(listed, _)| *listed != version) {
@@ -180,7 +181,7 @@ impl Sentinel {
     }
 
     async fn unknown_service(&self, connection: &Arc<Connection>) -> Error {
-        let expected = match services(connection).await.as_slice() {
+        let expected = match role::monitored_services(connection).await.as_slice() {
             [] => "the name in its \"sentinel monitor\" directive".to_owned(),
             services => format!("one of {}", truncate(&services.join(", "), URL_LIMIT)),
         };
@@ -205,12 +206,6 @@ pub(super) fn address_of(instance: &Fields) -> Address {
 pub(super) fn sighting(instance: &Fields, read_at: BootTime) -> Option<Sighting> {
     let run_id = instance.get("runid").filter(|id| !id.is_empty())?.clone();
     Some(Sighting { run_id, at: read_at - Duration::from_millis(number(instance, "info-refresh")?) })
-}
-
-/// Returns the names of the services that a sentinel monitors, or none if the request fails.
-pub(crate) async fn services(connection: &Arc<Connection>) -> Vec<String> {
-    let services: Vec<Fields> = connection.query(redis::cmd("SENTINEL").arg("MASTERS")).await.unwrap_or_default();
-    services.into_iter().filter_map(|mut service| service.remove("name")).collect()
 }
 
 /// A subscription that the ACL denies is `None`. Polling then detects a failover.

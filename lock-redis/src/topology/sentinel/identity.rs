@@ -5,7 +5,8 @@ use std::sync::Arc;
 
 use lock_core::{BootTime, Clock, Error, ErrorKind, Result};
 
-use crate::connection::{Connection, IdentityCheck};
+use crate::connection::Connection;
+use crate::connection::reconnect::IdentityCheck;
 
 /// The run of a server that a sentinel has seen.
 #[derive(Clone, Debug)]

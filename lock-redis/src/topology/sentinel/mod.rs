@@ -2,7 +2,7 @@
 //!
 //! The old primary cannot be relied on to report a failover: after `SENTINEL FAILOVER` it calls itself the primary and
 //! accepts writes for about 10 s. So a task stays connected to every sentinel, and switches when they name another.
-pub(crate) mod client;
+mod client;
 mod identity;
 mod preflight;
 mod primary_choice;
@@ -20,6 +20,7 @@ use self::primary_choice::Reports;
 use crate::config::Role;
 use crate::config::sentinel::SentinelConfig;
 use crate::connection::dial::Dialer;
+use crate::error::runtime_shut_down;
 use crate::server::Server;
 
 /// The current primary, or why none was found. It is `None` while the first search is in progress.
@@ -88,7 +89,7 @@ impl Sentinels {
 
 async fn discovered(discovery: &mut watch::Receiver<Discovery>) -> Result<Arc<Server>> {
     let found = discovery.wait_for(Option::is_some).await.ok().and_then(|found| found.clone());
-    found.ok_or_else(|| Error::new(ErrorKind::Unavailable, "the runtime has shut down").without_effect())?
+    found.ok_or_else(|| runtime_shut_down().without_effect())?
 }
 
 /// Publishes each primary that the sentinels name. If they name none at first, publishes the error and returns.
@@ -149,5 +150,5 @@ fn server_at(address: &Address, dialer: &Dialer, reports: watch::Receiver<Report
     dialer.announcer = Some(ANNOUNCER);
     let address = address.clone();
     let check = identity::check(move || reports.borrow().sightings(&address));
-    Arc::new(Server::with_dialer(dialer).with_identity_check(check))
+    Arc::new(Server::with_dialer(dialer, Some(check)))
 }

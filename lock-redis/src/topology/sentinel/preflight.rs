@@ -3,8 +3,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use lock_core::{Error, ErrorKind, Finding, Result, report_progress};
-use tokio::time::timeout;
+use lock_core::{Finding, Result, report_progress};
 
 use super::client::{ANNOUNCER, Fields, Sentinel, View, address_of, number, sighting, text};
 use super::identity;
@@ -12,7 +11,7 @@ use crate::config::{Endpoint, Role};
 use crate::connection::dial::Dialer;
 use crate::server::Server;
 use crate::topology::failover_time::{self, Failover};
-use crate::topology::survey::Survey;
+use crate::topology::survey::{Survey, within};
 
 /// How long the sentinels need after `down-after-milliseconds`. Detection, agreement and promotion each take up to one
 /// of their 1 s periods.
@@ -26,10 +25,7 @@ pub(super) async fn findings(
     ttl: Duration,
 ) -> Vec<Finding> {
     let limit = dialer.timeouts.request() / 2;
-    let view = async |sentinel: &Sentinel| {
-        let unresponsive = || Error::new(ErrorKind::Unavailable, format!("no response within {limit:?}"));
-        timeout(limit, sentinel.view()).await.map_err(|_| unresponsive().in_context(sentinel.address()))?
-    };
+    let view = async |sentinel: &Sentinel| within(limit, sentinel.address(), sentinel.view()).await;
     let (primary, results) = tokio::join!(primary, join_all(sentinels.iter().map(view)));
     report_progress();
     let Ok(primary) = primary else { return Vec::new() };
@@ -79,7 +75,7 @@ async fn survey(primary: &Server, view: &View, dialer: &Dialer, limit: Duration)
         dialer.config.replicas = 0;
         let seen = sighting(replica, view.read_at);
         let check = identity::check(move || Vec::from_iter(seen.clone()));
-        (address_of(replica), Server::with_dialer(dialer).with_identity_check(check))
+        (address_of(replica), Server::with_dialer(dialer, Some(check)))
     }));
     let replicas = replicas.iter().map(|(address, server)| (address, server));
     Survey::run(&Vec::from_iter([(&view.primary.address, primary)].into_iter().chain(replicas)), limit).await

@@ -1,0 +1,152 @@
+//! Keeps one connection to a server for all requests, and replaces it when it fails or stalls.
+use std::pin::pin;
+use std::sync::atomic::Ordering;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use futures_util::future::{BoxFuture, OptionFuture, join_all};
+use lock_core::{Error, ErrorKind, Result};
+use tokio::sync::watch;
+
+use super::dial::Dialer;
+use super::{Connection, role};
+use crate::config::Role;
+use crate::error::{RequestError, runtime_shut_down};
+
+/// Fails if a new connection leads to another server than the one that was expected at its address.
+pub(crate) type IdentityCheck = Arc<dyn Fn(Arc<Connection>) -> BoxFuture<'static, Result<()>> + Send + Sync>;
+
+/// The result of an attempt to connect, or `None` while it is in progress.
+type Attempt = watch::Receiver<Option<Result<Arc<Connection>>>>;
+
+/// Provides the connection to one server.
+pub(crate) struct Connector {
+    pub(crate) dialer: Arc<Dialer>,
+    identity_check: Option<IdentityCheck>,
+    latest: Mutex<Option<Attempt>>,
+}
+
+impl Connector {
+    pub(crate) fn new(dialer: Dialer, identity_check: Option<IdentityCheck>) -> Self {
+        Self { dialer: Arc::new(dialer), identity_check, latest: Mutex::new(None) }
+    }
+
+    /// Returns the current connection, connecting first if necessary.
+    pub(crate) async fn get(&self) -> Result<Arc<Connection>> {
+        match self.healthy() {
+            Some(connection) => Ok(connection),
+            // Boxed to keep the future of every other request small.
+            None => Box::pin(self.reconnect()).await,
+        }
+    }
+
+    /// Returns the current connection, even if it has stalled or ended.
+    pub(crate) fn current(&self) -> Option<Arc<Connection>> {
+        self.latest().as_ref()?.borrow().as_ref()?.as_ref().ok().cloned()
+    }
+
+    /// Returns the current connection, if it is healthy.
+    pub(crate) fn healthy(&self) -> Option<Arc<Connection>> {
+        self.current().filter(|connection| connection.is_healthy())
+    }
+
+    /// Closes the connection once its in-flight requests have completed.
+    pub(crate) fn close(&self) {
+        self.latest().take();
+    }
+
+    async fn reconnect(&self) -> Result<Arc<Connection>> {
+        let mut attempt = self.join_or_start_attempt();
+        tokio::select! {
+            biased;
+            result = attempt.wait_for(Option::is_some) => match result.as_deref() {
+                Ok(Some(result)) => result.clone(),
+                _ => Err(runtime_shut_down().without_effect()),
+            },
+            () = self.dialer.replaced() => {
+                Err(Error::from(RequestError::Replaced).without_effect().in_context(&self.dialer.config.endpoint))
+            }
+        }
+    }
+
+    fn join_or_start_attempt(&self) -> Attempt {
+        let mut latest = self.latest();
+        let is_usable = |attempt: &&Attempt| match &*attempt.borrow() {
+            None => attempt.has_changed().is_ok(),
+            Some(result) => result.as_ref().is_ok_and(|connection| connection.is_healthy()),
+        };
+        if let Some(attempt) = latest.as_ref().filter(is_usable) {
+            return attempt.clone();
+        }
+        let (sender, attempt) = watch::channel(None);
+        let dialer = Arc::clone(&self.dialer);
+        let check = self.identity_check.clone();
+        let previous = latest.as_ref().and_then(|attempt| attempt.borrow().clone()?.ok());
+        // In a task, since others depend on it even if this caller is cancelled.
+        tokio::spawn(async move {
+            let connection = match previous {
+                Some(previous) => recover_or_replace(previous, check).await,
+                None => open(dialer, check).await,
+            };
+            sender.send_replace(Some(connection))
+        });
+        latest.insert(attempt).clone()
+    }
+
+    fn latest(&self) -> MutexGuard<'_, Option<Attempt>> {
+        self.latest.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// Opens a new connection, unless `previous` has only stalled and responds first.
+async fn recover_or_replace(previous: Arc<Connection>, check: Option<IdentityCheck>) -> Result<Arc<Connection>> {
+    let mut open = pin!(open(Arc::clone(&previous.dialer), check));
+    let recovered = join_all(previous.both().map(|connection| connection.liveness.recovered()));
+    let opened = tokio::select! {
+        biased;
+        _ = recovered => if previous.has_ended() { open.await } else { return Ok(previous) },
+        opened = &mut open => opened,
+    };
+    // An overloaded server may refuse new connections, and still serve this one.
+    if opened.is_err() && !previous.has_ended() {
+        return Ok(previous);
+    }
+    previous.both().for_each(Connection::end);
+    opened
+}
+
+/// Connects, and fails unless the server passes `check`.
+pub(crate) async fn open(dialer: Arc<Dialer>, check: Option<IdentityCheck>) -> Result<Arc<Connection>> {
+    let open_one = async |for_grants| {
+        let connection = Connection::new(Arc::clone(&dialer), dialer.dial().await?, for_grants);
+        let identity = OptionFuture::from(check.as_ref().map(|check| check(Arc::clone(&connection))));
+        let (role, identity) = tokio::join!(check_role(&connection), identity);
+        let result = role.and(identity.unwrap_or(Ok(())));
+        result.map(|()| connection).map_err(|error| error.without_effect().in_context(&dialer.config.endpoint))
+    };
+    let open_both = async {
+        let for_grants = if dialer.config.replicas > 0 { Some(open_one(None).await?) } else { None };
+        open_one(for_grants).await
+    };
+    let connection = open_both.await.inspect_err(|error| dialer.log.failed(error))?;
+    // With the address, the log shows a failover behind one host name.
+    let address = connection.wire.address;
+    dialer.log.connected(address.map_or_else(|| dialer.config.endpoint.to_string(), |it| it.to_string()));
+    Ok(connection)
+}
+
+/// A connection to a replica can only show the locks that it has. It is not reused, since the address may soon lead to
+/// a primary. Within a cluster, a replica redirects every request.
+async fn check_role(connection: &Arc<Connection>) -> Result<()> {
+    let config = connection.config();
+    if !matches!(config.role(), Role::Any | Role::Primary) || config.is_proxied || !role::is_replica(connection).await?
+    {
+        return Ok(());
+    }
+    if config.role() == Role::Primary {
+        let message = "the sentinels name this server, but it is not a primary; a failover may be in progress";
+        return Err(Error::new(ErrorKind::Unavailable, message));
+    }
+    connection.is_replica.store(true, Ordering::Relaxed);
+    connection.end();
+    Ok(())
+}

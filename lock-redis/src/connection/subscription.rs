@@ -1,0 +1,85 @@
+//! Subscribes to a channel while it has listeners, and for a short time afterwards.
+use std::sync::atomic::Ordering;
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+
+use lock_core::Result;
+use tokio::runtime::Handle;
+use tokio::sync::watch;
+use tokio::time::sleep;
+
+use super::Connection;
+use super::pubsub::Received;
+use crate::error::RequestError;
+
+/// How long a channel stays subscribed without listeners. A waiter for a busy lock soon listens again.
+const LINGER: Duration = Duration::from_secs(1);
+
+/// A listener on a channel.
+pub(crate) struct Subscription {
+    messages: watch::Receiver<Received>,
+    /// Dropped after the receiver, which then no longer counts as a listener.
+    _cleanup: UnsubscribeOnDrop,
+}
+
+struct UnsubscribeOnDrop {
+    channel: String,
+    connection: Weak<Connection>,
+}
+
+impl Subscription {
+    /// Listens on a channel. All messages that are published from then on are received.
+    pub(crate) async fn new(connection: &Arc<Connection>, name: &str) -> Result<Self> {
+        let (channel, messages) = connection.channels().listen(name).ok_or(RequestError::Disconnected)?;
+        // Created before the request, so that a cancellation also unsubscribes.
+        let cleanup = UnsubscribeOnDrop { channel: name.to_owned(), connection: Arc::downgrade(connection) };
+        let subscription = Self { messages, _cleanup: cleanup };
+        let mut is_subscribed = channel.is_subscribed.lock().await;
+        if !*is_subscribed {
+            connection.set_subscribed(name, true).await?;
+            *is_subscribed = true;
+        }
+        drop(is_subscribed);
+        Ok(subscription)
+    }
+
+    /// Waits for the next message. Returns `false` if the connection has ended.
+    pub(crate) async fn message(&mut self) -> bool {
+        self.messages.changed().await.is_ok()
+    }
+
+    /// Waits until the messages so far satisfy `condition`, and returns them, or `None` if the connection has ended.
+    pub(crate) async fn until(&mut self, condition: impl FnMut(&Received) -> bool) -> Option<Received> {
+        self.messages.wait_for(condition).await.ok().map(|received| *received)
+    }
+}
+
+impl Drop for UnsubscribeOnDrop {
+    fn drop(&mut self) {
+        if let Some(connection) = self.connection.upgrade()
+            && let Some(channel) = connection.channels().get(&self.channel)
+            && let Ok(runtime) = Handle::try_current()
+            && !channel.is_lingering.swap(true, Ordering::SeqCst)
+        {
+            runtime.spawn(linger(self.connection.clone(), self.channel.clone()));
+        }
+    }
+}
+
+/// Unsubscribes after [`LINGER`], unless the channel has listeners again.
+async fn linger(connection: Weak<Connection>, name: String) {
+    sleep(LINGER).await;
+    let Some(connection) = connection.upgrade() else { return };
+    let Some(channel) = connection.channels().get(&name) else { return };
+    // Reset before the listeners are counted, so that one that is dropped later starts a new task.
+    channel.is_lingering.store(false, Ordering::SeqCst);
+    let mut is_subscribed = channel.is_subscribed.lock().await;
+    if channel.listeners() > 0 {
+        return;
+    }
+    // Reset before the request: a waiter that relied on the ending subscription would miss a release.
+    *is_subscribed = false;
+    // Without a response the connection ends, and the subscription with it.
+    let _ = connection.set_subscribed(&name, false).await;
+    connection.channels().remove_if_unused(&name);
+}

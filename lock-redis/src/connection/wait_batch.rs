@@ -1,0 +1,57 @@
+//! Lets one `WAIT` confirm all scripts that have completed before it on a connection.
+use std::sync::{Arc, Mutex, PoisonError};
+
+use lock_core::Result;
+use tokio::sync::{RwLock, oneshot};
+
+use crate::error::runtime_shut_down;
+
+#[derive(Default)]
+pub(crate) struct WaitBatch {
+    /// Shared by the scripts, and exclusive to `WAIT`, which blocks the connection.
+    access: RwLock<()>,
+    /// The callers whose scripts the next `WAIT` confirms.
+    unconfirmed: Mutex<Vec<oneshot::Sender<Result<()>>>>,
+}
+
+impl WaitBatch {
+    /// Runs `script`. If its result `is_grant`, also waits for the next `WAIT`. The batch's first `wait` sends that.
+    pub(crate) async fn run<T>(
+        self: &Arc<Self>,
+        script: impl Future<Output = Result<T>>,
+        is_grant: impl FnOnce(&T) -> bool,
+        wait: impl Future<Output = Result<()>> + Send + 'static,
+    ) -> Result<T> {
+        let access = self.access.read().await;
+        let result = script.await?;
+        if !is_grant(&result) {
+            return Ok(result);
+        }
+        let confirmation = self.join(wait);
+        drop(access);
+        confirmation.await.map_err(|_| runtime_shut_down())?.map(|()| result)
+    }
+
+    fn join(
+        self: &Arc<Self>,
+        wait: impl Future<Output = Result<()>> + Send + 'static,
+    ) -> oneshot::Receiver<Result<()>> {
+        let (sender, confirmation) = oneshot::channel();
+        let mut unconfirmed = self.unconfirmed.lock().unwrap_or_else(PoisonError::into_inner);
+        if unconfirmed.is_empty() {
+            // In a task, since others depend on it even if this caller is cancelled.
+            tokio::spawn(Arc::clone(self).confirm(wait));
+        }
+        unconfirmed.push(sender);
+        confirmation
+    }
+
+    async fn confirm(self: Arc<Self>, wait: impl Future<Output = Result<()>>) {
+        let _access = self.access.write().await;
+        let batch = std::mem::take(&mut *self.unconfirmed.lock().unwrap_or_else(PoisonError::into_inner));
+        let result = wait.await;
+        for sender in batch {
+            let _ = sender.send(result.clone());
+        }
+    }
+}
