@@ -7,6 +7,23 @@ use lock_core::{Error, ErrorKind};
 
 use crate::watchdog::messages::Ended;
 
+/// The section of the man pages that lists the exit statuses.
+pub(crate) const STATUSES: &str = "\
+The exit status of the command, or one of the following:
+
+    1  doctor: locks work, but a check produced a warning
+   64  invalid command line or lock name, or unsupported operation
+   69  the service is unavailable
+   70  the lock was lost, or may have been lost, while the command ran
+   71  operating system error
+   75  another client holds the lock (with -n, or after the wait timed out)
+   76  unexpected response from the service, or a fencing token went backwards
+   77  authentication, TLS or a permission check failed, or a record is damaged
+   78  invalid URL, configuration or period, or a recorded period is in the future
+  126  the command cannot be executed
+  127  the command was not found
+128+n  signal n terminated the command, or lockctl while it was waiting";
+
 /// An exit status of lockctl itself. The status of a command is passed on. The numbers are those of `sysexits.h`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Status(u8);

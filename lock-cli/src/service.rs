@@ -12,7 +12,6 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 use tokio::runtime::Handle;
 
-use crate::args::ServiceArgs;
 use crate::config_file::{ConfigFile, parse_file};
 use crate::config_hints::misspelled_require;
 use crate::exit::{Failure, Status, is_verbose, say, warn};
@@ -28,6 +27,27 @@ const PRINTED_CHECKS: [&str; 3] = ["environment", "schemas", "migration"];
 
 /// The default service.
 const DEFAULT: &str = "file:";
+
+/// Where the lock service is.
+#[derive(clap::Args, Debug)]
+pub(crate) struct ServiceArgs {
+    /// Service URL [default: $LOCK_URL, or file:]
+    ///
+    /// The service is selected by the first of these that is set: --url, --config, LOCK_URL, LOCK_CONFIG. The default,
+    /// file:, uses the current user's file locks on this host. A URL that overrides a configuration must still satisfy
+    /// its `require` field. Command lines are visible to other users of the host, so put a URL that contains a password
+    /// in LOCK_URL or in a configuration file.
+    #[arg(long, value_name = "URL")]
+    pub(crate) url: Option<String>,
+
+    /// Configuration file (TOML, JSON or YAML)
+    ///
+    /// The field url is required. The optional fields are ttl, wait, op_timeout, connect_timeout, label, password_file,
+    /// token_offset, require and migrate_to. The fields may also be nested under `locks`, as in an application's own
+    /// configuration file. LOCK_CONFIG contains either the path of such a file or inline JSON.
+    #[arg(long, value_name = "FILE")]
+    pub(crate) config: Option<String>,
+}
 
 /// The lock service that is in force, and how it is used.
 pub(crate) struct Service {

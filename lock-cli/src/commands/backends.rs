@@ -6,7 +6,6 @@ use lock_config::{Scheme, Schemes};
 use lock_core::{Capabilities, Result};
 use serde_json::{Value, json};
 
-use crate::args::BackendsArgs;
 use crate::commands::compare::compare;
 use crate::exit::{Failure, Status};
 use crate::layout::{GAP, column_widths, table, wrap};
@@ -56,6 +55,18 @@ const ROWS: [Row; 16] = [
         read: |backend| (yes(backend.has_watermarks), "Whether it stores the records of periodic jobs and migrations."),
     },
 ];
+
+/// Show the capabilities and guarantees of each backend
+#[derive(clap::Args, Debug)]
+pub(crate) struct BackendsArgs {
+    /// Show only the differences between two backends
+    #[arg(long, num_args = 2, value_names = ["FROM", "TO"])]
+    pub(crate) compare: Vec<String>,
+
+    /// Print the result as a JSON array
+    #[arg(long)]
+    pub(crate) json: bool,
+}
 
 /// Shows what each backend guarantees. This connects to nothing.
 pub(crate) fn backends(args: &BackendsArgs, schemes: &Schemes) -> Result<Status, Failure> {

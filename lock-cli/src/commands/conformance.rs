@@ -1,5 +1,6 @@
 use std::ffi::OsString;
 use std::fs;
+use std::path::PathBuf;
 use std::process::ExitCode;
 use std::sync::Arc;
 
@@ -8,13 +9,61 @@ use lock_conformance::{Service as Tested, Suite};
 use lock_core::Backend;
 use tokio::runtime::Runtime;
 
-use crate::args::ConformanceArgs;
 use crate::exit::Failure;
-use crate::service::{CLOSE_WITHIN, Service};
+use crate::service::{CLOSE_WITHIN, Service, ServiceArgs};
 
 /// How many cases run concurrently on services that limit connections, of which one case opens up to 24. By default,
 /// PostgreSQL accepts 100 in total, which the application also needs, and ZooKeeper accepts 60 from one address.
 const PARALLELISM: [(&str, usize); 3] = [("postgres", 2), ("zookeeper", 8), ("zk", 8)];
+
+/// Run the conformance suite against a service
+///
+/// The suite runs for a minute or two and acquires thousands of locks, whose names contain `conformance-` and random
+/// letters. It leaves none of them held. However, a `file:` directory keeps a small file for every name that was ever
+/// locked, so use a temporary directory.
+///
+/// The suite never restarts or partitions the service, and does not touch other clients' locks. Cases that would need
+/// to are reported as skipped. For a slow or distant service, set LOCK_CONFORMANCE_TIME_SCALE=3 to triple all waits.
+/// The exit status is 0 if no case failed, 101 if one did, and 1 if a report could not be written.
+///
+/// A case is retried up to three times with longer TTLs if a lease has expired or the service was unavailable. Each
+/// retry is printed with its reason.
+#[derive(clap::Args, Debug)]
+pub(crate) struct ConformanceArgs {
+    /// Run only cases whose names contain this string
+    pub(crate) filter: Option<String>,
+
+    #[command(flatten)]
+    pub(crate) service: ServiceArgs,
+
+    /// Suite version to run [default: 1]
+    ///
+    /// Only latest has all cases. A number keeps an update of lockctl from adding checks.
+    #[arg(long, value_name = "N|latest", value_parser = parse_suite_version)]
+    pub(crate) suite: Option<u32>,
+
+    /// Fail a case instead of retrying it
+    #[arg(long)]
+    pub(crate) strict: bool,
+
+    /// Write the result of each case to a file, as JSON
+    #[arg(long, value_name = "FILE")]
+    pub(crate) report: Option<PathBuf>,
+
+    /// Write the result of each case to a file, as JUnit XML
+    #[arg(long, value_name = "FILE")]
+    pub(crate) junit: Option<PathBuf>,
+
+    /// Test runner options, such as --list or --test-threads 4
+    #[arg(last = true, value_name = "OPTION")]
+    pub(crate) more: Vec<OsString>,
+}
+
+fn parse_suite_version(text: &str) -> Result<u32, String> {
+    let latest = lock_conformance::Suite::VERSION;
+    let version = if text == "latest" { Some(latest) } else { text.parse().ok() };
+    version.filter(|version| (1..=latest).contains(version)).ok_or_else(|| format!("expected 1 to {latest}, or latest"))
+}
 
 /// Runs the conformance suite on the operator's own service, in names that nobody else uses.
 ///

@@ -3,10 +3,28 @@ use lock_core::internal::printable;
 use lock_core::{Error, ErrorKind, Finding, Level};
 use serde_json::{Value, json};
 
-use crate::args::DoctorArgs;
 use crate::exit::{Failure, Status};
 use crate::output::{print, print_json};
-use crate::service::Service;
+use crate::service::{Service, ServiceArgs};
+
+/// Run the preflight checks on a service
+///
+/// Prints the result of each check and, for each problem, its impact and how to fix it. The exit status is 0 if all
+/// checks pass, and 1 if locks work but a check produced a warning. Otherwise it is the status with which `lockctl run`
+/// would fail on this service.
+///
+/// The checks use a test lock and a test watermark, which creates what any first lock creates. On PostgreSQL that is
+/// the schema with the lock tables, unless the URL has `create_schema=false`. They also compare the configuration with
+/// the records of earlier migrations.
+#[derive(clap::Args, Debug)]
+pub(crate) struct DoctorArgs {
+    #[command(flatten)]
+    pub(crate) service: ServiceArgs,
+
+    /// Print the findings as JSON
+    #[arg(long)]
+    pub(crate) json: bool,
+}
 
 /// Shows whether a service is fit for locks, and what to do if it is not.
 pub(crate) async fn doctor(args: &DoctorArgs, schemes: &Schemes) -> Result<Status, Failure> {

@@ -7,11 +7,54 @@ use lock_core::internal::quoted;
 use lock_core::{ErrorKind, Holder, Leader, Lock, LockClient};
 use serde_json::json;
 
-use crate::args::InspectArgs;
 use crate::exit::{Failure, Status, say};
 use crate::output::{escape_json, print, print_json, print_while_read, reader_has_gone};
-use crate::service::Service;
+use crate::service::{Service, ServiceArgs};
 use crate::{holder, job, semaphore};
+
+/// Show the holder of a lock
+///
+/// A shared lock has a line for each reader. Further lines show the waiters if the backend has a queue, the held
+/// permits if NAME is a semaphore, and the last period that ran with `lockctl run --once-per`.
+///
+/// The JSON describes the holder, or the reader with the lowest fencing token. Its key holders has all of them, and its
+/// key waiters has the queue, or null if that is unknown.
+#[derive(clap::Args, Debug)]
+pub(crate) struct InspectArgs {
+    /// Lock name
+    pub(crate) name: String,
+
+    #[command(flatten)]
+    pub(crate) service: ServiceArgs,
+
+    /// Print the holder as JSON, or null if the lock is free
+    #[arg(long)]
+    pub(crate) json: bool,
+
+    /// Keep running, and print a line for each change
+    ///
+    /// The first line is the current state. An outage is reported as an unknown state, and retried. With --json, each
+    /// line is an object with the keys state (held, free or unknown), holder and error. Of a shared lock, it
+    /// shows the reader with the lowest fencing token.
+    #[arg(short, long)]
+    pub(crate) follow: bool,
+
+    /// Show only the last period that ran with --once-per
+    ///
+    /// With --json, prints an object with the keys name and last_period, which is the period's start or null.
+    #[arg(long, conflicts_with = "follow")]
+    pub(crate) last_period: bool,
+
+    /// Show only the permits and waiters of the semaphore NAME
+    ///
+    /// With --json, prints an object with the keys name, permits and waiters.
+    #[arg(long, conflicts_with_all = ["follow", "last_period", "job"])]
+    pub(crate) semaphore: bool,
+
+    /// Show the last period of the job that runs with this --job
+    #[arg(long, value_name = "JOB", conflicts_with = "follow")]
+    pub(crate) job: Option<String>,
+}
 
 /// Shows who holds and awaits a lock. A free lock is not a failure.
 pub(crate) async fn inspect(args: InspectArgs, schemes: &Schemes) -> Result<Status, Failure> {

@@ -6,19 +6,36 @@ use lock_core::{Holder, LockClient, Mode};
 use serde_json::Value;
 use unicode_width::UnicodeWidthStr;
 
-use crate::args::ListArgs;
 use crate::exit::{Failure, Status};
 use crate::holder;
 use crate::holder::{field, in_short, rounded};
 use crate::layout::{GAP, column_widths, line, split, table, wrap};
 use crate::output::{print, print_json, terminal_width};
-use crate::service::Service;
+use crate::service::{Service, ServiceArgs};
 
 /// How many shared locks are read concurrently.
 const CONCURRENT_READS: usize = 16;
 
 const LEGEND: &str = "TOKEN is the fencing token. EXPIRES is the time that is left unless the holder extends its \
                       lease. A dash means that the service does not store the value.";
+
+/// List held locks
+///
+/// The table has a row for each holder, and on a terminal it fits the window. The JSON array has an element for each
+/// lock, as `lockctl inspect` prints it but without the waiters.
+#[derive(clap::Args, Debug)]
+pub(crate) struct ListArgs {
+    /// List only locks whose names start with this prefix
+    #[arg(default_value = "")]
+    pub(crate) prefix: String,
+
+    #[command(flatten)]
+    pub(crate) service: ServiceArgs,
+
+    /// Print the holders as a JSON array
+    #[arg(long)]
+    pub(crate) json: bool,
+}
 
 /// Shows the locks that are held.
 pub(crate) async fn list(args: &ListArgs, schemes: &Schemes) -> Result<Status, Failure> {

@@ -6,15 +6,41 @@ use lock_core::{FencingToken, Holder, Lock, Mode, Release};
 use serde_json::json;
 use tokio::time::timeout;
 
-use crate::args::ReleaseArgs;
 use crate::exit::{Failure, Status};
 use crate::holder::describe_with_token;
 use crate::output::{print, print_json};
 use crate::semaphore;
-use crate::service::Service;
+use crate::service::{Service, ServiceArgs};
 
 /// Limits the reads of the holders, which only add to the output.
 const READ_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// Force-release a lock
+///
+/// The holder is notified immediately, or at the latest when it next extends its lease. Until then, it may run
+/// concurrently with the next holder. If the holder is `lockctl run`, it kills its command when it is notified. The
+/// exit status is 0 even if the lock was not held. A shared lock is released for all its current readers, unless
+/// --if-token selects one. The output names the holders that were removed, and those that hold the lock afterwards.
+#[derive(clap::Args, Debug)]
+pub(crate) struct ReleaseArgs {
+    /// Lock name
+    pub(crate) name: String,
+
+    #[command(flatten)]
+    pub(crate) service: ServiceArgs,
+
+    /// Required, because the holder may still be running
+    #[arg(long)]
+    pub(crate) force: bool,
+
+    /// Release only if the holder has this fencing token
+    #[arg(long, value_name = "TOKEN")]
+    pub(crate) if_token: Option<FencingToken>,
+
+    /// Print the result as JSON
+    #[arg(long)]
+    pub(crate) json: bool,
+}
 
 /// Force-releases a lock. It is not a failure if the lock was not held, or had another token.
 pub(crate) async fn release(args: ReleaseArgs, schemes: &Schemes) -> Result<Status, Failure> {

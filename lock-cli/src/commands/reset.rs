@@ -2,11 +2,28 @@ use humantime::format_rfc3339_seconds;
 use lock_config::Schemes;
 use lock_core::ErrorKind;
 
-use crate::args::ResetArgs;
 use crate::exit::{Failure, Status};
 use crate::job;
 use crate::output::print;
-use crate::service::Service;
+use crate::service::{Service, ServiceArgs};
+
+/// Delete the record of a job's last period
+///
+/// The next `lockctl run --once-per` then runs its command, even if the current period has already had a run. Use it to
+/// repeat a job, or after a host with a wrong clock has recorded a period in the future. The lock and its holder are
+/// not affected. The exit status is 0 even if there was no record. The record of a migration is refused.
+#[derive(clap::Args, Debug)]
+pub(crate) struct ResetArgs {
+    /// Lock name
+    pub(crate) name: String,
+
+    /// Reset the job that runs with this --job
+    #[arg(long, value_name = "JOB")]
+    pub(crate) job: Option<String>,
+
+    #[command(flatten)]
+    pub(crate) service: ServiceArgs,
+}
 
 /// Deletes the record of a job's last period. It is not a failure if there is none.
 pub(crate) async fn reset(args: &ResetArgs, schemes: &Schemes) -> Result<Status, Failure> {

@@ -1,10 +1,23 @@
 use lock_config::Schemes;
 use lock_postgres::PostgresConfig;
 
-use crate::args::SchemaArgs;
 use crate::exit::{Failure, Status};
 use crate::output::print;
-use crate::service::Service;
+use crate::service::{Service, ServiceArgs};
+
+/// Print the SQL that prepares a PostgreSQL database
+///
+/// A client creates its tables on first use. If its role may not, apply this SQL as an administrator. The SQL also
+/// grants the role the permissions to use locks. This command does not connect to the database.
+#[derive(clap::Args, Debug)]
+pub(crate) struct SchemaArgs {
+    /// Role that gets the permissions [default: the URL's user]
+    #[arg(long)]
+    pub(crate) role: Option<String>,
+
+    #[command(flatten)]
+    pub(crate) service: ServiceArgs,
+}
 
 /// Prints the SQL that prepares a PostgreSQL database for locks. It does not connect.
 pub(crate) fn schema(args: &SchemaArgs, schemes: &Schemes) -> Result<Status, Failure> {

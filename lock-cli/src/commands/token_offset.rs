@@ -4,14 +4,43 @@ use lock_config::Schemes;
 use lock_core::FencingToken;
 use lock_core::migration::offset_between;
 
-use crate::args::TokenOffsetArgs;
 use crate::exit::{Failure, Status};
 use crate::output::print;
-use crate::service::{CLOSE_WITHIN, Service};
+use crate::service::{CLOSE_WITHIN, Service, ServiceArgs};
 
 /// The trial lock, and how long to wait if somebody else has just taken it.
 const NAME: &str = "lockctl/token-offset";
 const PATIENCE: Duration = Duration::from_secs(10);
+
+const TOKEN_OFFSET_EXAMPLE: &str = "\
+Example:
+  lockctl token-offset --url redis://old --to etcd://new
+The offset has a margin of 10^12 tokens. If the old service is Redis, Redlock or
+PostgreSQL, whose tokens are microseconds, it is valid for only about 11 days.";
+
+/// Compute the token_offset for a migration with downtime
+///
+/// Set the printed number as token_offset in the configuration of the new service. Its fencing tokens are then greater
+/// than every token that the old service has issued, with a margin of 10^12 tokens for those that it issues during the
+/// migration. Redis and Redlock tokens are timestamps in microseconds, so if the old service is one of these, the
+/// offset is valid for only about 11 days. Finish the migration within that time, or compute a new offset before you
+/// switch.
+///
+/// There is no mutual exclusion between the two services: stop every client of the old service before you start the
+/// first client of the new one. To keep the clients running, use `lockctl migrate` instead.
+///
+/// The old service is selected by --url, --config or the environment. If it has a token_offset itself, use --config, so
+/// that the new offset includes it. This command briefly acquires a lock on each service to read its current token.
+#[derive(clap::Args, Debug)]
+#[command(after_help = TOKEN_OFFSET_EXAMPLE)]
+pub(crate) struct TokenOffsetArgs {
+    /// URL of the new service
+    #[arg(long, value_name = "URL")]
+    pub(crate) to: String,
+
+    #[command(flatten)]
+    pub(crate) service: ServiceArgs,
+}
 
 /// Prints the `token_offset` with which fencing tokens go on rising when locks move from one service to another.
 pub(crate) async fn token_offset(args: &TokenOffsetArgs, schemes: &Schemes) -> Result<Status, Failure> {

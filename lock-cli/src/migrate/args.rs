@@ -2,7 +2,7 @@
 use clap::{Args, ValueEnum};
 use lock_core::LockName;
 
-use crate::args::ServiceArgs;
+use crate::service::ServiceArgs;
 
 const STEPS: &str = "\
 1. Add migrate_to = \"NEW_URL\" beside url in the configuration of every client.

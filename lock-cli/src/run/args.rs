@@ -7,7 +7,8 @@ use clap::Args;
 use lock_core::Semaphore;
 use lock_core::internal::parse_duration;
 
-use crate::args::{STATUSES, ServiceArgs};
+use crate::exit::STATUSES;
+use crate::service::ServiceArgs;
 
 const RUN_EXAMPLES: &str = "\
 From cron, skip if already running:  lockctl run -n -E 0 backup -- ./backup.sh
