@@ -5,8 +5,6 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use lock_core::{Error, ErrorKind};
 
-use crate::watchdog::messages::Ended;
-
 /// The section of the man pages that lists the exit statuses.
 pub(crate) const STATUSES: &str = "\
 The exit status of the command, or one of the following:
@@ -53,7 +51,7 @@ impl Status {
     /// There is no such command. Shells use the same status.
     const NOT_FOUND: Self = Self(127);
 
-    /// The status that the command line asks for.
+    /// A status that the user or the command has chosen.
     pub(crate) fn wanted(status: u8) -> Self {
         Self(status)
     }
@@ -85,16 +83,6 @@ impl Status {
 impl fmt::Display for Status {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.0.fmt(f)
-    }
-}
-
-impl From<Ended> for Status {
-    fn from(ended: Ended) -> Self {
-        match ended {
-            // The kernel keeps eight bits.
-            Ended::Exited(status) => Self(status.to_le_bytes()[0]),
-            Ended::Killed(signal) => Self::of_signal(signal),
-        }
     }
 }
 
@@ -189,14 +177,6 @@ mod tests {
         ] {
             assert_eq!(Status::of(kind), Status(status), "{kind}");
         }
-    }
-
-    #[test]
-    fn a_command_gives_its_own_status() {
-        assert_eq!(Status::from(Ended::Exited(0)), Status(0));
-        assert_eq!(Status::from(Ended::Exited(255)), Status(255));
-        assert_eq!(Status::from(Ended::Killed(15)), Status(143));
-        assert_eq!(Status::from(Ended::Killed(34)), Status(162));
     }
 
     #[test]

@@ -270,9 +270,27 @@ fn not_started(command: &[OsString], error: &io::Error) -> Failure {
     Failure::new(Status::of_start(error), message)
 }
 
+impl From<Ended> for Status {
+    fn from(ended: Ended) -> Self {
+        match ended {
+            // The kernel keeps eight bits.
+            Ended::Exited(status) => Self::wanted(status.to_le_bytes()[0]),
+            Ended::Killed(signal) => Self::of_signal(signal),
+        }
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_command_gives_its_own_status() {
+        assert_eq!(Status::from(Ended::Exited(0)), Status::wanted(0));
+        assert_eq!(Status::from(Ended::Exited(255)), Status::wanted(255));
+        assert_eq!(Status::from(Ended::Killed(15)), Status::wanted(143));
+        assert_eq!(Status::from(Ended::Killed(34)), Status::wanted(162));
+    }
 
     fn verdict(run: CommandRun) -> Status {
         run.verdict(&["true".into()], "a").unwrap_or_else(|failure| failure.status)
