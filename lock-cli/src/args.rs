@@ -1,3 +1,4 @@
+//! The top level of the command line. A subcommand's options are defined beside its code.
 use std::env;
 
 use clap::{ArgAction, Args, Command, FromArgMatches, Parser, Subcommand};
@@ -51,16 +52,16 @@ pub(crate) struct Lockctl {
 }
 
 impl Lockctl {
-    /// Whether a command is to be run. This is known before anything else.
+    /// Returns whether the subcommand is `run`, without parsing the command line.
     pub(crate) fn is_run() -> bool {
         env::args_os().nth(1).is_some_and(|word| word == "run")
     }
 
-    /// The task on the command line.
-    pub(crate) fn asked_for() -> Result<Task, clap::Error> {
+    /// Parses the command line.
+    pub(crate) fn parse_task() -> Result<Task, clap::Error> {
         if Self::is_run() {
-            // To define all commands takes as long as the rest of a short run. They are needed only for errors and for
-            // help.
+            // Building the definitions of all subcommands takes as long as the rest of a short run. Only errors and
+            // help need them.
             let run = RunArgs::augment_args(Command::new("run").disable_help_flag(true));
             if let Ok(run) =
                 run.try_get_matches_from(env::args_os().skip(1)).and_then(|found| RunArgs::from_arg_matches(&found))
@@ -101,6 +102,7 @@ pub(crate) enum Task {
     Help(HelpArgs),
 }
 
+// These three subcommands print `Lockctl`, so commands/manual.rs imports this file and cannot define their options.
 /// Print a shell completion script
 ///
 /// For bash, add this line to ~/.bashrc: source <(lockctl completions bash)
@@ -160,12 +162,12 @@ mod tests {
     }
 
     #[test]
-    fn the_help_answers_what_people_ask() {
+    fn the_help_has_an_example_for_each_common_task() {
         let mut lockctl = Lockctl::command();
         lockctl.build();
         let help = |name| lockctl.find_subcommand(name).unwrap().clone().render_help().to_string();
         let (all, run) = (lockctl.clone().render_help().to_string(), help("run"));
-        for (help, question, answer) in [
+        for (help, task, example) in [
             (&run, "Fail immediately", "lockctl run -n backup -- "),
             (&run, "Wait up to 10 seconds", "lockctl run -w 10 backup -- "),
             (&run, "A script that locks itself", r#"exec lockctl run -n backup -- "$0" "$@""#),
@@ -177,7 +179,7 @@ mod tests {
             (&help("inspect"), "Show the holder of a lock", "lockctl inspect"),
             (&help("release"), "Force-release a lock", "--force"),
         ] {
-            assert!(help.contains(question) && help.contains(answer), "{question}? {help}");
+            assert!(help.contains(task) && help.contains(example), "{task}: {help}");
         }
     }
 
@@ -208,7 +210,7 @@ mod tests {
     }
 
     #[test]
-    fn what_excludes_each_other_is_refused() {
+    fn conflicting_or_incomplete_options_are_refused() {
         for line in [
             "lockctl run a -n --wait 1s true",
             "lockctl run a",
@@ -234,7 +236,7 @@ mod tests {
     }
 
     #[test]
-    fn whoever_knows_flock_is_understood() {
+    fn the_options_of_flock_are_accepted() {
         for (options, nonblock, wait) in [
             ("-n", true, None),
             ("-en", true, None),

@@ -50,7 +50,7 @@ pub fn main_with(schemes: Schemes) -> ExitCode {
     };
     // It gets ready while the command line is read and the lock is taken, which takes just as long.
     let command = Lockctl::is_run().then(|| runtime.block_on(async { Watchdog::new() }));
-    let done = match (Lockctl::asked_for(), command) {
+    let done = match (Lockctl::parse_task(), command) {
         (Ok(task), command) => perform(task, command, &schemes, &runtime),
         (Err(answer), command) => {
             if let Some(Ok(command)) = command {

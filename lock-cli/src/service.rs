@@ -38,7 +38,7 @@ pub(crate) struct ServiceArgs {
     /// its `require` field. Command lines are visible to other users of the host, so put a URL that contains a password
     /// in LOCK_URL or in a configuration file.
     #[arg(long, value_name = "URL")]
-    pub(crate) url: Option<String>,
+    url: Option<String>,
 
     /// Configuration file (TOML, JSON or YAML)
     ///
@@ -46,7 +46,7 @@ pub(crate) struct ServiceArgs {
     /// token_offset, require and migrate_to. The fields may also be nested under `locks`, as in an application's own
     /// configuration file. LOCK_CONFIG contains either the path of such a file or inline JSON.
     #[arg(long, value_name = "FILE")]
-    pub(crate) config: Option<String>,
+    config: Option<String>,
 }
 
 /// The lock service that is in force, and how it is used.

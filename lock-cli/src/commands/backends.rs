@@ -61,11 +61,11 @@ const ROWS: [Row; 16] = [
 pub(crate) struct BackendsArgs {
     /// Show only the differences between two backends
     #[arg(long, num_args = 2, value_names = ["FROM", "TO"])]
-    pub(crate) compare: Vec<String>,
+    compare: Vec<String>,
 
     /// Print the result as a JSON array
     #[arg(long)]
-    pub(crate) json: bool,
+    json: bool,
 }
 
 /// Shows what each backend guarantees. This connects to nothing.

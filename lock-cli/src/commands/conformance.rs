@@ -31,32 +31,32 @@ const PARALLELISM: [(&str, usize); 3] = [("postgres", 2), ("zookeeper", 8), ("zk
 #[derive(clap::Args, Debug)]
 pub(crate) struct ConformanceArgs {
     /// Run only cases whose names contain this string
-    pub(crate) filter: Option<String>,
+    filter: Option<String>,
 
     #[command(flatten)]
-    pub(crate) service: ServiceArgs,
+    service: ServiceArgs,
 
     /// Suite version to run [default: 1]
     ///
     /// Only latest has all cases. A number keeps an update of lockctl from adding checks.
     #[arg(long, value_name = "N|latest", value_parser = parse_suite_version)]
-    pub(crate) suite: Option<u32>,
+    suite: Option<u32>,
 
     /// Fail a case instead of retrying it
     #[arg(long)]
-    pub(crate) strict: bool,
+    strict: bool,
 
     /// Write the result of each case to a file, as JSON
     #[arg(long, value_name = "FILE")]
-    pub(crate) report: Option<PathBuf>,
+    report: Option<PathBuf>,
 
     /// Write the result of each case to a file, as JUnit XML
     #[arg(long, value_name = "FILE")]
-    pub(crate) junit: Option<PathBuf>,
+    junit: Option<PathBuf>,
 
     /// Test runner options, such as --list or --test-threads 4
     #[arg(last = true, value_name = "OPTION")]
-    pub(crate) more: Vec<OsString>,
+    more: Vec<OsString>,
 }
 
 fn parse_suite_version(text: &str) -> Result<u32, String> {

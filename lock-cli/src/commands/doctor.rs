@@ -19,11 +19,11 @@ use crate::service::{Service, ServiceArgs};
 #[derive(clap::Args, Debug)]
 pub(crate) struct DoctorArgs {
     #[command(flatten)]
-    pub(crate) service: ServiceArgs,
+    service: ServiceArgs,
 
     /// Print the findings as JSON
     #[arg(long)]
-    pub(crate) json: bool,
+    json: bool,
 }
 
 /// Shows whether a service is fit for locks, and what to do if it is not.

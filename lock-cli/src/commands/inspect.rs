@@ -22,14 +22,14 @@ use crate::{holder, job, semaphore};
 #[derive(clap::Args, Debug)]
 pub(crate) struct InspectArgs {
     /// Lock name
-    pub(crate) name: String,
+    name: String,
 
     #[command(flatten)]
-    pub(crate) service: ServiceArgs,
+    service: ServiceArgs,
 
     /// Print the holder as JSON, or null if the lock is free
     #[arg(long)]
-    pub(crate) json: bool,
+    json: bool,
 
     /// Keep running, and print a line for each change
     ///
@@ -37,23 +37,23 @@ pub(crate) struct InspectArgs {
     /// line is an object with the keys state (held, free or unknown), holder and error. Of a shared lock, it
     /// shows the reader with the lowest fencing token.
     #[arg(short, long)]
-    pub(crate) follow: bool,
+    follow: bool,
 
     /// Show only the last period that ran with --once-per
     ///
     /// With --json, prints an object with the keys name and last_period, which is the period's start or null.
     #[arg(long, conflicts_with = "follow")]
-    pub(crate) last_period: bool,
+    last_period: bool,
 
     /// Show only the permits and waiters of the semaphore NAME
     ///
     /// With --json, prints an object with the keys name, permits and waiters.
     #[arg(long, conflicts_with_all = ["follow", "last_period", "job"])]
-    pub(crate) semaphore: bool,
+    semaphore: bool,
 
     /// Show the last period of the job that runs with this --job
     #[arg(long, value_name = "JOB", conflicts_with = "follow")]
-    pub(crate) job: Option<String>,
+    job: Option<String>,
 }
 
 /// Shows who holds and awaits a lock. A free lock is not a failure.

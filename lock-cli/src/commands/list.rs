@@ -27,14 +27,14 @@ const LEGEND: &str = "TOKEN is the fencing token. EXPIRES is the time that is le
 pub(crate) struct ListArgs {
     /// List only locks whose names start with this prefix
     #[arg(default_value = "")]
-    pub(crate) prefix: String,
+    prefix: String,
 
     #[command(flatten)]
-    pub(crate) service: ServiceArgs,
+    service: ServiceArgs,
 
     /// Print the holders as a JSON array
     #[arg(long)]
-    pub(crate) json: bool,
+    json: bool,
 }
 
 /// Shows the locks that are held.

@@ -24,22 +24,22 @@ const READ_TIMEOUT: Duration = Duration::from_secs(3);
 #[derive(clap::Args, Debug)]
 pub(crate) struct ReleaseArgs {
     /// Lock name
-    pub(crate) name: String,
+    name: String,
 
     #[command(flatten)]
-    pub(crate) service: ServiceArgs,
+    service: ServiceArgs,
 
     /// Required, because the holder may still be running
     #[arg(long)]
-    pub(crate) force: bool,
+    force: bool,
 
     /// Release only if the holder has this fencing token
     #[arg(long, value_name = "TOKEN")]
-    pub(crate) if_token: Option<FencingToken>,
+    if_token: Option<FencingToken>,
 
     /// Print the result as JSON
     #[arg(long)]
-    pub(crate) json: bool,
+    json: bool,
 }
 
 /// Force-releases a lock. It is not a failure if the lock was not held, or had another token.

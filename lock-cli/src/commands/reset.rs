@@ -15,14 +15,14 @@ use crate::service::{Service, ServiceArgs};
 #[derive(clap::Args, Debug)]
 pub(crate) struct ResetArgs {
     /// Lock name
-    pub(crate) name: String,
+    name: String,
 
     /// Reset the job that runs with this --job
     #[arg(long, value_name = "JOB")]
-    pub(crate) job: Option<String>,
+    job: Option<String>,
 
     #[command(flatten)]
-    pub(crate) service: ServiceArgs,
+    service: ServiceArgs,
 }
 
 /// Deletes the record of a job's last period. It is not a failure if there is none.

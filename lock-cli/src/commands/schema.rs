@@ -13,10 +13,10 @@ use crate::service::{Service, ServiceArgs};
 pub(crate) struct SchemaArgs {
     /// Role that gets the permissions [default: the URL's user]
     #[arg(long)]
-    pub(crate) role: Option<String>,
+    role: Option<String>,
 
     #[command(flatten)]
-    pub(crate) service: ServiceArgs,
+    service: ServiceArgs,
 }
 
 /// Prints the SQL that prepares a PostgreSQL database for locks. It does not connect.

@@ -36,10 +36,10 @@ PostgreSQL, whose tokens are microseconds, it is valid for only about 11 days.";
 pub(crate) struct TokenOffsetArgs {
     /// URL of the new service
     #[arg(long, value_name = "URL")]
-    pub(crate) to: String,
+    to: String,
 
     #[command(flatten)]
-    pub(crate) service: ServiceArgs,
+    service: ServiceArgs,
 }
 
 /// Prints the `token_offset` with which fencing tokens go on rising when locks move from one service to another.
