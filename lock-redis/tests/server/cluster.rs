@@ -1,7 +1,7 @@
 //! Redis Cluster in a steady state: routing, keys, addresses, listing and the preflight.
 use std::time::Duration;
 
-use lock_core::{Backend, ErrorKind, Level, LockClient};
+use lock_core::{Backend, ErrorKind, Level, LockClient, Secret, Tls};
 use lock_lab::{Port, RedisCluster, USUAL_TTL, refusal, soon, write_certificates};
 use lock_redis::{RedisBackend, RedisConfig};
 use tempfile::TempDir;
@@ -123,6 +123,19 @@ pub(crate) async fn tls_and_credentials_apply_to_every_node() {
     }
     assert_fails(&format!("rediss+cluster://app:wrong@{seed}?ca={ca}"), ErrorKind::Denied, "WRONGPASS").await;
     assert_fails(&format!("rediss+cluster://app:s3cret@{seed}"), ErrorKind::Denied, "certificate").await;
+
+    // The same without a URL. The client learns of two of the three nodes from its seed.
+    let over_tls = |tls| {
+        let config = RedisConfig::in_cluster_over_tls([("127.0.0.1", seed.port())], tls);
+        RedisBackend::new(config.with_user("app").with_password(Secret::new("s3cret")))
+    };
+    let backend = over_tls(Tls::new().with_ca(&ca));
+    for (node, name) in NAMES.into_iter().enumerate() {
+        acquires(&backend, &claim(name)).await;
+        assert_eq!(cluster.command(node, &format!("EXISTS lock:{name}")).await.unwrap(), ":1\r\n");
+    }
+    let error = over_tls(Tls::new()).try_acquire(&claim("a")).await.unwrap_err();
+    assert!(error.kind() == ErrorKind::Denied && error.to_string().contains("certificate"), "{error}");
 }
 
 pub(crate) async fn list_and_the_preflight_cover_every_primary_or_fail() {
