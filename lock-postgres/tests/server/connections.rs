@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use lock_core::{Backend, ErrorKind, Extension, Level, LockClient, OwnerId, Release, Timeouts, Watching};
 use lock_lab::{Relay, Server, acquires, is_refused, pgbouncer, soon};
+use lock_postgres::PostgresBackend;
 use tokio::io::{AsyncReadExt, AsyncWriteExt, copy};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::mpsc;
@@ -14,7 +15,7 @@ use tokio::task::JoinSet;
 use tokio::time::sleep;
 use tokio_postgres::{AsyncMessage, NoTls};
 
-use crate::support::{PROCESSES, claim, client, finding, is_held, open, sql, start, try_lock, until, url};
+use crate::support::{PROCESSES, claim, client, config, finding, is_held, open, sql, start, try_lock, until, url};
 
 pub(crate) async fn a_client_has_two_connections_for_any_number_of_tasks() {
     let server = start(&[]).await;
@@ -132,6 +133,28 @@ pub(crate) async fn a_release_notifies_only_the_next_waiter() {
     for expected in ["579", &first.owner.to_string(), "end"] {
         assert_eq!(soon(payloads.recv()).await.unwrap(), expected);
     }
+}
+
+pub(crate) async fn without_notifications_a_waiter_polls_over_one_connection() {
+    let server = start(&["--log-statement=all"]).await;
+    let backend = PostgresBackend::new(config(&url(server.address(), "")).without_notifications());
+    let [mut holder, mut waiter] = ["a"; 2].map(claim);
+    acquires(&backend, &mut holder).await;
+    is_refused(&backend, &mut waiter).await;
+    let before = server.output().unwrap().len();
+    let release = async {
+        // A client that listens sends `LISTEN` within its first few statements.
+        let mut log = String::new();
+        while log.matches("LOG:").count() < 10 {
+            sleep(Duration::from_millis(20)).await;
+            log = server.output().unwrap().split_off(before);
+            assert!(!log.contains("LISTEN"), "{log}");
+        }
+        until(&server, &format!("SELECT ({PROCESSES}) = 1")).await;
+        backend.release(&holder).await.unwrap();
+    };
+    soon(async { tokio::join!(backend.watch(&waiter, Watching::Turn), release) }).await;
+    acquires(&backend, &mut waiter).await;
 }
 
 pub(crate) async fn waiters_poll_through_pgbouncer() {

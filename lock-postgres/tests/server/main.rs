@@ -38,6 +38,7 @@ fn main() -> ExitCode {
         connections::opposite_orders_in_concurrent_batches_do_not_deadlock,
         connections::retries_do_not_accumulate_server_processes,
         connections::statements_are_prepared_only_without_a_proxy,
+        connections::without_notifications_a_waiter_polls_over_one_connection,
         contention::a_batch_of_extensions_holds_no_row_while_it_waits,
         contention::an_acquire_cannot_overtake_an_extension,
         contention::an_extension_waits_for_no_waiter,
