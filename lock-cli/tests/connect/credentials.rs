@@ -6,6 +6,7 @@ use std::{fs, io};
 use lock_config::LockConfig;
 use lock_core::{Credentials, CredentialsProvider, ErrorKind};
 use lock_lab::{Relay, Setup, psql};
+use serde_json::json;
 use tempfile::NamedTempFile;
 use tokio::time::sleep;
 
@@ -136,6 +137,31 @@ pub(crate) async fn a_provider_is_called_for_each_connection(kind: Kind) {
     extend().await;
     let debug = format!("{config:?} {locks:?}");
     assert!(!debug.contains("first") && !debug.contains("second"), "{debug}");
+}
+
+pub(crate) async fn each_service_of_a_migration_has_its_own_provider() {
+    let start = async |password| {
+        let service = Service::start(Kind::Redis).await;
+        let mut redis = redis::Client::open(format!("redis://{}", service.servers[0].address())).unwrap();
+        redis::cmd("CONFIG").arg(("SET", "requirepass", password)).exec(&mut redis).unwrap();
+        service
+    };
+    let (old, new) = tokio::join!(start("old"), start("new"));
+    let provider =
+        |password| CredentialsProvider::new(move || async move { io::Result::Ok(Credentials::new(password)) });
+    let only_old = LockConfig::from(&old.url("")).with_credentials(provider("old"));
+    let only_new = LockConfig::from(&new.url("")).with_credentials(provider("new"));
+    let both: LockConfig = serde_json::from_value(json!({ "url": old.url(""), "migrate_to": new.url("") })).unwrap();
+    let both = both.with_credentials(provider("old"));
+    assert_eq!(both.connect().await.unwrap_err().kind(), ErrorKind::Denied);
+
+    let locks = both.with_migration_credentials(provider("new")).connect().await.unwrap();
+    let _guard = locks.lock("a").acquire().await.unwrap();
+    for config in [only_old, only_new] {
+        // Without `migrate_to`, this provider is not used.
+        let single = config.with_migration_credentials(provider("wrong")).connect().await.unwrap();
+        assert!(single.lock("a").try_acquire().await.unwrap().is_none());
+    }
 }
 
 pub(crate) async fn a_provider_is_refused_where_it_would_be_ignored() {

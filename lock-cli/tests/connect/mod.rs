@@ -22,6 +22,7 @@ pub(crate) fn tests() -> Tests {
         tls::invalid_options_are_refused,
     ];
     let on_redis = tests![
+        credentials::each_service_of_a_migration_has_its_own_provider,
         dns::a_replica_is_skipped_and_a_second_primary_reported,
         dns::a_rotation_does_not_wait_for_a_bad_address,
         timeouts::a_write_pause_is_not_a_dead_connection,
