@@ -2,30 +2,29 @@
 #![allow(clippy::unwrap_used, reason = "a test that fails")]
 
 mod access;
-mod announced;
+mod announced_addresses;
 mod batches;
 mod clocks;
 mod cluster;
 mod cluster_changes;
 mod cluster_identity;
 mod cluster_stress;
+mod confirmations;
+mod demotion;
 mod errors;
-mod failover;
 mod latency;
+mod notifications;
 mod outages;
+mod protocol;
 mod proxy;
 mod queue;
-mod replica_responses;
-mod replicas;
 mod resp2;
 mod sentinel;
 mod sentinel_conflicts;
+mod sentinel_failover;
 mod shared;
 mod suite_sensitivity;
 mod support;
-mod waiter;
-mod waiting;
-mod wire;
 
 use std::process::ExitCode;
 
@@ -36,19 +35,19 @@ fn main() -> ExitCode {
         return cluster_stress::contend(&arguments);
     }
     let tests = tests![
-        wire::each_call_is_one_round_trip_and_one_more_after_the_scripts_were_forgotten,
-        wire::plain_clients_exclude_and_are_excluded,
-        wire::rslock_excludes_and_is_excluded,
-        wire::a_key_of_another_type_is_refused_by_name_and_left_alone,
-        wire::tokens_rise_over_lost_data_and_never_repeat_one_that_a_client_has_seen,
-        wire::a_highest_token_that_leaves_no_room_is_an_error,
-        wire::locks_are_listed_in_order_and_nothing_else_is,
-        wire::prefixes_and_databases_keep_locks_apart,
-        waiting::a_lock_that_is_held_for_a_moment_costs_no_subscription,
-        waiting::a_lock_that_ends_in_silence_is_had_long_before_its_ttl,
-        waiting::without_the_right_to_subscribe_a_waiter_asks_at_intervals,
-        waiting::a_subscription_that_is_cut_is_made_again,
-        waiting::a_subscription_ends_when_nobody_waits_any_more,
+        protocol::each_call_is_one_round_trip_and_one_more_after_the_scripts_were_forgotten,
+        protocol::plain_clients_exclude_and_are_excluded,
+        protocol::rslock_excludes_and_is_excluded,
+        protocol::a_key_of_another_type_is_refused_by_name_and_left_alone,
+        protocol::tokens_rise_over_lost_data_and_never_repeat_one_that_a_client_has_seen,
+        protocol::a_highest_token_that_leaves_no_room_is_an_error,
+        protocol::locks_are_listed_in_order_and_nothing_else_is,
+        protocol::prefixes_and_databases_keep_locks_apart,
+        notifications::a_lock_that_is_held_for_a_moment_costs_no_subscription,
+        notifications::a_lock_that_ends_in_silence_is_had_long_before_its_ttl,
+        notifications::without_the_right_to_subscribe_a_waiter_asks_at_intervals,
+        notifications::a_subscription_that_is_cut_is_made_again,
+        notifications::a_subscription_ends_when_nobody_waits_any_more,
         batches::concurrent_requests_share_calls_of_bounded_size,
         batches::a_claim_that_fails_does_not_affect_the_others_in_its_batch,
         batches::a_batch_outlives_its_first_caller_and_a_lost_response_fails_each_claim,
@@ -100,18 +99,18 @@ fn main() -> ExitCode {
         errors::a_transient_error_is_not_reported_as_a_missing_permission,
         latency::a_slow_server_keeps_its_connection,
         latency::a_list_times_out_only_without_progress,
-        failover::a_replicated_lock_survives_a_killed_primary,
-        failover::a_replicated_lock_survives_a_planned_failover,
-        failover::clients_leave_an_old_primary_that_still_accepts_writes,
-        failover::a_request_to_an_unresponsive_primary_ends_with_the_failover,
-        failover::a_sentinel_that_missed_a_failover_is_ignored,
-        replicas::a_grant_or_extension_counts_only_after_its_confirmation,
-        replicas::a_client_releases_a_grant_that_was_not_confirmed,
-        replicas::a_blocked_wait_does_not_delay_releases_or_inspection,
-        replicas::concurrent_grants_share_a_wait,
-        replicas::a_watermark_is_raised_only_with_a_confirmation,
-        replicas::a_denied_wait_is_refused_and_leaves_no_lock,
-        replicas::both_connections_follow_a_failover_behind_one_address,
+        sentinel_failover::a_replicated_lock_survives_a_killed_primary,
+        sentinel_failover::a_replicated_lock_survives_a_planned_failover,
+        sentinel_failover::clients_leave_an_old_primary_that_still_accepts_writes,
+        sentinel_failover::a_request_to_an_unresponsive_primary_ends_with_the_failover,
+        sentinel_failover::a_sentinel_that_missed_a_failover_is_ignored,
+        confirmations::a_grant_or_extension_counts_only_after_its_confirmation,
+        confirmations::a_client_releases_a_grant_that_was_not_confirmed,
+        confirmations::a_blocked_wait_does_not_delay_releases_or_inspection,
+        confirmations::concurrent_grants_share_a_wait,
+        confirmations::a_watermark_is_raised_only_with_a_confirmation,
+        confirmations::a_denied_wait_is_refused_and_leaves_no_lock,
+        confirmations::both_connections_follow_a_failover_behind_one_address,
         sentinel::any_one_sentinel_is_enough_and_the_keys_are_unchanged,
         sentinel::a_client_recovers_when_its_sentinel_starts_and_disconnects_on_close,
         sentinel::the_sentinels_have_their_own_credentials,
@@ -135,12 +134,12 @@ fn main() -> ExitCode {
         cluster_changes::a_replicated_lock_survives_a_planned_failover,
         cluster_changes::clients_leave_a_primary_that_is_unresponsive_or_dead,
         cluster_changes::each_shard_needs_its_own_replicas,
-        replica_responses::a_server_that_is_demoted_under_an_open_connection_proves_nothing,
-        replica_responses::a_demoted_server_that_stays_writable_reports_no_loss,
-        replica_responses::a_writable_replica_only_shows_the_locks_that_it_has,
-        replica_responses::the_check_for_a_replica_changes_nothing_and_logs_no_error,
-        replica_responses::a_holder_outlasts_an_empty_replica_at_its_address,
-        replica_responses::a_list_does_not_continue_on_another_server,
+        demotion::a_server_that_is_demoted_under_an_open_connection_proves_nothing,
+        demotion::a_demoted_server_that_stays_writable_reports_no_loss,
+        demotion::a_writable_replica_only_shows_the_locks_that_it_has,
+        demotion::the_check_for_a_replica_changes_nothing_and_logs_no_error,
+        demotion::a_holder_outlasts_an_empty_replica_at_its_address,
+        demotion::a_list_does_not_continue_on_another_server,
         sentinel_conflicts::the_sentinels_that_agree_win_although_they_are_further_away,
         sentinel_conflicts::a_tie_is_unavailable_until_another_sentinel_responds,
         sentinel_conflicts::a_client_does_not_move_to_a_stray_when_the_other_sentinels_fail,
@@ -157,8 +156,8 @@ fn main() -> ExitCode {
         clocks::the_preflight_compares_the_primaries_and_their_replicas,
         clocks::the_preflight_compares_a_primary_that_has_no_slots_yet,
         clocks::the_preflight_compares_the_replicas_that_sentinel_may_promote,
-        announced::an_address_from_the_sentinels_is_explained,
-        announced::an_address_from_the_cluster_is_explained,
+        announced_addresses::an_address_from_the_sentinels_is_explained,
+        announced_addresses::an_address_from_the_cluster_is_explained,
         resp2::a_server_without_hello_names_the_option_and_works_with_it,
         resp2::a_second_connection_is_opened_only_for_subscriptions,
         resp2::both_connections_authenticate_and_no_error_shows_the_password,

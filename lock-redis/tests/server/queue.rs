@@ -10,8 +10,8 @@ use redis::Value;
 use tokio::time::sleep;
 
 use crate::access::findings;
+use crate::support::waiter::{TURN, Waiter, holder};
 use crate::support::{LONG, Redis, acquires, backend_at, claim, cluster, is_refused, sentinel_group, until};
-use crate::waiter::{TURN, Waiter, holder};
 
 const QUEUE: &str = "lock:\tqueue a";
 const TURN_KEY: &str = "lock:\tturn a";

@@ -7,10 +7,10 @@ use lock_redis::RedisBackend;
 use tokio::time::sleep;
 
 use crate::access::findings;
+use crate::support::waiter::{TURN, Waiter, holder};
 use crate::support::{
     LONG, Redis, SLOT, acquires, backend_at, claim, cluster, is_refused, reader, sentinel_group, until,
 };
-use crate::waiter::{TURN, Waiter, holder};
 
 const INTENT: &str = "lock:\twriter a";
 

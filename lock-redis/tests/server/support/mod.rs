@@ -1,4 +1,6 @@
 //! A server, and a plain client of it for the other side of every test.
+pub(crate) mod waiter;
+
 use std::net::SocketAddr;
 use std::time::Duration;
 
