@@ -1,4 +1,4 @@
-//! The backend passes the whole suite on a real server, except for the cases that need a queue in order.
+//! The backend passes the whole suite on a real server, except for the cases that need a strict FIFO queue.
 use std::net::SocketAddr;
 use std::process::ExitCode;
 use std::sync::Arc;
@@ -78,17 +78,17 @@ fn topology(name: &str, start: impl Fn() -> Result<Service, String> + Send + Syn
 }
 
 fn backend(url: &str) -> RedisBackend {
-    RedisBackend::new(RedisConfig::from_url(&url.parse().expect("the URL is valid")).expect("the options are valid"))
+    RedisBackend::new(RedisConfig::from_url(&url.parse().expect("invalid URL")).expect("invalid URL options"))
 }
 
-/// A server of its own, with what an operator can do to it.
+/// Starts a dedicated server, which the suite may restart.
 fn start(args: &[&str], options: &'static str) -> Result<Service, String> {
-    let runtime = Runtime::new().expect("the system gives threads");
+    let runtime = Runtime::new().expect("failed to build a tokio runtime");
     let server = runtime.block_on(Server::start(|port| lock_lab::redis(port).with_args(args)));
     let server = Arc::new(server.map_err(|error| error.to_string())?);
     Ok(service_at(server.address(), options, server.address()).with_restart(move || {
         let server = Arc::clone(&server);
-        async move { server.restart(Data::Lost).await.expect("it starts again") }
+        async move { server.restart(Data::Lost).await.expect("failed to restart the server") }
     }))
 }
 
@@ -168,14 +168,11 @@ fn service(url: String, address: SocketAddr) -> Service {
     Service::new(move || backend(&opened))
         .with_address(url)
         .with_evict(move |name| async move {
-            let _: () = ask(address, redis::cmd("DEL").arg(key(&name))).await;
+            let _: () = query(address, redis::cmd("DEL").arg(key(&name))).await;
         })
         .with_look(move |name| async move {
-            let left: i64 = ask(address, redis::cmd("PTTL").arg(key(&name))).await;
-            u64::try_from(left)
-                .map(|left| Entry::new().with_remaining(Duration::from_millis(left)))
-                .into_iter()
-                .collect()
+            let ttl: i64 = query(address, redis::cmd("PTTL").arg(key(&name))).await;
+            u64::try_from(ttl).map(|ttl| Entry::new().with_remaining(Duration::from_millis(ttl))).into_iter().collect()
         })
 }
 
@@ -183,16 +180,16 @@ fn key(name: &lock_core::LockName) -> String {
     format!("lock:{name}")
 }
 
-/// Asks the server with a plain client.
-async fn ask<T: redis::FromRedisValue + Send>(address: SocketAddr, command: &redis::Cmd) -> T {
-    let client = redis::Client::open(format!("redis://{address}")).expect("the address is one");
-    // By default it waits half a second for an answer, which a busy machine may need.
-    let patient = redis::AsyncConnectionConfig::new().set_connection_timeout(None).set_response_timeout(None);
+/// Sends a command with a plain Redis client, and follows a cluster's redirects.
+async fn query<T: redis::FromRedisValue + Send>(address: SocketAddr, command: &redis::Cmd) -> T {
+    let client = redis::Client::open(format!("redis://{address}")).expect("invalid address");
+    // A busy machine can exceed the default response timeout of 500 ms.
+    let without_timeouts = redis::AsyncConnectionConfig::new().set_connection_timeout(None).set_response_timeout(None);
     let mut connection =
-        client.get_multiplexed_async_connection_with_config(&patient).await.expect("the server is there");
+        client.get_multiplexed_async_connection_with_config(&without_timeouts).await.expect("failed to connect");
     let response = command.query_async(&mut connection).await;
     match response.as_ref().err().and_then(redis::RedisError::redirect_node) {
-        Some((owner, _)) => Box::pin(ask(owner.parse().expect("the node has an IP address"), command)).await,
-        None => response.expect("the server answers"),
+        Some((owner, _)) => Box::pin(query(owner.parse().expect("the redirect has no IP address"), command)).await,
+        None => response.expect("the command failed"),
     }
 }

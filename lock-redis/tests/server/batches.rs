@@ -57,11 +57,11 @@ pub(crate) async fn concurrent_requests_share_calls_of_bounded_size() {
 
 pub(crate) async fn a_claim_that_fails_does_not_affect_the_others_in_its_batch() {
     let redis = Redis::start().await;
-    let () = redis.ask("ACL SETUSER app on nopass ~lock:[^d]* resetchannels &lock:* +@all").await;
+    let () = redis.command("ACL SETUSER app on nopass ~lock:[^d]* resetchannels &lock:* +@all").await;
     let backend = connected(RedisBackend::new(redis.config().with_user("app"))).await;
     let [wrong_type, denied, held, mut released, mut exhausted] = ["hash", "denied", "held", "r", "e"].map(claim);
-    let () = redis.ask("HSET lock:hash field value").await;
-    let () = redis.ask("SET lock:held other").await;
+    let () = redis.command("HSET lock:hash field value").await;
+    let () = redis.command("SET lock:held other").await;
     released.unsure = true;
     backend.release(&released).await.unwrap();
     released.unsure = false;
@@ -93,7 +93,7 @@ pub(crate) async fn a_claim_that_fails_does_not_affect_the_others_in_its_batch()
         assert!(extensions.iter().all(|it| matches!(it, Ok(Extension::Extended { .. }))), "{extensions:?}");
         assert!(releases.iter().all(|it| matches!(it, Ok(Release::Released))), "{releases:?}");
     }
-    assert_eq!(redis.ask::<String>("GET lock:held").await, "other");
+    assert_eq!(redis.command::<String>("GET lock:held").await, "other");
 }
 
 pub(crate) async fn a_batch_outlives_its_first_caller_and_a_lost_response_fails_each_claim() {
@@ -116,7 +116,7 @@ pub(crate) async fn a_batch_outlives_its_first_caller_and_a_lost_response_fails_
     let second = claims("c", 20);
     set(Network::RepliesLost);
     let (attempts, ()) = tokio::join!(join_all(second.iter().map(|claim| backend.try_acquire(claim))), async {
-        until(async || redis.ask::<u8>("EXISTS lock:c19").await == 1).await;
+        until(async || redis.command::<u8>("EXISTS lock:c19").await == 1).await;
         set(Network::Refused);
     });
     for (claim, attempt) in second.iter().zip(attempts) {

@@ -16,7 +16,7 @@ async fn cluster_with_clock(replicas: usize, node: usize, seconds: i64) -> (Redi
     (soon(RedisCluster::start(2, replicas, customize)).await.unwrap(), clocks)
 }
 
-async fn reads(backend: &RedisBackend, ttl: Duration) -> Claim {
+async fn acquire_shared(backend: &RedisBackend, ttl: Duration) -> Claim {
     let mut claim = reader("{b}read");
     claim.ttl = ttl;
     assert!(matches!(backend.try_acquire_shared(&claim).await.unwrap(), Attempt::Granted(_)));
@@ -36,22 +36,25 @@ async fn assert_warns(backend: &RedisBackend, ahead: &Server) {
     assert_eq!(clock.level, Level::Warning);
 }
 
-pub(crate) async fn holders_keep_their_time_when_keys_move_to_a_clock_that_is_ahead() {
+pub(crate) async fn holders_keep_their_ttl_when_keys_move_to_a_clock_that_is_ahead() {
     // By less than the TTL, and by more. With many readers, the server does not read them all for each request.
     for (seconds, others) in [(300, 0), (300, 40), (3000, 0)] {
         let (cluster, _clocks) = cluster_with_clock(0, 1, seconds).await;
         let backend = backend_at(&cluster.url());
         let exclusive = claim("{b}");
         acquires(&backend, &exclusive).await;
-        let [extending, leaving, idle] =
-            [reads(&backend, LONG).await, reads(&backend, LONG * 2).await, reads(&backend, LONG).await];
-        let others = join_all((0..others).map(|_| reads(&backend, LONG))).await;
+        let [extending, leaving, idle] = [
+            acquire_shared(&backend, LONG).await,
+            acquire_shared(&backend, LONG * 2).await,
+            acquire_shared(&backend, LONG).await,
+        ];
+        let others = join_all((0..others).map(|_| acquire_shared(&backend, LONG))).await;
         soon(cluster.begin_migration(SLOT, 0, 1)).await;
         soon(cluster.finish_migration(SLOT, 0, 1)).await;
 
         let assert_unchanged = async |claim: &Claim| {
-            let left = remaining(&backend, claim).await;
-            assert!(left > LONG * 3 / 4 && left < LONG * 5 / 4, "{left:?} at {seconds} s");
+            let ttl = remaining(&backend, claim).await;
+            assert!(ttl > LONG * 3 / 4 && ttl < LONG * 5 / 4, "{ttl:?} at {seconds} s");
         };
         assert_unchanged(&exclusive).await;
         assert_unchanged(&idle).await;
@@ -75,7 +78,7 @@ pub(crate) async fn an_atomic_migration_to_a_clock_that_is_ahead_shortens_every_
     let backend = backend_at(&cluster.url());
     let exclusive = claim("{b}");
     acquires(&backend, &exclusive).await;
-    let reader = reads(&backend, LONG).await;
+    let reader = acquire_shared(&backend, LONG).await;
     let target = cluster.servers()[1].address().port();
     let responses = [
         cluster.command(1, &format!("CLUSTER MIGRATION IMPORT {SLOT} {SLOT}")).await.unwrap(),
@@ -88,8 +91,8 @@ pub(crate) async fn an_atomic_migration_to_a_clock_that_is_ahead_shortens_every_
     soon(cluster.wait_until(1, "EXISTS lock:{b}", |exists| exists == ":1\r\n")).await;
     soon(cluster.wait_until(0, "EXISTS lock:{b}", |exists| exists.starts_with("-MOVED"))).await;
     for claim in [&exclusive, &reader] {
-        let left = remaining(&backend, claim).await;
-        assert!(left > LONG / 4 && left <= LONG / 2, "{left:?} for {claim:?}");
+        let ttl = remaining(&backend, claim).await;
+        assert!(ttl > LONG / 4 && ttl <= LONG / 2, "{ttl:?} for {claim:?}");
         assert_ne!(backend.extend(claim).await.unwrap(), Extension::Lost);
     }
 }

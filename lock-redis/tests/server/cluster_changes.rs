@@ -16,20 +16,20 @@ fn assert_unavailable(error: &Error, part: &str, has_no_effect: bool) {
 pub(crate) async fn a_lock_stays_usable_while_its_slot_migrates() {
     let cluster = cluster(3, 0).await;
     let backend = backend_at(&cluster.url());
-    let [held, released, mut unsure] = ["{b}held", "{b}released", "{b}unsure"].map(claim);
+    let [held, released, mut in_doubt] = ["{b}held", "{b}released", "{b}in_doubt"].map(claim);
     let token = acquires(&backend, &held).await;
     acquires(&backend, &released).await;
     // Far ahead of the clock, so that the next token shows whether the highest one has moved too.
-    unsure.above = Some((token.as_u64() + 1_000_000_000_000).to_string().parse().unwrap());
-    let highest = acquires(&backend, &unsure).await;
-    unsure.unsure = true;
+    in_doubt.above = Some((token.as_u64() + 1_000_000_000_000).to_string().parse().unwrap());
+    let highest = acquires(&backend, &in_doubt).await;
+    in_doubt.unsure = true;
 
     soon(cluster.begin_migration(SLOT, 0, 1)).await;
-    assert_unavailable(&backend.release(&unsure).await.unwrap_err(), "TRYAGAIN", false);
+    assert_unavailable(&backend.release(&in_doubt).await.unwrap_err(), "TRYAGAIN", false);
     for has_moved in [false, true] {
         assert!(matches!(backend.extend(&held).await.unwrap(), Extension::Extended { .. }), "{has_moved}");
         assert_eq!(backend.inspect(&held.name).await.unwrap().unwrap().token, Some(token));
-        assert!(backend.inspect(&unsure.name).await.unwrap().is_none());
+        assert!(backend.inspect(&in_doubt.name).await.unwrap().is_none());
         for name in ["{b}held", "{b}free"] {
             assert_unavailable(&backend.try_acquire(&claim(name)).await.unwrap_err(), "TRYAGAIN", true);
         }
@@ -48,8 +48,8 @@ pub(crate) async fn a_lock_stays_usable_while_its_slot_migrates() {
 
     soon(cluster.finish_migration(SLOT, 0, 1)).await;
     is_refused(&backend, &claim("{b}held")).await;
-    assert_eq!(backend.release(&unsure).await.unwrap(), Release::NotHeld);
-    assert!(backend.try_acquire(&unsure).await.unwrap_err().to_string().contains("RELEASED"));
+    assert_eq!(backend.release(&in_doubt).await.unwrap(), Release::NotHeld);
+    assert!(backend.try_acquire(&in_doubt).await.unwrap_err().to_string().contains("RELEASED"));
     assert!(acquires(&backend, &claim("{b}free")).await > highest);
     soon(cluster.wait_until(2, "CLUSTER NODES", |nodes| nodes.contains(" 3300 "))).await;
     assert_eq!(backend.list("", None).await.unwrap().items.len(), 2);

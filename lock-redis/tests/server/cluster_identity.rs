@@ -35,9 +35,9 @@ async fn reuse(address: &Relay, server: SocketAddr, backend: &RedisBackend) {
 }
 
 pub(crate) async fn an_idle_client_finds_its_lock_after_an_address_was_reused() {
-    let (foreign, single, locked) = tokio::join!(cluster(1, 0), Redis::start(), Redis::start());
-    let _: () = locked.ask("CONFIG SET requirepass other").await;
-    for successor in [foreign.servers()[0].address(), single.server.address(), locked.server.address()] {
+    let (foreign, single, protected) = tokio::join!(cluster(1, 0), Redis::start(), Redis::start());
+    let _: () = protected.command("CONFIG SET requirepass other").await;
+    for successor in [foreign.servers()[0].address(), single.server.address(), protected.server.address()] {
         let cluster = cluster(3, 0).await;
         let (relays, idle) = relayed(&cluster).await;
         soon(cluster.begin_migration(SLOT, 0, 1)).await;
@@ -55,15 +55,15 @@ pub(crate) async fn an_idle_client_finds_its_lock_after_an_address_was_reused() 
         }
     }
     assert_eq!(foreign.command(0, "DBSIZE").await.unwrap(), ":0\r\n");
-    assert_eq!(single.ask::<u32>("DBSIZE").await, 0);
+    assert_eq!(single.command::<u32>("DBSIZE").await, 0);
 }
 
 pub(crate) async fn a_new_client_follows_the_seeds_that_agree() {
     let (cluster, foreign) = tokio::join!(cluster(2, 0), cluster(1, 0));
     acquires(&backend_at(&cluster.url()), &claim("a")).await;
-    let far = Relay::to(cluster.servers()[1].address()).await.unwrap();
-    far.set(Direction::ToClient, Flow::Delay(Duration::from_millis(100)));
-    let mut seeds = [foreign.servers()[0].address(), cluster.servers()[0].address(), far.address()];
+    let slow = Relay::to(cluster.servers()[1].address()).await.unwrap();
+    slow.set(Direction::ToClient, Flow::Delay(Duration::from_millis(100)));
+    let mut seeds = [foreign.servers()[0].address(), cluster.servers()[0].address(), slow.address()];
     for _ in 0..3 {
         is_refused(&backend_via(&seeds), &claim("a")).await;
         seeds.rotate_left(1);

@@ -94,13 +94,13 @@ pub(crate) async fn no_lock_or_update_is_lost_during_resharding_and_failover() {
         () = extend => {}
     }
 
-    let _: () = resource.ask("SET stop 1").await;
+    let _: () = resource.command("SET stop 1").await;
     for mut contender in contenders {
         assert!(soon(contender.wait()).await.unwrap().success());
     }
     for name in CONTENDED {
-        let tokens: Vec<u64> = resource.ask(&format!("LRANGE {name}:log 0 -1")).await;
-        assert_eq!(resource.ask::<usize>(&format!("HGET {name} count")).await, tokens.len(), "{name}");
+        let tokens: Vec<u64> = resource.command(&format!("LRANGE {name}:log 0 -1")).await;
+        assert_eq!(resource.command::<usize>(&format!("HGET {name} count")).await, tokens.len(), "{name}");
         assert!(tokens.is_sorted_by(|one, next| one < next), "{name}: {tokens:?}");
         println!("{name}: {} updates", tokens.len());
     }
@@ -128,7 +128,7 @@ async fn crash_and_rejoin(cluster: &RedisCluster, primary: usize) {
         }
     };
     cluster.servers()[primary].kill().unwrap();
-    // Only now, since a busy machine would cause failovers of its own.
+    // The timeout is lowered only now, since a busy machine would otherwise cause spurious failovers.
     set_node_timeout(3000).await;
     cluster.wait_for_primary(primary + 3, 0).await;
     set_node_timeout(600_000).await;
@@ -139,7 +139,7 @@ async fn crash_and_rejoin(cluster: &RedisCluster, primary: usize) {
 /// Waits for ten more updates of each counter.
 async fn wait_for_updates(resource: &Redis) {
     for name in CONTENDED {
-        let updates = async || resource.ask::<u64>(&format!("LLEN {name}:log")).await;
+        let updates = async || resource.command::<u64>(&format!("LLEN {name}:log")).await;
         let goal = updates().await + 10;
         while updates().await < goal {
             sleep(Duration::from_millis(20)).await;

@@ -20,8 +20,8 @@ impl Pair {
         let primary = Redis::start_with(&["--repl-diskless-sync-delay", "0", "--repl-timeout", "600"]).await;
         let port = primary.server.address().port().to_string();
         let replica = Server::start(|it| redis(it).with_args(["--replicaof", "127.0.0.1", &port])).await.unwrap();
-        let _: () = primary.ask("SET synchronized yes").await;
-        soon(async { while primary.ask::<u32>("WAIT 1 100").await == 0 {} }).await;
+        let _: () = primary.command("SET synchronized yes").await;
+        soon(async { while primary.command::<u32>("WAIT 1 100").await == 0 {} }).await;
         Self { primary, replica }
     }
 
@@ -35,7 +35,7 @@ impl Pair {
     }
 
     async fn wait_until_blocked(&self) {
-        while !self.primary.ask::<String>("INFO clients").await.contains("blocked_clients:1") {
+        while !self.primary.command::<String>("INFO clients").await.contains("blocked_clients:1") {
             sleep(Duration::from_millis(5)).await;
         }
     }
@@ -78,7 +78,7 @@ pub(crate) async fn a_client_releases_a_grant_that_was_not_confirmed() {
     pair.replica.stop().unwrap();
     let locks = LockClient::new(pair.backend(Duration::from_millis(50)));
     assert_eq!(locks.lock("a").ttl(LONG).try_acquire().await.unwrap_err().kind(), ErrorKind::Unavailable);
-    soon(async { while pair.primary.ask("EXISTS lock:a").await {} }).await;
+    soon(async { while pair.primary.command("EXISTS lock:a").await {} }).await;
 
     let findings = locks.preflight().await.unwrap();
     let refused = findings.iter().filter(|finding| finding.error.is_some());
@@ -122,7 +122,7 @@ pub(crate) async fn concurrent_grants_share_a_wait() {
 
 pub(crate) async fn a_denied_wait_is_refused_and_leaves_no_lock() {
     let redis = Redis::start().await;
-    let _: () = redis.ask("ACL SETUSER app on nopass ~* &* +@all -wait").await;
+    let _: () = redis.command("ACL SETUSER app on nopass ~* &* +@all -wait").await;
     let backend = || RedisBackend::new(redis.config().with_user("app").with_replicas(1));
     let error = refusal(backend().quick_preflight(LONG).await).unwrap();
     assert!(error.kind() == ErrorKind::Denied && error.to_string().contains("replicas= needs WAIT"), "{error}");
@@ -139,7 +139,7 @@ pub(crate) async fn both_connections_follow_a_failover_behind_one_address() {
     acquires(&backend, &claim("old")).await;
     relay.point_to(new.primary.server.address());
     // The demoted server keeps its connections, and never receives the new primary's data.
-    let _: () = old.primary.ask(&format!("REPLICAOF 127.0.0.1 {}", old.replica.address().port())).await;
+    let _: () = old.primary.command(&format!("REPLICAOF 127.0.0.1 {}", old.replica.address().port())).await;
     let claim = claim("new");
     backend.try_acquire(&claim).await.unwrap_err();
     acquires(&backend, &claim).await;

@@ -1,4 +1,4 @@
-//! A replica's response proves no loss, no free lock and no value of a watermark.
+//! A replica at the primary's address. Its response does not prove a loss, a free lock or a watermark's value.
 use std::fmt::Debug;
 use std::pin::pin;
 use std::time::Duration;
@@ -61,17 +61,17 @@ async fn with_data() -> Redis {
     redis
 }
 
-pub(crate) async fn a_server_that_is_demoted_under_an_open_connection_proves_nothing() {
+pub(crate) async fn a_server_that_is_demoted_under_an_open_connection_is_unavailable() {
     let redis = with_data().await;
-    let _: () = redis.ask("ACL SETUSER default -info").await;
+    let _: () = redis.command("ACL SETUSER default -info").await;
     let closed = Port::reserve().unwrap();
     for options in ["", "?protocol=resp2", "?proxy=true"] {
         let is_supported = |operation: &&str| !(options.contains("proxy") && operation.starts_with("list"));
         for operation in OPERATIONS.into_iter().filter(is_supported) {
             let backend = backend_at(&format!("redis://{}{options}", redis.server.address()));
-            let _: () = redis.ask("REPLICAOF NO ONE").await;
+            let _: () = redis.command("REPLICAOF NO ONE").await;
             backend.inspect(&claim("free").name).await.unwrap();
-            let _: () = redis.ask(&format!("REPLICAOF 127.0.0.1 {}", closed.number())).await;
+            let _: () = redis.command(&format!("REPLICAOF 127.0.0.1 {}", closed.number())).await;
             assert_unavailable(&backend, operation, options).await;
         }
     }
@@ -80,11 +80,11 @@ pub(crate) async fn a_server_that_is_demoted_under_an_open_connection_proves_not
 pub(crate) async fn a_demoted_server_that_stays_writable_reports_no_loss() {
     let redis = with_data().await;
     let closed = Port::reserve().unwrap();
-    let _: () = redis.ask("CONFIG SET replica-read-only no").await;
+    let _: () = redis.command("CONFIG SET replica-read-only no").await;
     let backend = redis.backend();
     backend.inspect(&claim("free").name).await.unwrap();
-    let _: () = redis.ask(&format!("REPLICAOF 127.0.0.1 {}", closed.number())).await;
-    // There, a script cannot find out whether it may send INFO.
+    let _: () = redis.command(&format!("REPLICAOF 127.0.0.1 {}", closed.number())).await;
+    // On Redis 6, a script cannot find out whether it may send INFO.
     if !redis.is_version("6.").await {
         assert_unavailable(&backend, "extend", "").await;
     }
@@ -94,9 +94,9 @@ pub(crate) async fn a_demoted_server_that_stays_writable_reports_no_loss() {
 pub(crate) async fn a_writable_replica_only_shows_the_locks_that_it_has() {
     let redis = with_data().await;
     let closed = Port::reserve().unwrap();
-    let _: () = redis.ask("CONFIG SET replica-read-only no").await;
+    let _: () = redis.command("CONFIG SET replica-read-only no").await;
     for options in ["", "?protocol=resp2"] {
-        let _: () = redis.ask(&format!("REPLICAOF 127.0.0.1 {}", closed.number())).await;
+        let _: () = redis.command(&format!("REPLICAOF 127.0.0.1 {}", closed.number())).await;
         let backend = backend_at(&format!("redis://{}{options}", redis.server.address()));
         for operation in OPERATIONS {
             assert_unavailable(&backend, operation, options).await;
@@ -104,18 +104,18 @@ pub(crate) async fn a_writable_replica_only_shows_the_locks_that_it_has() {
         for name in ["held", "read"] {
             assert!(backend.inspect(&claim(name).name).await.unwrap().is_some());
         }
-        let _: () = redis.ask("REPLICAOF NO ONE").await;
+        let _: () = redis.command("REPLICAOF NO ONE").await;
         assert_eq!(run(&backend, "read a watermark").await.unwrap(), "7");
     }
 }
 
 pub(crate) async fn the_check_for_a_replica_changes_nothing_and_logs_no_error() {
     let redis = with_data().await;
-    let _: () = redis.ask("RPUSH lock:list element").await;
-    let _: () = redis.ask("ACL SETUSER viewer on nopass allkeys +@all -@write -info").await;
-    let _: () = redis.ask("ACL SETUSER app on nopass allkeys +@all -info").await;
+    let _: () = redis.command("RPUSH lock:list element").await;
+    let _: () = redis.command("ACL SETUSER viewer on nopass allkeys +@all -@write -info").await;
+    let _: () = redis.command("ACL SETUSER app on nopass allkeys +@all -info").await;
     let changes = async || {
-        let info: String = redis.ask("INFO everything").await;
+        let info: String = redis.command("INFO everything").await;
         let is_counted = |line: &&str| line.starts_with("rdb_changes") || line.starts_with("errorstat_");
         Vec::from_iter(info.lines().filter(is_counted).filter(|line| !line.contains("NOSCRIPT")).map(str::to_owned))
     };
@@ -134,13 +134,13 @@ pub(crate) async fn the_check_for_a_replica_changes_nothing_and_logs_no_error() 
         run(&viewer, operation).await.unwrap();
     }
     // Only later versions let a script check its permissions.
-    assert!(redis.ask::<Vec<redis::Value>>("ACL LOG").await.is_empty() || redis.is_version("6.").await);
+    assert!(redis.command::<Vec<redis::Value>>("ACL LOG").await.is_empty() || redis.is_version("6.").await);
 }
 
 pub(crate) async fn a_holder_outlasts_an_empty_replica_at_its_address() {
     let (primary, empty) = tokio::join!(Redis::start(), Redis::start());
     let closed = Port::reserve().unwrap();
-    let _: () = empty.ask(&format!("REPLICAOF 127.0.0.1 {}", closed.number())).await;
+    let _: () = empty.command(&format!("REPLICAOF 127.0.0.1 {}", closed.number())).await;
     let address = Relay::to(primary.server.address()).await.unwrap();
     let locks = LockClient::new(RedisBackend::new(config(address.address())));
     let guard = locks.lock("a").ttl(LONG).acquire().await.unwrap();

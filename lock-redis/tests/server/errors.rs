@@ -15,7 +15,7 @@ use crate::support::{LONG, Redis, claim, config};
 
 pub(crate) async fn handshake_errors_are_classified() {
     let redis = Redis::start().await;
-    let _: () = redis.ask("ACL SETUSER app on nopass ~* +@all -select").await;
+    let _: () = redis.command("ACL SETUSER app on nopass ~* +@all -select").await;
     for (config, maxclients, kind) in [
         (redis.config().with_database(99), 100, ErrorKind::InvalidConfig),
         (redis.config().with_database(u32::MAX), 100, ErrorKind::InvalidConfig),
@@ -23,7 +23,7 @@ pub(crate) async fn handshake_errors_are_classified() {
         (redis.config(), 1, ErrorKind::Unavailable),
         (redis.config().with_database(1), 1, ErrorKind::Unavailable),
     ] {
-        let _: () = redis.ask(&format!("CONFIG SET maxclients {maxclients}")).await;
+        let _: () = redis.command(&format!("CONFIG SET maxclients {maxclients}")).await;
         let error = RedisBackend::new(config).try_acquire(&claim("a")).await.unwrap_err();
         assert_eq!((error.kind(), error.had_no_effect()), (kind, true), "{error}");
     }
@@ -31,15 +31,15 @@ pub(crate) async fn handshake_errors_are_classified() {
 
 pub(crate) async fn maxclients_does_not_end_a_wait() {
     let redis = Redis::start().await;
-    let _: () = redis.ask("CONFIG SET maxclients 1").await;
+    let _: () = redis.command("CONFIG SET maxclients 1").await;
     let lock = redis.client().lock("a");
     let recover = async {
-        while !redis.ask::<String>("INFO stats").await.lines().any(|line| {
+        while !redis.command::<String>("INFO stats").await.lines().any(|line| {
             line.strip_prefix("rejected_connections:").is_some_and(|count| count.parse::<u32>().unwrap() >= 3)
         }) {
             sleep(Duration::from_millis(20)).await;
         }
-        let _: () = redis.ask("CONFIG SET maxclients 100").await;
+        let _: () = redis.command("CONFIG SET maxclients 100").await;
     };
     let (guard, ()) = tokio::join!(async { lock.acquire().await.unwrap() }, soon(recover));
     assert!(guard.is_held());
@@ -47,7 +47,7 @@ pub(crate) async fn maxclients_does_not_end_a_wait() {
 
 pub(crate) async fn the_acl_error_of_a_script_is_complete() {
     let redis = Redis::start().await;
-    let _: () = redis.ask("ACL SETUSER default -time").await;
+    let _: () = redis.command("ACL SETUSER default -time").await;
     let error = redis.backend().try_acquire(&claim("a")).await.unwrap_err();
     let is_unnamed = redis.is_version("6.").await || redis.is_version("7.0.").await;
     let expected = if is_unnamed { "this command or subcommand; " } else { "the 'time' command; " };
@@ -78,7 +78,7 @@ pub(crate) async fn a_lock_is_released_after_a_proxy_reports_a_timeout() {
     let error = locks.lock("a").ttl(LONG).try_acquire().await.unwrap_err();
     assert_eq!((error.kind(), error.had_no_effect()), (ErrorKind::Unavailable, false), "{error}");
     assert!(locks.close(USUAL_TTL).await.is_empty());
-    assert!(was_granted.load(Ordering::SeqCst) && !redis.ask::<bool>("EXISTS lock:a").await);
+    assert!(was_granted.load(Ordering::SeqCst) && !redis.command::<bool>("EXISTS lock:a").await);
 }
 
 fn assert_names(findings: &[Finding], command: &str) {
@@ -109,7 +109,7 @@ pub(crate) async fn the_preflight_names_every_denied_or_missing_command() {
 
 pub(crate) async fn a_transient_error_is_not_reported_as_a_missing_permission() {
     let redis = Redis::start().await;
-    let _: () = redis.ask("CONFIG SET maxmemory 1").await;
+    let _: () = redis.command("CONFIG SET maxmemory 1").await;
     let findings = redis.backend().preflight(USUAL_TTL).await;
     let commands = findings.iter().find(|finding| finding.check == "commands").unwrap();
     assert!(commands.found.contains("not checked (OOM") && !commands.remedy.contains("grant"), "{commands:?}");

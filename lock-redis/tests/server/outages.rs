@@ -1,4 +1,4 @@
-//! Servers that refuse, hang or are gone.
+//! Servers that reject requests, are unresponsive or have crashed.
 use std::future::poll_fn;
 use std::pin::pin;
 use std::task::Poll;
@@ -12,28 +12,29 @@ use tokio::time::{sleep, timeout};
 use crate::support::{LONG, Redis, config, plain};
 
 /// Longer than a call may take, on a busy machine.
-const PATIENCE: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = Duration::from_secs(30);
 
-pub(crate) async fn a_connection_is_made_even_if_its_caller_goes_away() {
+pub(crate) async fn a_connection_attempt_continues_after_its_caller_is_cancelled() {
     let redis = Redis::start().await;
     let relay = Relay::to(redis.server.address()).await.unwrap();
     let backend = RedisBackend::new(config(relay.address()));
     let name = "a".parse().unwrap();
     for _ in 0..10 {
-        let mut asked = pin!(backend.inspect(&name));
-        assert!(poll_fn(|context| Poll::Ready(asked.as_mut().poll(context).is_pending())).await);
+        let mut request = pin!(backend.inspect(&name));
+        assert!(poll_fn(|context| Poll::Ready(request.as_mut().poll(context).is_pending())).await);
     }
     backend.inspect(&name).await.unwrap();
     assert_eq!(relay.counts().connections, 1);
 }
 
-/// Field cases A18 and A19.
-pub(crate) async fn a_server_that_can_not_serve_is_an_outage_and_no_answer() {
+/// Field cases A18 and A19 in docs/testing.md: an outage is an error with a timeout, and a late response does not
+/// reach the next caller.
+pub(crate) async fn a_server_that_cannot_serve_requests_is_reported_as_unavailable() {
     let limits = ["--lua-time-limit", "10", "--maxmemory-policy", "noeviction"];
     let redis = Redis::start_with(Box::leak(Box::new(limits))).await;
     let client = LockClient::builder(redis.backend()).op_timeout(Duration::from_secs(1)).build();
     let held = client.lock("held").ttl(LONG).acquire().await.unwrap();
-    for (trouble, end) in [
+    for (fault, recovery) in [
         ("stopped", "continued"),
         ("busy", "SCRIPT KILL"),
         ("CONFIG SET maxmemory 1", "CONFIG SET maxmemory 0"),
@@ -42,10 +43,10 @@ pub(crate) async fn a_server_that_can_not_serve_is_an_outage_and_no_answer() {
         ("killed", "restarted"),
     ] {
         // Scripts ignore this setting on Redis 6.2.6.
-        if trouble.contains("min-replicas") && redis.is_version("6.").await {
+        if fault.contains("min-replicas") && redis.is_version("6.").await {
             continue;
         }
-        match trouble {
+        match fault {
             "stopped" => redis.server.stop().unwrap(),
             "killed" => redis.server.kill().unwrap(),
             "busy" => {
@@ -56,67 +57,66 @@ pub(crate) async fn a_server_that_can_not_serve_is_an_outage_and_no_answer() {
                 });
                 sleep(Duration::from_millis(100)).await;
             }
-            command => redis.ask(command).await,
+            command => redis.command(command).await,
         }
         for name in ["free", "held"] {
-            let asked = timeout(PATIENCE, client.lock(name).try_acquire()).await;
-            // A read-only server still knows who holds a lock.
-            match asked.expect(trouble) {
+            let attempt = timeout(TIMEOUT, client.lock(name).try_acquire()).await;
+            // A read-only server can still report that a lock is held.
+            match attempt.expect(fault) {
                 Ok(None) if name == "held" => {}
                 Err(error) if error.kind() == ErrorKind::Unavailable => {}
-                other => panic!("{trouble}, {name}: {other:?}"),
+                other => panic!("{fault}, {name}: {other:?}"),
             }
         }
-        match end {
+        match recovery {
             "continued" => redis.server.continue_().unwrap(),
             "restarted" => redis.server.restart(Data::Lost).await.unwrap(),
-            command => redis.ask(command).await,
+            command => redis.command(command).await,
         }
-        let again = client.lock("free").wait(PATIENCE).acquire().await;
-        again.unwrap_or_else(|error| panic!("after {trouble}: {error}")).release().await.unwrap();
-        assert!(held.is_held() || trouble == "killed", "{trouble}");
+        let recovered = client.lock("free").wait(TIMEOUT).acquire().await;
+        recovered.unwrap_or_else(|error| panic!("after {fault}: {error}")).release().await.unwrap();
+        assert!(held.is_held() || fault == "killed", "{fault}");
     }
 }
 
-pub(crate) async fn a_server_that_loads_its_data_is_waited_for() {
-    // Loading takes four seconds, and the server looks after its clients at every 1024th command of the file: eight
-    // times.
+pub(crate) async fn a_server_is_unavailable_while_it_loads_its_data_and_keeps_its_locks() {
+    // Loading takes 4 s. The server responds to clients at every 1024th command of the file, so eight times in all.
     let args = ["--appendonly", "yes", "--appendfsync", "always", "--key-load-delay", "500"];
     let redis = Redis::start_with(Box::leak(Box::new(args))).await;
     let guard = redis.client().lock("a").ttl(LONG).acquire().await.unwrap();
     let lock = redis.client().lock("a");
     let fill = redis::Script::new("for key = 1, 8000 do redis.call('SET', key, 'v') end");
     fill.invoke_async::<_, ()>(&mut plain(redis.server.address()).await).await.unwrap();
-    let meanwhile = async {
-        // It is gone, then it loads, then it has kept the lock.
-        let mut said_so = false;
+    let attempts = async {
+        // The server is down, then loads its data, and then still has the lock.
+        let mut saw_loading = false;
         loop {
             match lock.try_acquire().await {
-                Ok(None) => return said_so,
-                Ok(Some(other)) => panic!("{other:?} beside {guard:?}"),
+                Ok(None) => return saw_loading,
+                Ok(Some(other)) => panic!("two concurrent holders: {other:?} and {guard:?}"),
                 Err(error) => {
                     assert_eq!(error.kind(), ErrorKind::Unavailable, "{error}");
-                    said_so |= error.to_string().to_lowercase().contains("loading");
+                    saw_loading |= error.to_string().to_lowercase().contains("loading");
                 }
             }
         }
     };
     redis.server.kill().unwrap();
-    let (restarted, said_so) = tokio::join!(redis.server.restart(Data::Kept), meanwhile);
+    let (restarted, saw_loading) = tokio::join!(redis.server.restart(Data::Kept), attempts);
     restarted.unwrap();
-    assert!(said_so, "the server was never met while it loaded");
+    assert!(saw_loading, "no request reached the server while it was loading");
     guard.release().await.unwrap();
 }
 
-pub(crate) async fn a_holder_learns_at_once_that_the_server_forgot_it() {
+pub(crate) async fn a_holder_is_notified_immediately_when_a_restart_loses_its_lock() {
     let redis = Redis::start().await;
     let guard = redis.client().lock("a").ttl(LONG).acquire().await.unwrap();
-    // The client begins to watch its lock a moment after the grant.
+    // The client begins to watch its lock shortly after the grant.
     while redis.calls("subscribe").await == 0 {
         sleep(Duration::from_millis(5)).await;
     }
     redis.server.restart(Data::Lost).await.unwrap();
-    assert_eq!(timeout(PATIENCE, guard.lost()).await.unwrap(), LossReason::Gone);
+    assert_eq!(timeout(TIMEOUT, guard.lost()).await.unwrap(), LossReason::Gone);
 
     let redis = Redis::start_with(&REDIS_DURABLE).await;
     let guard = redis.client().lock("a").ttl(LONG).acquire().await.unwrap();
@@ -125,17 +125,17 @@ pub(crate) async fn a_holder_learns_at_once_that_the_server_forgot_it() {
     guard.extend(LONG).await.unwrap();
 }
 
-/// Field case A14: the server's name leads to another one now.
-pub(crate) async fn a_primary_that_became_a_replica_is_left_for_the_new_one() {
+/// Field case A14 in docs/testing.md: after a failover, the same address leads to another server.
+pub(crate) async fn a_client_reconnects_to_the_new_primary_after_a_demotion() {
     let (old, new) = (Redis::start().await, Server::start(redis).await.unwrap());
     let relay = Relay::to(old.server.address()).await.unwrap();
     let locks = LockClient::new(RedisBackend::new(config(relay.address())));
     let guard = locks.lock("a").ttl(LONG).acquire().await.unwrap();
     relay.point_to(new.address());
-    let _: () = old.ask(&format!("REPLICAOF 127.0.0.1 {}", new.address().port())).await;
-    // The new one knows nothing of the lock: a holder must not go on in silence.
-    let successor = locks.lock("b").wait(PATIENCE).acquire().await.unwrap();
-    assert_eq!(timeout(PATIENCE, guard.lost()).await.unwrap(), LossReason::Gone);
+    let _: () = old.command(&format!("REPLICAOF 127.0.0.1 {}", new.address().port())).await;
+    // The new primary does not have the lock, so the holder must be notified of its loss.
+    let successor = locks.lock("b").wait(TIMEOUT).acquire().await.unwrap();
+    assert_eq!(timeout(TIMEOUT, guard.lost()).await.unwrap(), LossReason::Gone);
     assert!(successor.is_held());
     let held: bool = redis::cmd("EXISTS").arg("lock:b").query_async(&mut plain(new.address()).await).await.unwrap();
     assert!(held);

@@ -1,4 +1,4 @@
-//! What goes over the wire, and what other clients find on the server.
+//! The lock protocol on one server: round trips, keys, fencing tokens and compatibility with other clients.
 use std::time::Duration;
 
 use lock_core::{Backend, ErrorKind, Extension, FencingToken, Release};
@@ -8,24 +8,24 @@ use rslock::LockManager;
 
 use crate::support::{LONG, Redis, acquires, claim, config, is_refused};
 
-pub(crate) async fn each_call_is_one_round_trip_and_one_more_after_the_scripts_were_forgotten() {
+pub(crate) async fn each_call_is_one_round_trip_and_one_more_after_a_script_flush() {
     let redis = Redis::start().await;
     let relay = Relay::to(redis.server.address()).await.unwrap();
     let backend = RedisBackend::new(config(relay.address()));
-    for scripts_are_known in [false, true, false] {
-        if !scripts_are_known {
-            let _: () = redis.ask("SCRIPT FLUSH").await;
+    for scripts_are_cached in [false, true, false] {
+        if !scripts_are_cached {
+            let _: () = redis.command("SCRIPT FLUSH").await;
         }
         let claim = claim("a");
         // The first call also connects.
         backend.inspect(&"b".parse().unwrap()).await.unwrap();
         let mut before = relay.counts().to_server.chunks;
-        let mut round_trips = |call: &str, are_expected: u64| {
+        let mut round_trips = |call: &str, expected: u64| {
             let now = relay.counts().to_server.chunks;
-            assert_eq!(now - before, are_expected, "{call}");
+            assert_eq!(now - before, expected, "{call}");
             before = now;
         };
-        let first = if scripts_are_known { 1 } else { 2 };
+        let first = if scripts_are_cached { 1 } else { 2 };
         acquires(&backend, &claim).await;
         round_trips("acquire", first);
         assert!(matches!(backend.extend(&claim).await.unwrap(), Extension::Extended { .. }));
@@ -40,23 +40,23 @@ pub(crate) async fn each_call_is_one_round_trip_and_one_more_after_the_scripts_w
 pub(crate) async fn plain_clients_exclude_and_are_excluded() {
     let redis = Redis::start().await;
     let (backend, claim) = (redis.backend(), claim("a"));
-    let taken: Option<String> = redis.ask("SET lock:a somebody NX PX 600000").await;
-    assert!(taken.is_some());
+    let response: Option<String> = redis.command("SET lock:a outsider NX PX 600000").await;
+    assert!(response.is_some());
     is_refused(&backend, &claim).await;
     assert_eq!(backend.extend(&claim).await.unwrap(), Extension::Lost);
     assert_eq!(backend.release(&claim).await.unwrap(), Release::NotHeld);
     let holder = backend.inspect(&claim.name).await.unwrap().unwrap();
-    assert_eq!((holder.owner.as_str(), holder.token, holder.pid), ("somebody", None, None));
+    assert_eq!((holder.owner.as_str(), holder.token, holder.pid), ("outsider", None, None));
     assert!(holder.remaining.unwrap() <= LONG);
 
-    let _: () = redis.ask("DEL lock:a").await;
+    let _: () = redis.command("DEL lock:a").await;
     acquires(&backend, &claim).await;
-    let taken: Option<String> = redis.ask("SET lock:a somebody NX PX 600000").await;
-    assert_eq!(taken, None);
+    let response: Option<String> = redis.command("SET lock:a outsider NX PX 600000").await;
+    assert_eq!(response, None);
     backend.release(&claim).await.unwrap();
 
-    // A lock without an end, as some clients take it.
-    let _: () = redis.ask("SET lock:a somebody").await;
+    // Some clients set a lock without a TTL.
+    let _: () = redis.command("SET lock:a outsider").await;
     is_refused(&backend, &claim).await;
     assert_eq!(backend.inspect(&claim.name).await.unwrap().unwrap().remaining, None);
     assert_eq!(backend.force_release(&claim.name, None).await.unwrap(), Release::Released);
@@ -78,10 +78,10 @@ pub(crate) async fn rslock_excludes_and_is_excluded() {
     manager.lock(b"lock:a", LONG).await.unwrap();
 }
 
-pub(crate) async fn a_key_of_another_type_is_refused_by_name_and_left_alone() {
+pub(crate) async fn a_key_of_another_type_is_named_in_the_error_and_left_unchanged() {
     let redis = Redis::start().await;
     let (backend, claim) = (redis.backend(), claim("a"));
-    let _: () = redis.ask("HSET lock:a field value").await;
+    let _: () = redis.command("HSET lock:a field value").await;
     for error in [backend.try_acquire(&claim).await.unwrap_err(), backend.inspect(&claim.name).await.unwrap_err()] {
         assert_eq!(error.kind(), ErrorKind::Denied);
         assert!(error.to_string().contains("\"lock:a\"") && error.had_no_effect(), "{error}");
@@ -91,10 +91,10 @@ pub(crate) async fn a_key_of_another_type_is_refused_by_name_and_left_alone() {
     assert_eq!(backend.release(&claim).await.unwrap(), Release::NotHeld);
     assert_eq!(backend.force_release(&claim.name, None).await.unwrap(), Release::NotHeld);
     assert!(backend.list("", None).await.unwrap().items.is_empty());
-    assert_eq!(redis.ask::<String>("HGET lock:a field").await, "value");
+    assert_eq!(redis.command::<String>("HGET lock:a field").await, "value");
 }
 
-pub(crate) async fn tokens_rise_over_lost_data_and_never_repeat_one_that_a_client_has_seen() {
+pub(crate) async fn tokens_increase_after_data_loss_and_exceed_those_that_a_client_has_seen() {
     let redis = Redis::start().await;
     let backend = redis.backend();
     let mut tokens = Vec::new();
@@ -102,15 +102,15 @@ pub(crate) async fn tokens_rise_over_lost_data_and_never_repeat_one_that_a_clien
         match loss {
             "restart" => redis.server.restart(Data::Lost).await.unwrap(),
             "" => {}
-            command => redis.ask(command).await,
+            command => redis.command(command).await,
         }
-        // The connection that the restart has broken may not be known as broken yet.
+        // The client may not have noticed yet that the restart broke its connection.
         let mut claim = claim("a");
         while let Err(error) = backend.try_acquire(&claim).await {
             assert_eq!(error.kind(), ErrorKind::Unavailable, "{error}");
         }
         tokens.push(acquires(&backend, &claim).await);
-        // A clock far ahead gave the last token, and it is known to the client only.
+        // The last token came from a clock that was far ahead, and only the client remembers it.
         claim = self::claim(&format!("{loss} ahead"));
         claim.above = FencingToken::new(1 << 52).ok();
         assert_eq!(acquires(&backend, &claim).await.as_u64(), (1 << 52) + 1);
@@ -120,7 +120,7 @@ pub(crate) async fn tokens_rise_over_lost_data_and_never_repeat_one_that_a_clien
     assert!(tokens.is_sorted_by(|earlier, later| earlier < later), "{tokens:?}");
 }
 
-pub(crate) async fn a_highest_token_that_leaves_no_room_is_an_error() {
+pub(crate) async fn an_acquire_after_the_maximum_token_is_an_error() {
     let redis = Redis::start().await;
     let (backend, mut claim) = (redis.backend(), claim("a"));
     claim.above = Some(FencingToken::MAX);
@@ -133,12 +133,12 @@ pub(crate) async fn a_highest_token_that_leaves_no_room_is_an_error() {
 pub(crate) async fn locks_are_listed_in_order_and_nothing_else_is() {
     let redis = Redis::start().await;
     let backend = redis.backend();
-    // More than the server looks at in one step.
+    // More keys than one `SCAN` call visits.
     let fill = "for i = 1, 3000 do redis.call('SET', 'lock:many/' .. string.format('%04d', i), 'x', 'PX', 600000) end";
     let _: () =
         redis::Script::new(fill).invoke_async(&mut crate::support::plain(redis.server.address()).await).await.unwrap();
-    let _: () = redis.ask("SET other:many/1 x").await;
-    let _: () = redis.ask("RPUSH lock:many/list x").await;
+    let _: () = redis.command("SET other:many/1 x").await;
+    let _: () = redis.command("RPUSH lock:many/list x").await;
     let mut own = claim("ma*y/[1]");
     own.about.label = Some("two  words ".to_owned());
     own.unsure = true;
@@ -159,13 +159,13 @@ pub(crate) async fn locks_are_listed_in_order_and_nothing_else_is() {
     assert_eq!(backend.list("ma*", None).await.unwrap().items[0].label, holder.label);
     assert_eq!((holder.label, holder.host), (own.about.label.clone(), Some(own.about.host.to_string())));
     assert_eq!(holder.pid, Some(std::process::id()));
-    let late = own.about.since.duration_since(holder.since.unwrap()).unwrap();
-    assert!(late < Duration::from_millis(1), "{late:?}");
+    let difference = own.about.since.duration_since(holder.since.unwrap()).unwrap();
+    assert!(difference < Duration::from_millis(1), "{difference:?}");
     backend.release(&own).await.unwrap();
     assert!(names("ma*").await.is_empty());
 }
 
-pub(crate) async fn prefixes_and_databases_keep_locks_apart() {
+pub(crate) async fn prefixes_and_databases_isolate_locks() {
     let redis = Redis::start().await;
     let configs = [redis.config(), redis.config().with_prefix("app:"), redis.config().with_database(1)];
     let backends = configs.map(RedisBackend::new);
@@ -175,7 +175,7 @@ pub(crate) async fn prefixes_and_databases_keep_locks_apart() {
     for backend in &backends {
         is_refused(backend, &claim("a")).await;
     }
-    // Everything is below the prefix, so that a user's rights can be limited to it.
-    let keys: Vec<String> = redis.ask("KEYS *").await;
+    // Every key starts with the prefix, so that an ACL can limit a user to it.
+    let keys: Vec<String> = redis.command("KEYS *").await;
     assert!(keys.iter().all(|key| key.starts_with("lock:") || key.starts_with("app:")), "{keys:?}");
 }

@@ -61,7 +61,7 @@ pub(crate) async fn twemproxy_forwards_everything_that_the_client_sends() {
 
 pub(crate) async fn twemproxy_checks_its_password() {
     let redis = Redis::start().await;
-    let _: () = redis.ask("CONFIG SET requirepass s3cret").await;
+    let _: () = redis.command("CONFIG SET requirepass s3cret").await;
     let proxy = start_proxy(&[redis.server.address()], "  redis_auth: s3cret\n").await;
     let url = |userinfo: &str| format!("redis://{userinfo}{}?proxy=true", proxy.address());
     acquires(&backend_at(&url(":s3cret@")), &claim("a")).await;

@@ -24,7 +24,8 @@ async fn queue_of(redis: &Redis, length: usize) -> Vec<Waiter> {
     waiters
 }
 
-async fn called(redis: &Redis) -> String {
+/// Returns the owner ID of the waiter whose turn it is.
+async fn turn_owner(redis: &Redis) -> String {
     redis.query::<String>(&["GET", TURN_KEY]).await.split(' ').next().unwrap().to_owned()
 }
 
@@ -32,7 +33,7 @@ async fn length(redis: &Redis) -> usize {
     redis.query(&["ZCARD", QUEUE]).await
 }
 
-/// Returns `false` if the machine was too slow to show anything.
+/// Returns `false` if the machine was too slow for a conclusive result.
 async fn is_served_in_order(url: &str) -> bool {
     let clock = Clock::system();
     let mut holder = holder(backend_at(url)).await;
@@ -66,7 +67,7 @@ pub(crate) async fn waiters_are_served_in_order_and_the_releasing_client_comes_l
     }
 }
 
-pub(crate) async fn a_hand_over_runs_as_many_commands_with_256_waiters_as_with_8() {
+pub(crate) async fn a_handover_runs_as_many_commands_with_256_waiters_as_with_8() {
     let mut counts = Vec::new();
     for waiting in [8, 256] {
         let redis = Redis::start().await;
@@ -80,7 +81,7 @@ pub(crate) async fn a_hand_over_runs_as_many_commands_with_256_waiters_as_with_8
         join_all(waiters.iter_mut().map(Waiter::request)).await;
         assert_eq!(length(&redis).await, waiting);
 
-        let () = redis.ask("CONFIG RESETSTAT").await;
+        let () = redis.command("CONFIG RESETSTAT").await;
         holder.release().await;
         waiters[0].is_notified().await;
         assert_eq!(waiters[0].request().await, None);
@@ -106,7 +107,7 @@ pub(crate) async fn only_the_second_waiter_checks_a_turn_that_was_not_missed() {
         assert_eq!(waiters[1].request().await, None);
         waiters[2].is_notified().await;
         waiters[2].request().await.unwrap();
-        // On a slower machine, the alarm may have gone off before this check cancelled it.
+        // On a slower machine, the timer for a missed turn may have fired before this check cancelled it.
         let is_in_time = clock.now().since(start) < TURN * 3 / 2;
         sleep(TURN * 3).await;
         assert!(!is_in_time || waiters[3..].iter().all(|waiter| !waiter.watch.as_ref().unwrap().is_finished()));
@@ -123,7 +124,7 @@ pub(crate) async fn waiters_that_have_exited_are_skipped_immediately() {
     drop(exiting);
     until(async || redis.query::<Vec<String>>(&["PUBSUB", "CHANNELS", "*queue a *"]).await.len() == 1).await;
     holder.release().await;
-    assert_eq!((called(&redis).await, length(&redis).await), (waiter.claim.owner.to_string(), 1));
+    assert_eq!((turn_owner(&redis).await, length(&redis).await), (waiter.claim.owner.to_string(), 1));
     waiter.is_notified().await;
     assert_eq!(waiter.request().await, None);
 }
@@ -144,7 +145,7 @@ pub(crate) async fn unresponsive_waiters_cost_one_turn_in_total_and_keep_their_o
             until(async || resumed.request().await.unwrap().place.is_some()).await;
         }
         waiter.release().await;
-        assert_eq!(called(&redis).await, paused[0].claim.owner.to_string());
+        assert_eq!(turn_owner(&redis).await, paused[0].claim.owner.to_string());
     }
 }
 
@@ -161,12 +162,12 @@ pub(crate) async fn a_waiter_that_arrives_during_a_missed_turn_does_not_wait_for
 
 pub(crate) async fn ten_exited_waiters_do_not_hide_the_release_of_another_library() {
     let redis = Redis::start().await;
-    let () = redis.ask("SET lock:a outsider NX PX 600000").await;
+    let () = redis.command("SET lock:a outsider NX PX 600000").await;
     let exiting = queue_of(&redis, 10).await;
     let mut waiter = Waiter::queued(redis.backend()).await;
     drop(exiting);
-    let () = redis.ask("DEL lock:a").await;
-    let () = redis.ask("PUBLISH lock:a released").await;
+    let () = redis.command("DEL lock:a").await;
+    let () = redis.command("PUBLISH lock:a released").await;
     waiter.acquires_without_polling().await;
 }
 
@@ -174,12 +175,12 @@ pub(crate) async fn a_waiter_keeps_its_position_while_the_server_rejects_writes(
     let redis = Redis::start().await;
     let holder = holder(redis.backend()).await;
     let mut waiters = queue_of(&redis, 2).await;
-    let () = redis.ask("REPLICAOF 127.0.0.1 1").await;
+    let () = redis.command("REPLICAOF 127.0.0.1 1").await;
     assert!(waiters[0].request().await.unwrap().place.is_some());
-    let () = redis.ask("REPLICAOF NO ONE").await;
+    let () = redis.command("REPLICAOF NO ONE").await;
     assert!(waiters[0].request().await.unwrap().place.is_some());
     holder.release().await;
-    assert_eq!(called(&redis).await, waiters[0].claim.owner.to_string());
+    assert_eq!(turn_owner(&redis).await, waiters[0].claim.owner.to_string());
 }
 
 pub(crate) async fn a_waiter_that_gives_up_passes_on_its_turn_and_leaves_no_key() {
@@ -195,7 +196,7 @@ pub(crate) async fn a_waiter_that_gives_up_passes_on_its_turn_and_leaves_no_key(
     waiters[1].release().await;
     holder.release().await;
     waiters[0].release().await;
-    assert_eq!((called(&redis).await, length(&redis).await), (waiters[2].claim.owner.to_string(), 1));
+    assert_eq!((turn_owner(&redis).await, length(&redis).await), (waiters[2].claim.owner.to_string(), 1));
     assert_eq!(waiters[2].request().await, None);
     assert_eq!(redis.query::<u8>(&["EXISTS", QUEUE, TURN_KEY]).await, 0);
 
@@ -210,13 +211,13 @@ pub(crate) async fn a_waiter_that_gives_up_passes_on_its_turn_and_leaves_no_key(
 pub(crate) async fn an_entry_expires_with_its_claim_and_a_turn_with_a_clock_that_is_set_back() {
     let redis = Redis::start().await;
     let holder = holder(redis.backend()).await;
-    let mut silent = Waiter::queued(redis.backend()).await;
-    silent.claim.ttl = TURN;
-    silent.request().await.unwrap();
+    let mut unresponsive = Waiter::queued(redis.backend()).await;
+    unresponsive.claim.ttl = TURN;
+    unresponsive.request().await.unwrap();
     let waiter = Waiter::queued(redis.backend()).await;
     sleep(TURN * 2).await;
     holder.release().await;
-    assert_eq!(called(&redis).await, waiter.claim.owner.to_string());
+    assert_eq!(turn_owner(&redis).await, waiter.claim.owner.to_string());
 
     let () = redis.query(&["SET", TURN_KEY, &format!("{} 9000000000000 0", waiter.claim.owner)]).await;
     acquires(&redis.backend(), &claim("a")).await;
@@ -230,27 +231,27 @@ pub(crate) async fn clients_that_ignore_the_queue_notify_it_and_are_notified() {
     let mut outsider = Waiter::new(redis.backend());
     outsider.claim.may_queue = false;
     outsider.request().await.unwrap();
-    until(async || redis.ask::<(String, u64)>("PUBSUB NUMSUB lock:a").await.1 == 3).await;
+    until(async || redis.command::<(String, u64)>("PUBSUB NUMSUB lock:a").await.1 == 3).await;
     first.release().await;
     outsider.is_notified().await;
 
-    let () = redis.ask("SET lock:a outsider NX PX 600000").await;
+    let () = redis.command("SET lock:a outsider NX PX 600000").await;
     for waiter in &mut waiters {
         waiter.is_notified().await;
         waiter.request().await.unwrap();
     }
     sleep(TURN).await;
-    let () = redis.ask("DEL lock:a").await;
-    let () = redis.ask("PUBLISH lock:a released").await;
+    let () = redis.command("DEL lock:a").await;
+    let () = redis.command("PUBLISH lock:a released").await;
     // The first waiter has not missed its turn, so the second cannot overtake it.
     waiters[1].is_notified().await;
     waiters[1].request().await.unwrap();
     waiters[0].is_notified().await;
     assert_eq!(waiters[0].request().await, None);
-    assert_eq!(redis.ask::<Option<String>>("SET lock:a outsider NX PX 600000").await, None);
+    assert_eq!(redis.command::<Option<String>>("SET lock:a outsider NX PX 600000").await, None);
 }
 
-pub(crate) async fn a_batch_calls_the_next_waiter_and_does_not_overtake_it() {
+pub(crate) async fn a_batch_notifies_the_next_waiter_and_does_not_overtake_it() {
     let redis = Redis::start().await;
     let backend = redis.backend();
     let claims = || ["b", "c", "a", "d"].map(claim);
@@ -258,7 +259,7 @@ pub(crate) async fn a_batch_calls_the_next_waiter_and_does_not_overtake_it() {
     join_all(held.iter().map(|claim| acquires(&backend, claim))).await;
     let waiter = Waiter::queued(redis.backend()).await;
     join_all(held.iter().map(async |claim| backend.release(claim).await.unwrap())).await;
-    assert_eq!(called(&redis).await, waiter.claim.owner.to_string());
+    assert_eq!(turn_owner(&redis).await, waiter.claim.owner.to_string());
 
     // Without a current turn, the next request starts one.
     let () = redis.query(&["SET", TURN_KEY, "- 0 0"]).await;
@@ -274,7 +275,7 @@ pub(crate) async fn a_queued_claim_gets_a_token_above_every_one_that_it_has_seen
     let seen = acquires(&redis.backend(), &ahead).await;
     let waiter = tokio::spawn(redis.client().lock("a").ttl(LONG).acquire());
     until(async || length(&redis).await == 1).await;
-    let () = redis.ask("FLUSHALL").await;
+    let () = redis.command("FLUSHALL").await;
     assert!(soon(waiter).await.unwrap().unwrap().token() > seen);
 }
 
@@ -293,12 +294,15 @@ pub(crate) async fn without_permission_for_the_queue_locks_work_and_the_prefligh
         let first = holder(restricted()).await;
         let mut queued = Waiter::queued(redis.backend()).await;
         let mut waiter = Waiter::new(restricted());
-        let () = redis.ask("ACL LOG RESET").await;
+        let () = redis.command("ACL LOG RESET").await;
         for _ in 0..10 {
             assert_eq!(waiter.request().await.unwrap().place, None);
         }
-        let log: Vec<HashMap<String, Value>> = redis.ask("ACL LOG").await;
-        assert!(log.iter().all(|entry| entry["count"] == Value::Int(1)), "it keeps trying: {log:?}");
+        let log: Vec<HashMap<String, Value>> = redis.command("ACL LOG").await;
+        assert!(
+            log.iter().all(|entry| entry["count"] == Value::Int(1)),
+            "the client retries a denied command: {log:?}"
+        );
         first.release().await;
         queued.is_notified().await;
         waiter.is_notified().await;

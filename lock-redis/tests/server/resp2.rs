@@ -14,7 +14,7 @@ async fn start_without_hello() -> (Redis, String) {
 }
 
 async fn wait_for_a_subscriber(redis: &Redis) {
-    while redis.ask::<(String, u32)>("PUBSUB NUMSUB lock:a").await.1 != 1 {
+    while redis.command::<(String, u32)>("PUBSUB NUMSUB lock:a").await.1 != 1 {
         sleep(Duration::from_millis(10)).await;
     }
 }
@@ -26,15 +26,15 @@ pub(crate) async fn a_server_without_hello_names_the_option_and_works_with_it() 
     let findings = backend.preflight(LONG).await;
     assert!(findings.iter().all(|finding| finding.level <= Level::Note), "{findings:#?}");
     acquires(&backend, &claim("a")).await;
-    let _: () = redis.ask("SELECT 1").await;
-    let _: () = redis.ask("HSET lock:another-type field value").await;
+    let _: () = redis.command("SELECT 1").await;
+    let _: () = redis.command("HSET lock:another-type field value").await;
     assert_eq!(backend.list("", None).await.unwrap().items.len(), 1);
 }
 
 pub(crate) async fn a_second_connection_is_opened_only_for_subscriptions() {
     let (redis, url) = start_without_hello().await;
     let backend = backend_at(&format!("{url}?protocol=2"));
-    let clients = async || redis.ask::<String>("CLIENT LIST").await.lines().count();
+    let clients = async || redis.command::<String>("CLIENT LIST").await.lines().count();
     let held = claim("a");
     acquires(&backend, &held).await;
     assert_eq!(clients().await, 2);
@@ -49,10 +49,10 @@ pub(crate) async fn a_second_connection_is_opened_only_for_subscriptions() {
             assert_eq!(clients().await, 3, "{event}");
             match event {
                 "release" => _ = backend.release(&held).await.unwrap(),
-                _ => redis.ask::<()>(event).await,
+                _ => redis.command::<()>(event).await,
             }
         };
-        let _: () = redis.ask("CONFIG RESETSTAT").await;
+        let _: () = redis.command("CONFIG RESETSTAT").await;
         soon(async { tokio::join!(backend.watch(&waiting, Watching::Turn), cause) }).await;
         backend.inspect(&held.name).await.unwrap();
         soon(async {

@@ -53,8 +53,8 @@ pub(crate) async fn a_client_recovers_when_its_sentinel_starts_and_disconnects_o
 
 pub(crate) async fn the_sentinels_have_their_own_credentials() {
     let primary = Redis::start().await;
-    let _: () = primary.ask("ACL SETUSER app on >s3cret-app ~* &* +@all").await;
-    let _: () = primary.ask("ACL SETUSER default resetpass >s3cret-default").await;
+    let _: () = primary.command("ACL SETUSER app on >s3cret-app ~* &* +@all").await;
+    let _: () = primary.command("ACL SETUSER default resetpass >s3cret-default").await;
     let directives = "requirepass s3cret-sentinel\nsentinel auth-pass main s3cret-default\n\
                       user watcher on >s3cret-watcher -@all +hello +sentinel\n";
     let sentinel = sentinel_of(&primary, directives).await;
@@ -119,7 +119,7 @@ pub(crate) async fn a_client_follows_a_sentinel_that_starts_over_at_epoch_0() {
     })
     .await;
     acquires(&backend, &claim("b")).await;
-    assert!(new.ask::<bool>("EXISTS lock:b").await);
+    assert!(new.command::<bool>("EXISTS lock:b").await);
 }
 
 pub(crate) async fn a_wrong_service_or_server_is_explained() {
@@ -132,7 +132,7 @@ pub(crate) async fn a_wrong_service_or_server_is_explained() {
     let direct = format!("redis+sentinel://{}/main", primary.server.address());
     assert_fails(&direct, ErrorKind::InvalidConfig, "not a sentinel").await;
     let closed = Port::reserve().unwrap();
-    let _: () = primary.ask(&format!("REPLICAOF 127.0.0.1 {}", closed.number())).await;
+    let _: () = primary.command(&format!("REPLICAOF 127.0.0.1 {}", closed.number())).await;
     assert_fails(&url, ErrorKind::Unavailable, "it is not a primary").await;
 
     let none = RedisConfig::via_sentinel(SentinelConfig::new([("", 0); 0], "main"));

@@ -37,15 +37,15 @@ async fn wait_for_run_id(sentinel: &Server) {
     .await;
 }
 
-pub(crate) async fn the_sentinels_that_agree_win_although_they_are_further_away() {
+pub(crate) async fn the_sentinels_that_agree_win_although_they_respond_later() {
     let (real, stray) = real_and_stray().await;
     let sentinels = [sentinel_of(&real, "").await, sentinel_of(&real, "").await, sentinel_of(&stray, "").await];
-    let far = [Relay::to(sentinels[0].address()).await.unwrap(), Relay::to(sentinels[1].address()).await.unwrap()];
-    for relay in &far {
+    let slow = [Relay::to(sentinels[0].address()).await.unwrap(), Relay::to(sentinels[1].address()).await.unwrap()];
+    for relay in &slow {
         relay.set(Direction::ToClient, Flow::Delay(Duration::from_millis(100)));
     }
-    for first in [sentinels[0].address(), far[0].address()] {
-        let mut addresses = [first, far[1].address(), sentinels[2].address()];
+    for first in [sentinels[0].address(), slow[0].address()] {
+        let mut addresses = [first, slow[1].address(), sentinels[2].address()];
         for _ in 0..3 {
             is_refused(&backend_via(&addresses), &claim("a")).await;
             addresses.rotate_left(1);
@@ -106,7 +106,7 @@ pub(crate) async fn two_addresses_of_one_primary_are_no_conflict() {
     let primary = Redis::start().await;
     let alias = Relay::to(primary.server.address()).await.unwrap();
     // Otherwise the sentinels would learn each other's address for the primary.
-    let _: () = primary.ask("ACL SETUSER default -publish").await;
+    let _: () = primary.command("ACL SETUSER default -publish").await;
     let indirect = Server::start(|port| redis_sentinel(port, alias.address())).await.unwrap();
     let sentinels = [sentinel_of(&primary, "").await, indirect];
     for sentinel in &sentinels {

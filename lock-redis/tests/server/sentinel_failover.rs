@@ -45,7 +45,7 @@ async fn a_replicated_lock_survives(fail_over: impl AsyncFnOnce(&SentinelGroup) 
 pub(crate) async fn a_replicated_lock_survives_a_killed_primary() {
     a_replicated_lock_survives(async |group| {
         group.servers()[0].kill().unwrap();
-        // Only now, since a busy machine would cause failovers of its own.
+        // The timeout is lowered only now, since a busy machine would otherwise cause spurious failovers.
         for sentinel in 3..6 {
             group.command(sentinel, "SENTINEL SET main down-after-milliseconds 1000").await.unwrap();
         }

@@ -22,7 +22,7 @@ async fn try_read(backend: &RedisBackend, claim: &Claim) -> Option<FencingToken>
     }
 }
 
-async fn reads(backend: &RedisBackend, name: &str) -> Claim {
+async fn acquire_shared(backend: &RedisBackend, name: &str) -> Claim {
     let mut claim = reader(name);
     claim.token = Some(try_read(backend, &claim).await.unwrap());
     claim
@@ -40,7 +40,7 @@ fn proxied(redis: &Redis) -> RedisBackend {
 pub(crate) async fn the_last_release_leaves_no_key_and_expired_readers_are_removed() {
     let redis = Redis::start().await;
     let backend = redis.backend();
-    let [first, last] = [reads(&backend, "a").await, reads(&backend, "a").await];
+    let [first, last] = [acquire_shared(&backend, "a").await, acquire_shared(&backend, "a").await];
     let mut dead = reader("a");
     dead.ttl = Duration::from_millis(100);
     try_read(&backend, &dead).await.unwrap();
@@ -48,14 +48,14 @@ pub(crate) async fn the_last_release_leaves_no_key_and_expired_readers_are_remov
     backend.release(&first).await.unwrap();
     assert_eq!(redis.query::<Vec<String>>(&["HKEYS", "lock:\treaders a"]).await, [last.owner.to_string()]);
     backend.release(&last).await.unwrap();
-    assert_eq!(redis.ask::<Vec<String>>("KEYS *").await, ["lock:\thighest token"]);
+    assert_eq!(redis.command::<Vec<String>>("KEYS *").await, ["lock:\thighest token"]);
     // Each message makes every reader check its grant.
     assert_eq!(redis.calls("publish").await, 1);
 
-    let evicted = reads(&backend, "a").await;
+    let evicted = acquire_shared(&backend, "a").await;
     backend.force_release(&evicted.name, None).await.unwrap();
     assert_eq!(backend.release(&evicted).await.unwrap(), Release::NotHeld);
-    assert_eq!(redis.ask::<Vec<String>>("KEYS *").await, ["lock:\thighest token"]);
+    assert_eq!(redis.command::<Vec<String>>("KEYS *").await, ["lock:\thighest token"]);
 }
 
 /// With a hash tag, the scripts check whether the keys have moved to another clock.
@@ -64,33 +64,33 @@ pub(crate) async fn with_many_readers_only_a_release_reads_them_all() {
     let backend = redis.backend();
     let mut readers = Vec::new();
     for _ in 0..40 {
-        readers.push(reads(&backend, "{a}").await);
+        readers.push(acquire_shared(&backend, "{a}").await);
     }
     let before = redis.calls("hgetall").await;
-    readers.push(reads(&backend, "{a}").await);
+    readers.push(acquire_shared(&backend, "{a}").await);
     assert!(is_extended(&backend, &readers[0]).await);
     assert_eq!(redis.calls("hgetall").await, before);
     assert_eq!(backend.holders(&readers[0].name).await.unwrap().len(), 41);
     for reader in &readers {
         assert_eq!(backend.release(reader).await.unwrap(), Release::Released);
     }
-    assert_eq!(redis.ask::<Vec<String>>("KEYS *").await, ["lock:\thighest token"]);
+    assert_eq!(redis.command::<Vec<String>>("KEYS *").await, ["lock:\thighest token"]);
 }
 
 pub(crate) async fn readers_exclude_plain_clients_and_do_not_join_a_foreign_value() {
     let redis = Redis::start().await;
     let backend = redis.backend();
-    let own = reads(&backend, "a").await;
-    assert_eq!(redis.ask::<Option<String>>("SET lock:a other NX PX 60000").await, None);
+    let own = acquire_shared(&backend, "a").await;
+    assert_eq!(redis.command::<Option<String>>("SET lock:a other NX PX 60000").await, None);
     backend.release(&own).await.unwrap();
 
-    let _: () = redis.ask("SET lock:a shared NX PX 600000").await;
+    let _: () = redis.command("SET lock:a shared NX PX 600000").await;
     assert_eq!(try_read(&backend, &reader("a")).await, None);
     assert_eq!(backend.release(&own).await.unwrap(), Release::NotHeld);
     let shown = backend.inspect(&own.name).await.unwrap().unwrap();
     assert_eq!((&*shown.owner, shown.mode), ("shared", Mode::Exclusive));
 
-    let _: () = redis.ask("HSET lock:b field value").await;
+    let _: () = redis.command("HSET lock:b field value").await;
     let error = backend.try_acquire_shared(&reader("b")).await.unwrap_err();
     assert!(error.kind() == ErrorKind::Denied && error.to_string().contains("WRONGTYPE"), "{error}");
 }
@@ -98,8 +98,8 @@ pub(crate) async fn readers_exclude_plain_clients_and_do_not_join_a_foreign_valu
 pub(crate) async fn readers_extend_and_release_while_the_server_is_out_of_memory() {
     let redis = Redis::start().await;
     let backend = redis.backend();
-    let readers = [reads(&backend, "a").await, reads(&backend, "a").await];
-    let _: () = redis.ask("CONFIG SET maxmemory 1").await;
+    let readers = [acquire_shared(&backend, "a").await, acquire_shared(&backend, "a").await];
+    let _: () = redis.command("CONFIG SET maxmemory 1").await;
     assert_eq!(backend.try_acquire_shared(&reader("a")).await.unwrap_err().kind(), ErrorKind::Unavailable);
     for reader in readers {
         assert!(is_extended(&backend, &reader).await);
@@ -109,8 +109,8 @@ pub(crate) async fn readers_extend_and_release_while_the_server_is_out_of_memory
 
 pub(crate) async fn only_readers_need_permission_for_hashes() {
     let redis = Redis::start().await;
-    let level = async |rights| {
-        let found = findings(&redis, &format!("~lock:* &lock:* +@all {rights}")).await;
+    let level = async |permissions| {
+        let found = findings(&redis, &format!("~lock:* &lock:* +@all {permissions}")).await;
         found.into_iter().find(|finding| finding.check == "shared").unwrap().level
     };
     assert_eq!(level("-@hash +hget +hgetall +hset +hdel").await, Level::Good);
@@ -119,7 +119,7 @@ pub(crate) async fn only_readers_need_permission_for_hashes() {
     }
     let limited = || RedisBackend::new(redis.config().with_user("app"));
     assert_eq!(limited().try_acquire_shared(&reader("a")).await.unwrap_err().kind(), ErrorKind::Denied);
-    let own = reads(&redis.backend(), "a").await;
+    let own = acquire_shared(&redis.backend(), "a").await;
     assert_eq!(limited().list("a", None).await.unwrap().items[0].mode, Mode::Shared);
     assert_eq!(limited().force_release(&own.name, own.token).await.unwrap_err().kind(), ErrorKind::Denied);
     let mut writer = Waiter::queued(limited()).await;
@@ -130,10 +130,10 @@ pub(crate) async fn only_readers_need_permission_for_hashes() {
 
 pub(crate) async fn a_writer_outside_the_queue_blocks_readers_until_it_is_granted() {
     let redis = Redis::start().await;
-    let _: () = redis.ask("ACL SETUSER app on nopass ~* &* +@all -zadd").await;
+    let _: () = redis.command("ACL SETUSER app on nopass ~* &* +@all -zadd").await;
     let backend = redis.backend();
     for outsider in [proxied(&redis), RedisBackend::new(redis.config().with_user("app"))] {
-        let first = reads(&backend, "a").await;
+        let first = acquire_shared(&backend, "a").await;
         let mut writer = Waiter::new(outsider);
         writer.request().await.unwrap();
         let mut later = Waiter::new(redis.backend());
@@ -156,7 +156,7 @@ pub(crate) async fn a_writer_outside_the_queue_blocks_readers_until_it_is_grante
 pub(crate) async fn an_intent_ends_with_its_own_claim_only() {
     let redis = Redis::start().await;
     let backend = redis.backend();
-    reads(&backend, "a").await;
+    acquire_shared(&backend, "a").await;
     let [mut first, mut second] = [(); 2].map(|()| Waiter::new(proxied(&redis)));
     first.request().await.unwrap();
     second.request().await.unwrap();
@@ -168,7 +168,7 @@ pub(crate) async fn an_intent_ends_with_its_own_claim_only() {
     first.claim.unsure = true;
     first.release().await;
     first.request().await.unwrap();
-    reads(&backend, "a").await;
+    acquire_shared(&backend, "a").await;
 }
 
 pub(crate) async fn a_reader_ahead_of_a_writer_in_the_queue_goes_first() {
@@ -183,7 +183,7 @@ pub(crate) async fn a_reader_ahead_of_a_writer_in_the_queue_goes_first() {
     }
     let mut writer = Waiter::queued(redis.backend()).await;
     first.release().await;
-    // The called reader is slow, which delays no other.
+    // The reader whose turn it is responds slowly, which delays no other reader.
     assert_eq!(readers[2].request().await, None);
     assert_eq!(try_read(&redis.backend(), &reader("a")).await, None);
     for reader in &mut readers[..2] {
@@ -198,7 +198,7 @@ pub(crate) async fn a_reader_ahead_of_a_writer_in_the_queue_goes_first() {
 pub(crate) async fn a_writer_that_misses_its_turn_is_not_overtaken_by_readers() {
     let redis = Redis::start().await;
     let backend = redis.backend();
-    let first = reads(&backend, "a").await;
+    let first = acquire_shared(&backend, "a").await;
     let mut later = Waiter::new(redis.backend());
     later.claim.mode = Mode::Shared;
     let mut writer = Waiter::queued(redis.backend()).await;
@@ -215,8 +215,8 @@ pub(crate) async fn a_writer_that_misses_its_turn_is_not_overtaken_by_readers() 
 pub(crate) async fn readers_stay_usable_while_their_slot_migrates() {
     let cluster = cluster(3, 0).await;
     let backend = backend_at(&cluster.url());
-    let stays = reads(&backend, "{b}").await;
-    let leaving = [reads(&backend, "{b}").await, reads(&backend, "{b}").await];
+    let stays = acquire_shared(&backend, "{b}").await;
+    let leaving = [acquire_shared(&backend, "{b}").await, acquire_shared(&backend, "{b}").await];
     soon(cluster.begin_migration(SLOT, 0, 1)).await;
     for (has_moved, reader) in [false, true].into_iter().zip(&leaving) {
         assert!(is_extended(&backend, &stays).await);
@@ -240,7 +240,7 @@ pub(crate) async fn the_last_holder_frees_its_lock_at_each_stage_of_a_migration(
     for case in 0..16 {
         let [has_moved, is_shared, is_forced, has_waiter] = [1, 2, 4, 8].map(|bit| case & bit != 0);
         let name = format!("{{b}}{case}");
-        let mut held = if is_shared { reads(&backend, &name).await } else { claim(&name) };
+        let mut held = if is_shared { acquire_shared(&backend, &name).await } else { claim(&name) };
         if !is_shared {
             held.token = Some(acquires(&backend, &held).await);
         }

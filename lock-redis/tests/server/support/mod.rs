@@ -1,4 +1,4 @@
-//! A server, and a plain client of it for the other side of every test.
+//! Servers, claims and assertions that the tests share. A plain client is a Redis client without fencelock.
 pub(crate) mod waiter;
 
 use std::net::SocketAddr;
@@ -36,24 +36,25 @@ impl Redis {
         Self { server, plain }
     }
 
-    /// Asks with a plain client.
-    pub(crate) async fn ask<T: FromRedisValue>(&self, command: &str) -> T {
+    /// Sends a command with a plain client. Its arguments are separated by spaces.
+    pub(crate) async fn command<T: FromRedisValue>(&self, command: &str) -> T {
         self.query(&Vec::from_iter(command.split(' '))).await
     }
 
+    /// Like `command`, for arguments that contain spaces.
     pub(crate) async fn query<T: FromRedisValue>(&self, words: &[&str]) -> T {
         Cmd::new().arg(words).query_async(&mut self.plain.clone()).await.unwrap()
     }
 
-    /// How often a command was called by anybody.
+    /// Returns how often the server has executed `command`, for all clients together.
     pub(crate) async fn calls(&self, command: &str) -> u64 {
-        let stats: String = self.ask("INFO commandstats").await;
+        let stats: String = self.command("INFO commandstats").await;
         let stats = stats.lines().find_map(|line| line.strip_prefix(&format!("cmdstat_{command}:calls=")));
         stats.map_or(0, |stats| stats.split(',').next().unwrap().parse().unwrap())
     }
 
     pub(crate) async fn is_version(&self, prefix: &str) -> bool {
-        self.ask::<String>("INFO server").await.contains(&format!("redis_version:{prefix}"))
+        self.command::<String>("INFO server").await.contains(&format!("redis_version:{prefix}"))
     }
 
     pub(crate) fn config(&self) -> RedisConfig {
@@ -71,9 +72,9 @@ impl Redis {
 
 pub(crate) async fn plain(address: SocketAddr) -> MultiplexedConnection {
     let client = redis::Client::open(format!("redis://{address}")).unwrap();
-    // By default it waits half a second for an answer, which a busy machine may need.
-    let patient = AsyncConnectionConfig::new().set_connection_timeout(None).set_response_timeout(None);
-    client.get_multiplexed_async_connection_with_config(&patient).await.unwrap()
+    // A busy machine can exceed the default response timeout of 500 ms.
+    let without_timeouts = AsyncConnectionConfig::new().set_connection_timeout(None).set_response_timeout(None);
+    client.get_multiplexed_async_connection_with_config(&without_timeouts).await.unwrap()
 }
 
 /// Waits until `condition` is true.
@@ -91,7 +92,7 @@ pub(crate) fn backend_at(url: &str) -> RedisBackend {
     RedisBackend::new(RedisConfig::from_url(&url.parse().unwrap()).unwrap())
 }
 
-/// Starts a group that does not fail over by itself.
+/// Starts a group that does not fail over automatically.
 pub(crate) async fn sentinel_group() -> SentinelGroup {
     soon(SentinelGroup::start(LONG, |setup, _| setup)).await.unwrap()
 }
@@ -127,7 +128,7 @@ pub(crate) fn claim(name: &str) -> Claim {
     Claim::new(name.parse().unwrap(), LONG)
 }
 
-/// Takes a free lock.
+/// Asserts that the lock is granted, and returns its token.
 pub(crate) async fn acquires(backend: &RedisBackend, claim: &Claim) -> FencingToken {
     match backend.try_acquire(claim).await.unwrap() {
         Attempt::Granted(grant) => grant.token,
@@ -135,7 +136,7 @@ pub(crate) async fn acquires(backend: &RedisBackend, claim: &Claim) -> FencingTo
     }
 }
 
-/// Asks in vain for a lock that is taken.
+/// Asserts that an attempt to acquire a held lock is refused.
 pub(crate) async fn is_refused(backend: &RedisBackend, claim: &Claim) {
     let attempt = backend.try_acquire(claim).await.unwrap();
     assert!(matches!(attempt, Attempt::Contended(_)), "{claim:?}: {attempt:?}");

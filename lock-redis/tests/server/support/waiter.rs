@@ -10,7 +10,7 @@ use tokio::time::sleep;
 
 use crate::support::{claim, until};
 
-/// How long a free lock is reserved for the waiter that was called.
+/// How long a free lock is reserved for the waiter whose turn it is.
 pub(crate) const TURN: Duration = Duration::from_millis(120);
 
 /// A claim on the lock `a`, with its own connection.
@@ -53,12 +53,12 @@ impl Waiter {
         soon(self.watch.take().unwrap()).await.unwrap();
     }
 
-    /// Retries only when it is notified or the server has named a time, as long as that is within a turn.
+    /// Retries only when it is notified or after the delay that the server has returned, if that is at most a turn.
     pub(crate) async fn acquires_without_polling(&mut self) {
         self.is_notified().await;
         while let Some(contention) = self.request().await {
-            match contention.retry_after.filter(|left| *left <= TURN) {
-                Some(left) => sleep(left).await,
+            match contention.retry_after.filter(|delay| *delay <= TURN) {
+                Some(delay) => sleep(delay).await,
                 None => self.is_notified().await,
             }
         }
