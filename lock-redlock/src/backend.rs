@@ -11,14 +11,14 @@ use lock_net::SharedTimeouts;
 use lock_redis::parts::watch_for_release;
 use tokio_util::task::TaskTracker;
 
+use crate::broadcast::release_retry::Member;
 use crate::config::DRIFT;
-use crate::distinct_servers::DistinctServers;
 use crate::instance::Instance;
-use crate::intent::has_intent;
-use crate::member::Member;
+use crate::protocol::restore::Restores;
+use crate::protocol::token_generator::Tokens;
+use crate::protocol::writer_intent::has_intent;
 use crate::redis::Redis;
-use crate::restore::Restores;
-use crate::tokens::Tokens;
+use crate::redis::distinct_servers::DistinctServers;
 use crate::{RedlockConfig, inspect, preflight, protocol, watch, watermark};
 
 /// A backend that stores each lock on a quorum (a majority) of independent Redis or Valkey servers.

@@ -1,6 +1,6 @@
 use lock_core::{Error, ErrorKind};
 
-use crate::answers::Answered;
+use crate::broadcast::responses::Answered;
 use crate::instance::{Answer, Vote};
 use crate::majority::{Poll, majority};
 

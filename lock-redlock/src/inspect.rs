@@ -9,7 +9,7 @@ use lock_core::{Error, ErrorKind, FencingToken, Holder, LockName, Mode, Result, 
 use lock_redis::parts::{SHARED, StoredGrant};
 
 use crate::RedlockBackend;
-use crate::answers::Answered;
+use crate::broadcast::responses::Answered;
 use crate::error::permanent_error;
 use crate::instance::Instance;
 use crate::majority::most_common;

@@ -26,27 +26,17 @@
 //!
 #![cfg_attr(not(doctest), doc = include_str!("../manual.md"))]
 
-mod acquire;
-mod answers;
 mod backend;
+mod broadcast;
 mod config;
-mod distinct_servers;
 mod error;
 mod inspect;
 pub mod instance;
-mod intent;
 pub mod majority;
-mod member;
 mod preflight;
 mod protocol;
-mod queue;
 mod redis;
-mod restore;
 pub mod rules;
-mod scripts;
-mod tenure;
-mod token_floor;
-mod tokens;
 mod watch;
 mod watermark;
 

@@ -4,7 +4,7 @@ use std::time::Duration;
 use lock_core::Contention;
 use lock_redis::parts::{SHARED, StoredGrant};
 
-use crate::answers::Answered;
+use crate::broadcast::responses::Answered;
 use crate::instance::{Answer, Vote};
 use crate::rules::{TOKEN_WINDOW, micros};
 

@@ -8,9 +8,10 @@ use lock_core::{Error, ErrorKind, Finding, Level, report_progress};
 use tokio::sync::Semaphore;
 use tokio::time::{sleep, timeout};
 
+use crate::RedlockBackend;
 use crate::instance::Instance;
+use crate::protocol::token_generator;
 use crate::rules::TOKEN_WINDOW;
-use crate::{RedlockBackend, tokens};
 
 /// Checks every server, and compares their clocks.
 pub(crate) async fn preflight<I: Instance>(redlock: &RedlockBackend<I>) -> Vec<Finding> {
@@ -83,7 +84,7 @@ async fn clock_offset(server: &impl Instance, findings: &mut Vec<Finding>) -> Op
         return None;
     }
     match server.time().await? {
-        Ok(time) => Some(time.cast_signed() - tokens::now().cast_signed()),
+        Ok(time) => Some(time.cast_signed() - token_generator::now().cast_signed()),
         Err(error) => {
             findings.push(Finding::refused("connection", error, ""));
             None

@@ -8,9 +8,9 @@ use lock_core::{Claim, Watching};
 use tokio::time::sleep;
 
 use crate::RedlockBackend;
+use crate::broadcast::release_retry::Member;
 use crate::instance::Instance;
-use crate::intent::is_queued;
-use crate::member::Member;
+use crate::protocol::writer_intent::is_queued;
 
 /// How long to wait before asking again while too few servers have a vote.
 const PAUSE: Duration = Duration::from_secs(1);

@@ -9,7 +9,7 @@ use lock_core::{Error, ErrorKind, LockName, Page, Result};
 use tokio::time::sleep;
 
 use crate::RedlockBackend;
-use crate::answers::Answered;
+use crate::broadcast::responses::Answered;
 use crate::instance::Instance;
 
 /// How long a deletion waits for concurrent reads to write their value back, before it checks its result.

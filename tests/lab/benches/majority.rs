@@ -99,10 +99,12 @@ async fn plain(servers: &[Server]) -> Contestant {
         let client = redis::Client::open(format!("redis://{}", server.address())).unwrap();
         connections.push(client.get_multiplexed_async_connection().await.unwrap());
     }
-    let record = include_str!("../../../lock-redlock/src/record.lua");
-    let [acquire, end] =
-        [include_str!("../../../lock-redlock/src/acquire.lua"), include_str!("../../../lock-redlock/src/end.lua")]
-            .map(|script| Arc::new(Script::new(&format!("{record}{script}"))));
+    let record = include_str!("../../../lock-redlock/src/redis/scripts/record.lua");
+    let [acquire, end] = [
+        include_str!("../../../lock-redlock/src/redis/scripts/acquire.lua"),
+        include_str!("../../../lock-redlock/src/redis/scripts/release.lua"),
+    ]
+    .map(|script| Arc::new(Script::new(&format!("{record}{script}"))));
     Contestant::new("five plain clients that send the same scripts", move || {
         let (connections, acquire, end) = (connections.clone(), Arc::clone(&acquire), Arc::clone(&end));
         async move {

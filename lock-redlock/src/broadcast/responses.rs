@@ -9,8 +9,8 @@ use tokio::runtime::Handle;
 use tokio::time::{Instant, sleep};
 use tokio_util::task::TaskTracker;
 
+use crate::broadcast::release_retry::Member;
 use crate::majority::majority;
-use crate::member::Member;
 
 /// How long to wait for the other servers when a majority has answered without deciding. A server that has taken longer
 /// is not waited for again until it has answered something.

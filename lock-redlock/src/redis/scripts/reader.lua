@@ -1,5 +1,5 @@
 -- Handles one request of a reader. Follows record.lua and the Redis backend's readers.lua. The results are those of
--- acquire.lua, or of end.lua for a request that ends a grant.
+-- acquire.lua, or of release.lua for a request that ends a grant.
 --
 -- A new reader's token has to exceed the floor, a field of the readers' hash. The first reader copies it from the
 -- fence, and only the end of a reader raises it. So readers that arrive out of order do not refuse each other.

@@ -7,10 +7,10 @@ use lock_core::{Attempt, Claim, Error, ErrorKind, FencingToken, Grant, Mode, Res
 use tokio::time::{Instant, sleep};
 
 use crate::RedlockBackend;
-use crate::answers::Answered;
+use crate::broadcast::responses::Answered;
 use crate::instance::{Answer, Instance, Vote};
-use crate::intent::has_intent;
 use crate::majority::Poll;
+use crate::protocol::writer_intent::has_intent;
 use crate::rules::{self, Action};
 
 /// The maximum number of proposals in one call. A rejected token or a split vote causes a retry.

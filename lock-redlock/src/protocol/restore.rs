@@ -7,8 +7,8 @@ use tokio::sync::watch;
 use tokio::time::{Instant, timeout};
 
 use crate::instance::{Answer, Instance, Request};
+use crate::protocol::token_generator::Tokens;
 use crate::rules::Action;
-use crate::tokens::Tokens;
 
 /// The longest backoff is the TTL divided by this. That makes about 20 retries between two extensions.
 const BACKOFFS_PER_TTL: u32 = 30;

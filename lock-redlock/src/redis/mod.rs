@@ -1,3 +1,8 @@
+pub(crate) mod distinct_servers;
+mod restart_floor;
+mod scripts;
+mod uptime;
+
 use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
@@ -7,12 +12,12 @@ use lock_core::{Claim, Error, ErrorKind, Finding, Holder, LockName, Mode, Result
 use lock_redis::RedisConfig;
 use lock_redis::parts::{Connection, QueueEntry, Server, ServerRun, StoredGrant, check_shared};
 
-use crate::distinct_servers::DistinctServers;
 use crate::instance::{Answer, Instance, Request, Vote};
+use crate::protocol::token_generator;
+use crate::redis::distinct_servers::DistinctServers;
+use crate::redis::restart_floor::TokenFloor;
+use crate::redis::uptime::Tenure;
 use crate::rules::{Action, Grant};
-use crate::tenure::Tenure;
-use crate::token_floor::TokenFloor;
-use crate::{scripts, tokens};
 
 /// How long a fence outlives a release: longer than any clock is set back.
 const RETENTION: Duration = Duration::from_secs(24 * 60 * 60);
@@ -99,7 +104,7 @@ impl Redis {
                 _ => scripts::run(&connection, keys, &request, 0, TRIAL_RETENTION).await,
             }
         };
-        let mut grant = Grant { owner: claim.owner, token: tokens::now() };
+        let mut grant = Grant { owner: claim.owner, token: token_generator::now() };
         let mut answer = send(claim, Action::Acquire(grant)).await?;
         if let Answer::OffTime(time) = answer {
             grant.token = time;

@@ -13,7 +13,7 @@ use crate::instance::{Answer, Request};
 use crate::rules::{Action, FENCE_AHEAD, Grant, TOKEN_WINDOW};
 
 static ACQUIRE: Lazy<Script> = Lazy::new(|| Script::new(with_prelude(&[include_str!("acquire.lua")])));
-static END: Lazy<Script> = Lazy::new(|| Script::eager(with_prelude(&[include_str!("end.lua")])));
+static END: Lazy<Script> = Lazy::new(|| Script::eager(with_prelude(&[include_str!("release.lua")])));
 static READER: Lazy<Script> = Lazy::new(|| Script::eager(with_prelude(&[READERS_LUA, include_str!("reader.lua")])));
 
 fn with_prelude(files: &[&str]) -> &'static str {

@@ -1,3 +1,9 @@
+mod acquire;
+mod queue;
+pub(crate) mod restore;
+pub(crate) mod token_generator;
+pub(crate) mod writer_intent;
+
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -5,11 +11,11 @@ use futures_util::future::Either;
 use lock_core::{Claim, Error, Extension, FencingToken, LockName, Mode, Release, Result};
 use tokio::time::timeout;
 
-use crate::answers::{Answered, UnderWay};
+use crate::broadcast::release_retry::Member;
+use crate::broadcast::responses::{Answered, UnderWay};
 use crate::instance::{Answer, Instance, Request, Vote};
 use crate::majority::{Poll, majority};
-use crate::member::Member;
-use crate::restore::{Restore, RestoreGate};
+use crate::protocol::restore::{Restore, RestoreGate};
 use crate::rules::{self, Action};
 use crate::{RedlockBackend, inspect};
 

@@ -1,0 +1,3 @@
+//! Sends a request to all servers concurrently.
+pub(crate) mod release_retry;
+pub(crate) mod responses;
