@@ -1,54 +1,40 @@
+//! The `Backend` implementation and its capabilities.
 use std::future::pending;
 use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
 use lock_core::{
     Attempt, Backend, Capabilities, Claim, ExpiryClock, Extension, Fencing, FencingToken, Finding, Holder, LockName,
     Mode, Notice, Order, Page, Release, Restart, Result, Scope, Timeouts, TtlChange, Watching, async_trait,
 };
-use lock_net::SharedTimeouts;
 use lock_redis::parts::watch_for_release;
-use tokio_util::task::TaskTracker;
 
-use crate::broadcast::release_retry::Member;
-use crate::config::DRIFT;
+use crate::broadcast::Servers;
+use crate::config::{DEFAULT_DRIFT, RedlockConfig};
 use crate::instance::Instance;
+use crate::protocol::acquire::Acquirer;
 use crate::protocol::restore::Restores;
-use crate::protocol::token_generator::Tokens;
-use crate::protocol::writer_intent::has_intent;
+use crate::protocol::token_generator::TokenGenerator;
+use crate::protocol::writer_intent::{has_intent, send_intent, update_intent};
+use crate::protocol::{extend, queue, release};
 use crate::redis::Redis;
-use crate::redis::distinct_servers::DistinctServers;
-use crate::{RedlockConfig, inspect, preflight, protocol, watch, watermark};
+use crate::{inspect, preflight, watch, watermark};
 
 /// A backend that stores each lock on a quorum (a majority) of independent Redis or Valkey servers.
 ///
 /// See `docs/redlock.md` for its guarantees and limits.
 #[derive(Debug)]
 pub struct RedlockBackend<I = Redis> {
-    pub(crate) members: Vec<Arc<Member<I>>>,
-    /// The index of the member that has the queues: the first by name, whatever order a client lists them in.
-    pub(crate) queue_member: usize,
-    /// How much faster than ours the servers' clocks may run, as a share of the time.
-    pub(crate) drift: f64,
-    /// The longest lease of any client.
-    pub(crate) longest_lease: Duration,
-    pub(crate) tokens: Arc<Tokens>,
-    pub(crate) restores: Restores,
-    /// Whether too few servers had a vote when a lock was last asked for.
-    pub(crate) lacks_servers: AtomicBool,
-    pub(crate) background: TaskTracker,
-    pub(crate) timeouts: SharedTimeouts,
+    servers: Arc<Servers<I>>,
+    acquirer: Acquirer<I>,
+    restores: Arc<Restores>,
+    tokens: Arc<TokenGenerator>,
 }
 
 impl RedlockBackend {
     /// Creates a backend from `config`. It does not connect until the first operation.
     pub fn new(config: RedlockConfig) -> Self {
-        let addresses = config.servers.iter().map(|server| server.address().to_string()).collect();
-        let distinct = Arc::new(DistinctServers::new(addresses));
-        let servers = config.servers.into_iter().enumerate();
-        let servers = servers.map(|(number, server)| Redis::among(&distinct, number, server));
-        Self::with(servers, config.drift, RedlockConfig::LONGEST_LEASE)
+        Self::with_drift(Redis::distinct(config.servers), config.drift, RedlockConfig::LONGEST_LEASE)
     }
 }
 
@@ -59,22 +45,15 @@ impl<I: Instance> RedlockBackend<I> {
     /// `longest_lease` replaces [`RedlockConfig::LONGEST_LEASE`]. All clients must use the same value, or mutual
     /// exclusion can fail.
     pub fn over(servers: impl IntoIterator<Item = I>, longest_lease: Duration) -> Self {
-        Self::with(servers, DRIFT, longest_lease)
+        Self::with_drift(servers, DEFAULT_DRIFT, longest_lease)
     }
 
-    fn with(instances: impl IntoIterator<Item = I>, drift: f64, longest_lease: Duration) -> Self {
-        let members: Vec<Arc<Member<I>>> = instances.into_iter().map(Member::new).collect();
-        Self {
-            queue_member: (0..members.len()).min_by_key(|index| members[*index].instance.to_string()).unwrap_or(0),
-            members,
-            drift,
-            longest_lease,
-            tokens: Arc::default(),
-            restores: Restores::default(),
-            lacks_servers: AtomicBool::new(false),
-            background: TaskTracker::new(),
-            timeouts: SharedTimeouts::default(),
-        }
+    fn with_drift(instances: impl IntoIterator<Item = I>, drift: f64, max_ttl: Duration) -> Self {
+        let servers = Arc::new(Servers::new(instances.into_iter().map(Arc::new).collect(), drift, max_ttl));
+        let tokens = Arc::default();
+        let restores = Arc::new(Restores::new(Arc::clone(&tokens)));
+        let acquirer = Acquirer::new(Arc::clone(&servers), Arc::clone(&restores), Arc::clone(&tokens));
+        Self { servers, acquirer, restores, tokens }
     }
 }
 
@@ -86,10 +65,10 @@ impl<I: Instance> Backend for RedlockBackend<I> {
             "no majority of the servers restarts empty within one lease, none is flushed while it runs, and no clock \
              is set forward",
         );
-        capabilities.ttl_max = self.longest_lease;
+        capabilities.ttl_max = self.servers.max_ttl;
         capabilities.expiry_clock = ExpiryClock::ServerWall;
-        // The margin for clock drift makes a lease shorter for its holder, but not at the servers.
-        capabilities.expiry_slack_percent = (self.drift / (1.0 - self.drift) * 100.0).ceil() as u32;
+        // The margin for clock drift makes a lease shorter for its holder, but not on the servers.
+        capabilities.expiry_slack_percent = (self.servers.drift / (1.0 - self.servers.drift) * 100.0).ceil() as u32;
         capabilities.ttl_change = TtlChange::Any;
         capabilities.fencing = Fencing::Quorum;
         capabilities.order = Order::None;
@@ -98,54 +77,55 @@ impl<I: Instance> Backend for RedlockBackend<I> {
         capabilities.restart = Restart::Tokens;
         capabilities.can_list = true;
         capabilities.can_force_release = true;
-        capabilities.can_share = self.can_share();
-        capabilities.has_watermarks = self.members().all(|member| member.instance.has_watermarks());
+        capabilities.can_share = self.servers.can_share();
+        capabilities.has_watermarks = self.servers.instances.iter().all(|server| server.has_watermarks());
         capabilities
     }
 
     async fn try_acquire(&self, claim: &Claim) -> Result<Attempt> {
         let mut has_readers = false;
         if !claim.may_queue {
-            return self.acquire(claim, &mut has_readers).await;
+            return self.acquirer.acquire(claim, &mut has_readers).await;
         }
-        let mut attempt = self.acquire_in_turn(claim, &mut has_readers).await?;
+        let mut attempt = queue::acquire_in_turn(&self.servers, &self.acquirer, claim, &mut has_readers).await?;
         if has_intent(claim.place.as_ref()) || (has_readers && matches!(attempt, Attempt::Contended(_))) {
-            Box::pin(self.update_intent(claim, &mut attempt)).await;
+            Box::pin(update_intent(&self.servers, claim, &mut attempt)).await;
         }
         Ok(attempt)
     }
 
     async fn try_acquire_shared(&self, claim: &Claim) -> Result<Attempt> {
-        self.acquire(claim, &mut false).await
+        self.acquirer.acquire(claim, &mut false).await
     }
 
     async fn extend(&self, claim: &Claim) -> Result<Extension> {
-        protocol::extend(self, claim).await
+        extend::extend(&self.servers, &self.restores, claim).await
     }
 
     async fn release(&self, claim: &Claim) -> Result<Release> {
+        let release = || release::release(&self.servers, &self.restores, &self.tokens, claim);
         let may_wait = claim.unsure && claim.may_queue && claim.mode == Mode::Exclusive;
         if claim.place.is_none() && !may_wait {
-            return protocol::release(self, claim).await;
+            return release().await;
         }
         let delete_intent = async {
             if may_wait || has_intent(claim.place.as_ref()) {
-                Box::pin(self.send_intent(claim, false)).await;
+                Box::pin(send_intent(&self.servers, claim, false)).await;
             }
         };
-        tokio::join!(protocol::release(self, claim), self.queue_server().leave_queue(claim), delete_intent).0
+        tokio::join!(release(), self.servers.queue_server().leave_queue(claim), delete_intent).0
     }
 
     async fn inspect(&self, name: &LockName) -> Result<Option<Holder>> {
-        inspect::inspect(self, name).await
+        inspect::inspect(&self.servers, name).await
     }
 
     async fn holders(&self, name: &LockName) -> Result<Vec<Holder>> {
-        inspect::holders(self, name).await
+        inspect::holders(&self.servers, name).await
     }
 
     async fn watch(&self, claim: &Claim, what: Watching) {
-        watch::watch(self, claim, what).await;
+        watch::watch(&self.servers, &self.acquirer, claim, what).await;
     }
 
     async fn watch_holder(&self, name: &LockName, seen: Option<&Holder>) {
@@ -155,48 +135,49 @@ impl<I: Instance> Backend for RedlockBackend<I> {
     }
 
     async fn force_release(&self, name: &LockName, only: Option<FencingToken>) -> Result<Release> {
-        protocol::force_release(self, name, only).await
+        release::force_release(&self.servers, name, only).await
     }
 
     async fn list(&self, prefix: &str, after: Option<&LockName>) -> Result<Page<Holder>> {
-        let found = inspect::list(self, prefix).await?.into_iter();
+        let found = inspect::list(&self.servers, prefix).await?.into_iter();
         Ok(Page::last(found.filter(|holder| after.is_none_or(|after| holder.name > *after)).collect()))
     }
 
     async fn queued_claims(&self, name: &LockName) -> Result<Vec<Holder>> {
-        self.queue_server().queued_claims(name).await
+        self.servers.queue_server().queued_claims(name).await
     }
 
     async fn raise_watermark(&self, name: &LockName, to: u64) -> Result<u64> {
-        watermark::raise(self, name, to).await
+        watermark::raise(&self.servers, name, to).await
     }
 
     async fn clear_watermark(&self, name: &LockName) -> Result<()> {
-        watermark::clear(self, name).await
+        watermark::clear(&self.servers, name).await
     }
 
     async fn list_watermarks(&self, after: Option<&LockName>) -> Result<Page<LockName>> {
-        watermark::list(self, after).await
+        watermark::list(&self.servers, after).await
     }
 
     async fn preflight(&self, _: Duration) -> Vec<Finding> {
-        preflight::preflight(self).await
+        preflight::preflight(&self.servers).await
     }
 
     async fn quick_preflight(&self, _: Duration) -> Vec<Finding> {
-        preflight::quick_preflight(self).await
+        preflight::quick_preflight(&self.servers).await
     }
 
     async fn close(&self) {
-        protocol::close(self).await;
+        self.restores.stop_all();
+        self.servers.close().await;
     }
 
     fn set_timeouts(&self, timeouts: Timeouts) {
-        self.timeouts.set(timeouts);
-        self.members().for_each(|member| member.instance.set_timeouts(timeouts));
+        self.servers.timeouts.set(timeouts);
+        self.servers.instances.iter().for_each(|server| server.set_timeouts(timeouts));
     }
 
     fn needs_connection(&self) -> bool {
-        self.lacks_connections()
+        self.servers.needs_connection()
     }
 }

@@ -1,3 +1,4 @@
+//! The typed configuration, and URL parsing.
 use std::time::Duration;
 
 use lock_core::{Error, ErrorKind, LockUrl, Result};
@@ -12,8 +13,10 @@ pub struct RedlockConfig {
     pub(crate) drift: f64,
 }
 
-/// Far more than clocks drift if nobody sets them.
-pub(crate) const DRIFT: f64 = 0.01;
+/// Far more than a clock drifts unless it is stepped.
+pub(crate) const DEFAULT_DRIFT: f64 = 0.01;
+
+const EXPECTED_DRIFT: &str = "a fraction from 0 to less than 0.5, such as 0.01";
 
 impl RedlockConfig {
     /// The maximum TTL of a lease. For this long after a server starts, its vote counts only if all servers agree.
@@ -31,25 +34,22 @@ impl RedlockConfig {
     /// twice, or if a configuration uses Sentinel, a cluster, replicas or a proxy.
     pub fn new(servers: impl IntoIterator<Item = RedisConfig>) -> Result<Self> {
         let servers = servers.into_iter().collect::<Vec<_>>();
-        let wrong = match servers.len() {
-            number if number < 3 => {
-                Some(format!("invalid server count {number}: expected at least 3 to tolerate a failure; use 3 or 5"))
-            }
-            number if number % 2 == 0 => Some(format!(
-                "invalid server count {number}: expected an odd number, because {number} servers tolerate no more \
-                 failures than {}; add or remove one",
-                number - 1
-            )),
-            _ => None,
-        };
-        let wrong = servers.iter().find_map(RedisConfig::redlock_conflict).map(str::to_owned).or(wrong);
+        let count = servers.len();
         let mut addresses = servers.iter().map(|server| server.address().to_string()).collect::<Vec<_>>();
         addresses.sort_unstable();
-        let twice = addresses.windows(2).find(|pair| pair[0] == pair[1]);
-        match wrong.or_else(|| twice.map(|pair| format!("{} is listed twice; list each server once", pair[0]))) {
-            Some(wrong) => Err(Error::new(ErrorKind::InvalidConfig, format!("redlock: {wrong}"))),
-            None => Ok(Self { servers, drift: DRIFT }),
-        }
+        let problem = if let Some(conflict) = servers.iter().find_map(RedisConfig::redlock_conflict) {
+            conflict.to_owned()
+        } else if count < 3 {
+            format!("invalid server count {count}: expected at least 3 to tolerate a failure; use 3 or 5")
+        } else if count.is_multiple_of(2) {
+            let reason = format!("{count} servers tolerate no more failures than {}", count - 1);
+            format!("invalid server count {count}: expected an odd number, because {reason}; add or remove one")
+        } else if let Some(pair) = addresses.windows(2).find(|pair| pair[0] == pair[1]) {
+            format!("{} is listed twice; list each server once", pair[0])
+        } else {
+            return Ok(Self { servers, drift: DEFAULT_DRIFT });
+        };
+        Err(Error::new(ErrorKind::InvalidConfig, format!("redlock: {problem}")))
     }
 
     /// Creates a configuration from a URL in one of these forms:
@@ -67,14 +67,9 @@ impl RedlockConfig {
     pub fn from_url(url: &LockUrl) -> Result<Self> {
         let mut settings = url.settings();
         let servers = RedisConfig::at_hosts(&mut settings, url.scheme() == "redlocks")?;
-        let expected = "a fraction from 0 to less than 0.5, such as 0.01";
-        let drift = settings.parse::<Drift>("drift", expected)?;
+        let drift = settings.parse("drift", EXPECTED_DRIFT)?.map_or(DEFAULT_DRIFT, |Drift(drift)| drift);
         settings.finish()?;
-        let config = Self::new(servers)?;
-        Ok(match drift {
-            Some(Drift(drift)) => config.with_drift(drift),
-            None => config,
-        })
+        Ok(Self::new(servers)?.with_drift(drift))
     }
 
     /// Sets how much faster the servers' clocks may run than the local clock, as a fraction of the elapsed time. URL
@@ -88,10 +83,7 @@ impl RedlockConfig {
     /// Panics unless `drift` is at least 0 and less than 0.5.
     #[must_use]
     pub fn with_drift(mut self, drift: f64) -> Self {
-        assert!(
-            (0.0..0.5).contains(&drift),
-            "invalid drift {drift}: expected a fraction from 0 to less than 0.5, such as 0.01"
-        );
+        assert!((0.0..0.5).contains(&drift), "invalid drift {drift}: expected {EXPECTED_DRIFT}");
         self.drift = drift;
         self
     }
@@ -111,23 +103,23 @@ impl std::str::FromStr for Drift {
 mod tests {
     use super::*;
 
-    fn read(url: &str) -> Result<RedlockConfig> {
+    fn parse(url: &str) -> Result<RedlockConfig> {
         RedlockConfig::from_url(&url.parse().unwrap())
     }
 
     #[test]
-    fn a_url_names_all_servers_and_what_they_have_in_common() {
-        let config = read("redlock://ann:s3cret@a,b:7,[::1]/3?prefix=x:&drift=0.05").unwrap();
+    fn a_url_lists_the_servers_and_their_common_options() {
+        let config = parse("redlock://ann:s3cret@a,b:7,[::1]/3?prefix=x:&drift=0.05").unwrap();
         let addresses = config.servers.iter().map(|server| server.address().to_string()).collect::<Vec<_>>();
         assert_eq!(addresses, ["redis at a:6379", "redis at b:7", "redis at [::1]:6379"]);
         assert!((config.drift - 0.05).abs() < f64::EPSILON);
-        let shown = format!("{config:?}");
-        assert!(shown.matches("prefix: \"x:\"").count() == 3 && !shown.contains("s3cret"), "{shown}");
-        assert!(format!("{:?}", read("redlocks://a,b,c?ca=/ca").unwrap()).contains("/ca"));
+        let debug = format!("{config:?}");
+        assert!(debug.matches("prefix: \"x:\"").count() == 3 && !debug.contains("s3cret"), "{debug}");
+        assert!(format!("{:?}", parse("redlocks://a,b,c?ca=/ca").unwrap()).contains("/ca"));
     }
 
     #[test]
-    fn servers_that_are_no_good_majority_are_refused_by_number_and_name() {
+    fn an_invalid_server_list_or_option_is_rejected_with_its_reason() {
         for (url, part) in [
             ("redlock:", "invalid server count 0: expected at least 3"),
             ("redlock://a", "server count 1:"),
@@ -139,7 +131,7 @@ mod tests {
             ("redlock://a,b,c?drift=-1", "\"-1\""),
             ("redlock://a,b,c?drft=1", "expected one of"),
         ] {
-            let error = read(url).expect_err(url);
+            let error = parse(url).expect_err(url);
             assert_eq!(error.kind(), ErrorKind::InvalidConfig, "{url}");
             assert!(error.to_string().contains(part), "{url}: {error}");
         }

@@ -1,77 +1,79 @@
-use lock_core::{Error, ErrorKind};
+//! Merges the servers' failures into one error when a request reaches no quorum.
+use std::cmp::Reverse;
 
-use crate::broadcast::responses::Answered;
-use crate::instance::{Answer, Vote};
-use crate::majority::{Poll, majority};
+use lock_core::{Error, ErrorKind, Result};
 
-/// Returns a permanent error if so many servers report one that no majority is left.
-pub(crate) fn permanent_error<T>(responses: &[Answered<T>]) -> Option<&Error> {
-    let errors = responses.iter().flatten().filter_map(|response| response.as_ref().err());
-    let mut permanent = errors.filter(|error| !matches!(error.kind(), ErrorKind::Unavailable | ErrorKind::Unexpected));
-    permanent.nth(responses.len() - majority(responses.len()))
+use crate::broadcast::Servers;
+use crate::broadcast::responses::{Response, successes};
+use crate::instance::{Answer, Instance, Vote};
+use crate::majority::majority;
+
+fn errors<T>(responses: &[Response<T>]) -> impl Iterator<Item = &Error> {
+    responses.iter().flatten().filter_map(|result| result.as_ref().err())
 }
 
-impl<'a> Poll<'a> {
-    fn errors(self) -> impl Iterator<Item = &'a Error> {
-        self.answered.iter().flatten().filter_map(|answer| answer.as_ref().err())
-    }
+/// Returns a permanent error if so many servers report one that no majority is left.
+fn permanent_error<T>(responses: &[Response<T>]) -> Option<&Error> {
+    let is_permanent = |error: &&Error| !matches!(error.kind(), ErrorKind::Unavailable | ErrorKind::Unexpected);
+    errors(responses).filter(is_permanent).nth(responses.len() - majority(responses.len()))
+}
 
-    /// The reason why there is neither a yes nor a no. `names` are the servers as messages show them.
-    pub(crate) fn unavailable(self, names: &[String]) -> Error {
-        let servers = self.answered.len();
-        if let Some(error) = permanent_error(self.answered) {
-            return error.clone();
-        }
-        if self.servers_time().is_some() {
-            let message = "the lock's last fencing token is more than 10 s ahead of the servers' clocks, so they \
-                           cannot grant a higher one yet";
-            return Error::new(ErrorKind::Unavailable, message);
-        }
-        let missing = names.iter().zip(self.answered).filter_map(|(name, answer)| match answer {
-            None => Some(format!("{name}: no response yet")),
-            Some(Err(error)) => Some(error.to_string()),
-            Some(Ok(Vote { answer: Answer::OffTime(_), .. })) => {
-                Some(format!("{name}: its clock is too far from the proposed or the stored fencing token"))
-            }
-            Some(Ok(_)) => None,
-        });
-        let missing = missing.collect::<Vec<_>>().join("; ");
-        let mut ages = self.votes().map(|vote| vote.age).collect::<Vec<_>>();
-        ages.sort_unstable_by(|one, other| other.cmp(one));
-        let error = match ages.get(self.majority() - 1) {
-            Some(age) if *age < self.longest_lease => {
-                let wait = self.longest_lease - *age;
-                let message = format!(
-                    "no quorum: all servers must agree until {} of the {servers} servers have been up for {:?} \
-                     (another {} s), because a restarted server may have lost a lock; missing: {missing}",
-                    self.majority(),
-                    self.longest_lease,
-                    wait.as_secs_f64().ceil(),
-                );
-                // The missing servers may return at any time.
-                Error::new(ErrorKind::Unavailable, message).with_retry_within(wait)
-            }
-            _ => Error::new(
-                ErrorKind::Unavailable,
-                match ages.len() {
-                    answer if answer < self.majority() => {
-                        format!(
-                            "no quorum: {answer} of {servers} servers responded, {} required; missing: {missing}",
-                            self.majority()
-                        )
-                    }
-                    _ => format!(
-                        "no quorum: {} of {servers} servers agreed, {} required; missing: {missing}",
-                        self.yes().yes,
-                        self.majority()
-                    ),
-                },
-            ),
-        };
-        if self.errors().count() == servers && self.errors().all(Error::had_no_effect) {
-            error.without_effect()
-        } else {
-            error
-        }
+/// Fails unless a majority has responded successfully. Returns the number of servers that have not.
+pub(crate) fn require_majority<T>(responses: &[Response<T>]) -> Result<usize> {
+    let total = responses.len();
+    let missing = total - successes(responses).count();
+    if total - missing >= majority(total) {
+        return Ok(missing);
     }
+    let error = permanent_error(responses).cloned().unwrap_or_else(|| {
+        let message = errors(responses).next().map_or_else(|| "no response".to_owned(), Error::to_string);
+        Error::new(ErrorKind::Unavailable, message)
+    });
+    Err(error.in_context(format_args!("no quorum: {missing} of {total} servers failed or did not respond")))
+}
+
+/// Explains why the servers have neither accepted nor rejected a request.
+pub(crate) fn no_quorum<I: Instance>(servers: &Servers<I>, responses: &[Response<Vote>]) -> Error {
+    if let Some(error) = permanent_error(responses) {
+        return error.clone();
+    }
+    let tally = servers.tally(responses);
+    if tally.server_time().is_some() {
+        let message = "the lock's last fencing token is more than 10 s ahead of the servers' clocks, so they cannot \
+                       grant a higher one yet";
+        return Error::new(ErrorKind::Unavailable, message);
+    }
+    let missing = servers.instances.iter().zip(responses).filter_map(|(server, response)| match response {
+        None => Some(format!("{server}: no response yet")),
+        Some(Err(error)) => Some(error.to_string()),
+        Some(Ok(Vote { answer: Answer::OffTime(_), .. })) => {
+            Some(format!("{server}: its clock is too far from the proposed or the stored fencing token"))
+        }
+        Some(Ok(_)) => None,
+    });
+    let missing = missing.collect::<Vec<_>>().join("; ");
+    let mut uptimes = successes(responses).map(|vote| vote.age).collect::<Vec<_>>();
+    uptimes.sort_unstable_by_key(|uptime| Reverse(*uptime));
+    let (total, required) = (responses.len(), servers.majority());
+    let too_few = |count: usize, verb: &str| {
+        let message = format!("no quorum: {count} of {total} servers {verb}, {required} required; missing: {missing}");
+        Error::new(ErrorKind::Unavailable, message)
+    };
+    let error = match uptimes.get(required - 1) {
+        None => too_few(uptimes.len(), "responded"),
+        Some(uptime) if *uptime >= servers.max_ttl => too_few(tally.accepted().yes, "agreed"),
+        Some(uptime) => {
+            let wait = servers.max_ttl - *uptime;
+            let message = format!(
+                "no quorum: all servers must agree until {required} of the {total} servers have been up for {:?} \
+                 (another {} s), because a restarted server may have lost a lock; missing: {missing}",
+                servers.max_ttl,
+                wait.as_secs_f64().ceil(),
+            );
+            // The missing servers may return at any time.
+            Error::new(ErrorKind::Unavailable, message).with_retry_within(wait)
+        }
+    };
+    let had_no_effect = errors(responses).count() == total && errors(responses).all(Error::had_no_effect);
+    if had_no_effect { error.without_effect() } else { error }
 }

@@ -19,8 +19,8 @@ pub trait Instance: fmt::Debug + fmt::Display + Send + Sync + 'static {
     /// Returns the grant that this server stores for `name`, or `None` if the lock is free on this server.
     fn inspect(self: Arc<Self>, name: LockName) -> impl Future<Output = Result<Option<StoredGrant>>> + Send;
 
-    /// Returns the locks held on this server whose names start with `beginning`.
-    fn list(self: Arc<Self>, beginning: String) -> impl Future<Output = Result<Vec<(LockName, StoredGrant)>>> + Send;
+    /// Returns the locks held on this server whose names start with `prefix`.
+    fn list(self: Arc<Self>, prefix: String) -> impl Future<Output = Result<Vec<(LockName, StoredGrant)>>> + Send;
 
     /// Waits for an event on this server only. See [`Backend::watch`](lock_core::Backend::watch).
     fn watch(self: Arc<Self>, claim: Arc<Claim>, what: Watching) -> impl Future<Output = ()> + Send;
@@ -31,8 +31,8 @@ pub trait Instance: fmt::Debug + fmt::Display + Send + Sync + 'static {
     /// Closes the connection once its in-flight requests have completed.
     fn close(&self);
 
-    /// Sends a request that ends a grant. An [`Action::End`] atomically rejects proposals up to `proposed` too, without
-    /// counting them as ended grants.
+    /// Sends a request that ends a grant. An [`Action::End`] also atomically rejects proposals up to `proposed`, but
+    /// does not record them as released grants, which would block restores.
     #[doc(hidden)]
     fn end(self: Arc<Self>, mut request: Arc<Request>, proposed: u64) -> impl Future<Output = Result<Vote>> + Send {
         if let Action::End(grant) = request.action {
@@ -74,13 +74,13 @@ pub trait Instance: fmt::Debug + fmt::Display + Send + Sync + 'static {
         false
     }
 
-    /// As [`Backend::raise_watermark`](lock_core::Backend::raise_watermark), for this server alone.
+    /// Like [`Backend::raise_watermark`](lock_core::Backend::raise_watermark), for this server alone.
     #[doc(hidden)]
     fn raise_watermark(self: Arc<Self>, _: LockName, _to: u64) -> impl Future<Output = Result<u64>> + Send {
         async { Err(unsupported("watermarks")) }
     }
 
-    /// As [`Backend::clear_watermark`](lock_core::Backend::clear_watermark), for this server alone.
+    /// Like [`Backend::clear_watermark`](lock_core::Backend::clear_watermark), for this server alone.
     #[doc(hidden)]
     fn clear_watermark(self: Arc<Self>, _: LockName) -> impl Future<Output = Result<()>> + Send {
         async { Err(unsupported("watermarks")) }
@@ -92,7 +92,7 @@ pub trait Instance: fmt::Debug + fmt::Display + Send + Sync + 'static {
         async { Err(unsupported("watermarks")) }
     }
 
-    /// As [`Backend::quick_preflight`](lock_core::Backend::quick_preflight), for this server alone.
+    /// Like [`Backend::quick_preflight`](lock_core::Backend::quick_preflight), for this server alone.
     #[doc(hidden)]
     fn quick_preflight(self: Arc<Self>) -> impl Future<Output = Vec<Finding>> + Send {
         self.preflight()
@@ -116,7 +116,7 @@ pub trait Instance: fmt::Debug + fmt::Display + Send + Sync + 'static {
         async { None }
     }
 
-    /// Removes that entry, and calls the next waiter.
+    /// Removes the claim's entry from the queue, and wakes the next waiter.
     #[doc(hidden)]
     fn leave_queue(&self, _: &Claim) -> impl Future<Output = ()> + Send {
         async {}
@@ -129,11 +129,11 @@ pub trait Instance: fmt::Debug + fmt::Display + Send + Sync + 'static {
         0
     }
 
-    /// As [`Backend::set_timeouts`](lock_core::Backend::set_timeouts).
+    /// Like [`Backend::set_timeouts`](lock_core::Backend::set_timeouts).
     #[doc(hidden)]
     fn set_timeouts(&self, _: Timeouts) {}
 
-    /// As [`Backend::needs_connection`](lock_core::Backend::needs_connection), for this server alone.
+    /// Like [`Backend::needs_connection`](lock_core::Backend::needs_connection), for this server alone.
     #[doc(hidden)]
     fn needs_connection(&self) -> bool {
         false

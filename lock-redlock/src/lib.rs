@@ -33,6 +33,7 @@ mod error;
 mod inspect;
 pub mod instance;
 pub mod majority;
+mod micros;
 mod preflight;
 mod protocol;
 mod redis;

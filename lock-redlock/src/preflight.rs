@@ -1,3 +1,4 @@
+//! Merges the preflight checks of all servers, and compares their clocks.
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -8,65 +9,65 @@ use lock_core::{Error, ErrorKind, Finding, Level, report_progress};
 use tokio::sync::Semaphore;
 use tokio::time::{sleep, timeout};
 
-use crate::RedlockBackend;
+use crate::broadcast::Servers;
 use crate::instance::Instance;
-use crate::protocol::token_generator;
+use crate::micros::wall_micros;
 use crate::rules::TOKEN_WINDOW;
 
 /// Checks every server, and compares their clocks.
-pub(crate) async fn preflight<I: Instance>(redlock: &RedlockBackend<I>) -> Vec<Finding> {
-    let limit = redlock.request_timeout();
+pub(crate) async fn preflight<I: Instance>(servers: &Servers<I>) -> Vec<Finding> {
+    let limit = servers.request_timeout();
     let passed = &Semaphore::new(0);
-    let checks = redlock.members().map(|member| async move {
+    let checks = servers.instances.iter().map(|server| async move {
         // An unresponsive minority must not use up the client's timeout.
-        let grace = redlock.timeouts.request() * 2 / 3;
-        let is_late = async {
-            let _ = passed.acquire_many(redlock.majority() as u32).await;
+        let grace = servers.timeouts.request() * 2 / 3;
+        let grace_expired = async {
+            let _ = passed.acquire_many(servers.majority() as u32).await;
             report_progress();
             sleep(grace).await;
         };
         let findings = tokio::select! {
-            findings = with_timeout(limit, Arc::clone(&member.instance).preflight()) => findings,
-            () = is_late => unresponsive(grace),
+            findings = with_timeout(limit, Arc::clone(server).preflight()) => findings,
+            () = grace_expired => unresponsive(grace),
         };
         passed.add_permits(usize::from(refusal(&findings).is_none()));
         findings
     });
-    let mut servers = join_all(checks).await;
+    let mut results = join_all(checks).await;
     report_progress();
     let offsets =
-        redlock.members().zip(&mut servers).map(|(member, findings)| clock_offset(&*member.instance, findings));
+        servers.instances.iter().zip(&mut results).map(|(server, findings)| clock_offset(&**server, findings));
     let offsets = join_all(offsets).await;
     let mut known: Vec<i64> = offsets.iter().flatten().copied().collect();
     if known.len() > 1 {
         // The local clock breaks a tie.
         known.extend(known.len().is_multiple_of(2).then_some(0));
         known.sort_unstable();
-        for (findings, offset) in servers.iter_mut().zip(offsets) {
+        for (findings, offset) in results.iter_mut().zip(offsets) {
             findings.extend(offset.map(|offset| clock_finding(offset - known[known.len() / 2])));
         }
     }
-    redlock.summarize(servers)
+    summarize(servers, results)
 }
 
 /// Checks the servers until a majority has passed. An unsafe server among the rest is detected when it votes.
-pub(crate) async fn quick_preflight<I: Instance>(redlock: &RedlockBackend<I>) -> Vec<Finding> {
+pub(crate) async fn quick_preflight<I: Instance>(servers: &Servers<I>) -> Vec<Finding> {
     let mut checks = FuturesUnordered::new();
-    for (index, member) in redlock.members().enumerate() {
-        let check = with_timeout(redlock.request_timeout(), Arc::clone(&member.instance).quick_preflight());
+    for (index, server) in servers.instances.iter().enumerate() {
+        let check = with_timeout(servers.request_timeout(), Arc::clone(server).quick_preflight());
         checks.push(async move { (index, check.await) });
     }
-    let mut servers = vec![Vec::new(); checks.len()];
+    let mut results = vec![Vec::new(); checks.len()];
     let mut passed = 0;
-    while passed < redlock.majority()
+    while passed < servers.majority()
         && let Some((index, findings)) = checks.next().await
     {
         passed += usize::from(refusal(&findings).is_none());
-        servers[index] = findings;
+        results[index] = findings;
     }
     // The other checks still have to release their trial locks.
-    redlock.background.spawn(checks.count());
-    redlock.summarize(servers)
+    servers.background.spawn(checks.count());
+    summarize(servers, results)
 }
 
 async fn with_timeout(limit: Duration, check: impl Future<Output = Vec<Finding>>) -> Vec<Finding> {
@@ -84,7 +85,7 @@ async fn clock_offset(server: &impl Instance, findings: &mut Vec<Finding>) -> Op
         return None;
     }
     match server.time().await? {
-        Ok(time) => Some(time.cast_signed() - token_generator::now().cast_signed()),
+        Ok(time) => Some(time.cast_signed() - wall_micros().cast_signed()),
         Err(error) => {
             findings.push(Finding::refused("connection", error, ""));
             None
@@ -108,61 +109,55 @@ fn clock_finding(skew: i64) -> Finding {
     Finding::refused("clock", Error::new(ErrorKind::Unavailable, found), remedy)
 }
 
-/// Returns why a server is refused, if it is.
+/// Returns the kind of error with which a server has failed its checks, if it has.
 fn refusal(findings: &[Finding]) -> Option<ErrorKind> {
     findings.iter().cloned().find_map(Finding::into_error).map(|error| error.kind())
 }
 
-impl<I: Instance> RedlockBackend<I> {
-    /// Merges the findings of the servers. Refusals that leave a majority become warnings.
-    fn summarize(&self, servers: Vec<Vec<Finding>>) -> Vec<Finding> {
-        let refusals: Vec<ErrorKind> = servers.iter().filter_map(|findings| refusal(findings)).collect();
-        let tolerated = servers.len() - self.majority();
-        let spare = tolerated.checked_sub(refusals.len());
-        let is_transient = refusals.iter().filter(|kind| **kind != ErrorKind::Unavailable).count() <= tolerated;
-        let mut merged = Vec::<(Vec<String>, Finding)>::new();
-        for (member, findings) in self.members().zip(servers) {
-            // One misconfigured server must not make an outage look permanent, nor the reverse.
-            let is_decisive = spare.is_none() && is_transient == (refusal(&findings) == Some(ErrorKind::Unavailable));
-            // Persistence does not matter: a restarted server has no vote until the locks that it lost have expired.
-            for mut finding in findings.into_iter().filter(|finding| finding.check != "persistence") {
-                if finding.level == Level::Refused && !is_decisive {
-                    finding = self.without_vote(&finding, spare);
-                }
-                let server = member.instance.to_string();
-                match merged
-                    .iter_mut()
-                    .find(|(_, other)| (other.check, &other.found) == (finding.check, &finding.found))
-                {
-                    Some((servers, _)) => servers.push(server),
-                    None => merged.push((vec![server], finding)),
-                }
+/// Merges the findings of the servers. Refusals that leave a majority become warnings.
+fn summarize<I: Instance>(servers: &Servers<I>, results: Vec<Vec<Finding>>) -> Vec<Finding> {
+    let total = results.len();
+    let refusals: Vec<ErrorKind> = results.iter().filter_map(|findings| refusal(findings)).collect();
+    let tolerated = total - servers.majority();
+    let spare = tolerated.checked_sub(refusals.len());
+    let is_transient = refusals.iter().filter(|kind| **kind != ErrorKind::Unavailable).count() <= tolerated;
+    let mut merged = Vec::<(Vec<String>, Finding)>::new();
+    for (server, findings) in servers.instances.iter().zip(results) {
+        // One misconfigured server must not make an outage look permanent, nor the reverse.
+        let is_decisive = spare.is_none() && is_transient == (refusal(&findings) == Some(ErrorKind::Unavailable));
+        // Persistence does not matter: a restarted server has no vote until the locks that it lost have expired.
+        for mut finding in findings.into_iter().filter(|finding| finding.check != "persistence") {
+            if finding.level == Level::Refused && !is_decisive {
+                finding = to_warning(&finding, spare, servers.max_ttl);
+            }
+            match merged.iter_mut().find(|(_, other)| (other.check, &other.found) == (finding.check, &finding.found)) {
+                Some((names, _)) => names.push(server.to_string()),
+                None => merged.push((vec![server.to_string()], finding)),
             }
         }
-        merged.into_iter().map(|(servers, finding)| self.of(&servers, finding)).collect()
     }
+    merged.into_iter().map(|(names, finding)| with_server_names(finding, &names, total)).collect()
+}
 
-    /// Turns a refusal into a warning. `spare` is the number of further failures that would leave a majority.
-    fn without_vote(&self, finding: &Finding, spare: Option<usize>) -> Finding {
-        let mut consequence = "the server does not count toward the quorum".to_owned();
-        if let Some(spare) = spare {
-            let uptime = self.longest_lease.as_secs();
-            consequence += &format!(
-                "; locks remain available if the other servers have been up for {uptime} s, with {spare} to spare"
-            );
-        }
-        let remedy = if finding.remedy.is_empty() { "repair or replace the server" } else { &finding.remedy };
-        Finding::warning(finding.check, &finding.found, consequence, remedy)
+/// Turns a refusal into a warning. `spare` is the number of further failures that would leave a majority.
+fn to_warning(finding: &Finding, spare: Option<usize>, max_ttl: Duration) -> Finding {
+    let mut consequence = "the server does not count toward the quorum".to_owned();
+    if let Some(spare) = spare {
+        let uptime = max_ttl.as_secs();
+        consequence += &format!(
+            "; locks remain available if the other servers have been up for {uptime} s, with {spare} to spare"
+        );
     }
+    let remedy = if finding.remedy.is_empty() { "repair or replace the server" } else { &finding.remedy };
+    Finding::warning(finding.check, &finding.found, consequence, remedy)
+}
 
-    /// Says of which servers a finding is.
-    fn of(&self, servers: &[String], mut finding: Finding) -> Finding {
-        let all = servers.len() == self.members().count();
-        let who = if all { format!("all {} servers", servers.len()) } else { servers.join(", ") };
-        if !finding.found.contains(&who) {
-            finding.found = format!("{who}: {}", finding.found);
-            finding.error = finding.error.map(|error| error.in_context(who));
-        }
-        finding
+/// Prefixes a finding with the servers that reported it, unless it already names them.
+fn with_server_names(mut finding: Finding, names: &[String], total: usize) -> Finding {
+    let prefix = if names.len() == total { format!("all {total} servers") } else { names.join(", ") };
+    if !finding.found.contains(&prefix) {
+        finding.found = format!("{prefix}: {}", finding.found);
+        finding.error = finding.error.map(|error| error.in_context(prefix));
     }
+    finding
 }

@@ -1,5 +1,5 @@
+//! Notifies waiters, holders and observers by combining the watches of the servers.
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use futures_util::StreamExt;
@@ -7,28 +7,28 @@ use futures_util::stream::FuturesUnordered;
 use lock_core::{Claim, Watching};
 use tokio::time::sleep;
 
-use crate::RedlockBackend;
-use crate::broadcast::release_retry::Member;
+use crate::broadcast::Servers;
 use crate::instance::Instance;
+use crate::protocol::acquire::Acquirer;
 use crate::protocol::writer_intent::is_queued;
 
-/// How long to wait before asking again while too few servers have a vote.
-const PAUSE: Duration = Duration::from_secs(1);
+/// How long a waiter waits between attempts while too few servers can vote.
+const NO_QUORUM_DELAY: Duration = Duration::from_secs(1);
 
-/// Returns when the watches of a majority have returned, or when the queue calls a claim that is in it.
-pub(crate) async fn watch<I: Instance>(redlock: &RedlockBackend<I>, claim: &Claim, what: Watching) {
+/// Returns when the watches of a majority have returned, or, for a queued waiter, when the queue wakes it.
+pub(crate) async fn watch<I: Instance>(servers: &Servers<I>, acquirer: &Acquirer<I>, claim: &Claim, what: Watching) {
     let claim = Arc::new(claim.clone());
     if what == Watching::Turn && is_queued(&claim) {
-        return Arc::clone(redlock.queue_server()).watch(claim, what).await;
+        return Arc::clone(servers.queue_server()).watch(claim, what).await;
     }
-    let watch = |member: &Arc<Member<I>>| Arc::clone(&member.instance).watch(Arc::clone(&claim), what);
-    let mut watches = redlock.members.iter().map(watch).collect::<FuturesUnordered<_>>();
-    for _ in 0..redlock.majority() {
+    let watch = |server: &Arc<I>| Arc::clone(server).watch(Arc::clone(&claim), what);
+    let mut watches = servers.instances.iter().map(watch).collect::<FuturesUnordered<_>>();
+    for _ in 0..servers.majority() {
         watches.next().await;
     }
-    // The way looks free, but nobody can get the lock while servers are missing, and no server reports when they are
-    // back.
-    if what == Watching::Turn && redlock.lacks_servers.load(Ordering::Relaxed) {
-        sleep(PAUSE).await;
+    // The lock looks free, but no client can acquire it without a quorum, and no notification reports that the missing
+    // servers are back.
+    if what == Watching::Turn && acquirer.lacks_quorum() {
+        sleep(NO_QUORUM_DELAY).await;
     }
 }

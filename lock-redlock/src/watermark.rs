@@ -8,38 +8,37 @@ use lock_core::internal::names_after;
 use lock_core::{Error, ErrorKind, LockName, Page, Result};
 use tokio::time::sleep;
 
-use crate::RedlockBackend;
-use crate::broadcast::responses::Answered;
+use crate::broadcast::Servers;
+use crate::broadcast::responses::Response;
+use crate::error::require_majority;
 use crate::instance::Instance;
 
-/// How long a deletion waits for concurrent reads to write their value back, before it checks its result.
+/// How long a deletion waits for concurrent reads to write their value back, before it checks the result.
 const WRITE_BACK_TIME: Duration = Duration::from_millis(100);
 
 const MAX_DELETIONS: usize = 5;
 
-pub(crate) async fn raise<I: Instance>(redlock: &RedlockBackend<I>, name: &LockName, to: u64) -> Result<u64> {
-    let values = raise_everywhere(redlock, name, to).await?;
+pub(crate) async fn raise<I: Instance>(servers: &Servers<I>, name: &LockName, to: u64) -> Result<u64> {
+    let values = raise_everywhere(servers, name, to).await?;
     let highest = values.iter().copied().fold(to, u64::max);
     // A value may be returned only once a majority has it. This also repairs a server that has restarted empty.
     if values.iter().any(|value| *value < highest) {
-        raise_everywhere(redlock, name, highest).await?;
+        raise_everywhere(servers, name, highest).await?;
     }
     Ok(highest)
 }
 
 /// Returns the values of at least a majority. It briefly waits for the rest, since one of them may have the only copy.
-async fn raise_everywhere<I: Instance>(redlock: &RedlockBackend<I>, name: &LockName, to: u64) -> Result<Vec<u64>> {
-    let responses = redlock
-        .ask(|member| Arc::clone(&member.instance).raise_watermark(name.clone(), to), is_complete, |_| true)
-        .await;
-    redlock.silent(&responses).map_err(Error::with_possible_effect)?;
+async fn raise_everywhere<I: Instance>(servers: &Servers<I>, name: &LockName, to: u64) -> Result<Vec<u64>> {
+    let responses = servers.broadcast(|server| server.raise_watermark(name.clone(), to), is_complete, |_| true).await;
+    require_majority(&responses).map_err(Error::with_possible_effect)?;
     Ok(responses.into_iter().flatten().flatten().collect())
 }
 
 /// Deletes a watermark until no server has it, since a concurrent read restores it from any remaining copy.
-pub(crate) async fn clear<I: Instance>(redlock: &RedlockBackend<I>, name: &LockName) -> Result<()> {
-    let exists = |instance: Arc<I>| {
-        instance.raise_watermark(name.clone(), 0).map(|read| match read {
+pub(crate) async fn clear<I: Instance>(servers: &Servers<I>, name: &LockName) -> Result<()> {
+    let exists = |server: Arc<I>| {
+        server.raise_watermark(name.clone(), 0).map(|read| match read {
             // The value may be invalid.
             Err(error) if error.kind() == ErrorKind::Denied => Ok(true),
             read => read.map(|value| value > 0),
@@ -47,11 +46,11 @@ pub(crate) async fn clear<I: Instance>(redlock: &RedlockBackend<I>, name: &LockN
     };
     let mut context = "the watermark was not deleted, because that needs all servers";
     for _ in 0..MAX_DELETIONS {
-        if !on_all_servers(redlock, exists).await.map_err(|error| error.in_context(context))?.contains(&true) {
+        if !on_all_servers(servers, exists).await.map_err(|error| error.in_context(context))?.contains(&true) {
             return Ok(());
         }
         context = "the watermark may be deleted on only some servers";
-        let deleted = on_all_servers(redlock, |instance| instance.clear_watermark(name.clone())).await;
+        let deleted = on_all_servers(servers, |server| server.clear_watermark(name.clone())).await;
         deleted.map_err(|error| error.in_context(context))?;
         sleep(WRITE_BACK_TIME).await;
     }
@@ -59,24 +58,23 @@ pub(crate) async fn clear<I: Instance>(redlock: &RedlockBackend<I>, name: &LockN
 }
 
 /// Waits for every server that responds, since one of them may have the only copy of a watermark.
-pub(crate) async fn list<I: Instance>(redlock: &RedlockBackend<I>, after: Option<&LockName>) -> Result<Page<LockName>> {
-    let scans =
-        join_all(redlock.members().map(|member| Arc::clone(&member.instance).list_watermarks().map(Some))).await;
-    redlock.silent(&scans)?;
+pub(crate) async fn list<I: Instance>(servers: &Servers<I>, after: Option<&LockName>) -> Result<Page<LockName>> {
+    let scans = join_all(servers.instances.iter().map(|server| Arc::clone(server).list_watermarks().map(Some))).await;
+    require_majority(&scans)?;
     Ok(names_after(scans.into_iter().flatten().flatten().flatten(), after))
 }
 
 async fn on_all_servers<I: Instance, T: Send + 'static, F: Future<Output = Result<T>> + Send + 'static>(
-    redlock: &RedlockBackend<I>,
+    servers: &Servers<I>,
     request: impl Fn(Arc<I>) -> F,
 ) -> Result<Vec<T>> {
-    let responses = redlock.ask(|member| request(Arc::clone(&member.instance)), is_complete, |_| false).await;
-    let results = redlock.members().zip(responses).map(|(member, response)| {
-        response.unwrap_or_else(|| Err(Error::new(ErrorKind::Unavailable, format!("{}: no response", member.instance))))
+    let responses = servers.broadcast(request, is_complete, |_| false).await;
+    let results = servers.instances.iter().zip(responses).map(|(server, response)| {
+        response.unwrap_or_else(|| Err(Error::new(ErrorKind::Unavailable, format!("{server}: no response"))))
     });
     results.collect::<Result<_>>().map_err(Error::with_possible_effect)
 }
 
-fn is_complete<T>(responses: &[Answered<T>]) -> bool {
+fn is_complete<T>(responses: &[Response<T>]) -> bool {
     responses.iter().all(Option::is_some)
 }

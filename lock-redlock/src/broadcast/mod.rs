@@ -1,3 +1,116 @@
-//! Sends a request to all servers concurrently.
-pub(crate) mod release_retry;
+//! Sends a request to all servers concurrently, and collects their responses.
+mod release_retry;
 pub(crate) mod responses;
+pub(crate) mod tally;
+
+use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
+use std::time::Duration;
+
+use lock_core::{Claim, Result};
+use lock_net::SharedTimeouts;
+use tokio::time::timeout;
+use tokio_util::task::TaskTracker;
+
+use self::release_retry::ReleaseSender;
+use self::responses::{Response, collect};
+use self::tally::Tally;
+use crate::instance::{Instance, Request, Vote};
+use crate::majority::majority;
+use crate::rules::Action;
+
+/// How long closing waits for the requests that earlier calls left in flight.
+const CLOSE_TIMEOUT: Duration = Duration::from_millis(100);
+
+/// All servers of a backend. Its lists and the responses to a broadcast have one entry per server, in the same order.
+#[derive(Debug)]
+pub(crate) struct Servers<I> {
+    pub(crate) instances: Vec<Arc<I>>,
+    /// Whether a server has missed a deadline, and has not responded since.
+    is_slow: Vec<Arc<AtomicBool>>,
+    release_senders: Vec<Arc<ReleaseSender<I>>>,
+    /// The server that stores the queues: the first by name, whatever order a client lists the servers in.
+    queue_index: usize,
+    /// How much faster than the local clock the servers' clocks may run, as a fraction of the elapsed time.
+    pub(crate) drift: f64,
+    /// The longest TTL of any client.
+    pub(crate) max_ttl: Duration,
+    pub(crate) background: TaskTracker,
+    pub(crate) timeouts: SharedTimeouts,
+}
+
+impl<I: Instance> Servers<I> {
+    pub(crate) fn new(instances: Vec<Arc<I>>, drift: f64, max_ttl: Duration) -> Self {
+        Self {
+            is_slow: instances.iter().map(|_| Arc::default()).collect(),
+            release_senders: instances.iter().cloned().map(ReleaseSender::new).collect(),
+            queue_index: (0..instances.len()).min_by_key(|index| instances[*index].to_string()).unwrap_or(0),
+            instances,
+            drift,
+            max_ttl,
+            background: TaskTracker::new(),
+            timeouts: SharedTimeouts::default(),
+        }
+    }
+
+    pub(crate) fn majority(&self) -> usize {
+        majority(self.instances.len())
+    }
+
+    pub(crate) fn queue_server(&self) -> &Arc<I> {
+        &self.instances[self.queue_index]
+    }
+
+    pub(crate) fn can_share(&self) -> bool {
+        self.instances.iter().all(|server| server.can_share())
+    }
+
+    /// Returns whether too few servers are connected for a majority.
+    pub(crate) fn needs_connection(&self) -> bool {
+        let connected = self.instances.iter().filter(|server| !server.needs_connection());
+        connected.take(self.majority()).count() < self.majority()
+    }
+
+    /// Returns the timeout for a broadcast that starts now.
+    pub(crate) fn request_timeout(&self) -> Duration {
+        let timeouts = self.timeouts.get();
+        timeouts.request_timeout() + if self.needs_connection() { timeouts.connect_timeout } else { Duration::ZERO }
+    }
+
+    pub(crate) fn tally<'a>(&self, responses: &'a [Response<Vote>]) -> Tally<'a> {
+        Tally { responses, max_ttl: self.max_ttl, drift: self.drift }
+    }
+
+    /// Sends `request` to all servers. For `is_enough` and `is_usable`, see [`collect`].
+    pub(crate) async fn broadcast<T: Send + 'static, F: Future<Output = Result<T>> + Send + 'static>(
+        &self,
+        request: impl Fn(Arc<I>) -> F,
+        is_enough: impl Fn(&[Response<T>]) -> bool,
+        is_usable: impl Fn(&[Response<T>]) -> bool,
+    ) -> Vec<Response<T>> {
+        let send = |index: usize| request(Arc::clone(&self.instances[index]));
+        collect(send, &self.is_slow, &self.background, self.request_timeout(), is_enough, is_usable).await
+    }
+
+    /// Sends a release, a withdrawal or a force-release to all servers, and retries it in the background where it
+    /// fails. For `proposed`, see [`Instance::end`].
+    pub(crate) async fn broadcast_release(
+        &self,
+        claim: &Claim,
+        action: Action,
+        proposed: u64,
+        is_enough: impl Fn(&[Response<Vote>]) -> bool,
+    ) -> Vec<Response<Vote>> {
+        let request = Request::new(claim, action);
+        let send = |index: usize| Arc::clone(&self.release_senders[index]).send(claim.mode, request.clone(), proposed);
+        collect(send, &self.is_slow, &self.background, self.request_timeout(), is_enough, |_| true).await
+    }
+
+    /// Waits briefly for the requests in flight, and closes the connections.
+    pub(crate) async fn close(&self) {
+        self.background.close();
+        // On a server that does not receive its release in time, the grant expires.
+        let _ = timeout(CLOSE_TIMEOUT, self.background.wait()).await;
+        self.instances.iter().for_each(|server| server.close());
+    }
+}

@@ -1,5 +1,5 @@
+//! Retries the releases and withdrawals that one server has missed.
 use std::collections::VecDeque;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -9,89 +9,74 @@ use tokio::time::{Instant, sleep};
 use crate::instance::{Instance, Request, Vote};
 use crate::rules::{Action, FENCE_AHEAD};
 
-/// How long to wait before a server is told again that a grant has ended.
-const PAUSE: Duration = Duration::from_millis(500);
+const RETRY_DELAY: Duration = Duration::from_millis(500);
 
-/// How many ends are kept for a server that can't be told. Beyond that, grants end there by their ttl.
-const MOST_DUE: usize = 1000;
+/// How many failed releases are kept for an unreachable server. Any further grants expire there.
+const MAX_PENDING: usize = 1000;
 
-/// One of the servers, and what the others have to know of it.
+/// Sends the requests that end a grant to one server.
 #[derive(Debug)]
-pub(crate) struct Member<I> {
-    pub(crate) instance: Arc<I>,
-    /// Whether it was late with an answer and has given none since.
-    is_late: AtomicBool,
-    /// The ends that it could not be told of.
-    due: Mutex<VecDeque<PendingEnd>>,
+pub(super) struct ReleaseSender<I> {
+    server: Arc<I>,
+    pending: Mutex<VecDeque<PendingRelease>>,
 }
 
-/// The arguments of an [`Instance::end`] that has failed, and until when it is retried.
+/// The arguments of an [`Instance::end`] that has failed, and the deadline for its retries.
 #[derive(Clone, Debug)]
-struct PendingEnd {
+struct PendingRelease {
     mode: Mode,
     request: Arc<Request>,
     proposed: u64,
-    until: Instant,
+    deadline: Instant,
 }
 
-impl<I> Member<I> {
-    pub(crate) fn new(instance: I) -> Arc<Self> {
-        Arc::new(Self { instance: Arc::new(instance), is_late: AtomicBool::new(false), due: Mutex::default() })
+impl<I: Instance> ReleaseSender<I> {
+    pub(super) fn new(server: Arc<I>) -> Arc<Self> {
+        Arc::new(Self { server, pending: Mutex::default() })
     }
 
-    pub(crate) fn is_late(&self) -> bool {
-        self.is_late.load(Ordering::Relaxed)
-    }
-
-    pub(crate) fn set_late(&self, is_late: bool) {
-        self.is_late.store(is_late, Ordering::Relaxed);
-    }
-
-    fn due(&self) -> MutexGuard<'_, VecDeque<PendingEnd>> {
-        self.due.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-}
-
-impl<I: Instance> Member<I> {
-    /// Tells the server that a grant has ended. If that fails, a task of its own tells it later. An order to take the
-    /// lock from whoever has it is not repeated, since that may be somebody else by then.
-    pub(crate) async fn end(self: Arc<Self>, mode: Mode, request: Arc<Request>, proposed: u64) -> Result<Vote> {
-        let answer = self.end_once(mode, Arc::clone(&request), proposed).await;
-        if answer.is_err() && request.action != Action::TakeAway(None) {
-            let mut due = self.due();
-            if due.len() < MOST_DUE {
-                let until = Instant::now() + request.ttl.max(FENCE_AHEAD);
-                due.push_back(PendingEnd { mode, request, proposed, until });
+    /// Sends `request`, and leaves it to a background task if it fails. A force-release without a token is not retried,
+    /// because another client may hold the lock by then.
+    pub(super) async fn send(self: Arc<Self>, mode: Mode, request: Arc<Request>, proposed: u64) -> Result<Vote> {
+        let result = self.send_once(mode, Arc::clone(&request), proposed).await;
+        if result.is_err() && request.action != Action::TakeAway(None) {
+            let mut pending = self.pending();
+            if pending.len() < MAX_PENDING {
+                let deadline = Instant::now() + request.ttl.max(FENCE_AHEAD);
+                pending.push_back(PendingRelease { mode, request, proposed, deadline });
             }
-            if due.len() == 1 {
-                tokio::spawn(Arc::clone(&self).catch_up());
+            if pending.len() == 1 {
+                tokio::spawn(Arc::clone(&self).retry_pending());
             }
         }
-        answer
+        result
     }
 
-    async fn end_once(&self, mode: Mode, request: Arc<Request>, proposed: u64) -> Result<Vote> {
-        let instance = Arc::clone(&self.instance);
+    async fn send_once(&self, mode: Mode, request: Arc<Request>, proposed: u64) -> Result<Vote> {
+        let server = Arc::clone(&self.server);
         match mode {
-            Mode::Shared => Box::pin(instance.ask_shared(request, proposed)).await,
-            _ => instance.end(request, proposed).await,
+            Mode::Shared => Box::pin(server.ask_shared(request, proposed)).await,
+            _ => server.end(request, proposed).await,
         }
     }
 
-    async fn catch_up(self: Arc<Self>) {
-        sleep(PAUSE).await;
+    async fn retry_pending(self: Arc<Self>) {
+        sleep(RETRY_DELAY).await;
         loop {
-            let Some(PendingEnd { mode, request, proposed, until }) = self.due().front().cloned() else { return };
-            let told = Instant::now() >= until || self.end_once(mode, request, proposed).await.is_ok();
-            if !told {
-                sleep(PAUSE).await;
+            let Some(next) = self.pending().front().cloned() else { return };
+            if Instant::now() < next.deadline && self.send_once(next.mode, next.request, next.proposed).await.is_err() {
+                sleep(RETRY_DELAY).await;
                 continue;
             }
-            let mut due = self.due();
-            due.pop_front();
-            if due.is_empty() {
+            let mut pending = self.pending();
+            pending.pop_front();
+            if pending.is_empty() {
                 return;
             }
         }
+    }
+
+    fn pending(&self) -> MutexGuard<'_, VecDeque<PendingRelease>> {
+        self.pending.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

@@ -1,86 +1,84 @@
+//! Decides how long to wait for the responses to a broadcast, so that a slow server does not delay every call.
 use std::pin::pin;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
+use futures_util::{FutureExt, StreamExt, TryFutureExt};
 use lock_core::Result;
 use tokio::runtime::Handle;
 use tokio::time::{Instant, sleep};
 use tokio_util::task::TaskTracker;
 
-use crate::broadcast::release_retry::Member;
 use crate::majority::majority;
 
-/// How long to wait for the other servers when a majority has answered without deciding. A server that has taken longer
-/// is not waited for again until it has answered something.
-const LATE: Duration = Duration::from_millis(500);
+/// How long to wait for the remaining servers once a majority has responded. A server that takes longer counts as slow,
+/// and later calls do not wait for it until it has responded again.
+const SLOW_SERVER_TIMEOUT: Duration = Duration::from_millis(500);
 
-/// What one server has answered: nothing yet, or an error, or this.
-pub(crate) type Answered<T> = Option<Result<T>>;
+/// One server's result, or `None` if it has not responded.
+pub(crate) type Response<T> = Option<Result<T>>;
 
-/// A request that is under way to several servers.
-///
-/// It is completed at each of them, even if enough have answered or the caller has gone.
-pub(crate) struct UnderWay<F: Future<Output: Send> + Send + 'static> {
-    answers: FuturesUnordered<F>,
-    background: TaskTracker,
+pub(crate) fn successes<T>(responses: &[Response<T>]) -> impl Iterator<Item = &T> + Clone {
+    responses.iter().flatten().flatten()
 }
 
-impl<T, F> UnderWay<F>
-where
-    T: Send,
-    F: Future<Output = (usize, Result<T>)> + Send + 'static,
-{
-    pub(crate) fn new(answers: impl Iterator<Item = F>, background: &TaskTracker) -> Self {
-        Self { answers: answers.collect(), background: background.clone() }
-    }
-
-    /// Waits until there are enough responses, or until it makes no sense to wait for the others. The wait is
-    /// shortened to [`LATE`] only if the responses of a majority give a usable result.
-    pub(crate) async fn gather<I>(
-        mut self,
-        members: &[Arc<Member<I>>],
-        timeout: Duration,
-        enough: impl Fn(&[Answered<T>]) -> bool,
-        is_usable: impl Fn(&[Answered<T>]) -> bool,
-    ) -> Vec<Answered<T>> {
-        let mut answered: Vec<Answered<T>> = members.iter().map(|_| None).collect();
-        let mut patience = pin!(sleep(timeout));
-        while !enough(&answered) {
-            let silent =
-                || members.iter().zip(&answered).filter(|(_, answer)| answer.is_none()).map(|(member, _)| member);
-            let most_have_answered = answered.iter().flatten().flatten().count() >= majority(members.len());
-            if most_have_answered && is_usable(&answered) {
-                let end = patience.deadline().min(Instant::now() + LATE);
-                patience.as_mut().reset(end);
-            }
-            if most_have_answered && silent().all(|member| member.is_late()) {
+/// Calls `send` with the index of each server, and collects responses until `is_enough` accepts them, `timeout`
+/// expires, or a majority has responded and all other servers are slow. Once `is_usable` accepts the responses of a
+/// majority, the other servers get only [`SLOW_SERVER_TIMEOUT`].
+pub(super) async fn collect<T: Send + 'static, F: Future<Output = Result<T>> + Send + 'static>(
+    send: impl Fn(usize) -> F,
+    is_slow: &[Arc<AtomicBool>],
+    background: &TaskTracker,
+    timeout: Duration,
+    is_enough: impl Fn(&[Response<T>]) -> bool,
+    is_usable: impl Fn(&[Response<T>]) -> bool,
+) -> Vec<Response<T>> {
+    let requests = is_slow.iter().cloned().enumerate().map(|(index, is_slow)| {
+        send(index).inspect_ok(move |_| is_slow.store(false, Ordering::Relaxed)).map(move |result| (index, result))
+    });
+    let mut in_flight = InFlight { requests: requests.collect(), background };
+    let mut responses: Vec<Response<T>> = is_slow.iter().map(|_| None).collect();
+    let mut timer = pin!(sleep(timeout));
+    while !is_enough(&responses) {
+        let pending = || is_slow.iter().zip(&responses).filter(|(_, response)| response.is_none());
+        let has_majority = successes(&responses).count() >= majority(responses.len());
+        if has_majority && is_usable(&responses) {
+            let deadline = timer.deadline().min(Instant::now() + SLOW_SERVER_TIMEOUT);
+            timer.as_mut().reset(deadline);
+        }
+        if has_majority && pending().all(|(is_slow, _)| is_slow.load(Ordering::Relaxed)) {
+            break;
+        }
+        tokio::select! {
+            biased;
+            next = in_flight.requests.next() => match next {
+                Some((index, result)) => responses[index] = Some(result),
+                None => break,
+            },
+            () = &mut timer => {
+                pending().for_each(|(is_slow, _)| is_slow.store(true, Ordering::Relaxed));
                 break;
             }
-            tokio::select! {
-                biased;
-                answer = self.answers.next() => match answer {
-                    Some((member, answer)) => answered[member] = Some(answer),
-                    None => break,
-                },
-                () = &mut patience => {
-                    silent().for_each(|member| member.set_late(true));
-                    break;
-                }
-            }
         }
-        answered
     }
+    responses
 }
 
-impl<F: Future<Output: Send> + Send + 'static> Drop for UnderWay<F> {
+/// The requests of one broadcast. When it is dropped, even by a cancelled caller, they complete in the background.
+struct InFlight<'a, F: Future<Output: Send> + Send + 'static> {
+    requests: FuturesUnordered<F>,
+    background: &'a TaskTracker,
+}
+
+impl<F: Future<Output: Send> + Send + 'static> Drop for InFlight<'_, F> {
     fn drop(&mut self) {
-        let mut rest = std::mem::take(&mut self.answers);
-        if !rest.is_empty()
+        let mut unfinished = std::mem::take(&mut self.requests);
+        if !unfinished.is_empty()
             && let Ok(runtime) = Handle::try_current()
         {
-            self.background.spawn_on(async move { while rest.next().await.is_some() {} }, &runtime);
+            self.background.spawn_on(async move { while unfinished.next().await.is_some() {} }, &runtime);
         }
     }
 }

@@ -1,26 +1,27 @@
+//! Derives the fencing tokens that a client proposes from its wall clock, and corrects that clock if it is wrong.
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
-use lock_core::{Clock, OwnerId};
+use lock_core::OwnerId;
 
-use crate::rules::{FENCE_AHEAD, Grant, TOKEN_WINDOW, micros};
+use crate::micros::{micros, wall_micros};
+use crate::rules::{FENCE_AHEAD, Grant, TOKEN_WINDOW};
 
-/// Where a client's tokens come from: its wall clock, in microseconds, and what the servers say of it.
 #[derive(Debug, Default)]
-pub(crate) struct Tokens {
-    newest: AtomicU64,
-    newest_stamp: AtomicU64,
-    /// By how much the servers' clocks are ahead of ours, once they have refused a token for it.
-    behind: AtomicI64,
+pub(crate) struct TokenGenerator {
+    highest_token: AtomicU64,
+    highest_stamp: AtomicU64,
+    /// How far the servers' clocks are ahead of the local one. It is 0 until they reject a token as too far off.
+    clock_offset: AtomicI64,
     /// The withdrawn proposals that the clock may not have passed yet.
     withdrawn: Mutex<BTreeSet<(OwnerId, u64)>>,
 }
 
-impl Tokens {
-    /// A token to propose, above all known tokens of the name.
-    pub(crate) fn next(&self, owner: OwnerId, above: u64) -> u64 {
+impl TokenGenerator {
+    /// Returns a token to propose, which exceeds `above` and the owner's withdrawn proposals.
+    pub(super) fn next(&self, owner: OwnerId, above: u64) -> u64 {
         let withdrawn = self.withdrawn();
         let mut token = self.time().max(above + 1);
         // Servers reject a proposal that is even further ahead.
@@ -28,47 +29,47 @@ impl Tokens {
         while let Some((_, earlier)) = withdrawn.range(within_reach(token)).next_back() {
             token = earlier + 1;
         }
-        self.newest.fetch_max(token, Ordering::Relaxed);
+        self.highest_token.fetch_max(token, Ordering::Relaxed);
         token
     }
 
-    /// Returns what to exceed after losing to readers, which may raise the fence further until the retry arrives.
+    /// Returns the value to exceed after losing to readers, which may raise the fence further until the retry arrives.
     ///
-    /// The lead follows the `round_trip` of the last try, and never takes the token out of the servers' window.
-    pub(crate) fn ahead_of(&self, fence: u64, round_trip: Duration) -> u64 {
+    /// The lead grows with the `round_trip` of the last request, and never takes the token out of the servers' window.
+    pub(super) fn ahead_of(&self, fence: u64, round_trip: Duration) -> u64 {
         let time = self.time();
         (fence.max(time) + micros(round_trip) * 3 / 2).min(time + micros(TOKEN_WINDOW) / 2).max(fence)
     }
 
     /// Returns a stamp for a reader's restore.
-    pub(crate) fn stamp(&self, above: u64) -> u64 {
+    pub(super) fn next_stamp(&self, above: u64) -> u64 {
         let stamp = self.time().max(above + 1);
-        self.newest_stamp.fetch_max(stamp, Ordering::SeqCst);
+        self.highest_stamp.fetch_max(stamp, Ordering::SeqCst);
         stamp
     }
 
     /// Returns the highest stamp that a restore in flight may have.
-    pub(crate) fn newest_stamp(&self) -> u64 {
-        self.newest_stamp.load(Ordering::SeqCst)
+    pub(super) fn highest_stamp(&self) -> u64 {
+        self.highest_stamp.load(Ordering::SeqCst)
     }
 
-    /// The highest token that was proposed and may still be granted.
-    pub(crate) fn newest(&self) -> u64 {
-        self.newest.load(Ordering::Relaxed)
+    /// Returns the highest token that was proposed and may still be granted.
+    pub(super) fn highest_token(&self) -> u64 {
+        self.highest_token.load(Ordering::Relaxed)
     }
 
-    /// Follows the servers' time from now on.
-    pub(crate) fn follow(&self, servers_time: u64) {
-        // A token that far ahead is refused even if it arrives later.
-        if self.newest() > servers_time.saturating_add(micros(FENCE_AHEAD)) {
-            self.newest.store(servers_time, Ordering::Relaxed);
+    /// Derives all further tokens from the servers' time.
+    pub(super) fn adjust_clock(&self, server_time: u64) {
+        // The servers reject a token that far ahead even if it arrives later.
+        if self.highest_token() > server_time.saturating_add(micros(FENCE_AHEAD)) {
+            self.highest_token.store(server_time, Ordering::Relaxed);
         }
-        self.newest_stamp.fetch_min(servers_time.saturating_add(micros(TOKEN_WINDOW)), Ordering::SeqCst);
-        self.behind.store(servers_time.cast_signed() - now().cast_signed(), Ordering::Relaxed);
+        self.highest_stamp.fetch_min(server_time.saturating_add(micros(TOKEN_WINDOW)), Ordering::SeqCst);
+        self.clock_offset.store(server_time.cast_signed() - wall_micros().cast_signed(), Ordering::Relaxed);
     }
 
     /// Keeps the owner's next tokens above a withdrawn proposal, whose delayed requests could delete a grant.
-    pub(crate) fn retire(&self, proposal: Grant) {
+    pub(super) fn record_withdrawal(&self, proposal: Grant) {
         let time = self.time();
         let mut withdrawn = self.withdrawn();
         withdrawn.insert((proposal.owner, proposal.token));
@@ -79,15 +80,10 @@ impl Tokens {
     }
 
     fn time(&self) -> u64 {
-        now().saturating_add_signed(self.behind.load(Ordering::Relaxed))
+        wall_micros().saturating_add_signed(self.clock_offset.load(Ordering::Relaxed))
     }
 
     fn withdrawn(&self) -> MutexGuard<'_, BTreeSet<(OwnerId, u64)>> {
         self.withdrawn.lock().unwrap_or_else(PoisonError::into_inner)
     }
-}
-
-/// Returns the local wall clock in the unit of tokens.
-pub(crate) fn now() -> u64 {
-    micros(Clock::wall().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default())
 }

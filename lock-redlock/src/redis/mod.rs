@@ -1,4 +1,5 @@
-pub(crate) mod distinct_servers;
+//! One Redis or Valkey server as a Redlock [`Instance`].
+mod distinct_servers;
 mod restart_floor;
 mod scripts;
 mod uptime;
@@ -12,14 +13,14 @@ use lock_core::{Claim, Error, ErrorKind, Finding, Holder, LockName, Mode, Result
 use lock_redis::RedisConfig;
 use lock_redis::parts::{Connection, QueueEntry, Server, ServerRun, StoredGrant, check_shared};
 
+use self::distinct_servers::DistinctServers;
+use self::restart_floor::RestartFloor;
+use self::uptime::Uptime;
 use crate::instance::{Answer, Instance, Request, Vote};
-use crate::protocol::token_generator;
-use crate::redis::distinct_servers::DistinctServers;
-use crate::redis::restart_floor::TokenFloor;
-use crate::redis::uptime::Tenure;
+use crate::micros::wall_micros;
 use crate::rules::{Action, Grant};
 
-/// How long a fence outlives a release: longer than any clock is set back.
+/// How long a fence is kept after a release: longer than any clock is set back.
 const RETENTION: Duration = Duration::from_secs(24 * 60 * 60);
 
 /// The same for a trial lock, whose name is never used again.
@@ -29,42 +30,43 @@ const TRIAL_RETENTION: Duration = Duration::from_millis(1);
 #[derive(Debug)]
 pub struct Redis {
     server: Server,
-    /// Which runs of servers the addresses lead to, and this server's number among them.
+    /// The identities of all servers of the backend, and this server's index among them.
     distinct: Arc<DistinctServers>,
-    number: usize,
-    floor: TokenFloor,
-    tenure: Tenure,
+    index: usize,
+    floor: RestartFloor,
+    uptime: Uptime,
 }
 
 impl Redis {
     /// Creates an instance for the server in `config`. It does not connect until the first request.
     pub fn new(config: RedisConfig) -> Self {
-        let distinct = DistinctServers::new(vec![config.address().to_string()]);
-        Self::among(&Arc::new(distinct), 0, config)
+        Self::distinct(vec![config]).next().expect("each configuration has an instance")
     }
 
-    /// One of several servers, which must all be different.
-    pub(crate) fn among(distinct: &Arc<DistinctServers>, number: usize, config: RedisConfig) -> Self {
-        Self {
+    /// Creates instances that lose their votes if two of them turn out to be the same server.
+    pub(crate) fn distinct(configs: Vec<RedisConfig>) -> impl Iterator<Item = Self> {
+        let addresses = configs.iter().map(|config| config.address().to_string()).collect();
+        let distinct = Arc::new(DistinctServers::new(addresses));
+        configs.into_iter().enumerate().map(move |(index, config)| Self {
             server: Server::new(config),
-            distinct: Arc::clone(distinct),
-            number,
-            floor: TokenFloor::default(),
-            tenure: Tenure::default(),
-        }
+            distinct: Arc::clone(&distinct),
+            index,
+            floor: RestartFloor::default(),
+            uptime: Uptime::default(),
+        })
     }
 
     /// Returns the server's current run, unless another address leads to the same server.
     async fn identify<'a>(&self, connection: &'a Arc<Connection>) -> Result<&'a ServerRun> {
         let run = connection.server_run().await?;
-        self.distinct.check(self.number, &run.id).map(|()| run)
+        self.distinct.check(self.index, &run.id).map(|()| run)
     }
 
     /// Runs a script that may grant the lock, and checks that the server may vote.
     async fn vote(&self, connection: &Arc<Connection>, script: impl Future<Output = Result<Answer>>) -> Result<Vote> {
         let run = self.identify(connection).await?;
-        // Before the request is sent: if the server is old enough now, it will be when it answers.
-        let age = self.tenure.age(run);
+        // An uptime that is sufficient before the request is sent is also sufficient when the server responds.
+        let age = self.uptime.observe(run);
         // The checks are pipelined with the script, so it may have run even if they fail.
         let ((), (), answer) = tokio::try_join!(
             self.server.check_settings(connection).map_err(Error::with_possible_effect),
@@ -75,12 +77,12 @@ impl Redis {
     }
 
     /// Runs a script that grants nothing. A server that has lost its vote may still store the lock.
-    async fn unchecked(
+    async fn vote_unchecked(
         &self,
         connection: &Arc<Connection>,
         script: impl Future<Output = Result<Answer>>,
     ) -> Result<Vote> {
-        let age = self.tenure.age(connection.server_run().await?);
+        let age = self.uptime.observe(connection.server_run().await?);
         Ok(Vote { answer: script.await?, age })
     }
 
@@ -94,7 +96,7 @@ impl Redis {
     }
 
     /// Acquires, extends and releases a lock on this server alone.
-    async fn try_out(&self, claim: &Claim) -> Result<()> {
+    async fn run_trial_lock(&self, claim: &Claim) -> Result<()> {
         let connection = self.server.connection().await?;
         self.identify(&connection).await?;
         let send = async |claim: &Claim, action: Action| {
@@ -104,7 +106,7 @@ impl Redis {
                 _ => scripts::run(&connection, keys, &request, 0, TRIAL_RETENTION).await,
             }
         };
-        let mut grant = Grant { owner: claim.owner, token: token_generator::now() };
+        let mut grant = Grant { owner: claim.owner, token: wall_micros() };
         let mut answer = send(claim, Action::Acquire(grant)).await?;
         if let Answer::OffTime(time) = answer {
             grant.token = time;
@@ -121,7 +123,7 @@ impl Redis {
         }
         match answer {
             Answer::Yes(_) => self.identify(&connection).await.map(drop),
-            // Another program that deletes all keys, say.
+            // For example, another program may have deleted all keys.
             _ => Err(Error::new(ErrorKind::Unavailable, "a test lock disappeared immediately after it was acquired")),
         }
     }
@@ -137,8 +139,8 @@ impl Instance for Redis {
         self.distinct_server().await?.inspect(&name).await
     }
 
-    async fn list(self: Arc<Self>, beginning: String) -> Result<Vec<(LockName, StoredGrant)>> {
-        self.distinct_server().await?.list(&beginning).await
+    async fn list(self: Arc<Self>, prefix: String) -> Result<Vec<(LockName, StoredGrant)>> {
+        self.distinct_server().await?.list(&prefix).await
     }
 
     async fn watch(self: Arc<Self>, claim: Arc<Claim>, what: Watching) {
@@ -146,7 +148,7 @@ impl Instance for Redis {
     }
 
     async fn preflight(self: Arc<Self>) -> Vec<Finding> {
-        let mut findings = self.server.preflight(async |claim| self.try_out(claim).await).await;
+        let mut findings = self.server.preflight(async |claim| self.run_trial_lock(claim).await).await;
         if findings.iter().all(|finding| finding.error.is_none())
             && let Ok(connection) = self.server.connection().await
             && connection.server_run().await.is_ok_and(ServerRun::has_negative_uptime)
@@ -159,7 +161,7 @@ impl Instance for Redis {
             ));
         }
         if findings.iter().all(|finding| finding.error.is_none()) {
-            findings.push(check_shared(async |claim| self.try_out(&claim).await).await);
+            findings.push(check_shared(async |claim| self.run_trial_lock(&claim).await).await);
         }
         findings
     }
@@ -170,7 +172,8 @@ impl Instance for Redis {
 
     async fn end(self: Arc<Self>, request: Arc<Request>, proposed: u64) -> Result<Vote> {
         let connection = self.server.connection().await?;
-        self.unchecked(&connection, scripts::run(&connection, self.server.keys(), &request, proposed, RETENTION)).await
+        self.vote_unchecked(&connection, scripts::run(&connection, self.server.keys(), &request, proposed, RETENTION))
+            .await
     }
 
     fn can_share(&self) -> bool {
@@ -181,7 +184,7 @@ impl Instance for Redis {
         let connection = self.server.connection().await?;
         let script = scripts::run_shared(&connection, self.server.keys(), &request, stamp, RETENTION);
         if request.action.ends_grant() {
-            self.unchecked(&connection, script).await
+            self.vote_unchecked(&connection, script).await
         } else {
             self.vote(&connection, script).await
         }
@@ -200,7 +203,7 @@ impl Instance for Redis {
                 (false, false) => self.server.delete_intent(&connection, &claim).await,
             }
         };
-        self.unchecked(&connection, script.map_ok(|()| Answer::Yes(Duration::ZERO))).await
+        self.vote_unchecked(&connection, script.map_ok(|()| Answer::Yes(Duration::ZERO))).await
     }
 
     fn has_watermarks(&self) -> bool {
@@ -220,7 +223,7 @@ impl Instance for Redis {
     }
 
     async fn quick_preflight(self: Arc<Self>) -> Vec<Finding> {
-        self.server.run_preflight(true, async |claim| self.try_out(claim).await).await
+        self.server.run_preflight(true, async |claim| self.run_trial_lock(claim).await).await
     }
 
     async fn time(&self) -> Option<Result<u64>> {

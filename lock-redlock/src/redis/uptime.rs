@@ -1,37 +1,37 @@
-//! Detects a server that has taken over an address, and so lacks the grants of its predecessor.
+//! The uptime that counts for a vote. It restarts when another server takes over the address, without its grants.
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use lock_core::{BootTime, Clock};
 use lock_redis::parts::ServerRun;
 
-/// How long the same run of a server has been at one address, as far as this client has seen.
+/// Tracks how long one address has led to the same server process, as far as this client has observed.
 #[derive(Debug, Default)]
-pub(crate) struct Tenure(Mutex<Option<Seen>>);
+pub(super) struct Uptime(Mutex<Option<Observed>>);
 
 #[derive(Debug)]
-struct Seen {
+struct Observed {
     run_id: String,
-    last: BootTime,
-    /// When the client first met this run, if it was running elsewhere before.
-    arrived: Option<BootTime>,
+    last_contact: BootTime,
+    /// When the client first reached this process, if it was running elsewhere before.
+    took_over: Option<BootTime>,
 }
 
-impl Tenure {
+impl Uptime {
     /// Records that the address leads to `run`, and returns for how long it has done so.
-    pub(crate) fn age(&self, run: &ServerRun) -> Duration {
+    pub(super) fn observe(&self, run: &ServerRun) -> Duration {
         let uptime = run.age();
         let now = Clock::system().now();
         let mut known = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let seen = match known.as_mut() {
-            Some(seen) if seen.run_id == run.id => seen,
+        let observed = match known.as_mut() {
+            Some(observed) if observed.run_id == run.id => observed,
             previous => {
                 // A restarted server cannot be older than the last contact with its previous run.
-                let arrived = previous.filter(|previous| uptime > now.since(previous.last)).map(|_| now);
-                known.insert(Seen { run_id: run.id.clone(), last: now, arrived })
+                let took_over = previous.filter(|previous| uptime > now.since(previous.last_contact)).map(|_| now);
+                known.insert(Observed { run_id: run.id.clone(), last_contact: now, took_over })
             }
         };
-        seen.last = now;
-        seen.arrived.map_or(uptime, |arrived| now.since(arrived))
+        observed.last_contact = now;
+        observed.took_over.map_or(uptime, |took_over| now.since(took_over))
     }
 }

@@ -11,6 +11,7 @@ use lock_core::OwnerId;
 
 #[doc(hidden)]
 pub use self::shared::SharedRecord;
+use crate::micros::micros;
 
 /// The maximum distance between a proposed fencing token and the server's time. Both are in microseconds since the Unix
 /// epoch.
@@ -102,7 +103,7 @@ impl LockRecord {
                 Decision::Yes
             }
             Action::Extend(_) => Decision::No,
-            // Also for a held lock, so that the client corrects its token before withdrawing it raises the fence.
+            // A held lock reports this too, so that the client corrects its token before a withdrawal raises the fence.
             Action::Acquire(grant) if grant.token.abs_diff(now) > window => Decision::OffTime(now),
             Action::Acquire(grant) | Action::Restore(grant) if held.is_some_and(|held| held.owner != grant.owner) => {
                 Decision::No
@@ -150,7 +151,7 @@ impl LockState {
             }
             Action::Extend(_) => Decision::No,
             Action::Acquire(grant) | Action::Restore(grant) => {
-                // A claim's earlier grant makes room for its next one.
+                // A claim's next grant may replace its earlier one.
                 if self.held.is_some_and(|held| held.owner != grant.owner) {
                     return Decision::No;
                 }
@@ -177,9 +178,4 @@ impl LockState {
             }
         }
     }
-}
-
-/// A duration in the unit of tokens.
-pub(crate) fn micros(duration: Duration) -> u64 {
-    duration.as_micros().try_into().unwrap_or(u64::MAX)
 }

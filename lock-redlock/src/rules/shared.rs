@@ -4,20 +4,21 @@ use std::time::Duration;
 
 use lock_core::OwnerId;
 
-use super::{Action, Decision, FENCE_AHEAD, Grant, LockRecord, TOKEN_WINDOW, micros};
+use super::{Action, Decision, FENCE_AHEAD, Grant, LockRecord, TOKEN_WINDOW};
+use crate::micros::micros;
 
 /// The state that a server stores for a lock that may have readers.
 #[doc(hidden)]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, PartialOrd, Ord)]
 #[non_exhaustive]
 pub struct SharedRecord {
-    /// What writers use. While there are readers, it is held by a placeholder with token 0.
+    /// The record that writers use. While there are readers, it is held by a placeholder with token 0.
     pub record: LockRecord,
     /// The remaining TTL of the writer's grant or of the placeholder.
     pub left: Duration,
     /// Each reader's token and remaining TTL. They count only while the placeholder exists.
     pub readers: BTreeMap<OwnerId, (u64, Duration)>,
-    /// What a new reader's token has to exceed while the placeholder exists.
+    /// The value that a new reader's token has to exceed while the placeholder exists.
     pub floor: u64,
     /// The waiting writer that blocks new readers, and for how long.
     pub intent: Option<(OwnerId, Duration)>,
@@ -34,20 +35,20 @@ impl SharedRecord {
         self.readers.get(&owner).copied().filter(|_| self.is_shared())
     }
 
-    /// Lets time pass, and removes what expires.
+    /// Advances the time by `elapsed`, and removes the grants and the intent that expire.
     pub fn pass(&mut self, elapsed: Duration) {
-        let remains = |left: &mut Duration| {
+        let count_down = |left: &mut Duration| {
             *left = left.saturating_sub(elapsed);
             !left.is_zero()
         };
-        if !remains(&mut self.left) {
+        if !count_down(&mut self.left) {
             self.record.state.held = None;
         }
-        self.readers.retain(|_, (_, left)| remains(left));
-        self.intent.take_if(|(_, left)| !remains(left));
+        self.readers.retain(|_, (_, left)| count_down(left));
+        self.intent.take_if(|(_, left)| !count_down(left));
     }
 
-    /// Sets or renews the intent of `owner`, or deletes it without a `lifetime`. Another writer's stays as it is.
+    /// Sets or renews the intent of `owner`, or deletes it if `lifetime` is `None`. Another writer's is kept.
     pub fn set_intent(&mut self, owner: OwnerId, lifetime: Option<Duration>) {
         if self.intent.is_none_or(|(writer, _)| writer == owner) {
             self.intent = lifetime.map(|lifetime| (owner, lifetime));
@@ -85,7 +86,7 @@ impl SharedRecord {
         let floor = if self.is_shared() { self.floor } else { self.record.state.fence };
         let own = self.reader(grant.owner).map(|(token, _)| token);
         let window = micros(TOKEN_WINDOW);
-        let is_late = if is_new { grant.token <= floor } else { stamp <= floor || grant.token <= self.record.ended };
+        let is_stale = if is_new { grant.token <= floor } else { stamp <= floor || grant.token <= self.record.ended };
         if own == Some(grant.token) {
             self.store(grant, floor, ttl)
         } else if is_new && grant.token.abs_diff(now) > window {
@@ -97,7 +98,7 @@ impl SharedRecord {
             Decision::No
         } else if is_new && floor >= now + window {
             Decision::OffTime(now)
-        } else if is_late || own > Some(grant.token) {
+        } else if is_stale || own > Some(grant.token) {
             Decision::Below(floor.max(own.unwrap_or(0)))
         } else {
             self.store(grant, floor, ttl)

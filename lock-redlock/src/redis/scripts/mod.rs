@@ -13,7 +13,7 @@ use crate::instance::{Answer, Request};
 use crate::rules::{Action, FENCE_AHEAD, Grant, TOKEN_WINDOW};
 
 static ACQUIRE: Lazy<Script> = Lazy::new(|| Script::new(with_prelude(&[include_str!("acquire.lua")])));
-static END: Lazy<Script> = Lazy::new(|| Script::eager(with_prelude(&[include_str!("release.lua")])));
+static RELEASE: Lazy<Script> = Lazy::new(|| Script::eager(with_prelude(&[include_str!("release.lua")])));
 static READER: Lazy<Script> = Lazy::new(|| Script::eager(with_prelude(&[READERS_LUA, include_str!("reader.lua")])));
 
 fn with_prelude(files: &[&str]) -> &'static str {
@@ -21,7 +21,7 @@ fn with_prelude(files: &[&str]) -> &'static str {
 }
 
 /// Runs the script for `request`. The fence outlives a release by `retention`. For `proposed`, see `Instance::end`.
-pub(crate) async fn run(
+pub(super) async fn run(
     connection: &Arc<Connection>,
     keys: &Keys,
     request: &Request,
@@ -30,7 +30,7 @@ pub(crate) async fn run(
 ) -> Result<Answer> {
     let keys: [Word<'_>; 2] = [&keys.lock(&request.name), &keys.beside(&request.name, "fence")];
     let retention = millis(retention);
-    let patience = patience(request.ttl);
+    let stall_timeout = patience(request.ttl);
     let (pattern, granted, proposed) = match request.action {
         Action::Acquire(grant) | Action::Restore(grant) | Action::Extend(grant) => {
             let window = TOKEN_WINDOW.as_micros();
@@ -41,7 +41,7 @@ pub(crate) async fn run(
                 Action::Restore(_) => &args[..5],
                 _ => &args,
             };
-            return acquired(connection.run(&ACQUIRE, &keys, args, patience).await?);
+            return parse_acquire(connection.run(&ACQUIRE, &keys, args, stall_timeout).await?);
         }
         Action::Withdraw(Grant { owner, token }) => (format!("^{owner} {token} "), Some(0), token),
         Action::End(Grant { owner, token }) => (format!("^{owner} "), Some(token), proposed),
@@ -50,11 +50,11 @@ pub(crate) async fn run(
     };
     let granted = granted.as_ref().map_or(&"" as Word<'_>, |token| token);
     let args: [Word<'_>; 5] = [&retention, &pattern, granted, &proposed, &FENCE_AHEAD.as_micros()];
-    ended(connection.run(&END, &keys, &args, patience).await?)
+    parse_release(connection.run(&RELEASE, &keys, &args, stall_timeout).await?)
 }
 
 /// Like [`run`], for a reader. For `stamp`, see `Instance::ask_shared`.
-pub(crate) async fn run_shared(
+pub(super) async fn run_shared(
     connection: &Arc<Connection>,
     keys: &Keys,
     request: &Request,
@@ -77,18 +77,18 @@ pub(crate) async fn run_shared(
     let args: [Word<'_>; 9] =
         [&millis(retention), &action, owner, &token, &stamp, &millis(request.ttl), &request.about, &window, &ahead];
     let response = connection.run(&READER, &keys, &args, patience(request.ttl)).await?;
-    if request.action.ends_grant() { ended(response) } else { acquired(response) }
+    if request.action.ends_grant() { parse_release(response) } else { parse_acquire(response) }
 }
 
-fn acquired(answer: Value) -> Result<Answer> {
-    let values = match answer {
-        Value::Int(left) => return Ok(Answer::Yes(Duration::from_millis(left.try_into().unwrap_or_default()))),
+fn parse_acquire(response: Value) -> Result<Answer> {
+    let values = match response {
+        Value::Int(ttl) => return Ok(Answer::Yes(Duration::from_millis(ttl.try_into().unwrap_or_default()))),
         Value::Array(values) => values,
         other => return Err(unexpected(&other)),
     };
-    if let [Value::BulkString(what), Value::BulkString(number)] = &values[..] {
+    if let [Value::BulkString(reason), Value::BulkString(number)] = &values[..] {
         let number = std::str::from_utf8(number).ok().and_then(|number| number.parse().ok());
-        return match (&what[..], number) {
+        return match (&reason[..], number) {
             (b"below", Some(fence)) => Ok(Answer::Below(fence)),
             (b"time", Some(time)) => Ok(Answer::OffTime(time)),
             _ => Err(unexpected(&values)),
@@ -97,8 +97,8 @@ fn acquired(answer: Value) -> Result<Answer> {
     Ok(Answer::No(StoredGrant::read(&mut values.into_iter())))
 }
 
-fn ended(answer: Value) -> Result<Answer> {
-    match answer {
+fn parse_release(response: Value) -> Result<Answer> {
+    match response {
         Value::Int(1) => Ok(Answer::Yes(Duration::ZERO)),
         Value::Int(0) => Ok(Answer::No(None)),
         other => Err(unexpected(&other)),

@@ -1,4 +1,4 @@
--- The start of all scripts, after the Redis backend's primary.lua: reads and writes the record of one name.
+-- Reads and writes the record of one lock. Every script starts with the Redis backend's primary.lua and this file.
 --
 -- KEYS: the lock, its fence
 -- ARGV[1]: how long the fence is kept after a release, in ms
@@ -21,7 +21,7 @@ local function server_time()
     return time[1] * 1000000 + time[2]
 end
 
--- Whether the last grant here has time left, judging by the TTL of the fence.
+-- Returns whether the last grant is not yet due to expire, which the TTL of the fence shows.
 local function is_unexpired()
     return redis.call('PTTL', KEYS[2]) > held_retention
 end

@@ -150,7 +150,7 @@ impl Redlock {
         let Some(round) = &mut asking.round else { return };
         let (Action::Acquire(grant) | Action::Extend(grant)) = action else { return };
         round.votes.add(is_old);
-        if !round.votes.carry(self.servers) {
+        if !round.votes.is_quorum(self.servers) {
             return;
         }
         // Counted from before the first request, and an extension is too late when the lease is over.

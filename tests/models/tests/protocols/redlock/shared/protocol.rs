@@ -191,7 +191,7 @@ impl Scenario {
         let client = &mut state.clients[number];
         let Some((votes, until)) = &mut client.round else { return };
         votes.add(is_old);
-        if !votes.carry(SERVERS) {
+        if !votes.is_quorum(SERVERS) {
             return;
         }
         (client.until, client.round) = (*until, None);

@@ -1,0 +1,191 @@
+//! Evaluates the votes on one request: a quorum, a rejection, a split vote, or the need for another token.
+use std::cmp::Reverse;
+use std::time::Duration;
+
+use lock_core::Contention;
+use lock_redis::parts::{SHARED, StoredGrant};
+
+use super::responses::{Response, successes};
+use crate::instance::{Answer, Vote};
+use crate::majority::{Votes, majority};
+use crate::micros::micros;
+use crate::rules::TOKEN_WINDOW;
+
+/// The fences or the clocks of healthy servers usually differ by less than this.
+const USUAL_SKEW: Duration = Duration::from_secs(1);
+
+/// The responses to one request so far.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Tally<'a> {
+    pub(super) responses: &'a [Response<Vote>],
+    pub(super) max_ttl: Duration,
+    pub(super) drift: f64,
+}
+
+impl<'a> Tally<'a> {
+    fn votes(self) -> impl Iterator<Item = &'a Vote> + Clone {
+        successes(self.responses)
+    }
+
+    fn majority(self) -> usize {
+        majority(self.responses.len())
+    }
+
+    pub(crate) fn accepted(self) -> Votes {
+        let mut accepted = Votes::default();
+        for vote in self.votes().filter(|vote| matches!(vote.answer, Answer::Yes(_))) {
+            accepted.add(vote.age >= self.max_ttl);
+        }
+        accepted
+    }
+
+    pub(crate) fn has_quorum(self) -> bool {
+        self.accepted().is_quorum(self.responses.len())
+    }
+
+    /// Returns whether so many servers have rejected the request that no majority can accept it.
+    pub(crate) fn is_rejected(self) -> bool {
+        let rejected = self.votes().filter(|vote| matches!(vote.answer, Answer::No(_))).count();
+        self.responses.len() - rejected < self.majority()
+    }
+
+    /// Returns whether the pending responses can no longer change the result.
+    pub(crate) fn is_decided(self) -> bool {
+        let pending = self.responses.iter().filter(|response| response.is_none()).count();
+        if pending == 0 || self.has_quorum() {
+            return pending == 0 || self.agrees_on_ttl();
+        }
+        // The request has failed once a majority has responded, and either another token is needed or other clients
+        // hold too many servers.
+        let accepted = self.accepted();
+        let at_best = Votes { yes: accepted.yes + pending, of_old: accepted.of_old + pending };
+        let may_be_free = accepted.yes + self.fences().count() + pending;
+        !at_best.is_quorum(self.responses.len())
+            && self.votes().count() >= self.majority()
+            && if self.needs_another_token() { self.agrees_on_next_token() } else { may_be_free < self.majority() }
+    }
+
+    /// Returns the grant's remaining TTL on the servers that form the quorum, longest first.
+    fn quorum_ttls(self) -> Vec<Duration> {
+        let needs_all = self.accepted().of_old < self.majority();
+        let ttls = self.votes().filter_map(|vote| match vote.answer {
+            Answer::Yes(ttl) if needs_all || vote.age >= self.max_ttl => Some(ttl),
+            _ => None,
+        });
+        let mut ttls = ttls.collect::<Vec<_>>();
+        ttls.sort_unstable_by_key(|ttl| Reverse(*ttl));
+        ttls.truncate(if needs_all { self.responses.len() } else { self.majority() });
+        ttls
+    }
+
+    /// Returns for how long a quorum is certain to store the grant, even if the servers' clocks run fast.
+    pub(crate) fn safe_ttl(self) -> Duration {
+        let ttl = self.quorum_ttls().last().copied().unwrap_or_default();
+        ttl.saturating_sub(ttl.mul_f64(self.drift))
+    }
+
+    /// Returns whether the quorum reports similar TTLs. Otherwise this request may have overtaken an earlier one with a
+    /// longer TTL on one server, and a pending response could report more time.
+    fn agrees_on_ttl(self) -> bool {
+        let ttls = self.quorum_ttls();
+        ttls.first().zip(ttls.last()).is_none_or(|(longest, shortest)| *shortest > *longest / 2)
+    }
+
+    /// Returns the fence and the uptime of each server that would grant the lock for a higher token.
+    fn fences(self) -> impl Iterator<Item = (u64, Duration)> {
+        let below = |vote: &Vote| if let Answer::Below(fence) = vote.answer { Some((fence, vote.age)) } else { None };
+        self.votes().filter_map(below)
+    }
+
+    /// Returns whether a quorum could grant the lock for another token.
+    pub(crate) fn needs_another_token(self) -> bool {
+        let too_low = self.fences().count();
+        self.server_time().is_some() || (too_low > 0 && too_low + self.accepted().yes >= self.majority())
+    }
+
+    /// Returns whether a majority reports similar fences or times. Otherwise one of them may be an outlier.
+    fn agrees_on_next_token(self) -> bool {
+        let target = self.server_time().unwrap_or_else(|| self.fence());
+        let agrees = |vote: &&Vote| match vote.answer {
+            Answer::Below(value) | Answer::OffTime(value) => value.abs_diff(target) < micros(USUAL_SKEW),
+            Answer::Yes(_) | Answer::No(_) => false,
+        };
+        self.votes().filter(agrees).count() >= self.majority()
+    }
+
+    /// Returns the lowest fence that a token must exceed to reach a quorum, or the highest if none is enough.
+    pub(crate) fn fence(self) -> u64 {
+        let mut fences = self.fences().collect::<Vec<_>>();
+        fences.sort_unstable();
+        let mut votes = self.accepted();
+        let sufficient = fences.iter().find(|(_, uptime)| {
+            votes.add(*uptime >= self.max_ttl);
+            votes.is_quorum(self.responses.len())
+        });
+        sufficient.or(fences.last()).map_or(0, |(fence, _)| *fence)
+    }
+
+    /// Returns the servers' time, if a majority has rejected the token as too far from it.
+    pub(crate) fn server_time(self) -> Option<u64> {
+        let time = |vote: &Vote| if let Answer::OffTime(time) = vote.answer { Some(time) } else { None };
+        let mut times = self.votes().filter_map(time).collect::<Vec<_>>();
+        times.sort_unstable();
+        // The median ignores a wrong clock.
+        (times.len() >= self.majority()).then(|| times[times.len() / 2])
+    }
+
+    /// Returns a time that more servers accept, if a minority has narrowly rejected `token` and no quorum is left.
+    pub(crate) fn compromise_time(self, token: u64) -> Option<u64> {
+        let half = micros(TOKEN_WINDOW) / 2;
+        let nearer = |vote: &Vote| match vote.answer {
+            Answer::OffTime(time) if (2 * half..3 * half).contains(&time.abs_diff(token)) => {
+                Some(token.clamp(time.saturating_sub(half), time + half))
+            }
+            _ => None,
+        };
+        self.votes().find_map(nearer).filter(|_| self.contention().is_none())
+    }
+
+    /// Returns, for each vote, the conflicting grant that the server reported.
+    fn conflicts(self) -> impl Iterator<Item = Option<&'a StoredGrant>> + Clone {
+        self.votes().map(|vote| if let Answer::No(stored) = &vote.answer { stored.as_ref() } else { None })
+    }
+
+    /// Returns whether any server has rejected the request because of readers.
+    pub(crate) fn has_readers(self) -> bool {
+        self.conflicts().flatten().any(|stored| stored.value == SHARED)
+    }
+
+    /// Returns whether some servers accepted this claim and no other claim has a majority, so that the lock is free.
+    pub(crate) fn is_split(self) -> bool {
+        let rival = most_common(self.conflicts().flatten());
+        self.accepted().yes > 0 && rival.is_none_or(|(_, copies)| copies < self.majority())
+    }
+
+    /// Describes the contention, if a majority has responded and other clients hold the lock or compete for it.
+    pub(crate) fn contention(self) -> Option<Contention> {
+        let is_held = self.conflicts().any(|stored| stored.is_some());
+        // Each proposal exceeds all earlier tokens. So a higher fence shows that other clients have made proposals in
+        // the meantime, and have withdrawn them as this claim does.
+        let was_outbid = self.needs_another_token() && self.server_time().is_none();
+        if self.votes().count() < self.majority() || !(is_held || was_outbid) {
+            return None;
+        }
+        // The caller should retry when a majority is free. Grants without an expiry are left out.
+        let ttls = self.conflicts().filter_map(|stored| stored.map_or(Some(Duration::ZERO), |stored| stored.left));
+        let mut ttls = ttls.collect::<Vec<_>>();
+        ttls.sort_unstable();
+        let mut contention = Contention::new();
+        contention.retry_after = ttls.get(self.majority() - 1).copied().filter(|ttl| !ttl.is_zero());
+        contention.token = most_common(self.conflicts().flatten())
+            .filter(|(_, copies)| *copies >= self.majority())
+            .and_then(|(stored, _)| stored.token());
+        Some(contention)
+    }
+}
+
+/// Returns the grant that the most servers store, and its number of copies.
+pub(crate) fn most_common<'a>(all: impl Iterator<Item = &'a StoredGrant> + Clone) -> Option<(&'a StoredGrant, usize)> {
+    let copies = |grant: &StoredGrant| all.clone().filter(|other| other.value == grant.value).count();
+    all.clone().map(|grant| (grant, copies(grant))).max_by_key(|(_, copies)| *copies)
+}

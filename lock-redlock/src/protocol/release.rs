@@ -1,0 +1,57 @@
+//! Releases or force-releases a grant on all servers.
+use lock_core::{Claim, FencingToken, LockName, Mode, Release, Result};
+
+use super::restore::Restores;
+use super::token_generator::TokenGenerator;
+use crate::broadcast::Servers;
+use crate::broadcast::tally::Tally;
+use crate::error::no_quorum;
+use crate::inspect;
+use crate::instance::Instance;
+use crate::rules::{Action, Grant};
+
+pub(crate) async fn release<I: Instance>(
+    servers: &Servers<I>,
+    restores: &Restores,
+    tokens: &TokenGenerator,
+    claim: &Claim,
+) -> Result<Release> {
+    restores.stop(claim.owner);
+    // If a call got no response, its proposals may still be in flight.
+    let proposed = if claim.unsure || claim.token.is_none() { tokens.highest_token() } else { 0 };
+    let proposed = if claim.mode == Mode::Shared { proposed.max(tokens.highest_stamp()) } else { proposed };
+    let token = claim.token.map_or(0, FencingToken::as_u64);
+    send(servers, claim, Action::End(Grant { owner: claim.owner, token }), proposed).await
+}
+
+pub(crate) async fn force_release<I: Instance>(
+    servers: &Servers<I>,
+    name: &LockName,
+    only: Option<FencingToken>,
+) -> Result<Release> {
+    let mut claim = Claim::new(name.clone(), servers.max_ttl);
+    if let Some(token) = only {
+        let holders = inspect::holders(servers, name).await?;
+        claim.mode = holders.first().map_or(Mode::Exclusive, |holder| holder.mode);
+        // Ending a token that was never granted would block the restores of the holders.
+        let is_not_held = match claim.mode {
+            Mode::Shared => holders.iter().all(|reader| reader.token.is_some_and(|other| other != token)),
+            _ => inspect::is_held_below(servers, name, token).await,
+        };
+        if is_not_held {
+            return Ok(Release::NotHeld);
+        }
+    }
+    send(servers, &claim, Action::TakeAway(only.map(FencingToken::as_u64)), 0).await
+}
+
+async fn send<I: Instance>(servers: &Servers<I>, claim: &Claim, action: Action, proposed: u64) -> Result<Release> {
+    // Waiting for a quorum lets the next claim acquire the lock. Without one, any majority still confirms the release.
+    let is_final = |tally: Tally<'_>| tally.has_quorum() || tally.is_rejected();
+    let responses = servers.broadcast_release(claim, action, proposed, |so_far| is_final(servers.tally(so_far))).await;
+    let tally = servers.tally(&responses);
+    if tally.has_quorum() || tally.accepted().yes >= servers.majority() {
+        return Ok(Release::Released);
+    }
+    if tally.is_rejected() { Ok(Release::NotHeld) } else { Err(no_quorum(servers, &responses)) }
+}
