@@ -1,4 +1,4 @@
-//! The backend passes the whole suite on real servers, except for the cases that need a queue in order.
+//! The backend passes the whole suite on real servers, except for the cases that need a FIFO queue.
 mod expected_skips;
 
 use std::net::SocketAddr;
@@ -14,21 +14,21 @@ use tokio::runtime::Runtime;
 
 use crate::expected_skips::EXPECTED_SKIPS;
 
-/// Instead of a minute, for which nobody wants to wait after each restart.
+/// Shorter than the default of 60 s, because the tests wait this long after each restart.
 const LONGEST_LEASE: Duration = Duration::from_secs(10);
 
 fn main() -> ExitCode {
-    let mut suites = vec![suite("three servers", start::<3>(Trouble::None))];
+    let mut suites = vec![suite("three servers", start::<3>(Fault::None))];
     if Extra::enabled() {
         let five = [
-            ("five servers", Trouble::None),
-            ("five servers, two dead", Trouble::TwoDead),
-            ("five servers, one silent", Trouble::OneSilent),
+            ("five servers", Fault::None),
+            ("five servers, two dead", Fault::TwoDead),
+            ("five servers, one silent", Fault::OneUnresponsive),
         ];
         // The suites share one pool of threads.
-        suites.extend(five.map(|(name, trouble)| {
-            let suite = suite(&Extra::TOPOLOGIES.tag(name), start::<5>(trouble)).with_parallelism(5);
-            if trouble == Trouble::None { suite } else { suite.with_degraded_service() }
+        suites.extend(five.map(|(name, fault)| {
+            let suite = suite(&Extra::TOPOLOGIES.tag(name), start::<5>(fault)).with_parallelism(5);
+            if fault == Fault::None { suite } else { suite.with_degraded_service() }
         }));
     }
     Suite::run_together(suites)
@@ -36,7 +36,9 @@ fn main() -> ExitCode {
 
 fn suite(name: &str, start: impl Fn() -> Result<Service, String> + Send + Sync + 'static) -> Suite {
     Suite::starting(name, start)
-        .with_processes(|addresses| backend(addresses.split(' ').map(|address| address.parse().expect("it is one"))))
+        .with_processes(|addresses| {
+            backend(addresses.split(' ').map(|address| address.parse().expect("the address is valid")))
+        })
         .with_expected_skips(EXPECTED_SKIPS)
         .with_version(Suite::VERSION)
 }
@@ -46,48 +48,48 @@ fn backend(addresses: impl IntoIterator<Item = SocketAddr>) -> RedlockBackend {
     RedlockBackend::over(addresses.into_iter().map(server), LONGEST_LEASE)
 }
 
-/// What is wrong with some of the servers all the time.
+/// A fault that some of the servers have during the whole suite.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Trouble {
+enum Fault {
     None,
     TwoDead,
-    /// It lets clients connect, and never answers.
-    OneSilent,
+    /// The server accepts connections, and never responds.
+    OneUnresponsive,
 }
 
-/// Servers of their own, with what an operator can do to them.
-fn start<const SERVERS: usize>(trouble: Trouble) -> impl Fn() -> Result<Service, String> {
+/// Returns a function that starts dedicated servers, and injects `fault`.
+fn start<const SERVERS: usize>(fault: Fault) -> impl Fn() -> Result<Service, String> {
     move || {
         if let Some(reason) = REDIS.reason_to_skip() {
             return Err(reason);
         }
-        let runtime = Runtime::new().expect("the system gives threads");
+        let runtime = Runtime::new().expect("the runtime starts");
         let servers = runtime.block_on(Server::start_together(|ports: [_; SERVERS]| ports.map(lock_lab::redis)));
         let servers = servers.map_err(|error| error.to_string())?;
-        let out_of_order = match trouble {
-            Trouble::None => 0,
-            Trouble::TwoDead => 2,
-            Trouble::OneSilent => 1,
+        let faulty = match fault {
+            Fault::None => 0,
+            Fault::TwoDead => 2,
+            Fault::OneUnresponsive => 1,
         };
-        for server in &servers[..out_of_order] {
-            match trouble {
-                Trouble::OneSilent => server.stop(),
+        for server in &servers[..faulty] {
+            match fault {
+                Fault::OneUnresponsive => server.stop(),
                 _ => server.kill(),
             }
             .map_err(|error| error.to_string())?;
         }
-        runtime.block_on(grow_old());
-        Ok(service(servers.into(), out_of_order))
+        runtime.block_on(wait_for_voting_uptime());
+        Ok(service(servers.into(), faulty))
     }
 }
 
-/// The first servers are broken.
-fn service(servers: Vec<Server>, out_of_order: usize) -> Service {
+/// The first `faulty` servers are dead or unresponsive.
+fn service(servers: Vec<Server>, faulty: usize) -> Service {
     let addresses = servers.iter().map(Server::address).collect::<Vec<_>>();
-    let living = addresses[out_of_order..].to_vec();
-    // Somebody may hold the lock on this many servers while another one can still get it.
-    let spare = living.len() - (addresses.len() / 2 + 1);
-    let (evicted, looked, linked, servers) = (living.clone(), living, addresses.clone(), Arc::new(servers));
+    let healthy = addresses[faulty..].to_vec();
+    // One client's grant can remain on this many servers without blocking another client.
+    let spare = healthy.len() - (addresses.len() / 2 + 1);
+    let (evicted, inspected, linked, servers) = (healthy.clone(), healthy, addresses.clone(), Arc::new(servers));
     let text = addresses.iter().map(ToString::to_string).collect::<Vec<_>>().join(" ");
     Service::new(move || backend(addresses.clone()))
         .with_address(text)
@@ -95,20 +97,20 @@ fn service(servers: Vec<Server>, out_of_order: usize) -> Service {
             let servers = evicted.clone();
             async move {
                 for server in servers {
-                    let _: () = ask(server, redis::cmd("DEL").arg(key(&name))).await;
+                    let _: () = query(server, redis::cmd("DEL").arg(key(&name))).await;
                 }
             }
         })
         .with_look(move |name| {
-            let servers = looked.clone();
+            let servers = inspected.clone();
             async move {
-                let mut left = Vec::new();
+                let mut ttls = Vec::new();
                 for server in servers {
-                    left.extend(u64::try_from(ask::<i64>(server, redis::cmd("PTTL").arg(key(&name))).await));
+                    ttls.extend(u64::try_from(query::<i64>(server, redis::cmd("PTTL").arg(key(&name))).await));
                 }
-                left.sort_unstable();
-                let until = left.len().checked_sub(spare + 1).map(|last| left[last]);
-                until.map(|left| Entry::new().with_remaining(Duration::from_millis(left))).into_iter().collect()
+                ttls.sort_unstable();
+                let blocked_for = ttls.len().checked_sub(spare + 1).map(|last| ttls[last]);
+                blocked_for.map(|ttl| Entry::new().with_remaining(Duration::from_millis(ttl))).into_iter().collect()
             }
         })
         .with_link(move || {
@@ -118,17 +120,17 @@ fn service(servers: Vec<Server>, out_of_order: usize) -> Service {
         .with_restart(move || {
             let servers = Arc::clone(&servers);
             async move {
-                for server in &servers[out_of_order..] {
-                    server.restart(Data::Lost).await.expect("it starts again");
+                for server in &servers[faulty..] {
+                    server.restart(Data::Lost).await.expect("the server restarts");
                 }
-                grow_old().await;
+                wait_for_voting_uptime().await;
             }
         })
 }
 
-/// Until the servers are old enough for a vote of their own.
-async fn grow_old() {
-    // Their age may be wrong by a second.
+/// Waits until the servers have been up long enough for their votes to count.
+async fn wait_for_voting_uptime() {
+    // The reported uptime may be off by a second.
     tokio::time::sleep(LONGEST_LEASE + Duration::from_secs(1)).await;
 }
 
@@ -136,12 +138,12 @@ fn key(name: &lock_core::LockName) -> String {
     format!("lock:{name}")
 }
 
-/// Asks a server with a plain client.
-async fn ask<T: redis::FromRedisValue>(address: SocketAddr, command: &redis::Cmd) -> T {
-    let client = redis::Client::open(format!("redis://{address}")).expect("the address is one");
-    // By default it waits half a second for an answer, which a busy machine may need.
-    let patient = redis::AsyncConnectionConfig::new().set_connection_timeout(None).set_response_timeout(None);
+/// Sends a command with a plain Redis client.
+async fn query<T: redis::FromRedisValue>(address: SocketAddr, command: &redis::Cmd) -> T {
+    let client = redis::Client::open(format!("redis://{address}")).expect("the address is valid");
+    // A busy machine can exceed the default response timeout of 500 ms.
+    let no_timeouts = redis::AsyncConnectionConfig::new().set_connection_timeout(None).set_response_timeout(None);
     let mut connection =
-        client.get_multiplexed_async_connection_with_config(&patient).await.expect("the server is there");
-    command.query_async(&mut connection).await.expect("the server answers")
+        client.get_multiplexed_async_connection_with_config(&no_timeouts).await.expect("the server is up");
+    command.query_async(&mut connection).await.expect("the server responds")
 }

@@ -13,23 +13,23 @@ use lock_redlock::rules::{Action, Grant};
 use lock_redlock::{RedlockBackend, RedlockConfig};
 use tokio::time::sleep;
 
-use crate::memory::Memory;
+use crate::memory::MemoryServer;
 
 const TTL: Duration = Duration::from_secs(30);
 
 /// The longest backoff of a restore, and a margin.
 const BACKOFF: Duration = Duration::from_millis(1100);
 
-/// Three servers that have their own votes, and a claim.
+/// Three servers whose votes count, and a claim.
 struct Holder {
-    servers: [Memory; 3],
-    backend: RedlockBackend<Memory>,
+    servers: [MemoryServer; 3],
+    backend: RedlockBackend<MemoryServer>,
     claim: Claim,
 }
 
 impl Holder {
     async fn new() -> Self {
-        let servers = ["one", "two", "three"].map(Memory::new);
+        let servers = ["one", "two", "three"].map(MemoryServer::new);
         sleep(RedlockConfig::LONGEST_LEASE).await;
         let backend = RedlockBackend::over(servers.clone(), RedlockConfig::LONGEST_LEASE);
         Self { servers, backend, claim: Claim::new("a".parse().unwrap(), TTL) }
@@ -64,7 +64,7 @@ impl Holder {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_restore_is_retried_until_the_proposal_or_stale_grant_is_gone() {
+async fn a_restore_is_retried_until_the_server_is_free() {
     for is_withdrawn in [true, false] {
         let mut holder = Holder::new().await;
         holder.acquire().await;
@@ -108,9 +108,9 @@ async fn retries_stop_with_a_release_a_close_or_half_the_ttl() {
             _ => sleep(TTL / 2).await,
         }
         sleep(Duration::from_millis(1)).await;
-        let requests = holder.servers[2].asked();
+        let requests = holder.servers[2].request_count();
         sleep(TTL).await;
-        assert_eq!(holder.servers[2].asked(), requests, "{end}");
+        assert_eq!(holder.servers[2].request_count(), requests, "{end}");
     }
 }
 
@@ -123,8 +123,8 @@ async fn frequent_extensions_do_not_multiply_the_retries() {
         holder.extend().await;
     }
     sleep(Duration::from_millis(1)).await;
-    let requests = holder.servers[2].asked();
+    let requests = holder.servers[2].request_count();
     sleep(TTL).await;
     // One loop sends 30 on average.
-    assert!((1..100).contains(&(holder.servers[2].asked() - requests)));
+    assert!((1..100).contains(&(holder.servers[2].request_count() - requests)));
 }

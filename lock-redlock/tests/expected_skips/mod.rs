@@ -1,6 +1,6 @@
 //! The conformance cases that Redlock skips.
 
-/// The cases that need a queue in order.
+/// The cases that need a FIFO queue.
 pub(crate) const EXPECTED_SKIPS: [&str; 13] = [
     "2_floor::a_grant_to_a_waiter_lives_as_long_as_promised",
     "3_ceiling::a_place_in_the_queue_ends_of_itself",

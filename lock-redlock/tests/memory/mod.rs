@@ -1,4 +1,4 @@
-//! Servers in this process's memory. They decide by the same rules as real ones, and their time is tokio's.
+//! Servers in this process's memory. They follow the same rules as real ones, and use tokio's clock.
 use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -11,9 +11,9 @@ use lock_redlock::rules::{Action, Decision, Grant, SharedRecord};
 use tokio::sync::watch;
 use tokio::time::sleep;
 
-/// One server, for as many clients as have a clone of it.
+/// One server. Clients share it by cloning it.
 #[derive(Clone)]
-pub(crate) struct Memory {
+pub(crate) struct MemoryServer {
     name: &'static str,
     clock: Clock,
     state: Arc<Mutex<State>>,
@@ -23,11 +23,11 @@ pub(crate) struct Memory {
 struct State {
     started: BootTime,
     locks: BTreeMap<LockName, Lock>,
-    /// How long a request takes to arrive now.
+    /// The maximum network delay of a request.
     delay: Duration,
     /// How many requests have arrived.
-    asked: usize,
-    /// Whether somebody with a higher token is always faster, and then gives up.
+    request_count: usize,
+    /// Whether a rival's withdrawn proposal with a higher token precedes every acquire.
     is_outbidding: bool,
 }
 
@@ -39,54 +39,54 @@ struct Lock {
     about: BTreeMap<OwnerId, String>,
 }
 
-/// When a real connection is given up.
-const LIMIT: Duration = Duration::from_secs(2);
+/// How long a real connection waits for a response.
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(2);
 
-impl Memory {
-    /// A server that has just started.
+impl MemoryServer {
+    /// Creates a server that has just started.
     pub(crate) fn new(name: &'static str) -> Self {
         let clock = Clock::tokio();
         let state = State {
             started: clock.now(),
             locks: BTreeMap::new(),
             delay: Duration::ZERO,
-            asked: 0,
+            request_count: 0,
             is_outbidding: false,
         };
         Self { name, clock, state: Arc::new(Mutex::new(state)), changes: watch::Sender::new(()) }
     }
 
-    /// The server forgets everything and starts again.
+    /// Restarts the server without its data.
     pub(crate) fn restart(&self) {
         let mut state = self.state();
         (state.started, state.locks) = (self.clock.now(), BTreeMap::new());
         self.changes.send_replace(());
     }
 
-    /// The server forgets who has the lock, as when an operator deletes its key.
-    #[allow(dead_code, reason = "only the suite does it")]
+    /// Removes the lock's grant, as when an operator deletes its key.
+    #[allow(dead_code, reason = "only the conformance suite uses it")]
     pub(crate) fn evict(&self, name: &LockName) {
         self.state().lock(name, self.clock.now()).shared.left = Duration::ZERO;
     }
 
-    /// From now on a request takes up to this long to arrive. From 2 s on it never does.
-    #[allow(dead_code, reason = "the suite leaves the network alone")]
+    /// Delays each further request by up to `delay`. From [`RESPONSE_TIMEOUT`] on, requests time out without arriving.
+    #[allow(dead_code, reason = "the conformance suite does not use it")]
     pub(crate) fn delay(&self, delay: Duration) {
         self.state().delay = delay;
     }
 
-    /// From now on somebody asks for each lock with a higher token just before everybody else, and gives it up again.
-    #[allow(dead_code, reason = "the suite has crowds of its own")]
+    /// Makes a rival propose a higher token, and withdraw it, just before each further acquire.
+    #[allow(dead_code, reason = "the conformance suite does not use it")]
     pub(crate) fn outbid(&self) {
         self.state().is_outbidding = true;
     }
 
-    #[allow(dead_code, reason = "the suite does not count")]
-    pub(crate) fn asked(&self) -> usize {
-        self.state().asked
+    #[allow(dead_code, reason = "the conformance suite does not use it")]
+    pub(crate) fn request_count(&self) -> usize {
+        self.state().request_count
     }
 
-    /// The lock as it stands here.
+    /// Returns the grant that this server stores.
     pub(crate) fn stored(&self, name: &LockName) -> Option<StoredGrant> {
         self.state().lock(name, self.clock.now()).stored()
     }
@@ -95,12 +95,12 @@ impl Memory {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    async fn arrive(&self) -> Result<()> {
+    async fn receive(&self) -> Result<()> {
         let delay = self.state().delay;
         if delay > Duration::ZERO {
-            sleep(if delay < LIMIT { delay.mul_f64(fastrand::f64()) } else { LIMIT }).await;
+            sleep(if delay < RESPONSE_TIMEOUT { delay.mul_f64(fastrand::f64()) } else { RESPONSE_TIMEOUT }).await;
         }
-        if delay >= LIMIT {
+        if delay >= RESPONSE_TIMEOUT {
             return Err(Error::new(ErrorKind::Unavailable, format!("{}: no response", self.name)));
         }
         Ok(())
@@ -108,7 +108,7 @@ impl Memory {
 }
 
 impl State {
-    /// What is kept of a name, without what has expired.
+    /// Returns the state of a lock, after removing its expired grants.
     fn lock(&mut self, name: &LockName, now: BootTime) -> &mut Lock {
         let new = || Lock { shared: SharedRecord::default(), updated: now, about: BTreeMap::new(), watermark: 0 };
         let lock = self.locks.entry(name.clone()).or_insert_with(new);
@@ -129,21 +129,21 @@ impl Lock {
         StoredGrant::new(format!("{} {} {}", grant.owner, grant.token, self.about[&grant.owner]), Some(left))
     }
 
-    /// Returns what keeps a claim from the lock.
-    fn obstacle(&self, mode: Mode) -> Option<StoredGrant> {
+    /// Returns the grant or the intent that blocks a claim.
+    fn conflict(&self, mode: Mode) -> Option<StoredGrant> {
         let intent = self.shared.intent.filter(|_| mode == Mode::Shared);
         let stored = self.stored().filter(|_| mode == Mode::Exclusive || !self.shared.is_shared());
         stored.or(intent.map(|(_, left)| StoredGrant::new("a waiting writer", Some(left))))
     }
 }
 
-impl Memory {
+impl MemoryServer {
     async fn decide(&self, request: &Request, mode: Mode, stamp: u64) -> Result<Vote> {
-        self.arrive().await?;
-        let wall = Clock::wall().duration_since(SystemTime::UNIX_EPOCH).expect("it is later").as_micros();
-        let wall = wall.try_into().expect("it is not that late");
+        self.receive().await?;
+        let wall = Clock::wall().duration_since(SystemTime::UNIX_EPOCH).expect("the clock is after 1970").as_micros();
+        let wall = wall.try_into().expect("the time fits in 64 bits");
         let (mut state, now) = (self.state(), self.clock.now());
-        state.asked += 1;
+        state.request_count += 1;
         let (age, is_outbidding) = (now.since(state.started), state.is_outbidding);
         let lock = state.lock(&request.name, now);
         if let Action::Acquire(grant) = request.action
@@ -165,7 +165,7 @@ impl Memory {
                 self.changes.send_replace(());
                 Answer::Yes(Duration::ZERO)
             }
-            (Decision::No, _) => Answer::No(lock.obstacle(mode)),
+            (Decision::No, _) => Answer::No(lock.conflict(mode)),
             (Decision::Below(fence), _) => Answer::Below(fence),
             (Decision::OffTime(time), _) => Answer::OffTime(time),
         };
@@ -177,11 +177,11 @@ impl Memory {
         let lock = state.lock(&claim.name, self.clock.now());
         let is_writer = lock.shared.record.state.held.is_some_and(|held| held.owner == claim.owner);
         let is_own = is_writer || lock.shared.reader(claim.owner).is_some();
-        if what == Watching::Turn { is_own || lock.obstacle(claim.mode).is_none() } else { !is_own }
+        if what == Watching::Turn { is_own || lock.conflict(claim.mode).is_none() } else { !is_own }
     }
 }
 
-impl Instance for Memory {
+impl Instance for MemoryServer {
     async fn ask(self: Arc<Self>, request: Arc<Request>) -> Result<Vote> {
         self.decide(&request, Mode::Exclusive, 0).await
     }
@@ -195,7 +195,7 @@ impl Instance for Memory {
     }
 
     async fn holders(self: Arc<Self>, name: LockName) -> Result<Vec<Holder>> {
-        self.arrive().await?;
+        self.receive().await?;
         let mut state = self.state();
         let lock = &*state.lock(&name, self.clock.now());
         let readers = lock.shared.readers.iter().filter(|_| lock.shared.is_shared());
@@ -204,7 +204,7 @@ impl Instance for Memory {
     }
 
     async fn set_intent(self: Arc<Self>, claim: Arc<Claim>, is_waiting: bool) -> Result<Vote> {
-        self.arrive().await?;
+        self.receive().await?;
         let (mut state, now) = (self.state(), self.clock.now());
         let lifetime = is_waiting.then(|| claim.ttl.min(Duration::from_secs(6)));
         state.lock(&claim.name, now).shared.set_intent(claim.owner, lifetime);
@@ -217,7 +217,7 @@ impl Instance for Memory {
     }
 
     async fn raise_watermark(self: Arc<Self>, name: LockName, to: u64) -> Result<u64> {
-        self.arrive().await?;
+        self.receive().await?;
         let mut state = self.state();
         let watermark = &mut state.lock(&name, self.clock.now()).watermark;
         *watermark = to.max(*watermark);
@@ -225,25 +225,25 @@ impl Instance for Memory {
     }
 
     async fn clear_watermark(self: Arc<Self>, name: LockName) -> Result<()> {
-        self.arrive().await?;
+        self.receive().await?;
         self.state().lock(&name, self.clock.now()).watermark = 0;
         Ok(())
     }
 
     async fn list_watermarks(self: Arc<Self>) -> Result<Vec<LockName>> {
-        self.arrive().await?;
+        self.receive().await?;
         Ok(self.state().locks.iter().filter(|(_, lock)| lock.watermark > 0).map(|(name, _)| name.clone()).collect())
     }
 
     async fn inspect(self: Arc<Self>, name: LockName) -> Result<Option<StoredGrant>> {
-        self.arrive().await?;
+        self.receive().await?;
         Ok(self.stored(&name))
     }
 
-    async fn list(self: Arc<Self>, beginning: String) -> Result<Vec<(LockName, StoredGrant)>> {
-        self.arrive().await?;
+    async fn list(self: Arc<Self>, prefix: String) -> Result<Vec<(LockName, StoredGrant)>> {
+        self.receive().await?;
         let names =
-            self.state().locks.keys().filter(|name| name.as_str().starts_with(&beginning)).cloned().collect::<Vec<_>>();
+            self.state().locks.keys().filter(|name| name.as_str().starts_with(&prefix)).cloned().collect::<Vec<_>>();
         Ok(names.into_iter().filter_map(|name| self.stored(&name).map(|stored| (name, stored))).collect())
     }
 
@@ -253,7 +253,7 @@ impl Instance for Memory {
     }
 
     async fn preflight(self: Arc<Self>) -> Vec<Finding> {
-        match self.arrive().await {
+        match self.receive().await {
             Ok(()) => vec![Finding::good("version", "memory")],
             Err(error) => vec![Finding::refused("connection", error, "")],
         }
@@ -262,13 +262,13 @@ impl Instance for Memory {
     fn close(&self) {}
 }
 
-impl fmt::Debug for Memory {
+impl fmt::Debug for MemoryServer {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         fmt::Display::fmt(self, f)
     }
 }
 
-impl fmt::Display for Memory {
+impl fmt::Display for MemoryServer {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(self.name)
     }

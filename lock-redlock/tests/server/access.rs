@@ -1,4 +1,4 @@
-//! Logins and TLS, and which servers are unfit for locks.
+//! New servers, servers that fail the preflight checks, and interoperation with other clients.
 use std::time::Duration;
 
 use lock_core::{Backend, ErrorKind, Level, LockClient, Release};
@@ -6,14 +6,14 @@ use lock_lab::{Data, Server, USUAL_TTL};
 use lock_redlock::{RedlockBackend, RedlockConfig};
 use rslock::LockManager;
 
-use crate::support::{acquires, ask, claim, client, config, start, tries, until, with_fast_clock};
+use crate::support::{acquire, claim, client, config, query, start, try_acquire, until, with_fast_clock};
 
-/// As an application does it: with a minute as the longest lease.
+/// Creates a backend as an application does, with the maximum TTL of 60 s.
 fn redlock(addresses: impl IntoIterator<Item = std::net::SocketAddr>) -> RedlockBackend {
     RedlockBackend::new(RedlockConfig::new(addresses.into_iter().map(config)).unwrap())
 }
 
-pub(crate) async fn new_servers_work_at_once_and_say_what_is_missing() {
+pub(crate) async fn new_servers_grant_immediately_and_an_error_names_the_missing_one() {
     let servers = start::<5>().await;
     let client = LockClient::new(redlock(servers.each_ref().map(Server::address)));
     let findings = client.preflight().await.unwrap();
@@ -35,9 +35,9 @@ pub(crate) async fn new_servers_work_at_once_and_say_what_is_missing() {
 pub(crate) async fn one_server_under_two_addresses_is_refused() {
     let servers = start::<2>().await;
     let port = servers[0].address().port();
-    let twice =
+    let with_duplicate =
         [config(servers[0].address()), lock_redis::RedisConfig::new("localhost", port), config(servers[1].address())];
-    let backend = RedlockBackend::new(RedlockConfig::new(twice).unwrap());
+    let backend = RedlockBackend::new(RedlockConfig::new(with_duplicate).unwrap());
     let findings = backend.preflight(USUAL_TTL).await;
     let error = findings.into_iter().find_map(lock_core::Finding::into_error).unwrap();
     let expected = format!("redis at 127.0.0.1:{port} and redis at localhost:{port} are the same server");
@@ -56,7 +56,7 @@ pub(crate) async fn a_replica_or_a_dead_server_is_a_warning_and_both_are_refused
     assert_eq!(worst(&findings), Level::Warning, "{findings:?}");
     servers[2].restart(Data::Lost).await.unwrap();
     let primary = servers[0].address();
-    let () = ask(&servers[1], &format!("REPLICAOF 127.0.0.1 {}", primary.port())).await;
+    let () = query(&servers[1], &format!("REPLICAOF 127.0.0.1 {}", primary.port())).await;
     let findings = redlock(servers.each_ref().map(Server::address)).preflight(USUAL_TTL).await;
     assert_eq!(worst(&findings), Level::Warning, "{findings:?}");
     servers[2].kill().unwrap();
@@ -67,7 +67,7 @@ pub(crate) async fn a_replica_or_a_dead_server_is_a_warning_and_both_are_refused
     }
 }
 
-/// In a rolling upgrade the old clients and the new ones meet, given the same key.
+/// During a migration, rslock's clients and this backend's clients compete for the same key.
 pub(crate) async fn rslock_excludes_and_is_excluded() {
     let servers = start::<3>().await;
     let old = LockManager::new(servers.iter().map(|server| format!("redis://{}", server.address())).collect());
@@ -75,35 +75,35 @@ pub(crate) async fn rslock_excludes_and_is_excluded() {
     let new = RedlockBackend::new(RedlockConfig::new(new).unwrap());
     for _ in 0..20 {
         let held = old.lock(b"a", Duration::from_secs(30)).await.unwrap();
-        assert_eq!(tries(&new, &claim()).await, None);
+        assert_eq!(try_acquire(&new, &claim()).await, None);
         old.unlock(&held).await;
-        let held = acquires(&new).await;
+        let held = acquire(&new).await;
         assert!(old.lock(b"a", Duration::from_secs(30)).await.is_err());
         assert_eq!(new.release(&held).await.unwrap(), Release::Released);
     }
 }
 
 /// An hour is far more than a server allows for a token.
-pub(crate) async fn a_client_whose_clock_is_wrong_gets_the_lock_and_leaves_it_to_others() {
+pub(crate) async fn a_client_with_a_wrong_clock_acquires_and_does_not_block_others() {
     let servers = start::<3>().await;
     let addresses = servers.each_ref().map(Server::address);
     let last = with_fast_clock(3600, async move {
         let client = client(addresses);
         let mut last = None;
         for _ in 0..5 {
-            let mut held = acquires(&client).await;
+            let mut held = acquire(&client).await;
             assert!(held.token > last);
             last = held.token;
-            // It has to stop whatever may still be on its way then.
+            // A claim in doubt makes the release also reject the proposals in flight.
             held.unsure = true;
             assert_eq!(client.release(&held).await.unwrap(), Release::Released);
         }
         last
     })
     .await;
-    let (here, mut claim) = (client(addresses), claim());
+    let (normal, mut claim) = (client(addresses), claim());
     until(async || {
-        claim.token = tries(&here, &claim).await;
+        claim.token = try_acquire(&normal, &claim).await;
         claim.token.is_some()
     })
     .await;

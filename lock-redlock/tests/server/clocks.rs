@@ -9,39 +9,39 @@ use lock_redlock::rules::{Action, Grant};
 use tokio::runtime::Handle;
 
 use crate::support::{
-    acquires, ask, claim, client, config, decides, grow_old, now, start, start_with_clocks, tries, until,
-    with_fast_clock,
+    acquire, claim, client, config, now, query, send_action, start, start_with_clocks, try_acquire, until,
+    wait_for_voting_uptime, with_fast_clock,
 };
 
-pub(crate) async fn a_refused_client_with_a_fast_clock_does_not_block_the_lock() {
+pub(crate) async fn a_rejected_client_with_a_fast_clock_does_not_block_the_lock() {
     let servers = start::<3>().await;
     let addresses = servers.each_ref().map(Server::address);
     for seconds in [11, 60] {
         for server in &servers {
-            let () = ask(server, "SET lock:a other").await;
+            let () = query(server, "SET lock:a other").await;
         }
         with_fast_clock(seconds, async move {
             let fast = client(addresses);
-            assert_eq!(tries(&fast, &claim()).await, None);
+            assert_eq!(try_acquire(&fast, &claim()).await, None);
             fast.close().await;
         })
         .await;
         for server in &servers {
-            let () = ask(server, "DEL lock:a").await;
+            let () = query(server, "DEL lock:a").await;
         }
-        acquires(&client(addresses)).await;
+        acquire(&client(addresses)).await;
     }
 }
 
 pub(crate) async fn tokens_increase_after_all_servers_restart() {
     let servers = start::<3>().await;
     let addresses = servers.each_ref().map(Server::address);
-    let mut last = with_fast_clock(9, async move { acquires(&client(addresses)).await.token }).await;
+    let mut last = with_fast_clock(9, async move { acquire(&client(addresses)).await.token }).await;
     for _ in 0..2 {
         for server in &servers {
             server.restart(Data::Lost).await.unwrap();
         }
-        let next = acquires(&client(addresses)).await.token;
+        let next = acquire(&client(addresses)).await.token;
         assert!(next > last, "{next:?} after {last:?}");
         last = next;
     }
@@ -51,11 +51,11 @@ pub(crate) async fn tokens_increase_after_all_servers_restart() {
 pub(crate) async fn a_server_with_a_wrong_clock_is_reported_and_outvoted() {
     let (servers, clocks) = start_with_clocks().await;
     let addresses = servers.each_ref().map(Server::address);
-    grow_old().await;
+    wait_for_voting_uptime().await;
     for (offset, expected) in [(8, "s ahead of"), (30, "s ahead of"), (-3600, "s behind")] {
         clocks.set_offset(0, offset).unwrap();
         // The server computes its uptime from a cached time.
-        soon(until(async || ask::<String>(&servers[0], "INFO server").await.contains("seconds:-") == (offset < 0)))
+        soon(until(async || query::<String>(&servers[0], "INFO server").await.contains("seconds:-") == (offset < 0)))
             .await;
         let backend = client(addresses);
         let mut findings = backend.preflight(USUAL_TTL).await;
@@ -64,7 +64,7 @@ pub(crate) async fn a_server_with_a_wrong_clock_is_reported_and_outvoted() {
         let [finding] = &findings[..] else { panic!("{findings:?}") };
         assert_eq!((finding.level, finding.check), (Level::Warning, "clock"));
         assert!(finding.found.contains(expected) && finding.found.contains(&addresses[0].to_string()), "{finding:?}");
-        backend.release(&acquires(&backend).await).await.unwrap();
+        backend.release(&acquire(&backend).await).await.unwrap();
     }
     clocks.set_offset(1, 30).unwrap();
     assert!(refusal(client(addresses).preflight(USUAL_TTL).await).is_some());
@@ -81,22 +81,22 @@ pub(crate) async fn a_clock_that_is_set_back_does_not_block_a_restore() {
         let waiter = claim();
         let proposal = Grant { owner: waiter.owner, token: now() };
         for action in [Action::Acquire(proposal), Action::Withdraw(proposal)] {
-            assert!(matches!(decides(&redis, &waiter, action).await, Answer::Yes(_)));
+            assert!(matches!(send_action(&redis, &waiter, action).await, Answer::Yes(_)));
         }
     }
-    assert!(matches!(decides(&redis, &holder, Action::Restore(grant)).await, Answer::Yes(_)));
+    assert!(matches!(send_action(&redis, &holder, Action::Restore(grant)).await, Answer::Yes(_)));
 }
 
 /// The third server is dead, and the client's clock is within the window of only one of the others.
 pub(crate) async fn one_attempt_finds_a_token_that_two_different_clocks_accept() {
     let (servers, clocks) = start_with_clocks().await;
-    // This also makes both servers old, so that they have votes and no token floors.
+    // This also raises both servers' uptime, so that their votes count and they have no token floors.
     clocks.set_offset(0, 100).unwrap();
     clocks.set_offset(1, 112).unwrap();
     servers[2].kill().unwrap();
     for server in &servers[..2] {
         soon(until(async || {
-            let info: String = ask(server, "INFO server").await;
+            let info: String = query(server, "INFO server").await;
             info.lines().any(|line| line.strip_prefix("uptime_in_seconds:").is_some_and(|uptime| uptime.len() > 2))
         }))
         .await;
@@ -105,7 +105,7 @@ pub(crate) async fn one_attempt_finds_a_token_that_two_different_clocks_accept()
     with_fast_clock(100, async move {
         let error = refusal(backend.preflight(USUAL_TTL).await);
         assert!(error.is_none(), "{error:?}");
-        acquires(&backend).await;
+        acquire(&backend).await;
     })
     .await;
 }

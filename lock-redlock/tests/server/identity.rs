@@ -7,7 +7,7 @@ use lock_redlock::instance::{Instance, Request};
 use lock_redlock::rules::{Action, Grant};
 use lock_redlock::{Redis, RedlockBackend, RedlockConfig};
 
-use crate::support::{LONGEST_LEASE, ask, claim, config, grow_old, now, start, until};
+use crate::support::{LONGEST_LEASE, claim, config, now, query, start, until, wait_for_voting_uptime};
 
 pub(crate) async fn a_server_that_was_just_demoted_does_not_report_a_loss() {
     let [server] = start().await;
@@ -21,16 +21,16 @@ pub(crate) async fn a_server_that_was_just_demoted_does_not_report_a_loss() {
             _ if ends => Arc::clone(&instance).end(Request::new(&claim, Action::TakeAway(None)), 0).await,
             _ => Arc::clone(&instance).ask(Request::new(&claim, Action::Extend(grant))).await,
         };
-        let () = ask(&server, "REPLICAOF NO ONE").await;
+        let () = query(&server, "REPLICAOF NO ONE").await;
         send().await.unwrap();
-        let () = ask(&server, &format!("REPLICAOF 127.0.0.1 {}", closed.number())).await;
+        let () = query(&server, &format!("REPLICAOF 127.0.0.1 {}", closed.number())).await;
         assert_eq!(send().await.unwrap_err().kind(), ErrorKind::Unavailable, "{mode:?}, {ends}");
     }
 }
 
 pub(crate) async fn a_spare_that_takes_over_an_address_counts_as_restarted() {
     let [first, spare] = start().await;
-    grow_old().await;
+    wait_for_voting_uptime().await;
     let address = Relay::to(first.address()).await.unwrap();
     let instance = Arc::new(Redis::new(config(address.address())));
     let claim = claim();

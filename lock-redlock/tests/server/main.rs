@@ -1,4 +1,4 @@
-//! Locks on several real servers: what one of them decides, what happens when some of them fail, logins and TLS.
+//! Locks on several real servers: the scripts, server failures, wrong clocks and the preflight checks.
 #![allow(clippy::unwrap_used, reason = "a test that fails")]
 
 mod access;
@@ -19,11 +19,11 @@ use lock_lab::{REDIS, run_tests, tests};
 
 fn main() -> ExitCode {
     let tests = tests![
-        scripts::a_real_server_decides_as_the_rules_say,
-        scripts::an_earlier_ask_that_ends_late_leaves_the_claims_next_grant_alone,
-        scripts::nothing_that_is_on_its_way_brings_back_what_has_ended,
-        scripts::a_lease_that_is_too_long_is_refused,
-        shared::a_real_server_decides_for_readers_as_the_rules_say,
+        scripts::the_scripts_match_the_rules,
+        scripts::a_delayed_withdrawal_does_not_delete_the_claims_next_grant,
+        scripts::a_delayed_request_does_not_recreate_a_released_grant,
+        scripts::a_ttl_above_the_maximum_is_rejected,
+        shared::the_scripts_match_the_rules_for_readers,
         shared::a_reader_survives_a_rolling_restart_while_others_come_and_go,
         shared::a_force_released_reader_is_not_restored,
         shared::a_distant_reader_is_granted_while_others_come_and_go,
@@ -31,19 +31,19 @@ fn main() -> ExitCode {
         shared::an_intent_does_not_arrive_after_its_release,
         shared::a_server_that_is_out_of_memory_extends_and_releases_readers,
         shared::only_readers_need_the_hash_commands,
-        outages::a_restarted_server_has_no_vote_until_what_it_forgot_has_ended,
-        outages::an_emptied_server_lets_a_second_holder_in_with_a_higher_token,
-        outages::what_a_silent_server_was_asked_before_the_release_leaves_nothing_there,
-        outages::a_try_in_vain_leaves_nothing_at_a_server_whose_answers_get_lost,
-        outages::a_stopped_server_holds_up_nobody,
-        outages::scripts_that_one_server_has_forgotten_are_sent_again,
+        outages::a_restarted_server_has_no_vote_until_its_lost_grants_have_expired,
+        outages::a_flushed_server_admits_a_second_holder_with_a_higher_token,
+        outages::an_acquire_that_arrives_after_its_release_leaves_no_lock_key,
+        outages::a_failed_acquire_is_withdrawn_from_a_server_whose_responses_are_lost,
+        outages::a_stopped_server_does_not_delay_requests,
+        outages::scripts_are_resent_after_one_server_flushes_its_cache,
         queue::waiters_are_served_in_order_and_the_releasing_client_comes_last,
         queue::a_waiter_acquires_if_the_queues_server_is_stale_or_unresponsive,
-        access::new_servers_work_at_once_and_say_what_is_missing,
+        access::new_servers_grant_immediately_and_an_error_names_the_missing_one,
         access::one_server_under_two_addresses_is_refused,
         access::a_replica_or_a_dead_server_is_a_warning_and_both_are_refused,
         access::rslock_excludes_and_is_excluded,
-        access::a_client_whose_clock_is_wrong_gets_the_lock_and_leaves_it_to_others,
+        access::a_client_with_a_wrong_clock_acquires_and_does_not_block_others,
         restores::a_holder_with_waiters_survives_a_rolling_restart_of_3_and_5,
         restores::a_grant_that_expired_on_one_server_is_restored,
         restores::the_release_of_a_waiter_in_doubt_does_not_block_a_restore,
@@ -53,7 +53,7 @@ fn main() -> ExitCode {
         clocks::a_clock_that_is_set_back_does_not_block_a_restore,
         clocks::one_attempt_finds_a_token_that_two_different_clocks_accept,
         clocks::a_fast_client_finds_a_token_that_two_different_clocks_accept,
-        clocks::a_refused_client_with_a_fast_clock_does_not_block_the_lock,
+        clocks::a_rejected_client_with_a_fast_clock_does_not_block_the_lock,
         clocks::tokens_increase_after_all_servers_restart,
         clocks::a_server_with_a_wrong_clock_is_reported_and_outvoted,
         minority::a_distant_server_is_awaited_when_the_quorum_needs_it,

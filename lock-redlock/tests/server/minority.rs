@@ -6,11 +6,11 @@ use lock_lab::{Direction, Flow, Relay, Server, USUAL_TTL, refusal, soon};
 use lock_redlock::{RedlockBackend, RedlockConfig};
 use tokio::time::timeout;
 
-use crate::support::{acquires, ask, claim, client, config, grow_old, plain, start, until};
+use crate::support::{acquire, claim, client, config, query, raw_connection, start, until, wait_for_voting_uptime};
 
 pub(crate) async fn a_client_connects_and_locks_whatever_one_server_responds() {
     let healthy = start::<2>().await;
-    grow_old().await;
+    wait_for_voting_uptime().await;
     for fault in [
         "CONFIG SET maxclients 1",
         "CONFIG SET requirepass other",
@@ -20,14 +20,14 @@ pub(crate) async fn a_client_connects_and_locks_whatever_one_server_responds() {
         &format!("REPLICAOF 127.0.0.1 {}", healthy[0].address().port()),
     ] {
         let [server] = start().await;
-        let mut operator = plain(&server).await;
+        let mut operator = raw_connection(&server).await;
         redis::Cmd::new().arg(fault.split(' ').collect::<Vec<_>>()).exec_async(&mut operator).await.unwrap();
         let backend = client([server.address(), healthy[0].address(), healthy[1].address()]);
         let error = refusal(backend.quick_preflight(USUAL_TTL).await);
         assert!(error.is_none(), "{fault}: {error:?}");
         let findings = backend.preflight(USUAL_TTL).await;
         assert_eq!(findings.iter().map(|finding| finding.level).max(), Some(Level::Warning), "{fault}: {findings:?}");
-        backend.release(&acquires(&backend).await).await.unwrap();
+        backend.release(&acquire(&backend).await).await.unwrap();
     }
 }
 
@@ -46,7 +46,7 @@ pub(crate) async fn one_server_does_not_decide_the_kind_of_an_error() {
         let servers = start::<3>().await;
         servers[dead].kill().unwrap();
         for server in &servers[denying] {
-            let () = ask(server, "CONFIG SET requirepass other").await;
+            let () = query(server, "CONFIG SET requirepass other").await;
         }
         let backend = client(servers.each_ref().map(Server::address));
         for error in [
@@ -63,16 +63,16 @@ pub(crate) async fn one_server_does_not_decide_the_kind_of_an_error() {
 pub(crate) async fn a_server_that_starts_to_evict_loses_its_vote() {
     let servers = start::<3>().await;
     servers[2].kill().unwrap();
-    grow_old().await;
+    wait_for_voting_uptime().await;
     let backend = client(servers.each_ref().map(Server::address));
-    let held = acquires(&backend).await;
-    let () = ask(&servers[0], "CONFIG SET maxmemory 1gb").await;
-    let () = ask(&servers[0], "CONFIG SET maxmemory-policy volatile-lru").await;
+    let held = acquire(&backend).await;
+    let () = query(&servers[0], "CONFIG SET maxmemory 1gb").await;
+    let () = query(&servers[0], "CONFIG SET maxmemory-policy volatile-lru").await;
     soon(until(async || backend.extend(&held).await.is_err_and(|error| error.to_string().contains("volatile-lru"))))
         .await;
     let error = client(servers.each_ref().map(Server::address)).try_acquire(&claim()).await.unwrap_err();
     assert!(error.to_string().contains("volatile-lru"), "{error}");
-    let () = ask(&servers[0], "CONFIG SET maxmemory 0").await;
+    let () = query(&servers[0], "CONFIG SET maxmemory 0").await;
     soon(until(async || backend.try_acquire(&claim()).await.is_ok())).await;
 }
 
@@ -94,7 +94,7 @@ pub(crate) async fn connecting_leaves_no_keys() {
     assert!(refusal(backend.quick_preflight(USUAL_TTL).await).is_none());
     assert!(refusal(backend.preflight(USUAL_TTL).await).is_none());
     for server in &servers {
-        soon(until(async || ask::<Vec<String>>(server, "KEYS *").await.is_empty())).await;
+        soon(until(async || query::<Vec<String>>(server, "KEYS *").await.is_empty())).await;
     }
 }
 
@@ -104,13 +104,13 @@ pub(crate) async fn a_long_scan_lists_what_a_majority_holds() {
     let mut relays = Vec::new();
     for (server, keys) in servers.iter().zip([30_000, 30_000, 60_000]) {
         let fill = redis::Script::new("for key = 1, tonumber(ARGV[1]) do redis.call('SET', key, '') end");
-        let () = fill.arg(keys).invoke_async(&mut plain(server).await).await.unwrap();
+        let () = fill.arg(keys).invoke_async(&mut raw_connection(server).await).await.unwrap();
         let relay = Relay::to(server.address()).await.unwrap();
         relay.set(Direction::ToClient, Flow::Delay(Duration::from_millis(100)));
         relays.push(relay);
     }
     for (server, keys) in servers.iter().zip(["lock:a x lock:b x", "lock:a x lock:stray x", "lock:b x"]) {
-        let () = ask(server, &format!("MSET {keys}")).await;
+        let () = query(server, &format!("MSET {keys}")).await;
     }
     let locks = LockClient::builder(client(relays.iter().map(Relay::address))).op_timeout(Duration::from_secs(2));
     let listed = locks.build().list("").await.unwrap();
@@ -129,5 +129,5 @@ pub(crate) async fn a_distant_server_is_awaited_when_the_quorum_needs_it() {
     // The release takes effect without a response, although the server has never seen its script.
     relay.set(Direction::ToClient, Flow::Swallow);
     backend.release(&held).await.unwrap();
-    timeout(held.ttl / 2, until(async || !ask::<bool>(&servers[2], "EXISTS lock:a").await)).await.unwrap();
+    timeout(held.ttl / 2, until(async || !query::<bool>(&servers[2], "EXISTS lock:a").await)).await.unwrap();
 }

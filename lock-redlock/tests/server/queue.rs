@@ -5,9 +5,9 @@ use lock_core::{Attempt, Backend, Claim, Clock, Extension, Watching};
 use lock_lab::{Server, soon};
 use lock_redlock::RedlockBackend;
 
-use crate::support::{acquires, ask, claim, client, grow_old, start, until};
+use crate::support::{acquire, claim, client, query, start, until, wait_for_voting_uptime};
 
-/// How long a free lock is reserved for the waiter that was called.
+/// How long a free lock is reserved for the waiter that was woken.
 const TURN: Duration = Duration::from_millis(120);
 
 fn queueing() -> Claim {
@@ -25,23 +25,23 @@ async fn request(client: &RedlockBackend, claim: &mut Claim) -> bool {
     claim.token.is_some()
 }
 
-/// Returns `false` if the machine was too slow to show anything.
+/// Returns `false` if the machine was too slow for a conclusive result.
 async fn is_served_in_order() -> bool {
     let mut servers = start::<3>().await;
     let clients = [0, 1, 2].map(|_| {
         servers.rotate_left(1);
         client(servers.iter().map(Server::address))
     });
-    let mut claims = [acquires(&clients[0]).await, queueing(), queueing()];
+    let mut claims = [acquire(&clients[0]).await, queueing(), queueing()];
     for waiter in [1, 2] {
-        // A refusal can come before the connection to the queue's server is open.
+        // A rejection can arrive before the connection to the queue's server is open.
         until(async || request(&clients[waiter], &mut claims[waiter]).await || claims[waiter].place.is_some()).await;
     }
     // New servers vote only unanimously, and a release returns after a majority.
     let release = async |holder: usize, claim: &Claim| {
         clients[holder].release(claim).await.unwrap();
         for server in &servers {
-            until(async || !ask::<bool>(server, "EXISTS lock:a").await).await;
+            until(async || !query::<bool>(server, "EXISTS lock:a").await).await;
         }
     };
     let clock = Clock::system();
@@ -73,7 +73,7 @@ pub(crate) async fn a_waiter_acquires_if_the_queues_server_is_stale_or_unrespons
     let servers = start::<3>().await;
     let queue_server = servers.iter().min_by_key(|server| server.address().to_string()).unwrap();
     let [first, second] = [0, 1].map(|_| client(servers.iter().map(Server::address)));
-    grow_old().await;
+    wait_for_voting_uptime().await;
     for is_stale in [true, false] {
         let mut held = claim();
         until(async || request(&first, &mut held).await).await;
@@ -81,7 +81,7 @@ pub(crate) async fn a_waiter_acquires_if_the_queues_server_is_stale_or_unrespons
         until(async || request(&second, &mut waiting).await || waiting.place.is_some()).await;
         first.release(&held).await.unwrap();
         match is_stale {
-            true => ask(queue_server, "SET lock:a stale PX 600000").await,
+            true => query(queue_server, "SET lock:a stale PX 600000").await,
             false => queue_server.stop().unwrap(),
         }
         assert!(request(&second, &mut waiting).await, "{is_stale}");

@@ -11,7 +11,7 @@ use redis::{Script, Value};
 use tokio::task::JoinSet;
 use tokio::time::sleep;
 
-use crate::support::{ask, claim, client, config, decides, now, plain, start, tries, until};
+use crate::support::{claim, client, config, now, query, raw_connection, send_action, start, try_acquire, until};
 
 const LONG: Duration = Duration::from_secs(60);
 
@@ -38,7 +38,7 @@ async fn rolling_restart<const N: usize>() {
         assert!(!matches!(lock().try_acquire().await, Ok(Some(_))));
         soon(until(async || {
             assert!(guard.is_held());
-            let value: Option<String> = ask(server, "GET lock:a").await;
+            let value: Option<String> = query(server, "GET lock:a").await;
             value.is_some_and(|value| value.starts_with(&guard.owner().to_string()))
         }))
         .await;
@@ -56,9 +56,9 @@ pub(crate) async fn a_grant_that_expired_on_one_server_is_restored() {
     let mut claim = claim();
     claim.ttl = Duration::from_millis(50);
     let grant = Grant { owner: claim.owner, token: now() };
-    assert!(matches!(decides(&redis, &claim, Action::Acquire(grant)).await, Answer::Yes(_)));
+    assert!(matches!(send_action(&redis, &claim, Action::Acquire(grant)).await, Answer::Yes(_)));
     sleep(claim.ttl * 2).await;
-    assert!(matches!(decides(&redis, &claim, Action::Restore(grant)).await, Answer::Yes(_)));
+    assert!(matches!(send_action(&redis, &claim, Action::Restore(grant)).await, Answer::Yes(_)));
 }
 
 pub(crate) async fn the_release_of_a_waiter_in_doubt_does_not_block_a_restore() {
@@ -68,16 +68,16 @@ pub(crate) async fn the_release_of_a_waiter_in_doubt_does_not_block_a_restore() 
     let grant = Grant { owner: holder.owner, token: now() };
     let backend = client([server.address()]);
     let mut waiter = claim();
-    let proposal = Grant { owner: waiter.owner, token: tries(&backend, &waiter).await.unwrap().as_u64() };
-    let () = ask(&server, "FLUSHALL").await;
+    let proposal = Grant { owner: waiter.owner, token: try_acquire(&backend, &waiter).await.unwrap().as_u64() };
+    let () = query(&server, "FLUSHALL").await;
     waiter.unsure = true;
     assert_eq!(backend.release(&waiter).await.unwrap(), Release::NotHeld);
-    assert_eq!(decides(&redis, &waiter, Action::Acquire(proposal)).await, Answer::Below(proposal.token));
-    assert!(matches!(decides(&redis, &holder, Action::Restore(grant)).await, Answer::Yes(_)));
+    assert_eq!(send_action(&redis, &waiter, Action::Acquire(proposal)).await, Answer::Below(proposal.token));
+    assert!(matches!(send_action(&redis, &holder, Action::Restore(grant)).await, Answer::Yes(_)));
 }
 
-pub(crate) async fn run_released(server: &Server, script: &str, args: &[&str]) -> Value {
-    let mut connection = plain(server).await;
+pub(crate) async fn run_old_script(server: &Server, script: &str, args: &[&str]) -> Value {
+    let mut connection = raw_connection(server).await;
     Script::new(script).key("lock:a").key("lock:\tfence a").arg(args).invoke_async(&mut connection).await.unwrap()
 }
 
@@ -90,16 +90,16 @@ pub(crate) async fn whatever_064b90e_may_have_ended_is_not_restored() {
         let grant = Grant { owner: claim.owner, token: now() };
         let withdraw = |ahead| Action::Withdraw(Grant { owner: OwnerId::random(), token: grant.token + ahead });
         if is_force_release {
-            decides(&redis, &claim, Action::Acquire(grant)).await;
+            send_action(&redis, &claim, Action::Acquire(grant)).await;
         }
-        decides(&redis, &claim, withdraw(1)).await;
+        send_action(&redis, &claim, withdraw(1)).await;
         let last = if is_force_release { String::new() } else { (grant.token + 2).to_string() };
-        let deleted = run_released(&server, include_str!("064b90e/end.lua"), &["", &last, "12000000"]).await;
+        let deleted = run_old_script(&server, include_str!("064b90e/end.lua"), &["", &last, "12000000"]).await;
         assert_eq!(deleted, Value::Int(is_force_release.into()));
-        assert!(matches!(decides(&redis, &claim, Action::Restore(grant)).await, Answer::Below(_)));
+        assert!(matches!(send_action(&redis, &claim, Action::Restore(grant)).await, Answer::Below(_)));
         // A current waiter does not erase the evidence.
-        decides(&redis, &claim, withdraw(3)).await;
-        assert_eq!(decides(&redis, &claim, Action::Restore(grant)).await, Answer::Below(grant.token + 3));
+        send_action(&redis, &claim, withdraw(3)).await;
+        assert_eq!(send_action(&redis, &claim, Action::Restore(grant)).await, Answer::Below(grant.token + 3));
     }
 }
 
@@ -108,12 +108,12 @@ pub(crate) async fn release_064b90e_reads_a_fence_with_a_fraction_exactly() {
     let redis = Arc::new(Redis::new(config(server.address())));
     let claim = claim();
     let fence = now();
-    decides(&redis, &claim, Action::End(Grant { owner: claim.owner, token: fence - 1 })).await;
-    decides(&redis, &claim, Action::Withdraw(Grant { owner: claim.owner, token: fence })).await;
+    send_action(&redis, &claim, Action::End(Grant { owner: claim.owner, token: fence - 1 })).await;
+    send_action(&redis, &claim, Action::Withdraw(Grant { owner: claim.owner, token: fence })).await;
     let below = Value::Array(["below", &fence.to_string()].map(|word| Value::BulkString(word.into())).into());
     for (token, expected) in [(fence, below), (fence + 1, Value::Int(1000))] {
         let args = ["owner", &token.to_string(), "1000", "about", "10000000"];
-        assert_eq!(run_released(&server, include_str!("064b90e/acquire.lua"), &args).await, expected);
+        assert_eq!(run_old_script(&server, include_str!("064b90e/acquire.lua"), &args).await, expected);
     }
 }
 
@@ -125,7 +125,7 @@ pub(crate) async fn a_server_that_is_out_of_memory_extends_and_releases() {
     claim.ttl = LONG;
     let grant = Grant { owner: claim.owner, token: now() };
     for action in [Action::Acquire(grant), Action::Extend(grant), Action::End(grant)] {
-        assert!(matches!(decides(&redis, &claim, action).await, Answer::Yes(_)));
-        let () = ask(&server, "CONFIG SET maxmemory 1").await;
+        assert!(matches!(send_action(&redis, &claim, action).await, Answer::Yes(_)));
+        let () = query(&server, "CONFIG SET maxmemory 1").await;
     }
 }

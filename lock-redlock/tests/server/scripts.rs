@@ -1,4 +1,4 @@
-//! What one server decides.
+//! The Lua scripts on one server.
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -7,10 +7,10 @@ use lock_redlock::Redis;
 use lock_redlock::instance::{Answer, Instance, Request};
 use lock_redlock::rules::{Action, Decision, Grant, LockRecord};
 
-use crate::support::{ask, claim, config, decides, now, start};
+use crate::support::{claim, config, now, query, send_action, start};
 
-/// Thousands of requests in a row, each to the server and to the rules. Their times are a bit apart.
-pub(crate) async fn a_real_server_decides_as_the_rules_say() {
+/// Sends thousands of random requests to both the server and the rules, whose clocks differ slightly.
+pub(crate) async fn the_scripts_match_the_rules() {
     let [server] = start().await;
     let redis = Arc::new(Redis::new(config(server.address())));
     let claim = Claim::new("a".parse().unwrap(), Duration::from_secs(60));
@@ -43,29 +43,29 @@ pub(crate) async fn a_real_server_decides_as_the_rules_say() {
             _ => Action::TakeAway(Some(token)),
         };
         if random.u8(0..100) == 0 {
-            // A fresh start, since after a token far ahead nobody gets the name for a while.
+            // Start again, since a token that is far ahead blocks the lock for a while.
             record = LockRecord::default();
-            let () = ask(&server, "FLUSHALL").await;
+            let () = query(&server, "FLUSHALL").await;
             // On a slow machine, all steps together take longer than a token may be off.
             start = recently();
             continue;
         }
         let before = record;
-        let (expected, answer) = (record.decide(action, now()), decides(&redis, &claim, action).await);
+        let (expected, answer) = (record.decide(action, now()), send_action(&redis, &claim, action).await);
         let close = |one: u64, other: u64| one.abs_diff(other) < far / 60;
-        let agree = match (&expected, &answer) {
+        let agrees = match (&expected, &answer) {
             (Decision::Yes, Answer::Yes(_)) => true,
             (Decision::No, Answer::No(stored)) => {
-                let is_of_an_end = matches!(action, Action::Withdraw(_) | Action::End(_) | Action::TakeAway(_));
+                let is_release = matches!(action, Action::Withdraw(_) | Action::End(_) | Action::TakeAway(_));
                 let holder = stored.as_ref().map(|stored| stored.token().unwrap().as_u64());
-                is_of_an_end || holder == record.state.held.map(|held| held.token)
+                is_release || holder == record.state.held.map(|held| held.token)
             }
-            // Where it was raised by the time, the times are a bit apart.
+            // A fence that was raised to the current time differs slightly between the two.
             (Decision::Below(one), Answer::Below(other)) => one == other || (*one > start + 20 && close(*one, *other)),
             (Decision::OffTime(one), Answer::OffTime(other)) => close(*one, *other),
             _ => false,
         };
-        assert!(agree, "step {step} of seed {seed}: {before:?} was asked {action:?}: {expected:?}, but {answer:?}");
+        assert!(agrees, "step {step} of seed {seed}: {before:?} and {action:?}: expected {expected:?}, got {answer:?}");
         seen[match expected {
             Decision::Yes => 0,
             Decision::No => 1,
@@ -76,48 +76,48 @@ pub(crate) async fn a_real_server_decides_as_the_rules_say() {
     assert!(seen.iter().all(|times| *times > 20), "seed {seed}: {seen:?}");
 }
 
-pub(crate) async fn an_earlier_ask_that_ends_late_leaves_the_claims_next_grant_alone() {
+pub(crate) async fn a_delayed_withdrawal_does_not_delete_the_claims_next_grant() {
     let [server] = start().await;
     let (redis, claim) = (Arc::new(Redis::new(config(server.address()))), claim());
     let first = Grant { owner: claim.owner, token: now() };
     let next = Grant { token: first.token + 1, ..first };
     for grant in [first, next] {
-        assert!(matches!(decides(&redis, &claim, Action::Acquire(grant)).await, Answer::Yes(_)));
+        assert!(matches!(send_action(&redis, &claim, Action::Acquire(grant)).await, Answer::Yes(_)));
     }
-    assert_eq!(decides(&redis, &claim, Action::Withdraw(first)).await, Answer::No(None));
-    assert!(matches!(decides(&redis, &claim, Action::Extend(next)).await, Answer::Yes(_)));
+    assert_eq!(send_action(&redis, &claim, Action::Withdraw(first)).await, Answer::No(None));
+    assert!(matches!(send_action(&redis, &claim, Action::Extend(next)).await, Answer::Yes(_)));
 }
 
-pub(crate) async fn nothing_that_is_on_its_way_brings_back_what_has_ended() {
+pub(crate) async fn a_delayed_request_does_not_recreate_a_released_grant() {
     let [server] = start().await;
     let (redis, claim) = (Arc::new(Redis::new(config(server.address()))), claim());
     let ends: [fn(Grant) -> Action; 3] =
         [Action::End, |grant| Action::TakeAway(Some(grant.token)), |_| Action::TakeAway(None)];
     for end in ends {
         let grant = Grant { owner: claim.owner, token: now() };
-        assert!(matches!(decides(&redis, &claim, Action::Acquire(grant)).await, Answer::Yes(_)));
-        assert!(matches!(decides(&redis, &claim, end(grant)).await, Answer::Yes(_)));
-        for late in [Action::Acquire(grant), Action::Restore(grant)] {
-            assert_eq!(decides(&redis, &claim, late).await, Answer::Below(grant.token));
+        assert!(matches!(send_action(&redis, &claim, Action::Acquire(grant)).await, Answer::Yes(_)));
+        assert!(matches!(send_action(&redis, &claim, end(grant)).await, Answer::Yes(_)));
+        for delayed in [Action::Acquire(grant), Action::Restore(grant)] {
+            assert_eq!(send_action(&redis, &claim, delayed).await, Answer::Below(grant.token));
         }
-        assert_eq!(decides(&redis, &claim, Action::Extend(grant)).await, Answer::No(None));
+        assert_eq!(send_action(&redis, &claim, Action::Extend(grant)).await, Answer::No(None));
     }
-    // Even if the first request has not arrived yet.
+    // The same holds if the acquire has not arrived yet.
     for end in [Action::End, Action::Withdraw] {
         let grant = Grant { owner: claim.owner, token: now() };
-        assert_eq!(decides(&redis, &claim, end(grant)).await, Answer::No(None));
-        assert_eq!(decides(&redis, &claim, Action::Acquire(grant)).await, Answer::Below(grant.token));
+        assert_eq!(send_action(&redis, &claim, end(grant)).await, Answer::No(None));
+        assert_eq!(send_action(&redis, &claim, Action::Acquire(grant)).await, Answer::Below(grant.token));
     }
     // A withdrawn proposal was never a grant, so no client restores it.
     let proposal = Grant { owner: claim.owner, token: now() };
     for action in [Action::Acquire(proposal), Action::Withdraw(proposal)] {
-        assert!(matches!(decides(&redis, &claim, action).await, Answer::Yes(_)));
+        assert!(matches!(send_action(&redis, &claim, action).await, Answer::Yes(_)));
     }
-    assert_eq!(decides(&redis, &claim, Action::Acquire(proposal)).await, Answer::Below(proposal.token));
-    assert_eq!(decides(&redis, &claim, Action::Extend(proposal)).await, Answer::No(None));
+    assert_eq!(send_action(&redis, &claim, Action::Acquire(proposal)).await, Answer::Below(proposal.token));
+    assert_eq!(send_action(&redis, &claim, Action::Extend(proposal)).await, Answer::No(None));
 }
 
-pub(crate) async fn a_lease_that_is_too_long_is_refused() {
+pub(crate) async fn a_ttl_above_the_maximum_is_rejected() {
     let [server] = start().await;
     let redis = Arc::new(Redis::new(config(server.address())));
     let claim = Claim::new("a".parse().unwrap(), Duration::from_millis(60_001));

@@ -10,8 +10,10 @@ use lock_redlock::{Redis, RedlockBackend};
 use tokio::task::JoinSet;
 use tokio::time::sleep;
 
-use crate::restores::run_released;
-use crate::support::{LONGEST_LEASE, acquires, ask, claim, client, config, decides, grow_old, now, start, until};
+use crate::restores::run_old_script;
+use crate::support::{
+    LONGEST_LEASE, acquire, claim, client, config, now, query, send_action, start, until, wait_for_voting_uptime,
+};
 
 const LONG: Duration = Duration::from_secs(60);
 
@@ -22,7 +24,7 @@ fn reader() -> Claim {
     claim
 }
 
-async fn decides_shared(redis: &Arc<Redis>, action: Action, stamp: u64) -> Answer {
+async fn send_shared(redis: &Arc<Redis>, action: Action, stamp: u64) -> Answer {
     Arc::clone(redis).ask_shared(Request::new(&reader(), action), stamp).await.unwrap().answer
 }
 
@@ -32,7 +34,7 @@ async fn start_one() -> (Server, Arc<Redis>) {
     (server, redis)
 }
 
-/// Starts readers that each hold the lock for `hold`, again and again.
+/// Starts readers that repeatedly hold the lock for about `hold`.
 fn churn(lock: &Lock, readers: u32, hold: Duration) -> JoinSet<()> {
     JoinSet::from_iter((0..readers).map(|number| {
         let lock = lock.clone().shared();
@@ -45,14 +47,14 @@ fn churn(lock: &Lock, readers: u32, hold: Duration) -> JoinSet<()> {
     }))
 }
 
-/// Random requests of readers and writers, each to the server and to the rules.
-pub(crate) async fn a_real_server_decides_for_readers_as_the_rules_say() {
+/// Sends random requests of readers and writers to both the server and the rules.
+pub(crate) async fn the_scripts_match_the_rules_for_readers() {
     let (server, redis) = start_one().await;
     let seed = fastrand::u64(..);
     let mut random = fastrand::Rng::with_seed(seed);
     let mut seen = [0; 3];
     for _ in 0..150 {
-        let () = ask(&server, "FLUSHALL").await;
+        let () = query(&server, "FLUSHALL").await;
         let mut record = SharedRecord::default();
         let mut writer = claim();
         writer.ttl = LONG;
@@ -82,15 +84,15 @@ pub(crate) async fn a_real_server_decides_for_readers_as_the_rules_say() {
             let before = record.clone();
             let (expected, answer) = match is_reader {
                 true => {
-                    (record.decide_for_reader(action, stamp, LONG, now()), decides_shared(&redis, action, stamp).await)
+                    (record.decide_for_reader(action, stamp, LONG, now()), send_shared(&redis, action, stamp).await)
                 }
-                false => (record.decide_for_writer(action, LONG, now()), decides(&redis, &writer, action).await),
+                false => (record.decide_for_writer(action, LONG, now()), send_action(&redis, &writer, action).await),
             };
             seen[match (expected, &answer) {
                 (Decision::Yes, Answer::Yes(_)) => 0,
                 (Decision::No, Answer::No(_)) => 1,
                 (Decision::Below(one), Answer::Below(other)) if one == *other => 2,
-                _ => panic!("seed {seed}: {before:?} got {action:?} and {stamp}: {expected:?}, but {answer:?}"),
+                _ => panic!("seed {seed}: {before:?}, {action:?}, {stamp}: expected {expected:?}, got {answer:?}"),
             }] += 1;
         }
     }
@@ -128,18 +130,18 @@ pub(crate) async fn a_force_released_reader_is_not_restored() {
     let (server, redis) = start_one().await;
     for way in ["all", "by token", "064b90e"] {
         let grant = Grant { owner: OwnerId::random(), token: now() };
-        assert!(matches!(decides_shared(&redis, Action::Acquire(grant), 0).await, Answer::Yes(_)));
+        assert!(matches!(send_shared(&redis, Action::Acquire(grant), 0).await, Answer::Yes(_)));
         match way {
-            "all" => drop(decides(&redis, &claim(), Action::TakeAway(None)).await),
-            "by token" => drop(decides_shared(&redis, Action::TakeAway(Some(grant.token)), 0).await),
-            _ => drop(run_released(&server, include_str!("064b90e/end.lua"), &["", "", "12000000"]).await),
+            "all" => drop(send_action(&redis, &claim(), Action::TakeAway(None)).await),
+            "by token" => drop(send_shared(&redis, Action::TakeAway(Some(grant.token)), 0).await),
+            _ => drop(run_old_script(&server, include_str!("064b90e/end.lua"), &["", "", "12000000"]).await),
         }
         // A new group does not erase the evidence.
         let next = Grant { owner: OwnerId::random(), token: now() };
-        assert!(matches!(decides_shared(&redis, Action::Acquire(next), 0).await, Answer::Yes(_)));
-        assert!(matches!(decides_shared(&redis, Action::Restore(grant), now()).await, Answer::Below(_)), "{way}");
-        assert_eq!(decides_shared(&redis, Action::Extend(grant), 0).await, Answer::No(None), "{way}");
-        decides_shared(&redis, Action::End(next), 0).await;
+        assert!(matches!(send_shared(&redis, Action::Acquire(next), 0).await, Answer::Yes(_)));
+        assert!(matches!(send_shared(&redis, Action::Restore(grant), now()).await, Answer::Below(_)), "{way}");
+        assert_eq!(send_shared(&redis, Action::Extend(grant), 0).await, Answer::No(None), "{way}");
+        send_shared(&redis, Action::End(next), 0).await;
     }
 }
 
@@ -162,7 +164,7 @@ pub(crate) async fn a_distant_reader_is_granted_while_others_come_and_go() {
 
 pub(crate) async fn a_writer_that_cannot_reach_one_server_is_not_starved() {
     let servers = start::<3>().await;
-    grow_old().await;
+    wait_for_voting_uptime().await;
     let addresses = servers.each_ref().map(Server::address);
     let relay = Relay::to(addresses[0]).await.unwrap();
     relay.refuse();
@@ -183,7 +185,7 @@ pub(crate) async fn an_intent_does_not_arrive_after_its_release() {
     client([server.address()]).release(&writer).await.unwrap();
     Arc::clone(&redis).set_intent(Arc::new(writer), true).await.unwrap();
     let grant = Grant { owner: OwnerId::random(), token: now() };
-    assert!(matches!(decides_shared(&redis, Action::Acquire(grant), 0).await, Answer::Yes(_)));
+    assert!(matches!(send_shared(&redis, Action::Acquire(grant), 0).await, Answer::Yes(_)));
 }
 
 pub(crate) async fn a_server_that_is_out_of_memory_extends_and_releases_readers() {
@@ -191,9 +193,9 @@ pub(crate) async fn a_server_that_is_out_of_memory_extends_and_releases_readers(
     let grants = [1, 2].map(|later| Grant { owner: OwnerId::random(), token: now() + later });
     for action in [Action::Acquire, Action::Extend, Action::End] {
         for grant in grants {
-            assert!(matches!(decides_shared(&redis, action(grant), 0).await, Answer::Yes(_)));
+            assert!(matches!(send_shared(&redis, action(grant), 0).await, Answer::Yes(_)));
         }
-        let () = ask(&server, "CONFIG SET maxmemory 1").await;
+        let () = query(&server, "CONFIG SET maxmemory 1").await;
     }
 }
 
@@ -204,10 +206,10 @@ pub(crate) async fn only_readers_need_the_hash_commands() {
     held.name = "b".parse().unwrap();
     assert!(matches!(backend.try_acquire_shared(&held).await.unwrap(), Attempt::Granted(_)));
     for server in &servers {
-        let () = ask(server, "ACL SETUSER default -@hash").await;
+        let () = query(server, "ACL SETUSER default -@hash").await;
     }
     assert_eq!(backend.try_acquire_shared(&reader()).await.unwrap_err().kind(), ErrorKind::Denied);
-    acquires(&backend).await;
+    acquire(&backend).await;
     let listed = backend.list("", None).await.unwrap().items;
     assert_eq!(Vec::from_iter(listed.iter().map(|holder| holder.mode)), [Mode::Exclusive, Mode::Shared]);
     let findings = backend.preflight(USUAL_TTL).await;

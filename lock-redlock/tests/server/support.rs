@@ -1,4 +1,4 @@
-//! Some servers, and plain clients of them for the other side of every test.
+//! Starts servers, and connects backends and plain Redis clients to them.
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
@@ -15,16 +15,16 @@ use tokio::runtime::Builder;
 use tokio::task::spawn_blocking;
 use tokio::time::sleep;
 
-/// Instead of a minute.
+/// Shorter than the default of 60 s, so that the votes of new servers count sooner.
 pub(crate) const LONGEST_LEASE: Duration = Duration::from_secs(3);
 
 pub(crate) async fn start<const SERVERS: usize>() -> [Server; SERVERS] {
     Server::start_together(|ports: [_; SERVERS]| ports.map(lock_lab::redis)).await.unwrap()
 }
 
-/// Until servers that were just started have votes of their own.
-pub(crate) async fn grow_old() {
-    // Their age may be wrong by a second.
+/// Waits until servers that were just started have been up long enough for their votes to count.
+pub(crate) async fn wait_for_voting_uptime() {
+    // The reported uptime may be off by a second.
     sleep(LONGEST_LEASE + Duration::from_millis(1100)).await;
 }
 
@@ -40,38 +40,38 @@ pub(crate) fn claim() -> Claim {
     Claim::new("a".parse().unwrap(), LONGEST_LEASE)
 }
 
-/// The token, if the claim gets the lock.
-pub(crate) async fn tries(client: &RedlockBackend, claim: &Claim) -> Option<FencingToken> {
+/// Returns the token, if the lock is granted.
+pub(crate) async fn try_acquire(client: &RedlockBackend, claim: &Claim) -> Option<FencingToken> {
     match client.try_acquire(claim).await.unwrap() {
         Attempt::Granted(grant) => Some(grant.token),
         Attempt::Contended(_) => None,
     }
 }
 
-/// Takes the lock, which is free.
-pub(crate) async fn acquires(client: &RedlockBackend) -> Claim {
+/// Acquires the free lock.
+pub(crate) async fn acquire(client: &RedlockBackend) -> Claim {
     let mut claim = claim();
-    claim.token = Some(tries(client, &claim).await.expect("it is free"));
+    claim.token = Some(try_acquire(client, &claim).await.expect("the lock is free"));
     claim
 }
 
-pub(crate) async fn plain(server: &Server) -> MultiplexedConnection {
+pub(crate) async fn raw_connection(server: &Server) -> MultiplexedConnection {
     let client = redis::Client::open(format!("redis://{}", server.address())).unwrap();
-    // By default it waits half a second for an answer, which a busy machine may need.
-    let patient = AsyncConnectionConfig::new().set_connection_timeout(None).set_response_timeout(None);
-    client.get_multiplexed_async_connection_with_config(&patient).await.unwrap()
+    // A busy machine can exceed the default response timeout of 500 ms.
+    let no_timeouts = AsyncConnectionConfig::new().set_connection_timeout(None).set_response_timeout(None);
+    client.get_multiplexed_async_connection_with_config(&no_timeouts).await.unwrap()
 }
 
-/// Asks a server with a plain client.
-pub(crate) async fn ask<T: FromRedisValue>(server: &Server, command: &str) -> T {
+/// Sends a command with a plain Redis client.
+pub(crate) async fn query<T: FromRedisValue>(server: &Server, command: &str) -> T {
     let mut words = Cmd::new();
     command.split(' ').for_each(|word| _ = words.arg(word));
-    words.query_async(&mut plain(server).await).await.unwrap()
+    words.query_async(&mut raw_connection(server).await).await.unwrap()
 }
 
-/// Waits until something is true.
-pub(crate) async fn until(mut holds: impl AsyncFnMut() -> bool) {
-    while !holds().await {
+/// Polls until `condition` is true.
+pub(crate) async fn until(mut condition: impl AsyncFnMut() -> bool) {
+    while !condition().await {
         sleep(Duration::from_millis(10)).await;
     }
 }
@@ -80,7 +80,7 @@ pub(crate) fn now() -> u64 {
     Clock::wall().duration_since(std::time::SystemTime::UNIX_EPOCH).unwrap().as_micros().try_into().unwrap()
 }
 
-pub(crate) async fn decides(server: &Arc<Redis>, claim: &Claim, action: Action) -> Answer {
+pub(crate) async fn send_action(server: &Arc<Redis>, claim: &Claim, action: Action) -> Answer {
     Arc::clone(server).ask(Request::new(claim, action)).await.unwrap().answer
 }
 

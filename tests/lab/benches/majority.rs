@@ -1,6 +1,6 @@
-//! What it costs to ask five servers instead of one, even if some of them don't answer: `cargo bench -p lock-lab --bench majority`.
+//! The latency of a lock on five servers, also if some are unresponsive: `cargo bench -p lock-lab --bench majority`.
 //!
-//! All run on this machine, and so do the servers. So the contestants take turns, and only their comparison counts.
+//! The clients and the servers share one machine. So the contestants alternate, and only their ratios are meaningful.
 #![allow(clippy::unwrap_used, reason = "a benchmark that fails")]
 
 mod entry;
@@ -24,9 +24,9 @@ const SERVERS: usize = 5;
 
 const TTL: Duration = Duration::from_secs(30);
 
-/// How often each contestant takes the lock and gives it back in a turn, and how many turns there are.
+/// How often each contestant acquires and releases the lock in one round, and the number of rounds.
 const CYCLES: usize = 50;
-const TURNS: usize = 20;
+const ROUNDS: usize = 20;
 
 fn main() {
     entry::run(benchmark);
@@ -43,11 +43,12 @@ fn benchmark() {
             if stopped > 0 {
                 servers[stopped - 1].stop().unwrap();
             }
-            for (row, (median, share)) in rows.iter_mut().zip(compare(&contestants).await) {
-                *row += &format!(" {:.2} ms ({share:.2}) |", median * 1000.0);
+            for (row, (median, ratio)) in rows.iter_mut().zip(compare(&contestants).await) {
+                *row += &format!(" {:.2} ms ({ratio:.2}) |", median * 1000.0);
             }
         }
-        println!("| to take a lock and give it back, p50 | all answer | one is stopped | two are stopped |\n| --- | --- | --- | --- |");
+        println!("| acquire and release, p50 | all respond | one is stopped | two are stopped |");
+        println!("| --- | --- | --- | --- |");
         println!("{}", rows.join("\n"));
     });
 }
@@ -63,28 +64,32 @@ impl Contestant {
     }
 }
 
-/// The median of each contestant's cycles, and of its share of the first one's in the same turn.
+/// Returns each contestant's median latency, and its median ratio to the first contestant's in the same round.
 async fn compare(contestants: &[Contestant]) -> Vec<(f64, f64)> {
     let clock = Clock::system();
-    let mut turns = Vec::new();
-    for _ in 0..=TURNS {
-        let mut turn = Vec::new();
+    let mut rounds = Vec::new();
+    for _ in 0..=ROUNDS {
+        let mut round = Vec::new();
         for contestant in contestants {
             let begin = clock.now();
-            let mut took = Vec::new();
-            // One that takes half a second each time need not do it so often.
-            while took.len() < CYCLES && (took.len() < 3 || clock.now().since(begin) < Duration::from_millis(200)) {
+            let mut latencies = Vec::new();
+            // A contestant that needs 500 ms per cycle runs fewer cycles.
+            while latencies.len() < CYCLES
+                && (latencies.len() < 3 || clock.now().since(begin) < Duration::from_millis(200))
+            {
                 let start = clock.now();
                 (contestant.cycle)().await;
-                took.push(clock.now().since(start).as_secs_f64());
+                latencies.push(clock.now().since(start).as_secs_f64());
             }
-            turn.push(median(took));
+            round.push(median(latencies));
         }
-        turns.push(turn);
+        rounds.push(round);
     }
-    // The first turn was a warm-up.
-    let of = |value: &dyn Fn(&Vec<f64>) -> f64| median(turns[1..].iter().map(value).collect());
-    (0..contestants.len()).map(|one| (of(&|turn| turn[one]), of(&|turn| turn[one] / turn[0]))).collect()
+    // The first round was a warm-up.
+    let median_of = |value: &dyn Fn(&Vec<f64>) -> f64| median(rounds[1..].iter().map(value).collect());
+    (0..contestants.len())
+        .map(|one| (median_of(&|round| round[one]), median_of(&|round| round[one] / round[0])))
+        .collect()
 }
 
 fn median(mut values: Vec<f64>) -> f64 {
@@ -92,7 +97,7 @@ fn median(mut values: Vec<f64>) -> f64 {
     values[values.len() / 2]
 }
 
-/// One plain client for each server. They send the backend's scripts, and three answers are enough.
+/// One plain client for each server. They send the backend's scripts, and wait for three acceptances.
 async fn plain(servers: &[Server]) -> Contestant {
     let mut connections = Vec::new();
     for server in servers {
@@ -100,47 +105,51 @@ async fn plain(servers: &[Server]) -> Contestant {
         connections.push(client.get_multiplexed_async_connection().await.unwrap());
     }
     let record = include_str!("../../../lock-redlock/src/redis/scripts/record.lua");
-    let [acquire, end] = [
+    let [acquire, release] = [
         include_str!("../../../lock-redlock/src/redis/scripts/acquire.lua"),
         include_str!("../../../lock-redlock/src/redis/scripts/release.lua"),
     ]
     .map(|script| Arc::new(Script::new(&format!("{record}{script}"))));
     Contestant::new("five plain clients that send the same scripts", move || {
-        let (connections, acquire, end) = (connections.clone(), Arc::clone(&acquire), Arc::clone(&end));
+        let (connections, acquire, release) = (connections.clone(), Arc::clone(&acquire), Arc::clone(&release));
         async move {
             let owner = OwnerId::random();
             let token = Clock::wall().duration_since(SystemTime::UNIX_EPOCH).unwrap().as_micros().to_string();
-            ask(&connections, &acquire, &[&owner.to_string(), &token, "30000", "1797500765000 4711 host", "10000000"])
-                .await;
-            ask(&connections, &end, &[&format!("^{owner} "), &token, "0", "12000000"]).await;
+            broadcast(
+                &connections,
+                &acquire,
+                &[&owner.to_string(), &token, "30000", "1797500765000 4711 host", "10000000"],
+            )
+            .await;
+            broadcast(&connections, &release, &[&format!("^{owner} "), &token, "0", "12000000"]).await;
         }
     })
 }
 
-async fn ask(connections: &[MultiplexedConnection], script: &Arc<Script>, args: &[&str]) {
-    let mut answers = FuturesUnordered::new();
+async fn broadcast(connections: &[MultiplexedConnection], script: &Arc<Script>, args: &[&str]) {
+    let mut responses = FuturesUnordered::new();
     for connection in connections {
         let (mut connection, script) = (connection.clone(), Arc::clone(script));
         let args = args.iter().map(|arg| (*arg).to_owned()).collect::<Vec<_>>();
-        answers.push(tokio::spawn(async move {
+        responses.push(tokio::spawn(async move {
             let mut call = script.key("plain");
             call.key("plain fence").arg("86400000");
             args.iter().for_each(|arg| _ = call.arg(arg));
             call.invoke_async::<Value>(&mut connection).await
         }));
     }
-    let mut yes = 0;
-    // On a slow server, the end of the previous cycle may arrive after the beginning of this one.
-    while yes <= SERVERS / 2 {
-        let answer = answers.next().await.expect("a majority says yes").unwrap().unwrap();
-        yes += usize::from(matches!(answer, Value::Int(1..)));
+    let mut accepted = 0;
+    // On a slow server, the previous cycle's release may arrive after this cycle's acquire.
+    while accepted <= SERVERS / 2 {
+        let response = responses.next().await.expect("a majority accepts").unwrap().unwrap();
+        accepted += usize::from(matches!(response, Value::Int(1..)));
     }
 }
 
 fn backend(servers: &[Server]) -> Contestant {
     let redis =
         |server: &Server| Redis::new(RedisConfig::new(server.address().ip().to_string(), server.address().port()));
-    // The servers are new, and nobody wants to wait for a minute.
+    // A maximum TTL of zero lets the votes of new servers count without a wait of 60 s.
     let backend = Arc::new(RedlockBackend::over(servers.iter().map(redis), Duration::ZERO));
     Contestant::new("the backend", move || {
         let backend = Arc::clone(&backend);

@@ -6,43 +6,43 @@ use stateright::{Model, Property};
 
 use crate::redlock::state::{CLIENTS, Client, LEASE, Round, Server, State};
 
-/// A step in microseconds, as tokens count.
-pub(crate) const STEP: u64 = 30_000_000;
+/// The length of a tick in microseconds, the unit of tokens.
+pub(crate) const TICK: u64 = 30_000_000;
 
-/// By how much a client's clock may be wrong: as much as a server tolerates.
+/// The maximum error of a client's clock: as much as a server tolerates.
 const CLOCK_ERROR: u64 = 10_000_000;
 
-/// Two clients that want one lock.
+/// Two clients that compete for one lock.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Redlock {
     pub(crate) servers: usize,
-    /// Whether the servers have just been started for the first time. If not, they have been up for long.
+    /// Whether the servers have just been started for the first time. If not, their votes already count.
     pub(crate) are_new: bool,
     /// The client that follows the rules of 064b90e, if any.
     pub(crate) legacy: Option<usize>,
-    pub(crate) watched: Watched,
+    pub(crate) focus: Focus,
     pub(crate) flaw: Option<Flaw>,
 }
 
-/// What is checked. All together are too much for one run.
+/// The properties that one run checks. A run for all of them would have too many states.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Watched {
-    /// Who holds the lock, while clients extend it for ever.
+pub(crate) enum Focus {
+    /// Mutual exclusion, while clients extend the lock indefinitely.
     Holders,
-    /// The tokens, while clients whose clocks are wrong take the lock and let go of it, within a few leases.
+    /// The order of tokens, while clients with wrong clocks acquire and release the lock for a few leases.
     Tokens,
     /// Holders and restores, while one client extends the lock and the other withdraws or releases at any server.
     Restores,
 }
 
-/// What the protocol would be without one of its rules.
+/// A mutation that removes one rule from the protocol.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Flaw {
     /// An extension counts the votes of any majority, also of servers that have just started.
-    YoungVotesExtend,
-    /// A server's own age is believed, and it counts a step that is not over.
-    UptimeAtItsWord,
-    /// One client takes longer leases than the other expects.
+    RestartedVotesExtend,
+    /// The client trusts the reported uptime, which includes the current, incomplete tick.
+    UptimeRoundedUp,
+    /// One client uses a longer TTL than the other expects.
     LongerLease,
     /// A server grants any token, also one that is not above its fence.
     NoFence,
@@ -56,8 +56,8 @@ pub(crate) enum Flaw {
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) enum Step {
-    /// A step of time passes.
-    Pass,
+    /// Time advances by one tick.
+    Tick,
     Acquire {
         client: usize,
         token: u64,
@@ -65,11 +65,11 @@ pub(crate) enum Step {
     Extend {
         client: usize,
     },
-    /// A client lets go of the lock, or gives up.
+    /// A client releases the lock, or abandons its acquire.
     Leave {
         client: usize,
     },
-    /// What was asked arrives, and is answered.
+    /// A request arrives, and the server responds.
     Arrive {
         server: usize,
         client: usize,
@@ -98,16 +98,16 @@ impl Redlock {
     }
 
     fn tokens(&self, client: usize, now: u8) -> Vec<u64> {
-        let time = u64::from(now) * STEP + client as u64;
-        match self.watched {
-            Watched::Holders | Watched::Restores => vec![time],
-            Watched::Tokens if self.has(Flaw::NoWindow) => vec![time - 3 * STEP, time],
-            Watched::Tokens => vec![time - CLOCK_ERROR, time + CLOCK_ERROR],
+        let time = u64::from(now) * TICK + client as u64;
+        match self.focus {
+            Focus::Holders | Focus::Restores => vec![time],
+            Focus::Tokens if self.has(Flaw::NoWindow) => vec![time - 3 * TICK, time],
+            Focus::Tokens => vec![time - CLOCK_ERROR, time + CLOCK_ERROR],
         }
     }
 
     fn decide(&self, server: &mut Server, action: Action, now: u8, client: usize) -> bool {
-        let mut time = u64::from(now) * STEP;
+        let mut time = u64::from(now) * TICK;
         match action {
             Action::Acquire(_) if self.has(Flaw::NoFence) => server.record.state.fence = 0,
             Action::Acquire(grant) if self.has(Flaw::NoWindow) => time = grant.token,
@@ -127,13 +127,13 @@ impl Redlock {
         } else if !is_legacy && let Action::End(grant) = action {
             server.blocked = server.blocked.max(grant.token);
         }
-        let said_yes = decision == Decision::Yes;
-        server.left = match record.state.held {
+        let is_accepted = decision == Decision::Yes;
+        server.remaining = match record.state.held {
             None => 0,
-            Some(_) if said_yes => server.left.max(self.lease_of(client)),
-            Some(_) => server.left,
+            Some(_) if is_accepted => server.remaining.max(self.lease_of(client)),
+            Some(_) => server.remaining,
         };
-        said_yes
+        is_accepted
     }
 
     /// Returns whether `server` would accept a restore of the client's proposal once its lock is free.
@@ -144,29 +144,29 @@ impl Redlock {
         proposal.is_some_and(|grant| self.decide(&mut server, Action::Restore(grant), state.now, client))
     }
 
-    /// A server's yes reaches its client, which may have the lock now.
+    /// Counts a server's acceptance at its client, which may complete a quorum.
     fn count(&self, state: &mut State, client: usize, action: Action, is_old: bool) {
-        let asking = &mut state.clients[client];
-        let Some(round) = &mut asking.round else { return };
+        let sender = &mut state.clients[client];
+        let Some(round) = &mut sender.round else { return };
         let (Action::Acquire(grant) | Action::Extend(grant)) = action else { return };
         round.votes.add(is_old);
         if !round.votes.is_quorum(self.servers) {
             return;
         }
-        // Counted from before the first request, and an extension is too late when the lease is over.
-        let left = self.lease_of(client).saturating_sub(round.age);
-        let is_in_time = left > 0 && (asking.lease.is_some() || matches!(action, Action::Acquire(_)));
-        asking.lease = is_in_time.then_some((grant, left));
-        asking.was_granted = true;
-        let above = asking.round.take().unwrap().above;
+        // The lease starts before the first request, and an extension is too late once the lease has expired.
+        let remaining = self.lease_of(client).saturating_sub(round.age);
+        let is_in_time = remaining > 0 && (sender.lease.is_some() || matches!(action, Action::Acquire(_)));
+        sender.lease = is_in_time.then_some((grant, remaining));
+        sender.was_granted = true;
+        let above = sender.round.take().unwrap().above;
         for server in &mut state.servers {
-            // What is still on its way can only bring the grant to a server that lacks it, as restoring it does.
-            server.asked[client] = None;
+            // A request that is still in flight can only copy the grant to a server that lacks it, as a restore does.
+            server.in_flight[client] = None;
         }
         if let Action::Acquire(_) = action
-            && self.watched == Watched::Tokens
+            && self.focus == Focus::Tokens
         {
-            state.have_fallen |= grant.token <= above || state.granted.contains(&grant.token);
+            state.has_token_regression |= grant.token <= above || state.granted.contains(&grant.token);
             state.granted.push(grant.token);
             state.granted.sort_unstable();
         }
@@ -178,40 +178,40 @@ impl Model for Redlock {
     type Action = Step;
 
     fn init_states(&self) -> Vec<State> {
-        let server = Server { age: if self.are_new { 0 } else { LEASE }, memory: LEASE, ..Server::default() };
+        let server = Server { age: if self.are_new { 0 } else { LEASE }, data_age: LEASE, ..Server::default() };
         let servers = vec![server; self.servers];
-        vec![State { now: 4, servers, clients: Default::default(), granted: Vec::new(), have_fallen: false }]
+        vec![State { now: 4, servers, clients: Default::default(), granted: Vec::new(), has_token_regression: false }]
     }
 
     fn actions(&self, state: &State, steps: &mut Vec<Step>) {
-        let through = state.clients.iter().filter_map(Client::cleanup).count();
-        // One restart alone does no harm, and after a few leases nobody remembers a token.
-        let is_over = match self.watched {
-            Watched::Holders => through > 0,
-            Watched::Tokens => through == CLIENTS || state.now == 7,
-            Watched::Restores => through == CLIENTS,
+        let finished = state.clients.iter().filter_map(Client::cleanup).count();
+        // One restart alone does no harm, and after a few leases no server stores a token.
+        let is_done = match self.focus {
+            Focus::Holders => finished > 0,
+            Focus::Tokens => finished == CLIENTS || state.now == 7,
+            Focus::Restores => finished == CLIENTS,
         };
-        if is_over {
+        if is_done {
             return;
         }
-        steps.push(Step::Pass);
+        steps.push(Step::Tick);
         for (number, client) in state.clients.iter().enumerate() {
             let is_busy = client.round.is_some() || client.lease.is_some();
             if client.proposal.is_none() {
                 let tokens = self.tokens(number, state.now).into_iter();
                 steps.extend(tokens.map(|token| Step::Acquire { client: number, token }));
             }
-            if is_busy && self.watched != Watched::Holders {
+            if is_busy && self.focus != Focus::Holders {
                 steps.push(Step::Leave { client: number });
             }
-            if is_busy && client.round.is_none() && self.watched != Watched::Tokens {
+            if is_busy && client.round.is_none() && self.focus != Focus::Tokens {
                 steps.push(Step::Extend { client: number });
             }
         }
-        let forgetful = state.servers.iter().filter(|server| server.memory < LEASE).count();
+        let recently_restarted = state.servers.iter().filter(|server| server.data_age < LEASE).count();
         for (number, server) in state.servers.iter().enumerate() {
             for client in 0..CLIENTS {
-                if server.asked[client].is_some() {
+                if server.in_flight[client].is_some() {
                     steps.push(Step::Arrive { server: number, client });
                 }
                 let held = server.record.state.held;
@@ -220,11 +220,11 @@ impl Model for Redlock {
                 if sender.lease.is_some() && held.is_none() {
                     steps.push(Step::Restore { server: number, client });
                 }
-                if sender.cleanup().is_some() && (held == sender.proposal || self.watched == Watched::Restores) {
+                if sender.cleanup().is_some() && (held == sender.proposal || self.focus == Focus::Restores) {
                     steps.push(Step::End { server: number, client });
                 }
             }
-            if forgetful + usize::from(server.memory == LEASE) < majority(self.servers) {
+            if recently_restarted + usize::from(server.data_age == LEASE) < majority(self.servers) {
                 steps.push(Step::Restart { server: number });
             }
         }
@@ -233,8 +233,8 @@ impl Model for Redlock {
     fn next_state(&self, last: &State, step: Step) -> Option<State> {
         let mut state = last.clone();
         match step {
-            Step::Pass => {
-                state.now += u8::from(self.watched == Watched::Tokens);
+            Step::Tick => {
+                state.now += u8::from(self.focus == Focus::Tokens);
                 state.pass();
             }
             Step::Acquire { client, token } => {
@@ -242,21 +242,21 @@ impl Model for Redlock {
                 let above = state.granted.last().copied().unwrap_or(0);
                 let round = Some(Round { grant, age: 0, votes: Votes::default(), above });
                 state.clients[client] = Client { proposal: Some(grant), round, ..Client::default() };
-                state.servers.iter_mut().for_each(|server| server.asked[client] = Some(Action::Acquire(grant)));
+                state.servers.iter_mut().for_each(|server| server.in_flight[client] = Some(Action::Acquire(grant)));
             }
             Step::Extend { client } => {
                 let (grant, _) = state.clients[client].lease?;
                 state.clients[client].round = Some(Round { grant, age: 0, votes: Votes::default(), above: 0 });
-                // The others say no. One that gets the grant back in time was asked after that.
-                let have_it = state.servers.iter_mut().filter(|server| server.record.state.held == Some(grant));
-                have_it.for_each(|server| server.asked[client] = Some(Action::Extend(grant)));
+                // The other servers reject it. A later `Extend` step covers a server that is restored in time.
+                let storing = state.servers.iter_mut().filter(|server| server.record.state.held == Some(grant));
+                storing.for_each(|server| server.in_flight[client] = Some(Action::Extend(grant)));
             }
             Step::Leave { client } => (state.clients[client].round, state.clients[client].lease) = (None, None),
             Step::Arrive { server, client } => {
                 let server = &mut state.servers[server];
-                let action = server.asked[client].take()?;
-                let age = server.age + u8::from(self.has(Flaw::UptimeAtItsWord));
-                let counts_anyway = matches!(action, Action::Extend(_)) && self.has(Flaw::YoungVotesExtend);
+                let action = server.in_flight[client].take()?;
+                let age = server.age + u8::from(self.has(Flaw::UptimeRoundedUp));
+                let counts_anyway = matches!(action, Action::Extend(_)) && self.has(Flaw::RestartedVotesExtend);
                 if self.decide(server, action, last.now, client) {
                     self.count(&mut state, client, action, age >= LEASE || counts_anyway);
                 }
@@ -271,9 +271,9 @@ impl Model for Redlock {
             Step::Restart { server } => state.servers[server] = Server::default(),
         }
         for (number, client) in state.clients.iter().enumerate() {
-            // Nothing matters any more of a client that neither asks nor holds.
+            // The requests of a client that neither awaits votes nor holds the lock no longer matter.
             for server in state.servers.iter_mut().filter(|_| client.lease.is_none()) {
-                server.asked[number].take_if(|_| client.round.is_none());
+                server.in_flight[number].take_if(|_| client.round.is_none());
             }
         }
         state.servers.sort_unstable();
@@ -282,17 +282,17 @@ impl Model for Redlock {
 
     fn properties(&self) -> Vec<Property<Self>> {
         vec![
-            Property::always("at most one holds the lock", |_, state: &State| {
+            Property::always("mutual exclusion", |_, state: &State| {
                 state.clients.iter().filter(|client| client.lease.is_some()).count() < 2
             }),
-            Property::always("tokens rise", |_, state: &State| !state.have_fallen),
+            Property::always("tokens increase strictly", |_, state: &State| !state.has_token_regression),
             // Liveness: a holder retries its restore, so a server that accepts it whenever it is free is repaired.
             Property::always("every server accepts the holder's restore", |model: &Self, state: &State| {
                 let granted = (0..CLIENTS).filter(|client| state.clients[*client].was_granted);
                 let newest = granted.max_by_key(|client| state.clients[*client].proposal.map(|grant| grant.token));
                 let is_accepted =
                     |holder| state.servers.iter().all(|server| model.would_restore(state, server, holder));
-                model.watched != Watched::Restores
+                model.focus != Focus::Restores
                     || model.legacy.is_some()
                     || newest.filter(|client| state.clients[*client].lease.is_some()).is_none_or(is_accepted)
             }),
@@ -301,7 +301,7 @@ impl Model for Redlock {
                     state.clients[client].proposal.is_some_and(|grant| grant.token <= server.blocked)
                         && model.would_restore(state, server, client)
                 };
-                model.watched != Watched::Restores
+                model.focus != Focus::Restores
                     || !state.servers.iter().any(|server| (0..CLIENTS).any(|client| revives(server, client)))
             }),
         ]

@@ -20,7 +20,7 @@ const RESTARTS: Scenario = scenario(&[Reader, OldWriter], 0, &[Restart, Restore]
 const TOKENS: Scenario = scenario(&[Reader, OldWriter], 0, &[Leave]);
 const TTLS: Scenario = scenario(&[Reader, ShortReader], 1, &[Extend]);
 const RELEASES: Scenario = scenario(&[Reader, Reader], 0, &[Leave]);
-const HEALING: Scenario = scenario(&[Reader, Reader], 0, &[Leave, Restore]);
+const RESTORES: Scenario = scenario(&[Reader, Reader], 0, &[Leave, Restore]);
 const FORCED: Scenario = scenario(&[Reader, Reader], 0, &[Extend, ForceRelease]);
 const WAITING: Scenario = scenario(&[Reader, Writer], 0, &[Wait, Extend]);
 const GIVING_UP: Scenario = scenario(&[Writer], 0, &[Wait, Leave]);
@@ -36,7 +36,7 @@ fn violation(scenario: Scenario) -> Option<String> {
 #[test]
 fn readers_and_writers_keep_all_properties() {
     let current_writer = Scenario { roles: &[Reader, Writer], ..RESTARTS };
-    for scenario in [RESTARTS, current_writer, TOKENS, TTLS, RELEASES, HEALING, FORCED, WAITING, GIVING_UP] {
+    for scenario in [RESTARTS, current_writer, TOKENS, TTLS, RELEASES, RESTORES, FORCED, WAITING, GIVING_UP] {
         assert_eq!(violation(scenario), None, "{scenario:?}");
     }
 }
@@ -60,19 +60,19 @@ fn larger_scenarios_keep_all_properties() {
 #[test]
 fn every_mutant_breaks_a_property() {
     for (flaw, scenario, expected) in [
-        (Flaw::YoungVotesCount, RESTARTS, "a writer is not alone"),
+        (Flaw::RestartedVotesCount, RESTARTS, "a writer has a concurrent holder"),
         (Flaw::NoPlaceholder, TOKENS, "a server drops a grant"),
         (Flaw::FirstReaderOutFreesTheLock, RELEASES, "a server drops a grant"),
         (Flaw::ReleaseIgnoresTheLockKey, TOKENS, "a server drops a grant"),
-        (Flaw::ReadersMustBeatTheFence, RELEASES, "a reader refuses another"),
+        (Flaw::ReadersMustExceedTheFence, RELEASES, "a reader blocks another"),
         (Flaw::ShortTtlShortensTheGroup, TTLS, "a server drops a grant"),
         (Flaw::ExtensionRenewsOtherReaders, TTLS, "a server keeps a grant too long"),
         (Flaw::StaleReadersAreReused, FORCED, "an ended grant returns"),
         (Flaw::ExtensionIgnoresTheLockKey, FORCED, "an ended grant returns"),
         (Flaw::LateAcquireIsAccepted, RELEASES, "an ended grant returns"),
-        (Flaw::LateRestoreIsAccepted, HEALING, "an ended grant returns"),
-        (Flaw::FloorBlocksRestore, HEALING, "a server rejects a holder's restore"),
-        (Flaw::ReaderLeavesTheFenceAlone, TOKENS, "a token is not above a conflicting one"),
+        (Flaw::LateRestoreIsAccepted, RESTORES, "an ended grant returns"),
+        (Flaw::FloorBlocksRestore, RESTORES, "a server rejects a holder's restore"),
+        (Flaw::ReaderDoesNotRaiseTheFence, TOKENS, "a token is not above a conflicting one"),
         (Flaw::FloorStartsAtZero, TOKENS, "a token is not above a conflicting one"),
         (Flaw::IntentIsIgnored, WAITING, "a reader overtakes a waiting writer"),
         (Flaw::IntentIsLeftBehind, GIVING_UP, "a writer leaves its intent behind"),

@@ -4,7 +4,7 @@ use lock_redlock::rules::{Action, Decision, Grant};
 use stateright::{Model, Property};
 
 use super::server::{CLIENTS, Flaw, Server, duration, owner};
-use crate::redlock::protocol::STEP;
+use crate::redlock::protocol::TICK;
 use crate::redlock::state::LEASE;
 
 const SERVERS: usize = 3;
@@ -22,14 +22,14 @@ pub(super) enum Role {
     OldWriter,
 }
 
-/// What may happen besides one acquire by each client.
+/// The events that may occur besides one acquire by each client.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Event {
     /// One server loses its data, once.
     Restart,
     Extend,
     Restore,
-    /// A client releases the lock, or gives up.
+    /// A client releases the lock, or abandons its acquire.
     Leave,
     /// The same, for the first client only.
     FirstLeaves,
@@ -76,7 +76,7 @@ struct Client {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Step {
-    Pass,
+    Tick,
     Acquire {
         client: usize,
         offset: u64,
@@ -125,7 +125,7 @@ impl Client {
 
 impl State {
     fn time(&self) -> u64 {
-        u64::from(self.now + 1) * STEP
+        u64::from(self.now + 1) * TICK
     }
 
     fn check(&mut self, holds: bool, violation: &'static str) {
@@ -164,28 +164,30 @@ impl Scenario {
         let time = state.time();
         let server = &mut state.servers[server];
         let before = server.clone();
-        let (action, stamp) = server.asked[client].take()?;
-        let is_yes = self.decide(server, client, (action, stamp), time);
-        if is_yes {
-            server.promised[client] = self.ttl(client);
+        let (action, stamp) = server.in_flight[client].take()?;
+        let is_accepted = self.decide(server, client, (action, stamp), time);
+        if is_accepted {
+            server.granted_ttl[client] = self.ttl(client);
         }
-        state.check(!(is_yes && before.has_ended[client]), "an ended grant returns");
+        state.check(!(is_accepted && before.has_ended[client]), "an ended grant returns");
         let has_only_readers = self.conflicting(client).next().is_none() && !state.is_forced;
         let is_unused = state.now == 0 && before.has_ended == [false; CLIENTS];
         match action {
-            Action::Acquire(_) => state.check(is_yes || !has_only_readers || !is_unused, "a reader refuses another"),
+            Action::Acquire(_) => {
+                state.check(is_accepted || !has_only_readers || !is_unused, "a reader blocks another")
+            }
             Action::Extend(_) => {
-                state.check(is_yes || before.promised[client] == 0, "a server rejects a holder's extension")
+                state.check(is_accepted || before.granted_ttl[client] == 0, "a server rejects a holder's extension")
             }
             _ => return Some(()),
         }
-        if is_yes {
-            self.count(state, client, before.age >= LEASE || self.flaw == Some(Flaw::YoungVotesCount));
+        if is_accepted {
+            self.count(state, client, before.age >= LEASE || self.flaw == Some(Flaw::RestartedVotesCount));
         }
         Some(())
     }
 
-    /// A server's yes reaches its client, which may have the lock now.
+    /// Counts a server's acceptance at its client, which may complete a quorum.
     fn count(&self, state: &mut State, number: usize, is_old: bool) {
         let now = state.now;
         let client = &mut state.clients[number];
@@ -197,7 +199,7 @@ impl Scenario {
         (client.until, client.round) = (*until, None);
         let client = *client;
         let is_alone = self.conflicting(number).all(|other| !state.clients[other].holds(now));
-        state.check(is_alone || state.is_forced, "a writer is not alone");
+        state.check(is_alone || state.is_forced, "a writer has a concurrent holder");
         state.check(client.proposal.unwrap().token > client.above, "a token is not above a conflicting one");
         let overtakes = client.is_behind && state.clients.iter().any(Client::is_waiting);
         state.check(!overtakes, "a reader overtakes a waiting writer");
@@ -232,7 +234,7 @@ impl Model for Scenario {
     }
 
     fn actions(&self, state: &State, steps: &mut Vec<Step>) {
-        steps.extend((state.now < self.ticks).then_some(Step::Pass));
+        steps.extend((state.now < self.ticks).then_some(Step::Tick));
         for (client, own) in state.clients.iter().enumerate().take(self.roles.len()) {
             let holds = own.holds(state.now);
             if own.proposal.is_none() {
@@ -249,13 +251,19 @@ impl Model for Scenario {
                 steps.push(Step::Leave { client });
             }
             let may_wait = self.allows(Event::Wait) && self.roles[client] == Role::Writer && !own.has_left;
-            for (server, it) in state.servers.iter().enumerate() {
-                steps.extend(it.asked[client].map(|_| Step::Arrive { server, client }));
-                if self.allows(Event::Restore) && holds && it.promised[client] == 0 && self.is_reader(client) {
+            for (server, server_state) in state.servers.iter().enumerate() {
+                steps.extend(server_state.in_flight[client].map(|_| Step::Arrive { server, client }));
+                if self.allows(Event::Restore)
+                    && holds
+                    && server_state.granted_ttl[client] == 0
+                    && self.is_reader(client)
+                {
                     steps.push(Step::Restore { server, client });
                 }
-                steps.extend((own.has_left && !it.has_ended[client]).then_some(Step::End { server, client }));
-                steps.extend((may_wait && it.shared.intent.is_none()).then_some(Step::SetIntent { server, client }));
+                steps.extend((own.has_left && !server_state.has_ended[client]).then_some(Step::End { server, client }));
+                steps.extend(
+                    (may_wait && server_state.shared.intent.is_none()).then_some(Step::SetIntent { server, client }),
+                );
             }
         }
         for server in 0..SERVERS {
@@ -270,7 +278,7 @@ impl Model for Scenario {
         let mut state = last.clone();
         let (now, time) = (last.now, last.time());
         match step {
-            Step::Pass => {
+            Step::Tick => {
                 state.now += 1;
                 state.servers.iter_mut().for_each(Server::pass);
                 for client in &mut state.clients {
@@ -285,18 +293,21 @@ impl Model for Scenario {
                 own.above = granted.map(|other| other.proposal.unwrap().token).max().unwrap_or(0);
                 own.is_behind = self.is_reader(client) && last.clients.iter().any(Client::is_waiting);
                 (own.proposal, own.round) = (Some(grant), Some((Votes::default(), now + self.ttl(client))));
-                state.servers.iter_mut().for_each(|server| server.asked[client] = Some((Action::Acquire(grant), 0)));
+                state
+                    .servers
+                    .iter_mut()
+                    .for_each(|server| server.in_flight[client] = Some((Action::Acquire(grant), 0)));
             }
             Step::Extend { client } => {
                 let extend = Action::Extend(last.clients[client].proposal?);
                 state.clients[client].round = Some((Votes::default(), now + self.ttl(client)));
-                state.servers.iter_mut().for_each(|server| server.asked[client] = Some((extend, 0)));
+                state.servers.iter_mut().for_each(|server| server.in_flight[client] = Some((extend, 0)));
             }
             Step::Leave { client } => (state.clients[client].round, state.clients[client].has_left) = (None, true),
             Step::Restore { server, client } => {
                 state.clients[client].newest_stamp = time + STAMP;
                 let restore = Action::Restore(last.clients[client].proposal?);
-                state.servers[server].asked[client] = Some((restore, time + STAMP));
+                state.servers[server].in_flight[client] = Some((restore, time + STAMP));
             }
             Step::Arrive { server, client } => self.arrive(&mut state, server, client)?,
             Step::End { server, client } => {
@@ -304,12 +315,12 @@ impl Model for Scenario {
                 let action = if own.until > 0 { Action::End } else { Action::Withdraw };
                 let server = &mut state.servers[server];
                 self.decide(server, client, (action(own.proposal?), own.newest_stamp), time);
-                (server.promised[client], server.has_ended[client]) = (0, true);
+                (server.granted_ttl[client], server.has_ended[client]) = (0, true);
                 if self.flaw != Some(Flaw::IntentIsLeftBehind) {
                     server.shared.set_intent(owner(client), None);
                 }
-                let is_gone = server.shared.intent.is_none_or(|(writer, _)| writer != owner(client));
-                state.check(is_gone, "a writer leaves its intent behind");
+                let is_deleted = server.shared.intent.is_none_or(|(writer, _)| writer != owner(client));
+                state.check(is_deleted, "a writer leaves its intent behind");
             }
             Step::SetIntent { server, client } => {
                 state.servers[server].shared.set_intent(owner(client), Some(duration(LEASE)));
@@ -319,13 +330,13 @@ impl Model for Scenario {
                 let server = &mut state.servers[server];
                 server.decide_for_writer(Action::TakeAway(None), time, None);
                 for client in 0..CLIENTS {
-                    server.has_ended[client] |= std::mem::take(&mut server.promised[client]) > 0;
+                    server.has_ended[client] |= std::mem::take(&mut server.granted_ttl[client]) > 0;
                 }
                 state.is_forced = true;
             }
             Step::Restart { server } => (state.servers[server], state.has_restarted) = (Server::default(), true),
         }
-        state.violation = state.violation.or_else(|| state.servers.iter().find_map(Server::check_promises));
+        state.violation = state.violation.or_else(|| state.servers.iter().find_map(Server::check_ttls));
         self.check_restores(&mut state);
         state.servers.sort_unstable();
         (state != *last).then_some(state)

@@ -1,4 +1,4 @@
-//! One server: the rules, with or without a flaw, and what it owes each client.
+//! One server: the rules, with or without a flaw, and the TTL that it has granted to each client.
 use std::time::Duration;
 
 use lock_core::OwnerId;
@@ -8,14 +8,14 @@ use crate::redlock::state::LEASE;
 
 pub(super) const CLIENTS: usize = 3;
 
-/// What the protocol would be without one of its rules.
+/// A mutation that removes one rule from the protocol.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Flaw {
-    YoungVotesCount,
+    RestartedVotesCount,
     NoPlaceholder,
     FirstReaderOutFreesTheLock,
     ReleaseIgnoresTheLockKey,
-    ReadersMustBeatTheFence,
+    ReadersMustExceedTheFence,
     ShortTtlShortensTheGroup,
     ExtensionRenewsOtherReaders,
     StaleReadersAreReused,
@@ -24,7 +24,7 @@ pub(super) enum Flaw {
     LateRestoreIsAccepted,
     /// A restore has no stamp, so its token has to exceed the floor.
     FloorBlocksRestore,
-    ReaderLeavesTheFenceAlone,
+    ReaderDoesNotRaiseTheFence,
     FloorStartsAtZero,
     IntentIsIgnored,
     IntentIsLeftBehind,
@@ -35,12 +35,12 @@ pub(super) enum Flaw {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub(super) struct Server {
     pub(super) shared: SharedRecord,
-    /// How long it has been up, but no more than a lease.
+    /// The uptime, capped at one lease.
     pub(super) age: u8,
     /// The request of each client that has not arrived yet, with its stamp.
-    pub(super) asked: [Option<(Action, u64)>; CLIENTS],
-    /// For how long it has promised each client the lock.
-    pub(super) promised: [u8; CLIENTS],
+    pub(super) in_flight: [Option<(Action, u64)>; CLIENTS],
+    /// The remainder of the TTL that it has granted to each client.
+    pub(super) granted_ttl: [u8; CLIENTS],
     /// Whether each client's grant has been ended here.
     pub(super) has_ended: [bool; CLIENTS],
 }
@@ -57,22 +57,23 @@ impl Server {
     pub(super) fn pass(&mut self) {
         self.age = LEASE.min(self.age + 1);
         self.shared.pass(duration(1));
-        self.promised = self.promised.map(|left| left.saturating_sub(1));
+        self.granted_ttl = self.granted_ttl.map(|left| left.saturating_sub(1));
     }
 
-    /// Returns a violation if the lock is held for a shorter or a longer time than was promised.
-    pub(super) fn check_promises(&self) -> Option<&'static str> {
+    /// Returns a violation if the lock is held for a shorter or a longer time than was granted.
+    pub(super) fn check_ttls(&self) -> Option<&'static str> {
         let shared = &self.shared;
         let left = |client: usize| match shared.record.state.held {
             Some(held) if held.owner == owner(client) => shared.left,
             _ => shared.reader(owner(client)).map_or(Duration::ZERO, |(_, left)| left.min(shared.left)),
         };
-        let longest = duration(self.promised.into_iter().max().unwrap());
+        let longest = duration(self.granted_ttl.into_iter().max().unwrap());
         if (0..CLIENTS).any(|client| self.has_ended[client] && !left(client).is_zero()) {
             Some("an ended grant returns")
-        } else if (0..CLIENTS).any(|client| left(client) < duration(self.promised[client])) {
+        } else if (0..CLIENTS).any(|client| left(client) < duration(self.granted_ttl[client])) {
             Some("a server drops a grant")
-        } else if shared.left > longest || (0..CLIENTS).any(|client| left(client) > duration(self.promised[client])) {
+        } else if shared.left > longest || (0..CLIENTS).any(|client| left(client) > duration(self.granted_ttl[client]))
+        {
             Some("a server keeps a grant too long")
         } else {
             None
@@ -114,9 +115,9 @@ impl Server {
         let shared = &mut self.shared;
         let before = shared.clone();
         match (flaw, action) {
-            (Some(Flaw::ReadersMustBeatTheFence), _) => shared.floor = shared.record.state.fence,
-            // These two would also accept a late request, which must not hide what they do to the tokens.
-            (Some(Flaw::FloorStartsAtZero | Flaw::ReaderLeavesTheFenceAlone), _) if self.has_ended[0] => {
+            (Some(Flaw::ReadersMustExceedTheFence), _) => shared.floor = shared.record.state.fence,
+            // These two would also accept a late request, which must not hide their effect on the tokens.
+            (Some(Flaw::FloorStartsAtZero | Flaw::ReaderDoesNotRaiseTheFence), _) if self.has_ended[0] => {
                 return Decision::No;
             }
             (Some(Flaw::FloorStartsAtZero), Action::Acquire(_)) => shared.record.state.fence = 0,
@@ -133,11 +134,11 @@ impl Server {
         }
         let decision = shared.decide_for_reader(action, stamp, duration(ttl), now);
         let is_end = matches!(action, Action::End(_) | Action::Withdraw(_));
-        let is_yes = decision == Decision::Yes;
+        let is_accepted = decision == Decision::Yes;
         match flaw {
-            Some(Flaw::FirstReaderOutFreesTheLock) if is_end && is_yes => shared.record.state.held = None,
+            Some(Flaw::FirstReaderOutFreesTheLock) if is_end && is_accepted => shared.record.state.held = None,
             Some(Flaw::ReleaseIgnoresTheLockKey) if is_end && !before.is_shared() => shared.record.state.held = None,
-            Some(Flaw::ShortTtlShortensTheGroup) if is_yes => shared.left = duration(ttl),
+            Some(Flaw::ShortTtlShortensTheGroup) if is_accepted => shared.left = duration(ttl),
             Some(Flaw::ExtensionRenewsOtherReaders) if matches!(action, Action::Extend(_)) => {
                 shared.readers.values_mut().for_each(|(_, left)| *left = shared.left);
             }
@@ -148,7 +149,7 @@ impl Server {
             Some(Flaw::FloorStartsAtZero) => {
                 shared.record.state.fence = shared.record.state.fence.max(before.record.state.fence);
             }
-            Some(Flaw::ReaderLeavesTheFenceAlone) => shared.record.state.fence = before.record.state.fence,
+            Some(Flaw::ReaderDoesNotRaiseTheFence) => shared.record.state.fence = before.record.state.fence,
             _ => {}
         }
         decision
