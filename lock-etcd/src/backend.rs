@@ -8,12 +8,12 @@ use lock_core::{
 use tokio::sync::Mutex;
 use tokio_util::task::TaskTracker;
 
-use crate::concurrency_limit::ConcurrencyLimit;
-use crate::dial::Dialer;
+use crate::cluster::Members;
+use crate::connection::handshake::Dialer;
 use crate::keys::Keys;
-use crate::leases::{Lease, Leases};
-use crate::members::Members;
-use crate::{EtcdConfig, force_release, inspect, lease_requests, preflight, protocol, watch, watermark};
+use crate::lease::pool::{Lease, Leases};
+use crate::protocol::concurrency_limit::ConcurrencyLimit;
+use crate::{EtcdConfig, force_release, inspect, lease, preflight, protocol, watch, watermark};
 
 /// A lock backend that stores locks in an etcd cluster.
 #[derive(Debug)]
@@ -136,7 +136,7 @@ impl Backend for EtcdBackend {
     }
 
     async fn close(&self) {
-        lease_requests::close(self).await;
+        lease::close(self).await;
     }
 
     fn set_timeouts(&self, timeouts: Timeouts) {

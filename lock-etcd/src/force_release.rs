@@ -4,8 +4,8 @@ use futures_util::future::try_join_all;
 use lock_core::{FencingToken, LockName, Release, Result, report_progress};
 
 use crate::EtcdBackend;
+use crate::cluster::PATIENCE;
 use crate::keys::Entry;
-use crate::members::PATIENCE;
 
 /// How many keys are deleted concurrently. Each has its own transaction, since each has its own condition.
 const CONCURRENT_DELETES: usize = 32;

@@ -8,8 +8,8 @@ use lock_core::{Holder, LockName, Page, Result, report_progress};
 use tokio::time::Instant;
 
 use crate::EtcdBackend;
-use crate::key_order::{self, KeyRange};
 use crate::keys::Entry;
+use crate::list::{self, KeyRange};
 
 /// How many leases are looked at together.
 const AT_ONCE: usize = 32;
@@ -46,9 +46,9 @@ fn describe(name: LockName, entry: &Entry) -> Holder {
 
 /// Returns a page of the locks whose names begin with `prefix`, in the order of their names.
 pub(crate) async fn list(etcd: &EtcdBackend, prefix: &str, after: Option<&LockName>) -> Result<Page<Holder>> {
-    let mut ranges = vec![key_order::with_prefix(&etcd.keys, prefix)];
+    let mut ranges = vec![list::with_prefix(&etcd.keys, prefix)];
     if let Some(after) = after {
-        [_, ranges] = key_order::split(&etcd.keys, ranges, after);
+        [_, ranges] = list::split(&etcd.keys, ranges, after);
     }
     let found = first_locks(etcd, ranges).await?;
     let count = found.len();
@@ -73,7 +73,7 @@ async fn first_locks(etcd: &EtcdBackend, mut unread: Vec<KeyRange>) -> Result<BT
         }
         if let Some(last) = found.keys().nth(PAGE_NAMES - 1).cloned() {
             found.retain(|name, _| *name <= last);
-            [unread, _] = key_order::split(&etcd.keys, unread, &last);
+            [unread, _] = list::split(&etcd.keys, unread, &last);
         }
         // Long queues and other data then take few round trips.
         limit *= 2;

@@ -28,26 +28,19 @@
 #![cfg_attr(not(doctest), doc = include_str!("../manual.md"))]
 
 mod backend;
-mod concurrency_limit;
+mod cluster;
 mod config;
 mod connection;
-mod dial;
 mod error;
 mod force_release;
 mod inspect;
-mod key_order;
 mod keys;
-mod lease_requests;
-mod leases;
-mod login;
-mod login_turn;
-mod member_status;
-mod members;
+mod lease;
+mod list;
 mod preflight;
 mod protocol;
 mod queue;
-mod stream;
-mod transactions;
+mod store;
 mod watch;
 mod watermark;
 

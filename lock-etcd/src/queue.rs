@@ -2,8 +2,8 @@ use etcd_client::{GetOptions, GetResponse, KeyValue, SortOrder, SortTarget, TxnO
 use lock_core::{Claim, LockName, Mode, Result};
 
 use crate::EtcdBackend;
+use crate::cluster::PATIENCE;
 use crate::keys::Entry;
-use crate::members::PATIENCE;
 
 /// The first entry in a lock's queue that is a claim's own, or conflicts with it.
 #[derive(Debug)]

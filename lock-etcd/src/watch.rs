@@ -7,7 +7,7 @@ use tokio::time::sleep;
 
 use crate::EtcdBackend;
 use crate::connection::Connection;
-use crate::stream::Event;
+use crate::connection::watch_multiplexer::Event;
 
 /// The range of the backoff between attempts to create a watch. The first retry is immediate.
 const MIN_BACKOFF: Duration = Duration::from_millis(250);

@@ -7,10 +7,10 @@ use etcd_client::{GetResponse, Txn, TxnOpResponse, TxnResponse};
 use lock_core::{Error, ErrorKind, Result};
 
 use crate::EtcdBackend;
+use crate::cluster::Answer;
 use crate::connection::Connection;
 use crate::error::is_of_lost_lease;
-use crate::leases::{Age, Lease};
-use crate::members::Answer;
+use crate::lease::pool::{Age, Lease};
 
 /// Transactions: done in one step, or not at all.
 impl EtcdBackend {

@@ -16,8 +16,8 @@ use tower::util::BoxCloneSyncService;
 use tower::{BoxError, ServiceExt};
 
 use crate::config::Access;
+use crate::connection::single_flight::LoginTurn;
 use crate::error::{classify_authentication, explained, is_auth_disabled, needs_login};
-use crate::login_turn::LoginTurn;
 
 /// An auth token. It is marked as sensitive, so `Debug` hides it.
 pub(crate) type Token = HeaderValue;

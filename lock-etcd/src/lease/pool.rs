@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use lock_core::{BootTime, Clock, OwnerId, Place};
 
-use crate::members::PATIENCE;
+use crate::cluster::PATIENCE;
 
 /// After keep-alives for a lease have had no response for this long, the next response proves nothing. When grpc-proxy
 /// cannot renew a lease for 6 s, it responds to all pending keep-alives with the remaining TTL, and etcd-client reports

@@ -1,3 +1,5 @@
+mod reachability;
+
 use std::time::Duration;
 
 use etcd_client::{AlarmAction, AlarmType, GetOptions};
@@ -5,10 +7,10 @@ use lock_core::{Claim, Error, ErrorKind, Finding, Result, report_progress};
 use lock_net::verification_warning;
 use tokio::time::timeout;
 
+use crate::EtcdBackend;
+use crate::cluster::PATIENCE;
+use crate::connection::watch_multiplexer::WatchedKey;
 use crate::connection::{Auth, Connection};
-use crate::members::PATIENCE;
-use crate::stream::WatchedKey;
-use crate::{EtcdBackend, member_status};
 
 /// How long the confirmation or the event of a watch may take, beyond the usual response time.
 const WATCH_TIMEOUT: Duration = Duration::from_secs(1);
@@ -20,7 +22,7 @@ const PROXY_REMEDY: &str = "check the cluster's health; if this is a grpc-proxy,
     keep-alives, connect to the members directly";
 
 pub(crate) async fn preflight(etcd: &EtcdBackend) -> Vec<Finding> {
-    let mut findings = member_status::check(&etcd.members, &etcd.keys.probe()).await;
+    let mut findings = reachability::check(&etcd.members, &etcd.keys.probe()).await;
     if findings.iter().any(|finding| finding.error.is_some()) {
         return findings;
     }

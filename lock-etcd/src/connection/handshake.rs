@@ -12,8 +12,8 @@ use tonic::transport::{Channel, Endpoint};
 
 use crate::config::Access;
 use crate::connection::Connection;
+use crate::connection::authentication::Logins;
 use crate::error::explained;
-use crate::login::Logins;
 
 /// How often a silent connection is pinged while it is in use, for a watch for example. Servers close connections that
 /// are pinged more often than every 5 s.

@@ -1,3 +1,5 @@
+pub(crate) mod concurrency_limit;
+
 use etcd_client::{
     Compare, CompareOp, DeleteOptions, GetOptions, GetResponse, PutOptions, ResponseHeader, Txn, TxnOp, TxnOpResponse,
     TxnResponse,
@@ -5,11 +7,11 @@ use etcd_client::{
 use lock_core::{Attempt, Claim, Contention, Error, ErrorKind, Extension, FencingToken, Grant, Mode, Release, Result};
 
 use crate::EtcdBackend;
+use crate::cluster::Answer;
 use crate::keys::value;
-use crate::leases::{Age, Lease, Standing, patience};
-use crate::members::Answer;
+use crate::lease::pool::{Age, Lease, Standing, patience};
 use crate::queue::{First, look_at};
-use crate::transactions::{answers, unexpected};
+use crate::store::{answers, unexpected};
 
 /// How often a call starts over because something has changed meanwhile.
 pub(crate) const TRIES: usize = 5;

@@ -7,9 +7,9 @@ use lock_core::{Error, ErrorKind, Finding, Result};
 use tokio::sync::Semaphore;
 use tokio::time::{sleep, timeout};
 
+use crate::cluster::{Member, Members, PATIENCE, cluster_error};
 use crate::connection::{Auth, Connection};
 use crate::error::{is_from_learner, message, needs_login};
-use crate::members::{Member, Members, PATIENCE, cluster_error};
 
 /// What a reachable member reports.
 struct Report {

@@ -12,7 +12,7 @@ use lock_net::{RemoteHost, first_success, is_connection_refused};
 use tokio::time::{Instant, sleep, timeout_at};
 
 use crate::connection::Connection;
-use crate::dial::Dialer;
+use crate::connection::handshake::Dialer;
 use crate::error::{is_of_transport, is_unusable_member, lacks_user};
 
 /// How long a server may be silent before the next one is asked, unless the request sets a shorter time.

@@ -1,3 +1,8 @@
+pub(crate) mod authentication;
+pub(crate) mod handshake;
+mod single_flight;
+pub(crate) mod watch_multiplexer;
+
 use std::sync::{Arc, Once};
 
 use etcd_client::Client;
@@ -6,9 +11,9 @@ use lock_net::{Login, StreamStatus};
 use tokio::time::Instant;
 use tonic::transport::Channel;
 
+use crate::connection::authentication::{Logins, TokenSlot, client, lock};
+use crate::connection::watch_multiplexer::Watches;
 use crate::error::{explained, is_out_of_service, is_permission_denied, needs_login};
-use crate::login::{Logins, TokenSlot, client, lock};
-use crate::stream::Watches;
 
 /// A connection to one server.
 pub(crate) struct Connection {

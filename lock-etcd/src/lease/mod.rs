@@ -1,4 +1,6 @@
 //! The requests that grant, exchange and revoke leases.
+pub(crate) mod pool;
+
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -7,11 +9,11 @@ use lock_core::{Claim, Result};
 use tokio::time::timeout;
 
 use crate::EtcdBackend;
+use crate::cluster::{Members, PATIENCE};
 use crate::error::is_of_lost_lease;
-use crate::leases::{Age, Lease, Standing, patience, whole_seconds};
-use crate::members::{Members, PATIENCE};
+use crate::lease::pool::{Age, Lease, Standing, patience, whole_seconds};
 use crate::queue::look_at;
-use crate::transactions::answers;
+use crate::store::answers;
 
 /// The shortest time for which a released claim is remembered if one of its requests may still be on its way. The
 /// kernel gives up a closed socket after less than two minutes; this is many times that.
