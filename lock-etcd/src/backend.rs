@@ -8,19 +8,19 @@ use lock_core::{
 use tokio::sync::Mutex;
 use tokio_util::task::TaskTracker;
 
-use crate::cluster::Members;
+use crate::cluster::Cluster;
 use crate::connection::handshake::Dialer;
 use crate::keys::Keys;
-use crate::lease::pool::{Lease, Leases};
+use crate::lease::pool::{Lease, LeasePool};
 use crate::protocol::concurrency_limit::ConcurrencyLimit;
 use crate::{EtcdConfig, force_release, inspect, lease, preflight, protocol, watch, watermark};
 
 /// A lock backend that stores locks in an etcd cluster.
 #[derive(Debug)]
 pub struct EtcdBackend {
-    pub(crate) members: Arc<Members>,
+    pub(crate) cluster: Arc<Cluster>,
     pub(crate) keys: Keys,
-    pub(crate) leases: Leases,
+    pub(crate) leases: LeasePool,
     /// The lease under which the marks of released claims are kept.
     pub(crate) lease_of_marks: Mutex<Option<Lease>>,
     pub(crate) concurrency_limit: ConcurrencyLimit,
@@ -36,11 +36,11 @@ impl EtcdBackend {
     /// Creates a backend from `config`. It connects on first use.
     pub fn new(config: EtcdConfig) -> Self {
         let keys = Keys::new(&config.prefix);
-        let members = Arc::new(Members::new(&config.servers, Dialer::new(config.access, keys.probe())));
+        let cluster = Arc::new(Cluster::new(&config.servers, Dialer::new(config.access, keys.probe())));
         Self {
-            members,
+            cluster,
             keys,
-            leases: Leases::new(),
+            leases: LeasePool::new(),
             lease_of_marks: Mutex::new(None),
             concurrency_limit: ConcurrencyLimit::new(),
             background: TaskTracker::new(),
@@ -140,10 +140,10 @@ impl Backend for EtcdBackend {
     }
 
     fn set_timeouts(&self, timeouts: Timeouts) {
-        self.members.dialer.timeouts.set(timeouts);
+        self.cluster.dialer.timeouts.set(timeouts);
     }
 
     fn needs_connection(&self) -> bool {
-        self.members.needs_connection()
+        self.cluster.needs_connection()
     }
 }

@@ -1,3 +1,4 @@
+//! The typed configuration, and URL parsing.
 use std::sync::Arc;
 
 use lock_core::{Address, LockUrl, Password, Result, Tls};
@@ -13,7 +14,7 @@ pub struct EtcdConfig {
     pub(crate) prefix: String,
 }
 
-/// The access to all servers.
+/// The TLS settings and credentials, which apply to all members.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Access {
     pub(crate) tls: Option<Tls>,
@@ -100,24 +101,24 @@ mod tests {
 
     use super::*;
 
-    fn read(url: &str) -> Result<EtcdConfig> {
+    fn parse(url: &str) -> Result<EtcdConfig> {
         EtcdConfig::from_url(&url.parse().unwrap())
     }
 
     #[test]
-    fn every_part_is_read_and_no_secret_is_shown() {
-        let config = read("etcds://ann:s3cret@a,b:7,[::1]/billing/locks?ca=/ca&cert=/cert&key=/key").unwrap();
+    fn every_url_part_is_parsed_and_debug_hides_the_password() {
+        let config = parse("etcds://ann:s3cret@a,b:7,[::1]/billing/locks?ca=/ca&cert=/cert&key=/key").unwrap();
         let servers = config.servers.iter().map(ToString::to_string).collect::<Vec<_>>();
         assert_eq!(servers, ["a:2379", "b:7", "[::1]:2379"]);
-        let shown = format!("{config:?}");
+        let debug = format!("{config:?}");
         for part in ["ann", "/ca", "/cert", "/key", "billing/locks/"] {
-            assert!(shown.contains(part), "{shown}");
+            assert!(debug.contains(part), "{debug}");
         }
-        assert!(!shown.contains("s3cret"), "{shown}");
+        assert!(!debug.contains("s3cret"), "{debug}");
     }
 
     #[test]
-    fn a_path_is_what_keys_begin_with() {
+    fn the_path_or_the_prefix_option_sets_the_key_prefix() {
         for (url, prefix) in [
             ("etcd://a", "lock/"),
             ("etcd://a/", "lock/"),
@@ -126,19 +127,19 @@ mod tests {
             ("etcd://a?prefix=", ""),
             ("etcd://a?prefix=/billing:", "/billing:"),
         ] {
-            assert_eq!(read(url).unwrap().prefix, prefix, "{url}");
+            assert_eq!(parse(url).unwrap().prefix, prefix, "{url}");
         }
     }
 
     #[test]
-    fn what_can_not_be_meant_is_an_error_that_says_so() {
+    fn an_invalid_url_fails_with_an_error_that_names_the_mistake() {
         for (url, part) in [
             ("etcd://a/b?prefix=c", "both the path and prefix="),
             ("etcd://a?ca=/ca", "\"ca\""),
             ("etcds://a?cert=/cert", "must be set together"),
             ("etcd://a?prefx=b", "\"prefx\""),
         ] {
-            let error = read(url).expect_err(url);
+            let error = parse(url).expect_err(url);
             assert_eq!(error.kind(), ErrorKind::InvalidConfig, "{url}");
             assert!(error.to_string().contains(part), "{url}: {error}");
             assert!(!error.to_string().contains("s3cret"), "{error}");

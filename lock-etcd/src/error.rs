@@ -1,3 +1,4 @@
+//! Classifies the errors of etcd and of etcd-client.
 use lock_core::internal::scrub;
 use lock_core::{Error, ErrorKind, Secret};
 use lock_net::is_tls_failure;
@@ -32,8 +33,8 @@ const CODES: &[(&str, Code)] = &[
 /// Transient errors that the server returns before it executes a request.
 const WITHOUT_EFFECT: &[&str] = &["no leader", OLD_TOKEN, LEARNER, "not capable"];
 
-/// What an error of the client crate means for a lock.
-pub(crate) fn explained(error: etcd_client::Error) -> Error {
+/// Converts an error of etcd-client, and adds a remedy if there is one.
+pub(crate) fn classify(error: etcd_client::Error) -> Error {
     let status = match error {
         etcd_client::Error::GRpcStatus(status) => status,
         etcd_client::Error::InvalidArgs(_) | etcd_client::Error::InvalidUri(_) => {
@@ -54,19 +55,19 @@ pub(crate) fn explained(error: etcd_client::Error) -> Error {
         Code::ResourceExhausted if message.contains("space exceeded") => {
             (ErrorKind::Unavailable, "; compact the history, defragment each member, then disarm the alarm")
         }
-        // Nobody answered, or the server can't serve now: it has no leader, or is overloaded.
+        // The server did not respond, has no leader, or is overloaded.
         _ => (ErrorKind::Unavailable, ""),
     };
     let had_no_effect = WITHOUT_EFFECT.iter().any(|it| message.contains(it));
-    let explained = Error::new(kind, format!("{message}{remedy}")).with_source(status);
-    if had_no_effect { explained.without_effect() } else { explained }
+    let error = Error::new(kind, format!("{message}{remedy}")).with_source(status);
+    if had_no_effect { error.without_effect() } else { error }
 }
 
 /// Converts the error of a request that carried `password`, which a proxy may have echoed.
 pub(crate) fn classify_authentication(error: etcd_client::Error, password: &Secret) -> Error {
     // A mask within this well-known message would reveal a password such as "password".
     let is_standard = message(&error) == "etcdserver: authentication failed, invalid user ID or password";
-    if is_standard { explained(error) } else { scrub(explained(error), password.expose()) }
+    if is_standard { classify(error) } else { scrub(classify(error), password.expose()) }
 }
 
 /// Returns the server's message, without advice.
@@ -77,29 +78,29 @@ pub(crate) fn message(error: &etcd_client::Error) -> String {
     }
 }
 
-/// Whether the lease of a request is gone.
-pub(crate) fn is_of_lost_lease(error: &etcd_client::Error) -> bool {
+/// Whether the request's lease has expired or was revoked.
+pub(crate) fn is_lease_not_found(error: &etcd_client::Error) -> bool {
     match error {
         etcd_client::Error::GRpcStatus(status) => code(status) == Code::NotFound,
-        // The client crate returns this when the server says that a lease has no time left.
+        // etcd-client returns this when the server reports that the lease has no TTL left.
         etcd_client::Error::LeaseKeepAliveError(_) => true,
         _ => false,
     }
 }
 
-/// Whether a connection broke, or could not be made.
-pub(crate) fn is_of_transport(error: &(dyn std::error::Error + 'static)) -> bool {
-    error.is::<tonic::transport::Error>() || error.source().is_some_and(is_of_transport)
+/// Whether a connection broke, or could not be opened.
+pub(crate) fn is_transport_error(error: &(dyn std::error::Error + 'static)) -> bool {
+    error.is::<tonic::transport::Error>() || error.source().is_some_and(is_transport_error)
 }
 
 /// Returns whether no gRPC server responded, or one that has no leader.
 pub(crate) fn is_out_of_service(error: &etcd_client::Error) -> bool {
     let etcd_client::Error::GRpcStatus(status) = error else { return false };
-    is_of_transport(status) || status.message().contains("no leader")
+    is_transport_error(status) || status.message().contains("no leader")
 }
 
 /// Whether the server rejected the auth token, or needs one that the request lacked.
-pub(crate) fn needs_login(error: &etcd_client::Error) -> bool {
+pub(crate) fn needs_auth_token(error: &etcd_client::Error) -> bool {
     let etcd_client::Error::GRpcStatus(status) = error else { return false };
     code(status) == Code::Unauthenticated || status.message().contains(OLD_TOKEN)
 }

@@ -4,7 +4,7 @@ use futures_util::future::try_join_all;
 use lock_core::{FencingToken, LockName, Release, Result, report_progress};
 
 use crate::EtcdBackend;
-use crate::cluster::PATIENCE;
+use crate::cluster::HEDGE_DELAY;
 use crate::keys::Entry;
 
 /// How many keys are deleted concurrently. Each has its own transaction, since each has its own condition.
@@ -31,7 +31,7 @@ async fn delete(etcd: &EtcdBackend, name: &LockName, entry: &Entry) -> Result<bo
     let delete = Txn::new()
         .when([Compare::create_revision(key.as_str(), CompareOp::Equal, entry.revision)])
         .and_then([TxnOp::delete(key, None)]);
-    let response = etcd.transact(delete, PATIENCE).await?;
+    let response = etcd.transact(delete, HEDGE_DELAY).await?;
     // The key was there a moment ago. If the request was sent twice, the first one has deleted it.
-    Ok(response.is_some_and(|response| response.value.succeeded() || response.is_repeated))
+    Ok(response.is_some_and(|response| response.value.succeeded() || response.was_resent))
 }

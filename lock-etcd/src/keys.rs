@@ -1,13 +1,14 @@
+//! The stored format: the keys and values of claims, tombstones and watermarks.
 use etcd_client::KeyValue;
 use lock_core::{Claim, FencingToken, LockName, Mode, OwnerId, Result};
 
 /// The start of a reader's value. The mode must not be in the key, since other clients would ignore such keys.
 const SHARED: &str = "shared ";
 
-/// The names of the keys.
+/// Builds and parses the keys under the configured prefix.
 ///
 /// The queue of a lock consists of all keys that begin with `<prefix><name>/`, as with other clients. A slash in a name
-/// would put it into the queue of another lock, so it is written as a tab, which no name has.
+/// would put its keys into the queue of another lock, so it is stored as a tab, which no name contains.
 #[derive(Clone, Debug)]
 pub(crate) struct Keys {
     prefix: String,
@@ -16,19 +17,19 @@ pub(crate) struct Keys {
 /// A key in the queue of a lock.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Entry {
-    /// Its own part of the key.
+    /// The last segment of the key.
     pub(crate) owner: String,
-    /// The revision in which it was created. It decides the order in the queue, and is the token of the grant.
+    /// The revision that created the key. It determines the order in the queue, and is the fencing token.
     pub(crate) revision: i64,
-    /// With which it ends.
+    /// The ID of the lease that the key is attached to.
     pub(crate) lease: i64,
-    /// What its claim says of itself.
+    /// The description of the claim's process.
     pub(crate) about: String,
     pub(crate) mode: Mode,
 }
 
 impl Entry {
-    /// The token of its grant, once it has one.
+    /// Returns the fencing token that this entry has when it holds the lock.
     pub(crate) fn token(&self) -> Result<FencingToken> {
         FencingToken::new(self.revision.unsigned_abs())
     }
@@ -44,14 +45,14 @@ impl Keys {
         Self { prefix: prefix.to_owned() }
     }
 
-    /// The common beginning of the keys of all locks whose names begin with `of_name`.
-    pub(crate) fn beginning(&self, of_name: &str) -> String {
-        format!("{}{}", self.prefix, of_name.replace('/', "\t"))
+    /// The common prefix of the keys of all locks whose names begin with `name`.
+    pub(crate) fn name_prefix(&self, name: &str) -> String {
+        format!("{}{}", self.prefix, name.replace('/', "\t"))
     }
 
-    /// The common beginning of the keys in a lock's queue.
+    /// The common prefix of the keys in a lock's queue.
     pub(crate) fn queue(&self, name: &LockName) -> String {
-        self.beginning(name.as_str()) + "/"
+        self.name_prefix(name.as_str()) + "/"
     }
 
     /// The key of a claim.
@@ -59,8 +60,8 @@ impl Keys {
         format!("{}{}", self.queue(&claim.name), claim.owner)
     }
 
-    /// The mark that a claim has been released. No lock's key has a line feed.
-    pub(crate) fn released(&self, owner: OwnerId) -> String {
+    /// The key of a released claim's tombstone. No lock's key contains a line feed.
+    pub(crate) fn tombstone(&self, owner: OwnerId) -> String {
         format!("{}\nreleased/{owner}", self.prefix)
     }
 
@@ -79,7 +80,7 @@ impl Keys {
         format!("{}\nprobe", self.prefix)
     }
 
-    /// The lock to which a key belongs, and its entry in the queue. `None` for other people's data.
+    /// Returns the lock that a key belongs to and its queue entry, or `None` for unrelated data.
     pub(crate) fn entry(&self, kv: &KeyValue) -> Option<(LockName, Entry)> {
         let (name, owner) = self.parse(kv.key_str().ok()?, kv.lease())?;
         let value = String::from_utf8_lossy(kv.value());
@@ -94,7 +95,7 @@ impl Keys {
     /// Returns the lock and the owner of a key that is attached to `lease`.
     pub(crate) fn parse<'a>(&self, key: &'a str, lease: i64) -> Option<(LockName, &'a str)> {
         let (name, owner) = key.strip_prefix(&self.prefix)?.rsplit_once('/')?;
-        // Other clients name a key after its lease. A key without a lease is data, since it would never end.
+        // Other clients name a key after its lease. A key without a lease is data, since it would never expire.
         if lease == 0 || !(is_owner_id(owner) || owner == format!("{lease:x}")) {
             return None;
         }

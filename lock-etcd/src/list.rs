@@ -17,7 +17,7 @@ pub(crate) type KeyRange = Range<Vec<u8>>;
 
 /// Returns the range of the keys of all locks whose names begin with `prefix`.
 pub(crate) fn with_prefix(keys: &Keys, prefix: &str) -> KeyRange {
-    let start = keys.beginning(prefix).into_bytes();
+    let start = keys.name_prefix(prefix).into_bytes();
     // UTF-8 has no byte 0xff, and etcd rejects an empty key.
     [&start[..], &[0]].concat()..[&start[..], &[0xff]].concat()
 }
@@ -51,7 +51,7 @@ fn boundaries(keys: &Keys, name: &str) -> Vec<Vec<u8>> {
             Some(..'/') => b"\t\n/0",
             Some(_) => continue,
         };
-        let stem = keys.beginning(&name[..index]);
+        let stem = keys.name_prefix(&name[..index]);
         boundaries.extend(bytes.iter().map(|byte| [stem.as_bytes(), &[*byte]].concat()));
     }
     boundaries.sort_unstable();

@@ -2,13 +2,13 @@ use etcd_client::{GetOptions, GetResponse, KeyValue, SortOrder, SortTarget, TxnO
 use lock_core::{Claim, LockName, Mode, Result};
 
 use crate::EtcdBackend;
-use crate::cluster::PATIENCE;
+use crate::cluster::HEDGE_DELAY;
 use crate::keys::Entry;
 
 /// The first entry in a lock's queue that is a claim's own, or conflicts with it.
 #[derive(Debug)]
 pub(crate) enum First {
-    Nobody,
+    Empty,
     Claim(Entry),
     /// Somebody keeps other things under the same beginning, so the first claim has to be looked for.
     OtherData,
@@ -25,24 +25,24 @@ impl EtcdBackend {
     }
 
     /// Reads the answer to that.
-    pub(crate) fn first(&self, claim: &Claim, answer: &GetResponse) -> First {
+    pub(crate) fn first(&self, claim: &Claim, response: &GetResponse) -> First {
         if claim.mode == Mode::Shared {
             let owner = claim.owner.to_string();
-            let mut entries = answer.kvs().iter().filter_map(|kv| self.entry(kv));
+            let mut entries = response.kvs().iter().filter_map(|kv| self.entry(kv));
             let first = entries.find(|entry| entry.mode.conflicts_with(claim.mode) || entry.owner == owner);
-            return first.map_or(First::Nobody, First::Claim);
+            return first.map_or(First::Empty, First::Claim);
         }
-        match answer.kvs().first() {
-            None => First::Nobody,
+        match response.kvs().first() {
+            None => First::Empty,
             Some(kv) => self.entry(kv).map_or(First::OtherData, First::Claim),
         }
     }
 
     /// All entries in the queue of a lock, in order, and the revision at which that was so.
     pub(crate) async fn queue(&self, name: &LockName) -> Result<(Vec<Entry>, i64)> {
-        let answer = self.get(&self.keys.queue(name), in_order().with_prefix()).await?;
-        let revision = answer.header().map_or(0, etcd_client::ResponseHeader::revision);
-        Ok((answer.kvs().iter().filter_map(|kv| self.entry(kv)).collect(), revision))
+        let response = self.get(&self.keys.queue(name), in_order().with_prefix()).await?;
+        let revision = response.header().map_or(0, etcd_client::ResponseHeader::revision);
+        Ok((response.kvs().iter().filter_map(|kv| self.entry(kv)).collect(), revision))
     }
 
     /// Returns the entries that hold a lock: the first in its queue, and if that is a reader, those that follow it.
@@ -54,13 +54,13 @@ impl EtcdBackend {
 
     pub(crate) async fn get(&self, key: &impl AsRef<[u8]>, options: GetOptions) -> Result<GetResponse> {
         let key = key.as_ref();
-        let answer = self.members.ask(PATIENCE, |connection| {
+        let response = self.cluster.request(HEDGE_DELAY, |connection| {
             let options = options.clone();
             // However many keys there are.
             let mut keys = connection.client.kv_client().max_decoding_message_size(usize::MAX);
             async move { keys.get(key, Some(options)).await }
         });
-        Ok(answer.await?.value)
+        Ok(response.await?.value)
     }
 
     pub(crate) fn entry(&self, kv: &KeyValue) -> Option<Entry> {
@@ -73,6 +73,6 @@ fn in_order() -> GetOptions {
 }
 
 /// The part of a transaction that reads one key. No read uses `keys_only`, with which etcd 3.7 omits the lease.
-pub(crate) fn look_at(key: &str) -> TxnOp {
+pub(crate) fn get_key(key: &str) -> TxnOp {
     TxnOp::get(key, None)
 }

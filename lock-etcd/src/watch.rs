@@ -44,7 +44,7 @@ pub(crate) async fn watch_holder(etcd: &EtcdBackend, name: &LockName, seen: Opti
 async fn retry<F: Future<Output = Result<()>>>(etcd: &EtcdBackend, key: &str, watch: impl Fn(Arc<Connection>) -> F) {
     let mut backoff = Duration::ZERO;
     loop {
-        if let Ok(connection) = etcd.members.connection().await
+        if let Ok(connection) = etcd.cluster.connection().await
             && (watch(Arc::clone(&connection)).await.is_ok() || connection.watches.has_ended())
         {
             return;

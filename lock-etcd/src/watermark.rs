@@ -6,7 +6,7 @@ use lock_core::internal::parse_watermark;
 use lock_core::{Error, LockName, Page, Result};
 
 use crate::EtcdBackend;
-use crate::cluster::PATIENCE;
+use crate::cluster::HEDGE_DELAY;
 
 const PAGE_SIZE: i64 = 1000;
 
@@ -56,5 +56,5 @@ async fn read(etcd: &EtcdBackend, key: &str) -> Result<Option<KeyValue>> {
 /// Applies `operation` if the key was last modified at `revision`, which is 0 for a missing key.
 async fn write(etcd: &EtcdBackend, key: &str, revision: i64, operation: TxnOp) -> Result<bool> {
     let transaction = Txn::new().when([Compare::mod_revision(key, CompareOp::Equal, revision)]).and_then([operation]);
-    Ok(etcd.transact(transaction, PATIENCE).await?.is_some_and(|response| response.value.succeeded()))
+    Ok(etcd.transact(transaction, HEDGE_DELAY).await?.is_some_and(|response| response.value.succeeded()))
 }

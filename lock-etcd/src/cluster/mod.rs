@@ -13,55 +13,55 @@ use tokio::time::{Instant, sleep, timeout_at};
 
 use crate::connection::Connection;
 use crate::connection::handshake::Dialer;
-use crate::error::{is_of_transport, is_unusable_member, lacks_user};
+use crate::error::{is_transport_error, is_unusable_member, lacks_user};
 
 /// How long a server may be silent before the next one is asked, unless the request sets a shorter time.
-pub(crate) const PATIENCE: Duration = Duration::from_millis(500);
+pub(crate) const HEDGE_DELAY: Duration = Duration::from_millis(500);
 
 /// How long a server may be silent at most, unless a fifth of `op_timeout` is longer. The patience doubles with each
 /// server that gives no answer. During an election all servers are silent for a second or two, and earlier requests
 /// are lost. On an overloaded cluster, more requests would make it worse.
 const LONG_PATIENCE: Duration = Duration::from_secs(1);
 
-/// How long to wait after all servers have been asked and none could answer. It doubles up to [`PATIENCE`] if they are
+/// How long to wait after all servers have been asked and none could answer. It doubles up to [`HEDGE_DELAY`] if they are
 /// overloaded. If a connection broke, the next one may soon work.
 const PAUSE: Duration = Duration::from_millis(50);
 
 /// The servers of the cluster. Each of them can answer for all.
-pub(crate) struct Members {
+pub(crate) struct Cluster {
     members: Vec<Member>,
     pub(crate) dialer: Arc<Dialer>,
     /// The one that is asked first.
     preferred: AtomicUsize,
     /// How many microseconds the latest answer has taken, or has been missing for.
-    pace: AtomicU64,
+    latency: AtomicU64,
 }
 
 pub(crate) struct Member {
     pub(crate) address: Address,
     host: Arc<RemoteHost>,
     dialer: Arc<Dialer>,
-    dialed: Mutex<Option<Dialed>>,
+    dialed: Mutex<Option<SharedConnection>>,
 }
 
 /// A connection that is open or being opened, or the reason why there is none. It is opened in a task of its own: the
 /// caller that needed it first may go away, and others wait for it too.
-type Dialed = Shared<BoxFuture<'static, Result<Arc<Connection>>>>;
+type SharedConnection = Shared<BoxFuture<'static, Result<Arc<Connection>>>>;
 
 /// A server's answer, and whether the same request was sent to another server before, which may still carry it out.
-pub(crate) struct Answer<T> {
+pub(crate) struct Response<T> {
     pub(crate) value: T,
-    pub(crate) is_repeated: bool,
+    pub(crate) was_resent: bool,
 }
 
-impl<T> Answer<Option<T>> {
-    pub(crate) fn transposed(self) -> Option<Answer<T>> {
-        let is_repeated = self.is_repeated;
-        self.value.map(|value| Answer { value, is_repeated })
+impl<T> Response<Option<T>> {
+    pub(crate) fn transpose(self) -> Option<Response<T>> {
+        let was_resent = self.was_resent;
+        self.value.map(|value| Response { value, was_resent })
     }
 }
 
-impl Members {
+impl Cluster {
     pub(crate) fn new(addresses: &[Address], dialer: Dialer) -> Self {
         let dialer = Arc::new(dialer);
         let member = |address: &Address| Member {
@@ -72,10 +72,10 @@ impl Members {
         };
         // So that not every client asks the same server.
         let preferred = AtomicUsize::new(fastrand::usize(..addresses.len().max(1)));
-        Self { members: addresses.iter().map(member).collect(), dialer, preferred, pace: AtomicU64::new(0) }
+        Self { members: addresses.iter().map(member).collect(), dialer, preferred, latency: AtomicU64::new(0) }
     }
 
-    pub(crate) fn iter(&self) -> impl Iterator<Item = &Member> {
+    pub(crate) fn members(&self) -> impl Iterator<Item = &Member> {
         self.members.iter()
     }
 
@@ -96,7 +96,7 @@ impl Members {
     }
 
     /// Waits until any member is connected, and prefers that one.
-    async fn connect(&self, patience: Duration) -> Result<()> {
+    async fn connect(&self, hedge_delay: Duration) -> Result<()> {
         if self.members.is_empty() {
             return Err(Error::new(ErrorKind::InvalidConfig, "invalid server list: expected at least one server"));
         }
@@ -104,15 +104,15 @@ impl Members {
         let attempts = self.members.iter().cycle().skip(first).take(self.members.len()).map(|member| async move {
             member.dialed().await.map(|_| member).map_err(|error| member.add_address(error))
         });
-        first_success(attempts.collect(), patience).await.map(|member| self.prefer(member)).map_err(cluster_error)
+        first_success(attempts.collect(), hedge_delay).await.map(|member| self.prefer(member)).map_err(cluster_error)
     }
 
     /// Asks one server after the other until one of them has answered. Whatever is asked must do no harm when it is done twice.
-    pub(crate) async fn ask<T, A>(
+    pub(crate) async fn request<T, A>(
         &self,
-        mut patience: Duration,
+        mut hedge_delay: Duration,
         ask: impl Fn(Arc<Connection>) -> A,
-    ) -> Result<Answer<T>>
+    ) -> Result<Response<T>>
     where
         A: Future<Output = Result<T, etcd_client::Error>>,
     {
@@ -121,7 +121,7 @@ impl Members {
         let mut end = Instant::now() + limit;
         if self.needs_connection() {
             // Boxed to keep the future of every request small.
-            match Box::pin(self.connect(patience)).await {
+            match Box::pin(self.connect(hedge_delay)).await {
                 Ok(()) => end = Instant::now() + limit,
                 // A quick failure may be a restart or an election.
                 Err(error) if error.kind() == ErrorKind::Unavailable && Instant::now() < end => {}
@@ -130,7 +130,7 @@ impl Members {
         }
         let mut is_doubtful = false;
         let mut transient = None;
-        patience = patience.max(self.pace() * 2).min(limit / 2);
+        hedge_delay = hedge_delay.max(self.latency() * 2).min(limit / 2);
         let (mut pause, mut next_pause) = (Duration::ZERO, PAUSE);
         let (mut under_way, mut silent) = (FuturesUnordered::new(), Vec::new());
         let mut refused = BTreeSet::new();
@@ -138,39 +138,39 @@ impl Members {
         for asked in 1.. {
             let number = self.preferred.load(Ordering::Relaxed);
             let dialed = self.members[number].dialed();
-            let answer = {
+            let response = {
                 let (dialed, ask) = (dialed.clone(), &ask);
                 async move {
                     // The slow answers to earlier requests may still come meanwhile.
                     if !pause.is_zero() {
                         sleep(pause).await;
                     }
-                    let (connection, asked_at) = (dialed.await?, Instant::now());
-                    let answer = connection.request(|| ask(Arc::clone(&connection))).await?;
+                    let (connection, sent_at) = (dialed.await?, Instant::now());
+                    let response = connection.request(|| ask(Arc::clone(&connection))).await?;
                     connection.first_response.call_once(|| self.dialer.log.connected(&self.members[number].address));
-                    Ok((answer, asked_at.elapsed()))
+                    Ok((response, sent_at.elapsed()))
                 }
             };
-            under_way.push(answer.map({
+            under_way.push(response.map({
                 let dialed = dialed.clone();
-                move |answer| (number, dialed, answer)
+                move |response| (number, dialed, response)
             }));
-            let (number, dialed, answer) =
-                match timeout_at(end.min(Instant::now() + pause + patience), under_way.next()).await {
+            let (number, dialed, response) =
+                match timeout_at(end.min(Instant::now() + pause + hedge_delay), under_way.next()).await {
                     Ok(answered) => answered.expect("one is under way"),
                     Err(_) => {
                         // It may only be slow: its answer still counts.
-                        self.note_pace(patience);
-                        patience = patience.max(LONG_PATIENCE.max(timeouts.op_timeout / 5).min(patience * 2));
+                        self.note_pace(hedge_delay);
+                        hedge_delay = hedge_delay.max(LONG_PATIENCE.max(timeouts.op_timeout / 5).min(hedge_delay * 2));
                         silent.push(dialed.clone());
                         (number, dialed, Err(Error::new(ErrorKind::Unavailable, "no response")))
                     }
                 };
-            let error = match answer {
+            let error = match response {
                 Ok((value, took)) => {
                     self.note_pace(took);
                     silent.iter().filter(|other| !other.ptr_eq(&dialed)).for_each(end_watches);
-                    return Ok(Answer { value, is_repeated: is_doubtful || !under_way.is_empty() });
+                    return Ok(Response { value, was_resent: is_doubtful || !under_way.is_empty() });
                 }
                 Err(error) => self.members[number].add_address(error),
             };
@@ -196,7 +196,7 @@ impl Members {
                 || unusable.len() == self.members.len()
                 || (refused.len() == self.members.len() && under_way.is_empty());
             is_doubtful |= !error.had_no_effect();
-            let has_broken = is_of_transport(&error);
+            let has_broken = is_transport_error(&error);
             if !is_unusable {
                 transient = Some(error);
             }
@@ -211,7 +211,7 @@ impl Members {
                     break;
                 }
                 if !has_broken {
-                    next_pause = PATIENCE.min(next_pause * 2);
+                    next_pause = HEDGE_DELAY.min(next_pause * 2);
                 }
             }
         }
@@ -224,13 +224,13 @@ impl Members {
 
     /// How long an answer takes at present. If each request were repeated over a new connection before its answer can
     /// arrive, an overloaded cluster would only get more to do.
-    pub(crate) fn pace(&self) -> Duration {
-        Duration::from_micros(self.pace.load(Ordering::Relaxed))
+    pub(crate) fn latency(&self) -> Duration {
+        Duration::from_micros(self.latency.load(Ordering::Relaxed))
     }
 
     fn note_pace(&self, took: Duration) {
-        let pace = (self.pace() + took) / 2;
-        self.pace.store(u64::try_from(pace.as_micros()).unwrap_or(u64::MAX), Ordering::Relaxed);
+        let latency = (self.latency() + took) / 2;
+        self.latency.store(u64::try_from(latency.as_micros()).unwrap_or(u64::MAX), Ordering::Relaxed);
     }
 
     /// Closes the connections when the last request over them has ended.
@@ -241,8 +241,8 @@ impl Members {
 
 impl Member {
     /// The present connection, or a new one.
-    pub(crate) fn dialed(&self) -> Dialed {
-        let is_of_use = |dialed: &&Dialed| match dialed.peek() {
+    pub(crate) fn dialed(&self) -> SharedConnection {
+        let is_of_use = |dialed: &&SharedConnection| match dialed.peek() {
             None => true,
             Some(Ok(connection)) => connection.is_open(),
             Some(Err(_)) => false,
@@ -278,11 +278,11 @@ impl Member {
     }
 
     /// Stops using this connection for new requests. Its watches continue.
-    pub(crate) fn discard(&self, dialed: &Dialed) {
+    pub(crate) fn discard(&self, dialed: &SharedConnection) {
         self.kept().take_if(|kept| kept.ptr_eq(dialed));
     }
 
-    fn kept(&self) -> MutexGuard<'_, Option<Dialed>> {
+    fn kept(&self) -> MutexGuard<'_, Option<SharedConnection>> {
         self.dialed.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
@@ -308,13 +308,13 @@ fn combine(transient: Option<Error>, permanent: Option<Error>) -> Error {
 ///
 /// A silent server counts as dead only when another one has answered: if all are slow, the watchers would add even more
 /// requests.
-fn end_watches(dialed: &Dialed) {
+fn end_watches(dialed: &SharedConnection) {
     if let Some(Ok(connection)) = dialed.peek() {
         connection.watches.end();
     }
 }
 
-impl fmt::Debug for Members {
+impl fmt::Debug for Cluster {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_set().entries(self.members.iter().map(|member| member.address.to_string())).finish()
     }

@@ -1,8 +1,8 @@
 //! Obtains the auth token, which all members of a cluster accept.
 //!
-//! A login costs a member one bcrypt hash, so a client sends only one at a time, and its connections share the result.
-//! etcd-client would log in on each connection, and again whenever a request is cancelled, so the token is attached
-//! here.
+//! An `Authenticate` request costs a member one bcrypt hash, so a client sends only one at a time, and its connections
+//! share the result. etcd-client would authenticate on each connection, and again whenever a request is cancelled, so
+//! the token is attached here.
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
 use etcd_client::{Client, ConnectOptions};
@@ -16,8 +16,8 @@ use tower::util::BoxCloneSyncService;
 use tower::{BoxError, ServiceExt};
 
 use crate::config::Access;
-use crate::connection::single_flight::LoginTurn;
-use crate::error::{classify_authentication, explained, is_auth_disabled, needs_login};
+use crate::connection::single_flight::SingleFlight;
+use crate::error::{classify, classify_authentication, is_auth_disabled, needs_auth_token};
 
 /// An auth token. It is marked as sensitive, so `Debug` hides it.
 pub(crate) type Token = HeaderValue;
@@ -25,42 +25,42 @@ pub(crate) type Token = HeaderValue;
 /// The token that a client sends with each request.
 pub(crate) type TokenSlot = Arc<Mutex<Option<Token>>>;
 
-pub(crate) struct Logins {
+pub(crate) struct AuthTokens {
     pub(crate) authenticator: Authenticator,
     timeouts: SharedTimeouts,
     /// A key that the user may read.
     key: String,
-    /// The result of the last successful login.
+    /// The result of the last successful authentication.
     latest: Mutex<Option<(Login, Token)>>,
-    turn: LoginTurn,
+    single_flight: SingleFlight,
     /// Has a receiver for each connection whose member has a quorum, but has not accepted the latest token.
-    disputes: watch::Sender<()>,
+    separate_tokens: watch::Sender<()>,
 }
 
-impl Logins {
+impl AuthTokens {
     pub(crate) fn new(access: &Access, timeouts: SharedTimeouts, key: String) -> Self {
         let (user, password) = access.login.clone().unzip();
         let authenticator = Authenticator::new(user.map(Secret::new), password);
         Self {
             authenticator,
-            turn: LoginTurn::new(timeouts.clone()),
+            single_flight: SingleFlight::new(timeouts.clone()),
             timeouts,
             key,
             latest: Mutex::default(),
-            disputes: watch::Sender::default(),
+            separate_tokens: watch::Sender::default(),
         }
     }
 
     /// Returns a token that the member at `channel` accepts, or `None` if authentication is disabled.
     pub(crate) async fn token(self: &Arc<Self>, channel: &Channel, login: &Login) -> Result<Option<Token>> {
         let anonymous = client(channel, TokenSlot::default()).await?;
-        let dispute = OnceLock::new();
+        let subscription = OnceLock::new();
         loop {
             let latest = self.latest(login);
             let probe = || async {
                 self.check_quorum(&anonymous).await?;
                 if latest.is_some() {
-                    dispute.get_or_init(|| self.disputes.subscribe());
+                    subscription.get_or_init(|| self.separate_tokens.subscribe());
                 }
                 Ok(())
             };
@@ -70,23 +70,24 @@ impl Logins {
                     is_accepted = self.is_accepted(channel, token) => is_accepted?,
                     // A member does not respond to a simple token until it has applied the log index in it, which may
                     // never happen if the token is from another cluster, or from before a restore.
-                    overtaken = self.turn.overtake(&probe) => overtaken.map(|()| false)?,
+                    overtaken = self.single_flight.overtake(&probe) => overtaken.map(|()| false)?,
                 };
                 if is_accepted {
                     return Ok(latest);
                 }
             }
-            // Only a member with a quorum can serve a login. An election fails the first check.
+            // Only a member with a quorum can authenticate a client. An election fails the first check.
             if probe().await.is_err() {
                 probe().await?;
             }
-            let turn = self.turn.acquire(probe).await;
+            let permit = self.single_flight.acquire(probe).await;
             if self.latest(login) == latest {
-                let (logins, login) = (Arc::clone(self), login.clone());
+                let (tokens, login) = (Arc::clone(self), login.clone());
                 // The member computes the hash even if the caller is cancelled.
                 let task = tokio::spawn(async move {
-                    let log_in = logins.timeouts.connect_deadline().run("the server", logins.log_in(&anonymous, login));
-                    logins.turn.hold(turn, || logins.check_quorum(&anonymous), log_in).await
+                    let request =
+                        tokens.timeouts.connect_deadline().run("the server", tokens.authenticate(&anonymous, login));
+                    tokens.single_flight.hold(permit, || tokens.check_quorum(&anonymous), request).await
                 });
                 return task.await.map_err(|stopped| Error::new(ErrorKind::Unavailable, stopped.to_string()))?;
             }
@@ -99,12 +100,12 @@ impl Logins {
         self.authenticator.authenticate(&self.timeouts, token).await
     }
 
-    /// Waits for the members that need a login of their own. They may belong to another cluster. Returns whether there
-    /// were any.
-    pub(crate) async fn settle_disputes(&self) -> bool {
-        let has_disputes = !self.disputes.is_closed();
-        self.disputes.closed().await;
-        has_disputes
+    /// Waits for the members that need a separate token, and may therefore belong to another cluster. Returns whether
+    /// there were any.
+    pub(crate) async fn wait_for_separate_tokens(&self) -> bool {
+        let has_any = !self.separate_tokens.is_closed();
+        self.separate_tokens.closed().await;
+        has_any
     }
 
     fn latest(&self, login: &Login) -> Option<Token> {
@@ -114,17 +115,17 @@ impl Logins {
     /// Sends a read with `token`. It is linearizable, since grpc-proxy caches other reads.
     async fn is_accepted(&self, channel: &Channel, token: &Token) -> Result<bool> {
         match client(channel, Arc::new(Mutex::new(Some(token.clone())))).await?.get(self.key.as_str(), None).await {
-            Err(error) if needs_login(&error) => Ok(false),
-            read => served(read).map(|()| true),
+            Err(error) if needs_auth_token(&error) => Ok(false),
+            read => check_available(read).map(|()| true),
         }
     }
 
     /// Waits until the member is up to date. It checks the permission for a linearizable read only after that.
     async fn check_quorum(&self, anonymous: &Client) -> Result<()> {
-        served(anonymous.kv_client().get(self.key.as_str(), None).await)
+        check_available(anonymous.kv_client().get(self.key.as_str(), None).await)
     }
 
-    async fn log_in(&self, anonymous: &Client, login: Login) -> Result<Option<Token>> {
+    async fn authenticate(&self, anonymous: &Client, login: Login) -> Result<Option<Token>> {
         let user = login.required_user()?.to_owned();
         let response = match anonymous.auth_client().authenticate(user, login.password.expose().to_owned()).await {
             Ok(response) => response,
@@ -150,12 +151,12 @@ pub(crate) async fn client(channel: &Channel, slot: TokenSlot) -> Result<Client>
     // Without a required leader, a partitioned member would keep watches that never report anything.
     let options = ConnectOptions::new().with_require_leader(true);
     let channel = etcd_client::Channel::Custom(BoxCloneSyncService::new(service));
-    Client::from_channel(channel, Some(options)).await.map_err(explained)
+    Client::from_channel(channel, Some(options)).await.map_err(classify)
 }
 
 /// Fails only if the member was unavailable. A denial is a response too.
-fn served<T>(response: Result<T, etcd_client::Error>) -> Result<()> {
-    response.err().map(explained).filter(|error| error.kind() == ErrorKind::Unavailable).map_or(Ok(()), Err)
+fn check_available<T>(response: Result<T, etcd_client::Error>) -> Result<()> {
+    response.err().map(classify).filter(|error| error.kind() == ErrorKind::Unavailable).map_or(Ok(()), Err)
 }
 
 pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {

@@ -1,4 +1,4 @@
-//! Opens and authenticates the connection to a member.
+//! Opens a connection to a member: TCP, TLS, HTTP/2 with its pings, and then authentication.
 use std::future::ready;
 use std::io;
 use std::sync::Arc;
@@ -12,12 +12,12 @@ use tonic::transport::{Channel, Endpoint};
 
 use crate::config::Access;
 use crate::connection::Connection;
-use crate::connection::authentication::Logins;
-use crate::error::explained;
+use crate::connection::authentication::AuthTokens;
+use crate::error::classify;
 
-/// How often a silent connection is pinged while it is in use, for a watch for example. Servers close connections that
-/// are pinged more often than every 5 s.
-const PING: Duration = Duration::from_secs(6);
+/// How often a connection without traffic is pinged while it is in use, for example by a watch. Servers close
+/// connections that are pinged more often than every 5 s.
+const PING_INTERVAL: Duration = Duration::from_secs(6);
 
 /// The shortest timeout for the response to a ping.
 const MIN_PING_TIMEOUT: Duration = Duration::from_secs(3);
@@ -27,15 +27,15 @@ pub(crate) struct Dialer {
     pub(crate) access: Arc<Access>,
     pub(crate) timeouts: SharedTimeouts,
     pub(crate) log: ConnectionLog,
-    pub(crate) logins: Arc<Logins>,
+    pub(crate) auth_tokens: Arc<AuthTokens>,
 }
 
 impl Dialer {
     /// The user must be allowed to read `key`.
     pub(crate) fn new(access: Arc<Access>, key: String) -> Self {
         let timeouts = SharedTimeouts::default();
-        let logins = Arc::new(Logins::new(&access, timeouts.clone(), key));
-        Self { access, timeouts, log: ConnectionLog::default(), logins }
+        let auth_tokens = Arc::new(AuthTokens::new(&access, timeouts.clone(), key));
+        Self { access, timeouts, log: ConnectionLog::default(), auth_tokens }
     }
 
     pub(crate) fn tls(&self) -> Option<&Tls> {
@@ -43,7 +43,7 @@ impl Dialer {
     }
 
     pub(crate) async fn dial(&self, host: &RemoteHost) -> Result<Arc<Connection>> {
-        match self.logins.authenticator.authenticate(&self.timeouts, |login| self.open(host, login)).await {
+        match self.auth_tokens.authenticator.authenticate(&self.timeouts, |login| self.open(host, login)).await {
             Ok(connection) => Ok(Arc::new(connection)),
             Err(error) => {
                 self.log.failed(&error.clone().in_context(format_args!("etcd at {}", host.address())));
@@ -60,8 +60,9 @@ impl Dialer {
         let attempt = |address, _| async move {
             let stream = Stream::connect(address, tls.as_ref()).await?;
             let status = stream.status();
-            let open =
-                async { Connection::open(channel(endpoint, stream).await?, status.clone(), &self.logins, login).await };
+            let open = async {
+                Connection::open(channel(endpoint, stream).await?, status.clone(), &self.auth_tokens, login).await
+            };
             open.await.map_err(|error| status.failure().unwrap_or(error))
         };
         host.connect(self.timeouts.connect_deadline(), attempt).await
@@ -76,7 +77,7 @@ impl Dialer {
         Ok(Endpoint::from_shared(format!("http://{address}"))
             .map_err(invalid)?
             .origin(origin.uri().clone())
-            .http2_keep_alive_interval(PING)
+            .http2_keep_alive_interval(PING_INTERVAL)
             .keep_alive_timeout(MIN_PING_TIMEOUT.max(self.timeouts.get().op_timeout * 3 / 5))
             // Servers close idle connections that are pinged at all.
             .keep_alive_while_idle(false))
@@ -89,5 +90,5 @@ async fn channel(endpoint: &Endpoint, stream: Stream) -> Result<Channel> {
     let mut stream = Some(TokioIo::new(stream));
     let connector =
         tower::service_fn(move |_| ready(stream.take().ok_or_else(|| io::Error::other("the connection was closed"))));
-    endpoint.connect_with_connector(connector).await.map_err(|error| explained(error.into()))
+    endpoint.connect_with_connector(connector).await.map_err(|error| classify(error.into()))
 }

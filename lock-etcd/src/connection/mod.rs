@@ -1,3 +1,4 @@
+//! A gRPC connection to one member, which replaces its auth token when the member rejects it.
 pub(crate) mod authentication;
 pub(crate) mod handshake;
 mod single_flight;
@@ -11,20 +12,19 @@ use lock_net::{Login, StreamStatus};
 use tokio::time::Instant;
 use tonic::transport::Channel;
 
-use crate::connection::authentication::{Logins, TokenSlot, client, lock};
-use crate::connection::watch_multiplexer::Watches;
-use crate::error::{explained, is_out_of_service, is_permission_denied, needs_login};
+use crate::connection::authentication::{AuthTokens, TokenSlot, client, lock};
+use crate::connection::watch_multiplexer::WatchMultiplexer;
+use crate::error::{classify, is_out_of_service, is_permission_denied, needs_auth_token};
 
-/// A connection to one server.
 pub(crate) struct Connection {
     pub(crate) client: Client,
-    pub(crate) watches: Watches,
+    pub(crate) watches: WatchMultiplexer,
     /// Logs the first response. Preflight checks also open connections that serve no requests.
     pub(crate) first_response: Once,
     channel: Channel,
     token: TokenSlot,
     /// `None` without credentials.
-    logins: Option<Arc<Logins>>,
+    auth_tokens: Option<Arc<AuthTokens>>,
     /// When the last attempt to replace the token ended, and its result. It is locked during an attempt.
     renewal: tokio::sync::Mutex<Option<(Instant, Result<()>)>>,
     status: StreamStatus,
@@ -44,28 +44,28 @@ impl Connection {
     pub(crate) async fn open(
         channel: Channel,
         status: StreamStatus,
-        logins: &Arc<Logins>,
+        auth_tokens: &Arc<AuthTokens>,
         login: Option<&Login>,
     ) -> Result<Self> {
         let token = TokenSlot::default();
         let mut client = client(&channel, Arc::clone(&token)).await?;
         match login {
-            Some(login) => *lock(&token) = logins.token(&channel, login).await?,
+            Some(login) => *lock(&token) = auth_tokens.token(&channel, login).await?,
             None => match client.status().await {
-                Err(error) if is_out_of_service(&error) => return Err(explained(error)),
+                Err(error) if is_out_of_service(&error) => return Err(classify(error)),
                 // The request may be denied or unsupported, which still shows that a server is there.
                 _ => {}
             },
         }
-        let logins = login.map(|_| Arc::clone(logins));
-        let watches = Watches::new(client.watch_client());
+        let auth_tokens = login.map(|_| Arc::clone(auth_tokens));
+        let watches = WatchMultiplexer::new(client.watch_client());
         Ok(Self {
             client,
             watches,
             first_response: Once::new(),
             channel,
             token,
-            logins,
+            auth_tokens,
             renewal: tokio::sync::Mutex::default(),
             status,
         })
@@ -76,7 +76,7 @@ impl Connection {
     }
 
     pub(crate) fn auth(&self) -> Auth {
-        match (&self.logins, &*lock(&self.token)) {
+        match (&self.auth_tokens, &*lock(&self.token)) {
             (None, _) => Auth::NoCredentials,
             (_, None) => Auth::Disabled,
             _ => Auth::Password,
@@ -89,34 +89,34 @@ impl Connection {
     where
         F: Future<Output = Result<T, etcd_client::Error>>,
     {
-        let Some(logins) = &self.logins else { return send().await.map_err(explained) };
+        let Some(auth_tokens) = &self.auth_tokens else { return send().await.map_err(classify) };
         let sent_at = Instant::now();
         // Without a token, the server may have checked the permissions of the client certificate's name.
         let is_stale = |error: &etcd_client::Error, auth: Auth| {
-            needs_login(error) || (auth == Auth::Disabled && is_permission_denied(error))
+            needs_auth_token(error) || (auth == Auth::Disabled && is_permission_denied(error))
         };
         let auth = self.auth();
         match send().await {
             // Boxed to keep the future of every request small.
-            Err(error) if is_stale(&error, auth) => Box::pin(self.renew(logins, sent_at)).await?,
-            response => return response.map_err(explained),
+            Err(error) if is_stale(&error, auth) => Box::pin(self.renew(auth_tokens, sent_at)).await?,
+            response => return response.map_err(classify),
         }
         send().await.map_err(|error| {
             if !is_stale(&error, self.auth()) {
-                return explained(error);
+                return classify(error);
             }
-            // Wrong credentials would have failed the login.
-            Error::new(ErrorKind::Unavailable, explained(error).to_string()).without_effect()
+            // The credentials are valid, or the renewal would have failed.
+            Error::new(ErrorKind::Unavailable, classify(error).to_string()).without_effect()
         })
     }
 
     /// Replaces the token of a request from `sent_at`, unless another request has tried that since.
-    async fn renew(&self, logins: &Arc<Logins>, sent_at: Instant) -> Result<()> {
+    async fn renew(&self, auth_tokens: &Arc<AuthTokens>, sent_at: Instant) -> Result<()> {
         let mut renewal = self.renewal.lock().await;
         if let Some((_, result)) = renewal.as_ref().filter(|(ended_at, _)| *ended_at > sent_at) {
             return result.clone();
         }
-        let renewed = logins.renew(&self.channel).await;
+        let renewed = auth_tokens.renew(&self.channel).await;
         let result = renewed.map(|token| *lock(&self.token) = token).map_err(Error::without_effect);
         *renewal = Some((Instant::now(), result.clone()));
         result

@@ -1,7 +1,7 @@
-//! Lets one login be pending at a time, without waiting for one that is lost.
+//! Allows one pending `Authenticate` request at a time, without waiting for one that is lost.
 //!
-//! A timeout cannot tell a lost login from a slow one, and logins are slowest when duplicates hurt most. So members are
-//! compared by a `probe`: a cheap request that needs the quorum, and that fails if the leader changes meanwhile.
+//! A timeout cannot distinguish a lost request from a slow one, and it is slowest when duplicates hurt most. So members
+//! are compared by a `probe`: a cheap request that needs the quorum, and that fails if the leader changes meanwhile.
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -15,20 +15,20 @@ const MAX_PROBE_INTERVAL: Duration = Duration::from_millis(250);
 /// How many probes have to overtake a request before it counts as stuck.
 const OVERTAKING_PROBES: u32 = 6;
 
-pub(crate) struct LoginTurn {
+pub(crate) struct SingleFlight {
     timeouts: SharedTimeouts,
-    turn: Arc<Mutex<()>>,
-    /// Signals that the member of the pending login has responded.
+    permit: Arc<Mutex<()>>,
+    /// Signals that the member of the pending request has responded.
     progress: watch::Sender<()>,
     stuck: Notify,
 }
 
-impl LoginTurn {
+impl SingleFlight {
     pub(crate) fn new(timeouts: SharedTimeouts) -> Self {
-        Self { timeouts, turn: Arc::default(), progress: watch::Sender::default(), stuck: Notify::new() }
+        Self { timeouts, permit: Arc::default(), progress: watch::Sender::default(), stuck: Notify::new() }
     }
 
-    /// Waits for the turn. Ends that of a member that is unresponsive while this one responds.
+    /// Waits for the permit. Makes its holder release it if that member is unresponsive while this one responds.
     pub(crate) async fn acquire<F: Future<Output = Result<()>>>(&self, probe: impl Fn() -> F) -> OwnedMutexGuard<()> {
         let supervise = async {
             let mut progress = self.progress.subscribe();
@@ -42,20 +42,20 @@ impl LoginTurn {
                 }
             }
         };
-        let turn = tokio::select! {
-            turn = Arc::clone(&self.turn).lock_owned() => turn,
+        let permit = tokio::select! {
+            permit = Arc::clone(&self.permit).lock_owned() => permit,
             never = supervise => never,
         };
         self.progress.send_replace(());
-        turn
+        permit
     }
 
-    /// Runs `login`, and keeps the turn unless its member is stuck or has lost the leader. A late response counts.
+    /// Runs `request`, and keeps the permit unless its member is stuck or has lost the leader. A late response counts.
     pub(crate) async fn hold<T, F: Future<Output = Result<()>>>(
         &self,
-        turn: OwnedMutexGuard<()>,
+        permit: OwnedMutexGuard<()>,
         probe: impl Fn() -> F,
-        login: impl Future<Output = T>,
+        request: impl Future<Output = T>,
     ) -> T {
         let respond = async {
             sleep(self.probe_interval()).await;
@@ -64,15 +64,15 @@ impl LoginTurn {
                 sleep(self.probe_interval()).await;
             }
         };
-        let mut login = std::pin::pin!(login);
+        let mut request = std::pin::pin!(request);
         tokio::select! {
             biased;
-            result = &mut login => return result,
+            result = &mut request => return result,
             () = respond => {}
             () = self.stuck.notified() => {}
         }
-        drop(turn);
-        login.await
+        drop(permit);
+        request.await
     }
 
     /// Returns when enough probes have succeeded to overtake a request that is pending now.
@@ -84,7 +84,7 @@ impl LoginTurn {
         Ok(())
     }
 
-    /// Overtaking has to leave time for a login.
+    /// Overtaking has to leave time to authenticate.
     fn probe_interval(&self) -> Duration {
         MAX_PROBE_INTERVAL.min(self.timeouts.get().connect_timeout / (OVERTAKING_PROBES * 3))
     }

@@ -1,3 +1,7 @@
+//! Multiplexes the watches of one connection over a gRPC stream, until the server rejects one.
+//!
+//! The server checks each new watch against the auth token with which its stream was opened. So after a rejection, new
+//! watches get a new stream. The old one keeps delivering events, and closes with its last watch.
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
@@ -8,11 +12,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::error::message;
 
-/// The watches of one connection. They share a stream until the server rejects one.
-///
-/// The server checks each new watch against the auth token with which its stream was opened. So after a rejection, new
-/// watches get a new stream. The old one keeps delivering events, and closes with its last watch.
-pub(crate) struct Watches {
+pub(crate) struct WatchMultiplexer {
     client: WatchClient,
     current: Mutex<Option<Stream>>,
     ended: CancellationToken,
@@ -36,7 +36,6 @@ struct Table {
     rejection: Option<String>,
 }
 
-/// What is known of a watched key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum State {
     /// The server has not confirmed the watch.
@@ -67,7 +66,7 @@ pub(crate) struct WatchedKey {
     stream: Stream,
 }
 
-impl Watches {
+impl WatchMultiplexer {
     pub(crate) fn new(client: WatchClient) -> Self {
         Self { client, current: Mutex::new(None), ended: CancellationToken::new() }
     }
@@ -81,11 +80,7 @@ impl Watches {
         self.ended.cancel();
     }
 
-    /// Watches for the deletion of a key, from the moment when this returns.
-    ///
-    /// # Errors
-    ///
-    /// If nothing will be reported.
+    /// Watches for the deletion of a key, from the moment when this returns. Fails if the watch cannot be created.
     pub(crate) async fn watch(&self, key: &str) -> Result<WatchedKey> {
         self.watch_for(Event::Deletion(key.to_owned())).await
     }
@@ -125,7 +120,7 @@ impl Watches {
     }
 }
 
-impl Drop for Watches {
+impl Drop for WatchMultiplexer {
     fn drop(&mut self) {
         self.end();
     }
@@ -149,7 +144,7 @@ impl Stream {
 }
 
 impl WatchedKey {
-    /// Returns `true` when the event has occurred, and `false` when nothing more will be reported.
+    /// Returns `true` when the event has occurred, and `false` if the watch ended before that.
     pub(crate) async fn has_occurred(&mut self) -> bool {
         self.state.wait_for(|state| *state == State::Occurred).await.is_ok()
     }

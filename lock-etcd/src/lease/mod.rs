@@ -9,11 +9,11 @@ use lock_core::{Claim, Result};
 use tokio::time::timeout;
 
 use crate::EtcdBackend;
-use crate::cluster::{Members, PATIENCE};
-use crate::error::is_of_lost_lease;
-use crate::lease::pool::{Age, Lease, Standing, patience, whole_seconds};
-use crate::queue::look_at;
-use crate::store::answers;
+use crate::cluster::{Cluster, HEDGE_DELAY};
+use crate::error::is_lease_not_found;
+use crate::lease::pool::{ClaimState, Freshness, Lease, hedge_delay, whole_seconds};
+use crate::queue::get_key;
+use crate::store::get_responses;
 
 /// The shortest time for which a released claim is remembered if one of its requests may still be on its way. The
 /// kernel gives up a closed socket after less than two minutes; this is many times that.
@@ -28,53 +28,53 @@ pub(crate) async fn close(etcd: &EtcdBackend) {
     etcd.background.close();
     // The rest ends by itself.
     let _ = timeout(FAREWELL, etcd.background.wait()).await;
-    etcd.members.close();
+    etcd.cluster.close();
 }
 
 /// Where leases come from, and how they end.
 impl EtcdBackend {
     /// Puts the claim's key under a new lease with the ttl that it asks for. The key and its token stay the same.
-    pub(crate) async fn exchange_lease(&self, claim: &Claim, standing: Standing) -> Result<Option<Standing>> {
+    pub(crate) async fn exchange_lease(&self, claim: &Claim, state: ClaimState) -> Result<Option<ClaimState>> {
         let key = self.keys.claim(claim);
         let lease = self.new_lease(claim.ttl).await?;
         let put = PutOptions::new().with_lease(lease.id).with_ignore_value();
         let exchange = Txn::new()
             // Two extensions at once must not undo each other.
-            .when([Compare::lease(key.as_str(), CompareOp::Equal, standing.lease.id)])
+            .when([Compare::lease(key.as_str(), CompareOp::Equal, state.lease.id)])
             .and_then([TxnOp::put(key.as_str(), "", Some(put))])
-            .or_else([look_at(&key)]);
-        let Some(answer) = self.transact(exchange, patience(claim.ttl)).await? else { return Ok(None) };
+            .or_else([get_key(&key)]);
+        let Some(response) = self.transact(exchange, hedge_delay(claim.ttl)).await? else { return Ok(None) };
         // If the request was sent twice, the first one may have done it.
-        let mut own = answers(&answer.value).into_iter().flat_map(|mut own| own.take_kvs());
-        if answer.value.succeeded() || own.any(|own| own.lease() == lease.id) {
+        let mut own = get_responses(&response.value).into_iter().flat_map(|mut own| own.take_kvs());
+        if response.value.succeeded() || own.any(|own| own.lease() == lease.id) {
             self.leases.assign(lease, claim.owner);
-            self.spare_lease(claim, Standing { is_late: true, ..standing });
-            return Ok(Some(Standing { lease, ..standing }));
+            self.spare_lease(claim, ClaimState { in_doubt: true, ..state });
+            return Ok(Some(ClaimState { lease, ..state }));
         }
         self.leases.put(lease);
         Ok(None)
     }
 
     /// A lease for the claim, under which there is nothing.
-    pub(crate) async fn lease(&self, claim: &Claim, may_reuse: bool) -> Result<(Lease, Age)> {
-        let (lease, age) = match if may_reuse { self.leases.take(claim.ttl) } else { None } {
-            Some(idle) => (idle, self.leases.age(idle)),
-            None => (self.new_lease(claim.ttl).await?, Age::New),
+    pub(crate) async fn lease(&self, claim: &Claim, may_reuse: bool) -> Result<(Lease, Freshness)> {
+        let (lease, freshness) = match if may_reuse { self.leases.take(claim.ttl) } else { None } {
+            Some(idle) => (idle, self.leases.freshness(idle)),
+            None => (self.new_lease(claim.ttl).await?, Freshness::New),
         };
         self.leases.assign(lease, claim.owner);
-        Ok((lease, age))
+        Ok((lease, freshness))
     }
 
     /// A new lease with at least this ttl.
     pub(crate) async fn new_lease(&self, ttl: Duration) -> Result<Lease> {
-        let (seconds, asked_at) = (whole_seconds(ttl), self.leases.now());
-        let granted = self.members.ask(patience(ttl), |connection| {
+        let (seconds, sent_at) = (whole_seconds(ttl), self.leases.now());
+        let granted = self.cluster.request(hedge_delay(ttl), |connection| {
             let mut leases = connection.client.lease_client();
             async move { leases.grant(seconds, None).await }
         });
         let granted = granted.await?.value;
         let lease = Lease { id: granted.id(), ttl: Duration::from_secs(granted.ttl().unsigned_abs()) };
-        self.leases.note_renewal(lease, asked_at);
+        self.leases.note_renewal(lease, sent_at);
         Ok(lease)
     }
 
@@ -91,7 +91,7 @@ impl EtcdBackend {
 
     /// The lease with this id and what is left of it, if it has not ended.
     pub(crate) async fn look_at_lease(&self, id: i64) -> Result<Option<(Lease, Duration)>> {
-        let told = self.members.ask(PATIENCE, |connection| {
+        let told = self.cluster.request(HEDGE_DELAY, |connection| {
             let mut leases = connection.client.lease_client();
             async move { leases.time_to_live(id, None).await }
         });
@@ -102,32 +102,32 @@ impl EtcdBackend {
 
     /// Keeps a claim's lease for the next claim, or ends it if a late request may still put something under it. Does
     /// nothing if the claim has given the lease back before: it may belong to another claim by now.
-    pub(crate) fn spare_lease(&self, claim: &Claim, standing: Standing) {
-        if self.leases.withdraw(standing.lease.id, claim.owner) {
-            if standing.is_late { self.end_lease(standing.lease.id) } else { self.leases.put(standing.lease) }
+    pub(crate) fn spare_lease(&self, claim: &Claim, state: ClaimState) {
+        if self.leases.withdraw(state.lease.id, claim.owner) {
+            if state.in_doubt { self.end_lease(state.lease.id) } else { self.leases.put(state.lease) }
         }
     }
 
     /// Ends a lease, with everything that is under it.
     pub(crate) async fn revoke(&self, id: i64) -> Result<()> {
-        revoke(&self.members, id, PATIENCE).await
+        revoke(&self.cluster, id, HEDGE_DELAY).await
     }
 
     /// Ends a lease that nobody needs any more. Nobody waits for it: no key is left under it.
     pub(crate) fn end_lease(&self, id: i64) {
-        let members = Arc::clone(&self.members);
+        let cluster = Arc::clone(&self.cluster);
         // Otherwise it ends by itself.
-        self.background.spawn(async move { revoke(&members, id, PATIENCE * 4).await });
+        self.background.spawn(async move { revoke(&cluster, id, HEDGE_DELAY * 4).await });
     }
 }
 
-async fn revoke(members: &Members, id: i64, patience: Duration) -> Result<()> {
-    let revoked = members.ask(patience, |connection| {
+async fn revoke(cluster: &Cluster, id: i64, hedge_delay: Duration) -> Result<()> {
+    let revoked = cluster.request(hedge_delay, |connection| {
         let mut leases = connection.client.lease_client();
         async move {
             match leases.revoke(id).await {
                 // It has ended already.
-                Err(error) if is_of_lost_lease(&error) => Ok(()),
+                Err(error) if is_lease_not_found(&error) => Ok(()),
                 revoked => revoked.map(drop),
             }
         }

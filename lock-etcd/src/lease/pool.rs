@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use lock_core::{BootTime, Clock, OwnerId, Place};
 
-use crate::cluster::PATIENCE;
+use crate::cluster::HEDGE_DELAY;
 
 /// After keep-alives for a lease have had no response for this long, the next response proves nothing. When grpc-proxy
 /// cannot renew a lease for 6 s, it responds to all pending keep-alives with the remaining TTL, and etcd-client reports
@@ -21,22 +21,22 @@ pub(crate) struct Lease {
 
 /// How old a lease is, and what follows from that.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Age {
+pub(crate) enum Freshness {
     /// It has its whole ttl.
     New,
     /// It lacks only a moment, which is not worth a renewal.
-    Young,
+    Recent,
     /// It has to be renewed.
-    Old,
+    NeedsRenewal,
     /// It may have ended, and a renewal does not help: the server may say yes to it, but end the lease anyway because
     /// it had decided so a moment before.
-    Over,
+    MaybeExpired,
 }
 
 /// What this client knows of its leases. A lease that is no longer needed is kept for the next claim. That saves each
 /// claim two steps that involve all servers.
 #[derive(Debug)]
-pub(crate) struct Leases {
+pub(crate) struct LeasePool {
     clock: Clock,
     known: Mutex<Known>,
 }
@@ -61,7 +61,7 @@ struct Term {
     pending_since: Option<BootTime>,
 }
 
-impl Leases {
+impl LeasePool {
     pub(crate) fn new() -> Self {
         let known = Known { idle: VecDeque::new(), terms: HashMap::new(), limit: 0 };
         Self { clock: Clock::system(), known: Mutex::new(known) }
@@ -72,7 +72,7 @@ impl Leases {
         let (mut known, now) = (self.lock(), self.clock.now());
         let is_fit = |lease: &Lease| {
             lease.ttl.as_secs().cast_signed() == whole_seconds(ttl)
-                && known.left(lease.id, now) > patience(ttl)
+                && known.left(lease.id, now) > hedge_delay(ttl)
                 && known.terms.get(&lease.id).is_some_and(|term| term.pending_since.is_none())
         };
         let position = known.idle.iter().rposition(is_fit)?;
@@ -110,11 +110,11 @@ impl Leases {
         self.lock().left(lease.id, self.clock.now())
     }
 
-    pub(crate) fn age(&self, lease: Lease) -> Age {
+    pub(crate) fn freshness(&self, lease: Lease) -> Freshness {
         match self.left(lease) {
-            Duration::ZERO => Age::Over,
-            left if left < lease.ttl - lease.ttl / 20 => Age::Old,
-            _ => Age::Young,
+            Duration::ZERO => Freshness::MaybeExpired,
+            left if left < lease.ttl - lease.ttl / 20 => Freshness::NeedsRenewal,
+            _ => Freshness::Recent,
         }
     }
 
@@ -133,14 +133,14 @@ impl Leases {
         self.clock.now().since(pending_since) < STALE_KEEP_ALIVE
     }
 
-    /// Notes that the server has given the lease its ttl, by a request of `asked_at`.
-    pub(crate) fn note_renewal(&self, lease: Lease, asked_at: BootTime) {
+    /// Notes that the server has given the lease its ttl, by a request of `sent_at`.
+    pub(crate) fn note_renewal(&self, lease: Lease, sent_at: BootTime) {
         let (mut known, now) = (self.lock(), self.clock.now());
         if known.terms.len() >= known.limit {
             known.forget_those_over(now);
         }
         let term = known.term(lease.id);
-        term.until = term.until.max(asked_at + lease.ttl);
+        term.until = term.until.max(sent_at + lease.ttl);
     }
 
     fn lock(&self) -> MutexGuard<'_, Known> {
@@ -170,19 +170,19 @@ impl Known {
 
 /// Where a claim stands. The core keeps this from one call to the next.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Standing {
+pub(crate) struct ClaimState {
     pub(crate) lease: Lease,
     /// Whether a request of this claim may still arrive at one server although another one has answered it.
-    pub(crate) is_late: bool,
+    pub(crate) in_doubt: bool,
 }
 
-impl Standing {
+impl ClaimState {
     pub(crate) fn place(self) -> Place {
         Place::new(format!(
             "{:x} {}{}",
             self.lease.id,
             self.lease.ttl.as_secs(),
-            if self.is_late { " late" } else { "" }
+            if self.in_doubt { " late" } else { "" }
         ))
     }
 
@@ -190,7 +190,7 @@ impl Standing {
         let mut words = std::str::from_utf8(place.as_bytes()).ok()?.split(' ');
         let id = i64::from_str_radix(words.next()?, 16).ok()?;
         let ttl = Duration::from_secs(words.next()?.parse().ok()?);
-        Some(Self { lease: Lease { id, ttl }, is_late: words.next().is_some() })
+        Some(Self { lease: Lease { id, ttl }, in_doubt: words.next().is_some() })
     }
 }
 
@@ -201,8 +201,8 @@ pub(crate) fn whole_seconds(ttl: Duration) -> i64 {
 
 /// How long the first server may be silent when it is asked for a claim. The core sends another request after a quarter
 /// of the ttl.
-pub(crate) fn patience(ttl: Duration) -> Duration {
-    PATIENCE.min(ttl / 5)
+pub(crate) fn hedge_delay(ttl: Duration) -> Duration {
+    HEDGE_DELAY.min(ttl / 5)
 }
 
 #[cfg(test)]
@@ -211,18 +211,18 @@ mod tests {
 
     #[test]
     fn where_a_claim_stands_is_read_from_what_the_client_kept() {
-        for is_late in [false, true] {
-            let standing = Standing { lease: Lease { id: 0x694d_81b4, ttl: Duration::from_secs(30) }, is_late };
-            assert_eq!(Standing::of(&standing.place()), Some(standing));
+        for in_doubt in [false, true] {
+            let state = ClaimState { lease: Lease { id: 0x694d_81b4, ttl: Duration::from_secs(30) }, in_doubt };
+            assert_eq!(ClaimState::of(&state.place()), Some(state));
         }
         for place in ["", "x 30", "1f", "1f x"] {
-            assert_eq!(Standing::of(&Place::new(place)), None, "{place:?}");
+            assert_eq!(ClaimState::of(&Place::new(place)), None, "{place:?}");
         }
     }
 
     #[test]
     fn leases_that_are_over_are_forgotten_even_behind_one_that_lives() {
-        let leases = Leases::new();
+        let leases = LeasePool::new();
         let is_known = |id| leases.lock().terms.contains_key(&id);
         let lives = Lease { id: 0, ttl: Duration::from_secs(3600) };
         leases.note_renewal(lives, leases.now());

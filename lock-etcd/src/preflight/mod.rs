@@ -8,7 +8,7 @@ use lock_net::verification_warning;
 use tokio::time::timeout;
 
 use crate::EtcdBackend;
-use crate::cluster::PATIENCE;
+use crate::cluster::HEDGE_DELAY;
 use crate::connection::watch_multiplexer::WatchedKey;
 use crate::connection::{Auth, Connection};
 
@@ -22,7 +22,7 @@ const PROXY_REMEDY: &str = "check the cluster's health; if this is a grpc-proxy,
     keep-alives, connect to the members directly";
 
 pub(crate) async fn preflight(etcd: &EtcdBackend) -> Vec<Finding> {
-    let mut findings = reachability::check(&etcd.members, &etcd.keys.probe()).await;
+    let mut findings = reachability::check(&etcd.cluster, &etcd.keys.probe()).await;
     if findings.iter().any(|finding| finding.error.is_some()) {
         return findings;
     }
@@ -32,7 +32,7 @@ pub(crate) async fn preflight(etcd: &EtcdBackend) -> Vec<Finding> {
         "a holder can overlap with the next one until it is notified; use fencing tokens, and restart a paused member \
          instead of resuming it",
     ));
-    findings.extend(verification_warning(etcd.members.dialer.tls()));
+    findings.extend(verification_warning(etcd.cluster.dialer.tls()));
     report_progress();
     let (alarms, history) = tokio::join!(etcd.alarms(), etcd.history());
     report_progress();
@@ -48,12 +48,12 @@ pub(crate) async fn preflight(etcd: &EtcdBackend) -> Vec<Finding> {
 async fn trial(etcd: &EtcdBackend) -> Vec<Finding> {
     let mut claim = Claim::on_trial();
     // The lock has to outlast several slow requests.
-    claim.ttl = (etcd.members.pace() * 8).max(claim.ttl);
-    let connection = match etcd.members.connection().await {
+    claim.ttl = (etcd.cluster.latency() * 8).max(claim.ttl);
+    let connection = match etcd.cluster.connection().await {
         Ok(connection) => connection,
         Err(error) => return vec![Finding::refused("connection", error, "")],
     };
-    let limit = WATCH_TIMEOUT + etcd.members.pace();
+    let limit = WATCH_TIMEOUT + etcd.cluster.latency();
     let watched = timeout(limit, create_watch(&connection, &etcd.keys.claim(&claim))).await;
     report_progress();
     if let Err(error) = claim.try_out(etcd).await {
@@ -93,7 +93,7 @@ async fn create_watch(connection: &Connection, key: &str) -> Result<WatchedKey> 
 /// Checks whether the cluster is fit for locks.
 impl EtcdBackend {
     async fn alarms(&self) -> Finding {
-        let raised = self.members.ask(PATIENCE, |connection| {
+        let raised = self.cluster.request(HEDGE_DELAY, |connection| {
             let mut maintenance = connection.client.maintenance_client();
             async move { maintenance.alarm(AlarmAction::Get, AlarmType::None, None).await }
         });
@@ -121,7 +121,7 @@ impl EtcdBackend {
     async fn history(&self) -> Finding {
         let key = self.keys.probe();
         let now = match self.get(&key, GetOptions::new().with_count_only()).await {
-            Ok(answer) => answer.header().map_or(0, etcd_client::ResponseHeader::revision),
+            Ok(response) => response.header().map_or(0, etcd_client::ResponseHeader::revision),
             Err(error) => return Finding::refused("rights", error, ""),
         };
         let has_all =

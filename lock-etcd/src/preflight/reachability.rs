@@ -1,4 +1,4 @@
-//! The part of preflight that checks each member.
+//! Checks that the members are reachable, belong to one cluster, and run a supported version.
 use std::time::Duration;
 
 use etcd_client::{GetOptions, ResponseHeader, StatusResponse};
@@ -7,9 +7,9 @@ use lock_core::{Error, ErrorKind, Finding, Result};
 use tokio::sync::Semaphore;
 use tokio::time::{sleep, timeout};
 
-use crate::cluster::{Member, Members, PATIENCE, cluster_error};
+use crate::cluster::{Cluster, HEDGE_DELAY, Member, cluster_error};
 use crate::connection::{Auth, Connection};
-use crate::error::{is_from_learner, message, needs_login};
+use crate::error::{is_from_learner, message, needs_auth_token};
 
 /// What a reachable member reports.
 struct Report {
@@ -20,19 +20,19 @@ struct Report {
 }
 
 /// Checks all members concurrently, and prefers the leader from then on. The user must be allowed to read `key`.
-pub(crate) async fn check(members: &Members, key: &str) -> Vec<Finding> {
+pub(crate) async fn check(cluster: &Cluster, key: &str) -> Vec<Finding> {
     let responded = Semaphore::new(0);
-    let majority = members.iter().count() as u32 / 2 + 1;
-    let reports = join_all(members.iter().map(async |member| {
+    let majority = cluster.members().count() as u32 / 2 + 1;
+    let reports = join_all(cluster.members().map(async |member| {
         let others = async {
             let _ = responded.acquire_many(majority).await;
-            sleep(PATIENCE).await;
-            if members.dialer.logins.settle_disputes().await {
-                sleep(PATIENCE).await;
+            sleep(HEDGE_DELAY).await;
+            if cluster.dialer.auth_tokens.wait_for_separate_tokens().await {
+                sleep(HEDGE_DELAY).await;
             }
         };
         let report = tokio::select! {
-            report = probe(member, key, members.dialer.timeouts.request()) => report,
+            report = probe(member, key, cluster.dialer.timeouts.request()) => report,
             // An unresponsive member must not delay every connect.
             () = others => Err(Error::new(ErrorKind::Unavailable, "no response, although a majority responded")),
         };
@@ -42,12 +42,12 @@ pub(crate) async fn check(members: &Members, key: &str) -> Vec<Finding> {
     .await;
     // Followers forward requests to the leader.
     if let Some((leader, _)) = reports.iter().find(|(_, report)| report.as_ref().is_ok_and(Report::is_leader)) {
-        members.prefer(leader);
+        cluster.prefer(leader);
     }
     findings(&reports)
 }
 
-async fn probe(member: &Member, key: &str, limit: Duration) -> Result<Report> {
+async fn probe(member: &Member, key: &str, request_timeout: Duration) -> Result<Report> {
     let dialed = member.dialed();
     let connection = dialed.clone().await?;
     let report = async {
@@ -58,8 +58,8 @@ async fn probe(member: &Member, key: &str, limit: Duration) -> Result<Report> {
         member.discard(&dialed);
         Report::read(&*member.dialed().await?, key).await
     };
-    let unresponsive = |_| Err(Error::new(ErrorKind::Unavailable, format!("no response within {limit:?}")));
-    timeout(limit, report).await.unwrap_or_else(unresponsive)
+    let unresponsive = |_| Err(Error::new(ErrorKind::Unavailable, format!("no response within {request_timeout:?}")));
+    timeout(request_timeout, report).await.unwrap_or_else(unresponsive)
 }
 
 impl Report {
@@ -67,7 +67,7 @@ impl Report {
         // A failure is not fatal, unless a new auth token is needed and cannot be obtained.
         let status = connection.request(|| async {
             match connection.client.maintenance_client().status().await {
-                Err(error) if !needs_login(&error) || connection.auth() == Auth::NoCredentials => {
+                Err(error) if !needs_auth_token(&error) || connection.auth() == Auth::NoCredentials => {
                     Ok(Err(message(&error)))
                 }
                 status => status.map(Ok),
@@ -95,9 +95,9 @@ impl Report {
 fn findings(reports: &[(&Member, Result<Report>)]) -> Vec<Finding> {
     let reachable =
         reports.iter().filter_map(|(member, report)| Some((member, report.as_ref().ok()?))).collect::<Vec<_>>();
-    let missing = reports.iter().filter_map(|(member, report)| Some((member, report.as_ref().err()?)));
+    let unreachable = reports.iter().filter_map(|(member, report)| Some((member, report.as_ref().err()?)));
     let Some((first, report)) = reachable.first() else {
-        let error = cluster_error(missing.map(|(member, error)| member.add_address(error.clone())).collect());
+        let error = cluster_error(unreachable.map(|(member, error)| member.add_address(error.clone())).collect());
         return vec![Finding::refused("connection", error, "")];
     };
     if let Some((other, _)) = reachable.iter().find(|(_, other)| other.cluster_id != report.cluster_id) {
@@ -111,7 +111,7 @@ fn findings(reports: &[(&Member, Result<Report>)]) -> Vec<Finding> {
             "list only members of one cluster",
         )];
     }
-    let mut findings = missing
+    let mut findings = unreachable
         .map(|(member, error)| {
             if is_from_learner(error) {
                 let found = format!("{} is a learner", member.address);
@@ -139,7 +139,7 @@ fn findings(reports: &[(&Member, Result<Report>)]) -> Vec<Finding> {
         findings.push(Finding::note("authentication", found, "the credentials are not checked until it is enabled"));
     }
     let versions = reachable.iter().filter_map(|(_, report)| Some(report.status.as_ref().ok()?.version()));
-    findings.extend(versions.min_by_key(|version| numbers(version)).map(check_version));
+    findings.extend(versions.min_by_key(|version| parse_version(version)).map(check_version));
     findings.extend(reachable.iter().find_map(|(member, report)| {
         let found = format!("cannot read the status of {}: {}", member.address, report.status.as_ref().err()?);
         Some(Finding::note("version", found, "its version was not checked; some versions report it only to root"))
@@ -148,7 +148,7 @@ fn findings(reports: &[(&Member, Result<Report>)]) -> Vec<Finding> {
 }
 
 fn check_version(oldest: &str) -> Finding {
-    match numbers(oldest) {
+    match parse_version(oldest) {
         (3, 4, 31..) | (3, 5, 13..) | (3, 6.., _) | (4.., _, _) => Finding::good("version", format!("etcd {oldest}")),
         (3, 4 | 5, _) => Finding::warning(
             "version",
@@ -163,7 +163,7 @@ fn check_version(oldest: &str) -> Finding {
     }
 }
 
-fn numbers(version: &str) -> (u32, u32, u32) {
+fn parse_version(version: &str) -> (u32, u32, u32) {
     let mut numbers = version.split(['.', '-', '+']).map(|number| number.parse().unwrap_or(0));
     let mut next = || numbers.next().unwrap_or(0);
     (next(), next(), next())
@@ -175,8 +175,8 @@ mod tests {
 
     #[test]
     fn versions_are_compared_by_their_numbers() {
-        assert_eq!(numbers("3.4.23"), (3, 4, 23));
-        assert!(numbers("3.5.13-rc.1") > numbers("3.5.9"));
-        assert_eq!(numbers(""), (0, 0, 0));
+        assert_eq!(parse_version("3.4.23"), (3, 4, 23));
+        assert!(parse_version("3.5.13-rc.1") > parse_version("3.5.9"));
+        assert_eq!(parse_version(""), (0, 0, 0));
     }
 }

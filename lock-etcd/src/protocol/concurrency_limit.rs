@@ -1,3 +1,8 @@
+//! Limits the number of concurrent acquires of one client.
+//!
+//! The others wait in the client, where they neither load the cluster nor delay extensions. The limit shrinks when the
+//! cluster is slow. Otherwise an overloaded cluster would spend its time on requests that have already timed out,
+//! respond to none in time, and receive all of them again.
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
@@ -5,54 +10,52 @@ use lock_core::{Error, ErrorKind, Result};
 use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::{Instant, timeout};
 
-/// How many claims of one client ask for their locks at once, at most. That is enough to keep a cluster busy. With more
-/// at once, the answers would come so late that the requests are repeated.
-const MOST: u32 = 64;
+/// The highest limit. It is enough to keep a cluster busy. With a higher one, responses would be so late that the
+/// requests are resent.
+const MAX_CONCURRENT: u32 = 64;
 
-/// A cluster that takes longer for a claim is overloaded.
+/// An acquire that lasts this long indicates an overloaded cluster.
 const SLOW: Duration = Duration::from_secs(2);
 
-/// Limits how many claims ask for a lock at once. The others wait here, where they cost the cluster nothing and don't
-/// hold up extensions.
-///
-/// The slower the cluster is, the fewer ask at once. Otherwise an overloaded cluster would spend its time on requests
-/// that nobody waits for any more, answer none in time, and get all of them again.
 #[derive(Debug)]
 pub(crate) struct ConcurrencyLimit {
-    room: Semaphore,
-    /// How much of the room each claim takes at present. With all of it, only one claim asks at a time.
-    share: AtomicU32,
+    permits: Semaphore,
+    /// Grows to lower the limit. At [`MAX_CONCURRENT`], only one acquire runs at a time.
+    permits_per_acquire: AtomicU32,
 }
 
-/// Lasts while a claim asks.
+/// Held during an acquire. Dropping it adjusts the limit.
 pub(crate) struct Permit<'a> {
     limit: &'a ConcurrencyLimit,
-    begun: Instant,
-    _room: SemaphorePermit<'a>,
+    started_at: Instant,
+    _permits: SemaphorePermit<'a>,
 }
 
 impl ConcurrencyLimit {
     pub(crate) fn new() -> Self {
-        Self { room: Semaphore::new(MOST as usize), share: AtomicU32::new(1) }
+        Self { permits: Semaphore::new(MAX_CONCURRENT as usize), permits_per_acquire: AtomicU32::new(1) }
     }
 
-    /// Waits for less than `op_timeout`, so that the client learns that nothing was sent.
-    pub(crate) async fn take(&self, op_timeout: Duration) -> Result<Permit<'_>> {
-        let room = timeout(op_timeout * 4 / 5, self.room.acquire_many(self.share.load(Ordering::Relaxed)))
-            .await
-            .map_err(|_| {
-                let message = "request not sent: the cluster is slow, and earlier acquires are still pending";
-                Error::new(ErrorKind::Unavailable, message).without_effect()
-            })?;
-        Ok(Permit { limit: self, begun: Instant::now(), _room: room.expect("it is never closed") })
+    /// Waits for less than `op_timeout`, so that the caller gets an error that says that nothing was sent.
+    pub(crate) async fn acquire(&self, op_timeout: Duration) -> Result<Permit<'_>> {
+        let count = self.permits_per_acquire.load(Ordering::Relaxed);
+        let permits = timeout(op_timeout * 4 / 5, self.permits.acquire_many(count)).await.map_err(|_| {
+            let message = "request not sent: the cluster is slow, and earlier acquires are still pending";
+            Error::new(ErrorKind::Unavailable, message).without_effect()
+        })?;
+        Ok(Permit {
+            limit: self,
+            started_at: Instant::now(),
+            _permits: permits.expect("the semaphore is never closed"),
+        })
     }
 }
 
 impl Drop for Permit<'_> {
     fn drop(&mut self) {
-        let is_slow = self.begun.elapsed() >= SLOW;
-        let next = |share: u32| Some(if is_slow { MOST.min(share * 2) } else { 1.max(share - 1) });
-        // This can't fail: there always is a next value.
-        let _ = self.limit.share.fetch_update(Ordering::Relaxed, Ordering::Relaxed, next);
+        let is_slow = self.started_at.elapsed() >= SLOW;
+        let next = |count: u32| Some(if is_slow { MAX_CONCURRENT.min(count * 2) } else { 1.max(count - 1) });
+        // This cannot fail, since `next` always returns a value.
+        let _ = self.limit.permits_per_acquire.fetch_update(Ordering::Relaxed, Ordering::Relaxed, next);
     }
 }
