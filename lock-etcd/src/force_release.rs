@@ -4,7 +4,7 @@ use futures_util::future::try_join_all;
 use lock_core::{FencingToken, LockName, Release, Result, report_progress};
 
 use crate::EtcdBackend;
-use crate::cluster::HEDGE_DELAY;
+use crate::cluster::hedging::HEDGE_DELAY;
 use crate::keys::Entry;
 
 /// How many keys are deleted concurrently. Each has its own transaction, since each has its own condition.

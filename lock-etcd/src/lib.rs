@@ -37,6 +37,7 @@ mod inspect;
 mod keys;
 mod lease;
 mod list;
+mod mutex;
 mod preflight;
 mod protocol;
 mod queue;

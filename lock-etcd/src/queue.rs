@@ -2,7 +2,7 @@ use etcd_client::{GetOptions, GetResponse, KeyValue, SortOrder, SortTarget, TxnO
 use lock_core::{Claim, LockName, Mode, Result};
 
 use crate::EtcdBackend;
-use crate::cluster::HEDGE_DELAY;
+use crate::cluster::hedging::HEDGE_DELAY;
 use crate::keys::Entry;
 
 /// The first entry in a lock's queue that is a claim's own, or conflicts with it.

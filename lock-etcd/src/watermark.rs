@@ -6,7 +6,7 @@ use lock_core::internal::parse_watermark;
 use lock_core::{Error, LockName, Page, Result};
 
 use crate::EtcdBackend;
-use crate::cluster::HEDGE_DELAY;
+use crate::cluster::hedging::HEDGE_DELAY;
 
 const PAGE_SIZE: i64 = 1000;
 

@@ -3,7 +3,7 @@
 //! An `Authenticate` request costs a member one bcrypt hash, so a client sends only one at a time, and its connections
 //! share the result. etcd-client would authenticate on each connection, and again whenever a request is cancelled, so
 //! the token is attached here.
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Arc, Mutex, OnceLock};
 
 use etcd_client::{Client, ConnectOptions};
 use lock_core::{Error, ErrorKind, Result, Secret};
@@ -18,6 +18,7 @@ use tower::{BoxError, ServiceExt};
 use crate::config::Access;
 use crate::connection::single_flight::SingleFlight;
 use crate::error::{classify, classify_authentication, is_auth_disabled, needs_auth_token};
+use crate::mutex::lock;
 
 /// An auth token. It is marked as sensitive, so `Debug` hides it.
 pub(crate) type Token = HeaderValue;
@@ -157,8 +158,4 @@ pub(crate) async fn client(channel: &Channel, slot: TokenSlot) -> Result<Client>
 /// Fails only if the member was unavailable. A denial is a response too.
 fn check_available<T>(response: Result<T, etcd_client::Error>) -> Result<()> {
     response.err().map(classify).filter(|error| error.kind() == ErrorKind::Unavailable).map_or(Ok(()), Err)
-}
-
-pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

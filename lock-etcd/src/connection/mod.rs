@@ -12,9 +12,10 @@ use lock_net::{Login, StreamStatus};
 use tokio::time::Instant;
 use tonic::transport::Channel;
 
-use crate::connection::authentication::{AuthTokens, TokenSlot, client, lock};
+use crate::connection::authentication::{AuthTokens, TokenSlot, client};
 use crate::connection::watch_multiplexer::WatchMultiplexer;
 use crate::error::{classify, is_out_of_service, is_permission_denied, needs_auth_token};
+use crate::mutex::lock;
 
 pub(crate) struct Connection {
     pub(crate) client: Client,

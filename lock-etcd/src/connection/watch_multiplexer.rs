@@ -3,7 +3,7 @@
 //! The server checks each new watch against the auth token with which its stream was opened. So after a rejection, new
 //! watches get a new stream. The old one keeps delivering events, and closes with its last watch.
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 
 use etcd_client::{WatchClient, WatchFilterType, WatchOptions, WatchResponse};
 use lock_core::{Error, ErrorKind, Result};
@@ -11,6 +11,7 @@ use tokio::sync::{mpsc, watch};
 use tokio_util::sync::CancellationToken;
 
 use crate::error::message;
+use crate::mutex::lock;
 
 pub(crate) struct WatchMultiplexer {
     client: WatchClient,
@@ -225,8 +226,4 @@ impl Event {
             Self::PutUnder(prefix) => (prefix, options.with_prefix().with_filters([WatchFilterType::NoDelete])),
         }
     }
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

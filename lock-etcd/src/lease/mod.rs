@@ -9,9 +9,10 @@ use lock_core::{Claim, Result};
 use tokio::time::timeout;
 
 use crate::EtcdBackend;
-use crate::cluster::{Cluster, HEDGE_DELAY};
+use crate::cluster::Cluster;
+use crate::cluster::hedging::{HEDGE_DELAY, hedge_delay};
 use crate::error::is_lease_not_found;
-use crate::lease::pool::{ClaimState, Freshness, Lease, hedge_delay, whole_seconds};
+use crate::lease::pool::{ClaimState, Freshness, Lease, whole_seconds};
 use crate::queue::get_key;
 use crate::store::get_responses;
 
@@ -28,7 +29,7 @@ pub(crate) async fn close(etcd: &EtcdBackend) {
     etcd.background.close();
     // The rest ends by itself.
     let _ = timeout(FAREWELL, etcd.background.wait()).await;
-    etcd.cluster.close();
+    etcd.cluster.members.iter().for_each(|member| member.close());
 }
 
 /// Where leases come from, and how they end.

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use lock_core::{BootTime, Clock, OwnerId, Place};
 
-use crate::cluster::HEDGE_DELAY;
+use crate::cluster::hedging::hedge_delay;
 
 /// After keep-alives for a lease have had no response for this long, the next response proves nothing. When grpc-proxy
 /// cannot renew a lease for 6 s, it responds to all pending keep-alives with the remaining TTL, and etcd-client reports
@@ -197,12 +197,6 @@ impl ClaimState {
 /// A ttl as the server needs it, rounded up.
 pub(crate) fn whole_seconds(ttl: Duration) -> i64 {
     i64::try_from(ttl.as_secs().saturating_add(u64::from(ttl.subsec_nanos() > 0))).unwrap_or(i64::MAX)
-}
-
-/// How long the first server may be silent when it is asked for a claim. The core sends another request after a quarter
-/// of the ttl.
-pub(crate) fn hedge_delay(ttl: Duration) -> Duration {
-    HEDGE_DELAY.min(ttl / 5)
 }
 
 #[cfg(test)]

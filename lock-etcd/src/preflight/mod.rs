@@ -8,7 +8,7 @@ use lock_net::verification_warning;
 use tokio::time::timeout;
 
 use crate::EtcdBackend;
-use crate::cluster::HEDGE_DELAY;
+use crate::cluster::hedging::HEDGE_DELAY;
 use crate::connection::watch_multiplexer::WatchedKey;
 use crate::connection::{Auth, Connection};
 
@@ -48,12 +48,12 @@ pub(crate) async fn preflight(etcd: &EtcdBackend) -> Vec<Finding> {
 async fn trial(etcd: &EtcdBackend) -> Vec<Finding> {
     let mut claim = Claim::on_trial();
     // The lock has to outlast several slow requests.
-    claim.ttl = (etcd.cluster.latency() * 8).max(claim.ttl);
+    claim.ttl = (etcd.cluster.latency.get() * 8).max(claim.ttl);
     let connection = match etcd.cluster.connection().await {
         Ok(connection) => connection,
         Err(error) => return vec![Finding::refused("connection", error, "")],
     };
-    let limit = WATCH_TIMEOUT + etcd.cluster.latency();
+    let limit = WATCH_TIMEOUT + etcd.cluster.latency.get();
     let watched = timeout(limit, create_watch(&connection, &etcd.keys.claim(&claim))).await;
     report_progress();
     if let Err(error) = claim.try_out(etcd).await {

@@ -7,7 +7,10 @@ use lock_core::{Error, ErrorKind, Finding, Result};
 use tokio::sync::Semaphore;
 use tokio::time::{sleep, timeout};
 
-use crate::cluster::{Cluster, HEDGE_DELAY, Member, cluster_error};
+use crate::cluster::Cluster;
+use crate::cluster::failures::cluster_error;
+use crate::cluster::hedging::HEDGE_DELAY;
+use crate::cluster::member::Member;
 use crate::connection::{Auth, Connection};
 use crate::error::{is_from_learner, message, needs_auth_token};
 
@@ -22,8 +25,8 @@ struct Report {
 /// Checks all members concurrently, and prefers the leader from then on. The user must be allowed to read `key`.
 pub(crate) async fn check(cluster: &Cluster, key: &str) -> Vec<Finding> {
     let responded = Semaphore::new(0);
-    let majority = cluster.members().count() as u32 / 2 + 1;
-    let reports = join_all(cluster.members().map(async |member| {
+    let majority = cluster.members.len() as u32 / 2 + 1;
+    let reports = join_all(cluster.members.iter().map(async |member| {
         let others = async {
             let _ = responded.acquire_many(majority).await;
             sleep(HEDGE_DELAY).await;
@@ -48,15 +51,15 @@ pub(crate) async fn check(cluster: &Cluster, key: &str) -> Vec<Finding> {
 }
 
 async fn probe(member: &Member, key: &str, request_timeout: Duration) -> Result<Report> {
-    let dialed = member.dialed();
-    let connection = dialed.clone().await?;
+    let shared = member.connection();
+    let connection = shared.clone().await?;
     let report = async {
         if let Ok(report) = Report::read(&connection, key).await {
             return Ok(report);
         }
         // The connection may have broken since its last use.
-        member.discard(&dialed);
-        Report::read(&*member.dialed().await?, key).await
+        member.discard(&shared);
+        Report::read(&*member.connection().await?, key).await
     };
     let unresponsive = |_| Err(Error::new(ErrorKind::Unavailable, format!("no response within {request_timeout:?}")));
     timeout(request_timeout, report).await.unwrap_or_else(unresponsive)

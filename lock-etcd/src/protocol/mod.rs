@@ -8,8 +8,9 @@ use lock_core::{Attempt, Claim, Contention, Error, ErrorKind, Extension, Fencing
 
 use crate::EtcdBackend;
 use crate::cluster::Response;
+use crate::cluster::hedging::hedge_delay;
 use crate::keys::value;
-use crate::lease::pool::{ClaimState, Freshness, Lease, hedge_delay};
+use crate::lease::pool::{ClaimState, Freshness, Lease};
 use crate::queue::{First, get_key};
 use crate::store::{get_responses, unexpected};
 

@@ -1,0 +1,33 @@
+//! The backoff of a request after a round of attempts, which is as many as there are members.
+use std::time::Duration;
+
+use lock_core::Error;
+use lock_core::internal::Backoff;
+
+use crate::error::is_transport_error;
+
+const MIN_BACKOFF: Duration = Duration::from_millis(50);
+const MAX_BACKOFF: Duration = Duration::from_millis(500);
+
+pub(super) struct RoundBackoff {
+    member_count: usize,
+    attempts: usize,
+    backoff: Backoff,
+}
+
+impl RoundBackoff {
+    pub(super) fn new(member_count: usize) -> Self {
+        Self { member_count, attempts: 0, backoff: Backoff::new(MIN_BACKOFF, MAX_BACKOFF) }
+    }
+
+    /// Counts a failed attempt, and returns the delay before the next one, which is zero within a round.
+    pub(super) fn after(&mut self, error: &Error) -> Duration {
+        self.attempts += 1;
+        if !self.attempts.is_multiple_of(self.member_count) {
+            return Duration::ZERO;
+        }
+        // The delay doubles only for overloaded members. After a broken connection, a new one may work soon.
+        let mut copy = self.backoff;
+        if is_transport_error(error) { copy.advance() } else { self.backoff.advance() }
+    }
+}

@@ -1,0 +1,78 @@
+//! Decides from the members' errors whether a request is retried, and merges them into one error.
+use std::collections::{BTreeMap, BTreeSet};
+
+use lock_core::{Error, ErrorKind, Result};
+use lock_net::is_connection_refused;
+
+use crate::error::is_unusable_member;
+
+/// The failed attempts of one request. Members are identified by their index.
+#[derive(Default)]
+pub(super) struct Failures {
+    member_count: usize,
+    /// The latest error that a retry may fix.
+    transient: Option<Error>,
+    unusable: BTreeMap<usize, Error>,
+    /// The members that refused the connection or were unusable, since the last failure of another kind.
+    refused: BTreeSet<usize>,
+    in_doubt: bool,
+}
+
+impl Failures {
+    pub(super) fn new(member_count: usize) -> Self {
+        Self { member_count, ..Self::default() }
+    }
+
+    /// Records a member's error, or returns it if no other member would serve the request either.
+    pub(super) fn record(&mut self, member: usize, is_unusable: bool, error: Error) -> Result<()> {
+        if !is_unusable && error.kind() != ErrorKind::Unavailable {
+            return Err(if self.in_doubt { error.with_possible_effect() } else { error });
+        }
+        self.in_doubt |= !error.had_no_effect();
+        if is_unusable || is_connection_refused(&error) {
+            self.refused.insert(member);
+        } else {
+            self.refused.clear();
+        }
+        if is_unusable {
+            self.unusable.insert(member, error);
+        } else {
+            self.transient = Some(error);
+        }
+        Ok(())
+    }
+
+    /// Whether a failed attempt may have taken effect, or may still do so.
+    pub(super) fn in_doubt(&self) -> bool {
+        self.in_doubt
+    }
+
+    /// Whether to give up: all members are unusable, or all refuse connections and no response can arrive any more.
+    pub(super) fn is_final(&self, has_pending: bool) -> bool {
+        self.unusable.len() == self.member_count || (self.refused.len() == self.member_count && !has_pending)
+    }
+
+    pub(super) fn into_error(self) -> Error {
+        let transient = self.transient.filter(|_| self.unusable.len() < self.member_count);
+        let error = combine(transient, self.unusable.into_values().next());
+        // Even if the last attempt had no effect, an earlier one may have had one.
+        if self.in_doubt { error.with_possible_effect() } else { error }
+    }
+}
+
+/// Returns the error for a cluster whose members have all failed, each with one of `errors`.
+pub(crate) fn cluster_error(errors: Vec<Error>) -> Error {
+    let (mut transient, mut permanent): (Vec<_>, Vec<_>) =
+        errors.into_iter().partition(|error| error.kind() == ErrorKind::Unavailable);
+    // An error such as a wrong password applies to the whole cluster.
+    let decisive = permanent.iter().find(|error| !is_unusable_member(error)).cloned();
+    decisive.unwrap_or_else(|| combine(transient.pop(), permanent.pop()))
+}
+
+/// Returns the error of a request that no member served. It is transient if any member may recover.
+fn combine(transient: Option<Error>, permanent: Option<Error>) -> Error {
+    match (transient, permanent) {
+        (Some(transient), Some(permanent)) => transient.in_context(format_args!("{permanent}; also")),
+        (transient, permanent) => transient.or(permanent).expect("a member has failed"),
+    }
+}

@@ -1,0 +1,114 @@
+//! Hedged requests: decides when a request without a response is also sent to the next member.
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+
+use futures_util::StreamExt;
+use futures_util::future::{Join, Ready, join, ready};
+use futures_util::stream::FuturesUnordered;
+use lock_core::internal::Backoff;
+use lock_core::{Error, ErrorKind, Result, Timeouts};
+use tokio::time::{Instant, timeout_at};
+
+use super::member::SharedConnection;
+
+/// How long a request waits for a member before it is also sent to the next one, unless it sets another delay.
+pub(crate) const HEDGE_DELAY: Duration = Duration::from_millis(500);
+
+/// The delay doubles with each unresponsive member up to this limit, or to a fifth of `op_timeout` if that is longer.
+/// During an election, no member responds for a second or two, and earlier requests are lost. On an overloaded cluster,
+/// more requests would make it worse.
+const MAX_HEDGE_DELAY: Duration = Duration::from_secs(1);
+
+/// Returns the hedge delay for the requests of a claim. The core sends another request after a quarter of the TTL.
+pub(crate) fn hedge_delay(ttl: Duration) -> Duration {
+    HEDGE_DELAY.min(ttl / 5)
+}
+
+/// The member that an attempt is sent to, and the connection that it uses.
+#[derive(Clone)]
+pub(super) struct Target {
+    pub(super) index: usize,
+    pub(super) connection: SharedConnection,
+}
+
+/// The concurrent attempts of one request.
+pub(super) struct Hedging<'a, F: Future> {
+    /// The connections on which the hedge delay passed without a response.
+    unresponsive: Vec<SharedConnection>,
+    pending: FuturesUnordered<Join<Ready<Target>, F>>,
+    delay: Duration,
+    next_delays: Backoff,
+    latency: &'a Latency,
+}
+
+impl<'a, T, F: Future<Output = Result<(T, Duration)>>> Hedging<'a, F> {
+    pub(super) fn new(delay: Duration, latency: &'a Latency, timeouts: Timeouts) -> Self {
+        // Resending each request over a new connection before its response can arrive would only add to an overload.
+        let first = delay.max(latency.get() * 2).min(timeouts.request_timeout() / 2);
+        let mut next_delays = Backoff::new(first, MAX_HEDGE_DELAY.max(timeouts.op_timeout / 5));
+        Self {
+            unresponsive: Vec::new(),
+            pending: FuturesUnordered::new(),
+            delay: next_delays.advance(),
+            next_delays,
+            latency,
+        }
+    }
+
+    /// Adds an attempt, which returns a response and its latency.
+    pub(super) fn start(&mut self, target: &Target, attempt: F) {
+        self.pending.push(join(ready(target.clone()), attempt));
+    }
+
+    pub(super) fn has_pending(&self) -> bool {
+        !self.pending.is_empty()
+    }
+
+    /// Returns the next result of any attempt. If there is none within `backoff` plus the hedge delay, or by `deadline`,
+    /// returns an error for the `latest` attempt. That attempt stays pending, since its member may only be slow.
+    pub(super) async fn next_result(
+        &mut self,
+        latest: Target,
+        backoff: Duration,
+        deadline: Instant,
+    ) -> (Target, Result<T>) {
+        let Ok(next) = timeout_at(deadline.min(Instant::now() + backoff + self.delay), self.pending.next()).await
+        else {
+            self.latency.record(self.delay);
+            self.delay = self.next_delays.advance();
+            self.unresponsive.push(latest.connection.clone());
+            return (latest, Err(Error::new(ErrorKind::Unavailable, "no response")));
+        };
+        let (target, result) = next.expect("an attempt is pending");
+        if let Ok((_, latency)) = &result {
+            self.latency.record(*latency);
+            self.end_unresponsive_watches(Some(&target.connection));
+        }
+        (target, result.map(|(value, _)| value))
+    }
+
+    /// Notifies the watchers on the unresponsive connections that they get no more events. This waits for the end of
+    /// the request: if all members are merely slow, the watchers would add even more requests.
+    pub(super) fn end_unresponsive_watches(&self, responded: Option<&SharedConnection>) {
+        for connection in self.unresponsive.iter().filter(|other| !responded.is_some_and(|it| it.ptr_eq(other))) {
+            if let Some(Ok(connection)) = connection.peek() {
+                connection.watches.end();
+            }
+        }
+    }
+}
+
+/// A moving average, in microseconds, of how long responses took or were missing for.
+#[derive(Default)]
+pub(crate) struct Latency(AtomicU64);
+
+impl Latency {
+    pub(crate) fn get(&self) -> Duration {
+        Duration::from_micros(self.0.load(Ordering::Relaxed))
+    }
+
+    fn record(&self, sample: Duration) {
+        let average = (self.get() + sample) / 2;
+        self.0.store(u64::try_from(average.as_micros()).unwrap_or(u64::MAX), Ordering::Relaxed);
+    }
+}

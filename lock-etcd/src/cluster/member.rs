@@ -1,0 +1,95 @@
+//! One member of the cluster, which reconnects on demand.
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use futures_util::FutureExt;
+use futures_util::future::{BoxFuture, Shared};
+use lock_core::{Address, Error, ErrorKind, Result, Tls};
+use lock_net::RemoteHost;
+use tokio::task::JoinError;
+use tokio::time::{Instant, sleep};
+
+use crate::connection::Connection;
+use crate::connection::handshake::Dialer;
+use crate::error::{is_unusable_member, lacks_user};
+use crate::mutex::lock;
+
+/// A connection that is open or being opened, or the reason why there is none. A dedicated task opens it, since the
+/// first caller may be cancelled while others wait for it.
+pub(crate) type SharedConnection = Shared<BoxFuture<'static, Result<Arc<Connection>>>>;
+
+pub(crate) struct Member {
+    pub(crate) address: Address,
+    host: Arc<RemoteHost>,
+    dialer: Arc<Dialer>,
+    current: Mutex<Option<SharedConnection>>,
+}
+
+impl Member {
+    pub(super) fn new(address: &Address, dialer: &Arc<Dialer>) -> Self {
+        let host = Arc::new(RemoteHost::new(address.clone()));
+        Self { address: address.clone(), host, dialer: Arc::clone(dialer), current: Mutex::new(None) }
+    }
+
+    /// Returns the current connection, or starts to open a new one.
+    pub(crate) fn connection(&self) -> SharedConnection {
+        let mut current = lock(&self.current);
+        if let Some(connection) = current.as_ref().filter(|connection| connection.peek().is_none_or(is_open)) {
+            return connection.clone();
+        }
+        let dialer = Arc::clone(&self.dialer);
+        let host = Arc::clone(&self.host);
+        let stopped = |error: JoinError| Err(Error::new(ErrorKind::Unavailable, error.to_string()).without_effect());
+        let task = tokio::spawn(async move { dialer.dial(&host).await });
+        let connection = task.map(move |result| result.unwrap_or_else(stopped)).boxed().shared();
+        // `peek` sees the result only once a clone has been awaited, and all callers may be cancelled.
+        tokio::spawn(connection.clone().map(drop));
+        current.insert(connection).clone()
+    }
+
+    /// Sends a request after `backoff`, and returns the response with its latency.
+    pub(super) async fn send<T, F: Future<Output = Result<T, etcd_client::Error>>>(
+        &self,
+        connection: SharedConnection,
+        backoff: Duration,
+        send: impl Fn(Arc<Connection>) -> F,
+    ) -> Result<(T, Duration)> {
+        // The backoff is part of the attempt, so that a slow response to an earlier one can arrive meanwhile.
+        if !backoff.is_zero() {
+            sleep(backoff).await;
+        }
+        let connection = connection.await?;
+        let sent_at = Instant::now();
+        let response = connection.request(|| send(Arc::clone(&connection))).await?;
+        connection.first_response.call_once(|| self.dialer.log.connected(&self.address));
+        Ok((response, sent_at.elapsed()))
+    }
+
+    pub(super) fn is_connected(&self) -> bool {
+        lock(&self.current).as_ref().and_then(Shared::peek).is_some_and(is_open)
+    }
+
+    pub(crate) fn add_address(&self, error: Error) -> Error {
+        error.in_context(format_args!("etcd at {}", self.address))
+    }
+
+    /// Like [`is_unusable_member`], but also detects a member that runs without `--client-cert-auth`.
+    pub(super) fn is_unusable(&self, error: &Error) -> bool {
+        let needs_cert_auth = self.dialer.access.login.is_none() && self.dialer.tls().and_then(Tls::identity).is_some();
+        is_unusable_member(error) || (needs_cert_auth && lacks_user(error))
+    }
+
+    /// Stops using this connection for new requests. Its watches continue.
+    pub(crate) fn discard(&self, connection: &SharedConnection) {
+        lock(&self.current).take_if(|current| current.ptr_eq(connection));
+    }
+
+    /// Closes the connection once its last request has ended.
+    pub(crate) fn close(&self) {
+        lock(&self.current).take();
+    }
+}
+
+fn is_open(result: &Result<Arc<Connection>>) -> bool {
+    result.as_ref().is_ok_and(|connection| connection.is_open())
+}
