@@ -1,3 +1,5 @@
+//! The `Backend` implementation and its capabilities.
+use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -5,27 +7,21 @@ use lock_core::{
     Attempt, Backend, Capabilities, Claim, ExpiryClock, Extension, Fencing, FencingToken, Finding, Holder, LockName,
     Notice, Order, Page, Release, Restart, Result, Scope, Timeouts, TtlChange, Watching, async_trait,
 };
-use tokio::sync::Mutex;
-use tokio_util::task::TaskTracker;
 
 use crate::cluster::Cluster;
 use crate::connection::handshake::Dialer;
 use crate::keys::Keys;
-use crate::lease::pool::{Lease, LeasePool};
+use crate::lease::Leases;
 use crate::protocol::concurrency_limit::ConcurrencyLimit;
-use crate::{EtcdConfig, force_release, inspect, lease, preflight, protocol, watch, watermark};
+use crate::protocol::{acquire, extend, release};
+use crate::store::Store;
+use crate::{EtcdConfig, inspect, list, preflight, watch, watermark};
 
 /// A lock backend that stores locks in an etcd cluster.
-#[derive(Debug)]
 pub struct EtcdBackend {
-    pub(crate) cluster: Arc<Cluster>,
-    pub(crate) keys: Keys,
-    pub(crate) leases: LeasePool,
-    /// The lease under which the marks of released claims are kept.
-    pub(crate) lease_of_marks: Mutex<Option<Lease>>,
-    pub(crate) concurrency_limit: ConcurrencyLimit,
-    /// Requests that nobody waits for.
-    pub(crate) background: TaskTracker,
+    store: Store,
+    leases: Leases,
+    acquire_limit: ConcurrencyLimit,
 }
 
 // tokio's locks and channels hide this auto trait. Calls can be dropped at any await point, so a panic in a
@@ -37,14 +33,8 @@ impl EtcdBackend {
     pub fn new(config: EtcdConfig) -> Self {
         let keys = Keys::new(&config.prefix);
         let cluster = Arc::new(Cluster::new(&config.servers, Dialer::new(config.access, keys.probe())));
-        Self {
-            cluster,
-            keys,
-            leases: LeasePool::new(),
-            lease_of_marks: Mutex::new(None),
-            concurrency_limit: ConcurrencyLimit::new(),
-            background: TaskTracker::new(),
-        }
+        let leases = Leases::new(Arc::clone(&cluster));
+        Self { store: Store { cluster, keys }, leases, acquire_limit: ConcurrencyLimit::new() }
     }
 }
 
@@ -57,9 +47,9 @@ impl Backend for EtcdBackend {
              the client's, and no leader resumes from a pause after another one was elected",
         );
         capabilities.expiry_clock = ExpiryClock::ServerMonotonic;
-        // The leader checks for ended leases twice a second, and the other servers have to agree.
+        // The leader checks for expired leases twice a second, and then has to replicate their revocation.
         capabilities.expiry_slack = Duration::from_secs(2);
-        // A new leader gives each lease its whole ttl again.
+        // A new leader restarts the TTL of every lease.
         capabilities.expiry_slack_percent = 100;
         capabilities.ttl_min = Duration::from_secs(2);
         capabilities.ttl_change = TtlChange::Any;
@@ -76,74 +66,84 @@ impl Backend for EtcdBackend {
     }
 
     async fn try_acquire(&self, claim: &Claim) -> Result<Attempt> {
-        protocol::acquire(self, claim).await
+        let _permit = self.acquire_limit.acquire(self.store.cluster.dialer.timeouts.get().op_timeout).await?;
+        acquire::acquire(&self.store, &self.leases, claim).await
     }
 
     async fn try_acquire_shared(&self, claim: &Claim) -> Result<Attempt> {
-        protocol::acquire(self, claim).await
+        self.try_acquire(claim).await
     }
 
     async fn extend(&self, claim: &Claim) -> Result<Extension> {
-        protocol::extend(self, claim).await
+        extend::extend(&self.store, &self.leases, claim).await
     }
 
     async fn release(&self, claim: &Claim) -> Result<Release> {
-        protocol::release(self, claim).await
+        release::release(&self.store, &self.leases, claim).await
     }
 
     async fn inspect(&self, name: &LockName) -> Result<Option<Holder>> {
-        inspect::inspect(self, name).await
+        inspect::inspect(&self.store, name).await
     }
 
     async fn holders(&self, name: &LockName) -> Result<Vec<Holder>> {
-        inspect::holders(self, name).await
+        inspect::holders(&self.store, name).await
     }
 
     async fn watch(&self, claim: &Claim, what: Watching) {
-        watch::watch(self, claim, what).await;
+        watch::watch(&self.store, claim, what).await;
     }
 
     async fn watch_holder(&self, name: &LockName, seen: Option<&Holder>) {
-        watch::watch_holder(self, name, seen).await;
+        watch::watch_holder(&self.store, name, seen).await;
     }
 
     async fn force_release(&self, name: &LockName, only: Option<FencingToken>) -> Result<Release> {
-        force_release::force_release(self, name, only).await
+        inspect::force_release(&self.store, name, only).await
     }
 
     async fn list(&self, prefix: &str, after: Option<&LockName>) -> Result<Page<Holder>> {
-        inspect::list(self, prefix, after).await
+        list::list(&self.store, prefix, after).await
     }
 
     async fn queued_claims(&self, name: &LockName) -> Result<Vec<Holder>> {
-        inspect::queued_claims(self, name).await
+        inspect::queued_claims(&self.store, name).await
     }
 
     async fn raise_watermark(&self, name: &LockName, to: u64) -> Result<u64> {
-        watermark::raise(self, name, to).await
+        watermark::raise(&self.store, name, to).await
     }
 
     async fn clear_watermark(&self, name: &LockName) -> Result<()> {
-        watermark::clear(self, name).await
+        watermark::clear(&self.store, name).await
     }
 
     async fn list_watermarks(&self, after: Option<&LockName>) -> Result<Page<LockName>> {
-        watermark::list(self, after).await
+        watermark::list(&self.store, after).await
     }
 
     async fn preflight(&self, _: Duration) -> Vec<Finding> {
-        preflight::preflight(self).await
+        preflight::preflight(self, &self.store).await
     }
 
     async fn close(&self) {
-        lease::close(self).await;
+        self.leases.close().await;
+        self.store.cluster.members.iter().for_each(|member| member.close());
     }
 
     fn set_timeouts(&self, timeouts: Timeouts) {
-        self.cluster.dialer.timeouts.set(timeouts);
+        self.store.cluster.dialer.timeouts.set(timeouts);
     }
 
     fn needs_connection(&self) -> bool {
-        self.cluster.needs_connection()
+        self.store.cluster.needs_connection()
+    }
+}
+
+impl fmt::Debug for EtcdBackend {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let members = Vec::from_iter(self.store.cluster.members.iter().map(|member| member.address.to_string()));
+        let prefix = &self.store.keys.prefix;
+        f.debug_struct("EtcdBackend").field("members", &members).field("prefix", prefix).finish_non_exhaustive()
     }
 }

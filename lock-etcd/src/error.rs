@@ -1,8 +1,11 @@
 //! Classifies the errors of etcd and of etcd-client.
+use etcd_client::Error as ClientError;
 use lock_core::internal::scrub;
 use lock_core::{Error, ErrorKind, Secret};
 use lock_net::is_tls_failure;
 use tonic::{Code, Status};
+
+pub(crate) type ClientResult<T> = Result<T, ClientError>;
 
 const AUTH_DISABLED: &str = "authentication is not enabled";
 const OLD_TOKEN: &str = "auth store is old";
@@ -34,10 +37,10 @@ const CODES: &[(&str, Code)] = &[
 const WITHOUT_EFFECT: &[&str] = &["no leader", OLD_TOKEN, LEARNER, "not capable"];
 
 /// Converts an error of etcd-client, and adds a remedy if there is one.
-pub(crate) fn classify(error: etcd_client::Error) -> Error {
+pub(crate) fn classify(error: ClientError) -> Error {
     let status = match error {
-        etcd_client::Error::GRpcStatus(status) => status,
-        etcd_client::Error::InvalidArgs(_) | etcd_client::Error::InvalidUri(_) => {
+        ClientError::GRpcStatus(status) => status,
+        ClientError::InvalidArgs(_) | ClientError::InvalidUri(_) => {
             return Error::new(ErrorKind::InvalidConfig, error.to_string()).with_source(error);
         }
         _ => return Error::new(ErrorKind::Unavailable, error.to_string()).with_source(error),
@@ -64,27 +67,24 @@ pub(crate) fn classify(error: etcd_client::Error) -> Error {
 }
 
 /// Converts the error of a request that carried `password`, which a proxy may have echoed.
-pub(crate) fn classify_authentication(error: etcd_client::Error, password: &Secret) -> Error {
+pub(crate) fn classify_authentication(error: ClientError, password: &Secret) -> Error {
     // A mask within this well-known message would reveal a password such as "password".
     let is_standard = message(&error) == "etcdserver: authentication failed, invalid user ID or password";
     if is_standard { classify(error) } else { scrub(classify(error), password.expose()) }
 }
 
 /// Returns the server's message, without advice.
-pub(crate) fn message(error: &etcd_client::Error) -> String {
-    match error {
-        etcd_client::Error::GRpcStatus(status) => status.message().to_owned(),
-        _ => error.to_string(),
-    }
+pub(crate) fn message(error: &ClientError) -> String {
+    status(error).map_or_else(|| error.to_string(), |status| status.message().to_owned())
 }
 
-/// Whether the request's lease has expired or was revoked.
-pub(crate) fn is_lease_not_found(error: &etcd_client::Error) -> bool {
-    match error {
-        etcd_client::Error::GRpcStatus(status) => code(status) == Code::NotFound,
+/// Returns `None` if the request failed because its lease has expired or was revoked.
+pub(crate) fn none_if_lease_not_found<T>(result: ClientResult<T>) -> ClientResult<Option<T>> {
+    match result {
+        Err(ClientError::GRpcStatus(status)) if code(&status) == Code::NotFound => Ok(None),
         // etcd-client returns this when the server reports that the lease has no TTL left.
-        etcd_client::Error::LeaseKeepAliveError(_) => true,
-        _ => false,
+        Err(ClientError::LeaseKeepAliveError(_)) => Ok(None),
+        result => result.map(Some),
     }
 }
 
@@ -94,24 +94,22 @@ pub(crate) fn is_transport_error(error: &(dyn std::error::Error + 'static)) -> b
 }
 
 /// Returns whether no gRPC server responded, or one that has no leader.
-pub(crate) fn is_out_of_service(error: &etcd_client::Error) -> bool {
-    let etcd_client::Error::GRpcStatus(status) = error else { return false };
-    is_transport_error(status) || status.message().contains("no leader")
+pub(crate) fn is_out_of_service(error: &ClientError) -> bool {
+    status(error).is_some_and(|status| is_transport_error(status) || status.message().contains("no leader"))
 }
 
 /// Whether the server rejected the auth token, or needs one that the request lacked.
-pub(crate) fn needs_auth_token(error: &etcd_client::Error) -> bool {
-    let etcd_client::Error::GRpcStatus(status) = error else { return false };
-    code(status) == Code::Unauthenticated || status.message().contains(OLD_TOKEN)
+pub(crate) fn needs_auth_token(error: &ClientError) -> bool {
+    status(error).is_some_and(|status| code(status) == Code::Unauthenticated || status.message().contains(OLD_TOKEN))
 }
 
-pub(crate) fn is_permission_denied(error: &etcd_client::Error) -> bool {
-    matches!(error, etcd_client::Error::GRpcStatus(status) if code(status) == Code::PermissionDenied)
+pub(crate) fn is_permission_denied(error: &ClientError) -> bool {
+    status(error).is_some_and(|status| code(status) == Code::PermissionDenied)
 }
 
 /// Whether authenticating failed because the cluster has authentication disabled.
-pub(crate) fn is_auth_disabled(error: &etcd_client::Error) -> bool {
-    matches!(error, etcd_client::Error::GRpcStatus(status) if status.message().contains(AUTH_DISABLED))
+pub(crate) fn is_auth_disabled(error: &ClientError) -> bool {
+    status(error).is_some_and(|status| status.message().contains(AUTH_DISABLED))
 }
 
 /// Whether a retry on this member cannot help, although another member may work: its certificate is rejected, or it
@@ -127,6 +125,10 @@ pub(crate) fn lacks_user(error: &Error) -> bool {
 
 pub(crate) fn is_from_learner(error: &Error) -> bool {
     error.to_string().contains(LEARNER)
+}
+
+fn status(error: &ClientError) -> Option<&Status> {
+    if let ClientError::GRpcStatus(status) = error { Some(status) } else { None }
 }
 
 fn code(status: &Status) -> Code {

@@ -1,39 +1,42 @@
-use std::collections::BTreeMap;
+//! Inspects and force-releases a lock.
 use std::time::Duration;
 
-use etcd_client::GetOptions;
+use etcd_client::{Compare, CompareOp, Txn, TxnOp};
 use futures_util::future::try_join_all;
 use futures_util::{StreamExt, TryStreamExt, stream};
-use lock_core::{Holder, LockName, Page, Result, report_progress};
-use tokio::time::Instant;
+use lock_core::{FencingToken, Holder, LockName, Release, Result, report_progress};
 
-use crate::EtcdBackend;
+use crate::cluster::{Cluster, HEDGE_DELAY};
 use crate::keys::Entry;
-use crate::list::{self, KeyRange};
+use crate::lease::time_to_live;
+use crate::queue;
+use crate::store::Store;
 
-/// How many leases are looked at together.
-const AT_ONCE: usize = 32;
+/// How many leases are read concurrently.
+pub(crate) const CONCURRENT_READS: usize = 32;
 
-/// The maximum number of locks in a page.
-const PAGE_NAMES: usize = 1000;
+/// How many keys are deleted concurrently. Each has its own transaction, since each has its own condition.
+const CONCURRENT_DELETES: usize = 32;
 
-/// How long a page reads leases before it ends early, to stay within the caller's timeout on a slow network.
-const PAGE_TIME: Duration = Duration::from_secs(1);
-
-pub(crate) async fn inspect(etcd: &EtcdBackend, name: &LockName) -> Result<Option<Holder>> {
-    match etcd.queue(name).await?.0.into_iter().next() {
-        Some(first) => etcd.holder(name.clone(), first).await.map(Some),
-        None => Ok(None),
-    }
+pub(crate) async fn inspect(store: &Store, name: &LockName) -> Result<Option<Holder>> {
+    let Some(first) = queue::first(store, name).await? else { return Ok(None) };
+    holder(&store.cluster, name.clone(), first).await.map(Some)
 }
 
-pub(crate) async fn holders(etcd: &EtcdBackend, name: &LockName) -> Result<Vec<Holder>> {
-    let holders = stream::iter(etcd.holding_entries(name).await?).map(|entry| etcd.holder(name.clone(), entry));
-    holders.buffered(AT_ONCE).inspect(|_| report_progress()).try_collect().await
+pub(crate) async fn holders(store: &Store, name: &LockName) -> Result<Vec<Holder>> {
+    let entries = queue::holders(store, name).await?;
+    let holders = stream::iter(entries).map(|entry| holder(&store.cluster, name.clone(), entry));
+    holders.buffered(CONCURRENT_READS).inspect(|_| report_progress()).try_collect().await
 }
 
-pub(crate) async fn queued_claims(etcd: &EtcdBackend, name: &LockName) -> Result<Vec<Holder>> {
-    Ok(etcd.queue(name).await?.0.iter().map(|entry| describe(name.clone(), entry)).collect())
+pub(crate) async fn queued_claims(store: &Store, name: &LockName) -> Result<Vec<Holder>> {
+    Ok(queue::read(store, name).await?.0.iter().map(|entry| describe(name.clone(), entry)).collect())
+}
+
+pub(crate) async fn holder(cluster: &Cluster, name: LockName, entry: Entry) -> Result<Holder> {
+    let mut holder = describe(name, &entry).with_token(entry.token()?);
+    holder.remaining = Some(time_to_live(cluster, entry.lease).await?.map_or(Duration::ZERO, |(_, time)| time));
+    Ok(holder)
 }
 
 fn describe(name: LockName, entry: &Entry) -> Holder {
@@ -44,71 +47,27 @@ fn describe(name: LockName, entry: &Entry) -> Holder {
     }
 }
 
-/// Returns a page of the locks whose names begin with `prefix`, in the order of their names.
-pub(crate) async fn list(etcd: &EtcdBackend, prefix: &str, after: Option<&LockName>) -> Result<Page<Holder>> {
-    let mut ranges = vec![list::with_prefix(&etcd.keys, prefix)];
-    if let Some(after) = after {
-        [_, ranges] = list::split(&etcd.keys, ranges, after);
+/// Deletes all grants, or only the one with this token. Their leases stay, since an owner may use them for other keys.
+pub(crate) async fn force_release(store: &Store, name: &LockName, only: Option<FencingToken>) -> Result<Release> {
+    let mut holders = queue::holders(store, name).await?;
+    holders.retain(|holder| only.is_none_or(|only| only.as_i64() == holder.revision));
+    let mut release = Release::NotHeld;
+    for batch in holders.chunks(CONCURRENT_DELETES) {
+        if try_join_all(batch.iter().map(|holder| delete(store, name, holder))).await?.contains(&true) {
+            release = Release::Released;
+        }
+        report_progress();
     }
-    let found = first_locks(etcd, ranges).await?;
-    let count = found.len();
-    let deadline = Instant::now() + PAGE_TIME;
-    let in_time = found.into_iter().enumerate().take_while(|(index, _)| *index == 0 || Instant::now() < deadline);
-    let holders = stream::iter(in_time).map(|(_, (name, entry))| etcd.holder(name, entry));
-    let mut page = Page::<Holder>::last(holders.buffered(AT_ONCE).try_collect().await?);
-    if count == PAGE_NAMES || page.items.len() < count {
-        page.next = page.items.last().map(|holder| holder.name.clone());
-    }
-    Ok(page)
+    Ok(release)
 }
 
-/// Returns the [`PAGE_NAMES`] lowest names in these ranges, each with the first entry of its queue.
-async fn first_locks(etcd: &EtcdBackend, mut unread: Vec<KeyRange>) -> Result<BTreeMap<LockName, Entry>> {
-    let mut found = BTreeMap::new();
-    let mut limit = 2 * PAGE_NAMES as i64;
-    while !unread.is_empty() {
-        for (mut locks, rest) in try_join_all(unread.drain(..).map(|range| read(etcd, range, limit))).await? {
-            found.append(&mut locks);
-            unread.extend(rest);
-        }
-        if let Some(last) = found.keys().nth(PAGE_NAMES - 1).cloned() {
-            found.retain(|name, _| *name <= last);
-            [unread, _] = list::split(&etcd.keys, unread, &last);
-        }
-        // Long queues and other data then take few round trips.
-        limit *= 2;
-    }
-    Ok(found)
-}
-
-/// Reads up to `limit` keys. Returns the first entry of each queue that was read whole, and the range that is left.
-async fn read(
-    etcd: &EtcdBackend,
-    range: KeyRange,
-    limit: i64,
-) -> Result<(BTreeMap<LockName, Entry>, Option<KeyRange>)> {
-    let response = etcd.get(&range.start, GetOptions::new().with_range(&*range.end).with_limit(limit)).await?;
-    let mut first = BTreeMap::<LockName, Entry>::new();
-    for (name, entry) in response.kvs().iter().filter_map(|kv| etcd.keys.entry(kv)) {
-        if first.get(&name).is_none_or(|earlier| entry.revision < earlier.revision) {
-            first.insert(name, entry);
-        }
-    }
-    let Some(last) = response.kvs().last().filter(|_| response.more()) else { return Ok((first, None)) };
-    let mut start = last.key().to_vec();
-    // Parts of a queue that were read at different revisions could show a waiter as the holder.
-    if let Some(partial) = first.keys().find(|name| start.starts_with(etcd.keys.queue(name).as_bytes())).cloned() {
-        first.remove(&partial);
-        start = etcd.keys.queue(&partial).into_bytes();
-    }
-    Ok((first, Some(start..range.end)))
-}
-
-/// Who has what.
-impl EtcdBackend {
-    async fn holder(&self, name: LockName, entry: Entry) -> Result<Holder> {
-        let mut holder = describe(name, &entry).with_token(entry.token()?);
-        holder.remaining = self.look_at_lease(entry.lease).await?.map(|(_, left)| left).or(Some(Duration::ZERO));
-        Ok(holder)
-    }
+/// Returns whether the entry still existed.
+async fn delete(store: &Store, name: &LockName, entry: &Entry) -> Result<bool> {
+    let key = store.keys.queue(name) + &entry.owner;
+    let delete = Txn::new()
+        .when([Compare::create_revision(key.as_str(), CompareOp::Equal, entry.revision)])
+        .and_then([TxnOp::delete(key, None)]);
+    let response = store.transact(delete, HEDGE_DELAY).await?;
+    // The key existed just before. If the request was resent, its first copy has deleted it.
+    Ok(response.is_some_and(|response| response.value.succeeded() || response.was_resent))
 }

@@ -9,9 +9,8 @@ const SHARED: &str = "shared ";
 ///
 /// The queue of a lock consists of all keys that begin with `<prefix><name>/`, as with other clients. A slash in a name
 /// would put its keys into the queue of another lock, so it is stored as a tab, which no name contains.
-#[derive(Clone, Debug)]
 pub(crate) struct Keys {
-    prefix: String,
+    pub(crate) prefix: String,
 }
 
 /// A key in the queue of a lock.

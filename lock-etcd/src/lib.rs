@@ -32,7 +32,6 @@ mod cluster;
 mod config;
 mod connection;
 mod error;
-mod force_release;
 mod inspect;
 mod keys;
 mod lease;

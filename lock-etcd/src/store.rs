@@ -1,79 +1,52 @@
+//! Reads and transactions on the cluster's key-value store.
 use std::fmt;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
-use etcd_client::{GetResponse, Txn, TxnOpResponse, TxnResponse};
+use etcd_client::{GetOptions, GetResponse, KeyValue, Txn, TxnOp, TxnOpResponse, TxnResponse};
 use lock_core::{Error, ErrorKind, Result};
 
-use crate::EtcdBackend;
-use crate::cluster::Response;
+use crate::cluster::{Cluster, HEDGE_DELAY, Response};
 use crate::connection::Connection;
-use crate::error::is_lease_not_found;
-use crate::lease::pool::{Freshness, Lease};
+use crate::error::{ClientResult, none_if_lease_not_found};
+use crate::keys::Keys;
 
-/// Transactions: done in one step, or not at all.
-impl EtcdBackend {
-    /// Does a transaction. `None` if it was to put something under a lease that has ended: then nothing was done.
-    pub(crate) async fn transact(
-        &self,
-        transaction: Txn,
-        hedge_delay: Duration,
-    ) -> Result<Option<Response<TxnResponse>>> {
-        let response = self.cluster.request(hedge_delay, |connection| transact(connection, transaction.clone()));
-        Ok(response.await?.transpose())
+/// `None` if the transaction's lease has expired.
+pub(crate) type TxnOutcome = Option<Response<TxnResponse>>;
+
+pub(crate) struct Store {
+    pub(crate) cluster: Arc<Cluster>,
+    pub(crate) keys: Keys,
+}
+
+impl Store {
+    pub(crate) async fn get(&self, key: &[u8], options: &GetOptions) -> Result<GetResponse> {
+        let get = |connection: Arc<Connection>| async move { connection.kv().get(key, Some(options.clone())).await };
+        Ok(self.cluster.request(HEDGE_DELAY, get).await?.value)
     }
 
-    /// Renews a lease, and does a transaction at the same time. `None` if the lease has ended, or may have: see
-    /// [`Freshness::MaybeExpired`].
-    ///
-    /// The same server does both. A server that has lost the others without knowing it still renews leases, which is
-    /// worth nothing, but no transaction succeeds there.
-    pub(crate) async fn renew_and_transact(
-        &self,
-        lease: Lease,
-        transaction: Txn,
-        hedge_delay: Duration,
-    ) -> Result<Option<Response<TxnResponse>>> {
-        let attempts = AtomicUsize::new(0);
-        let response = self.cluster.request(hedge_delay, |connection| {
-            attempts.fetch_add(1, Ordering::Relaxed);
-            let (mut leases, sent_at) = (connection.client.lease_client(), self.leases.now());
-            let transaction = transact(connection, transaction.clone());
-            async move {
-                let renewal = async {
-                    let since = self.leases.start_keep_alive(lease);
-                    match leases.keep_alive(lease.id).await {
-                        Err(error) if is_lease_not_found(&error) => Ok(false),
-                        renewed => renewed.map(|_| {
-                            self.leases.finish_keep_alive(lease, since)
-                                && self.leases.freshness(lease) != Freshness::MaybeExpired
-                        }),
-                    }
-                };
-                let (is_renewed, response) = tokio::try_join!(renewal, transaction)?;
-                if is_renewed {
-                    self.leases.note_renewal(lease, sent_at);
-                }
-                Ok(response.filter(|_| is_renewed))
-            }
-        });
-        // The server may have rejected the renewal and still applied the transaction.
-        let value = response.await.map_err(Error::with_possible_effect)?.value;
-        Ok(Response { value, was_resent: attempts.into_inner() > 1 }.transpose())
+    pub(crate) async fn get_one(&self, key: &str) -> Result<Option<KeyValue>> {
+        Ok(self.get(key.as_bytes(), &GetOptions::new()).await?.take_kvs().pop())
+    }
+
+    /// Executes a transaction atomically. Returns `None`, with no effect, if it puts a key whose lease has expired.
+    pub(crate) async fn transact(&self, txn: Txn, hedge_delay: Duration) -> Result<TxnOutcome> {
+        let Response { value, was_resent } = self.cluster.request(hedge_delay, |to| send_txn(to, txn.clone())).await?;
+        Ok(value.map(|value| Response { value, was_resent }))
     }
 }
 
-async fn transact(connection: Arc<Connection>, transaction: Txn) -> Result<Option<TxnResponse>, etcd_client::Error> {
-    // The first key of a queue can be other data, of any size.
-    match connection.client.kv_client().max_decoding_message_size(usize::MAX).txn(transaction).await {
-        Err(error) if is_lease_not_found(&error) => Ok(None),
-        response => response.map(Some),
-    }
+pub(crate) async fn send_txn(connection: Arc<Connection>, txn: Txn) -> ClientResult<Option<TxnResponse>> {
+    none_if_lease_not_found(connection.kv().txn(txn).await)
 }
 
-/// The results of the reads in a transaction.
-pub(crate) fn get_responses(response: &TxnResponse) -> Vec<GetResponse> {
+/// Returns the operation that reads one key. No read uses `keys_only`, with which etcd 3.7 omits the lease.
+pub(crate) fn read_key(key: &str) -> TxnOp {
+    TxnOp::get(key, None)
+}
+
+/// Returns the results of the reads in a transaction.
+pub(crate) fn reads(response: &TxnResponse) -> Vec<GetResponse> {
     let read = |response| if let TxnOpResponse::Get(read) = response { Some(read) } else { None };
     response.op_responses().into_iter().filter_map(read).collect()
 }

@@ -15,7 +15,8 @@ pub(super) struct Failures {
     unusable: BTreeMap<usize, Error>,
     /// The members that refused the connection or were unusable, since the last failure of another kind.
     refused: BTreeSet<usize>,
-    in_doubt: bool,
+    /// Whether a failed attempt may have taken effect, or may still do so.
+    pub(super) in_doubt: bool,
 }
 
 impl Failures {
@@ -40,11 +41,6 @@ impl Failures {
             self.transient = Some(error);
         }
         Ok(())
-    }
-
-    /// Whether a failed attempt may have taken effect, or may still do so.
-    pub(super) fn in_doubt(&self) -> bool {
-        self.in_doubt
     }
 
     /// Whether to give up: all members are unusable, or all refuse connections and no response can arrive any more.

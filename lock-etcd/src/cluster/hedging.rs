@@ -42,17 +42,12 @@ pub(super) struct Hedging<'a, F: Future> {
 }
 
 impl<'a, T, F: Future<Output = Result<(T, Duration)>>> Hedging<'a, F> {
-    pub(super) fn new(delay: Duration, latency: &'a Latency, timeouts: Timeouts) -> Self {
+    pub(super) fn new(requested: Duration, latency: &'a Latency, timeouts: Timeouts) -> Self {
         // Resending each request over a new connection before its response can arrive would only add to an overload.
-        let first = delay.max(latency.get() * 2).min(timeouts.request_timeout() / 2);
+        let first = requested.max(latency.get() * 2).min(timeouts.request_timeout() / 2);
         let mut next_delays = Backoff::new(first, MAX_HEDGE_DELAY.max(timeouts.op_timeout / 5));
-        Self {
-            unresponsive: Vec::new(),
-            pending: FuturesUnordered::new(),
-            delay: next_delays.advance(),
-            next_delays,
-            latency,
-        }
+        let delay = next_delays.advance();
+        Self { unresponsive: Vec::new(), pending: FuturesUnordered::new(), delay, next_delays, latency }
     }
 
     /// Adds an attempt, which returns a response and its latency.
@@ -64,16 +59,11 @@ impl<'a, T, F: Future<Output = Result<(T, Duration)>>> Hedging<'a, F> {
         !self.pending.is_empty()
     }
 
-    /// Returns the next result of any attempt. If there is none within `backoff` plus the hedge delay, or by `deadline`,
+    /// Returns the next result of any attempt. If there is none within `backoff` plus the hedge delay, or by `end`,
     /// returns an error for the `latest` attempt. That attempt stays pending, since its member may only be slow.
-    pub(super) async fn next_result(
-        &mut self,
-        latest: Target,
-        backoff: Duration,
-        deadline: Instant,
-    ) -> (Target, Result<T>) {
-        let Ok(next) = timeout_at(deadline.min(Instant::now() + backoff + self.delay), self.pending.next()).await
-        else {
+    pub(super) async fn next(&mut self, latest: Target, backoff: Duration, end: Instant) -> (Target, Result<T>) {
+        let hedge_at = end.min(Instant::now() + backoff + self.delay);
+        let Ok(next) = timeout_at(hedge_at, self.pending.next()).await else {
             self.latency.record(self.delay);
             self.delay = self.next_delays.advance();
             self.unresponsive.push(latest.connection.clone());

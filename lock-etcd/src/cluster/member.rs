@@ -11,7 +11,7 @@ use tokio::time::{Instant, sleep};
 
 use crate::connection::Connection;
 use crate::connection::handshake::Dialer;
-use crate::error::{is_unusable_member, lacks_user};
+use crate::error::{ClientResult, is_unusable_member, lacks_user};
 use crate::mutex::lock;
 
 /// A connection that is open or being opened, or the reason why there is none. A dedicated task opens it, since the
@@ -48,7 +48,7 @@ impl Member {
     }
 
     /// Sends a request after `backoff`, and returns the response with its latency.
-    pub(super) async fn send<T, F: Future<Output = Result<T, etcd_client::Error>>>(
+    pub(super) async fn send<T, F: Future<Output = ClientResult<T>>>(
         &self,
         connection: SharedConnection,
         backoff: Duration,

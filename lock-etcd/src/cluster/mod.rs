@@ -5,11 +5,10 @@
 //! attempts stay pending, and the first successful response wins. The request fails at its timeout, or earlier if
 //! [`Failures`] finds that no retry can help.
 mod backoff;
-pub(crate) mod failures;
-pub(crate) mod hedging;
-pub(crate) mod member;
+mod failures;
+mod hedging;
+mod member;
 
-use std::fmt;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
@@ -19,11 +18,14 @@ use lock_net::first_success;
 use tokio::time::Instant;
 
 use self::backoff::RoundBackoff;
-use self::failures::{Failures, cluster_error};
+use self::failures::Failures;
+pub(crate) use self::failures::cluster_error;
+pub(crate) use self::hedging::{HEDGE_DELAY, hedge_delay};
 use self::hedging::{Hedging, Latency, Target};
-use self::member::Member;
+pub(crate) use self::member::Member;
 use crate::connection::Connection;
 use crate::connection::handshake::Dialer;
+use crate::error::ClientResult;
 
 pub(crate) struct Cluster {
     pub(crate) members: Vec<Member>,
@@ -48,11 +50,9 @@ impl Cluster {
         Self { members, dialer, preferred, latency: Latency::default() }
     }
 
-    /// Sends all requests to this member from now on, until it fails.
-    pub(crate) fn prefer(&self, member: &Member) {
-        if let Some(index) = self.members.iter().position(|other| std::ptr::eq(other, member)) {
-            self.preferred.store(index, Ordering::Relaxed);
-        }
+    /// Sends all requests to the member with this index from now on, until it fails.
+    pub(crate) fn prefer(&self, index: usize) {
+        self.preferred.store(index, Ordering::Relaxed);
     }
 
     /// Returns the connection to the preferred member.
@@ -65,7 +65,7 @@ impl Cluster {
     }
 
     /// Sends a request to one member after another, until one responds. The request must be safe to execute twice.
-    pub(crate) async fn request<T, F: Future<Output = Result<T, etcd_client::Error>>>(
+    pub(crate) async fn request<T, F: Future<Output = ClientResult<T>>>(
         &self,
         hedge_delay: Duration,
         send: impl Fn(Arc<Connection>) -> F,
@@ -80,10 +80,10 @@ impl Cluster {
             let index = self.preferred.load(Ordering::Relaxed);
             let latest = Target { index, connection: self.members[index].connection() };
             hedging.start(&latest, self.members[index].send(latest.connection.clone(), delay, &send));
-            let (target, result) = hedging.next_result(latest, delay, deadline).await;
+            let (target, result) = hedging.next(latest, delay, deadline).await;
             let member = &self.members[target.index];
             let error = match result {
-                Ok(value) => return Ok(Response { value, was_resent: failures.in_doubt() || hedging.has_pending() }),
+                Ok(value) => return Ok(Response { value, was_resent: failures.in_doubt || hedging.has_pending() }),
                 Err(error) => member.add_address(error),
             };
             delay = backoff.after(&error);
@@ -119,10 +119,11 @@ impl Cluster {
             return Err(Error::new(ErrorKind::InvalidConfig, "invalid server list: expected at least one server"));
         }
         let first = self.preferred.load(Ordering::Relaxed);
-        let attempts = self.members.iter().cycle().skip(first).take(self.members.len()).map(|member| async move {
-            member.connection().await.map(|_| member).map_err(|error| member.add_address(error))
+        let members = self.members.iter().enumerate().cycle().skip(first).take(self.members.len());
+        let attempts = members.map(|(index, member)| async move {
+            member.connection().await.map(|_| index).map_err(|error| member.add_address(error))
         });
-        first_success(attempts.collect(), hedge_delay).await.map(|member| self.prefer(member)).map_err(cluster_error)
+        first_success(attempts.collect(), hedge_delay).await.map(|index| self.prefer(index)).map_err(cluster_error)
     }
 
     /// Prefers the member after the one that failed, unless another request has already moved on.
@@ -133,17 +134,5 @@ impl Cluster {
         }
         let next = (failed.index + 1) % self.members.len();
         let _ = self.preferred.compare_exchange(failed.index, next, Ordering::Relaxed, Ordering::Relaxed);
-    }
-}
-
-impl fmt::Debug for Cluster {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_set().entries(self.members.iter().map(|member| member.address.to_string())).finish()
-    }
-}
-
-impl<T> Response<Option<T>> {
-    pub(crate) fn transpose(self) -> Option<Response<T>> {
-        Some(Response { value: self.value?, was_resent: self.was_resent })
     }
 }

@@ -8,7 +8,7 @@ use std::sync::{Arc, Mutex, OnceLock};
 use etcd_client::{Client, ConnectOptions};
 use lock_core::{Error, ErrorKind, Result, Secret};
 use lock_net::{Authenticator, Login, SharedTimeouts};
-use tokio::sync::watch;
+use tokio::sync::watch::Sender;
 use tonic::body::Body;
 use tonic::codegen::http::{HeaderValue, Request};
 use tonic::transport::Channel;
@@ -17,7 +17,7 @@ use tower::{BoxError, ServiceExt};
 
 use crate::config::Access;
 use crate::connection::single_flight::SingleFlight;
-use crate::error::{classify, classify_authentication, is_auth_disabled, needs_auth_token};
+use crate::error::{ClientResult, classify, classify_authentication, is_auth_disabled, needs_auth_token};
 use crate::mutex::lock;
 
 /// An auth token. It is marked as sensitive, so `Debug` hides it.
@@ -35,21 +35,15 @@ pub(crate) struct AuthTokens {
     latest: Mutex<Option<(Login, Token)>>,
     single_flight: SingleFlight,
     /// Has a receiver for each connection whose member has a quorum, but has not accepted the latest token.
-    separate_tokens: watch::Sender<()>,
+    separate_tokens: Sender<()>,
 }
 
 impl AuthTokens {
     pub(crate) fn new(access: &Access, timeouts: SharedTimeouts, key: String) -> Self {
         let (user, password) = access.login.clone().unzip();
         let authenticator = Authenticator::new(user.map(Secret::new), password);
-        Self {
-            authenticator,
-            single_flight: SingleFlight::new(timeouts.clone()),
-            timeouts,
-            key,
-            latest: Mutex::default(),
-            separate_tokens: watch::Sender::default(),
-        }
+        let single_flight = SingleFlight::new(timeouts.clone());
+        Self { authenticator, timeouts, key, latest: Mutex::default(), single_flight, separate_tokens: Sender::new(()) }
     }
 
     /// Returns a token that the member at `channel` accepts, or `None` if authentication is disabled.
@@ -156,6 +150,6 @@ pub(crate) async fn client(channel: &Channel, slot: TokenSlot) -> Result<Client>
 }
 
 /// Fails only if the member was unavailable. A denial is a response too.
-fn check_available<T>(response: Result<T, etcd_client::Error>) -> Result<()> {
+fn check_available<T>(response: ClientResult<T>) -> Result<()> {
     response.err().map(classify).filter(|error| error.kind() == ErrorKind::Unavailable).map_or(Ok(()), Err)
 }

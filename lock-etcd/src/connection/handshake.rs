@@ -27,15 +27,15 @@ pub(crate) struct Dialer {
     pub(crate) access: Arc<Access>,
     pub(crate) timeouts: SharedTimeouts,
     pub(crate) log: ConnectionLog,
-    pub(crate) auth_tokens: Arc<AuthTokens>,
+    pub(crate) tokens: Arc<AuthTokens>,
 }
 
 impl Dialer {
     /// The user must be allowed to read `key`.
     pub(crate) fn new(access: Arc<Access>, key: String) -> Self {
         let timeouts = SharedTimeouts::default();
-        let auth_tokens = Arc::new(AuthTokens::new(&access, timeouts.clone(), key));
-        Self { access, timeouts, log: ConnectionLog::default(), auth_tokens }
+        let tokens = Arc::new(AuthTokens::new(&access, timeouts.clone(), key));
+        Self { access, timeouts, log: ConnectionLog::default(), tokens }
     }
 
     pub(crate) fn tls(&self) -> Option<&Tls> {
@@ -43,7 +43,7 @@ impl Dialer {
     }
 
     pub(crate) async fn dial(&self, host: &RemoteHost) -> Result<Arc<Connection>> {
-        match self.auth_tokens.authenticator.authenticate(&self.timeouts, |login| self.open(host, login)).await {
+        match self.tokens.authenticator.authenticate(&self.timeouts, |login| self.open(host, login)).await {
             Ok(connection) => Ok(Arc::new(connection)),
             Err(error) => {
                 self.log.failed(&error.clone().in_context(format_args!("etcd at {}", host.address())));
@@ -60,9 +60,8 @@ impl Dialer {
         let attempt = |address, _| async move {
             let stream = Stream::connect(address, tls.as_ref()).await?;
             let status = stream.status();
-            let open = async {
-                Connection::open(channel(endpoint, stream).await?, status.clone(), &self.auth_tokens, login).await
-            };
+            let open =
+                async { Connection::open(channel(endpoint, stream).await?, status.clone(), &self.tokens, login).await };
             open.await.map_err(|error| status.failure().unwrap_or(error))
         };
         host.connect(self.timeouts.connect_deadline(), attempt).await

@@ -6,7 +6,7 @@ pub(crate) mod watch_multiplexer;
 
 use std::sync::{Arc, Once};
 
-use etcd_client::Client;
+use etcd_client::{Client, KvClient};
 use lock_core::{Error, ErrorKind, Result};
 use lock_net::{Login, StreamStatus};
 use tokio::time::Instant;
@@ -14,7 +14,7 @@ use tonic::transport::Channel;
 
 use crate::connection::authentication::{AuthTokens, TokenSlot, client};
 use crate::connection::watch_multiplexer::WatchMultiplexer;
-use crate::error::{classify, is_out_of_service, is_permission_denied, needs_auth_token};
+use crate::error::{ClientResult, classify, is_out_of_service, is_permission_denied, needs_auth_token};
 use crate::mutex::lock;
 
 pub(crate) struct Connection {
@@ -25,7 +25,7 @@ pub(crate) struct Connection {
     channel: Channel,
     token: TokenSlot,
     /// `None` without credentials.
-    auth_tokens: Option<Arc<AuthTokens>>,
+    tokens: Option<Arc<AuthTokens>>,
     /// When the last attempt to replace the token ended, and its result. It is locked during an attempt.
     renewal: tokio::sync::Mutex<Option<(Instant, Result<()>)>>,
     status: StreamStatus,
@@ -45,39 +45,36 @@ impl Connection {
     pub(crate) async fn open(
         channel: Channel,
         status: StreamStatus,
-        auth_tokens: &Arc<AuthTokens>,
+        tokens: &Arc<AuthTokens>,
         login: Option<&Login>,
     ) -> Result<Self> {
         let token = TokenSlot::default();
         let mut client = client(&channel, Arc::clone(&token)).await?;
         match login {
-            Some(login) => *lock(&token) = auth_tokens.token(&channel, login).await?,
+            Some(login) => *lock(&token) = tokens.token(&channel, login).await?,
             None => match client.status().await {
                 Err(error) if is_out_of_service(&error) => return Err(classify(error)),
                 // The request may be denied or unsupported, which still shows that a server is there.
                 _ => {}
             },
         }
-        let auth_tokens = login.map(|_| Arc::clone(auth_tokens));
+        let tokens = login.map(|_| Arc::clone(tokens));
         let watches = WatchMultiplexer::new(client.watch_client());
-        Ok(Self {
-            client,
-            watches,
-            first_response: Once::new(),
-            channel,
-            token,
-            auth_tokens,
-            renewal: tokio::sync::Mutex::default(),
-            status,
-        })
+        let renewal = tokio::sync::Mutex::default();
+        Ok(Self { client, watches, first_response: Once::new(), channel, token, tokens, renewal, status })
     }
 
     pub(crate) fn is_open(&self) -> bool {
         !self.watches.has_ended() && !self.status.is_closed()
     }
 
+    /// Returns a client without a size limit: a read can have any number of keys, and unrelated data of any size.
+    pub(crate) fn kv(&self) -> KvClient {
+        self.client.kv_client().max_decoding_message_size(usize::MAX)
+    }
+
     pub(crate) fn auth(&self) -> Auth {
-        match (&self.auth_tokens, &*lock(&self.token)) {
+        match (&self.tokens, &*lock(&self.token)) {
             (None, _) => Auth::NoCredentials,
             (_, None) => Auth::Disabled,
             _ => Auth::Password,
@@ -86,11 +83,8 @@ impl Connection {
 
     /// Sends a request on this connection. If the auth token has expired, or the password or the cluster's auth setting
     /// has changed, replaces the token and sends the request again.
-    pub(crate) async fn request<T, F>(&self, send: impl Fn() -> F) -> Result<T>
-    where
-        F: Future<Output = Result<T, etcd_client::Error>>,
-    {
-        let Some(auth_tokens) = &self.auth_tokens else { return send().await.map_err(classify) };
+    pub(crate) async fn request<T, F: Future<Output = ClientResult<T>>>(&self, send: impl Fn() -> F) -> Result<T> {
+        let Some(tokens) = &self.tokens else { return send().await.map_err(classify) };
         let sent_at = Instant::now();
         // Without a token, the server may have checked the permissions of the client certificate's name.
         let is_stale = |error: &etcd_client::Error, auth: Auth| {
@@ -99,7 +93,7 @@ impl Connection {
         let auth = self.auth();
         match send().await {
             // Boxed to keep the future of every request small.
-            Err(error) if is_stale(&error, auth) => Box::pin(self.renew(auth_tokens, sent_at)).await?,
+            Err(error) if is_stale(&error, auth) => Box::pin(self.renew(tokens, sent_at)).await?,
             response => return response.map_err(classify),
         }
         send().await.map_err(|error| {
@@ -112,12 +106,12 @@ impl Connection {
     }
 
     /// Replaces the token of a request from `sent_at`, unless another request has tried that since.
-    async fn renew(&self, auth_tokens: &Arc<AuthTokens>, sent_at: Instant) -> Result<()> {
+    async fn renew(&self, tokens: &Arc<AuthTokens>, sent_at: Instant) -> Result<()> {
         let mut renewal = self.renewal.lock().await;
         if let Some((_, result)) = renewal.as_ref().filter(|(ended_at, _)| *ended_at > sent_at) {
             return result.clone();
         }
-        let renewed = auth_tokens.renew(&self.channel).await;
+        let renewed = tokens.renew(&self.channel).await;
         let result = renewed.map(|token| *lock(&self.token) = token).map_err(Error::without_effect);
         *renewal = Some((Instant::now(), result.clone()));
         result

@@ -47,7 +47,6 @@ enum State {
 }
 
 /// What a watch waits for.
-#[derive(Clone)]
 pub(crate) enum Event {
     /// The deletion of this key.
     Deletion(String),
@@ -56,7 +55,7 @@ pub(crate) enum Event {
 }
 
 enum Request {
-    Create(i64, Event),
+    Create(String, WatchOptions),
     Cancel(i64),
 }
 
@@ -139,7 +138,7 @@ impl Stream {
         let (sender, state) = watch::channel(State::Requested);
         table.by_id.insert(id, sender);
         // The lock keeps the requests in the order of their ids.
-        let _ = self.requests.send(Request::Create(id, event.clone()));
+        let _ = self.requests.send(event.request(id));
         Some(WatchedKey { id, state, stream: self.clone() })
     }
 }
@@ -188,8 +187,7 @@ async fn drive(
     table: &Mutex<Table>,
     ended: &CancellationToken,
 ) {
-    let Some(Request::Create(id, event)) = requests.recv().await else { return };
-    let (key, options) = event.into_request(id);
+    let Some(Request::Create(key, options)) = requests.recv().await else { return };
     let (mut sender, mut responses) = match client.watch(key, Some(options)).await {
         Ok(stream) => stream.split(),
         Err(error) => return lock(table).reject(&message(&error)),
@@ -202,10 +200,7 @@ async fn drive(
             },
             request = requests.recv() => {
                 let sent = match request {
-                    Some(Request::Create(id, event)) => {
-                        let (key, options) = event.into_request(id);
-                        sender.watch(key, Some(options)).await
-                    }
+                    Some(Request::Create(key, options)) => sender.watch(key, Some(options)).await,
                     Some(Request::Cancel(id)) => sender.cancel(id).await,
                     None => return,
                 };
@@ -219,11 +214,11 @@ async fn drive(
 }
 
 impl Event {
-    fn into_request(self, id: i64) -> (String, WatchOptions) {
-        let options = WatchOptions::new().with_watch_id(id);
-        match self {
-            Self::Deletion(key) => (key, options.with_filters([WatchFilterType::NoPut])),
-            Self::PutUnder(prefix) => (prefix, options.with_prefix().with_filters([WatchFilterType::NoDelete])),
-        }
+    fn request(&self, id: i64) -> Request {
+        let (key, options) = match self {
+            Self::Deletion(key) => (key, WatchOptions::new().with_filters([WatchFilterType::NoPut])),
+            Self::PutUnder(key) => (key, WatchOptions::new().with_prefix().with_filters([WatchFilterType::NoDelete])),
+        };
+        Request::Create(key.clone(), options.with_watch_id(id))
     }
 }

@@ -1,137 +1,137 @@
-//! The requests that grant, exchange and revoke leases.
-pub(crate) mod pool;
+//! Grants, renews and revokes etcd leases. The server deletes a lease's keys when it expires or is revoked.
+mod pool;
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
-use etcd_client::{Compare, CompareOp, PutOptions, Txn, TxnOp};
-use lock_core::{Claim, Result};
+use etcd_client::Txn;
+use lock_core::{Claim, Error, Result};
+use tokio::sync::Mutex;
 use tokio::time::timeout;
+use tokio_util::task::TaskTracker;
 
-use crate::EtcdBackend;
-use crate::cluster::Cluster;
-use crate::cluster::hedging::{HEDGE_DELAY, hedge_delay};
-use crate::error::is_lease_not_found;
-use crate::lease::pool::{ClaimState, Freshness, Lease, whole_seconds};
-use crate::queue::get_key;
-use crate::store::get_responses;
+pub(crate) use self::pool::{Freshness, Lease};
+use self::pool::{LeasePool, whole_seconds};
+use crate::cluster::{Cluster, HEDGE_DELAY, Response, hedge_delay};
+use crate::connection::Connection;
+use crate::error::{ClientResult, none_if_lease_not_found};
+use crate::store::{TxnOutcome, send_txn};
 
-/// The shortest time for which a released claim is remembered if one of its requests may still be on its way. The
-/// kernel gives up a closed socket after less than two minutes; this is many times that.
-const RELEASED_FOR: Duration = Duration::from_secs(15 * 60);
+/// How long a tombstone lasts at least. It has to outlast any request in flight. The kernel gives up on a closed socket
+/// after less than two minutes, and this is many times that.
+const MIN_TOMBSTONE_TTL: Duration = Duration::from_secs(15 * 60);
 
-/// How long a client that is being closed waits until unused leases have ended.
-const FAREWELL: Duration = Duration::from_millis(500);
+/// How long `close` waits for the revocation of unused leases. Any others expire.
+const CLOSE_TIMEOUT: Duration = Duration::from_millis(500);
 
-/// Ends the leases that nobody needs any more, and closes the connections.
-pub(crate) async fn close(etcd: &EtcdBackend) {
-    etcd.leases.take_all().into_iter().for_each(|lease| etcd.end_lease(lease.id));
-    etcd.background.close();
-    // The rest ends by itself.
-    let _ = timeout(FAREWELL, etcd.background.wait()).await;
-    etcd.cluster.members.iter().for_each(|member| member.close());
+pub(crate) struct Leases {
+    cluster: Arc<Cluster>,
+    pub(crate) pool: LeasePool,
+    for_tombstones: Mutex<Option<Lease>>,
+    revocations: TaskTracker,
 }
 
-/// Where leases come from, and how they end.
-impl EtcdBackend {
-    /// Puts the claim's key under a new lease with the ttl that it asks for. The key and its token stay the same.
-    pub(crate) async fn exchange_lease(&self, claim: &Claim, state: ClaimState) -> Result<Option<ClaimState>> {
-        let key = self.keys.claim(claim);
-        let lease = self.new_lease(claim.ttl).await?;
-        let put = PutOptions::new().with_lease(lease.id).with_ignore_value();
-        let exchange = Txn::new()
-            // Two extensions at once must not undo each other.
-            .when([Compare::lease(key.as_str(), CompareOp::Equal, state.lease.id)])
-            .and_then([TxnOp::put(key.as_str(), "", Some(put))])
-            .or_else([get_key(&key)]);
-        let Some(response) = self.transact(exchange, hedge_delay(claim.ttl)).await? else { return Ok(None) };
-        // If the request was sent twice, the first one may have done it.
-        let mut own = get_responses(&response.value).into_iter().flat_map(|mut own| own.take_kvs());
-        if response.value.succeeded() || own.any(|own| own.lease() == lease.id) {
-            self.leases.assign(lease, claim.owner);
-            self.spare_lease(claim, ClaimState { in_doubt: true, ..state });
-            return Ok(Some(ClaimState { lease, ..state }));
-        }
-        self.leases.put(lease);
-        Ok(None)
+impl Leases {
+    pub(crate) fn new(cluster: Arc<Cluster>) -> Self {
+        Self { cluster, pool: LeasePool::new(), for_tombstones: Mutex::new(None), revocations: TaskTracker::new() }
     }
 
-    /// A lease for the claim, under which there is nothing.
-    pub(crate) async fn lease(&self, claim: &Claim, may_reuse: bool) -> Result<(Lease, Freshness)> {
-        let (lease, freshness) = match if may_reuse { self.leases.take(claim.ttl) } else { None } {
-            Some(idle) => (idle, self.leases.freshness(idle)),
-            None => (self.new_lease(claim.ttl).await?, Freshness::New),
-        };
-        self.leases.assign(lease, claim.owner);
-        Ok((lease, freshness))
-    }
-
-    /// A new lease with at least this ttl.
-    pub(crate) async fn new_lease(&self, ttl: Duration) -> Result<Lease> {
-        let (seconds, sent_at) = (whole_seconds(ttl), self.leases.now());
-        let granted = self.cluster.request(hedge_delay(ttl), |connection| {
-            let mut leases = connection.client.lease_client();
-            async move { leases.grant(seconds, None).await }
-        });
-        let granted = granted.await?.value;
+    /// Returns a new lease with at least this TTL.
+    pub(crate) async fn grant(&self, ttl: Duration) -> Result<Lease> {
+        let sent_at = self.pool.clock.now();
+        let grant = async |to: Arc<Connection>| to.client.lease_client().grant(whole_seconds(ttl), None).await;
+        let granted = self.cluster.request(hedge_delay(ttl), grant).await?.value;
         let lease = Lease { id: granted.id(), ttl: Duration::from_secs(granted.ttl().unsigned_abs()) };
-        self.leases.note_renewal(lease, sent_at);
+        self.pool.record_renewal(lease, sent_at);
         Ok(lease)
     }
 
-    /// The lease for the marks of released claims, which lasts long enough for all of them. They share it: on an
-    /// overloaded cluster many requests get no answer, so there are many marks, and a lease for each would make it
-    /// worse.
-    pub(crate) async fn lease_of_marks(&self) -> Result<Lease> {
-        let mut kept = self.lease_of_marks.lock().await;
-        match *kept {
-            Some(lease) if self.leases.left(lease) >= RELEASED_FOR => Ok(lease),
-            _ => Ok(*kept.insert(self.new_lease(RELEASED_FOR * 2).await?)),
+    /// Assigns a lease without keys to the claim.
+    pub(crate) async fn assign(&self, claim: &Claim, may_reuse: bool) -> Result<(Lease, Freshness)> {
+        let (lease, freshness) = match if may_reuse { self.pool.take(claim.ttl) } else { None } {
+            Some(idle) => (idle, self.pool.freshness(idle)),
+            None => (self.grant(claim.ttl).await?, Freshness::New),
+        };
+        self.pool.assign(lease, claim.owner);
+        Ok((lease, freshness))
+    }
+
+    /// Keeps a claim's lease for the next claim, or revokes it if a request that is `in_doubt` may still attach a key.
+    /// Does nothing if the claim has already returned the lease, since another claim may have it by now.
+    pub(crate) fn recycle(&self, claim: &Claim, lease: Lease, in_doubt: bool) {
+        if self.pool.unassign(lease.id, claim.owner) {
+            if in_doubt { self.revoke_in_background(lease.id) } else { self.pool.put(lease) }
         }
     }
 
-    /// The lease with this id and what is left of it, if it has not ended.
-    pub(crate) async fn look_at_lease(&self, id: i64) -> Result<Option<(Lease, Duration)>> {
-        let told = self.cluster.request(HEDGE_DELAY, |connection| {
-            let mut leases = connection.client.lease_client();
-            async move { leases.time_to_live(id, None).await }
+    /// Returns the lease that all tombstones share. On an overloaded cluster, many requests get no response, so there
+    /// are many tombstones, and a lease for each would add to the load.
+    pub(crate) async fn tombstone_lease(&self) -> Result<Lease> {
+        let mut current = self.for_tombstones.lock().await;
+        match *current {
+            Some(lease) if self.pool.remaining(lease) >= MIN_TOMBSTONE_TTL => Ok(lease),
+            _ => Ok(*current.insert(self.grant(MIN_TOMBSTONE_TTL * 2).await?)),
+        }
+    }
+
+    pub(crate) async fn discard_tombstone_lease(&self) {
+        self.for_tombstones.lock().await.take();
+    }
+
+    /// Renews a lease and executes a transaction concurrently. Returns `None` if the lease has expired, or may have.
+    ///
+    /// Both go to the same member. One that does not know yet that it is partitioned still renews leases, which proves
+    /// nothing, but no transaction succeeds there.
+    pub(crate) async fn renew_and_transact(&self, claim: &Claim, lease: Lease, txn: Txn) -> Result<TxnOutcome> {
+        let attempts = AtomicUsize::new(0);
+        let response = self.cluster.request(hedge_delay(claim.ttl), async |connection| {
+            attempts.fetch_add(1, Ordering::Relaxed);
+            let sent_at = self.pool.clock.now();
+            let transaction = send_txn(Arc::clone(&connection), txn.clone());
+            let (is_renewed, response) = tokio::try_join!(self.keep_alive(&connection, lease), transaction)?;
+            if is_renewed {
+                self.pool.record_renewal(lease, sent_at);
+            }
+            Ok(response.filter(|_| is_renewed))
         });
-        let told = told.await?.value;
-        let left = u64::try_from(told.ttl()).ok().map(Duration::from_secs);
-        Ok(left.map(|left| (Lease { id, ttl: Duration::from_secs(told.granted_ttl().unsigned_abs()) }, left)))
+        // The server may have rejected the renewal and still applied the transaction.
+        let value = response.await.map_err(Error::with_possible_effect)?.value;
+        Ok(value.map(|value| Response { value, was_resent: attempts.into_inner() > 1 }))
     }
 
-    /// Keeps a claim's lease for the next claim, or ends it if a late request may still put something under it. Does
-    /// nothing if the claim has given the lease back before: it may belong to another claim by now.
-    pub(crate) fn spare_lease(&self, claim: &Claim, state: ClaimState) {
-        if self.leases.withdraw(state.lease.id, claim.owner) {
-            if state.in_doubt { self.end_lease(state.lease.id) } else { self.leases.put(state.lease) }
-        }
+    /// Sends a keep-alive, and returns whether its response proves a renewal.
+    async fn keep_alive(&self, connection: &Connection, lease: Lease) -> ClientResult<bool> {
+        let since = self.pool.start_keep_alive(lease);
+        let response = none_if_lease_not_found(connection.client.lease_client().keep_alive(lease.id).await)?;
+        let is_timely = response.is_some() && self.pool.finish_keep_alive(lease, since);
+        Ok(is_timely && self.pool.freshness(lease) != Freshness::MaybeExpired)
     }
 
-    /// Ends a lease, with everything that is under it.
-    pub(crate) async fn revoke(&self, id: i64) -> Result<()> {
-        revoke(&self.cluster, id, HEDGE_DELAY).await
-    }
-
-    /// Ends a lease that nobody needs any more. Nobody waits for it: no key is left under it.
-    pub(crate) fn end_lease(&self, id: i64) {
+    /// Revokes a lease without keys, which otherwise expires. No caller needs the result.
+    pub(crate) fn revoke_in_background(&self, id: i64) {
         let cluster = Arc::clone(&self.cluster);
-        // Otherwise it ends by itself.
-        self.background.spawn(async move { revoke(&cluster, id, HEDGE_DELAY * 4).await });
+        self.revocations.spawn(async move { revoke(&cluster, id, HEDGE_DELAY * 4).await });
+    }
+
+    /// Revokes the idle leases.
+    pub(crate) async fn close(&self) {
+        self.pool.take_all().into_iter().for_each(|lease| self.revoke_in_background(lease.id));
+        self.revocations.close();
+        let _ = timeout(CLOSE_TIMEOUT, self.revocations.wait()).await;
     }
 }
 
-async fn revoke(cluster: &Cluster, id: i64, hedge_delay: Duration) -> Result<()> {
-    let revoked = cluster.request(hedge_delay, |connection| {
-        let mut leases = connection.client.lease_client();
-        async move {
-            match leases.revoke(id).await {
-                // It has ended already.
-                Err(error) if is_lease_not_found(&error) => Ok(()),
-                revoked => revoked.map(drop),
-            }
-        }
-    });
-    revoked.await.map(drop)
+/// Returns a lease and its remaining time, unless it has expired.
+pub(crate) async fn time_to_live(cluster: &Cluster, id: i64) -> Result<Option<(Lease, Duration)>> {
+    let read = async |to: Arc<Connection>| to.client.lease_client().time_to_live(id, None).await;
+    let response = cluster.request(HEDGE_DELAY, read).await?.value;
+    let lease = Lease { id, ttl: Duration::from_secs(response.granted_ttl().unsigned_abs()) };
+    Ok(u64::try_from(response.ttl()).ok().map(|seconds| (lease, Duration::from_secs(seconds))))
+}
+
+/// Revokes a lease, unless it has already expired.
+pub(crate) async fn revoke(cluster: &Cluster, id: i64, hedge_delay: Duration) -> Result<()> {
+    let revoke = async |to: Arc<Connection>| none_if_lease_not_found(to.client.lease_client().revoke(id).await);
+    cluster.request(hedge_delay, revoke).await.map(drop)
 }

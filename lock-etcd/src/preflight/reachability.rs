@@ -7,10 +7,7 @@ use lock_core::{Error, ErrorKind, Finding, Result};
 use tokio::sync::Semaphore;
 use tokio::time::{sleep, timeout};
 
-use crate::cluster::Cluster;
-use crate::cluster::failures::cluster_error;
-use crate::cluster::hedging::HEDGE_DELAY;
-use crate::cluster::member::Member;
+use crate::cluster::{Cluster, HEDGE_DELAY, Member, cluster_error};
 use crate::connection::{Auth, Connection};
 use crate::error::{is_from_learner, message, needs_auth_token};
 
@@ -30,7 +27,7 @@ pub(crate) async fn check(cluster: &Cluster, key: &str) -> Vec<Finding> {
         let others = async {
             let _ = responded.acquire_many(majority).await;
             sleep(HEDGE_DELAY).await;
-            if cluster.dialer.auth_tokens.wait_for_separate_tokens().await {
+            if cluster.dialer.tokens.wait_for_separate_tokens().await {
                 sleep(HEDGE_DELAY).await;
             }
         };
@@ -44,7 +41,7 @@ pub(crate) async fn check(cluster: &Cluster, key: &str) -> Vec<Finding> {
     }))
     .await;
     // Followers forward requests to the leader.
-    if let Some((leader, _)) = reports.iter().find(|(_, report)| report.as_ref().is_ok_and(Report::is_leader)) {
+    if let Some(leader) = reports.iter().position(|(_, report)| report.as_ref().is_ok_and(Report::is_leader)) {
         cluster.prefer(leader);
     }
     findings(&reports)
@@ -96,46 +93,32 @@ impl Report {
 
 /// Checks reachability, cluster identity, authentication and versions.
 fn findings(reports: &[(&Member, Result<Report>)]) -> Vec<Finding> {
-    let reachable =
-        reports.iter().filter_map(|(member, report)| Some((member, report.as_ref().ok()?))).collect::<Vec<_>>();
+    let reachable = Vec::from_iter(reports.iter().filter_map(|(member, report)| Some((member, report.as_ref().ok()?))));
     let unreachable = reports.iter().filter_map(|(member, report)| Some((member, report.as_ref().err()?)));
     let Some((first, report)) = reachable.first() else {
         let error = cluster_error(unreachable.map(|(member, error)| member.add_address(error.clone())).collect());
         return vec![Finding::refused("connection", error, "")];
     };
     if let Some((other, _)) = reachable.iter().find(|(_, other)| other.cluster_id != report.cluster_id) {
-        let error = format!(
-            "{} and {} belong to different clusters, which breaks mutual exclusion",
-            first.address, other.address
-        );
-        return vec![Finding::refused(
-            "connection",
-            Error::new(ErrorKind::InvalidConfig, error),
-            "list only members of one cluster",
-        )];
+        let pair = format!("{} and {}", first.address, other.address);
+        let message = format!("{pair} belong to different clusters, which breaks mutual exclusion");
+        let error = Error::new(ErrorKind::InvalidConfig, message);
+        return vec![Finding::refused("connection", error, "list only members of one cluster")];
     }
-    let mut findings = unreachable
-        .map(|(member, error)| {
-            if is_from_learner(error) {
-                let found = format!("{} is a learner", member.address);
-                return Finding::note("connection", found, "requests go to the other members until it is promoted");
-            }
-            let found = format!("{} is unavailable: {error}", member.address);
-            Finding::warning(
-                "connection",
-                found,
-                "locks are available only while the cluster has a quorum",
-                "restore the member, or the connection to it",
-            )
-        })
-        .collect::<Vec<_>>();
+    let mut findings = Vec::from_iter(unreachable.map(|(member, error)| {
+        if is_from_learner(error) {
+            let found = format!("{} is a learner", member.address);
+            return Finding::note("connection", found, "requests go to the other members until it is promoted");
+        }
+        let found = format!("{} is unavailable: {error}", member.address);
+        let risk = "locks are available only while the cluster has a quorum";
+        Finding::warning("connection", found, risk, "restore the member, or the connection to it")
+    }));
     if findings.is_empty() {
-        let found = if reachable.len() == 1 {
-            "the member is reachable".to_owned()
-        } else {
-            format!("all {} members are reachable", reachable.len())
-        };
-        findings.push(Finding::good("connection", found));
+        findings.push(match reachable.len() {
+            1 => Finding::good("connection", "the member is reachable"),
+            count => Finding::good("connection", format!("all {count} members are reachable")),
+        });
     }
     if reachable.iter().all(|(_, report)| report.auth == Auth::Disabled) {
         let found = "the cluster has authentication disabled";
@@ -151,18 +134,13 @@ fn findings(reports: &[(&Member, Result<Report>)]) -> Vec<Finding> {
 }
 
 fn check_version(oldest: &str) -> Finding {
+    let found = format!("etcd {oldest}");
+    let risk = "a leader whose disk stalls can revoke the leases of held locks; their holders are notified";
+    let remedy = "upgrade etcd to 3.4.31, 3.5.13 or later";
     match parse_version(oldest) {
-        (3, 4, 31..) | (3, 5, 13..) | (3, 6.., _) | (4.., _, _) => Finding::good("version", format!("etcd {oldest}")),
-        (3, 4 | 5, _) => Finding::warning(
-            "version",
-            format!("etcd {oldest}"),
-            "a leader whose disk stalls can revoke the leases of held locks; their holders are notified",
-            "upgrade etcd to 3.4.31, 3.5.13 or later",
-        ),
-        _ => {
-            let error = Error::new(ErrorKind::Unsupported, format!("etcd {oldest} is too old"));
-            Finding::refused("version", error, "upgrade etcd to 3.4.31, 3.5.13 or later")
-        }
+        (3, 4, 31..) | (3, 5, 13..) | (3, 6.., _) | (4.., _, _) => Finding::good("version", found),
+        (3, 4 | 5, _) => Finding::warning("version", found, risk, remedy),
+        _ => Finding::refused("version", Error::new(ErrorKind::Unsupported, format!("{found} is too old")), remedy),
     }
 }
 

@@ -17,7 +17,6 @@ const MAX_CONCURRENT: u32 = 64;
 /// An acquire that lasts this long indicates an overloaded cluster.
 const SLOW: Duration = Duration::from_secs(2);
 
-#[derive(Debug)]
 pub(crate) struct ConcurrencyLimit {
     permits: Semaphore,
     /// Grows to lower the limit. At [`MAX_CONCURRENT`], only one acquire runs at a time.
