@@ -22,11 +22,11 @@ const EXPECTED_SKIPS: [&str; 0] = [];
 fn main() -> ExitCode {
     let one = || {
         Runtime::new()
-            .expect("the system gives threads")
+            .expect("a runtime can be created")
             .block_on(async { Server::start_together(|[client, peer]| etcd([client], [peer])).await.map(Vec::from) })
     };
     let three = || {
-        Runtime::new().expect("the system gives threads").block_on(async {
+        Runtime::new().expect("a runtime can be created").block_on(async {
             Server::start_together(|[a, b, c, x, y, z]| etcd([a, b, c], [x, y, z])).await.map(Vec::from)
         })
     };
@@ -60,7 +60,7 @@ fn suite(
     Suite::starting(name, start)
         .with_processes(|text| {
             let (user, addresses) = text.split_once('@').map_or((None, text), |(user, rest)| (Some(user), rest));
-            backend(user, addresses.split(' ').map(|address| address.parse().expect("it is one")))
+            backend(user, addresses.split(' ').map(|address| address.parse().expect("the address is valid")))
         })
         .with_expected_skips(EXPECTED_SKIPS)
         .with_version(Suite::VERSION)
@@ -74,16 +74,18 @@ fn backend(user: Option<&str>, addresses: impl IntoIterator<Item = SocketAddr>) 
     })
 }
 
-/// Servers of their own, with what an operator can do to them.
+/// Describes dedicated servers to the suite, with the operations that inspect and disrupt them.
 fn service(user: Option<&'static str>, servers: Vec<Server>) -> Service {
     let addresses = servers.iter().map(Server::address).collect::<Vec<_>>();
     let text = addresses.iter().map(ToString::to_string).collect::<Vec<_>>().join(" ");
-    let (evicted, looked, linked, servers) = (addresses[0], addresses[0], addresses.clone(), Arc::new(servers));
+    let address = addresses[0];
+    let linked = addresses.clone();
+    let servers = Arc::new(servers);
     Service::new(move || backend(user, addresses.clone()))
         .with_address(user.map(|user| format!("{user}@")).unwrap_or_default() + &text)
         .with_evict(move |name| async move {
-            let first = queue(user, evicted, &name).await.into_iter().next().expect("the lock has a holder");
-            ask(user, evicted, |mut client| {
+            let first = queue(user, address, &name).await.into_iter().next().expect("the lock has a holder");
+            request(user, address, |mut client| {
                 let key = first.key().to_owned();
                 async move { client.delete(key, None).await }
             })
@@ -91,14 +93,14 @@ fn service(user: Option<&'static str>, servers: Vec<Server>) -> Service {
         })
         .with_look(move |name| async move {
             let mut entries = Vec::new();
-            for key in queue(user, looked, &name).await {
-                let lease = ask(user, looked, |mut client| {
+            for key in queue(user, address, &name).await {
+                let lease = request(user, address, |mut client| {
                     let lease = key.lease();
                     async move { client.lease_time_to_live(lease, None).await }
                 })
                 .await;
-                let left = Duration::from_secs(lease.ttl().try_into().unwrap_or_default());
-                entries.push(Entry::new().with_remaining(left));
+                let remaining = Duration::from_secs(lease.ttl().try_into().unwrap_or_default());
+                entries.push(Entry::new().with_remaining(remaining));
             }
             entries
         })
@@ -109,19 +111,19 @@ fn service(user: Option<&'static str>, servers: Vec<Server>) -> Service {
         .with_restart(move || {
             let servers = Arc::clone(&servers);
             async move {
-                servers.iter().for_each(|server| server.kill().expect("it can be killed"));
+                servers.iter().for_each(|server| server.kill().expect("the server can be killed"));
                 for restarted in join_all(servers.iter().map(|server| server.restart(Data::Kept))).await {
-                    restarted.expect("it starts again");
+                    restarted.expect("the server restarts");
                 }
             }
         })
 }
 
-/// What the server itself keeps of a lock, in its order.
+/// Returns a lock's keys as the server stores them, in queue order.
 async fn queue(user: Option<&str>, address: SocketAddr, name: &LockName) -> Vec<KeyValue> {
     let options = GetOptions::new().with_prefix().with_sort(SortTarget::Create, SortOrder::Ascend);
     let key = format!("lock/{}/", name.as_str().replace('/', "\t"));
-    ask(user, address, |mut client| {
+    request(user, address, |mut client| {
         let (key, options) = (key.clone(), options.clone());
         async move { client.get(key, Some(options)).await }
     })
@@ -129,16 +131,16 @@ async fn queue(user: Option<&str>, address: SocketAddr, name: &LockName) -> Vec<
     .take_kvs()
 }
 
-/// Asks the server with a plain client, until it answers. An overloaded server may refuse at first.
-async fn ask<T, A>(user: Option<&str>, address: SocketAddr, ask: impl Fn(Client) -> A) -> T
+/// Sends a request with a plain client, and retries until it succeeds. An overloaded server may reject it at first.
+async fn request<T, A>(user: Option<&str>, address: SocketAddr, send: impl Fn(Client) -> A) -> T
 where
     A: Future<Output = Result<T, etcd_client::Error>>,
 {
     loop {
         let options = user.map(|user| ConnectOptions::new().with_user(user, PASSWORD));
-        match Client::connect([address.to_string()], options).and_then(&ask).await {
-            Ok(answer) => return answer,
-            Err(error) => eprintln!("asking {address} again: {error}"),
+        match Client::connect([address.to_string()], options).and_then(&send).await {
+            Ok(response) => return response,
+            Err(error) => eprintln!("retrying a request to {address}: {error}"),
         }
     }
 }

@@ -1,4 +1,4 @@
-//! Logins and TLS, and which clusters are unfit for locks.
+//! Permissions, TLS, and clusters that fail the preflight checks.
 use std::time::Duration;
 
 use etcd_client::{AlarmAction, AlarmType};
@@ -10,21 +10,21 @@ use tokio::time::sleep;
 use crate::common::enable_auth;
 use crate::support::{Etcd, backend, claim, config};
 
-/// A server with an operator, and a user who may use all keys that begin with `lock/`.
+/// Starts a server with `root`, and a user with permissions on the prefix `lock/`.
 async fn with_users() -> Etcd {
-    // After a second without a request the client has to log in again.
-    // A login must be cheap, or on a busy machine it can take longer than its token lasts.
+    // An auth token expires after a second without a request. Authentication must be cheap, or on a busy machine it can
+    // take longer than that.
     let etcd = Etcd::start_with(&["--auth-token-ttl", "1", "--bcrypt-cost", "4"]).await;
     enable_auth(&etcd.plain).await.unwrap();
     etcd
 }
 
-pub(crate) async fn a_refused_client_is_told_why_and_no_secret() {
+pub(crate) async fn an_authentication_error_gives_the_reason_but_not_the_password() {
     let etcd = with_users().await;
     let address = etcd.servers[0].address();
-    for login in ["", "nobody:hunter3@", "app:hunter3@"] {
-        let error = backend(&format!("etcd://{login}{address}")).try_acquire(&claim("a")).await.unwrap_err();
-        assert_eq!(error.kind(), ErrorKind::Denied, "{login}: {error}");
+    for credentials in ["", "nobody:hunter3@", "app:hunter3@"] {
+        let error = backend(&format!("etcd://{credentials}{address}")).try_acquire(&claim("a")).await.unwrap_err();
+        assert_eq!(error.kind(), ErrorKind::Denied, "{credentials}: {error}");
         assert!(error.to_string().contains("check the user and the password"), "{error}");
         assert!(!format!("{error:?}").contains("hunter"), "{error:?}");
     }
@@ -40,39 +40,39 @@ pub(crate) async fn a_refused_client_is_told_why_and_no_secret() {
 }
 
 /// Field case A15.
-pub(crate) async fn a_user_needs_no_rights_but_those_of_the_prefix() {
+pub(crate) async fn a_user_needs_permissions_only_on_the_prefix() {
     let etcd = with_users().await;
     let url = format!("etcd://app:s3cret%2F%40@{}", etcd.servers[0].address());
     let found = backend(&url).preflight(USUAL_TTL).await;
     assert!(found.iter().all(|finding| finding.error.is_none()), "{found:?}");
-    // Waiting and looking need no more.
+    // Waiting and listing need no further permissions.
     let (backend, mut ours, mut waiter) = (backend(&url), claim("a"), claim("a"));
     waiter.may_queue = true;
     acquires(&backend, &mut ours).await;
     is_refused(&backend, &mut waiter).await;
     assert_eq!(backend.list("", None).await.unwrap().items.len(), 1);
     let error = refusal(self::backend(&format!("{url}/other")).preflight(USUAL_TTL).await)
-        .expect("it has no right to these keys");
+        .expect("the user has no permission for this prefix");
     assert_eq!(error.kind(), ErrorKind::Denied, "{error}");
     assert!(error.to_string().contains("a role with readwrite permission"), "{error}");
     backend.release(&ours).await.unwrap();
 }
 
-/// The servers forget a login after a second without a request, and all logins when any permission changes.
-pub(crate) async fn a_client_that_has_to_log_in_again_goes_on_holding_and_waiting() {
+/// The server invalidates an auth token after a second without a request, and all tokens when any permission changes.
+pub(crate) async fn holders_and_waiters_continue_when_they_have_to_authenticate_again() {
     let etcd = with_users().await;
     let address = etcd.servers[0].address().to_string();
     let open = || LockClient::new(backend(&format!("etcd://app:s3cret%2F%40@{address}")));
     let (holder, waiter) = (open(), open());
     let root = etcd.root().await;
-    for trouble in ["forgotten", "changed"] {
+    for fault in ["expired", "changed"] {
         let guard = holder.lock("a").acquire().await.unwrap();
         let waiting = tokio::spawn({
             let lock = waiter.lock("a");
             async move { lock.acquire().await }
         });
         sleep(Duration::from_secs(4)).await;
-        if trouble == "changed" {
+        if fault == "changed" {
             root.auth_client().role_add("another").await.unwrap();
         }
         guard.extend(guard.ttl()).await.unwrap();
@@ -84,17 +84,17 @@ pub(crate) async fn a_client_that_has_to_log_in_again_goes_on_holding_and_waitin
 /// Starts a server with a second client port for TLS, and returns that port's address.
 async fn start_with_tls(args: &[&str]) -> (Server, String) {
     let tls = std::sync::Mutex::new(String::new());
-    let server = Server::start_together(|[client, peer, secret]| {
-        let urls = format!("http://{},https://{}", client.address(), secret.address());
-        *tls.lock().unwrap() = secret.address().to_string();
+    let server = Server::start_together(|[client, peer, tls_port]| {
+        let urls = format!("http://{},https://{}", client.address(), tls_port.address());
+        *tls.lock().unwrap() = tls_port.address().to_string();
         etcd([client], [peer])
-            .map(|setup| setup.with_args(["--listen-client-urls", &urls]).with_args(args).with_port(secret.clone()))
+            .map(|setup| setup.with_args(["--listen-client-urls", &urls]).with_args(args).with_port(tls_port.clone()))
     });
     let [server] = server.await.unwrap();
     (server, tls.into_inner().unwrap())
 }
 
-pub(crate) async fn with_tls_both_sides_know_each_other() {
+pub(crate) async fn with_mutual_tls_both_sides_verify_certificates() {
     let files = tempfile::TempDir::new().unwrap();
     write_certificates(files.path()).unwrap();
     let path = |file: &str| files.path().join(file).to_str().unwrap().to_owned();
@@ -132,24 +132,24 @@ pub(crate) async fn with_tls_both_sides_know_each_other() {
     }
 }
 
-pub(crate) async fn a_look_at_the_cluster_finds_what_is_wrong_with_it() {
+pub(crate) async fn preflight_reports_mixed_clusters_unavailable_members_and_alarms() {
     let (etcd, other) = tokio::join!(Etcd::start_three(), Etcd::start());
-    let look = async |backend: EtcdBackend| backend.preflight(USUAL_TTL).await;
-    let found = look(etcd.backend()).await;
+    let preflight = async |backend: EtcdBackend| backend.preflight(USUAL_TTL).await;
+    let found = preflight(etcd.backend()).await;
     let is_expected =
         |finding: &Finding| finding.level == Level::Good || ["version", "leader"].contains(&finding.check);
     assert!(found.iter().all(is_expected), "{found:?}");
-    let strangers = [&etcd.servers[0], &other.servers[0]].map(Server::address);
-    let error = refusal(look(EtcdBackend::new(config(strangers))).await).unwrap();
+    let mixed = [&etcd.servers[0], &other.servers[0]].map(Server::address);
+    let error = refusal(preflight(EtcdBackend::new(config(mixed))).await).unwrap();
     assert!(error.to_string().contains("different clusters"), "{error}");
 
     etcd.servers[1].stop().unwrap();
-    assert!(refusal(look(etcd.backend()).await).is_none());
+    assert!(refusal(preflight(etcd.backend()).await).is_none());
     etcd.servers[1].kill().unwrap();
-    let found = look(etcd.backend()).await;
-    let missing = found.iter().find(|finding| finding.check == "connection").unwrap();
+    let found = preflight(etcd.backend()).await;
+    let connection = found.iter().find(|finding| finding.check == "connection").unwrap();
     assert!(
-        missing.level == Level::Warning && missing.found.contains(&etcd.servers[1].address().to_string()),
+        connection.level == Level::Warning && connection.found.contains(&etcd.servers[1].address().to_string()),
         "{found:?}"
     );
     assert!(refusal(found).is_none());
@@ -158,8 +158,8 @@ pub(crate) async fn a_look_at_the_cluster_finds_what_is_wrong_with_it() {
     let mut alarm = etcd_client::AlarmOptions::new();
     alarm.with_member(member);
     other.plain.maintenance_client().alarm(AlarmAction::Activate, AlarmType::Nospace, Some(alarm)).await.unwrap();
-    let error = refusal(look(other.backend()).await).unwrap();
+    let error = refusal(preflight(other.backend()).await).unwrap();
     assert!(error.to_string().contains("NOSPACE alarm") && error.to_string().contains("defragment"), "{error}");
     other.servers[0].kill().unwrap();
-    assert_eq!(refusal(look(other.backend()).await).unwrap().kind(), ErrorKind::Unavailable);
+    assert_eq!(refusal(preflight(other.backend()).await).unwrap().kind(), ErrorKind::Unavailable);
 }

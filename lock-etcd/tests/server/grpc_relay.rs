@@ -25,10 +25,11 @@ pub(crate) enum Difference {
     Rejects(&'static str, Code, &'static str),
     /// Requests whose path contains this string are counted, and forwarded after a delay.
     Delays(&'static str, Duration, &'static AtomicUsize),
-    /// The first login gets no response. The flag is set then, and from then on no request gets one.
-    HangsAtLogin(&'static AtomicBool),
-    /// The first login gets no response, and the next request reports an election. The number counts these steps.
-    LosesLogin(&'static AtomicUsize),
+    /// The first `Authenticate` request sets the flag. Neither it nor any later request gets a response.
+    HangsAtAuthentication(&'static AtomicBool),
+    /// The first `Authenticate` request gets no response, and the next request reports an election. The number counts
+    /// these steps.
+    LosesAuthentication(&'static AtomicUsize),
     /// Watches are confirmed, but deliver no events.
     DropsWatchEvents,
 }
@@ -64,13 +65,17 @@ async fn forward(
     request: Request<Incoming>,
     mut difference: Difference,
 ) -> hyper::Result<Response<BoxBody<Bytes, hyper::Error>>> {
-    let is_login = request.uri().path().ends_with("/Authenticate");
+    let is_authentication = request.uri().path().ends_with("/Authenticate");
     let advance =
         |step: &AtomicUsize, from| step.compare_exchange(from, from + 1, Ordering::SeqCst, Ordering::SeqCst).is_ok();
     match difference {
-        Difference::HangsAtLogin(hangs) if hangs.fetch_or(is_login, Ordering::SeqCst) || is_login => pending().await,
-        Difference::LosesLogin(step) if is_login && advance(step, 0) => pending().await,
-        Difference::LosesLogin(step) if advance(step, 1) => {
+        Difference::HangsAtAuthentication(hangs)
+            if hangs.fetch_or(is_authentication, Ordering::SeqCst) || is_authentication =>
+        {
+            pending().await
+        }
+        Difference::LosesAuthentication(step) if is_authentication && advance(step, 0) => pending().await,
+        Difference::LosesAuthentication(step) if advance(step, 1) => {
             difference = Difference::Rejects("/", Code::Unavailable, "etcdserver: leader changed");
         }
         _ => {}

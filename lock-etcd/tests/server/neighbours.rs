@@ -1,4 +1,4 @@
-//! Others on the same cluster: clients with other kinds of locks, and other people's data.
+//! Sharing a cluster with other lock clients, and with unrelated data.
 use std::process::Stdio;
 use std::time::Duration;
 
@@ -13,10 +13,10 @@ use lock_lab::{acquires, is_refused, soon};
 
 use crate::support::{Etcd, claim};
 
-/// A process that has a lock, or waits for it, until it is told to end.
+/// An `etcdctl lock` process, which holds a lock or waits for it until it is terminated.
 struct Etcdctl {
     process: Child,
-    said: Lines<BufReader<ChildStdout>>,
+    stdout: Lines<BufReader<ChildStdout>>,
 }
 
 impl Etcdctl {
@@ -24,50 +24,50 @@ impl Etcdctl {
         let mut command = Command::new("etcdctl");
         command.env("ETCDCTL_API", "3").args(["--endpoints", &etcd.servers[0].address().to_string(), "lock", name]);
         let mut process = command.stdout(Stdio::piped()).kill_on_drop(true).spawn().unwrap();
-        let said = BufReader::new(process.stdout.take().unwrap()).lines();
-        Self { process, said }
+        let stdout = BufReader::new(process.stdout.take().unwrap()).lines();
+        Self { process, stdout }
     }
 
-    /// It prints its key when it has the lock.
-    async fn has_it(&mut self) {
-        soon(self.said.next_line()).await.unwrap().unwrap();
+    /// etcdctl prints its key when it acquires the lock.
+    async fn assert_acquires(&mut self) {
+        soon(self.stdout.next_line()).await.unwrap().unwrap();
     }
 
-    async fn waits(&mut self) {
-        let said = timeout(Duration::from_millis(700), self.said.next_line()).await;
-        assert!(said.is_err(), "{said:?}");
+    async fn assert_waits(&mut self) {
+        let line = timeout(Duration::from_millis(700), self.stdout.next_line()).await;
+        assert!(line.is_err(), "{line:?}");
     }
 
-    async fn ends(mut self) {
+    async fn terminate(mut self) {
         let process = Pid::from_raw(self.process.id().unwrap().cast_signed()).unwrap();
         kill_process(process, Signal::TERM).unwrap();
         soon(self.process.wait()).await.unwrap();
     }
 }
 
-/// For a name without a slash, the other one locks the same key.
-pub(crate) async fn etcdctl_lock_excludes_and_is_excluded() {
+/// For a name without a slash, etcdctl uses the same queue.
+pub(crate) async fn a_lock_is_mutually_exclusive_with_etcdctl_lock() {
     let etcd = Etcd::start().await;
     let (backend, mut ours) = (etcd.backend(), claim("a b%"));
     let mut theirs = Etcdctl::lock(&etcd, "lock/a b%");
-    theirs.has_it().await;
+    theirs.assert_acquires().await;
     is_refused(&backend, &mut ours).await;
     let holder = backend.inspect(&ours.name).await.unwrap().unwrap();
     assert!(holder.token.is_some() && holder.host.is_none() && holder.remaining.is_some(), "{holder:?}");
-    theirs.ends().await;
+    theirs.terminate().await;
     acquires(&backend, &mut ours).await;
     let mut theirs = Etcdctl::lock(&etcd, "lock/a b%");
-    theirs.waits().await;
+    theirs.assert_waits().await;
     assert_eq!(backend.release(&ours).await.unwrap(), Release::Released);
-    theirs.has_it().await;
-    // Neither the name itself nor a longer one is the same lock.
+    theirs.assert_acquires().await;
+    // A longer name is a different lock, with or without a slash.
     acquires(&backend, &mut claim("a b%/c")).await;
     acquires(&backend, &mut claim("a b%c")).await;
     assert_eq!(backend.force_release(&ours.name, None).await.unwrap(), Release::Released);
     acquires(&backend, &mut claim("a b%")).await;
 }
 
-pub(crate) async fn waiters_are_served_in_one_order_with_those_of_etcdctl() {
+pub(crate) async fn waiters_share_one_queue_with_etcdctl() {
     let etcd = Etcd::start().await;
     let (backend, mut first) = (etcd.backend(), claim("a"));
     acquires(&backend, &mut first).await;
@@ -77,24 +77,24 @@ pub(crate) async fn waiters_are_served_in_one_order_with_those_of_etcdctl() {
     third.may_queue = true;
     is_refused(&backend, &mut third).await;
     backend.release(&first).await.unwrap();
-    second.has_it().await;
+    second.assert_acquires().await;
     is_refused(&backend, &mut third).await;
-    let (clients, lock) = (etcd.client(), "a");
-    let fourth = tokio::spawn(async move { clients.lock(lock).acquire().await.unwrap().token() });
-    second.ends().await;
+    let (client, lock) = (etcd.client(), "a");
+    let fourth = tokio::spawn(async move { client.lock(lock).acquire().await.unwrap().token() });
+    second.terminate().await;
     let grant = acquires(&backend, &mut third).await;
     backend.release(&third).await.unwrap();
     assert!(soon(fourth).await.unwrap() > grant.token);
 }
 
 /// Field case A27.
-pub(crate) async fn other_data_under_the_same_beginning_is_in_nobodys_way() {
+pub(crate) async fn unrelated_keys_with_the_same_prefix_do_not_block_a_lock() {
     let etcd = Etcd::start().await;
     let (backend, mut keys) = (etcd.backend(), etcd.plain.kv_client());
     let lease = etcd.plain.lease_client().grant(600, None).await.unwrap().id();
     let with_lease = Some(PutOptions::new().with_lease(lease));
     let like_a_claim = format!("lock/a/{}", "0".repeat(32));
-    // The last one is a lock of somebody else's, and its name has a slash.
+    // The last key is another client's lock, whose name contains a slash.
     for (key, options) in [
         ("lock/a", None),
         ("lock/a/", None),

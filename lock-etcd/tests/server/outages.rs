@@ -1,4 +1,4 @@
-//! Servers that die, hang, or answer late.
+//! Servers that crash, hang, or respond late.
 use std::time::Duration;
 
 use futures_util::future::join_all;
@@ -12,38 +12,38 @@ use crate::support::{Etcd, claim, config, revision};
 /// An election takes one to two seconds, and a busy machine is slow.
 const ELECTION: Duration = Duration::from_secs(15);
 
-pub(crate) async fn the_death_of_any_one_server_costs_a_holder_nothing_and_others_an_election() {
-    cost_little(Server::kill).await;
+pub(crate) async fn a_crashed_member_costs_no_lock_and_delays_acquires_by_one_election() {
+    assert_tolerates(Server::kill).await;
 }
 
-/// Field case A19, with others to ask.
-pub(crate) async fn a_standstill_of_any_one_server_costs_a_holder_nothing_and_others_an_election() {
-    cost_little(Server::stop).await;
+/// Field case A19, with other members to fail over to.
+pub(crate) async fn a_paused_member_costs_no_lock_and_delays_acquires_by_one_election() {
+    assert_tolerates(Server::stop).await;
 }
 
-async fn cost_little<E: std::fmt::Debug>(trouble: impl Fn(&Server) -> Result<(), E>) {
+async fn assert_tolerates<E: std::fmt::Debug>(fault: impl Fn(&Server) -> Result<(), E>) {
     let (etcd, clock) = (Etcd::start_three().await, Clock::system());
     let (holder, other) = (etcd.client(), etcd.client());
     let ttl = ELECTION * 2;
     let guard = holder.lock("held").ttl(ttl).acquire().await.unwrap();
     for (number, server) in etcd.servers.iter().enumerate() {
-        trouble(server).unwrap();
+        fault(server).unwrap();
         for round in 0..20 {
-            let begin = clock.now();
+            let start = clock.now();
             let lock = other.lock("free").wait(PATIENCE).acquire().await.unwrap();
             lock.release().await.unwrap();
-            let took = clock.now().since(begin);
-            assert!(took < ELECTION, "server {number}, round {round}: {took:?}");
+            let elapsed = clock.now().since(start);
+            assert!(elapsed < ELECTION, "server {number}, round {round}: {elapsed:?}");
         }
         soon(async { while guard.extend(ttl).await.is_err() && guard.is_held() {} }).await;
         assert!(guard.is_held(), "server {number}");
-        // A leader that was stopped for a while may end leases that are in use, so it must not resume.
+        // A leader that was stopped for a while may revoke leases that are in use, so it must not resume.
         server.restart(Data::Kept).await.unwrap();
     }
     assert_eq!(guard.release().await.unwrap(), Release::Released);
 }
 
-/// The assumption behind the promises is broken: the cluster has lost its data.
+/// Losing the cluster's data violates the assumption behind the guarantees.
 pub(crate) async fn after_a_loss_of_data_clients_refuse_tokens_that_they_have_seen() {
     let etcd = Etcd::start().await;
     let (before, after) = (etcd.client(), etcd.client());
@@ -62,13 +62,13 @@ pub(crate) async fn after_a_loss_of_data_clients_refuse_tokens_that_they_have_se
     soon(after.lock("a").acquire()).await.unwrap().release().await.unwrap();
 }
 
-/// Each answer comes after the request has been repeated over a new connection.
-pub(crate) async fn what_is_asked_twice_is_done_once() {
+/// Each response arrives after the request has been resent over a new connection.
+pub(crate) async fn a_resent_request_takes_effect_once() {
     let etcd = Etcd::start().await;
     let (address, set) = link(etcd.servers[0].address());
     let (backend, direct) = (lock_etcd::EtcdBackend::new(config([address])), etcd.backend());
-    let slows_down = async || {
-        // A client that knows the server as slow would not ask again.
+    let slow_down = async || {
+        // Fast responses reset the average latency. With a high one, the client would not resend the request.
         set(Network::Healthy);
         for _ in 0..5 {
             backend.inspect(&"a".parse().unwrap()).await.unwrap();
@@ -78,21 +78,21 @@ pub(crate) async fn what_is_asked_twice_is_done_once() {
     for may_queue in [false, true] {
         let mut ours = claim("a");
         (ours.may_queue, ours.ttl) = (may_queue, PATIENCE);
-        slows_down().await;
+        slow_down().await;
         let token = acquires(&backend, &mut ours).await.token;
         ours.ttl *= 2;
-        slows_down().await;
+        slow_down().await;
         let Extension::Extended { ttl, place, .. } = backend.extend(&ours).await.unwrap() else { panic!("{ours:?}") };
         assert_eq!(ttl, ours.ttl);
         ours.place = place;
         assert_eq!(direct.inspect(&ours.name).await.unwrap().unwrap().token, Some(token));
-        slows_down().await;
+        slow_down().await;
         assert_eq!(backend.release(&ours).await.unwrap(), Release::Released);
         assert_eq!(etcd.keys("lock/a/").await, [""; 0]);
     }
     let mut theirs = claim("a");
     acquires(&direct, &mut theirs).await;
-    slows_down().await;
+    slow_down().await;
     assert_eq!(backend.force_release(&theirs.name, None).await.unwrap(), Release::Released);
 }
 
@@ -109,13 +109,13 @@ pub(crate) async fn a_second_release_that_is_resent_returns_not_held() {
 }
 
 /// Otherwise overloaded servers would get more requests, the slower they are.
-pub(crate) async fn a_server_that_is_known_to_be_slow_is_given_time() {
+pub(crate) async fn the_hedge_delay_adapts_to_a_slow_server() {
     const REQUESTS: u64 = 10;
     let etcd = Etcd::start().await;
     let relay = Relay::to(etcd.servers[0].address()).await.unwrap();
     let backend = lock_etcd::EtcdBackend::new(config([relay.address()]));
     let name = "a".parse().unwrap();
-    // Each time that a silent connection is given up, there is a new one.
+    // The client opens a new connection whenever it gives up on an unresponsive one.
     let connections = async |requests, flow| {
         relay.set(Direction::ToClient, flow);
         let before = relay.counts().connections;
@@ -134,13 +134,13 @@ pub(crate) async fn a_server_that_is_known_to_be_slow_is_given_time() {
     assert!(made <= 3, "{made} connections for a request without a response");
 }
 
-/// Otherwise an overloaded cluster would be busy with requests that nobody waits for any more.
-pub(crate) async fn the_slower_the_servers_are_the_fewer_claims_ask_them_at_once() {
+/// Otherwise an overloaded cluster would be busy with requests that have already timed out.
+pub(crate) async fn a_slow_cluster_gets_fewer_concurrent_acquires() {
     let etcd = Etcd::start().await;
     let relay = Relay::to(etcd.servers[0].address()).await.unwrap();
     let backend = lock_etcd::EtcdBackend::new(config([relay.address()]));
     let claims = (0..200).map(|number| claim(&format!("a/{number}"))).collect::<Vec<_>>();
-    let ask_all = async || {
+    let acquire_all = async || {
         let leases = async || etcd.plain.lease_client().leases().await.unwrap().leases().len();
         // Requests are sent only over a connection that has responded.
         relay.heal();
@@ -150,11 +150,11 @@ pub(crate) async fn the_slower_the_servers_are_the_fewer_claims_ask_them_at_once
         let before = leases().await;
         let refused = join_all(claims.iter().map(|claim| backend.try_acquire(claim))).await;
         assert!(refused.iter().all(Result::is_err), "{refused:?}");
-        // Each request of each claim is for a lease.
+        // Each request of each claim creates a lease, so the leases count the requests.
         leases().await - before
     };
-    let (first, then) = (ask_all().await, ask_all().await);
-    assert!(then < first / 4, "{first} requests came first, and {then} when the servers were known to be slow");
+    let (first, second) = (acquire_all().await, acquire_all().await);
+    assert!(second < first / 4, "{first} requests at first, and {second} once the cluster was known to be slow");
     relay.heal();
     for claim in &mut claims.clone() {
         acquires(&backend, claim).await;
@@ -162,8 +162,8 @@ pub(crate) async fn the_slower_the_servers_are_the_fewer_claims_ask_them_at_once
     }
 }
 
-/// It was answered over another connection, so only the backend knows of it.
-pub(crate) async fn a_request_that_arrives_after_its_release_does_nothing() {
+/// A copy of the request got a response over another connection, so only the backend knows of the delayed one.
+pub(crate) async fn an_acquire_that_arrives_after_its_release_has_no_effect() {
     let etcd = Etcd::start().await;
     for may_queue in [false, true] {
         let relay = Relay::to(etcd.servers[0].address()).await.unwrap();
@@ -182,38 +182,38 @@ pub(crate) async fn a_request_that_arrives_after_its_release_does_nothing() {
     }
 }
 
-/// The answer came over another connection, while somebody else had the lock. There are many, because a server does
-/// nothing if it learns in time that nobody waits for the answer any more.
-pub(crate) async fn a_request_that_arrives_after_its_refusal_does_nothing() {
+/// A copy got a response over another connection, while another client held the lock. The test uses many locks, because
+/// the server skips a request if it notices the cancellation in time.
+pub(crate) async fn an_acquire_that_arrives_after_it_reported_contention_has_no_effect() {
     let etcd = Etcd::start().await;
     let relay = Relay::to(etcd.servers[0].address()).await.unwrap();
     let (backend, direct) = (lock_etcd::EtcdBackend::new(config([relay.address()])), etcd.backend());
     let names = (0..50).map(|number| format!("a/{number}")).collect::<Vec<_>>();
-    // Each has a lease already, so the next request puts the key.
-    let befores = names.iter().map(async |name| {
+    // This leaves an idle lease for each claim, so that its first request puts the key.
+    let earlier_claims = names.iter().map(async |name| {
         let mut before = claim(name);
         acquires(&backend, &mut before).await;
         before
     });
-    for before in join_all(befores).await {
+    for before in join_all(earlier_claims).await {
         backend.release(&before).await.unwrap();
     }
     let mut theirs = names.iter().map(|name| claim(name)).collect::<Vec<_>>();
     join_all(theirs.iter_mut().map(|theirs| acquires(&direct, theirs))).await;
     relay.forget();
-    let refusals = names.iter().map(async |name| {
+    let contended = names.iter().map(async |name| {
         let mut ours = claim(name);
         ours.may_queue = false;
         assert!(matches!(backend.try_acquire(&ours).await.unwrap(), Attempt::Contended(_)));
     });
-    join_all(refusals).await;
+    join_all(contended).await;
     join_all(theirs.iter().map(|theirs| direct.release(theirs))).await;
     relay.heal();
     sleep(Duration::from_secs(2)).await;
     assert_eq!(etcd.keys("lock/").await, [""; 0]);
 }
 
-pub(crate) async fn the_lease_of_a_lock_goes_to_the_next_one_and_ends_with_the_client() {
+pub(crate) async fn a_lease_is_reused_by_the_next_claim_and_revoked_on_close() {
     let etcd = Etcd::start().await;
     let backend = etcd.backend();
     let lease_of = async |name: &str| {
@@ -227,7 +227,7 @@ pub(crate) async fn the_lease_of_a_lock_goes_to_the_next_one_and_ends_with_the_c
     };
     let lease = lease_of("a").await;
     assert_eq!(lease_of("b").await, lease);
-    // A second release ends nobody's lock.
+    // A second release does not affect the claim that has reused the lease.
     let (mut first, mut second) = (claim("first"), claim("second"));
     acquires(&backend, &mut first).await;
     assert_eq!(backend.release(&first).await.unwrap(), Release::Released);
@@ -237,26 +237,26 @@ pub(crate) async fn the_lease_of_a_lock_goes_to_the_next_one_and_ends_with_the_c
     sleep(Duration::from_secs(1)).await;
     assert!(matches!(backend.extend(&second).await.unwrap(), Extension::Extended { .. }));
     backend.release(&second).await.unwrap();
-    // One that has ended is no use, and nobody is told that it has.
+    // The client is not notified when an idle lease is revoked, and has to replace it on its next use.
     etcd.plain.lease_client().revoke(lease).await.unwrap();
     assert_ne!(lease_of("c").await, lease);
     backend.close().await;
     soon(async { while !etcd.plain.lease_client().leases().await.unwrap().leases().is_empty() {} }).await;
 }
 
-/// When the answer came, the lease could have ended. Once the server considers a lease over, it ends it, even if it
-/// says yes to a renewal in the meantime.
-pub(crate) async fn a_lock_that_was_confirmed_at_the_last_moment_gets_a_new_lease() {
+/// By the time the response arrives, the lease may have expired. Once the server has found a lease expired, it revokes
+/// it, even if it confirms a renewal in the meantime.
+pub(crate) async fn a_lease_whose_renewal_is_confirmed_too_late_is_replaced() {
     let etcd = Etcd::start().await;
     let relay = Relay::to(etcd.servers[0].address()).await.unwrap();
     let backend = lock_etcd::EtcdBackend::new(config([relay.address()]));
-    let (mut extended, mut asked) = (claim("extended"), claim("asked again"));
+    let (mut extended, mut retried) = (claim("extended"), claim("acquired again"));
     let lease = async |claim: &Claim| {
         let key = format!("lock/{}/{}", claim.name, claim.owner);
         etcd.plain.kv_client().get(key, None).await.unwrap().kvs()[0].lease()
     };
     let mut before = Vec::new();
-    for claim in [&mut extended, &mut asked] {
+    for claim in [&mut extended, &mut retried] {
         claim.ttl = Duration::from_secs(8);
         acquires(&backend, claim).await;
         before.push(lease(claim).await);
@@ -267,12 +267,12 @@ pub(crate) async fn a_lock_that_was_confirmed_at_the_last_moment_gets_a_new_leas
         sleep(extended.ttl * 7 / 16).await;
         relay.heal();
     };
-    // On a busy machine an answer may be too late for the call.
+    // On a busy machine the call may time out before the response arrives.
     let extends = async { while !matches!(backend.extend(&extended).await, Ok(Extension::Extended { .. })) {} };
-    let asks = async { while !matches!(backend.try_acquire(&asked).await, Ok(Attempt::Granted(_))) {} };
-    soon(async { tokio::join!(heals, extends, asks) }).await;
+    let retries = async { while !matches!(backend.try_acquire(&retried).await, Ok(Attempt::Granted(_))) {} };
+    soon(async { tokio::join!(heals, extends, retries) }).await;
     assert_ne!(lease(&extended).await, before[0]);
-    assert_ne!(lease(&asked).await, before[1]);
+    assert_ne!(lease(&retried).await, before[1]);
 }
 
 /// The rejected request is the next one of the call, or a retry of the put if the response to that was lost.
@@ -286,7 +286,7 @@ pub(crate) async fn a_rejection_after_the_put_reports_a_possible_effect() {
         admin.put("lock/a/data", "", None).await.unwrap();
         let relay = Relay::to(etcd.servers[0].address()).await.unwrap();
         let backend = lock_etcd::EtcdBackend::new(config([relay.address()]));
-        // This leaves a spare lease, so that the put is the first request.
+        // This leaves an idle lease, so that the put is the first request.
         let mut earlier = claim("b");
         acquires(&backend, &mut earlier).await;
         backend.release(&earlier).await.unwrap();

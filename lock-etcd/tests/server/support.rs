@@ -1,4 +1,4 @@
-//! A cluster, and a plain client of it for the other side of every test.
+//! A test cluster, with a plain etcd client that checks and changes its data.
 use std::net::SocketAddr;
 use std::time::Duration;
 
@@ -63,10 +63,10 @@ impl Etcd {
         std::array::from_fn(|_| numbers.next().unwrap().parse().unwrap())
     }
 
-    /// All keys that begin with this.
-    pub(crate) async fn keys(&self, beginning: &str) -> Vec<String> {
+    /// Returns all keys with this prefix.
+    pub(crate) async fn keys(&self, prefix: &str) -> Vec<String> {
         let options = etcd_client::GetOptions::new().with_prefix().with_keys_only();
-        let found = self.plain.kv_client().get(beginning, Some(options)).await.unwrap();
+        let found = self.plain.kv_client().get(prefix, Some(options)).await.unwrap();
         found.kvs().iter().map(|kv| kv.key_str().unwrap().to_owned()).collect()
     }
 }
@@ -106,7 +106,7 @@ pub(crate) fn claim(name: &str) -> Claim {
     Claim::new(name.parse().unwrap(), LONG)
 }
 
-/// The key of a fencing token's grant was created with it.
+/// Returns the revision that created the key of the grant with this token.
 pub(crate) fn revision(token: FencingToken) -> i64 {
     token.as_i64()
 }

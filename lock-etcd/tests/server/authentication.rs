@@ -1,4 +1,4 @@
-//! How often a client logs in. Each login costs a member a bcrypt hash.
+//! How often a client authenticates. Each `Authenticate` request costs a member a bcrypt hash.
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 
@@ -20,11 +20,11 @@ async fn with_auth() -> Etcd {
     etcd
 }
 
-pub(crate) async fn one_slow_login_serves_all_members_and_requests() {
+pub(crate) async fn one_slow_authentication_serves_all_members_and_requests() {
     with_each_token_type("600", async |etcd| {
         enable_auth(&etcd.plain).await.unwrap();
-        let logins = &*Box::leak(Box::new(AtomicUsize::new(0)));
-        let slow = Difference::Delays("Authenticate", SLOW, logins);
+        let requests = &*Box::leak(Box::new(AtomicUsize::new(0)));
+        let slow = Difference::Delays("Authenticate", SLOW, requests);
         let [a, b, c] = [(); 3].map(|()| relay(etcd.servers[0].address(), slow));
         let (a, b, c) = tokio::join!(a, b, c);
         let client = LockClient::new(backend(&format!("etcd://app:s3cret%2F%40@{a},{b},{c}")));
@@ -34,20 +34,20 @@ pub(crate) async fn one_slow_login_serves_all_members_and_requests() {
         };
         assert!(refusal(client.preflight().await.unwrap()).is_none());
         acquire_many("a").await;
-        assert_eq!(logins.load(Ordering::Relaxed), 1);
+        assert_eq!(requests.load(Ordering::Relaxed), 1);
 
         // This invalidates the auth token.
         etcd.root().await.user_change_password("app", PASSWORD).await.unwrap();
         acquire_many("b").await;
-        assert_eq!(logins.load(Ordering::Relaxed), 2);
+        assert_eq!(requests.load(Ordering::Relaxed), 2);
     })
     .await;
 }
 
-pub(crate) async fn concurrent_requests_share_a_failed_login() {
+pub(crate) async fn concurrent_requests_share_a_failed_authentication() {
     let etcd = with_auth().await;
-    let logins = &*Box::leak(Box::new(AtomicUsize::new(0)));
-    let address = relay(etcd.servers[0].address(), Difference::Delays("Authenticate", Duration::ZERO, logins)).await;
+    let requests = &*Box::leak(Box::new(AtomicUsize::new(0)));
+    let address = relay(etcd.servers[0].address(), Difference::Delays("Authenticate", Duration::ZERO, requests)).await;
     let backend = as_app(address);
     let name = "a".parse().unwrap();
     backend.inspect(&name).await.unwrap();
@@ -56,37 +56,37 @@ pub(crate) async fn concurrent_requests_share_a_failed_login() {
         assert_eq!(inspected.unwrap_err().kind(), ErrorKind::Denied);
     }
     // On a busy machine, the client also tries new connections meanwhile.
-    assert!(logins.load(Ordering::Relaxed) < 10, "{logins:?} logins");
+    assert!(requests.load(Ordering::Relaxed) < 10, "{requests:?} Authenticate requests");
 }
 
-pub(crate) async fn a_login_without_a_response_is_given_up() {
+pub(crate) async fn an_authentication_without_a_response_times_out() {
     let etcd = with_auth().await;
     let healthy = etcd.servers[0].address();
-    let logins = &*Box::leak(Box::new(AtomicUsize::new(0)));
-    let stuck = relay(healthy, Difference::Delays("Authenticate", LONG, logins)).await;
+    let requests = &*Box::leak(Box::new(AtomicUsize::new(0)));
+    let stuck = relay(healthy, Difference::Delays("Authenticate", LONG, requests)).await;
     // Each client starts at a random member.
-    while logins.load(Ordering::Relaxed) == 0 {
+    while requests.load(Ordering::Relaxed) == 0 {
         let url = format!("etcd://app:s3cret%2F%40@{stuck},{healthy}");
         let client = LockClient::builder(backend(&url)).connect_timeout(Duration::from_secs(2)).build();
         soon(client.lock("a").wait(LONG).acquire()).await.unwrap().release().await.unwrap();
     }
 }
 
-pub(crate) async fn a_member_that_hangs_during_a_login_does_not_block_the_others() {
+pub(crate) async fn a_member_that_hangs_during_authentication_does_not_block_the_others() {
     let etcd = with_auth().await;
     let healthy = etcd.servers[0].address();
     let hangs = &*Box::leak(Box::new(AtomicBool::new(false)));
-    let hanging = relay(healthy, Difference::HangsAtLogin(hangs)).await;
+    let hanging = relay(healthy, Difference::HangsAtAuthentication(hangs)).await;
     // Each client starts at a random member.
     while !hangs.load(Ordering::SeqCst) {
         acquire_without_connect_timeout(&format!("{hanging},{healthy}")).await;
     }
 }
 
-pub(crate) async fn a_login_that_an_election_has_lost_is_retried() {
+pub(crate) async fn an_authentication_that_is_lost_in_an_election_is_retried() {
     let etcd = with_auth().await;
     let steps = &*Box::leak(Box::new(AtomicUsize::new(0)));
-    let address = relay(etcd.servers[0].address(), Difference::LosesLogin(steps)).await;
+    let address = relay(etcd.servers[0].address(), Difference::LosesAuthentication(steps)).await;
     acquire_without_connect_timeout(&address.to_string()).await;
     assert_eq!(steps.load(Ordering::SeqCst), 2);
 }
