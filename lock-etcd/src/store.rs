@@ -40,7 +40,7 @@ pub(crate) async fn send_txn(connection: Arc<Connection>, txn: Txn) -> ClientRes
     none_if_lease_not_found(connection.kv().txn(txn).await)
 }
 
-/// Returns the operation that reads one key. No read uses `keys_only`, with which etcd 3.7 omits the lease.
+/// Returns the operation that reads one key. Claims are never read with `keys_only`, since etcd 3.7 omits the lease.
 pub(crate) fn read_key(key: &str) -> TxnOp {
     TxnOp::get(key, None)
 }

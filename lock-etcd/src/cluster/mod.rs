@@ -5,7 +5,7 @@
 //! attempts stay pending, and the first successful response wins. The request fails at its timeout, or earlier if
 //! [`Failures`] finds that no retry can help.
 mod backoff;
-mod failures;
+mod failover;
 mod hedging;
 mod member;
 
@@ -18,8 +18,8 @@ use lock_net::first_success;
 use tokio::time::Instant;
 
 use self::backoff::RoundBackoff;
-use self::failures::Failures;
-pub(crate) use self::failures::cluster_error;
+use self::failover::Failures;
+pub(crate) use self::failover::cluster_error;
 pub(crate) use self::hedging::{HEDGE_DELAY, hedge_delay};
 use self::hedging::{Hedging, Latency, Target};
 pub(crate) use self::member::Member;

@@ -68,7 +68,7 @@ pub(crate) async fn a_resent_request_takes_effect_once() {
     let (address, set) = link(etcd.servers[0].address());
     let (backend, direct) = (lock_etcd::EtcdBackend::new(config([address])), etcd.backend());
     let slow_down = async || {
-        // Fast responses reset the average latency. With a high one, the client would not resend the request.
+        // Fast responses lower the average latency. With a high one, the client would not resend the request.
         set(Network::Healthy);
         for _ in 0..5 {
             backend.inspect(&"a".parse().unwrap()).await.unwrap();

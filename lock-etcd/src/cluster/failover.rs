@@ -1,4 +1,4 @@
-//! Decides from the members' errors whether a request is retried, and merges them into one error.
+//! Decides from the members' errors whether a request fails over or gives up, and merges them into one error.
 use std::collections::{BTreeMap, BTreeSet};
 
 use lock_core::{Error, ErrorKind, Result};
