@@ -9,7 +9,7 @@ use crate::history::{Line, What};
 use crate::process::Process;
 use crate::suite::case::cases;
 use crate::suite::failure::{ensure, too_slow};
-use crate::trial::locking::{Holding, Locking};
+use crate::trial::client_checks::{Holding, Locking};
 use crate::{Contender, Seed, Trial};
 
 cases! { "processes":

@@ -14,12 +14,12 @@ use crate::history::prober::Probed;
 use crate::history::recorder::Recorder;
 use crate::history::{Became, Event, History, Line, ProcessEvent, What};
 use crate::process::Process;
-use crate::process::crowd::Crowd;
-use crate::process::given_order::GivenOrder;
-use crate::process::orders::{Answer, Task};
+use crate::process::pending_request::GivenOrder;
+use crate::process::protocol::{Answer, Task};
+use crate::process::workloads::stress::Crowd;
 use crate::suite::case::cases;
 use crate::suite::failure::{Evidence, Raised, ensure, fail, too_slow};
-use crate::trial::locking::Locking;
+use crate::trial::client_checks::Locking;
 use crate::{Seed, Trial};
 
 cases! { "stress":

@@ -5,7 +5,7 @@ use std::time::Duration;
 use lock_core::{BootTime, FencingToken, LockName};
 
 use crate::history::oracles::{Oracle, Violation};
-use crate::history::process_life::ProcessLife;
+use crate::history::process_timeline::ProcessLife;
 use crate::history::{Event, History, Line, Probe, What};
 
 /// Time bounds for [`History::ghosts`] that cannot be derived from the history itself.

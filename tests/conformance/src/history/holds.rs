@@ -5,7 +5,7 @@ use std::time::Duration;
 use lock_core::{BootTime, FencingToken, LockName, Mode};
 
 use crate::history::oracles::{Oracle, Violation};
-use crate::history::process_life::ProcessLife;
+use crate::history::process_timeline::ProcessLife;
 use crate::history::{Event, History, Probe, What};
 
 /// The period during which an acquisition held a lock, derived from its events.

@@ -5,7 +5,7 @@ pub(crate) mod ghosts;
 pub(crate) mod holds;
 pub(crate) mod oracles;
 pub(crate) mod prober;
-pub(crate) mod process_life;
+pub(crate) mod process_timeline;
 pub(crate) mod recorder;
 
 use std::fmt;

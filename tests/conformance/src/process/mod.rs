@@ -1,9 +1,8 @@
 //! Another process, which a case can stop and kill.
 
-pub(crate) mod crowd;
-pub(crate) mod given_order;
-pub(crate) mod orders;
-pub(crate) mod serving;
+pub(crate) mod child;
+pub(crate) mod pending_request;
+pub(crate) mod protocol;
 pub(crate) mod workloads;
 
 use std::collections::HashMap;
@@ -22,9 +21,9 @@ use tokio::time::sleep;
 
 use crate::Trial;
 use crate::history::Line;
-use crate::process::given_order::GivenOrder;
-use crate::process::orders::{Answer, Order, Said, Task};
-use crate::process::serving::ADDRESS;
+use crate::process::child::ADDRESS;
+use crate::process::pending_request::GivenOrder;
+use crate::process::protocol::{Answer, Order, Said, Task};
 
 /// The case's line that a failure is reported at.
 type At = &'static Location<'static>;

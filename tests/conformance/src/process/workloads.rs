@@ -1,4 +1,6 @@
 //! What a process does with semaphores, sets of locks and periodic jobs.
+pub(crate) mod stress;
+
 use std::fs::{self, File};
 use std::io::Write;
 use std::path::{Path, PathBuf};

@@ -2,13 +2,12 @@
 
 mod arguments;
 pub(crate) mod case;
+pub(crate) mod expected_skips;
 pub(crate) mod failure;
 mod former_names;
 mod json;
 mod junit;
 pub(crate) mod need;
-pub(crate) mod pace;
-pub(crate) mod pins;
 mod results;
 pub(crate) mod run;
 pub(crate) mod seed;
@@ -16,6 +15,7 @@ pub(crate) mod service;
 mod summary;
 #[cfg(test)]
 mod tests;
+pub(crate) mod time_scale;
 
 use std::fmt;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -28,7 +28,7 @@ use tokio::time::timeout;
 
 use crate::suite::failure::{Evidence, Failure, Outcome, Raised};
 use crate::suite::need::Offer;
-use crate::suite::pace::Pace;
+use crate::suite::time_scale::Pace;
 use crate::trial::instance::Instance;
 use crate::{Case, Need, Service, Trial};
 

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use libtest_mimic::{Arguments, Completion, Failed, FormatSetting};
 
 use crate::cases;
-use crate::process::serving::{ADDRESS, serve};
+use crate::process::child::{ADDRESS, serve};
 use crate::suite::arguments::{HELP, Options};
 use crate::suite::failure::Outcome;
 use crate::suite::results::{Results, in_ci};

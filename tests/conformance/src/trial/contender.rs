@@ -11,10 +11,10 @@ use tokio::time::timeout;
 
 use crate::Trial;
 use crate::suite::failure::{Evidence, fail, fail_with_error, too_slow};
+use crate::trial::cancellation::poll_times;
+use crate::trial::client_checks::OVERDUE;
 use crate::trial::instance::Instance;
-use crate::trial::locking::OVERDUE;
-use crate::trial::polls::poll_times;
-use crate::trial::times::EARLIEST_RETRY;
+use crate::trial::timing::EARLIEST_RETRY;
 
 /// A backend may resend a request that is this slow. If the second copy of a release finds no grant, the backend cannot
 /// always tell whether the first copy or a force-release removed it.

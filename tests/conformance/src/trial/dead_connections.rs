@@ -6,7 +6,7 @@ use lock_core::Backend;
 use tokio::time::{sleep, timeout};
 
 use crate::suite::failure::ensure;
-use crate::trial::times::EARLIEST_RETRY;
+use crate::trial::timing::EARLIEST_RETRY;
 use crate::{Contender, Network, Trial};
 
 /// A scheduling delay can hide a leak or imitate one, so a link fails when it leaks in `LEAKS` of `ROUNDS` rounds.

@@ -1,15 +1,15 @@
 //! What a case is written in: one run of it, the clients that take part, and their verbs.
 
+pub(crate) mod call_log;
+pub(crate) mod cancellation;
+pub(crate) mod client_checks;
 pub(crate) mod contender;
 mod dead_connections;
-pub(crate) mod hints;
 pub(crate) mod hooks;
 pub(crate) mod instance;
-pub(crate) mod locking;
-pub(crate) mod polls;
-pub(crate) mod silence;
-pub(crate) mod story;
-mod times;
+pub(crate) mod no_response;
+mod timing;
+pub(crate) mod watch;
 pub(crate) mod watermarks;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -27,11 +27,11 @@ use tokio::runtime::Handle;
 use tokio::task::{JoinHandle, JoinSet, spawn_blocking};
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
-use self::times::MANY;
+use self::timing::MANY;
 use crate::suite::failure::{Evidence, Raised, fail, too_slow};
+use crate::trial::call_log::Story;
+use crate::trial::client_checks::Locking;
 use crate::trial::instance::Instance;
-use crate::trial::locking::Locking;
-use crate::trial::story::Story;
 use crate::{Contender, Pace, Service};
 
 /// From one machine to the next. A few seconds are nothing unusual, and a backend may refuse a client that is much farther off.

@@ -7,8 +7,8 @@ use tokio::time::{sleep, timeout};
 use crate::Trial;
 use crate::suite::case::cases;
 use crate::suite::failure::ensure;
-use crate::trial::locking::{Ending, Holding, Locking};
-use crate::trial::polls::poll_times;
+use crate::trial::cancellation::poll_times;
+use crate::trial::client_checks::{Ending, Holding, Locking};
 
 cases! { "client_clean_up":
     an_acquire_dropped_at_any_point_leaves_nothing,

@@ -11,7 +11,7 @@ use crate::Trial;
 use crate::suite::case::cases;
 use crate::suite::failure::ensure;
 use crate::suite::service::Network;
-use crate::trial::locking::{Holding, Locking};
+use crate::trial::client_checks::{Holding, Locking};
 
 cases! { "client_crowd":
     tasks_that_share_a_lock_exclude_each_other,

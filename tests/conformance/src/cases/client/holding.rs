@@ -8,7 +8,7 @@ use tokio::time::sleep;
 use crate::Trial;
 use crate::suite::case::cases;
 use crate::suite::failure::{ensure, refute, too_slow};
-use crate::trial::locking::{Ending, Holding, Locking};
+use crate::trial::client_checks::{Ending, Holding, Locking};
 
 cases! { "client_holding":
     a_lock_is_held_over_several_ttls,

@@ -6,7 +6,7 @@ use crate::Trial;
 use crate::suite::case::cases;
 use crate::suite::failure::ensure;
 use crate::suite::service::Network;
-use crate::trial::locking::{Ending, Holding, Locking};
+use crate::trial::client_checks::{Ending, Holding, Locking};
 
 cases! { "client_in_doubt":
     an_acquire_whose_answer_was_lost_finds_its_own_lock needs Link,

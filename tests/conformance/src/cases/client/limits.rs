@@ -6,7 +6,7 @@ use lock_core::ErrorKind;
 use crate::Trial;
 use crate::suite::case::cases;
 use crate::suite::failure::ensure;
-use crate::trial::locking::{Ending, Holding, Locking};
+use crate::trial::client_checks::{Ending, Holding, Locking};
 
 cases! { "client_limits":
     names_that_mean_something_elsewhere_are_just_names needs OwnService,

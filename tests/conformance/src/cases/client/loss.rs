@@ -5,8 +5,8 @@ use tokio::time::sleep;
 use crate::Trial;
 use crate::suite::case::cases;
 use crate::suite::failure::{ensure, too_slow};
-use crate::trial::locking::{Holding, Locking};
-use crate::trial::polls::poll_times;
+use crate::trial::cancellation::poll_times;
+use crate::trial::client_checks::{Holding, Locking};
 
 cases! { "client_loss":
     a_holder_learns_that_the_service_forgot_it needs Evict,

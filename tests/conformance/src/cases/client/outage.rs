@@ -8,8 +8,8 @@ use crate::Trial;
 use crate::suite::case::cases;
 use crate::suite::failure::{ensure, refute, too_slow};
 use crate::suite::service::Network;
-use crate::trial::locking::{Holding, Locking};
-use crate::trial::polls::poll_times;
+use crate::trial::cancellation::poll_times;
+use crate::trial::client_checks::{Holding, Locking};
 
 cases! { "client_outage":
     no_call_hangs_or_takes_silence_for_an_answer needs Link,

@@ -5,7 +5,7 @@ use tokio::time::sleep;
 use crate::Trial;
 use crate::suite::case::cases;
 use crate::suite::failure::ensure;
-use crate::trial::locking::{Ending, Holding, Locking};
+use crate::trial::client_checks::{Ending, Holding, Locking};
 
 cases! { "client_restart":
     a_waiter_gets_the_lock_even_after_a_restart needs Restart,

@@ -7,8 +7,8 @@ use tokio::time::sleep;
 use crate::Trial;
 use crate::suite::case::cases;
 use crate::suite::failure::ensure;
-use crate::trial::locking::{Holding, Locking};
-use crate::trial::polls::poll_times;
+use crate::trial::cancellation::poll_times;
+use crate::trial::client_checks::{Holding, Locking};
 
 cases! { "client_waiting":
     a_waiter_gets_the_lock_when_it_is_released,

@@ -6,7 +6,7 @@ use tokio::time::sleep;
 
 use crate::suite::case::cases;
 use crate::suite::failure::{ensure, refute, too_slow};
-use crate::trial::locking::{Ending, Locking};
+use crate::trial::client_checks::{Ending, Locking};
 use crate::{Contender, Trial};
 
 cases! { "looking":

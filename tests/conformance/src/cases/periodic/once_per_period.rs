@@ -9,7 +9,7 @@ use tokio::sync::oneshot;
 use crate::Trial;
 use crate::suite::case::cases;
 use crate::suite::failure::ensure;
-use crate::trial::locking::{Ending, Locking};
+use crate::trial::client_checks::{Ending, Locking};
 use crate::trial::watermarks::PERIOD;
 
 cases! { "once_per_period":

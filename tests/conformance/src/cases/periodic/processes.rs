@@ -5,8 +5,8 @@ use std::time::Duration;
 use tokio::time::{sleep, timeout};
 
 use crate::process::Process;
-use crate::process::given_order::GivenOrder;
-use crate::process::orders::{Answer, Task};
+use crate::process::pending_request::GivenOrder;
+use crate::process::protocol::{Answer, Task};
 use crate::process::workloads::{PeriodicJob, Temporary};
 use crate::suite::case::cases;
 use crate::suite::failure::{ensure, is_expiry, too_slow};

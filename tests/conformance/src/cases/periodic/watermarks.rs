@@ -3,7 +3,7 @@ use lock_core::{Backend, ErrorKind, FencingToken, LockName, Restart};
 
 use crate::suite::case::cases;
 use crate::suite::failure::ensure;
-use crate::trial::locking::Ending;
+use crate::trial::client_checks::Ending;
 use crate::{Network, Trial};
 
 cases! { "watermarks":

@@ -13,7 +13,7 @@ use crate::Trial;
 use crate::suite::case::cases;
 use crate::suite::failure::{Evidence, ensure, fail, fail_with_error, refute};
 use crate::suite::service::Network;
-use crate::trial::locking::{Ending, Holding, Locking, ensure_held};
+use crate::trial::client_checks::{Ending, Holding, Locking, ensure_held};
 
 cases! { "elections":
     an_observer_starts_with_the_current_state since 3,

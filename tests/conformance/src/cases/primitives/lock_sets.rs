@@ -5,7 +5,7 @@ use tokio::time::sleep;
 use crate::Trial;
 use crate::suite::case::cases;
 use crate::suite::failure::{ensure, refute, too_slow};
-use crate::trial::locking::{Ending, Holding, Locking, ensure_held};
+use crate::trial::client_checks::{Ending, Holding, Locking, ensure_held};
 
 cases! { "lock_sets":
     sets_in_opposite_order_both_finish since 3,

@@ -8,7 +8,7 @@ use tokio::time::sleep;
 use crate::Trial;
 use crate::suite::case::cases;
 use crate::suite::failure::{ensure, refute};
-use crate::trial::locking::{Ending, Holding, Locking};
+use crate::trial::client_checks::{Ending, Holding, Locking};
 
 cases! { "semaphores":
     all_permits_are_granted_and_no_more since 3,

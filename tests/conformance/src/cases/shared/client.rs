@@ -9,7 +9,7 @@ use tokio::time::sleep;
 use crate::Trial;
 use crate::suite::case::cases;
 use crate::suite::failure::ensure;
-use crate::trial::locking::{Ending, Holding, Locking};
+use crate::trial::client_checks::{Ending, Holding, Locking};
 
 cases! { "shared_client":
     a_writer_acquires_under_a_stream_of_readers since 4 needs Shared,

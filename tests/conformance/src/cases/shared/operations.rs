@@ -4,7 +4,7 @@ use tokio::time::sleep;
 
 use crate::suite::case::cases;
 use crate::suite::failure::ensure;
-use crate::trial::locking::Ending;
+use crate::trial::client_checks::Ending;
 use crate::{Contender, Trial};
 
 cases! { "shared_operations":

@@ -11,7 +11,7 @@ use tokio::time::{sleep, timeout};
 use crate::Seed;
 use crate::history::What;
 use crate::history::recorder::{Acquisition, Recorder};
-use crate::trial::locking::Ending;
+use crate::trial::client_checks::Ending;
 
 /// Many tasks that fight for a few locks. They hold them for a moment, give up waiting, give them back early or late or by
 /// dropping the guard, extend them, let a lease run out, and forget a guard.

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use crate::Seed;
 use crate::history::Line;
 use crate::history::error_kind::kind;
-use crate::process::crowd::Crowd;
+use crate::process::workloads::stress::Crowd;
 use crate::process::workloads::{Bank, PeriodicJob, PermitCycles};
 
 /// A line on a process's standard input.

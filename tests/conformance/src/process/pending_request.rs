@@ -8,7 +8,7 @@ use tokio::time::timeout;
 
 use crate::Trial;
 use crate::process::Heard;
-use crate::process::orders::Answer;
+use crate::process::protocol::Answer;
 use crate::suite::failure::{Evidence, fail, fail_with_error, is_expiry, too_slow};
 
 /// The case's line that a failure is reported at.

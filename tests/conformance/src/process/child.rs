@@ -11,8 +11,8 @@ use tokio::sync::{mpsc, watch};
 
 use crate::history::recorder::Recorder;
 use crate::history::{Became, Line, What};
-use crate::process::crowd::Crowd;
-use crate::process::orders::{Answer, Order, Said, Task};
+use crate::process::protocol::{Answer, Order, Said, Task};
+use crate::process::workloads::stress::Crowd;
 use crate::suite::failure::Raised;
 use crate::trial::instance::Instance;
 
