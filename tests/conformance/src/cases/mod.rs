@@ -59,7 +59,7 @@ mod tests {
 
     use super::*;
     use crate::Service;
-    use crate::suite::need::Offer;
+    use crate::suite::need::Environment;
 
     #[test]
     fn no_two_cases_have_the_same_name() {
@@ -71,7 +71,7 @@ mod tests {
     fn every_number_of_the_contract_has_three_cases_that_any_backend_runs() {
         let least = Capabilities::new(Scope::Process, "nothing");
         let service = Service::new(MemoryBackend::new);
-        let least = Offer {
+        let least = Environment {
             capabilities: &least,
             service: &service,
             has_processes: false,
@@ -80,7 +80,7 @@ mod tests {
         };
         for number in 1..=10 {
             let group = format!("{number}_");
-            let cases = all().filter(|case| case.name().starts_with(&group) && case.skipped_by(&least).is_none());
+            let cases = all().filter(|case| case.name().starts_with(&group) && case.skip_reason(&least).is_none());
             assert!(cases.count() >= 3, "{number}");
         }
     }

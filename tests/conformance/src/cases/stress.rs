@@ -10,16 +10,16 @@ use tokio::time::{sleep, timeout};
 
 use crate::history::ghosts::Limits;
 use crate::history::oracles::Violation;
-use crate::history::prober::Probed;
+use crate::history::prober::ProbeResults;
 use crate::history::recorder::Recorder;
 use crate::history::{Became, Event, History, Line, ProcessEvent, What};
 use crate::process::Process;
-use crate::process::pending_request::GivenOrder;
-use crate::process::protocol::{Answer, Task};
-use crate::process::workloads::stress::Crowd;
+use crate::process::pending_request::PendingRequest;
+use crate::process::protocol::{Command, Response};
+use crate::process::workloads::stress::StressWorkload;
 use crate::suite::case::cases;
-use crate::suite::failure::{Evidence, Raised, ensure, fail, too_slow};
-use crate::trial::client_checks::Locking;
+use crate::suite::failure::{AttemptFailure, Evidence, ensure, fail, too_slow};
+use crate::trial::client_checks::LockChecks;
 use crate::{Seed, Trial};
 
 cases! { "stress":
@@ -47,27 +47,27 @@ async fn run_tasks(t: &Trial, seed: Seed, tasks: usize, has_readers: bool) {
     let _seeded = seed.seed_thread();
     let recorder = Recorder::new(t.clock().clone());
     let names = ["/a", "/b", "/c", "/d"].map(|end| t.name_with(end)).to_vec();
-    let crowd = Crowd {
+    let crowd = StressWorkload {
         tasks,
         has_readers,
         rounds: Some(ROUNDS),
-        moment: Duration::from_millis(3),
+        hold: Duration::from_millis(3),
         ttl: t.steady_ttl(),
         ..crowd(t, seed, &names)
     };
-    let prober = t.probing(&names);
+    let prober = t.start_prober(&names);
     let clients: Vec<_> = (0..4).map(|_| t.client()).collect();
-    let failures = crowd.lives(&clients, &recorder, &watch::Sender::new(false).subscribe()).await;
+    let failures = crowd.run(&clients, &recorder, &watch::Sender::new(false).subscribe()).await;
     for client in &clients {
-        let left = client.close(t.patience()).await;
+        let left = client.close(t.wait_limit()).await;
         ensure!(left.is_empty(), "a client failed to release {left:?}; {seed}");
     }
     recorder.becomes(Became::Closed);
-    let grants = judged(t, recorder.lines(), prober.ends(t).await, crowd.ttl, seed);
+    let grants = judged(t, recorder.lines(), prober.finish(t).await, crowd.ttl, seed);
     // Checked after the history, since a failure may only follow from what that shows.
-    let failures = failures.into_iter().map(|failure| Raised::from(failure.into_panic()));
+    let failures = failures.into_iter().map(|failure| AttemptFailure::from(failure.into_panic()));
     // One that is retried must not hide one that is not.
-    if let Some(failure) = failures.min_by_key(|failure| failure.may_be_slowness) {
+    if let Some(failure) = failures.min_by_key(|failure| failure.is_retryable) {
         std::panic::resume_unwind(Box::new(failure));
     }
     all_can_be_had(t, &names).await;
@@ -91,8 +91,8 @@ async fn the_history_of_paused_and_killed_readers_is_sound(t: &Trial) {
 
 async fn run_processes(t: &Trial, seed: Seed, processes: usize, disturbances: usize, has_readers: bool) {
     let names = ["/a", "/b", "/c"].map(|end| t.name_with(end)).to_vec();
-    let crowd = Crowd { tasks: 4, has_readers, ttl: t.ttl(), moment: t.ttl() / 8, ..crowd(t, seed, &names) };
-    let prober = t.probing(&names);
+    let crowd = StressWorkload { tasks: 4, has_readers, ttl: t.ttl(), hold: t.ttl() / 8, ..crowd(t, seed, &names) };
+    let prober = t.start_prober(&names);
     let mut town = Town::new(t, crowd);
     let mut rng = seed.rng(usize::MAX);
     for _ in 0..processes {
@@ -106,7 +106,7 @@ async fn run_processes(t: &Trial, seed: Seed, processes: usize, disturbances: us
     let (ttl, Limits { lives, late }) = (town.crowd.ttl, limits(t, town.crowd.ttl, Duration::ZERO));
     // What the killed ones had is over by then.
     t.clock().sleep_until(undisturbed + late + lives).await;
-    judged(t, town.lines, prober.ends(t).await, ttl, seed);
+    judged(t, town.lines, prober.finish(t).await, ttl, seed);
     ensure!(failures.is_empty(), "{}; {seed}", failures.join("; "));
     all_can_be_had(t, &names).await;
 }
@@ -122,7 +122,7 @@ const LAST: usize = 100;
 /// The processes of a run, and what they and this one have told.
 struct Town<'a> {
     t: &'a Trial,
-    crowd: Crowd,
+    crowd: StressWorkload,
     processes: Vec<Citizen>,
     born: u32,
     tell: mpsc::UnboundedSender<Line>,
@@ -133,11 +133,11 @@ struct Town<'a> {
 struct Citizen {
     number: u32,
     process: Process,
-    life: GivenOrder,
+    life: PendingRequest,
 }
 
 impl<'a> Town<'a> {
-    fn new(t: &'a Trial, crowd: Crowd) -> Self {
+    fn new(t: &'a Trial, crowd: StressWorkload) -> Self {
         let (tell, told) = mpsc::unbounded_channel();
         Self { t, crowd, processes: Vec::new(), born: 0, tell, told, lines: Vec::new() }
     }
@@ -146,10 +146,10 @@ impl<'a> Town<'a> {
         self.born += 1;
         let (number, tell) = (self.born, self.tell.clone());
         // The receiver lives as long as the processes.
-        let mut process = self.t.process_telling(move |line| _ = tell.send(line));
-        let crowd = Crowd { first: number as usize * self.crowd.tasks, ..self.crowd.clone() };
-        let life = process.gives("run workload", Task::Crowd { process: number, crowd });
-        let life = life.with_patience(self.t.patience() * 4);
+        let mut process = self.t.recorded_process(move |line| _ = tell.send(line));
+        let crowd = StressWorkload { first_task: number as usize * self.crowd.tasks, ..self.crowd.clone() };
+        let life = process.send("run workload", Command::RunStress { process: number, workload: crowd });
+        let life = life.with_timeout(self.t.wait_limit() * 4);
         self.processes.push(Citizen { number, process, life });
     }
 
@@ -157,7 +157,7 @@ impl<'a> Town<'a> {
     async fn one_is_disturbed(&mut self, rng: &mut Rng) {
         sleep(self.t.ttl().mul_f64(rng.f64() / 2.0)).await;
         let t = self.t;
-        let holder = match timeout(t.patience(), self.next_holder()).await {
+        let holder = match timeout(t.wait_limit(), self.next_holder()).await {
             Ok(holder) => holder,
             Err(_) => self.gets_nothing(),
         };
@@ -166,15 +166,15 @@ impl<'a> Town<'a> {
         if rng.bool() {
             let mut dead = self.processes.swap_remove(at);
             self.lines.push(ProcessEvent::new(t.clock().now(), dead.number, Became::Stopped).into());
-            let at = dead.process.is_killed();
+            let at = dead.process.kill();
             self.lines.push(ProcessEvent::new(at, dead.number, Became::Dead).into());
             self.one_more();
             return;
         }
         self.lines.push(ProcessEvent::new(t.clock().now(), holder, Became::Stopped).into());
-        self.processes[at].process.is_stopped();
+        self.processes[at].process.pause();
         sleep(t.ttl().mul_f64(rng.f64() * 2.0)).await;
-        self.processes[at].process.goes_on();
+        self.processes[at].process.resume();
         self.lines.push(ProcessEvent::new(t.clock().now(), holder, Became::Running).into());
     }
 
@@ -210,7 +210,7 @@ impl<'a> Town<'a> {
         let last = self.lines[self.lines.len().saturating_sub(LAST)..].iter().map(|line| format!("\n  {line}"));
         let message = format!(
             "no process acquired a lock within {:?}; last events:{}",
-            self.t.patience(),
+            self.t.wait_limit(),
             last.collect::<String>()
         );
         fail(Location::caller(), Evidence::Silence, message)
@@ -219,16 +219,16 @@ impl<'a> Town<'a> {
     /// All of them end and give back what they have. What went wrong in them.
     async fn ends(&mut self) -> Vec<String> {
         for citizen in &mut self.processes {
-            citizen.process.gives("end", Task::EndCrowd);
+            citizen.process.send("end", Command::EndStress);
         }
         let mut failures = Vec::new();
         for mut citizen in std::mem::take(&mut self.processes) {
             let at = Location::caller();
-            match citizen.life.answer(at).await {
-                Answer::CrowdEnded { failure } => failures.extend(failure),
+            match citizen.life.response(at).await {
+                Response::StressEnded { failure } => failures.extend(failure),
                 other => citizen.life.fail(at, "its workload to finish", &other),
             }
-            let at = citizen.process.exits().await;
+            let at = citizen.process.exit().await;
             self.lines.push(ProcessEvent::new(at, citizen.number, Became::Dead).into());
         }
         while let Ok(line) = self.told.try_recv() {
@@ -239,23 +239,23 @@ impl<'a> Town<'a> {
 }
 
 /// A crowd on these locks, as both cases have it.
-fn crowd(t: &Trial, seed: Seed, names: &[LockName]) -> Crowd {
-    Crowd {
+fn crowd(t: &Trial, seed: Seed, names: &[LockName]) -> StressWorkload {
+    StressWorkload {
         seed,
-        first: 0,
+        first_task: 0,
         tasks: 0,
         rounds: None,
         names: names.to_vec(),
         ttl: t.ttl(),
         short_ttl: t.ttl(),
-        moment: Duration::ZERO,
-        wait: t.patience() * 4,
+        hold: Duration::ZERO,
+        wait: t.wait_limit() * 4,
         has_readers: false,
     }
 }
 
 /// Ends the case unless everything is as it has to be. How often a lock was granted.
-fn judged(t: &Trial, lines: Vec<Line>, probed: Probed, ttl: Duration, seed: Seed) -> usize {
+fn judged(t: &Trial, lines: Vec<Line>, probed: ProbeResults, ttl: Duration, seed: Seed) -> usize {
     let probes = probed.probes.into_iter().map(Line::from);
     let history = History::new(lines.into_iter().chain(probes));
     let mut violations = history.violations();
@@ -266,12 +266,12 @@ fn judged(t: &Trial, lines: Vec<Line>, probed: Probed, ttl: Duration, seed: Seed
 
 /// What a grant of `ttl` may outlive, on a machine that was behind by `lag` at some moment.
 fn limits(t: &Trial, ttl: Duration, lag: Duration) -> Limits {
-    let lives = t.over_at(BootTime::from_boot(Duration::ZERO), ttl).since_boot();
+    let lives = t.expired_by(BootTime::from_boot(Duration::ZERO), ttl).since_boot();
     Limits { lives, late: LATE + lag * 4 }
 }
 
 async fn all_can_be_had(t: &Trial, names: &[LockName]) {
     for name in names {
-        t.client().lock(name.as_str()).ttl(t.long_ttl()).wait(t.patience()).can_be_had().await;
+        t.client().lock(name.as_str()).ttl(t.long_ttl()).wait(t.wait_limit()).acquires_and_releases().await;
     }
 }

@@ -14,12 +14,12 @@ const PERIOD: Duration = Duration::from_millis(50);
 /// Asks the service again and again who holds which lock, on behalf of nobody.
 pub(crate) struct Prober {
     stop: oneshot::Sender<()>,
-    running: JoinHandle<Probed>,
+    running: JoinHandle<ProbeResults>,
 }
 
 /// What a [`Prober`] has found.
 #[derive(Debug, Default)]
-pub(crate) struct Probed {
+pub(crate) struct ProbeResults {
     pub(crate) probes: Vec<Probe>,
     /// By how much this machine was behind when it was slowest.
     pub(crate) lag: Duration,
@@ -27,11 +27,11 @@ pub(crate) struct Probed {
 
 impl Trial {
     /// Begins to ask for the holders of these locks.
-    pub(crate) fn probing(&self, names: &[LockName]) -> Prober {
+    pub(crate) fn start_prober(&self, names: &[LockName]) -> Prober {
         let (stop, mut stopped) = oneshot::channel();
         let (trial, names, backend) = (self.clone(), names.to_vec(), self.open());
         let running = tokio::spawn(async move {
-            let mut probed = Probed::default();
+            let mut probed = ProbeResults::default();
             while stopped.try_recv() == Err(oneshot::error::TryRecvError::Empty) {
                 for name in &names {
                     let sent = trial.clock().now();
@@ -70,10 +70,10 @@ impl Trial {
 
 impl Prober {
     /// What was found, after one more look.
-    pub(crate) async fn ends(self, t: &Trial) -> Probed {
+    pub(crate) async fn finish(self, t: &Trial) -> ProbeResults {
         sleep(PERIOD * 2).await;
         drop(self.stop);
-        match t.soon(self.running, "the last probe of the service").await {
+        match t.wait_for(self.running, "the last probe of the service").await {
             Ok(probed) => probed,
             Err(ended) => std::panic::resume_unwind(ended.into_panic()),
         }

@@ -11,9 +11,9 @@ use tokio::sync::{mpsc, watch};
 
 use crate::history::recorder::Recorder;
 use crate::history::{Became, Line, What};
-use crate::process::protocol::{Answer, Order, Said, Task};
-use crate::process::workloads::stress::Crowd;
-use crate::suite::failure::Raised;
+use crate::process::protocol::{Command, Order, Response, Said};
+use crate::process::workloads::stress::StressWorkload;
+use crate::suite::failure::AttemptFailure;
 use crate::trial::instance::Instance;
 
 /// The variable that turns this binary into such a process, and says where the service is.
@@ -65,8 +65,8 @@ impl Serving {
             let order: Order = serde_json::from_str(&line).expect("invalid command from the parent process");
             match order.task {
                 // At once and from here: nothing that is under way in the runtime comes before it.
-                Task::Stand => says(order.number, answer(self.stands())),
-                Task::Exit => std::process::exit(0),
+                Command::Stand => says(order.number, answer(self.stands())),
+                Command::Exit => std::process::exit(0),
                 // The receiver lives as long as the process.
                 _ => _ = orders.send(order),
             }
@@ -76,73 +76,73 @@ impl Serving {
 
     async fn does(self, order: Order) {
         let answer = match order.task {
-            Task::Acquire { name, ttl } => self.acquires(order.number, &self.lock(&name, ttl)).await,
-            Task::TryAcquire { name, ttl } => {
+            Command::Acquire { name, ttl } => self.acquires(order.number, &self.lock(&name, ttl)).await,
+            Command::TryAcquire { name, ttl } => {
                 let tried = self.lock(&name, ttl).try_acquire().await;
-                answer(tried.map(|guard| guard.map_or(Answer::Refused, |guard| self.holds(guard))))
+                answer(tried.map(|guard| guard.map_or(Response::Refused, |guard| self.holds(guard))))
             }
-            Task::Extend => answer(self.extends().await),
-            Task::Release => answer(self.releases().await),
-            Task::Churn { process, name, ttl } => {
+            Command::Extend => answer(self.extends().await),
+            Command::Release => answer(self.releases().await),
+            Command::Churn { process, name, ttl } => {
                 let recorder = recorder(process);
                 answer(self.churns(&recorder, &name, ttl).await)
             }
-            Task::Crowd { process, crowd } => self.is_a_crowd(&recorder(process), &crowd).await,
-            Task::CyclePermits(cycles) => {
-                answer(cycles.run(&self.client, |line| say(&Said::Told(line))).await.map(|()| Answer::Done))
+            Command::RunStress { process, workload: crowd } => self.is_a_crowd(&recorder(process), &crowd).await,
+            Command::CyclePermits(cycles) => {
+                answer(cycles.run(&self.client, |line| say(&Said::History(line))).await.map(|()| Response::Done))
             }
-            Task::Transfer { bank, seed, number, count } => {
-                answer(bank.transfer(&self.client, seed, number, count).await.map(|()| Answer::Done))
+            Command::Transfer { bank, seed, number, count } => {
+                answer(bank.transfer(&self.client, seed, number, count).await.map(|()| Response::Done))
             }
-            Task::RunOncePer { job, time, period, host } => {
+            Command::RunOncePer { job, time, period, host } => {
                 self.clock.jump(time.saturating_sub(self.clock.unix_time()));
-                answer(job.run(&self.client, period, host).await.map(|()| Answer::Done))
+                answer(job.run(&self.client, period, host).await.map(|()| Response::Done))
             }
-            Task::EndCrowd => {
+            Command::EndStress => {
                 self.end_of_crowd.send_replace(true);
                 return;
             }
-            Task::Stand | Task::Exit => unreachable!("whoever reads the orders does these"),
+            Command::Stand | Command::Exit => unreachable!("whoever reads the orders does these"),
         };
         says(order.number, answer);
     }
 
-    async fn acquires(&self, order: u64, lock: &Lock) -> Answer {
-        let answered = self.backend.next_answer();
+    async fn acquires(&self, order: u64, lock: &Lock) -> Response {
+        let answered = self.backend.next_acquire_response();
         let mut acquired = std::pin::pin!(lock.acquire());
         let ended = tokio::select! {
             biased;
             ended = &mut acquired => ended,
             () = answered => {
-                says(order, Answer::Waits);
+                says(order, Response::Waits);
                 acquired.await
             }
         };
         answer(ended.map(|guard| self.holds(guard)))
     }
 
-    fn holds(&self, guard: LockGuard) -> Answer {
+    fn holds(&self, guard: LockGuard) -> Response {
         let token = guard.token();
         *self.guard.lock().unwrap_or_else(PoisonError::into_inner) = Some(Arc::new(guard));
-        Answer::Granted { token }
+        Response::Granted { token }
     }
 
-    fn stands(&self) -> Result<Answer> {
+    fn stands(&self) -> Result<Response> {
         let guard = self.guard()?;
-        Ok(Answer::Stands { is_held: guard.is_held(), is_lost: guard.state() == LeaseState::Lost })
+        Ok(Response::Stands { is_held: guard.is_held(), is_lost: guard.state() == LeaseState::Lost })
     }
 
-    async fn extends(&self) -> Result<Answer> {
+    async fn extends(&self) -> Result<Response> {
         let guard = self.guard()?;
-        guard.extend(guard.ttl()).await.map(|()| Answer::Extended)
+        guard.extend(guard.ttl()).await.map(|()| Response::Extended)
     }
 
-    async fn releases(&self) -> Result<Answer> {
+    async fn releases(&self) -> Result<Response> {
         let release = self.guard()?.release().await?;
-        Ok(Answer::Released { was_held: release == Release::Released })
+        Ok(Response::Released { was_held: release == Release::Released })
     }
 
-    async fn churns(&self, recorder: &Recorder, name: &LockName, ttl: Duration) -> Result<Answer> {
+    async fn churns(&self, recorder: &Recorder, name: &LockName, ttl: Duration) -> Result<Response> {
         loop {
             let acquisition = recorder.asks(name);
             match self.lock(name, ttl).acquire().await {
@@ -158,13 +158,14 @@ impl Serving {
         }
     }
 
-    async fn is_a_crowd(&self, recorder: &Recorder, crowd: &Crowd) -> Answer {
-        let failures = crowd.lives(std::slice::from_ref(&self.client), recorder, &self.end_of_crowd.subscribe()).await;
+    async fn is_a_crowd(&self, recorder: &Recorder, crowd: &StressWorkload) -> Response {
+        let failures = crowd.run(std::slice::from_ref(&self.client), recorder, &self.end_of_crowd.subscribe()).await;
         if self.client.close(CLOSING).await.is_empty() {
             recorder.becomes(Became::Closed);
         }
-        let failure = failures.into_iter().next().map(|ended| Raised::from(ended.into_panic()).failure.to_string());
-        Answer::CrowdEnded { failure }
+        let failure =
+            failures.into_iter().next().map(|ended| AttemptFailure::from(ended.into_panic()).failure.to_string());
+        Response::StressEnded { failure }
     }
 
     fn lock(&self, name: &LockName, ttl: Duration) -> Lock {
@@ -178,15 +179,15 @@ impl Serving {
 }
 
 fn recorder(process: u32) -> Recorder {
-    Recorder::of_process(Clock::system(), process, |line: &Line| say(&Said::Told(line.clone())))
+    Recorder::of_process(Clock::system(), process, |line: &Line| say(&Said::History(line.clone())))
 }
 
-fn answer(ended: Result<Answer>) -> Answer {
-    ended.unwrap_or_else(|error| Answer::Failed { kind: error.kind(), message: error.to_string() })
+fn answer(ended: Result<Response>) -> Response {
+    ended.unwrap_or_else(|error| Response::Failed { kind: error.kind(), message: error.to_string() })
 }
 
-fn says(number: u64, answer: Answer) {
-    say(&Said::Answer { number, answer });
+fn says(number: u64, answer: Response) {
+    say(&Said::Response { number, answer });
 }
 
 /// It has to be in the pipe, where it outlives this process, before anything else happens.

@@ -9,7 +9,7 @@ use std::collections::HashMap;
 use std::fmt;
 use std::io::{BufRead, BufReader, Write};
 use std::panic::{Location, resume_unwind};
-use std::process::{Child, ChildStdin, ChildStdout, Command, Stdio};
+use std::process::{Child, ChildStdin, ChildStdout, Stdio};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::thread::JoinHandle;
 use std::time::Duration;
@@ -22,8 +22,8 @@ use tokio::time::sleep;
 use crate::Trial;
 use crate::history::Line;
 use crate::process::child::ADDRESS;
-use crate::process::pending_request::GivenOrder;
-use crate::process::protocol::{Answer, Order, Said, Task};
+use crate::process::pending_request::PendingRequest;
+use crate::process::protocol::{Command, Order, Response, Said};
 
 /// The case's line that a failure is reported at.
 type At = &'static Location<'static>;
@@ -51,7 +51,7 @@ const LOOKS_AGAIN_AFTER: Duration = Duration::from_millis(5);
 #[derive(Debug, Default)]
 pub(crate) struct Heard {
     /// Which order each waiting caller gave.
-    waiting: HashMap<u64, mpsc::UnboundedSender<Answer>>,
+    waiting: HashMap<u64, mpsc::UnboundedSender<Response>>,
     /// Why nobody listens any more.
     end: Option<String>,
 }
@@ -59,14 +59,14 @@ pub(crate) struct Heard {
 impl Trial {
     /// Another process, that can ask for the case's lock with a ttl that outlives the case.
     pub(crate) fn process(&self) -> Process {
-        self.process_telling(|_| {})
+        self.recorded_process(|_| {})
     }
 
     /// A process whose part of the history goes to `tell`, line by line, when it has just happened.
-    pub(crate) fn process_telling(&self, tell: impl FnMut(Line) + Send + 'static) -> Process {
+    pub(crate) fn recorded_process(&self, tell: impl FnMut(Line) + Send + 'static) -> Process {
         let address = self.service().address.as_ref().expect("the case does not declare Need::Processes");
         let program = std::env::current_exe().expect("failed to find the current executable");
-        let mut command = Command::new(program);
+        let mut command = std::process::Command::new(program);
         command.env(ADDRESS, address).stdin(Stdio::piped()).stdout(Stdio::piped());
         let mut child = command.spawn().expect("failed to spawn a child process");
         let (orders, said) = (child.stdin.take().expect("it is a pipe"), child.stdout.take().expect("it is a pipe"));
@@ -93,8 +93,8 @@ fn listen(pid: Pid, said: ChildStdout, heard: &Mutex<Heard>, mut tell: impl FnMu
             Err(error) => break format!("cannot read its output: {error}"),
         }
         match serde_json::from_str(&line) {
-            Ok(Said::Told(line)) => tell(line),
-            Ok(Said::Answer { number, answer }) => {
+            Ok(Said::History(line)) => tell(line),
+            Ok(Said::Response { number, answer }) => {
                 let waiting = lock(heard).waiting.get(&number).cloned();
                 // A case does not have to wait for every answer.
                 let _ = waiting.map(|waiting| waiting.send(answer));
@@ -146,31 +146,31 @@ impl Process {
     #[track_caller]
     pub(crate) fn acquires(&mut self) -> impl Future<Output = FencingToken> {
         let at = Location::caller();
-        let given = self.begins_to_acquire();
+        let given = self.starts_acquiring();
         async move { given.gets_the_lock_at(at).await }
     }
 
     /// Asks for the lock and waits for it, in its own time.
-    pub(crate) fn begins_to_acquire(&mut self) -> GivenOrder {
-        let task = Task::Acquire { name: self.name.clone(), ttl: self.ttl };
-        self.gives("acquire", task)
+    pub(crate) fn starts_acquiring(&mut self) -> PendingRequest {
+        let task = Command::Acquire { name: self.name.clone(), ttl: self.ttl };
+        self.send("acquire", task)
     }
 
     /// Asks once, and is told that somebody else has the lock.
     #[track_caller]
     pub(crate) fn is_refused(&mut self) -> impl Future<Output = ()> {
-        let task = Task::TryAcquire { name: self.name.clone(), ttl: self.ttl };
-        self.answers(Location::caller(), "try_acquire", task, Answer::Refused)
+        let task = Command::TryAcquire { name: self.name.clone(), ttl: self.ttl };
+        self.answers(Location::caller(), "try_acquire", task, Response::Refused)
     }
 
     /// Extends, and is told that the lock is lost.
     #[track_caller]
-    pub(crate) fn has_lost(&mut self) -> impl Future<Output = ()> {
+    pub(crate) fn extend_reports_lost(&mut self) -> impl Future<Output = ()> {
         let at = Location::caller();
-        let mut given = self.gives("extend", Task::Extend);
+        let mut given = self.send("extend", Command::Extend);
         async move {
-            match given.answer(at).await {
-                Answer::Failed { kind: ErrorKind::Lost, .. } => {}
+            match given.response(at).await {
+                Response::Failed { kind: ErrorKind::Lost, .. } => {}
                 other => given.fail(at, "extend to report the lock as lost", &other),
             }
         }
@@ -179,36 +179,36 @@ impl Process {
     /// Releases, and is told that this ended its grant.
     #[track_caller]
     pub(crate) fn releases(&mut self) -> impl Future<Output = ()> {
-        self.answers(Location::caller(), "release", Task::Release, Answer::Released { was_held: true })
+        self.answers(Location::caller(), "release", Command::Release, Response::Released { was_held: true })
     }
 
     /// Releases, and is told that it held nothing.
     #[track_caller]
-    pub(crate) fn has_nothing_to_release(&mut self) -> impl Future<Output = ()> {
-        self.answers(Location::caller(), "release", Task::Release, Answer::Released { was_held: false })
+    pub(crate) fn release_reports_not_held(&mut self) -> impl Future<Output = ()> {
+        self.answers(Location::caller(), "release", Command::Release, Response::Released { was_held: false })
     }
 
     /// Says how it stands with the lock, before it does anything else. If it is stopped, it does so as soon as it goes on.
-    pub(crate) fn says_how_it_stands(&mut self) -> GivenOrder {
-        self.gives("check lease", Task::Stand)
+    pub(crate) fn checks_lease(&mut self) -> PendingRequest {
+        self.send("check lease", Command::Stand)
     }
 
     /// Keeps taking the lock and giving it back, as fast as possible.
-    pub(crate) fn churns(&mut self) -> GivenOrder {
-        let task = Task::Churn { process: self.number(), name: self.name.clone(), ttl: self.ttl };
-        self.gives("churn", task)
+    pub(crate) fn churns(&mut self) -> PendingRequest {
+        let task = Command::Churn { process: self.number(), name: self.name.clone(), ttl: self.ttl };
+        self.send("churn", task)
     }
 
     fn answers(
         &mut self,
         at: At,
         what: &'static str,
-        task: Task,
-        expected: Answer,
+        task: Command,
+        expected: Response,
     ) -> impl Future<Output = ()> + use<> {
-        let mut given = self.gives(what, task);
+        let mut given = self.send(what, task);
         async move {
-            let answer = given.answer(at).await;
+            let answer = given.response(at).await;
             if answer != expected {
                 given.fail(at, &format!("{expected:?}"), &answer);
             }
@@ -216,7 +216,7 @@ impl Process {
     }
 
     /// Gives an order.
-    pub(crate) fn gives(&mut self, what: &'static str, task: Task) -> GivenOrder {
+    pub(crate) fn send(&mut self, what: &'static str, task: Command) -> PendingRequest {
         self.given += 1;
         let (sender, answers) = mpsc::unbounded_channel();
         let sent = self.trial.clock().now();
@@ -227,7 +227,7 @@ impl Process {
             lock(&self.heard).waiting.remove(&self.given);
         }
         let (trial, who, heard) = (self.trial.clone(), self.who.clone(), Arc::clone(&self.heard));
-        GivenOrder { patience: trial.patience(), trial, who, what, sent, answers, heard }
+        PendingRequest { patience: trial.wait_limit(), trial, who, what, sent, answers, heard }
     }
 
     /// The process's number in a history.
@@ -236,7 +236,7 @@ impl Process {
     }
 
     /// Stops it in the middle of whatever it does. When this ends, no thread of it runs.
-    pub(crate) fn is_stopped(&mut self) {
+    pub(crate) fn pause(&mut self) {
         self.signal(Signal::STOP);
         // A process that has ended meanwhile counts as stopped, and is left for `Drop` to reap.
         let options = WaitIdOptions::STOPPED | WaitIdOptions::EXITED | WaitIdOptions::NOWAIT;
@@ -245,14 +245,14 @@ impl Process {
     }
 
     /// Lets it go on.
-    pub(crate) fn goes_on(&mut self) {
+    pub(crate) fn resume(&mut self) {
         self.signal(Signal::CONT);
         self.tells("SIGCONT");
     }
 
     /// Kills it in the middle of whatever it does, and says when it was certainly dead. By then everything that it has
     /// said was passed on.
-    pub(crate) fn is_killed(&mut self) -> BootTime {
+    pub(crate) fn kill(&mut self) -> BootTime {
         self.child.kill().expect("it is our own child");
         self.child.wait().expect("it is our own child");
         let dead = self.trial.clock().now();
@@ -262,15 +262,15 @@ impl Process {
     }
 
     /// Ends it like a program that returns from `main`, and says when it was certainly gone.
-    pub(crate) async fn exits(&mut self) -> BootTime {
-        self.gives("exit", Task::Exit);
+    pub(crate) async fn exit(&mut self) -> BootTime {
+        self.send("exit", Command::Exit);
         let t = self.trial.clone();
         let ended = async {
             while self.child.try_wait().expect("it is our own child").is_none() {
                 sleep(LOOKS_AGAIN_AFTER).await;
             }
         };
-        t.soon(ended, "a child process to exit").await;
+        t.wait_for(ended, "a child process to exit").await;
         let dead = t.clock().now();
         self.is_heard_out();
         self.tells("exit");
@@ -320,7 +320,7 @@ mod tests {
         for (script, expected) in
             [("exit 3", "the process exited with status 3"), ("kill -9 $$", "the process was killed by signal 9")]
         {
-            let mut child = Command::new("sh").args(["-c", script]).spawn().unwrap();
+            let mut child = std::process::Command::new("sh").args(["-c", script]).spawn().unwrap();
             assert_eq!(describe_exit(Pid::from_child(&child)), expected);
             assert!(!child.wait().unwrap().success());
         }

@@ -8,7 +8,7 @@ use tokio::time::timeout;
 
 use crate::Trial;
 use crate::process::Heard;
-use crate::process::protocol::Answer;
+use crate::process::protocol::Response;
 use crate::suite::failure::{Evidence, fail, fail_with_error, is_expiry, too_slow};
 
 /// The case's line that a failure is reported at.
@@ -16,20 +16,20 @@ type At = &'static Location<'static>;
 
 /// An order that was given.
 #[derive(Debug)]
-pub(crate) struct GivenOrder {
+pub(crate) struct PendingRequest {
     pub(crate) trial: Trial,
     pub(crate) who: String,
     pub(crate) what: &'static str,
     pub(crate) sent: BootTime,
-    pub(crate) answers: mpsc::UnboundedReceiver<Answer>,
+    pub(crate) answers: mpsc::UnboundedReceiver<Response>,
     pub(crate) heard: Arc<Mutex<Heard>>,
     /// How long to wait for an answer.
     pub(crate) patience: Duration,
 }
 
-impl GivenOrder {
+impl PendingRequest {
     /// It takes long, even on a machine that is not busy.
-    pub(crate) fn with_patience(mut self, patience: Duration) -> Self {
+    pub(crate) fn with_timeout(mut self, patience: Duration) -> Self {
         self.patience = patience;
         self
     }
@@ -39,8 +39,8 @@ impl GivenOrder {
     pub(crate) fn waits(&mut self) -> impl Future<Output = ()> {
         let at = Location::caller();
         async move {
-            match self.answer(at).await {
-                Answer::Waits => {}
+            match self.response(at).await {
+                Response::Waits => {}
                 other => self.fail(at, "to wait", &other),
             }
         }
@@ -48,17 +48,17 @@ impl GivenOrder {
 
     /// Waits for the lock.
     #[track_caller]
-    pub(crate) fn gets_the_lock(self) -> impl Future<Output = FencingToken> {
+    pub(crate) fn wait_for_grant(self) -> impl Future<Output = FencingToken> {
         self.gets_the_lock_at(Location::caller())
     }
 
     pub(crate) async fn gets_the_lock_at(mut self, at: At) -> FencingToken {
         loop {
-            match self.answer(at).await {
-                Answer::Waits => {}
-                Answer::Granted { token } => return token,
+            match self.response(at).await {
+                Response::Waits => {}
+                Response::Granted { token } => return token,
                 // The lease was over before anybody came to take it.
-                Answer::Failed { kind, message } if is_expiry(kind, &message) => too_slow(message),
+                Response::Failed { kind, message } if is_expiry(kind, &message) => too_slow(message),
                 other => self.fail(at, "to be granted the lock", &other),
             }
         }
@@ -66,11 +66,11 @@ impl GivenOrder {
 
     /// It was asked how it stands with the lock, and says that it has lost it.
     #[track_caller]
-    pub(crate) fn says_it_is_lost(mut self) -> impl Future<Output = ()> {
+    pub(crate) fn reports_lost(mut self) -> impl Future<Output = ()> {
         let at = Location::caller();
         async move {
-            let answer = self.answer(at).await;
-            if answer != (Answer::Stands { is_held: false, is_lost: true }) {
+            let answer = self.response(at).await;
+            if answer != (Response::Stands { is_held: false, is_lost: true }) {
                 self.fail(at, "to detect that its lock is lost", &answer);
             }
         }
@@ -78,27 +78,27 @@ impl GivenOrder {
 
     /// It has no end, and does it until `event` comes.
     #[track_caller]
-    pub(crate) fn goes_on_until(mut self, event: impl Future<Output = ()>) -> impl Future<Output = ()> {
+    pub(crate) fn runs_until(mut self, event: impl Future<Output = ()>) -> impl Future<Output = ()> {
         let at = Location::caller();
         async move {
             tokio::select! {
                 biased;
                 () = event => {}
-                answer = self.answer(at) => self.fail(at, "to keep running", &answer),
+                answer = self.response(at) => self.fail(at, "to keep running", &answer),
             }
         }
     }
 
     /// Checks that an order that has no end has not failed.
     #[track_caller]
-    pub(crate) fn is_pending(&mut self) {
+    pub(crate) fn ensure_pending(&mut self) {
         if let Ok(answer) = self.answers.try_recv() {
             self.fail(Location::caller(), "to keep running", &answer);
         }
     }
 
     /// The next answer.
-    pub(crate) async fn answer(&mut self, at: At) -> Answer {
+    pub(crate) async fn response(&mut self, at: At) -> Response {
         let answer = timeout(self.patience, self.answers.recv()).await;
         let took = self.trial.clock().now().since(self.sent);
         match answer {
@@ -117,10 +117,10 @@ impl GivenOrder {
         }
     }
 
-    pub(crate) fn fail(&self, at: At, expected: &str, came: &Answer) -> ! {
+    pub(crate) fn fail(&self, at: At, expected: &str, came: &Response) -> ! {
         let message = format!("{} expected {expected}, got {came:?}", self.who);
         match came {
-            Answer::Failed { kind, .. } => fail_with_error(*kind, at, message),
+            Response::Failed { kind, .. } => fail_with_error(*kind, at, message),
             _ => fail(at, Evidence::Answer, message),
         }
     }

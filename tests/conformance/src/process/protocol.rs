@@ -7,19 +7,19 @@ use serde::{Deserialize, Serialize};
 use crate::Seed;
 use crate::history::Line;
 use crate::history::error_kind::kind;
-use crate::process::workloads::stress::Crowd;
+use crate::process::workloads::stress::StressWorkload;
 use crate::process::workloads::{Bank, PeriodicJob, PermitCycles};
 
 /// A line on a process's standard input.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct Order {
     pub(crate) number: u64,
-    pub(crate) task: Task,
+    pub(crate) task: Command,
 }
 
 /// What a process is told to do. It has one lock at most, beside those of its crowd.
 #[derive(Debug, Serialize, Deserialize)]
-pub(crate) enum Task {
+pub(crate) enum Command {
     /// Wait for the lock as long as it takes, and hold it.
     Acquire { name: LockName, ttl: Duration },
     /// Ask for the lock once, and hold it.
@@ -33,7 +33,7 @@ pub(crate) enum Task {
     /// Keep taking the lock and giving it back, as fast as possible. `process` is who does it in the history.
     Churn { process: u32, name: LockName, ttl: Duration },
     /// Be a crowd, until told to end.
-    Crowd { process: u32, crowd: Crowd },
+    RunStress { process: u32, workload: StressWorkload },
     /// Keep acquiring and releasing a permit.
     CyclePermits(PermitCycles),
     /// Make `count` transfers, with the randomness of process `number`.
@@ -41,7 +41,7 @@ pub(crate) enum Task {
     /// Advance the clock to this Unix `time`, and run or skip the job. The log gets `period` and `host`.
     RunOncePer { job: PeriodicJob, time: Duration, period: u32, host: usize },
     /// End the crowd and close its client.
-    EndCrowd,
+    EndStress,
     /// End like a program that returns from `main`, and give nothing back.
     Exit,
 }
@@ -50,14 +50,14 @@ pub(crate) enum Task {
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) enum Said {
     /// Of an order.
-    Answer { number: u64, answer: Answer },
+    Response { number: u64, answer: Response },
     /// Of the history.
-    Told(Line),
+    History(Line),
 }
 
 /// How an order goes.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) enum Answer {
+pub(crate) enum Response {
     /// The service knows of the claim, which waits. Another answer follows.
     Waits,
     Granted {
@@ -79,7 +79,7 @@ pub(crate) enum Answer {
         message: String,
     },
     /// The crowd has ended, and this went wrong in it.
-    CrowdEnded {
+    StressEnded {
         failure: Option<String>,
     },
 }

@@ -15,9 +15,9 @@ use crate::history::{Event, Line, What};
 use crate::trial::watermarks::PERIOD;
 
 /// A directory for the files of a case's processes. It is removed when this is dropped.
-pub(crate) struct Temporary(PathBuf);
+pub(crate) struct TempDir(PathBuf);
 
-impl Temporary {
+impl TempDir {
     pub(crate) fn create(case: &LockName) -> Self {
         let path = std::env::temp_dir().join(case.as_str());
         fs::create_dir(&path).expect("failed to create a temporary directory");
@@ -29,7 +29,7 @@ impl Temporary {
     }
 }
 
-impl Drop for Temporary {
+impl Drop for TempDir {
     fn drop(&mut self) {
         let _ = fs::remove_dir_all(&self.0);
     }

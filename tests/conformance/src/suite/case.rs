@@ -1,7 +1,7 @@
 use std::fmt;
 use std::pin::Pin;
 
-use crate::suite::need::Offer;
+use crate::suite::need::Environment;
 use crate::{Need, Trial};
 
 /// A single test case of the suite.
@@ -34,16 +34,16 @@ impl Case {
     }
 
     /// Why it is skipped for this backend and service, if it is.
-    pub(crate) fn skipped_by(&self, offer: &Offer<'_>) -> Option<String> {
+    pub(crate) fn skip_reason(&self, offer: &Environment<'_>) -> Option<String> {
         self.unmet(offer, |_| true)
     }
 
     /// Why any suite would skip it for this backend, if it would.
-    pub(crate) fn skipped_by_backend(&self, offer: &Offer<'_>) -> Option<String> {
+    pub(crate) fn skipped_by_backend(&self, offer: &Environment<'_>) -> Option<String> {
         self.unmet(offer, Need::is_of_the_backend)
     }
 
-    fn unmet(&self, offer: &Offer<'_>, counts: impl Fn(Need) -> bool) -> Option<String> {
+    fn unmet(&self, offer: &Environment<'_>, counts: impl Fn(Need) -> bool) -> Option<String> {
         let unmet = self.needs.iter().filter(|need| counts(**need) && !need.is_met_by(offer));
         let unmet: Vec<_> = unmet.map(Need::to_string).collect();
         (!unmet.is_empty()).then(|| unmet.join(", "))

@@ -64,24 +64,24 @@ impl fmt::Display for Failure {
 }
 
 /// What unwinds through a case that ends early.
-pub(crate) struct Raised {
+pub(crate) struct AttemptFailure {
     pub(crate) failure: Failure,
     /// The machine may have been too slow. This counts only if it also happens with longer times.
-    pub(crate) may_be_slowness: bool,
+    pub(crate) is_retryable: bool,
 }
 
 /// Ends the case with a failure at the line `at`.
 ///
 /// It unwinds as a failed assertion does, and past the panic hook: the suite prints it once, at the end.
 pub(crate) fn fail(at: &'static Location<'static>, evidence: Evidence, message: String) -> ! {
-    resume_unwind(Box::new(Raised::from(Failure { at: Some(at), ..Failure::new(evidence, message) })))
+    resume_unwind(Box::new(AttemptFailure::from(Failure { at: Some(at), ..Failure::new(evidence, message) })))
 }
 
 /// Ends the case because a call failed with an error of this kind. `Unavailable` is retried with longer times, since
 /// a slow machine causes it too.
 pub(crate) fn fail_with_error(kind: ErrorKind, at: &'static Location<'static>, message: String) -> ! {
     let failure = Failure { at: Some(at), ..Failure::new(Evidence::Answer, message) };
-    resume_unwind(Box::new(Raised { failure, may_be_slowness: kind == ErrorKind::Unavailable }))
+    resume_unwind(Box::new(AttemptFailure { failure, is_retryable: kind == ErrorKind::Unavailable }))
 }
 
 /// Returns whether an error reports an expired lease. It takes the parts, since a child process sends only those.
@@ -97,16 +97,16 @@ pub(crate) fn is_expiry(kind: ErrorKind, message: &str) -> bool {
 pub(crate) fn too_slow(missed: impl fmt::Display) -> ! {
     let message = format!("the machine or service is too slow for this case: {missed}");
     let failure = Failure { at: Some(Location::caller()), ..Failure::new(Evidence::Silence, message) };
-    resume_unwind(Box::new(Raised { failure, may_be_slowness: true }))
+    resume_unwind(Box::new(AttemptFailure { failure, is_retryable: true }))
 }
 
-impl From<Failure> for Raised {
+impl From<Failure> for AttemptFailure {
     fn from(failure: Failure) -> Self {
-        Self { failure, may_be_slowness: false }
+        Self { failure, is_retryable: false }
     }
 }
 
-impl From<Box<dyn Any + Send>> for Raised {
+impl From<Box<dyn Any + Send>> for AttemptFailure {
     fn from(panic: Box<dyn Any + Send>) -> Self {
         match panic.downcast::<Self>() {
             Ok(raised) => *raised,
@@ -121,18 +121,18 @@ impl From<Box<dyn Any + Send>> for Raised {
 }
 
 /// Ends the case, which is refuted: the arguments say what was found, as for `format!`.
-macro_rules! refute {
+macro_rules! bail {
     ($($found:tt)+) => {
         $crate::suite::failure::fail(::std::panic::Location::caller(), $crate::Evidence::Answer, format!($($found)+))
     };
 }
-pub(crate) use refute;
+pub(crate) use bail;
 
 /// Ends the case unless `condition` holds: the rest says what was found instead.
 macro_rules! ensure {
     ($condition:expr, $($found:tt)+) => {
         if !$condition {
-            $crate::suite::failure::refute!($($found)+);
+            $crate::suite::failure::bail!($($found)+);
         }
     };
 }

@@ -26,8 +26,8 @@ use lock_core::{Backend, Capabilities};
 use tokio::runtime::{Builder, Runtime};
 use tokio::time::timeout;
 
-use crate::suite::failure::{Evidence, Failure, Outcome, Raised};
-use crate::suite::need::Offer;
+use crate::suite::failure::{AttemptFailure, Evidence, Failure, Outcome};
+use crate::suite::need::Environment;
 use crate::suite::time_scale::Pace;
 use crate::trial::instance::Instance;
 use crate::{Case, Need, Service, Trial};
@@ -260,11 +260,11 @@ impl Suite {
         loop {
             match self.attempt(case, pace) {
                 Ok(()) => return Outcome::Passed,
-                Err(Raised { mut failure, may_be_slowness: true }) if self.is_strict => {
+                Err(AttemptFailure { mut failure, is_retryable: true }) if self.is_strict => {
                     failure.message += " (not retried in strict mode)";
                     return Outcome::Failed(failure);
                 }
-                Err(Raised { failure, may_be_slowness: true }) if tries < TRIES => {
+                Err(AttemptFailure { failure, is_retryable: true }) if tries < TRIES => {
                     on_retry(failure);
                     (tries, pace) = (tries + 1, pace.slower());
                 }
@@ -286,7 +286,7 @@ impl Suite {
         if self.is_degraded && CASES_FOR_ALL_SERVERS.contains(&case.name().as_str()) {
             return Ok(Some("needs all servers to be up".to_owned()));
         }
-        self.offers(|offer| case.skipped_by(offer))
+        self.offers(|offer| case.skip_reason(offer))
     }
 
     /// Returns the backend's capabilities, starting the service if necessary.
@@ -303,11 +303,11 @@ impl Suite {
     /// # Errors
     ///
     /// Why the service could not be started.
-    pub(crate) fn offers<T>(&self, ask: impl FnOnce(&Offer<'_>) -> T) -> Result<T, String> {
+    pub(crate) fn offers<T>(&self, ask: impl FnOnce(&Environment<'_>) -> T) -> Result<T, String> {
         let service = self.service()?;
         let capabilities = (service.open)(Duration::ZERO).capabilities();
         let has_processes = self.connect.is_some() && service.address.is_some() && !self.paused_time;
-        Ok(ask(&Offer {
+        Ok(ask(&Environment {
             capabilities: &capabilities,
             service: &service,
             has_processes,
@@ -335,7 +335,7 @@ impl Suite {
     }
 
     /// Runs the case once, on a runtime of its own.
-    fn attempt(&self, case: &Case, pace: Pace) -> Result<(), Raised> {
+    fn attempt(&self, case: &Case, pace: Pace) -> Result<(), AttemptFailure> {
         let runtime = self.runtime();
         let trial = {
             let _within = runtime.enter();
@@ -353,13 +353,13 @@ impl Suite {
                 let message = format!("the case timed out after {limit:?}");
                 Err(Failure::new(Evidence::Silence, message).into())
             }
-            Err(panic) => Err(Raised::from(panic)),
+            Err(panic) => Err(AttemptFailure::from(panic)),
         };
         runtime.block_on(trial.end());
         runtime.shutdown_background();
         ended.map_err(|raised| {
             let failure = Failure { story: trial.story().lines(), ..raised.failure };
-            Raised { failure, ..raised }
+            AttemptFailure { failure, ..raised }
         })
     }
 

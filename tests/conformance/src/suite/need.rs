@@ -43,7 +43,7 @@ pub enum Need {
 
 /// What a suite has to offer to its cases.
 #[derive(Clone, Debug)]
-pub(crate) struct Offer<'a> {
+pub(crate) struct Environment<'a> {
     pub(crate) capabilities: &'a Capabilities,
     pub(crate) service: &'a Service,
     pub(crate) has_processes: bool,
@@ -68,8 +68,8 @@ impl Need {
         )
     }
 
-    pub(crate) fn is_met_by(self, offer: &Offer<'_>) -> bool {
-        let Offer { capabilities, service, .. } = offer;
+    pub(crate) fn is_met_by(self, offer: &Environment<'_>) -> bool {
+        let Environment { capabilities, service, .. } = offer;
         match self {
             Self::Fifo => capabilities.order == Order::Fifo,
             Self::ForceRelease => capabilities.can_force_release,

@@ -97,7 +97,7 @@ fn a_case_that_found_the_machine_too_slow_is_repeated_with_longer_times() {
 
 #[test]
 fn a_panic_of_the_evict_hook_is_retried_only_if_the_lease_may_have_expired() {
-    let evicts = case(&[Need::Evict], |t| Box::pin(t.service_forgets_the_holder()));
+    let evicts = case(&[Need::Evict], |t| Box::pin(t.evict_holder()));
     let retries = |delay: Duration| {
         let evict = move |_| async move {
             tokio::time::sleep(delay).await;
@@ -122,13 +122,13 @@ fn a_claim_that_outlives_its_ttl_is_retried_only_after_a_call_that_may_have_been
         if is_waiter {
             holder.acquires().await;
         }
-        silent.tries().await;
+        silent.tries_to_acquire().await;
         silent.tells(t.clock().now(), "try_acquire", &(), Duration::from_millis(millis));
-        tokio::join!(silent.falls_silent(), async {
+        tokio::join!(silent.waits_for_expiry(), async {
             tokio::time::sleep(t.ttl() / 2).await;
             silent.claim().try_acquire_on(&silent.backend()).await.unwrap();
         });
-        crate::suite::failure::refute!("not expired");
+        crate::suite::failure::bail!("not expired");
     }
     let result = |body| {
         let suite = Suite::starting("memory", || {
@@ -149,8 +149,8 @@ fn a_slow_task_does_not_hide_the_wrong_result_of_another() {
     let both = case(&[], |t| {
         Box::pin(async {
             let slow = tokio::spawn(async { too_slow("a late response") });
-            let wrong = tokio::spawn(async { crate::suite::failure::refute!("two holders") });
-            t.all::<()>([slow, wrong]).await;
+            let wrong = tokio::spawn(async { crate::suite::failure::bail!("two holders") });
+            t.join_all::<()>([slow, wrong]).await;
         })
     });
     assert_eq!(message(memory().run_case(&both, |retry| panic!("{retry}"))), "two holders");

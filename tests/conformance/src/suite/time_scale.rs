@@ -57,7 +57,7 @@ impl Pace {
         LONG.mul_f64(self.scale).clamp(capabilities.ttl_min, capabilities.ttl_max)
     }
 
-    pub(crate) fn patience(self, capabilities: &Capabilities) -> Duration {
+    pub(crate) fn wait_limit(self, capabilities: &Capabilities) -> Duration {
         let least = Duration::from_secs(15).mul_f64(self.scale.max(1.0));
         let ttl = self.short_ttl(capabilities);
         (ttl * 10).max(least) + capabilities.longest_life(ttl).saturating_sub(ttl)
@@ -65,7 +65,7 @@ impl Pace {
 
     /// How long a whole case may take.
     pub(crate) fn limit(self, capabilities: &Capabilities) -> Duration {
-        self.patience(capabilities) * 8
+        self.wait_limit(capabilities) * 8
     }
 
     /// For another try on a machine that was too slow.

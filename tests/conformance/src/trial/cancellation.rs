@@ -4,7 +4,7 @@ use std::task::Poll;
 
 /// Polls `call` up to `polls` times, whenever it is woken, and then drops it: what a caller does that gives up at some await
 /// point. The output if it ended by then.
-pub(crate) async fn poll_times<T>(polls: usize, call: impl Future<Output = T>) -> Option<T> {
+pub(crate) async fn cancel_after_polls<T>(polls: usize, call: impl Future<Output = T>) -> Option<T> {
     let mut call = pin!(call);
     let mut left = polls;
     poll_fn(|context| {

@@ -8,7 +8,7 @@ use std::time::Duration;
 use lock_core::{Error, ErrorKind, Lease, Lock, LockGuard, LossReason, Release, Result};
 use tokio::time::Instant;
 
-use crate::suite::failure::{Evidence, fail, fail_with_error, is_expiry, refute, too_slow};
+use crate::suite::failure::{Evidence, bail, fail, fail_with_error, is_expiry, too_slow};
 
 /// An answer that takes longer is late: a tenth of the time that a client gives a call by default.
 pub(crate) const OVERDUE: Duration = Duration::from_millis(500);
@@ -18,12 +18,12 @@ type At = &'static Location<'static>;
 
 /// The verbs of cases on the client, as [`Contender`](crate::Contender) has those of cases on the trait: each makes one call
 /// and fails the case unless it ends as the verb says.
-pub(crate) trait Locking {
+pub(crate) trait LockChecks {
     /// Gets the lock, within the time that the lock is set to wait.
     fn acquires(&self) -> impl Future<Output = LockGuard> + Send;
 
     /// Gets the lock, within the time that the lock is set to wait, and gives it back.
-    fn can_be_had(&self) -> impl Future<Output = ()> + Send;
+    fn acquires_and_releases(&self) -> impl Future<Output = ()> + Send;
 
     /// Tries, and is told that somebody else has the lock.
     fn is_refused(&self) -> impl Future<Output = ()> + Send;
@@ -33,14 +33,14 @@ pub(crate) trait Locking {
     fn times_out_after(&self, wait: Duration) -> impl Future<Output = ()> + Send;
 }
 
-impl Locking for Lock {
+impl LockChecks for Lock {
     #[track_caller]
     fn acquires(&self) -> impl Future<Output = LockGuard> + Send {
         acquires(self, Location::caller())
     }
 
     #[track_caller]
-    fn can_be_had(&self) -> impl Future<Output = ()> + Send {
+    fn acquires_and_releases(&self) -> impl Future<Output = ()> + Send {
         let at = Location::caller();
         async move { releases(&acquires(self, at).await, at).await }
     }
@@ -70,7 +70,7 @@ impl Locking for Lock {
 }
 
 /// The verbs of a guard.
-pub(crate) trait Holding {
+pub(crate) trait GuardChecks {
     /// Looks, and holds the lock. A lease that ran out proves nothing, unless it does so with any ttl.
     fn still_holds(&self);
 
@@ -84,13 +84,13 @@ pub(crate) trait Holding {
     fn releases(&self) -> impl Future<Output = ()> + Send;
 
     /// Releases, and is told that it held nothing.
-    fn has_nothing_to_release(&self) -> impl Future<Output = ()> + Send;
+    fn release_reports_not_held(&self) -> impl Future<Output = ()> + Send;
 
     /// Extends, and is told that the lock is lost.
-    fn has_lost(&self) -> impl Future<Output = ()> + Send;
+    fn extend_reports_lost(&self) -> impl Future<Output = ()> + Send;
 }
 
-impl Holding for LockGuard {
+impl GuardChecks for LockGuard {
     #[track_caller]
     fn still_holds(&self) {
         ensure_held(&self.lease());
@@ -126,7 +126,7 @@ impl Holding for LockGuard {
     }
 
     #[track_caller]
-    fn has_nothing_to_release(&self) -> impl Future<Output = ()> + Send {
+    fn release_reports_not_held(&self) -> impl Future<Output = ()> + Send {
         let at = Location::caller();
         async move {
             match self.release().await {
@@ -137,7 +137,7 @@ impl Holding for LockGuard {
     }
 
     #[track_caller]
-    fn has_lost(&self) -> impl Future<Output = ()> + Send {
+    fn extend_reports_lost(&self) -> impl Future<Output = ()> + Send {
         let at = Location::caller();
         async move {
             match self.extend(self.ttl()).await {
@@ -176,8 +176,8 @@ pub(crate) fn ensure_held(lease: &Arc<Lease>) {
     }
     match loss(lease) {
         Some(LossReason::Expired) => too_slow(format_args!("a lease expired: {lease:?}")),
-        Some(reason) => refute!("a lock was lost although it was being extended: {reason}: {lease:?}"),
-        None => refute!("a lock was released unexpectedly: {lease:?}"),
+        Some(reason) => bail!("a lock was lost although it was being extended: {reason}: {lease:?}"),
+        None => bail!("a lock was released unexpectedly: {lease:?}"),
     }
 }
 
@@ -195,15 +195,15 @@ async fn releases(guard: &LockGuard, at: At) {
 }
 
 /// What a case expects of any other call.
-pub(crate) trait Ending<T> {
+pub(crate) trait ResultChecks<T> {
     /// It succeeds.
     fn succeeds(self) -> T;
 
     /// It fails with this kind of error.
-    fn fails_as(self, kind: ErrorKind) -> Error;
+    fn fails_with(self, kind: ErrorKind) -> Error;
 }
 
-impl<T: Debug> Ending<T> for Result<T> {
+impl<T: Debug> ResultChecks<T> for Result<T> {
     #[track_caller]
     fn succeeds(self) -> T {
         match self {
@@ -213,7 +213,7 @@ impl<T: Debug> Ending<T> for Result<T> {
     }
 
     #[track_caller]
-    fn fails_as(self, kind: ErrorKind) -> Error {
+    fn fails_with(self, kind: ErrorKind) -> Error {
         match self {
             Err(error) if error.kind() == kind => error,
             other => wrong(Location::caller(), &format!("an error of kind {kind:?}"), &other),

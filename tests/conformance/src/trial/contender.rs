@@ -11,7 +11,7 @@ use tokio::time::timeout;
 
 use crate::Trial;
 use crate::suite::failure::{Evidence, fail, fail_with_error, too_slow};
-use crate::trial::cancellation::poll_times;
+use crate::trial::cancellation::cancel_after_polls;
 use crate::trial::client_checks::OVERDUE;
 use crate::trial::instance::Instance;
 use crate::trial::timing::EARLIEST_RETRY;
@@ -47,10 +47,10 @@ struct Yes {
 
 /// An answer, and when it was given.
 #[derive(Debug)]
-pub(crate) struct Told<T> {
-    pub(crate) answer: T,
+pub(crate) struct Timed<T> {
+    pub(crate) response: T,
     pub(crate) sent: BootTime,
-    pub(crate) answered: BootTime,
+    pub(crate) received: BootTime,
 }
 
 /// The case's line that a failure is reported at.
@@ -93,7 +93,7 @@ impl Contender {
     }
 
     /// Has seen this token, and must not be granted one that is not above it.
-    pub(crate) fn having_seen(mut self, token: FencingToken) -> Self {
+    pub(crate) fn with_token_above(mut self, token: FencingToken) -> Self {
         self.claim.above = Some(token);
         self
     }
@@ -103,7 +103,7 @@ impl Contender {
     pub(crate) fn acquires(&mut self) -> impl Future<Output = Grant> {
         let at = Location::caller();
         async move {
-            match self.ask(at).await.answer {
+            match self.ask(at).await.response {
                 Attempt::Granted(grant) => grant,
                 refusal @ Attempt::Contended(_) => self.fail(at, "to be granted the lock", &refusal),
             }
@@ -117,9 +117,9 @@ impl Contender {
         async move {
             let last_promise = self.trial.last_promise(self.name());
             let told = self.ask(at).await;
-            match told.answer {
+            match told.response {
                 Attempt::Contended(contention) => contention,
-                Attempt::Granted(_) if last_promise.is_some_and(|end| end < told.answered) => {
+                Attempt::Granted(_) if last_promise.is_some_and(|end| end < told.received) => {
                     too_slow("the acquire attempt completed after the holder's grant expired")
                 }
                 grant @ Attempt::Granted(_) => self.fail(at, "to be refused", &grant),
@@ -129,28 +129,28 @@ impl Contender {
 
     /// Asks, and takes either answer.
     #[track_caller]
-    pub(crate) fn tries(&mut self) -> impl Future<Output = Told<Attempt>> {
+    pub(crate) fn tries_to_acquire(&mut self) -> impl Future<Output = Timed<Attempt>> {
         self.ask(Location::caller())
     }
 
     /// Asks, and takes an error as an answer too.
     #[track_caller]
-    pub(crate) fn tries_and_may_fail(&mut self) -> impl Future<Output = Result<Attempt>> {
+    pub(crate) fn tries_allowing_errors(&mut self) -> impl Future<Output = Result<Attempt>> {
         let at = Location::caller();
-        async move { self.ask_once(at).await.answer }
+        async move { self.ask_once(at).await.response }
     }
 
-    pub(crate) async fn ask(&mut self, at: At) -> Told<Attempt> {
+    pub(crate) async fn ask(&mut self, at: At) -> Timed<Attempt> {
         let told = self.ask_once(at).await;
         self.answered(at, "try_acquire", told)
     }
 
-    async fn ask_once(&mut self, at: At) -> Told<Result<Attempt>> {
+    async fn ask_once(&mut self, at: At) -> Timed<Result<Attempt>> {
         let call = |backend: Instance, claim: Claim| async move { claim.try_acquire_on(&backend).await };
         let told = self.send(at, "try_acquire", call).await;
-        match &told.answer {
+        match &told.response {
             Ok(Attempt::Granted(grant)) => {
-                self.keeps_yes(Yes { sent: told.sent, answered: told.answered, ttl: grant.ttl });
+                self.keeps_yes(Yes { sent: told.sent, answered: told.received, ttl: grant.ttl });
                 self.claim.token = Some(grant.token);
                 self.claim.place.clone_from(&grant.place);
             }
@@ -161,15 +161,15 @@ impl Contender {
     }
 
     /// Asks, is answered, and the answer is lost on its way.
-    pub(crate) async fn hears_no_answer(&mut self) {
-        self.asks_in_vain(usize::MAX).await;
+    pub(crate) async fn loses_acquire_response(&mut self) {
+        self.cancels_acquire_after(usize::MAX).await;
     }
 
     /// Asks, and gives up after this many polls. True if the call had finished by then, and only its answer was lost.
-    pub(crate) async fn asks_in_vain(&mut self, polls: usize) -> bool {
-        self.is_unsure();
+    pub(crate) async fn cancels_acquire_after(&mut self, polls: usize) -> bool {
+        self.mark_in_doubt();
         let sent = self.trial.clock().now();
-        let through = poll_times(polls, self.claim.try_acquire_on(&self.backend)).await.is_some();
+        let through = cancel_after_polls(polls, self.claim.try_acquire_on(&self.backend)).await.is_some();
         let took = self.trial.clock().now().since(sent);
         if !through {
             self.backend.note_given_up();
@@ -186,11 +186,11 @@ impl Contender {
         async move {
             let told = self.send_extension(at).await;
             // While some of its servers are down, a quorum cannot confirm that a grant has expired.
-            let is_unconfirmed = told.answer.as_ref().is_err_and(|error| error.kind() == ErrorKind::Unavailable);
-            if (is_unconfirmed || matches!(told.answer, Ok(Extension::Lost))) && self.was_over_by(told.answered) {
+            let is_unconfirmed = told.response.as_ref().is_err_and(|error| error.kind() == ErrorKind::Unavailable);
+            if (is_unconfirmed || matches!(told.response, Ok(Extension::Lost))) && self.was_over_by(told.received) {
                 too_slow("an extension completed after the grant expired");
             }
-            match self.answered(at, "extend", told).answer {
+            match self.answered(at, "extend", told).response {
                 Extension::Extended { ttl, .. } => ttl,
                 Extension::Lost => self.fail(at, "to extend its grant", &Extension::Lost),
             }
@@ -199,26 +199,26 @@ impl Contender {
 
     /// Extends, and is told that the grant is gone.
     #[track_caller]
-    pub(crate) fn has_lost(&mut self) -> impl Future<Output = ()> {
+    pub(crate) fn extend_reports_lost(&mut self) -> impl Future<Output = ()> {
         let at = Location::caller();
         async move {
             let told = self.ask_to_extend(at).await;
-            if told.answer != Extension::Lost {
-                self.fail(at, "extend to report the grant as lost", &told.answer);
+            if told.response != Extension::Lost {
+                self.fail(at, "extend to report the grant as lost", &told.response);
             }
         }
     }
 
-    pub(crate) async fn ask_to_extend(&mut self, at: At) -> Told<Extension> {
+    pub(crate) async fn ask_to_extend(&mut self, at: At) -> Timed<Extension> {
         let told = self.send_extension(at).await;
         self.answered(at, "extend", told)
     }
 
-    async fn send_extension(&mut self, at: At) -> Told<Result<Extension>> {
+    async fn send_extension(&mut self, at: At) -> Timed<Result<Extension>> {
         let call = |backend: Instance, claim| async move { backend.extend(&claim).await };
         let told = self.send(at, "extend", call).await;
-        if let Ok(Extension::Extended { ttl, place, .. }) = &told.answer {
-            self.keeps_yes(Yes { sent: told.sent, answered: told.answered, ttl: *ttl });
+        if let Ok(Extension::Extended { ttl, place, .. }) = &told.response {
+            self.keeps_yes(Yes { sent: told.sent, answered: told.received, ttl: *ttl });
             self.claim.place.clone_from(place);
         }
         told
@@ -232,13 +232,13 @@ impl Contender {
 
     /// Releases, and is told that it held nothing.
     #[track_caller]
-    pub(crate) fn has_nothing_to_release(&self) -> impl Future<Output = ()> {
+    pub(crate) fn release_reports_not_held(&self) -> impl Future<Output = ()> {
         self.gives_back(Location::caller(), Release::NotHeld, "release to return NotHeld")
     }
 
     /// Releases, and takes either answer: after a call without an answer nobody knows what it held.
     #[track_caller]
-    pub(crate) fn cleans_up(&self) -> impl Future<Output = ()> {
+    pub(crate) fn releases_if_held(&self) -> impl Future<Output = ()> {
         let at = Location::caller();
         async move {
             self.ask_to_release(at).await;
@@ -248,28 +248,28 @@ impl Contender {
     async fn gives_back(&self, at: At, expected: Release, wish: &str) {
         let is_first = self.is_unreleased.load(Ordering::Relaxed);
         let told = self.ask_to_release(at).await;
-        if told.answer == expected {
+        if told.response == expected {
             return;
         }
-        if told.answer == Release::NotHeld && self.was_over_by(told.answered) {
+        if told.response == Release::NotHeld && self.was_over_by(told.received) {
             too_slow("a release completed after the grant expired");
         }
-        if is_first && told.answer == Release::Released && told.answered.since(told.sent) >= MAY_BE_RESENT {
+        if is_first && told.response == Release::Released && told.received.since(told.sent) >= MAY_BE_RESENT {
             too_slow("the first release of a lost grant returned Released, and was slow enough to be resent");
         }
-        self.fail(at, wish, &told.answer);
+        self.fail(at, wish, &told.response);
     }
 
-    fn ask_to_release(&self, at: At) -> impl Future<Output = Told<Release>> {
+    fn ask_to_release(&self, at: At) -> impl Future<Output = Timed<Release>> {
         self.is_unreleased.store(false, Ordering::Relaxed);
         self.call(at, "release", |backend: Instance, claim| async move { backend.release(&claim).await })
     }
 
     /// Makes no call until its last yes, or its place from an ask that was answered now, must have ended.
-    pub(crate) async fn falls_silent(&self) {
+    pub(crate) async fn waits_for_expiry(&self) {
         let now = self.trial.clock().now();
         let yes = self.yes.unwrap_or(Yes { sent: now, answered: now, ttl: self.claim.ttl });
-        self.trial.clock().sleep_until(self.trial.over_at(yes.answered, yes.ttl)).await;
+        self.trial.clock().sleep_until(self.trial.expired_by(yes.answered, yes.ttl)).await;
         // The other copy of a resent request may have arrived after the response, and renewed the claim.
         if self.may_have_resent.load(Ordering::Relaxed) && self.trial.stores(&self.claim).await {
             too_slow("a claim outlived its TTL after a call that was slow enough to be resent");
@@ -281,9 +281,9 @@ impl Contender {
     /// # Panics
     ///
     /// When it never had a yes.
-    pub(crate) fn promised_until(&self) -> BootTime {
+    pub(crate) fn valid_until(&self) -> BootTime {
         let yes = self.yes.expect("the contender was never granted the lock");
-        self.trial.promised_until(yes.sent, yes.ttl)
+        self.trial.valid_until(yes.sent, yes.ttl)
     }
 
     fn keeps_yes(&mut self, yes: Yes) {
@@ -294,11 +294,11 @@ impl Contender {
 
     /// Whether its grant may have ended of itself before `moment`.
     fn was_over_by(&self, moment: BootTime) -> bool {
-        self.yes.is_some_and(|yes| self.trial.promised_until(yes.sent, yes.ttl) < moment)
+        self.yes.is_some_and(|yes| self.trial.valid_until(yes.sent, yes.ttl) < moment)
     }
 
     /// Makes one call, and fails the case when the answer is an error.
-    pub(crate) async fn call<T, F>(&self, at: At, what: &str, call: impl Fn(Instance, Claim) -> F) -> Told<T>
+    pub(crate) async fn call<T, F>(&self, at: At, what: &str, call: impl Fn(Instance, Claim) -> F) -> Timed<T>
     where
         T: fmt::Debug,
         F: Future<Output = Result<T>>,
@@ -307,13 +307,13 @@ impl Contender {
         self.answered(at, what, told)
     }
 
-    fn answered<T>(&self, at: At, what: &str, told: Told<Result<T>>) -> Told<T> {
-        match told.answer {
-            Ok(answer) => Told { answer, sent: told.sent, answered: told.answered },
+    fn answered<T>(&self, at: At, what: &str, told: Timed<Result<T>>) -> Timed<T> {
+        match told.response {
+            Ok(answer) => Timed { response: answer, sent: told.sent, received: told.received },
             Err(error) => {
                 let message = format!("{self} expected {what} to succeed, got error {:?}: {error}", error.kind());
                 // An error that comes at once is not due to a slow machine. After the TTL, a grant may have expired.
-                if told.answered.since(told.sent) < OVERDUE.min(self.claim.ttl) {
+                if told.received.since(told.sent) < OVERDUE.min(self.claim.ttl) {
                     fail(at, Evidence::Answer, message);
                 }
                 fail_with_error(error.kind(), at, message)
@@ -322,7 +322,7 @@ impl Contender {
     }
 
     /// Makes one call and writes it into the story. Silence ends the case.
-    async fn send<T, F>(&self, at: At, what: &str, call: impl Fn(Instance, Claim) -> F) -> Told<Result<T>>
+    async fn send<T, F>(&self, at: At, what: &str, call: impl Fn(Instance, Claim) -> F) -> Timed<Result<T>>
     where
         T: fmt::Debug,
         F: Future<Output = Result<T>>,
@@ -330,7 +330,7 @@ impl Contender {
         let mut claim = self.claim.clone();
         loop {
             let sent = self.trial.clock().now();
-            let answer = timeout(self.trial.patience(), call(self.backend.clone(), claim.clone())).await;
+            let answer = timeout(self.trial.wait_limit(), call(self.backend.clone(), claim.clone())).await;
             let answered = self.trial.clock().now();
             let took = answered.since(sent);
             let Ok(answer) = answer else {
@@ -348,7 +348,7 @@ impl Contender {
                     }
                 }
             }
-            return Told { answer, sent, answered };
+            return Timed { response: answer, sent, received: answered };
         }
     }
 
@@ -359,7 +359,7 @@ impl Contender {
     }
 
     /// Notes that one of its calls got no answer, or may get none.
-    pub(crate) fn is_unsure(&mut self) {
+    pub(crate) fn mark_in_doubt(&mut self) {
         self.claim.unsure = true;
     }
 

@@ -24,11 +24,11 @@ impl Trial {
                 sleep(self.ttl() / 10).await;
             }
         };
-        timeout(self.patience(), retries).await.is_ok()
+        timeout(self.wait_limit(), retries).await.is_ok()
     }
 
     /// Fails the case if the link does not implement [`Network::Forgotten`], since it would then test nothing.
-    pub(crate) async fn check_link_forgets(&self) {
+    pub(crate) async fn check_link_implements_forgotten(&self) {
         let (probe, link) = self.contender_over_link();
         ensure!(self.reaches_service(&probe).await, "inspect got no response over a healthy link");
         link.set(Network::Forgotten);

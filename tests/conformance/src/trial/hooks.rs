@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use lock_core::LockClient;
 
-use crate::suite::failure::Raised;
+use crate::suite::failure::AttemptFailure;
 use crate::suite::service::{Entry, Link};
 use crate::trial::instance::Instance;
 use crate::{Contender, Trial};
@@ -14,13 +14,13 @@ const NEEDED: &str = "the case uses a hook that it does not declare as a need";
 
 impl Trial {
     /// The service forgets who holds the case's lock. The holder's TTL must be at least [`Self::double_ttl`].
-    pub(crate) async fn service_forgets_the_holder(&self) {
+    pub(crate) async fn evict_holder(&self) {
         let (service, name) = (Arc::clone(&self.service), self.name().clone());
         let eviction = tokio::spawn(async move { (service.evict.as_ref().expect(NEEDED))(name).await });
         if let Err(error) = eviction.await {
             // The hook may panic if the lease has expired first.
-            let may_be_slowness = self.clock().now() >= self.promised_until(self.story().begin(), self.double_ttl());
-            resume_unwind(Box::new(Raised { may_be_slowness, ..Raised::from(error.into_panic()) }));
+            let is_retryable = self.clock().now() >= self.valid_until(self.story().begin(), self.double_ttl());
+            resume_unwind(Box::new(AttemptFailure { is_retryable, ..AttemptFailure::from(error.into_panic()) }));
         }
     }
 
@@ -30,7 +30,7 @@ impl Trial {
     }
 
     /// The service crashes and comes again.
-    pub(crate) async fn service_restarts(&self) {
+    pub(crate) async fn restart_service(&self) {
         (self.service().restart.as_ref().expect(NEEDED))(()).await;
     }
 
@@ -42,7 +42,7 @@ impl Trial {
     /// A contender for the case's lock that reaches the service over a network of its own.
     pub(crate) fn contender_over_link(&self) -> (Contender, Link) {
         let (backend, link) = self.backend_over_link();
-        self.closes_in_the_end(&backend);
+        self.close_at_end(&backend);
         (Contender::new(self, self.next_contender(), backend, self.name().clone()), link)
     }
 
@@ -51,7 +51,7 @@ impl Trial {
     pub(crate) fn client_over_link(&self) -> (LockClient, Link) {
         let (backend, link) = self.backend_over_link();
         let client = self.builder(backend).op_timeout(self.op_timeout()).build();
-        self.client_closes_in_the_end(&client);
+        self.close_client_at_end(&client);
         (client, link)
     }
 }

@@ -53,7 +53,7 @@ impl Instance {
     }
 
     /// Ends when the next ask for a lock has been answered: only then is its claim known to the service.
-    pub(crate) fn next_answer(&self) -> impl Future<Output = ()> + use<> {
+    pub(crate) fn next_acquire_response(&self) -> impl Future<Output = ()> + use<> {
         let mut answered = self.answered.subscribe();
         async move {
             // The sender lives as long as the backend that is asked.

@@ -28,9 +28,9 @@ use tokio::task::{JoinHandle, JoinSet, spawn_blocking};
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use self::timing::MANY;
-use crate::suite::failure::{Evidence, Raised, fail, too_slow};
+use crate::suite::failure::{AttemptFailure, Evidence, fail, too_slow};
 use crate::trial::call_log::Story;
-use crate::trial::client_checks::Locking;
+use crate::trial::client_checks::LockChecks;
 use crate::trial::instance::Instance;
 use crate::{Contender, Pace, Service};
 
@@ -125,17 +125,17 @@ impl Trial {
 
     /// One more backend instance, closed when the case ends.
     pub(crate) fn open(&self) -> Instance {
-        let backend = self.open_unattended();
-        self.closes_in_the_end(&backend);
+        let backend = self.open_unmanaged();
+        self.close_at_end(&backend);
         backend
     }
 
-    pub(crate) fn closes_in_the_end(&self, backend: &Instance) {
+    pub(crate) fn close_at_end(&self, backend: &Instance) {
         self.opened.lock().unwrap_or_else(PoisonError::into_inner).push(backend.clone());
     }
 
     /// One more backend instance, which is the case's own to drop.
-    pub(crate) fn open_unattended(&self) -> Instance {
+    pub(crate) fn open_unmanaged(&self) -> Instance {
         (self.service.open)(self.next_machine())
     }
 
@@ -149,18 +149,18 @@ impl Trial {
 
     /// A client on one more backend instance, closed when the case ends.
     pub(crate) fn client(&self) -> LockClient {
-        let client = self.client_unattended();
-        self.client_closes_in_the_end(&client);
+        let client = self.unmanaged_client();
+        self.close_client_at_end(&client);
         client
     }
 
-    pub(crate) fn client_closes_in_the_end(&self, client: &LockClient) {
+    pub(crate) fn close_client_at_end(&self, client: &LockClient) {
         self.clients.lock().unwrap_or_else(PoisonError::into_inner).push(client.clone());
     }
 
     /// A client on one more backend instance, which is the case's own to close or drop.
-    pub(crate) fn client_unattended(&self) -> LockClient {
-        self.builder(self.open_unattended()).build()
+    pub(crate) fn unmanaged_client(&self) -> LockClient {
+        self.builder(self.open_unmanaged()).build()
     }
 
     /// Returns a new clock, which can jump without affecting the case's.
@@ -171,7 +171,7 @@ impl Trial {
     /// A client of its own thread, or where time is paused, on the case's runtime. It waits for an answer for a third of what a
     /// case has patience for, and at least as long as any other client.
     pub(crate) fn builder(&self, backend: Instance) -> LockClientBuilder {
-        let builder = LockClient::builder(backend).clock(self.clock.clone()).op_timeout(self.patience() / 3);
+        let builder = LockClient::builder(backend).clock(self.clock.clone()).op_timeout(self.wait_limit() / 3);
         if self.paused_time { builder.on_runtime(Handle::current()) } else { builder }
     }
 
@@ -194,7 +194,7 @@ impl Trial {
 
     /// The case's lock, from this client.
     pub(crate) fn lock_of(&self, client: &LockClient) -> Lock {
-        client.lock(self.name().as_str()).ttl(self.long_ttl()).wait(self.patience())
+        client.lock(self.name().as_str()).ttl(self.long_ttl()).wait(self.wait_limit())
     }
 
     /// What the next contender is called in the story.
@@ -204,8 +204,8 @@ impl Trial {
 
     /// Waits for `event`, which has to come, and fails when it does not.
     #[track_caller]
-    pub(crate) fn soon<T>(&self, event: impl Future<Output = T>, what: &str) -> impl Future<Output = T> {
-        let (at, patience) = (Location::caller(), self.patience());
+    pub(crate) fn wait_for<T>(&self, event: impl Future<Output = T>, what: &str) -> impl Future<Output = T> {
+        let (at, patience) = (Location::caller(), self.wait_limit());
         async move {
             match timeout(patience, event).await {
                 Ok(value) => value,
@@ -216,13 +216,13 @@ impl Trial {
 
     /// Waits for `call`, which has to be back `within` that time, but for what a busy machine needs.
     #[track_caller]
-    pub(crate) fn is_back<T>(
+    pub(crate) fn returns_within<T>(
         &self,
         within: Duration,
         what: &str,
         call: impl Future<Output = T>,
     ) -> impl Future<Output = T> {
-        let (at, limit) = (Location::caller(), within + self.patience() / 2);
+        let (at, limit) = (Location::caller(), within + self.wait_limit() / 2);
         async move {
             match timeout(limit, call).await {
                 Ok(value) => value,
@@ -237,11 +237,14 @@ impl Trial {
 
     /// Repeats `call` until it is answered: after an outage the first calls may still find that their connection is broken.
     #[track_caller]
-    pub(crate) fn answered<T: fmt::Debug, F>(&self, mut call: impl FnMut() -> F) -> impl Future<Output = T>
+    pub(crate) fn retry_while_unavailable<T: fmt::Debug, F>(
+        &self,
+        mut call: impl FnMut() -> F,
+    ) -> impl Future<Output = T>
     where
         F: Future<Output = Result<T>>,
     {
-        let (pause, until_answered) = (self.ttl() / 10, self.clock.now() + self.patience());
+        let (pause, until_answered) = (self.ttl() / 10, self.clock.now() + self.wait_limit());
         let (at, clock) = (Location::caller(), self.clock.clone());
         async move {
             loop {
@@ -262,7 +265,7 @@ impl Trial {
 
     /// Starts `work` on a thread of its own, so that it runs at the same time as others and not in turns with them. Paused time would
     /// stand still until it is done: there it is a task.
-    pub(crate) fn start_beside<T: Send + 'static>(
+    pub(crate) fn spawn_parallel<T: Send + 'static>(
         &self,
         work: impl Future<Output = T> + Send + 'static,
     ) -> JoinHandle<T> {
@@ -272,7 +275,7 @@ impl Trial {
 
     /// Waits for all of `tasks`, and fails as the first of them that failed. A failure that is retried gives way to one
     /// that is not.
-    pub(crate) async fn all<T>(&self, tasks: impl IntoIterator<Item = JoinHandle<T>>) -> Vec<T> {
+    pub(crate) async fn join_all<T>(&self, tasks: impl IntoIterator<Item = JoinHandle<T>>) -> Vec<T> {
         // An iterator may start each task only when it is asked for it.
         let mut tasks = Vec::from_iter(tasks).into_iter();
         let mut values = Vec::new();
@@ -280,14 +283,14 @@ impl Trial {
             match task.await {
                 Ok(value) => values.push(value),
                 Err(ended) => {
-                    let mut failure = Raised::from(ended.into_panic());
+                    let mut failure = AttemptFailure::from(ended.into_panic());
                     // The other tasks may be waiting for the one that failed.
                     let deadline = Instant::now() + self.steady_ttl();
                     for task in tasks {
-                        if failure.may_be_slowness
+                        if failure.is_retryable
                             && let Ok(Err(ended)) = timeout_at(deadline, task).await
                         {
-                            failure = Raised::from(ended.into_panic());
+                            failure = AttemptFailure::from(ended.into_panic());
                         }
                     }
                     std::panic::resume_unwind(Box::new(failure));
@@ -303,7 +306,7 @@ impl Trial {
         let at = Location::caller();
         async move {
             let call = |backend: Instance, claim: Claim| async move { backend.inspect(&claim.name).await };
-            self.visitor().call(at, "inspect", call).await.answer
+            self.visitor().call(at, "inspect", call).await.response
         }
     }
 
@@ -311,12 +314,12 @@ impl Trial {
     pub(crate) async fn stores(&self, claim: &Claim) -> bool {
         let backend = self.visitor().backend();
         let both = async { [backend.holders(&claim.name).await, backend.queued_claims(&claim.name).await] };
-        let results = self.soon(both, "the holders and the queue").await;
+        let results = self.wait_for(both, "the holders and the queue").await;
         results.into_iter().flatten().flatten().any(|stored| stored.owner == claim.owner.to_string())
     }
 
     /// Waits until somebody holds the case's lock.
-    pub(crate) async fn until_held(&self) {
+    pub(crate) async fn wait_until_held(&self) {
         while self.holder().await.is_none() {
             sleep(self.ttl() / 20).await;
         }
@@ -324,11 +327,11 @@ impl Trial {
 
     /// Takes the case's lock away from its holder, or only from the holder with the token `only`.
     #[track_caller]
-    pub(crate) fn takes_away(&self, only: Option<FencingToken>) -> impl Future<Output = Release> {
+    pub(crate) fn force_releases(&self, only: Option<FencingToken>) -> impl Future<Output = Release> {
         let at = Location::caller();
         async move {
             let call = |backend: Instance, claim: Claim| async move { backend.force_release(&claim.name, only).await };
-            self.visitor().call(at, "force_release", call).await.answer
+            self.visitor().call(at, "force_release", call).await.response
         }
     }
 
@@ -345,7 +348,7 @@ impl Trial {
             return;
         }
         let backend = (self.service.open)(Duration::ZERO);
-        let cleaned = timeout(self.patience(), async {
+        let cleaned = timeout(self.wait_limit(), async {
             // A waiter that is gone too may be the next holder. No case has more of them.
             for _ in 0..MANY {
                 let Ok(left) = backend.list(self.name.as_str(), None).await else { return };
@@ -361,7 +364,7 @@ impl Trial {
         });
         // What can't be taken away ends by itself, and says nothing of the case.
         let _ = cleaned.await;
-        let _ = timeout(self.patience(), backend.close()).await;
+        let _ = timeout(self.wait_limit(), backend.close()).await;
     }
 
     /// Closes what the case has opened, and leaves no lock behind.
@@ -369,7 +372,7 @@ impl Trial {
         let opened = std::mem::take(&mut *self.opened.lock().unwrap_or_else(PoisonError::into_inner));
         let clients = std::mem::take(&mut *self.clients.lock().unwrap_or_else(PoisonError::into_inner));
         // Where one has lost its service, the others need not wait for it. How the case ended is known by now.
-        let patience = self.patience();
+        let patience = self.wait_limit();
         let clients = clients.into_iter().map(|client| async move { client.close(patience).await });
         clients.collect::<JoinSet<_>>().join_all().await;
         let backends = opened.into_iter().map(|backend| async move { timeout(patience, backend.close()).await });

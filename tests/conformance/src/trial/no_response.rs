@@ -12,19 +12,19 @@ use crate::trial::instance::Instance;
 impl Contender {
     /// Asks over a network that brings no answer, and is told neither yes nor no.
     #[track_caller]
-    pub(crate) fn asks_without_an_answer(&mut self) -> impl Future<Output = ()> {
+    pub(crate) fn acquire_gets_no_response(&mut self) -> impl Future<Output = ()> {
         self.gets_no_answer("try_acquire", |backend, claim| async move { backend.try_acquire(&claim).await })
     }
 
     /// Extends over a network that brings no answer, and is told neither yes nor no.
     #[track_caller]
-    pub(crate) fn extends_without_an_answer(&mut self) -> impl Future<Output = ()> {
+    pub(crate) fn extend_gets_no_response(&mut self) -> impl Future<Output = ()> {
         self.gets_no_answer("extend", |backend, claim| async move { backend.extend(&claim).await })
     }
 
     /// Releases over a network that brings no answer, and is told neither yes nor no.
     #[track_caller]
-    pub(crate) fn releases_without_an_answer(&mut self) -> impl Future<Output = ()> {
+    pub(crate) fn release_gets_no_response(&mut self) -> impl Future<Output = ()> {
         self.gets_no_answer("release", |backend, claim| async move { backend.release(&claim).await })
     }
 
@@ -36,7 +36,7 @@ impl Contender {
     {
         let at = Location::caller();
         async move {
-            self.is_unsure();
+            self.mark_in_doubt();
             let (time, begin) = (self.trial().ttl(), self.trial().clock().now());
             let ended = timeout(time, call(self.backend(), self.claim())).await;
             let took = self.trial().clock().now().since(begin);

@@ -34,8 +34,8 @@ impl Trial {
     }
 
     /// How long to wait for something that has to come: it is generous, because on a busy machine it costs nothing.
-    pub(crate) fn patience(&self) -> Duration {
-        self.pace.patience(&self.capabilities)
+    pub(crate) fn wait_limit(&self) -> Duration {
+        self.pace.wait_limit(&self.capabilities)
     }
 
     /// How long a call may take of a client whose network is hurt: much longer than a healthy service needs, and no longer
@@ -45,7 +45,7 @@ impl Trial {
     }
 
     /// So many, or fewer where a real service has to bear them.
-    pub(crate) fn many(&self, many: usize) -> usize {
+    pub(crate) fn capped_count(&self, many: usize) -> usize {
         if self.paused_time { many } else { many.min(MANY) }
     }
 
@@ -53,13 +53,13 @@ impl Trial {
     ///
     /// The contract counts in the service's time. Two clocks may differ by a five-hundredth, and a service may count in
     /// milliseconds; the core allows for just as much.
-    pub(crate) fn promised_until(&self, sent: BootTime, ttl: Duration) -> BootTime {
+    pub(crate) fn valid_until(&self, sent: BootTime, ttl: Duration) -> BootTime {
         sent + ttl.saturating_sub(ttl / 500 + Duration::from_millis(2))
     }
 
     /// Notes a yes for the lock `name`.
     pub(crate) fn note_promise(&self, name: &LockName, sent: BootTime, ttl: Duration) {
-        let until = self.promised_until(sent, ttl);
+        let until = self.valid_until(sent, ttl);
         let mut promised = self.promised.lock().unwrap_or_else(PoisonError::into_inner);
         promised.entry(name.clone()).and_modify(|last| *last = until.max(*last)).or_insert(until);
     }
@@ -70,7 +70,7 @@ impl Trial {
     }
 
     /// The moment from which a yes that was answered at `answered` holds no more, for certain.
-    pub(crate) fn over_at(&self, answered: BootTime, ttl: Duration) -> BootTime {
+    pub(crate) fn expired_by(&self, answered: BootTime, ttl: Duration) -> BootTime {
         answered + self.capabilities.longest_life(ttl) + ttl / 500 + Duration::from_millis(2)
     }
 }

@@ -19,18 +19,18 @@ type At = &'static Location<'static>;
 impl Contender {
     /// Watches, and is called before long.
     #[track_caller]
-    pub(crate) fn is_called(&mut self, what: Watching) -> impl Future<Output = ()> {
+    pub(crate) fn is_notified(&mut self, what: Watching) -> impl Future<Output = ()> {
         self.watch(Location::caller(), what)
     }
 
     /// Watches and asks when it is called, as often as it takes, until it is granted the lock.
     #[track_caller]
-    pub(crate) fn is_called_for_its_turn(&mut self) -> impl Future<Output = Grant> {
+    pub(crate) fn acquires_when_notified(&mut self) -> impl Future<Output = Grant> {
         let at = Location::caller();
         async move {
             loop {
                 self.watch(at, Watching::Turn).await;
-                if let Attempt::Granted(grant) = self.ask(at).await.answer {
+                if let Attempt::Granted(grant) = self.ask(at).await.response {
                     return grant;
                 }
                 sleep(BETWEEN_ASKS).await;
@@ -40,12 +40,12 @@ impl Contender {
 
     /// Watches and extends when it is called, as often as it takes, until its grant is gone.
     #[track_caller]
-    pub(crate) fn is_called_for_its_loss(&mut self) -> impl Future<Output = ()> {
+    pub(crate) fn is_notified_of_loss(&mut self) -> impl Future<Output = ()> {
         let at = Location::caller();
         async move {
             loop {
                 self.watch(at, Watching::Grant).await;
-                if self.ask_to_extend(at).await.answer == Extension::Lost {
+                if self.ask_to_extend(at).await.response == Extension::Lost {
                     return;
                 }
                 sleep(BETWEEN_ASKS).await;
@@ -68,7 +68,7 @@ impl Contender {
             Watching::Grant => "watch(Grant)",
             _ => "watch(Turn)",
         };
-        let (backend, claim, patience) = (self.backend(), self.claim(), self.trial().patience());
+        let (backend, claim, patience) = (self.backend(), self.claim(), self.trial().wait_limit());
         let (clock, begin) = (self.trial().clock().clone(), self.trial().clock().now());
         let mut watch = pin!(backend.watch(&claim, what));
         if timeout(patience, &mut watch).await.is_ok() {
@@ -85,7 +85,7 @@ impl Contender {
         if has_come && what == Watching::Grant {
             fail(at, Evidence::Answer, format!("{silence}, although extend returned Lost {patience:.0?} ago"));
         }
-        if has_come && let granted @ Attempt::Granted(_) = self.ask(at).await.answer {
+        if has_come && let granted @ Attempt::Granted(_) = self.ask(at).await.response {
             let free = format!("the lock was free {patience:.0?} ago");
             fail(at, Evidence::Answer, format!("{silence}, although {free} and a retry returned {granted:?}"));
         }
@@ -94,9 +94,9 @@ impl Contender {
 
     async fn sees_what_it_watches_for(&mut self, at: At, what: Watching) -> bool {
         if what == Watching::Grant {
-            return self.ask_to_extend(at).await.answer == Extension::Lost;
+            return self.ask_to_extend(at).await.response == Extension::Lost;
         }
         let inspect = |backend: Instance, claim: Claim| async move { backend.inspect(&claim.name).await };
-        self.call(at, "inspect", inspect).await.answer.is_none()
+        self.call(at, "inspect", inspect).await.response.is_none()
     }
 }

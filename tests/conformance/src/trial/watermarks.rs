@@ -18,14 +18,14 @@ impl Trial {
 
     /// Raises a watermark and returns its value. It retries until the service responds.
     #[track_caller]
-    pub(crate) fn raises<'a>(
+    pub(crate) fn raises_watermark<'a>(
         &'a self,
         backend: &'a Instance,
         name: &'a LockName,
         to: u64,
     ) -> impl Future<Output = u64> {
         self.uses_watermark(name);
-        self.answered(move || backend.raise_watermark(name, to))
+        self.retry_while_unavailable(move || backend.raise_watermark(name, to))
     }
 
     /// Returns the Unix time at which a period starts that is still ahead of every clock in the case.
@@ -46,6 +46,6 @@ impl Trial {
             }
             backend.close().await;
         };
-        let _ = tokio::time::timeout(self.patience(), clear).await;
+        let _ = tokio::time::timeout(self.wait_limit(), clear).await;
     }
 }

@@ -7,8 +7,8 @@ use tokio::time::{sleep, timeout};
 use crate::Trial;
 use crate::suite::case::cases;
 use crate::suite::failure::ensure;
-use crate::trial::cancellation::poll_times;
-use crate::trial::client_checks::{Ending, Holding, Locking};
+use crate::trial::cancellation::cancel_after_polls;
+use crate::trial::client_checks::{GuardChecks, LockChecks, ResultChecks};
 
 cases! { "client_clean_up":
     an_acquire_dropped_at_any_point_leaves_nothing,
@@ -28,11 +28,11 @@ async fn an_acquire_dropped_at_any_point_leaves_nothing(t: &Trial) {
     let (client, next) = (t.client(), t.client());
     for polls in 1.. {
         let name = t.name_with(polls);
-        let lock = client.lock(name.as_str()).ttl(t.long_ttl()).wait(t.patience());
-        let ended = poll_times(polls, lock.acquire()).await;
+        let lock = client.lock(name.as_str()).ttl(t.long_ttl()).wait(t.wait_limit());
+        let ended = cancel_after_polls(polls, lock.acquire()).await;
         let through = ended.is_some();
         drop(ended);
-        next.lock(name.as_str()).ttl(t.long_ttl()).wait(t.patience()).can_be_had().await;
+        next.lock(name.as_str()).ttl(t.long_ttl()).wait(t.wait_limit()).acquires_and_releases().await;
         if through {
             return;
         }
@@ -54,8 +54,8 @@ async fn a_waiting_acquire_dropped_while_the_lock_is_released_leaves_nothing(t: 
         });
         sleep(Duration::from_micros(fastrand::u64(0..3000))).await;
         guard.releases().await;
-        t.all([waiting]).await;
-        next.can_be_had().await;
+        t.join_all([waiting]).await;
+        next.acquires_and_releases().await;
     }
 }
 
@@ -65,13 +65,13 @@ async fn a_release_given_up_still_happens(t: &Trial) {
     for polls in 1..4 {
         for is_repeated in [true, false] {
             let guard = lock.acquires().await;
-            drop(poll_times(polls, guard.release()).await);
+            drop(cancel_after_polls(polls, guard.release()).await);
             ensure!(!guard.is_held(), "{guard:?} is still held after a release that was cancelled after {polls} polls");
             if is_repeated {
                 guard.release().await.succeeds();
             }
             drop(guard);
-            next.can_be_had().await;
+            next.acquires_and_releases().await;
         }
     }
 }
@@ -80,10 +80,10 @@ async fn a_release_given_up_still_happens(t: &Trial) {
 async fn a_release_can_be_repeated(t: &Trial) {
     let guard = t.lock().acquires().await;
     guard.releases().await;
-    guard.has_nothing_to_release().await;
+    guard.release_reports_not_held().await;
     let successor = t.lock().acquires().await;
-    guard.has_nothing_to_release().await;
-    guard.has_lost().await;
+    guard.release_reports_not_held().await;
+    guard.extend_reports_lost().await;
     drop(guard);
     t.lock().is_refused().await;
     ensure!(successor.is_held(), "the previous holder's releases made the successor lose the lock: {successor:?}");
@@ -93,9 +93,9 @@ async fn a_release_can_be_repeated(t: &Trial) {
 async fn a_late_release_leaves_the_next_task_of_the_client_alone(t: &Trial) {
     let lock = t.lock();
     let late = lock.clone().ttl(t.ttl()).auto_extend(false).acquires().await;
-    t.soon(late.lost(), "the lease to expire").await;
+    t.wait_for(late.lost(), "the lease to expire").await;
     let next = lock.acquires().await;
-    late.has_nothing_to_release().await;
+    late.release_reports_not_held().await;
     drop(late);
     t.lock().is_refused().await;
     next.releases().await;
@@ -106,7 +106,7 @@ async fn a_guard_can_be_dropped_outside_any_runtime(t: &Trial) {
     let guard = t.lock().acquires().await;
     let dropped = std::thread::spawn(move || drop(guard)).join();
     ensure!(dropped.is_ok(), "dropping a guard outside a runtime panicked");
-    t.lock().can_be_had().await;
+    t.lock().acquires_and_releases().await;
 }
 
 /// Field case A3: no extension of an earlier hold may come after its release, and keep the lock or bring it back.
@@ -126,7 +126,7 @@ async fn many_short_holds_leave_nothing(t: &Trial) {
         })
     });
     let tasks: Vec<_> = tasks.collect();
-    t.all(tasks).await;
+    t.join_all(tasks).await;
     let last = t.lock().acquires().await;
     last.releases().await;
     sleep(t.steady_ttl() / 2).await;
@@ -138,11 +138,11 @@ async fn closing_gives_back_what_is_held(t: &Trial) {
     let client = t.client();
     let lock = t.lock_of(&client);
     let guard = lock.acquires().await;
-    let left = client.close(t.patience()).await;
+    let left = client.close(t.wait_limit()).await;
     ensure!(left.is_empty(), "close failed to release {left:?}");
     ensure!(!guard.is_held(), "{guard:?} is held after its client was closed");
-    t.lock().can_be_had().await;
-    lock.acquire().await.fails_as(ErrorKind::Closed);
+    t.lock().acquires_and_releases().await;
+    lock.acquire().await.fails_with(ErrorKind::Closed);
 }
 
 /// A waiter of a client that closes is told that, not that its time is over. Others go on waiting.
@@ -152,23 +152,23 @@ async fn closing_ends_what_waits(t: &Trial) {
     let waiting = [lock.clone(), lock].map(|lock| tokio::spawn(async move { lock.acquire().await }));
     let goes_on = tokio::spawn(async move { other.acquires().await });
     sleep(t.ttl() / 4).await;
-    let left = client.close(t.patience()).await;
+    let left = client.close(t.wait_limit()).await;
     ensure!(left.is_empty(), "close failed to release {left:?}");
-    for ended in t.soon(t.all(waiting), "the pending acquires to return").await {
-        ended.fails_as(ErrorKind::Closed);
+    for ended in t.wait_for(t.join_all(waiting), "the pending acquires to return").await {
+        ended.fails_with(ErrorKind::Closed);
     }
     ensure!(guard.is_held(), "closing one client made another client lose its lock: {guard:?}");
     guard.releases().await;
-    for guard in t.all([goes_on]).await {
+    for guard in t.join_all([goes_on]).await {
         guard.releases().await;
     }
 }
 
 async fn dropping_the_client_gives_back_what_is_held(t: &Trial) {
-    let client = t.client_unattended();
+    let client = t.unmanaged_client();
     let guard = t.lock_of(&client).acquires().await;
     drop(client);
     ensure!(guard.is_held(), "{guard:?} was lost when the client was dropped");
     drop(guard);
-    t.lock().can_be_had().await;
+    t.lock().acquires_and_releases().await;
 }

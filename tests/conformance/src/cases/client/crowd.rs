@@ -11,7 +11,7 @@ use crate::Trial;
 use crate::suite::case::cases;
 use crate::suite::failure::ensure;
 use crate::suite::service::Network;
-use crate::trial::client_checks::{Holding, Locking};
+use crate::trial::client_checks::{GuardChecks, LockChecks};
 
 cases! { "client_crowd":
     tasks_that_share_a_lock_exclude_each_other,
@@ -24,7 +24,7 @@ cases! { "client_crowd":
 /// Field case A24: an acquisition is an owner, and not the lock's clone, the task or the thread. Each guard is given back by
 /// another task than the one that acquired it.
 async fn tasks_that_share_a_lock_exclude_each_other(t: &Trial) {
-    let lock = t.lock().wait(t.patience() * 4);
+    let lock = t.lock().wait(t.wait_limit() * 4);
     let counter = Arc::new(AtomicU32::new(0));
     let tasks = (0..50).map(|_| {
         let (lock, counter) = (lock.clone(), Arc::clone(&counter));
@@ -39,26 +39,26 @@ async fn tasks_that_share_a_lock_exclude_each_other(t: &Trial) {
             (identity, tokio::spawn(async move { guard.releases().await }))
         })
     });
-    let (identities, releases): (Vec<_>, Vec<_>) = t.all(tasks.collect::<Vec<_>>()).await.into_iter().unzip();
-    t.all(releases).await;
+    let (identities, releases): (Vec<_>, Vec<_>) = t.join_all(tasks.collect::<Vec<_>>()).await.into_iter().unzip();
+    t.join_all(releases).await;
     let counted = counter.load(Ordering::Relaxed);
     ensure!(counted == 50, "50 tasks incremented a counter under the lock, but its value is {counted}");
     let owners: HashSet<_> = identities.iter().map(|(owner, _)| owner).collect();
     let tokens: HashSet<_> = identities.iter().map(|(_, token)| token).collect();
     ensure!(owners.len() == 50, "50 acquisitions had only {} distinct owners", owners.len());
     ensure!(tokens.len() == 50, "50 acquisitions had only {} distinct tokens", tokens.len());
-    t.lock().can_be_had().await;
+    t.lock().acquires_and_releases().await;
 }
 
 /// Field case A17: the same client holds one lock, waits for it, and waits for very many others.
 async fn waiters_do_not_starve_the_holder(t: &Trial) {
     let (client, elsewhere) = (t.client(), t.client());
-    let held = all_of(t, &elsewhere, t.many(200)).await;
+    let held = all_of(t, &elsewhere, t.capped_count(200)).await;
     let holder = t.lock_of(&client).ttl(t.double_ttl()).acquires().await;
     let others = held.iter().map(|guard| client.lock(guard.name().as_str()).ttl(t.long_ttl()));
     let same = std::iter::repeat_n(t.lock_of(&client), held.len());
     let waiting = others.chain(same).map(|lock: Lock| {
-        let lock = lock.wait(t.patience() * 4);
+        let lock = lock.wait(t.wait_limit() * 4);
         tokio::spawn(async move { drop(lock.acquires().await) })
     });
     let waiting: Vec<_> = waiting.collect();
@@ -66,10 +66,10 @@ async fn waiters_do_not_starve_the_holder(t: &Trial) {
         sleep(holder.ttl() / 5).await;
         holder.still_holds();
     }
-    t.is_back(t.ttl(), "release", holder.releases()).await;
+    t.returns_within(t.ttl(), "release", holder.releases()).await;
     drop(held);
-    t.all(waiting).await;
-    t.lock().can_be_had().await;
+    t.join_all(waiting).await;
+    t.lock().acquires_and_releases().await;
 }
 
 /// Field case A39: extending one must not wait for the extension of all others.
@@ -88,28 +88,28 @@ async fn a_hundred_locks_are_all_extended_over_a_slow_network(t: &Trial) {
 async fn are_all_extended(t: &Trial, client: &LockClient, now_hurt: impl FnOnce()) {
     let ttl = t.double_ttl();
     let locks = (0..100).map(|number| {
-        let lock = client.lock(t.name_with(number).as_str()).ttl(ttl).wait(t.patience());
+        let lock = client.lock(t.name_with(number).as_str()).ttl(ttl).wait(t.wait_limit());
         tokio::spawn(async move { lock.acquires().await })
     });
-    let guards = t.all(locks.collect::<Vec<_>>()).await;
+    let guards = t.join_all(locks.collect::<Vec<_>>()).await;
     now_hurt();
     sleep(ttl * 2).await;
     for guard in &guards {
         guard.still_holds();
     }
     let releases = guards.into_iter().map(|guard| tokio::spawn(async move { guard.releases().await }));
-    t.all(releases.collect::<Vec<_>>()).await;
+    t.join_all(releases.collect::<Vec<_>>()).await;
 }
 
 /// Field case A38. No drop waits for anything, and every lock is given back.
 async fn many_guards_dropped_at_once_free_their_locks(t: &Trial) {
     let (client, next) = (t.client(), t.client());
-    let guards = all_of(t, &client, t.many(2_000)).await;
+    let guards = all_of(t, &client, t.capped_count(2_000)).await;
     let number = guards.len();
     let begin = t.clock().now();
     drop(guards);
     let took = t.clock().now().since(begin);
-    ensure!(took < t.patience() / 2, "dropping {number} guards took {took:?}");
+    ensure!(took < t.wait_limit() / 2, "dropping {number} guards took {took:?}");
     drop(all_of(t, &next, number).await);
 }
 
@@ -117,8 +117,8 @@ async fn many_guards_dropped_at_once_free_their_locks(t: &Trial) {
 async fn all_of(t: &Trial, client: &LockClient, number: usize) -> Vec<LockGuard> {
     let acquires = (0..number).map(|number| {
         let lock =
-            client.lock(t.name_with(format_args!("/{number}")).as_str()).ttl(t.long_ttl()).wait(t.patience() * 2);
+            client.lock(t.name_with(format_args!("/{number}")).as_str()).ttl(t.long_ttl()).wait(t.wait_limit() * 2);
         tokio::spawn(async move { lock.acquires().await })
     });
-    t.all(acquires.collect::<Vec<_>>()).await
+    t.join_all(acquires.collect::<Vec<_>>()).await
 }

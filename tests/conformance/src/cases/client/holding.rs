@@ -7,8 +7,8 @@ use tokio::time::sleep;
 
 use crate::Trial;
 use crate::suite::case::cases;
-use crate::suite::failure::{ensure, refute, too_slow};
-use crate::trial::client_checks::{Ending, Holding, Locking};
+use crate::suite::failure::{bail, ensure, too_slow};
+use crate::trial::client_checks::{GuardChecks, LockChecks, ResultChecks};
 
 cases! { "client_holding":
     a_lock_is_held_over_several_ttls,
@@ -32,13 +32,13 @@ async fn a_lock_is_held_over_several_ttls(t: &Trial) {
         ensure!(guard.token() == token, "extending changed token {token} to {}", guard.token());
     }
     guard.releases().await;
-    rival.can_be_had().await;
+    rival.acquires_and_releases().await;
 }
 
 /// Field case A39: the application's only thread makes no progress for two ttls, and the client's own one does.
 async fn a_lock_is_held_while_the_application_blocks_its_thread(t: &Trial) {
     let (lock, rival, ttl) = (t.lock().ttl(t.steady_ttl()), t.lock(), t.steady_ttl());
-    let first_expiry = t.promised_until(t.clock().now(), ttl);
+    let first_expiry = t.valid_until(t.clock().now(), ttl);
     let application = std::thread::spawn(move || {
         let runtime = Builder::new_current_thread().enable_all().build();
         runtime.expect("failed to build a tokio runtime").block_on(async {
@@ -48,7 +48,7 @@ async fn a_lock_is_held_while_the_application_blocks_its_thread(t: &Trial) {
             Ok::<_, lock_core::Error>(guard)
         })
     });
-    t.soon(t.until_held(), "the application to acquire the lock").await;
+    t.wait_for(t.wait_until_held(), "the application to acquire the lock").await;
     let mut taken = None;
     while !application.is_finished() && taken.is_none() {
         taken = rival.try_acquire().await.succeeds();
@@ -58,12 +58,12 @@ async fn a_lock_is_held_while_the_application_blocks_its_thread(t: &Trial) {
     match application.join() {
         Ok(Ok(guard)) if taken.is_some() => {
             guard.still_holds();
-            refute!("two concurrent holders: {guard:?} and {taken:?}")
+            bail!("two concurrent holders: {guard:?} and {taken:?}")
         }
         Ok(Ok(_)) => {}
         // The grant that was seen was over before the application heard of it.
         Ok(Err(error)) if taken.is_some() && may_have_expired => too_slow(error),
-        Ok(Err(error)) => refute!("the application was not granted the lock: {error}"),
+        Ok(Err(error)) => bail!("the application was not granted the lock: {error}"),
         Err(panic) => std::panic::resume_unwind(panic),
     }
 }
@@ -85,12 +85,12 @@ async fn a_lock_that_is_not_extended_is_lost_in_time(t: &Trial) {
     let successor = rival.acquires().await;
     ensure!(!guard.is_held(), "two concurrent holders: {guard:?} and {successor:?}");
     ensure!(guard.state() == LeaseState::Lost, "the lease expired, but its state is {:?}", guard.state());
-    for (reason, told) in t.soon(t.all([loser]), "the loss notification").await {
+    for (reason, told) in t.wait_for(t.join_all([loser]), "the loss notification").await {
         ensure!(reason == LossReason::Expired, "the lease expired, but the loss reason is {reason:?}");
         ensure!(told >= deadline, "the loss was reported {:?} before the deadline", deadline.since(told));
     }
-    guard.has_lost().await;
-    guard.has_nothing_to_release().await;
+    guard.extend_reports_lost().await;
+    guard.release_reports_not_held().await;
     ensure!(successor.is_held(), "a late release made the successor lose the lock: {successor:?}");
 }
 
@@ -102,16 +102,16 @@ async fn a_holder_learns_that_its_lock_was_taken_away(t: &Trial) {
     if release != Release::Released {
         // If it ran out on a busy machine, the case is repeated with longer times.
         guard.still_holds();
-        refute!("force_release with the current token {} returned {release:?}", guard.token());
+        bail!("force_release with the current token {} returned {release:?}", guard.token());
     }
     let successor = operator.acquires().await;
-    let reason = t.soon(guard.lost(), "the loss notification").await;
+    let reason = t.wait_for(guard.lost(), "the loss notification").await;
     if reason == LossReason::Expired {
         too_slow("the lease expired before the next request to the service");
     }
     ensure!(reason == LossReason::Gone, "the lock was force-released, but the loss reason is {reason:?}");
-    guard.has_lost().await;
-    guard.has_nothing_to_release().await;
+    guard.extend_reports_lost().await;
+    guard.release_reports_not_held().await;
     ensure!(guard.state() == LeaseState::Lost, "a lost lock changed state to {:?}", guard.state());
     ensure!(
         successor.token() > guard.token(),
@@ -157,7 +157,7 @@ async fn a_lock_can_be_extended_to_a_longer_ttl(t: &Trial) {
         t.long_ttl(),
         guard.remaining()
     );
-    guard.extend(ttl).await.fails_as(ErrorKind::InvalidConfig);
+    guard.extend(ttl).await.fails_with(ErrorKind::InvalidConfig);
     // Beyond the first ttl and within the longer one, which may be no more than the backend's longest.
     sleep((ttl * 2).min((ttl + t.long_ttl()) / 2)).await;
     t.lock().is_refused().await;
@@ -176,14 +176,14 @@ async fn a_body_does_not_run_without_the_lock(t: &Trial) {
     let mut ran = false;
     let ended = t.contended_lock().await.wait(t.ttl() / 4).run(async |_| ran = true).await;
     ensure!(!ran, "the closure ran while {guard:?} was held");
-    ended.fails_as(ErrorKind::Timeout);
+    ended.fails_with(ErrorKind::Timeout);
 }
 
 /// One run per tick, although the clocks of the hosts differ.
 async fn a_lock_is_kept_for_its_min_hold(t: &Trial) {
     let (min, begin) = (t.steady_ttl(), t.clock().now());
     drop(t.lock().ttl(t.double_ttl()).min_hold(min).acquires().await);
-    t.lock().can_be_had().await;
+    t.lock().acquires_and_releases().await;
     let kept = t.clock().now().since(begin);
     ensure!(kept >= min, "a lock with a min_hold of {min:?} was acquired by another client after {kept:?}");
 }

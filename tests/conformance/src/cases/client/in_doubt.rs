@@ -6,7 +6,7 @@ use crate::Trial;
 use crate::suite::case::cases;
 use crate::suite::failure::ensure;
 use crate::suite::service::Network;
-use crate::trial::client_checks::{Ending, Holding, Locking};
+use crate::trial::client_checks::{GuardChecks, LockChecks, ResultChecks};
 
 cases! { "client_in_doubt":
     an_acquire_whose_answer_was_lost_finds_its_own_lock needs Link,
@@ -22,17 +22,17 @@ cases! { "client_in_doubt":
 async fn an_acquire_whose_answer_was_lost_finds_its_own_lock(t: &Trial) {
     let (client, link) = t.client_over_link();
     let lock = t.lock_of(&client);
-    lock.can_be_had().await;
+    lock.acquires_and_releases().await;
     link.set(Network::RepliesLost);
     let acquiring = tokio::spawn(async move { lock.acquires().await });
     // If no connection was there to be sent over, nothing will be held.
-    let _ = timeout(t.op_timeout() / 2, t.until_held()).await;
+    let _ = timeout(t.op_timeout() / 2, t.wait_until_held()).await;
     link.set(Network::Healthy);
-    for guard in t.all([acquiring]).await {
+    for guard in t.join_all([acquiring]).await {
         t.lock().is_refused().await;
         ensure!(guard.is_held(), "a lock that was just granted is not held: {guard:?}");
         guard.releases().await;
-        t.lock().can_be_had().await;
+        t.lock().acquires_and_releases().await;
     }
 }
 
@@ -49,22 +49,22 @@ async fn an_acquire_that_ends_without_an_answer_leaves_nothing(t: &Trial) {
 async fn ends_without_a_trace(t: &Trial, network: Network, is_dropped: bool) {
     let (client, link) = t.client_over_link();
     let name = t.name_with(format_args!("/{network:?}/{is_dropped}"));
-    let lock = client.lock(name.as_str()).ttl(t.long_ttl()).wait(t.patience());
-    let next = t.client().lock(name.as_str()).ttl(t.long_ttl()).wait(t.patience());
-    lock.can_be_had().await;
+    let lock = client.lock(name.as_str()).ttl(t.long_ttl()).wait(t.wait_limit());
+    let next = t.client().lock(name.as_str()).ttl(t.long_ttl()).wait(t.wait_limit());
+    lock.acquires_and_releases().await;
     link.set(network);
     if is_dropped {
         let ended = timeout(t.op_timeout() / 2, lock.acquire()).await;
         ensure!(ended.is_err(), "{network:?}: acquire should still be pending, but returned {ended:?}");
     } else {
-        lock.wait(t.op_timeout() / 2).acquire().await.fails_as(ErrorKind::Unavailable);
+        lock.wait(t.op_timeout() / 2).acquire().await.fails_with(ErrorKind::Unavailable);
     }
     link.set(Network::Healthy);
     let successor = next.acquires().await;
     // What was on its way arrives now.
     sleep(t.ttl()).await;
     successor.releases().await;
-    next.can_be_had().await;
+    next.acquires_and_releases().await;
 }
 
 /// Field case A9. The lock is gone, and nobody was told. Asking again shows it.
@@ -72,13 +72,13 @@ async fn a_release_whose_answer_was_lost_can_be_repeated(t: &Trial) {
     let (client, link) = t.client_over_link();
     let guard = t.lock_of(&client).acquires().await;
     link.set(Network::RepliesLost);
-    guard.release().await.fails_as(ErrorKind::Unavailable);
+    guard.release().await.fails_with(ErrorKind::Unavailable);
     ensure!(!guard.is_held(), "{guard:?} is still held after a release whose response was lost");
     link.set(Network::Healthy);
-    t.answered(|| guard.release()).await;
+    t.retry_while_unavailable(|| guard.release()).await;
     let next = t.lock();
-    let successor = t.is_back(t.ttl(), "acquire of a released lock", next.acquires()).await;
-    guard.has_nothing_to_release().await;
+    let successor = t.returns_within(t.ttl(), "acquire of a released lock", next.acquires()).await;
+    guard.release_reports_not_held().await;
     successor.releases().await;
 }
 
@@ -93,10 +93,10 @@ async fn a_release_in_an_outage_happens_after_it(t: &Trial) {
                 drop(guard);
                 sleep(t.ttl()).await;
             } else {
-                guard.release().await.fails_as(ErrorKind::Unavailable);
+                guard.release().await.fails_with(ErrorKind::Unavailable);
             }
             link.set(Network::Healthy);
-            t.lock().can_be_had().await;
+            t.lock().acquires_and_releases().await;
         }
     }
 }
@@ -118,7 +118,7 @@ async fn a_release_ends_even_what_an_extension_under_way_would_keep(t: &Trial) {
         let successor = t.lock().acquires().await;
         sleep(t.ttl()).await;
         successor.releases().await;
-        t.lock().can_be_had().await;
+        t.lock().acquires_and_releases().await;
     }
 }
 
@@ -131,16 +131,16 @@ async fn a_wait_that_ends_in_an_outage_leaves_no_place(t: &Trial) {
         let waiting = tokio::spawn(async move { waiting.acquire().await });
         lock.is_refused().await;
         link.set(network);
-        lock.try_acquire().await.fails_as(ErrorKind::Unavailable);
-        for ended in t.soon(t.all([waiting]), "the pending acquire to return").await {
+        lock.try_acquire().await.fails_with(ErrorKind::Unavailable);
+        for ended in t.wait_for(t.join_all([waiting]), "the pending acquire to return").await {
             let kind = ended.as_ref().err().map(lock_core::Error::kind);
             let in_vain = matches!(kind, Some(ErrorKind::Timeout | ErrorKind::Unavailable));
             ensure!(in_vain, "{network:?}: expected Timeout or Unavailable from acquire, got {ended:?}");
         }
         link.set(Network::Healthy);
         holder.releases().await;
-        t.lock().can_be_had().await;
-        lock.can_be_had().await;
+        t.lock().acquires_and_releases().await;
+        lock.acquires_and_releases().await;
     }
 }
 
@@ -156,11 +156,11 @@ async fn a_waiter_that_was_cut_off_gets_the_lock(t: &Trial) {
         holder.releases().await;
         sleep(t.ttl()).await;
         link.set(Network::Healthy);
-        for guard in t.all([waiting]).await {
-            t.answered(|| guard.release()).await;
+        for guard in t.join_all([waiting]).await {
+            t.retry_while_unavailable(|| guard.release()).await;
         }
         // It can wait again after that, and somebody else too.
-        lock.can_be_had().await;
-        t.lock().can_be_had().await;
+        lock.acquires_and_releases().await;
+        t.lock().acquires_and_releases().await;
     }
 }

@@ -6,7 +6,7 @@ use lock_core::ErrorKind;
 use crate::Trial;
 use crate::suite::case::cases;
 use crate::suite::failure::ensure;
-use crate::trial::client_checks::{Ending, Holding, Locking};
+use crate::trial::client_checks::{GuardChecks, LockChecks, ResultChecks};
 
 cases! { "client_limits":
     names_that_mean_something_elsewhere_are_just_names needs OwnService,
@@ -23,10 +23,10 @@ async fn names_that_mean_something_elsewhere_are_just_names(t: &Trial) {
         " ", "*", "?", "%", "%2F", "{}", "{a}", ":", "-", "\\", "\"", "🔒", "\u{e9}", "e\u{301}", "\u{5d0}", "\u{ffff}",
     ];
     for name in paths.into_iter().chain(signs) {
-        let lock = client.lock(name).ttl(t.steady_ttl()).wait(t.patience());
+        let lock = client.lock(name).ttl(t.steady_ttl()).wait(t.wait_limit());
         let guard = lock.acquires().await;
         ensure!(guard.name().as_str() == name, "the lock {name:?} became {:?}", guard.name());
-        t.answered(|| guard.release()).await;
+        t.retry_while_unavailable(|| guard.release()).await;
     }
 }
 
@@ -41,15 +41,15 @@ async fn a_ttl_out_of_bounds_is_refused(t: &Trial) {
     let huge = [9_000_000_001_000, 9_000_000_000_000_000, i64::MAX as u64, u64::MAX].map(Duration::from_millis);
     let odd = tiny.into_iter().chain(huge).chain([below, above, Duration::MAX]);
     for ttl in odd.filter(|ttl| *ttl < min || *ttl > max) {
-        guard.extend(ttl).await.fails_as(ErrorKind::InvalidConfig);
-        lock.clone().ttl(ttl).try_acquire().await.fails_as(ErrorKind::InvalidConfig);
-        let error = lock.clone().ttl(ttl).acquire().await.fails_as(ErrorKind::InvalidConfig).to_string();
+        guard.extend(ttl).await.fails_with(ErrorKind::InvalidConfig);
+        lock.clone().ttl(ttl).try_acquire().await.fails_with(ErrorKind::InvalidConfig);
+        let error = lock.clone().ttl(ttl).acquire().await.fails_with(ErrorKind::InvalidConfig).to_string();
         let named = error.contains(&format!("{min:?}")) && error.contains(&format!("{max:?}"));
         ensure!(named, "the error does not name the bounds {min:?} and {max:?}: {error}");
     }
     ensure!(guard.is_held(), "rejected extensions made the holder lose the lock: {guard:?}");
     guard.releases().await;
-    lock.ttl(max).can_be_had().await;
+    lock.ttl(max).acquires_and_releases().await;
 }
 
 /// Field case A11: a service that counts in milliseconds or seconds must take every duration between the bounds.
@@ -58,6 +58,6 @@ async fn an_odd_ttl_is_rounded_and_not_refused(t: &Trial) {
     let guard = t.lock().ttl(odd).auto_extend(false).acquires().await;
     let (left, granted) = (guard.remaining(), guard.ttl());
     ensure!(!granted.is_zero() && left <= granted, "a TTL of {odd:?} was granted as {granted:?} with {left:?} left");
-    t.soon(guard.lost(), "the lease to expire").await;
-    t.lock().can_be_had().await;
+    t.wait_for(guard.lost(), "the lease to expire").await;
+    t.lock().acquires_and_releases().await;
 }

@@ -5,8 +5,8 @@ use tokio::time::sleep;
 use crate::Trial;
 use crate::suite::case::cases;
 use crate::suite::failure::{ensure, too_slow};
-use crate::trial::cancellation::poll_times;
-use crate::trial::client_checks::{Holding, Locking};
+use crate::trial::cancellation::cancel_after_polls;
+use crate::trial::client_checks::{GuardChecks, LockChecks};
 
 cases! { "client_loss":
     a_holder_learns_that_the_service_forgot_it needs Evict,
@@ -19,7 +19,7 @@ cases! { "client_loss":
 /// Field cases A5 and A35: the key was deleted under the holder, and somebody else came at once.
 async fn a_holder_learns_that_the_service_forgot_it(t: &Trial) {
     let guard = t.lock().ttl(t.double_ttl()).acquires().await;
-    t.service_forgets_the_holder().await;
+    t.evict_holder().await;
     let successor = t.lock().acquires().await;
     is_told_of_the_loss(t, &guard).await;
     // Whatever the client still does about the lost lock must not harm the successor.
@@ -36,27 +36,27 @@ async fn a_holder_learns_that_the_service_forgot_it(t: &Trial) {
 /// Field case A35: nobody came, so an extension that takes a missing key for a free one would find nothing wrong.
 async fn what_the_service_forgot_is_not_brought_back(t: &Trial) {
     let guard = t.lock().ttl(t.double_ttl()).acquires().await;
-    t.service_forgets_the_holder().await;
+    t.evict_holder().await;
     is_told_of_the_loss(t, &guard).await;
     for _ in 0..5 {
         let seen = t.holder().await;
         ensure!(seen.is_none(), "the lock was evicted and not acquired again, but has a holder: {seen:?}");
         sleep(t.ttl() / 5).await;
     }
-    t.lock().can_be_had().await;
+    t.lock().acquires_and_releases().await;
 }
 
 /// The service has told, long before the lease would have run out, and the answer does not change.
 async fn is_told_of_the_loss(t: &Trial, guard: &lock_core::LockGuard) {
-    let reason = t.soon(guard.lost(), "the loss notification").await;
+    let reason = t.wait_for(guard.lost(), "the loss notification").await;
     if reason == LossReason::Expired {
         too_slow("the lease expired before the next request to the service");
     }
     ensure!(reason == LossReason::Gone, "the lock was evicted, but the loss reason is {reason:?}");
-    let again = poll_times(1, guard.lost()).await;
+    let again = cancel_after_polls(1, guard.lost()).await;
     ensure!(again == Some(reason), "the loss reason changed from {reason:?} to {again:?}");
-    guard.has_lost().await;
-    guard.has_nothing_to_release().await;
+    guard.extend_reports_lost().await;
+    guard.release_reports_not_held().await;
 }
 
 /// Field cases A8 and A37. Timers stood still, and no call was made: the clock alone must tell, as soon as it is asked.
@@ -67,13 +67,13 @@ async fn a_machine_that_slept_for_too_long_is_a_loss_before_any_use(t: &Trial) {
     t.clock().jump(t.capabilities().longest_life(guard.ttl() * 2));
     ensure!(!guard.is_held(), "{guard:?} is still held after the machine was suspended for two TTLs");
     ensure!(guard.remaining().is_zero(), "a lease that expired during suspend has {:?} left", guard.remaining());
-    let told = poll_times(1, guard.lost()).await;
+    let told = cancel_after_polls(1, guard.lost()).await;
     ensure!(told == Some(LossReason::Expired), "the lease expired during suspend, but the loss reason is {told:?}");
-    guard.has_lost().await;
-    guard.has_nothing_to_release().await;
-    t.soon(t.all([waiting]), "the loss notification").await;
-    lock.can_be_had().await;
-    t.lock().can_be_had().await;
+    guard.extend_reports_lost().await;
+    guard.release_reports_not_held().await;
+    t.wait_for(t.join_all([waiting]), "the loss notification").await;
+    lock.acquires_and_releases().await;
+    t.lock().acquires_and_releases().await;
 }
 
 /// Field case A37: what is left is less than the time to the next extension, which therefore has to come at once.
@@ -85,7 +85,7 @@ async fn a_machine_that_slept_for_a_moment_loses_nothing(t: &Trial) {
         sleep(guard.ttl() / 5).await;
     }
     guard.releases().await;
-    rival.can_be_had().await;
+    rival.acquires_and_releases().await;
 }
 
 /// Field case A38: nothing is dropped, so nothing but the holder's own limit can end it.
@@ -95,9 +95,9 @@ async fn a_forgotten_guard_ends_by_its_max_hold(t: &Trial) {
     let guard = lock.max_hold(max).acquires().await;
     let (lease, granted) = (guard.lease(), t.clock().now());
     std::mem::forget(guard);
-    let successor = t.lock().wait(max + t.patience()).acquires().await;
+    let successor = t.lock().wait(max + t.wait_limit()).acquires().await;
     let held = t.clock().now().since(begin);
-    let reason = t.soon(lease.lost(), "the loss notification").await;
+    let reason = t.wait_for(lease.lost(), "the loss notification").await;
     if reason == LossReason::Expired {
         too_slow("a lease was not extended in time");
     }

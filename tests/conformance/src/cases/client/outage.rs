@@ -6,10 +6,10 @@ use tokio::time::sleep;
 
 use crate::Trial;
 use crate::suite::case::cases;
-use crate::suite::failure::{ensure, refute, too_slow};
+use crate::suite::failure::{bail, ensure, too_slow};
 use crate::suite::service::Network;
-use crate::trial::cancellation::poll_times;
-use crate::trial::client_checks::{Holding, Locking};
+use crate::trial::cancellation::cancel_after_polls;
+use crate::trial::client_checks::{GuardChecks, LockChecks};
 
 cases! { "client_outage":
     no_call_hangs_or_takes_silence_for_an_answer needs Link,
@@ -28,7 +28,7 @@ const OUTAGES: [Network; 3] = [Network::RepliesLost, Network::Silent, Network::R
 /// Field case A19. A lock that somebody else holds makes no difference: nobody can know that now.
 async fn no_call_hangs_or_takes_silence_for_an_answer(t: &Trial) {
     let lock_of = |client: &lock_core::LockClient, end: &str| {
-        client.lock(t.name_with(end).as_str()).ttl(t.long_ttl()).wait(t.patience())
+        client.lock(t.name_with(end).as_str()).ttl(t.long_ttl()).wait(t.wait_limit())
     };
     let elsewhere = t.client();
     for network in OUTAGES {
@@ -53,13 +53,13 @@ async fn no_call_hangs_or_takes_silence_for_an_answer(t: &Trial) {
         ensure!(extended.is_held(), "a failed extension made the holder lose the lock: {extended:?}");
         ensure!(!released.is_held(), "{released:?} is still held after a failed release");
         link.set(Network::Healthy);
-        t.answered(|| extended.extend(extended.ttl())).await;
+        t.retry_while_unavailable(|| extended.extend(extended.ttl())).await;
         for end in ["tried", "waited", "released", "dropped"] {
-            lock(end).can_be_had().await;
+            lock(end).acquires_and_releases().await;
         }
         lock("held").is_refused().await;
         held.releases().await;
-        lock("held").can_be_had().await;
+        lock("held").acquires_and_releases().await;
     }
 }
 
@@ -69,13 +69,13 @@ async fn is_unavailable<T: std::fmt::Debug>(
     what: &str,
     call: impl Future<Output = lock_core::Result<T>>,
 ) {
-    let ended = t.is_back(within, what, call).await;
+    let ended = t.returns_within(within, what, call).await;
     match ended {
         Err(error) if error.kind() == ErrorKind::Unavailable => {}
         Err(error) => {
-            refute!("expected Unavailable from {what} during an outage, got error {:?}: {error}", error.kind())
+            bail!("expected Unavailable from {what} during an outage, got error {:?}: {error}", error.kind())
         }
-        Ok(answer) => refute!("expected Unavailable from {what} during an outage, got {answer:?}"),
+        Ok(answer) => bail!("expected Unavailable from {what} during an outage, got {answer:?}"),
     }
 }
 
@@ -87,7 +87,7 @@ async fn a_client_made_in_an_outage_works_after_it(t: &Trial) {
         let lock = t.lock_of(&client);
         is_unavailable(t, t.op_timeout(), "the first call", lock.try_acquire()).await;
         link.set(Network::Healthy);
-        lock.can_be_had().await;
+        lock.acquires_and_releases().await;
     }
 }
 
@@ -97,13 +97,13 @@ async fn closing_in_an_outage_takes_no_longer_than_allowed(t: &Trial) {
         let (client, link) = t.client_over_link();
         let guard = t.lock_of(&client).acquires().await;
         link.set(network);
-        let left = t.is_back(t.ttl(), "close", client.close(t.ttl())).await;
+        let left = t.returns_within(t.ttl(), "close", client.close(t.ttl())).await;
         ensure!(left == [guard.name().clone()], "expected close to report {guard:?} as unreleased, got {left:?}");
         ensure!(guard.state() == LeaseState::Lost, "after close the state is {:?}", guard.state());
         link.set(Network::Healthy);
-        let left = client.close(t.patience()).await;
+        let left = client.close(t.wait_limit()).await;
         ensure!(left.is_empty(), "the service recovered, but close failed to release {left:?}");
-        t.lock().can_be_had().await;
+        t.lock().acquires_and_releases().await;
     }
 }
 
@@ -145,15 +145,15 @@ async fn outlasts(t: &Trial, network: Network, share: f64) {
         guard.excludes(&rival).await;
     }
     ensure!(guard.token() == token, "an outage changed token {token} to {}", guard.token());
-    t.answered(|| guard.release()).await;
-    rival.can_be_had().await;
+    t.retry_while_unavailable(|| guard.release()).await;
+    rival.acquires_and_releases().await;
 }
 
 /// A guard of the client whose network will be hurt, and the same lock for somebody else.
 async fn rivals(t: &Trial, client: &lock_core::LockClient, network: Network, ttl: Duration) -> (LockGuard, Lock) {
     let name = t.name_with(format_args!("/{network:?}"));
-    let guard = client.lock(name.as_str()).ttl(ttl).wait(t.patience()).acquires().await;
-    (guard, t.client().lock(name.as_str()).ttl(t.long_ttl()).wait(t.patience()))
+    let guard = client.lock(name.as_str()).ttl(ttl).wait(t.wait_limit()).acquires().await;
+    (guard, t.client().lock(name.as_str()).ttl(t.long_ttl()).wait(t.wait_limit()))
 }
 
 /// Field cases A4 and A6: the holder gives up no later than somebody else can get in, and never comes back.
@@ -175,27 +175,27 @@ async fn is_lost_in_time(t: &Trial, network: Network) {
     link.set(network);
     let successor = rival.acquires().await;
     ensure!(!guard.is_held(), "{network:?}: two concurrent holders: {guard:?} and {successor:?}");
-    let told = poll_times(1, guard.lost()).await;
+    let told = cancel_after_polls(1, guard.lost()).await;
     ensure!(told == Some(LossReason::Expired), "{network:?}: the lease expired, but the loss reason is {told:?}");
-    for (_, told) in t.soon(t.all([loser]), "the loss notification").await {
+    for (_, told) in t.wait_for(t.join_all([loser]), "the loss notification").await {
         let early = guard.lease().deadline().since(told);
         ensure!(early.is_zero(), "{network:?}: the loss was reported {early:?} before the deadline");
     }
-    t.is_back(t.op_timeout(), "extend", guard.has_lost()).await;
-    t.is_back(t.op_timeout(), "release", guard.has_nothing_to_release()).await;
+    t.returns_within(t.op_timeout(), "extend", guard.extend_reports_lost()).await;
+    t.returns_within(t.op_timeout(), "release", guard.release_reports_not_held()).await;
     link.set(Network::Healthy);
     // What was on its way arrives now, and the client is connected again.
     sleep(t.steady_ttl()).await;
     ensure!(guard.state() == LeaseState::Lost, "{network:?}: a lost lock changed state to {:?}", guard.state());
     ensure!(successor.is_held(), "{network:?}: the successor also lost the lock: {successor:?}");
     successor.releases().await;
-    client.lock(guard.name().as_str()).ttl(t.long_ttl()).wait(t.patience()).can_be_had().await;
+    client.lock(guard.name().as_str()).ttl(t.long_ttl()).wait(t.wait_limit()).acquires_and_releases().await;
 }
 
 /// Field case A6: a router forgot the connection, and the service answers over new ones.
 async fn a_connection_that_fell_silent_is_replaced(t: &Trial) {
     if t.version() >= 2 {
-        t.check_link_forgets().await;
+        t.check_link_implements_forgotten().await;
     }
     let (client, link) = t.client_over_link();
     let ttl = (t.double_ttl() * 2).min(t.capabilities().ttl_max);
@@ -208,10 +208,10 @@ async fn a_connection_that_fell_silent_is_replaced(t: &Trial) {
     }
     ensure!(guard.is_held(), "the client lost its lock (TTL {ttl:?}) although new connections work: {guard:?}");
     guard.excludes(&rival).await;
-    let another = client.lock(t.name_with("/another").as_str()).ttl(t.long_ttl()).wait(t.patience());
-    another.can_be_had().await;
+    let another = client.lock(t.name_with("/another").as_str()).ttl(t.long_ttl()).wait(t.wait_limit());
+    another.acquires_and_releases().await;
     guard.releases().await;
-    rival.can_be_had().await;
+    rival.acquires_and_releases().await;
     link.set(Network::Healthy);
 }
 
@@ -219,7 +219,7 @@ async fn a_connection_that_fell_silent_is_replaced(t: &Trial) {
 async fn a_slow_answer_shortens_the_lease(t: &Trial) {
     let (client, link) = t.client_over_link();
     let lock = t.lock_of(&client).ttl(t.double_ttl()).auto_extend(false);
-    lock.can_be_had().await;
+    lock.acquires_and_releases().await;
     // When the waits are longer for a slow machine, the network stays as it is: a backend may have limits of its own.
     let late = (t.op_timeout() / 6).min(Duration::from_millis(250));
     link.set(Network::Slow(late));
@@ -238,7 +238,7 @@ async fn a_slow_answer_shortens_the_lease(t: &Trial) {
 async fn an_answer_slower_than_the_lease_is_no_grant(t: &Trial) {
     let (client, link) = t.client_over_link();
     let lock = t.lock_of(&client).ttl(t.ttl()).auto_extend(false);
-    lock.can_be_had().await;
+    lock.acquires_and_releases().await;
     let late = t.ttl() * 2;
     link.set(Network::Slow(late));
     match lock.try_acquire().await {
@@ -246,9 +246,9 @@ async fn an_answer_slower_than_the_lease_is_no_grant(t: &Trial) {
         // The service may grant more than it was asked for.
         Ok(Some(guard)) if guard.ttl() > late => {}
         other => {
-            refute!("expected Unavailable or Lost for a TTL of {:?} and a delay of {late:?}, got {other:?}", t.ttl())
+            bail!("expected Unavailable or Lost for a TTL of {:?} and a delay of {late:?}, got {other:?}", t.ttl())
         }
     }
     link.set(Network::Healthy);
-    t.lock().can_be_had().await;
+    t.lock().acquires_and_releases().await;
 }

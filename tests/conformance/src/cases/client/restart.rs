@@ -5,7 +5,7 @@ use tokio::time::sleep;
 use crate::Trial;
 use crate::suite::case::cases;
 use crate::suite::failure::ensure;
-use crate::trial::client_checks::{Ending, Holding, Locking};
+use crate::trial::client_checks::{GuardChecks, LockChecks, ResultChecks};
 
 cases! { "client_restart":
     a_waiter_gets_the_lock_even_after_a_restart needs Restart,
@@ -16,12 +16,12 @@ cases! { "client_restart":
 async fn a_waiter_gets_the_lock_even_after_a_restart(t: &Trial) {
     let (holder, lock) = (t.lock().acquires().await, t.lock());
     // For longer than a restart takes on a busy machine.
-    let waiter = lock.clone().wait(t.patience() * 4);
+    let waiter = lock.clone().wait(t.wait_limit() * 4);
     let waiting = tokio::spawn(async move { waiter.acquire().await });
     lock.is_refused().await;
-    t.service_restarts().await;
-    t.answered(|| holder.release()).await;
-    for acquired in t.all([waiting]).await {
+    t.restart_service().await;
+    t.retry_while_unavailable(|| holder.release()).await;
+    for acquired in t.join_all([waiting]).await {
         match acquired {
             // It has seen a token, and the service may have forgotten that.
             Err(error) if error.kind() == ErrorKind::TokenRegression => {
@@ -32,11 +32,11 @@ async fn a_waiter_gets_the_lock_even_after_a_restart(t: &Trial) {
             }
             acquired => {
                 let guard = acquired.succeeds();
-                t.answered(|| guard.release()).await;
+                t.retry_while_unavailable(|| guard.release()).await;
             }
         }
     }
-    t.lock().can_be_had().await;
+    t.lock().acquires_and_releases().await;
 }
 
 /// Where grants survive, a restart is a short outage. Where they don't, the holder may find out late: the client itself must
@@ -44,12 +44,12 @@ async fn a_waiter_gets_the_lock_even_after_a_restart(t: &Trial) {
 async fn a_held_lock_outlives_a_restart_as_far_as_promised(t: &Trial) {
     let (client, rival) = (t.client(), t.lock());
     let guard = t.lock_of(&client).ttl(t.double_ttl()).acquires().await;
-    t.service_restarts().await;
+    t.restart_service().await;
     if t.capabilities().restart == Restart::Everything {
         for _ in 0..6 {
             sleep(guard.ttl() / 5).await;
             guard.still_holds();
-            let taken = t.answered(|| rival.try_acquire()).await;
+            let taken = t.retry_while_unavailable(|| rival.try_acquire()).await;
             if taken.is_some() {
                 // Its time may have ended while the other one asked.
                 guard.still_holds();
@@ -60,8 +60,8 @@ async fn a_held_lock_outlives_a_restart_as_far_as_promised(t: &Trial) {
             );
         }
     }
-    t.answered(|| guard.release()).await;
+    t.retry_while_unavailable(|| guard.release()).await;
     // Another one, since the client has seen a token of the first, and the service may have forgotten that.
-    client.lock(t.name_with("/other").as_str()).ttl(t.long_ttl()).wait(t.patience()).can_be_had().await;
-    rival.can_be_had().await;
+    client.lock(t.name_with("/other").as_str()).ttl(t.long_ttl()).wait(t.wait_limit()).acquires_and_releases().await;
+    rival.acquires_and_releases().await;
 }

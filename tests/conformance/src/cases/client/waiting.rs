@@ -7,8 +7,8 @@ use tokio::time::sleep;
 use crate::Trial;
 use crate::suite::case::cases;
 use crate::suite::failure::ensure;
-use crate::trial::cancellation::poll_times;
-use crate::trial::client_checks::{Holding, Locking};
+use crate::trial::cancellation::cancel_after_polls;
+use crate::trial::client_checks::{GuardChecks, LockChecks};
 
 cases! { "client_waiting":
     a_waiter_gets_the_lock_when_it_is_released,
@@ -31,7 +31,7 @@ async fn a_waiter_gets_the_lock_when_it_is_released(t: &Trial) {
         let waiting = tokio::spawn(async move { waiter.acquires().await });
         sleep(t.ttl() / 20 * round).await;
         guard.releases().await;
-        for guard in t.all([waiting]).await {
+        for guard in t.join_all([waiting]).await {
             guard.releases().await;
         }
     }
@@ -54,7 +54,7 @@ async fn a_wait_that_is_over_is_a_timeout_and_not_before(t: &Trial) {
         waiter.times_out_after(wait).await;
         let took = t.clock().now().since(begin);
         ensure!(took >= wait, "a wait of {wait:?} timed out after only {took:?}");
-        ensure!(took < wait + t.patience() / 2, "a wait of {wait:?} took {took:?}");
+        ensure!(took < wait + t.wait_limit() / 2, "a wait of {wait:?} took {took:?}");
     }
     ensure!(guard.is_held(), "waiting made the holder lose the lock: {guard:?}");
 }
@@ -66,7 +66,7 @@ async fn a_wait_that_is_over_leaves_nothing_behind(t: &Trial) {
     waiter.times_out_after(t.ttl() / 2).await;
     guard.releases().await;
     for next in [waiter, t.lock()] {
-        next.can_be_had().await;
+        next.acquires_and_releases().await;
     }
 }
 
@@ -89,7 +89,7 @@ async fn a_wait_of_nothing_is_a_try(t: &Trial) {
     t.lock().times_out_after(Duration::ZERO).await;
     lock.times_out_after(Duration::ZERO).await;
     guard.releases().await;
-    lock.can_be_had().await;
+    lock.acquires_and_releases().await;
 }
 
 /// Only the first in line asks the service, so the order is the client's, whatever the service's is.
@@ -106,12 +106,12 @@ async fn waiters_of_one_client_are_served_in_order(t: &Trial) {
             drop(guard);
         });
         // The first poll puts it into the queue.
-        let ended = poll_times(1, &mut acquiring).await;
+        let ended = cancel_after_polls(1, &mut acquiring).await;
         ensure!(ended.is_none(), "waiter {number} got a lock that is held");
         waiting.push(tokio::spawn(acquiring));
     }
     guard.releases().await;
-    t.all(waiting).await;
+    t.join_all(waiting).await;
     let served: Vec<_> = std::iter::from_fn(|| called.try_recv().ok()).collect();
     ensure!(served.is_sorted(), "waiters 0 to 9 were served in the order {served:?}");
 }
@@ -121,14 +121,14 @@ async fn waiters_of_many_clients_are_all_served(t: &Trial) {
     let holder = t.lock().ttl(t.steady_ttl()).acquires().await;
     let clients = [t.client(), t.client(), t.client()];
     let waiting = (0..60).map(|number| {
-        let lock = t.lock_of(&clients[number % clients.len()]).wait(t.patience() * 4);
+        let lock = t.lock_of(&clients[number % clients.len()]).wait(t.wait_limit() * 4);
         tokio::spawn(async move { drop(lock.acquires().await) })
     });
     let waiting: Vec<_> = waiting.collect();
     sleep(t.steady_ttl()).await;
     holder.still_holds();
     holder.releases().await;
-    t.all(waiting).await;
+    t.join_all(waiting).await;
 }
 
 /// Field case A11.
@@ -137,5 +137,5 @@ async fn a_wait_without_limit_is_no_overflow(t: &Trial) {
     let guard = lock.acquires().await;
     let waiting = tokio::spawn(async move { lock.acquires().await });
     guard.releases().await;
-    t.all([waiting]).await;
+    t.join_all([waiting]).await;
 }

@@ -25,7 +25,7 @@ cases! { "3_ceiling":
 async fn a_grant_ends_of_itself(t: &Trial) {
     let mut first = t.contender().with_ttl(t.ttl());
     first.acquires().await;
-    first.falls_silent().await;
+    first.waits_for_expiry().await;
     t.contender().acquires().await;
 }
 
@@ -34,7 +34,7 @@ async fn a_ttl_between_two_seconds_ends_in_time(t: &Trial) {
     let ttl = t.ttl() + Duration::from_millis(100);
     let mut first = t.contender().with_ttl(ttl.min(t.capabilities().ttl_max));
     first.acquires().await;
-    first.falls_silent().await;
+    first.waits_for_expiry().await;
     t.contender().acquires().await;
 }
 
@@ -42,12 +42,12 @@ async fn a_grant_ends_of_itself_while_others_ask(t: &Trial) {
     let mut first = t.contender().with_ttl(t.ttl());
     let mut rival = t.contender().with_ttl(t.ttl());
     first.acquires().await;
-    let silence = tokio::spawn(async move { first.falls_silent().await });
+    let silence = tokio::spawn(async move { first.waits_for_expiry().await });
     while !silence.is_finished() {
-        rival.tries().await;
+        rival.tries_to_acquire().await;
         sleep(t.ttl() / 10).await;
     }
-    t.all([silence]).await;
+    t.join_all([silence]).await;
     rival.acquires().await;
 }
 
@@ -56,7 +56,7 @@ async fn an_extended_grant_ends_of_itself(t: &Trial) {
     first.acquires().await;
     sleep(t.ttl() / 3).await;
     first.extends().await;
-    first.falls_silent().await;
+    first.waits_for_expiry().await;
     t.contender().acquires().await;
 }
 
@@ -72,7 +72,7 @@ async fn extensions_do_not_add_up(t: &Trial) {
             t.ttl()
         );
     }
-    first.falls_silent().await;
+    first.waits_for_expiry().await;
     t.contender().acquires().await;
 }
 
@@ -94,8 +94,8 @@ async fn what_the_service_keeps_of_an_extended_grant_ends_in_time(t: &Trial) {
 /// Field case A2: nobody knows of this grant, so nobody will ever release it.
 async fn a_lost_answer_leaves_a_grant_that_ends_of_itself(t: &Trial) {
     let mut first = t.contender().with_ttl(t.ttl());
-    first.hears_no_answer().await;
-    first.falls_silent().await;
+    first.loses_acquire_response().await;
+    first.waits_for_expiry().await;
     t.contender().acquires().await;
 }
 
@@ -105,17 +105,17 @@ async fn an_ask_given_up_at_any_point_leaves_nothing_that_stays(t: &Trial) {
     let mut given_up = Vec::new();
     for polls in 1.. {
         let mut first = one.sibling_for(&t.name_with(polls)).with_ttl(t.ttl());
-        let through = first.asks_in_vain(polls).await;
+        let through = first.cancels_acquire_after(polls).await;
         given_up.push(first);
         if through {
             break;
         }
     }
-    let until = t.clock().now() + t.patience();
+    let until = t.clock().now() + t.wait_limit();
     for first in given_up {
         let mut next = other.sibling_for(first.name());
         // What is on its way may arrive only now, and lives for its ttl then.
-        while let Attempt::Contended(contention) = next.tries().await.answer {
+        while let Attempt::Contended(contention) = next.tries_to_acquire().await.response {
             ensure!(
                 t.clock().now() < until,
                 "the cancelled acquire of {first} outlived its TTL of {:?}: {contention:?}",
@@ -133,7 +133,7 @@ async fn a_place_in_the_queue_ends_of_itself(t: &Trial) {
     holder.acquires().await;
     dead.is_refused().await;
     // A place may live for longer than any grant that is not extended.
-    let mut silence = pin!(dead.falls_silent());
+    let mut silence = pin!(dead.waits_for_expiry());
     while timeout(t.ttl(), &mut silence).await.is_err() {
         holder.extends().await;
     }
@@ -153,20 +153,20 @@ async fn a_place_that_is_asked_for_again_lives_on(t: &Trial) {
     second.is_refused().await;
     for _ in 0..4 {
         sleep(ttl / 2).await;
-        let told = first.tries().await;
-        let is_held = told.answered < holder.promised_until();
-        let is_refused = matches!(told.answer, Attempt::Contended(_));
+        let told = first.tries_to_acquire().await;
+        let is_held = told.received < holder.valid_until();
+        let is_refused = matches!(told.response, Attempt::Contended(_));
         ensure!(is_refused || !is_held, "{first} was granted a lock that {holder} holds");
-        if !is_refused || told.answered >= t.promised_until(asked, ttl) {
+        if !is_refused || told.received >= t.valid_until(asked, ttl) {
             too_slow("a waiter retried after its queue position expired");
         }
         asked = told.sent;
     }
     holder.releases().await;
-    let told = second.tries().await;
-    if told.answered >= t.promised_until(asked, ttl) {
+    let told = second.tries_to_acquire().await;
+    if told.received >= t.valid_until(asked, ttl) {
         too_slow("the second waiter retried after the first waiter's queue position expired");
     }
-    ensure!(matches!(told.answer, Attempt::Contended(_)), "{second} overtook {first}, which had retried in time");
+    ensure!(matches!(told.response, Attempt::Contended(_)), "{second} overtook {first}, which had retried in time");
     first.acquires().await;
 }

@@ -33,7 +33,7 @@ async fn two_owners_of_one_client_exclude_each_other(t: &Trial) {
     second.is_refused().await;
     first.releases().await;
     second.acquires().await;
-    first.has_lost().await;
+    first.extend_reports_lost().await;
 }
 
 async fn of_many_claims_at_once_no_two_are_granted(t: &Trial) {
@@ -43,13 +43,13 @@ async fn of_many_claims_at_once_no_two_are_granted(t: &Trial) {
         let has_holder = Arc::new(AtomicBool::new(false));
         let askers = (0..16).map(|number| {
             let (mut asker, has_holder) = (clients[number % clients.len()].sibling_for(&name), Arc::clone(&has_holder));
-            t.start_beside(async move {
-                let is_granted = matches!(asker.tries().await.answer, Attempt::Granted(_));
+            t.spawn_parallel(async move {
+                let is_granted = matches!(asker.tries_to_acquire().await.response, Attempt::Granted(_));
                 let is_second = is_granted && has_holder.swap(true, Ordering::Relaxed);
                 ensure!(!is_second, "two of 16 concurrent claims were granted the same lock");
             })
         });
-        t.all(askers).await;
+        t.join_all(askers).await;
     }
 }
 
@@ -80,7 +80,7 @@ async fn names_that_are_almost_the_same_are_independent(t: &Trial) {
         let mut rival = other.sibling_for(holder.name());
         tokio::spawn(async move { rival.is_refused().await })
     });
-    t.all(refused).await;
+    t.join_all(refused).await;
     let released = holders.into_iter().map(|holder| {
         let mut next = other.sibling_for(holder.name());
         tokio::spawn(async move {
@@ -90,7 +90,7 @@ async fn names_that_are_almost_the_same_are_independent(t: &Trial) {
             next.releases().await;
         })
     });
-    t.all(released).await;
+    t.join_all(released).await;
 }
 
 /// Names that a careless service would take for `base`, or for one another.

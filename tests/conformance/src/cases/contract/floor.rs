@@ -47,7 +47,7 @@ async fn a_repeated_ask_promises_only_what_it_keeps(t: &Trial) {
     let mut holder = t.contender().with_ttl(t.ttl());
     holder.acquires().await;
     tokio::time::sleep(t.ttl() / 2).await;
-    holder.tries().await;
+    holder.tries_to_acquire().await;
     nobody_else_is_granted_before_the_promise_ends(t, &holder).await;
 }
 
@@ -91,7 +91,7 @@ async fn no_clients_clock_ends_a_grant(t: &Trial) {
     nobody_else_is_granted_before_the_promise_ends(t, &early).await;
     let mut late = holder.sibling_for(&t.name_with("/late")).with_ttl(t.ttl());
     late.acquires().await;
-    late.falls_silent().await;
+    late.waits_for_expiry().await;
     behind.sibling_for(late.name()).acquires().await;
 }
 
@@ -99,13 +99,13 @@ async fn no_clients_clock_ends_a_grant(t: &Trial) {
 pub(crate) async fn nobody_else_is_granted_before_the_promise_ends(t: &Trial, holder: &Contender) {
     let mut rival = t.contender().with_ttl(t.ttl());
     loop {
-        let told = rival.tries().await;
-        let left = holder.promised_until().since(told.answered);
+        let told = rival.tries_to_acquire().await;
+        let left = holder.valid_until().since(told.received);
         if left.is_zero() {
             return;
         }
         ensure!(
-            matches!(told.answer, Attempt::Contended(_)),
+            matches!(told.response, Attempt::Contended(_)),
             "{rival} was granted the lock {left:?} before the lease of {holder} ended"
         );
         tokio::time::sleep((t.ttl() / 50).min(left)).await;

@@ -28,7 +28,7 @@ async fn contention_is_an_answer(t: &Trial) {
         tokio::spawn(async move { rival.is_refused().await })
     });
     let rivals: Vec<_> = rivals.collect();
-    t.all(rivals).await;
+    t.join_all(rivals).await;
 }
 
 /// Field case A7: none of this is a failure of the service.
@@ -36,12 +36,12 @@ async fn what_is_gone_is_an_answer(t: &Trial) {
     let mut nobody = t.contender();
     let seen = t.holder().await;
     ensure!(seen.is_none(), "a lock that was never acquired has a holder: {seen:?}");
-    nobody.has_lost().await;
-    nobody.has_nothing_to_release().await;
+    nobody.extend_reports_lost().await;
+    nobody.release_reports_not_held().await;
     nobody.acquires().await;
     nobody.releases().await;
-    nobody.has_lost().await;
-    nobody.has_nothing_to_release().await;
+    nobody.extend_reports_lost().await;
+    nobody.release_reports_not_held().await;
 }
 
 /// Programs decide by the capabilities: a call must be Unsupported exactly when they say so.
@@ -76,9 +76,9 @@ async fn a_call_without_an_answer_is_neither_yes_nor_no(t: &Trial) {
         let mut stranger = client.sibling_for(&t.name_with(format_args!("/free {number}")));
         holder.acquires().await;
         link.set(network);
-        stranger.asks_without_an_answer().await;
-        holder.extends_without_an_answer().await;
-        holder.releases_without_an_answer().await;
+        stranger.acquire_gets_no_response().await;
+        holder.extend_gets_no_response().await;
+        holder.release_gets_no_response().await;
         link.set(Network::Healthy);
     }
 }
@@ -91,10 +91,10 @@ async fn a_call_that_is_said_to_have_done_nothing_did_nothing(t: &Trial) {
         let name = t.name_with(format_args!("/{network:?}"));
         let mut asks = client.sibling_for(&name);
         link.set(network);
-        let asking = tokio::spawn(async move { asks.tries_and_may_fail().await });
+        let asking = tokio::spawn(async move { asks.tries_allowing_errors().await });
         sleep(t.ttl() / 3).await;
         link.set(Network::Healthy);
-        for asked in t.soon(t.all([asking]), "the call to return after the network recovered").await {
+        for asked in t.wait_for(t.join_all([asking]), "the call to return after the network recovered").await {
             if asked.is_err_and(|error| error.had_no_effect()) {
                 // What was on its way arrives now.
                 sleep(t.ttl()).await;
@@ -156,10 +156,10 @@ async fn answers_are_not_mixed_up(t: &Trial, client: Contender, rounds: usize) {
     for round in 0..rounds {
         let free = t.name_with(format_args!("/{round}"));
         let mut gives_up = client.sibling_for(&free);
-        gives_up.asks_in_vain(1 + round % 10).await;
+        gives_up.cancels_acquire_after(1 + round % 10).await;
         client.sibling().is_refused().await;
-        gone.has_lost().await;
-        gives_up.cleans_up().await;
+        gone.extend_reports_lost().await;
+        gives_up.releases_if_held().await;
         holder.extends().await;
     }
 }

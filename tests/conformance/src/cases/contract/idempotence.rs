@@ -34,7 +34,7 @@ async fn asking_again_finds_the_own_grant(t: &Trial) {
 /// Field case A2. The service said yes and nobody heard it: the same claim must not take its own lock for somebody else's.
 async fn a_lost_answer_is_found_by_asking_again(t: &Trial) {
     let mut first = t.contender();
-    first.hears_no_answer().await;
+    first.loses_acquire_response().await;
     first.acquires().await;
     t.contender().is_refused().await;
     first.releases().await;
@@ -47,7 +47,7 @@ async fn an_ask_given_up_at_any_point_can_be_repeated(t: &Trial) {
     for polls in 1.. {
         let name = t.name_with(polls);
         let mut first = one.sibling_for(&name);
-        let through = first.asks_in_vain(polls).await;
+        let through = first.cancels_acquire_after(polls).await;
         first.acquires().await;
         other.sibling_for(&name).is_refused().await;
         first.releases().await;
@@ -89,7 +89,7 @@ async fn extensions_at_once_lose_nothing(t: &Trial) {
         tokio::spawn(async move { backend.extend(&claim).await })
     });
     let extensions: Vec<_> = extensions.collect();
-    let answers = t.soon(t.all(extensions), "ten concurrent extensions to return").await;
+    let answers = t.wait_for(t.join_all(extensions), "ten concurrent extensions to return").await;
     // A call that got in the way of another may answer that it does not know.
     let lost = answers.iter().any(|answer| matches!(answer, Ok(Extension::Lost)));
     ensure!(!lost, "one of ten concurrent extensions by {first} returned Lost: {answers:?}");
@@ -101,10 +101,10 @@ async fn a_second_release_does_nothing(t: &Trial) {
     let mut first = t.contender();
     first.acquires().await;
     first.releases().await;
-    first.has_nothing_to_release().await;
+    first.release_reports_not_held().await;
     let mut second = t.contender();
     second.acquires().await;
-    first.has_nothing_to_release().await;
+    first.release_reports_not_held().await;
     second.extends().await;
 }
 
@@ -115,7 +115,7 @@ async fn asking_again_keeps_one_place_in_the_queue(t: &Trial) {
     for _ in 0..5 {
         waiter.is_refused().await;
     }
-    waiter.has_nothing_to_release().await;
+    waiter.release_reports_not_held().await;
     holder.releases().await;
     t.contender().acquires().await;
 }

@@ -5,8 +5,8 @@ use lock_core::{Backend, ErrorKind, LockName, Mode};
 use tokio::time::sleep;
 
 use crate::suite::case::cases;
-use crate::suite::failure::{ensure, refute, too_slow};
-use crate::trial::client_checks::{Ending, Locking};
+use crate::suite::failure::{bail, ensure, too_slow};
+use crate::trial::client_checks::{LockChecks, ResultChecks};
 use crate::{Contender, Trial};
 
 cases! { "looking":
@@ -28,7 +28,7 @@ async fn a_holder_is_shown_with_what_it_said_of_itself(t: &Trial) {
     ensure!(lock.inspect().await.succeeds().is_none(), "a lock that was never acquired has a holder");
     let guard = lock.acquires().await;
     let Some(holder) = t.lock().inspect().await.succeeds() else {
-        refute!("inspect reports no holder for {guard:?}");
+        bail!("inspect reports no holder for {guard:?}");
     };
     ensure!(holder.name == *guard.name(), "inspect reports the lock {:?} as {:?}", guard.name(), holder.name);
     ensure!(!holder.owner.is_empty(), "the holder has no owner: {holder:?}");
@@ -77,7 +77,7 @@ async fn what_is_left_after_an_extension_is_shown(t: &Trial) {
 async fn what_is_shown_to_be_left_is_as_promised(t: &Trial, holder: &Contender) {
     let asked = t.clock().now();
     let left = t.holder().await.and_then(|holder| holder.remaining);
-    let promised = holder.promised_until().since(asked);
+    let promised = holder.valid_until().since(asked);
     let passed = t.clock().now().since(asked);
     ensure!(
         left.is_none_or(|left| left + passed + A_SECOND >= promised),
@@ -93,7 +93,7 @@ async fn held_locks_are_listed_in_the_order_of_their_names(t: &Trial) {
         let name = t.name_with(end);
         guards.push(client.lock(name.as_str()).ttl(t.long_ttl()).acquires().await);
     }
-    client.lock(t.name_with("*free").as_str()).ttl(t.long_ttl()).can_be_had().await;
+    client.lock(t.name_with("*free").as_str()).ttl(t.long_ttl()).acquires_and_releases().await;
     let listed = t.client().list(t.name_with("*").as_str()).await.succeeds();
     let listed: Vec<_> = listed.into_iter().map(|holder| holder.name).collect();
     let expected = ["*", "*/", "*a", "*b"].map(|end| t.name_with(end));
@@ -112,15 +112,15 @@ async fn names_are_listed_in_the_order_of_their_bytes(t: &Trial) {
 }
 
 async fn many_held_locks_are_all_listed(t: &Trial) {
-    let (one, many) = (t.contender(), t.many(300));
+    let (one, many) = (t.contender(), t.capped_count(300));
     let acquired = (0..many).map(|number| {
         let mut holder = one.sibling_for(&t.name_with(format_args!("/{number}")));
         tokio::spawn(async move {
             holder.acquires().await;
-            holder.promised_until()
+            holder.valid_until()
         })
     });
-    let first_ends = t.all(acquired).await.into_iter().min();
+    let first_ends = t.join_all(acquired).await.into_iter().min();
     let listed = names_listed(t).await.len();
     if listed < many && first_ends.is_some_and(|end| end <= t.clock().now()) {
         too_slow("the first lease expired before all locks were listed");
@@ -138,7 +138,7 @@ async fn waiters_are_listed_unless_that_is_unsupported(t: &Trial) {
     };
     ensure!(waiters.is_empty(), "no client waits for {guard:?}, but the queue has {waiters:?}");
     let has_length = async |length: usize| {
-        let deadline = t.clock().now() + t.patience();
+        let deadline = t.clock().now() + t.wait_limit();
         loop {
             let waiters = observer.waiters().await.succeeds();
             if waiters.len() == length {
@@ -148,7 +148,7 @@ async fn waiters_are_listed_unless_that_is_unsupported(t: &Trial) {
             sleep(t.ttl() / 10).await;
         }
     };
-    let start = |label: &str| tokio::spawn(t.lock().label(label).wait(t.patience() * 4).acquire());
+    let start = |label: &str| tokio::spawn(t.lock().label(label).wait(t.wait_limit() * 4).acquire());
     let first = start("first");
     has_length(1).await;
     let second = start("second");
@@ -166,7 +166,7 @@ async fn waiters_are_listed_unless_that_is_unsupported(t: &Trial) {
 async fn what_ran_out_is_not_listed(t: &Trial) {
     let mut first = t.contender().with_ttl(t.ttl());
     first.acquires().await;
-    first.falls_silent().await;
+    first.waits_for_expiry().await;
     let listed = names_listed(t).await;
     ensure!(listed.is_empty(), "the lease of {first} expired, but list returned {listed:?}");
 }

@@ -18,9 +18,9 @@ async fn a_refusal_does_not_wait_for_the_lock(t: &Trial) {
     let mut holder = t.contender().with_ttl(t.long_ttl());
     holder.acquires().await;
     for mut waiter in [t.contender(), t.contender().queueing()] {
-        let told = waiter.tries().await;
-        let took = told.answered.since(told.sent);
-        ensure!(took < t.patience() / 2, "try_acquire by {waiter} blocked for {took:?} on a held lock");
+        let told = waiter.tries_to_acquire().await;
+        let took = told.received.since(told.sent);
+        ensure!(took < t.wait_limit() / 2, "try_acquire by {waiter} blocked for {took:?} on a held lock");
     }
 }
 
@@ -30,7 +30,7 @@ async fn a_waiter_gets_nothing_without_asking_again(t: &Trial) {
     holder.acquires().await;
     waiter.is_refused().await;
     holder.releases().await;
-    waiter.falls_silent().await;
+    waiter.waits_for_expiry().await;
     let seen = t.holder().await;
     ensure!(seen.is_none(), "the lock has a holder although no client requested it after the release: {seen:?}");
     t.contender().acquires().await;
@@ -41,16 +41,16 @@ async fn a_waiter_gets_nothing_without_asking_again(t: &Trial) {
 async fn an_idle_backend_extends_nothing(t: &Trial) {
     let mut first = t.contender().with_ttl(t.ttl());
     first.acquires().await;
-    first.falls_silent().await;
+    first.waits_for_expiry().await;
     let seen = t.holder().await;
     ensure!(seen.is_none(), "{first} did not extend its grant, but the lock still has a holder: {seen:?}");
-    first.has_lost().await;
+    first.extend_reports_lost().await;
 }
 
 /// The constructor opens nothing: connections start in the first call, on the runtime that polls it.
 async fn a_backend_can_be_made_and_dropped_outside_any_runtime(t: &Trial) {
     let trial = t.clone();
-    let elsewhere = std::thread::spawn(move || drop(trial.open_unattended()));
+    let elsewhere = std::thread::spawn(move || drop(trial.open_unmanaged()));
     ensure!(elsewhere.join().is_ok(), "creating and dropping a backend outside a runtime panicked");
     let trial = t.clone();
     let elsewhere = std::thread::spawn(move || trial.contender());

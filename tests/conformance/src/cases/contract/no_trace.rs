@@ -35,13 +35,13 @@ async fn tries_that_meet_leave_nothing_behind(t: &Trial) {
         let tries = clients.iter().map(|client| {
             let mut contender = client.sibling();
             tokio::spawn(async move {
-                if let Attempt::Granted(_) = contender.tries().await.answer {
+                if let Attempt::Granted(_) = contender.tries_to_acquire().await.response {
                     contender.releases().await;
                 }
             })
         });
         let tries: Vec<_> = tries.collect();
-        t.all(tries).await;
+        t.join_all(tries).await;
         let mut next = clients[0].sibling();
         next.acquires().await;
         next.releases().await;

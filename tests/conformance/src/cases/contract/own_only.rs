@@ -29,8 +29,8 @@ cases! { "6_own_only":
 async fn a_stranger_releases_nothing(t: &Trial) {
     let mut holder = t.contender();
     holder.acquires().await;
-    t.contender().has_nothing_to_release().await;
-    holder.sibling().has_nothing_to_release().await;
+    t.contender().release_reports_not_held().await;
+    holder.sibling().release_reports_not_held().await;
     holder.extends().await;
     t.contender().is_refused().await;
 }
@@ -40,9 +40,9 @@ async fn of_many_releases_only_the_holders_frees_the_lock(t: &Trial) {
     holder.acquires().await;
     let strangers = (0..20).map(|number| {
         let stranger = if number % 2 == 0 { holder.sibling() } else { other.sibling() };
-        tokio::spawn(async move { stranger.has_nothing_to_release().await })
+        tokio::spawn(async move { stranger.release_reports_not_held().await })
     });
-    t.all(strangers.collect::<Vec<_>>()).await;
+    t.join_all(strangers.collect::<Vec<_>>()).await;
     other.sibling().is_refused().await;
     holder.releases().await;
     other.sibling().acquires().await;
@@ -53,9 +53,9 @@ async fn a_late_release_leaves_the_successor_alone(t: &Trial) {
     let mut first = t.contender().with_ttl(t.ttl());
     let mut successor = t.contender();
     first.acquires().await;
-    first.falls_silent().await;
+    first.waits_for_expiry().await;
     successor.acquires().await;
-    first.has_nothing_to_release().await;
+    first.release_reports_not_held().await;
     successor.extends().await;
     t.contender().is_refused().await;
 }
@@ -66,13 +66,13 @@ async fn a_slow_release_leaves_the_successor_alone(t: &Trial) {
     let (mut first, mut successor) = (client.sibling().with_ttl(t.ttl()), t.contender());
     first.acquires().await;
     link.set(Network::Slow(t.ttl() * 2));
-    let (backend, claim, patience) = (first.backend(), first.claim(), t.patience());
+    let (backend, claim, patience) = (first.backend(), first.claim(), t.wait_limit());
     // Its answer does not matter here, if there is one.
     let releasing = tokio::spawn(async move { timeout(patience, backend.release(&claim)).await.ok() });
-    while let Attempt::Contended(_) = successor.tries().await.answer {
+    while let Attempt::Contended(_) = successor.tries_to_acquire().await.response {
         sleep(t.ttl() / 20).await;
     }
-    t.all([releasing]).await;
+    t.join_all([releasing]).await;
     link.set(Network::Healthy);
     successor.extends().await;
 }
@@ -84,21 +84,21 @@ async fn a_slow_extension_leaves_the_successor_alone(t: &Trial) {
     first.acquires().await;
     sleep(t.ttl() / 2).await;
     link.set(Network::Slow(t.ttl() * 2));
-    let (backend, claim, patience, clock) = (first.backend(), first.claim(), t.patience(), t.clock().clone());
+    let (backend, claim, patience, clock) = (first.backend(), first.claim(), t.wait_limit(), t.clock().clone());
     let extending = tokio::spawn(async move {
         let sent = clock.now();
         (sent, timeout(patience, backend.extend(&claim)).await)
     });
     let granted = loop {
-        let told = successor.tries().await;
-        if let Attempt::Granted(_) = told.answer {
-            break told.answered;
+        let told = successor.tries_to_acquire().await;
+        if let Attempt::Granted(_) = told.response {
+            break told.received;
         }
         sleep(t.ttl() / 20).await;
     };
-    for (sent, extended) in t.all([extending]).await {
+    for (sent, extended) in t.join_all([extending]).await {
         if let Ok(Ok(Extension::Extended { ttl, .. })) = extended {
-            let early = t.promised_until(sent, ttl).since(granted);
+            let early = t.valid_until(sent, ttl).since(granted);
             ensure!(early.is_zero(), "{successor} was granted the lock {early:?} before the lease of {first} ended");
         }
     }
@@ -128,8 +128,8 @@ async fn a_claim_that_ran_out_leaves_the_clients_other_locks_alone(t: &Trial) {
     kept.acquires().await;
     let mut ran_out = kept.sibling_for(&t.name_with("/1")).with_ttl(t.ttl());
     ran_out.acquires().await;
-    ran_out.falls_silent().await;
-    ran_out.has_lost().await;
+    ran_out.waits_for_expiry().await;
+    ran_out.extend_reports_lost().await;
     kept.extends().await;
     t.contender().is_refused().await;
 }
@@ -149,7 +149,7 @@ async fn leaving_the_queue_leaves_the_holder_alone(t: &Trial) {
     let mut waiter = t.contender().queueing();
     holder.acquires().await;
     waiter.is_refused().await;
-    waiter.has_nothing_to_release().await;
+    waiter.release_reports_not_held().await;
     holder.extends().await;
     t.contender().is_refused().await;
     holder.releases().await;
@@ -162,7 +162,7 @@ async fn leaving_the_queue_leaves_the_other_waiters_alone(t: &Trial) {
     holder.acquires().await;
     leaves.is_refused().await;
     stays.is_refused().await;
-    leaves.has_nothing_to_release().await;
+    leaves.release_reports_not_held().await;
     holder.releases().await;
     t.contender().is_refused().await;
     stays.acquires().await;
@@ -172,12 +172,12 @@ async fn leaving_the_queue_leaves_the_other_waiters_alone(t: &Trial) {
 async fn a_lock_that_is_taken_away_is_gone_for_its_holder(t: &Trial) {
     let mut evicted = t.contender();
     evicted.acquires().await;
-    let release = t.takes_away(None).await;
+    let release = t.force_releases(None).await;
     ensure!(release == Release::Released, "{evicted} held the lock, but force_release returned {release:?}");
     let mut successor = t.contender();
     successor.acquires().await;
-    evicted.has_lost().await;
-    evicted.has_nothing_to_release().await;
+    evicted.extend_reports_lost().await;
+    evicted.release_reports_not_held().await;
     successor.extends().await;
 }
 
@@ -186,7 +186,7 @@ async fn a_lock_that_is_taken_away_leaves_the_waiters_their_places(t: &Trial) {
     let mut waiter = t.contender().queueing();
     holder.acquires().await;
     waiter.is_refused().await;
-    t.takes_away(None).await;
+    t.force_releases(None).await;
     t.contender().is_refused().await;
     waiter.acquires().await;
 }
@@ -197,21 +197,21 @@ async fn only_the_holder_with_the_given_token_loses_the_lock(t: &Trial) {
     first.releases().await;
     let mut second = t.contender();
     let token = second.acquires().await.token;
-    let release = t.takes_away(Some(old)).await;
+    let release = t.force_releases(Some(old)).await;
     ensure!(release == Release::NotHeld, "force_release with the stale token {old} returned {release:?}");
     second.extends().await;
-    let release = t.takes_away(Some(token)).await;
+    let release = t.force_releases(Some(token)).await;
     ensure!(release == Release::Released, "force_release with the current token {token} returned {release:?}");
-    second.has_lost().await;
+    second.extend_reports_lost().await;
 }
 
 async fn taking_away_what_nobody_holds_does_nothing(t: &Trial) {
-    let release = t.takes_away(None).await;
+    let release = t.force_releases(None).await;
     ensure!(release == Release::NotHeld, "force_release of a lock that was never acquired returned {release:?}");
     let mut holder = t.contender();
     let token = holder.acquires().await.token;
     let next = FencingToken::new(token.as_u64() + 1).expect("the fencing token is too close to the maximum");
-    let release = t.takes_away(Some(next)).await;
+    let release = t.force_releases(Some(next)).await;
     ensure!(
         release == Release::NotHeld,
         "the holder has token {token}, but force_release with token {next} returned {release:?}"
@@ -234,10 +234,10 @@ async fn the_service_keeps_one_entry_of_a_grant_and_none_after_its_release(t: &T
 async fn what_the_service_forgot_can_be_had_and_its_holder_harms_nobody(t: &Trial) {
     let (mut first, mut successor) = (t.contender(), t.contender());
     first.acquires().await;
-    t.service_forgets_the_holder().await;
+    t.evict_holder().await;
     successor.acquires().await;
-    first.has_lost().await;
-    first.has_nothing_to_release().await;
+    first.extend_reports_lost().await;
+    first.release_reports_not_held().await;
     successor.extends().await;
     t.contender().is_refused().await;
 }

@@ -26,7 +26,7 @@ async fn an_extension_after_the_release_is_lost(t: &Trial) {
     let mut first = t.contender();
     first.acquires().await;
     first.releases().await;
-    first.has_lost().await;
+    first.extend_reports_lost().await;
     t.contender().acquires().await;
 }
 
@@ -34,8 +34,8 @@ async fn an_extension_after_the_release_is_lost(t: &Trial) {
 async fn an_extension_after_the_end_is_lost(t: &Trial) {
     let mut first = t.contender().with_ttl(t.ttl());
     first.acquires().await;
-    first.falls_silent().await;
-    first.has_lost().await;
+    first.waits_for_expiry().await;
+    first.extend_reports_lost().await;
     t.contender().acquires().await;
 }
 
@@ -44,19 +44,19 @@ async fn an_extension_after_a_successor_came_is_lost_and_leaves_it_alone(t: &Tri
     let mut first = t.contender().with_ttl(t.ttl());
     let mut successor = t.contender();
     first.acquires().await;
-    first.falls_silent().await;
+    first.waits_for_expiry().await;
     successor.acquires().await;
-    first.has_lost().await;
+    first.extend_reports_lost().await;
     first.is_refused().await;
     successor.extends().await;
 }
 
 async fn an_extension_of_a_claim_that_was_never_granted_is_lost(t: &Trial) {
     let mut stranger = t.contender();
-    stranger.has_lost().await;
+    stranger.extend_reports_lost().await;
     let mut holder = t.contender();
     holder.acquires().await;
-    stranger.has_lost().await;
+    stranger.extend_reports_lost().await;
     holder.extends().await;
 }
 
@@ -68,8 +68,8 @@ async fn an_ask_given_up_at_any_point_does_not_land_after_the_release(t: &Trial)
     for polls in 1.. {
         let name = t.name_with(polls);
         let mut first = one.sibling_for(&name);
-        let through = first.asks_in_vain(polls).await;
-        first.cleans_up().await;
+        let through = first.cancels_acquire_after(polls).await;
+        first.releases_if_held().await;
         names.push(name);
         if through {
             break;
@@ -90,12 +90,12 @@ async fn of_many_asks_given_up_none_lands_after_its_release(t: &Trial) {
     let mut crowd = Vec::new();
     for name in &names {
         let mut gives_up = one.sibling_for(name);
-        gives_up.asks_in_vain(1).await;
+        gives_up.cancels_acquire_after(1).await;
         crowd.push(gives_up);
     }
     let releasing: Vec<_> =
-        crowd.into_iter().map(|contender| tokio::spawn(async move { contender.cleans_up().await })).collect();
-    t.all(releasing).await;
+        crowd.into_iter().map(|contender| tokio::spawn(async move { contender.releases_if_held().await })).collect();
+    t.join_all(releasing).await;
     // Long enough for what is on its way to arrive.
     sleep(t.ttl() / 2).await;
     for name in names {
@@ -112,7 +112,7 @@ async fn an_ask_over_an_old_connection_does_not_land_after_the_release(t: &Trial
 /// Runs that case for the claim that `configure` returns.
 pub(crate) async fn release_overtakes_a_request(t: &Trial, configure: fn(Contender) -> Contender) {
     if t.version() >= 2 {
-        t.check_link_forgets().await;
+        t.check_link_implements_forgotten().await;
     }
     let (first, link) = t.contender_over_link();
     let mut first = configure(first);
@@ -120,14 +120,14 @@ pub(crate) async fn release_overtakes_a_request(t: &Trial, configure: fn(Contend
     before.acquires().await;
     link.set(Network::Forgotten);
     // It may be answered, if the backend asks again over another connection.
-    let _ = timeout(t.ttl(), first.tries_and_may_fail()).await;
-    first.is_unsure();
+    let _ = timeout(t.ttl(), first.tries_allowing_errors()).await;
+    first.mark_in_doubt();
     // A release that also entered the dead connection would arrive after the delayed request and undo it.
     if t.version() >= 2 && !t.reaches_service(&first).await {
         let message = "no response in Network::Forgotten: the backend does not reconnect, or the link blocks it";
         fail_with_error(ErrorKind::Unavailable, Location::caller(), message.to_owned());
     }
-    t.answered(|| async {
+    t.retry_while_unavailable(|| async {
         let release = timeout(t.op_timeout(), first.backend().release(&first.claim())).await;
         release.unwrap_or_else(|_| Err(Error::new(ErrorKind::Unavailable, "the release timed out")))
     })

@@ -3,7 +3,7 @@ use lock_core::{Attempt, ErrorKind, FencingToken, Restart};
 
 use crate::Trial;
 use crate::suite::case::cases;
-use crate::suite::failure::{ensure, refute};
+use crate::suite::failure::{bail, ensure};
 
 cases! { "8_tokens":
     tokens_rise_from_grant_to_grant,
@@ -54,7 +54,7 @@ async fn tokens_rise_when_a_lease_ran_out(t: &Trial) {
     let mut first = t.contender().with_ttl(t.ttl());
     let mut second = t.contender();
     let before = first.acquires().await.token;
-    first.falls_silent().await;
+    first.waits_for_expiry().await;
     let after = second.acquires().await.token;
     ensure!(before < after, "{second} was granted token {after} after {first} had {before}");
 }
@@ -63,7 +63,7 @@ async fn tokens_rise_when_a_lock_was_taken_away(t: &Trial) {
     let mut evicted = t.contender();
     let mut successor = t.contender();
     let before = evicted.acquires().await.token;
-    t.takes_away(None).await;
+    t.force_releases(None).await;
     let after = successor.acquires().await.token;
     ensure!(before < after, "{successor} was granted token {after} after {evicted} had {before}");
 }
@@ -73,10 +73,10 @@ async fn tokens_rise_when_a_claim_comes_back_after_its_end(t: &Trial) {
     let mut first = t.contender().with_ttl(t.ttl());
     let mut second = t.contender();
     first.acquires().await;
-    first.falls_silent().await;
+    first.waits_for_expiry().await;
     let between = second.acquires().await.token;
     second.releases().await;
-    if let Attempt::Granted(again) = first.tries().await.answer {
+    if let Attempt::Granted(again) = first.tries_to_acquire().await.response {
         ensure!(between < again.token, "{first} was granted token {} after {second} had {between}", again.token);
     }
 }
@@ -98,13 +98,13 @@ async fn a_grant_is_above_the_highest_token_seen(t: &Trial) {
     let last = first.acquires().await.token;
     first.releases().await;
     let seen = FencingToken::new(last.as_u64() + 1000).expect("the fencing token is too close to the maximum");
-    let mut second = t.contender().having_seen(seen);
-    let granted = match second.tries_and_may_fail().await {
+    let mut second = t.contender().with_token_above(seen);
+    let granted = match second.tries_allowing_errors().await {
         Ok(Attempt::Granted(grant)) => {
             ensure!(grant.token > seen, "{second} requested a token above {seen}, but was granted {}", grant.token);
             Some(grant.token)
         }
-        Ok(Attempt::Contended(contention)) => refute!("{second} was refused a free lock: {contention:?}"),
+        Ok(Attempt::Contended(contention)) => bail!("{second} was refused a free lock: {contention:?}"),
         Err(error) => {
             ensure!(
                 error.kind() == ErrorKind::TokenRegression,
@@ -113,7 +113,7 @@ async fn a_grant_is_above_the_highest_token_seen(t: &Trial) {
             None
         }
     };
-    second.cleans_up().await;
+    second.releases_if_held().await;
     let next = t.contender().acquires().await.token;
     ensure!(granted < Some(next), "token {next} was granted after {granted:?}");
 }
@@ -148,7 +148,7 @@ async fn tokens_rise_over_a_restart(t: &Trial) {
         before = Some(holder.acquires().await.token);
         holder.releases().await;
     }
-    t.service_restarts().await;
+    t.restart_service().await;
     let after = Some(t.contender().acquires().await.token);
     let promised = t.capabilities().restart >= Restart::Tokens;
     ensure!(before < after || !promised, "tokens did not increase across a restart: {before:?}, then {after:?}");

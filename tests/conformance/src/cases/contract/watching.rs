@@ -7,7 +7,7 @@ use tokio::time::sleep;
 
 use crate::Trial;
 use crate::suite::case::cases;
-use crate::suite::failure::{ensure, refute};
+use crate::suite::failure::{bail, ensure};
 use crate::suite::service::Network;
 
 cases! { "watching":
@@ -24,7 +24,7 @@ cases! { "watching":
 }
 
 async fn a_free_lock_calls_at_once(t: &Trial) {
-    t.contender().is_called(Watching::Turn).await;
+    t.contender().is_notified(Watching::Turn).await;
 }
 
 async fn a_release_calls_a_waiter(t: &Trial) {
@@ -34,12 +34,12 @@ async fn a_release_calls_a_waiter(t: &Trial) {
         holder.acquires().await;
         waiter.is_refused().await;
         let waiting = tokio::spawn(async move {
-            waiter.is_called_for_its_turn().await;
+            waiter.acquires_when_notified().await;
             waiter.releases().await;
         });
         sleep(t.ttl() / 10).await;
         holder.releases().await;
-        t.all([waiting]).await;
+        t.join_all([waiting]).await;
     }
 }
 
@@ -47,10 +47,10 @@ async fn taking_a_lock_away_calls_a_waiter(t: &Trial) {
     let (mut holder, mut waiter) = (t.contender(), t.contender());
     holder.acquires().await;
     waiter.is_refused().await;
-    let waiting = tokio::spawn(async move { waiter.is_called_for_its_turn().await });
+    let waiting = tokio::spawn(async move { waiter.acquires_when_notified().await });
     sleep(t.ttl() / 10).await;
-    t.takes_away(None).await;
-    t.all([waiting]).await;
+    t.force_releases(None).await;
+    t.join_all([waiting]).await;
 }
 
 /// Field case A16. The release falls before, into and after the moment at which the watch is armed.
@@ -61,12 +61,12 @@ async fn no_release_is_missed(t: &Trial) {
         holder.acquires().await;
         waiter.is_refused().await;
         let waiting = tokio::spawn(async move {
-            waiter.is_called_for_its_turn().await;
+            waiter.acquires_when_notified().await;
             waiter.releases().await;
         });
         sleep(Duration::from_micros(round * 20)).await;
         holder.releases().await;
-        t.all([waiting]).await;
+        t.join_all([waiting]).await;
     }
 }
 
@@ -78,11 +78,11 @@ async fn one_watch_given_up_leaves_the_others(t: &Trial) {
     waiter.is_refused().await;
     let mut gives_up = waiter.sibling();
     gives_up.is_refused().await;
-    let waiting = tokio::spawn(async move { waiter.is_called_for_its_turn().await });
+    let waiting = tokio::spawn(async move { waiter.acquires_when_notified().await });
     // It may be called: a hint too many is allowed.
     gives_up.watches_for(t.ttl() / 4).await;
     holder.releases().await;
-    t.all([waiting]).await;
+    t.join_all([waiting]).await;
 }
 
 /// Field case A25: the place ended while the waiter slept, and no release will ever wake it.
@@ -91,15 +91,15 @@ async fn a_place_that_is_gone_calls_at_once(t: &Trial) {
     let mut waiter = t.contender().with_ttl(t.ttl()).queueing();
     holder.acquires().await;
     waiter.is_refused().await;
-    waiter.falls_silent().await;
-    if !waiter.watches_for(t.patience()).await {
+    waiter.waits_for_expiry().await;
+    if !waiter.watches_for(t.wait_limit()).await {
         // Its place would be ahead of anybody who comes now.
         let mut later = t.contender();
         holder.releases().await;
         later.acquires().await;
-        refute!(
+        bail!(
             "{waiter} lost its queue position ({later} overtook it), but watch did not return within {:?}",
-            t.patience()
+            t.wait_limit()
         );
     }
 }
@@ -113,13 +113,13 @@ async fn the_next_in_the_queue_is_called(t: &Trial) {
     }
     let waiting = waiters.into_iter().map(|mut waiter| {
         tokio::spawn(async move {
-            waiter.is_called_for_its_turn().await;
+            waiter.acquires_when_notified().await;
             waiter.releases().await;
         })
     });
     let waiting: Vec<_> = waiting.collect();
     holder.releases().await;
-    t.all(waiting).await;
+    t.join_all(waiting).await;
 }
 
 /// Field case A32: the release happened while there was no connection, and will not be reported again.
@@ -129,25 +129,25 @@ async fn a_watch_whose_connection_broke_does_not_sleep_on(t: &Trial) {
         let ((mut waiter, link), mut holder) = (t.contender_over_link(), t.contender());
         holder.acquires().await;
         waiter.is_refused().await;
-        let limit = t.patience();
+        let limit = t.wait_limit();
         let waiting = tokio::spawn(async move { waiter.watches_for(limit).await });
         sleep(t.ttl() / 10 * patience).await;
         link.set(Network::Refused);
         holder.releases().await;
         sleep(t.ttl() / 10).await;
         link.set(Network::Healthy);
-        if t.all([waiting]).await == [true] {
+        if t.join_all([waiting]).await == [true] {
             return;
         }
     }
-    refute!("the lock was released while a watch was disconnected, but watch did not return within {:?}", t.patience());
+    bail!("the lock was released while a watch was disconnected, but watch did not return within {:?}", t.wait_limit());
 }
 
 async fn a_holder_without_a_grant_is_called_at_once(t: &Trial) {
     let mut first = t.contender();
     first.acquires().await;
     first.releases().await;
-    first.is_called(Watching::Grant).await;
+    first.is_notified(Watching::Grant).await;
 }
 
 /// Field case A35: the lock was deleted by hand, and the holder must know at once, not only with its next extension.
@@ -156,11 +156,11 @@ async fn a_holder_is_called_when_its_lock_is_taken_away(t: &Trial) {
     evicted.acquires().await;
     let trial = t.clone();
     let waiting = tokio::spawn(async move {
-        evicted.is_called_for_its_loss().await;
-        evicted.has_lost().await;
+        evicted.is_notified_of_loss().await;
+        evicted.extend_reports_lost().await;
     });
     sleep(t.ttl() / 10).await;
-    let release = trial.takes_away(None).await;
+    let release = trial.force_releases(None).await;
     ensure!(release == Release::Released, "force_release of a held lock returned {release:?}");
-    t.all([waiting]).await;
+    t.join_all([waiting]).await;
 }

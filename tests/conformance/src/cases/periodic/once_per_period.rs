@@ -9,7 +9,7 @@ use tokio::sync::oneshot;
 use crate::Trial;
 use crate::suite::case::cases;
 use crate::suite::failure::ensure;
-use crate::trial::client_checks::{Ending, Locking};
+use crate::trial::client_checks::{LockChecks, ResultChecks};
 use crate::trial::watermarks::PERIOD;
 
 cases! { "once_per_period":
@@ -30,8 +30,8 @@ struct Host {
 impl Host {
     fn at(t: &Trial, time: Duration) -> Self {
         let clock = t.new_clock();
-        let client = t.builder(t.open_unattended()).clock(clock.clone()).build();
-        t.client_closes_in_the_end(&client);
+        let client = t.builder(t.open_unmanaged()).clock(clock.clone()).build();
+        t.close_client_at_end(&client);
         t.uses_watermark(t.name());
         let host = Self { clock, lock: t.lock_of(&client) };
         host.advance_to(time);
@@ -66,7 +66,7 @@ async fn hosts_with_different_clocks_run_each_period_once(t: &Trial) {
         ensure!(count == 1, "period {number} ran {count} times");
         ensure!(number % 2 == 0 || runs[0], "a host whose clock is 10 s behind skipped period {number}");
         // A host may still be releasing the lock. It would stop retrying once its clock is past the TTL.
-        t.lock().can_be_had().await;
+        t.lock().acquires_and_releases().await;
     }
 }
 
@@ -97,7 +97,7 @@ async fn a_failed_run_is_retried_if_only_a_success_counts(t: &Trial) {
         _ => Ok(()),
     };
     let [one, two, three] = hosts.each_ref().map(|host| host.lock.succeed_once_per(PERIOD, job));
-    let mut results = <[_; 3]>::from(tokio::join!(one, two, three)).map(Ending::succeeds);
+    let mut results = <[_; 3]>::from(tokio::join!(one, two, three)).map(ResultChecks::succeeds);
     results.sort_unstable();
     ensure!(
         results == [None, Some(Ok(())), Some(Err(()))],
@@ -112,7 +112,7 @@ async fn a_period_in_the_future_is_an_error_until_it_is_reset(t: &Trial) {
     ensure!(wrong.runs().await, "the first run of a job was skipped");
     let last = right.lock.last_period().await.succeeds();
     ensure!(last == Some(SystemTime::UNIX_EPOCH + start + PERIOD), "the last period is reported as {last:?}");
-    right.lock.run_once_per(PERIOD, async |_| ()).await.fails_as(ErrorKind::InvalidConfig);
+    right.lock.run_once_per(PERIOD, async |_| ()).await.fails_with(ErrorKind::InvalidConfig);
     right.lock.reset_period().await.succeeds();
     ensure!(right.runs().await, "a job was skipped after a reset");
 }

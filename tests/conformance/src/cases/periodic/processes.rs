@@ -5,9 +5,9 @@ use std::time::Duration;
 use tokio::time::{sleep, timeout};
 
 use crate::process::Process;
-use crate::process::pending_request::GivenOrder;
-use crate::process::protocol::{Answer, Task};
-use crate::process::workloads::{PeriodicJob, Temporary};
+use crate::process::pending_request::PendingRequest;
+use crate::process::protocol::{Command, Response};
+use crate::process::workloads::{PeriodicJob, TempDir};
 use crate::suite::case::cases;
 use crate::suite::failure::{ensure, is_expiry, too_slow};
 use crate::trial::watermarks::PERIOD;
@@ -28,32 +28,32 @@ struct Fleet<'a> {
     hosts: [Process; SKEWS.len()],
     job: PeriodicJob,
     first_period: Duration,
-    _directory: Temporary,
+    _directory: TempDir,
 }
 
 impl<'a> Fleet<'a> {
     fn new(t: &'a Trial, duration: Duration) -> Self {
         t.uses_watermark(t.name());
-        let directory = Temporary::create(t.name());
+        let directory = TempDir::create(t.name());
         let job =
             PeriodicJob { name: t.name().clone(), ttl: t.steady_ttl(), duration, log: directory.path().join("log") };
         Self { t, hosts: SKEWS.map(|_| t.process()), job, first_period: t.future_period(), _directory: directory }
     }
 
-    fn start(&mut self, host: usize, period: u32) -> GivenOrder {
+    fn start(&mut self, host: usize, period: u32) -> PendingRequest {
         let boundary = (self.first_period + PERIOD * period).as_secs();
         let time = Duration::from_secs(boundary.saturating_add_signed(SKEWS[host]));
-        let task = Task::RunOncePer { job: self.job.clone(), time, period, host };
-        self.hosts[host].gives("run once per period", task).with_patience(self.t.patience() * 2)
+        let task = Command::RunOncePer { job: self.job.clone(), time, period, host };
+        self.hosts[host].send("run once per period", task).with_timeout(self.t.wait_limit() * 2)
     }
 
-    fn start_all(&mut self, period: u32) -> [GivenOrder; SKEWS.len()] {
+    fn start_all(&mut self, period: u32) -> [PendingRequest; SKEWS.len()] {
         std::array::from_fn(|host| self.start(host, period))
     }
 
     /// Kills a host, and lets its replacement try the same period.
-    fn restart(&mut self, host: usize, period: u32) -> GivenOrder {
-        self.hosts[host].is_killed();
+    fn restart(&mut self, host: usize, period: u32) -> PendingRequest {
+        self.hosts[host].kill();
         self.hosts[host] = self.t.process();
         self.start(host, period)
     }
@@ -74,18 +74,19 @@ impl<'a> Fleet<'a> {
 }
 
 /// Waits for the responses. It checks the job's log first, since a failed response may cause a retry.
-async fn finish(fleet: &Fleet<'_>, orders: [GivenOrder; SKEWS.len()]) {
+async fn finish(fleet: &Fleet<'_>, orders: [PendingRequest; SKEWS.len()]) {
     let at = Location::caller();
     let mut failed = Vec::new();
     for mut order in orders {
-        match order.answer(at).await {
-            Answer::Done => {}
+        match order.response(at).await {
+            Response::Done => {}
             answer => failed.push((order, answer)),
         }
     }
     let periods = fleet.periods();
     ensure!(periods.is_sorted_by(|one, next| one < next), "a period ran twice: {periods:?}");
-    let has_expired = |answer: &Answer| matches!(answer, Answer::Failed { kind, message } if is_expiry(*kind, message));
+    let has_expired =
+        |answer: &Response| matches!(answer, Response::Failed { kind, message } if is_expiry(*kind, message));
     if let Some((order, answer)) = failed.iter().find(|(_, answer)| !has_expired(answer)) {
         order.fail(at, "to run or skip its job", answer);
     }
@@ -115,7 +116,7 @@ async fn no_period_runs_twice_while_processes_are_killed(t: &Trial) {
         // A killed claim blocks the others until it expires, so not every period has one.
         let victim = match period % 10 {
             // If no process starts the job, their responses show why, and whether a slow machine can be the cause.
-            1 => timeout(t.patience(), fleet.runner(period)).await.ok(),
+            1 => timeout(t.wait_limit(), fleet.runner(period)).await.ok(),
             3 | 5 | 7 => {
                 sleep(Duration::from_millis(rng.u64(..JOB_MILLIS))).await;
                 Some(rng.usize(..SKEWS.len()))
@@ -126,7 +127,11 @@ async fn no_period_runs_twice_while_processes_are_killed(t: &Trial) {
             orders[victim] = fleet.restart(victim, period);
         }
         finish(&fleet, orders).await;
-        ensure!(period % 10 != 1 || victim.is_some(), "no process started the job within {:?} ({seed})", t.patience());
+        ensure!(
+            period % 10 != 1 || victim.is_some(),
+            "no process started the job within {:?} ({seed})",
+            t.wait_limit()
+        );
         let periods = fleet.periods();
         ensure!(victim.is_some() || periods.contains(&period), "period {period} did not run ({seed}): {periods:?}");
     }

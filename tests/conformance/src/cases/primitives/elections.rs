@@ -11,9 +11,9 @@ use tokio::time::sleep;
 
 use crate::Trial;
 use crate::suite::case::cases;
-use crate::suite::failure::{Evidence, ensure, fail, fail_with_error, refute};
+use crate::suite::failure::{Evidence, bail, ensure, fail, fail_with_error};
 use crate::suite::service::Network;
-use crate::trial::client_checks::{Ending, Holding, Locking, ensure_held};
+use crate::trial::client_checks::{GuardChecks, LockChecks, ResultChecks, ensure_held};
 
 cases! { "elections":
     an_observer_starts_with_the_current_state since 3,
@@ -44,16 +44,16 @@ impl Candidate {
     }
 
     async fn is_elected(&mut self, t: &Trial) -> Arc<Lease> {
-        match t.soon(self.terms.recv(), "a candidate to be elected").await {
+        match t.wait_for(self.terms.recv(), "a candidate to be elected").await {
             Some(lease) => lease,
-            None => refute!("a campaign has ended with {:?}", (&mut self.campaign).await),
+            None => bail!("a campaign has ended with {:?}", (&mut self.campaign).await),
         }
     }
 }
 
 async fn next(t: &Trial, observer: &mut Observer) -> Leader {
-    let item = t.soon(observer.next(), "an item from an observer").await;
-    item.unwrap_or_else(|| refute!("the stream of an observer has ended"))
+    let item = t.wait_for(observer.next(), "an item from an observer").await;
+    item.unwrap_or_else(|| bail!("the stream of an observer has ended"))
 }
 
 /// Checks that the next item is this holder with this label, or a vacancy. A service need not store every field.
@@ -87,7 +87,7 @@ async fn an_observer_follows_the_leader_and_ignores_waiters(t: &Trial) {
     let mut observer = t.lock().observe();
     reports(t, &mut observer, Some((&leader, "first"))).await;
     leader.releases().await;
-    let successor = t.all([waiting]).await.remove(0).succeeds();
+    let successor = t.join_all([waiting]).await.remove(0).succeeds();
     reports(t, &mut observer, Some((&successor, "second"))).await;
     successor.releases().await;
     reports(t, &mut observer, None).await;
@@ -105,7 +105,7 @@ async fn an_observer_blocks_no_client(t: &Trial) {
         guard.releases().await;
         sleep(t.ttl() / 10).await;
         let tried = lock.try_acquire().await.succeeds();
-        guard = tried.unwrap_or_else(|| refute!("a free lock was refused while it was observed"));
+        guard = tried.unwrap_or_else(|| bail!("a free lock was refused while it was observed"));
     }
 }
 
@@ -128,7 +128,7 @@ async fn a_leader_that_resigns_is_replaced(t: &Trial) {
     sleep(t.ttl() / 2).await;
     ensure!(!successor.election.is_leader(), "two candidates lead");
     leader.election.resign();
-    let result = t.soon(t.all([leader.campaign]), "a campaign to end").await.remove(0).succeeds();
+    let result = t.wait_for(t.join_all([leader.campaign]), "a campaign to end").await.remove(0).succeeds();
     ensure!(result.is_none() && !leader.election.is_leader(), "a candidate leads after it has resigned");
     let next_term = successor.is_elected(t).await.token();
     ensure!(next_term > term, "term {next_term} is not higher than the previous term {term}");
@@ -137,7 +137,7 @@ async fn a_leader_that_resigns_is_replaced(t: &Trial) {
 async fn a_leader_campaigns_again_after_a_loss(t: &Trial) {
     let mut leader = Candidate::start(t, t.double_ttl());
     leader.is_elected(t).await;
-    t.service_forgets_the_holder().await;
+    t.evict_holder().await;
     let term = leader.is_elected(t).await;
     let tried = t.lock().try_acquire().await.succeeds();
     ensure_held(&term);

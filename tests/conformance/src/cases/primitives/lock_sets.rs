@@ -4,8 +4,8 @@ use tokio::time::sleep;
 
 use crate::Trial;
 use crate::suite::case::cases;
-use crate::suite::failure::{ensure, refute, too_slow};
-use crate::trial::client_checks::{Ending, Holding, Locking, ensure_held};
+use crate::suite::failure::{bail, ensure, too_slow};
+use crate::trial::client_checks::{GuardChecks, LockChecks, ResultChecks, ensure_held};
 
 cases! { "lock_sets":
     sets_in_opposite_order_both_finish since 3,
@@ -21,12 +21,12 @@ fn names(t: &Trial) -> [LockName; 2] {
 }
 
 fn lock(t: &Trial, name: &LockName) -> Lock {
-    t.client().lock(name.as_str()).ttl(t.long_ttl()).wait(t.patience())
+    t.client().lock(name.as_str()).ttl(t.long_ttl()).wait(t.wait_limit())
 }
 
 fn set(t: &Trial, names: [&LockName; 2]) -> MultiLock {
     let client = t.client();
-    client.all(names.map(|name| client.lock(name.as_str()))).ttl(t.long_ttl()).wait(t.patience())
+    client.all(names.map(|name| client.lock(name.as_str()))).ttl(t.long_ttl()).wait(t.wait_limit())
 }
 
 async fn sets_in_opposite_order_both_finish(t: &Trial) {
@@ -40,26 +40,26 @@ async fn sets_in_opposite_order_both_finish(t: &Trial) {
         ensure!(sets.iter().all(|set| !set.is_finished()), "a set has stopped waiting for {blocker:?}");
         blocker.releases().await;
     }
-    t.all(sets).await.into_iter().for_each(|finished| finished.succeeds());
+    t.join_all(sets).await.into_iter().for_each(|finished| finished.succeeds());
 }
 
 async fn a_set_that_fails_holds_nothing(t: &Trial) {
     let [first, second] = &names(t);
     let blocker = lock(t, second).acquires().await;
-    let set = set(t, [first, second]).min_hold(t.patience() * 4);
+    let set = set(t, [first, second]).min_hold(t.wait_limit() * 4);
     let rival = lock(t, first);
 
     let tried = set.try_acquire().await.succeeds();
     ensure!(tried.is_none(), "a set was granted although one of its locks is held: {tried:?}");
-    rival.can_be_had().await;
+    rival.acquires_and_releases().await;
 
-    set.clone().wait(t.ttl()).acquire().await.fails_as(ErrorKind::Timeout);
-    rival.can_be_had().await;
+    set.clone().wait(t.ttl()).acquire().await.fails_with(ErrorKind::Timeout);
+    rival.acquires_and_releases().await;
 
     let waiting = tokio::spawn(set.acquire());
-    t.soon(t.until_held(), "the set to acquire its first lock").await;
+    t.wait_for(t.wait_until_held(), "the set to acquire its first lock").await;
     waiting.abort();
-    rival.can_be_had().await;
+    rival.acquires_and_releases().await;
     blocker.still_holds();
 }
 
@@ -71,7 +71,7 @@ async fn a_set_has_one_deadline(t: &Trial) {
     let waiting = tokio::spawn(set(t, [first, second]).wait(wait).acquire());
     sleep(wait * 3 / 4).await;
     blockers[0].releases().await;
-    t.all([waiting]).await.remove(0).fails_as(ErrorKind::Timeout);
+    t.join_all([waiting]).await.remove(0).fails_with(ErrorKind::Timeout);
     let took = t.clock().now().since(started);
     ensure!(took >= wait, "a wait of {wait:?} timed out after only {took:?}");
     if took >= wait * 3 / 2 {
@@ -88,36 +88,36 @@ async fn losing_one_lock_loses_the_set(t: &Trial) {
         ensure_held(lease);
     }
     ensure!(tried.is_none(), "a lock of a held set was granted: {tried:?}");
-    t.service_forgets_the_holder().await;
-    let (name, reason) = t.soon(held.lost(), "the loss notification").await;
+    t.evict_holder().await;
+    let (name, reason) = t.wait_for(held.lost(), "the loss notification").await;
     if name != *first {
         ensure!(reason == LossReason::Expired, "lock {first:?} was evicted, but lock {name:?} was lost: {reason}");
         too_slow(format_args!("lock {name:?} expired before the eviction of another was detected"));
     }
     ensure!(!held.is_held(), "a set is held although one of its locks is lost: {held:?}");
-    held.finish().await.fails_as(ErrorKind::Lost);
-    rival.can_be_had().await;
+    held.finish().await.fails_with(ErrorKind::Lost);
+    rival.acquires_and_releases().await;
 }
 
 async fn a_set_starts_again_after_a_loss_during_its_wait(t: &Trial) {
     let [first, second] = &names(t);
     let blocker = lock(t, second).acquires().await;
-    let waiting = tokio::spawn(set(t, [first, second]).ttl(t.double_ttl()).wait(t.patience() * 2).acquire());
+    let waiting = tokio::spawn(set(t, [first, second]).ttl(t.double_ttl()).wait(t.wait_limit() * 2).acquire());
     let owner = async || t.holder().await.map(|holder| holder.owner);
-    t.soon(t.until_held(), "the set to acquire its first lock").await;
+    t.wait_for(t.wait_until_held(), "the set to acquire its first lock").await;
     let evicted = owner().await;
-    t.service_forgets_the_holder().await;
+    t.evict_holder().await;
     let has_restarted = async {
         while owner().await.is_none_or(|owner| Some(owner) == evicted) {
             ensure!(!waiting.is_finished(), "a set has stopped waiting for {blocker:?}");
             sleep(t.ttl() / 20).await;
         }
     };
-    t.soon(has_restarted, "the set to acquire its first lock again").await;
+    t.wait_for(has_restarted, "the set to acquire its first lock again").await;
     blocker.releases().await;
-    let held = t.all([waiting]).await.remove(0).succeeds();
+    let held = t.join_all([waiting]).await.remove(0).succeeds();
     if let Some(stale) = held.iter().find(|lease| Some(lease.owner().to_string()) == evicted) {
-        refute!("a set was returned with a lock that it had lost: {stale:?}");
+        bail!("a set was returned with a lock that it had lost: {stale:?}");
     }
     held.finish().await.succeeds();
 }

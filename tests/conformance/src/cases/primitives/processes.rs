@@ -11,9 +11,9 @@ use tokio::time::timeout;
 use crate::history::oracles::Violation;
 use crate::history::{Became, Event, History, Line, ProcessEvent, What};
 use crate::process::Process;
-use crate::process::pending_request::GivenOrder;
-use crate::process::protocol::{Answer, Task};
-use crate::process::workloads::{Account, Bank, PermitCycles, Temporary};
+use crate::process::pending_request::PendingRequest;
+use crate::process::protocol::{Command, Response};
+use crate::process::workloads::{Account, Bank, PermitCycles, TempDir};
 use crate::suite::case::cases;
 use crate::suite::failure::{ensure, too_slow};
 use crate::{Seed, Trial};
@@ -31,7 +31,7 @@ const GRANTS_TO_REACH_ANY_SLOT: usize = 50;
 /// The processes that share a semaphore, and their history.
 struct Pool<'a> {
     t: &'a Trial,
-    processes: BTreeMap<u32, (Process, GivenOrder)>,
+    processes: BTreeMap<u32, (Process, PendingRequest)>,
     started: u32,
     sender: UnboundedSender<Line>,
     receiver: UnboundedReceiver<Line>,
@@ -47,11 +47,11 @@ impl<'a> Pool<'a> {
     fn start_process(&mut self) {
         self.started += 1;
         let sender = self.sender.clone();
-        let mut process = self.t.process_telling(move |line| _ = sender.send(line));
+        let mut process = self.t.recorded_process(move |line| _ = sender.send(line));
         let ttl = self.t.steady_ttl();
         let name = self.t.name().clone();
         let cycles = PermitCycles { process: self.started, name, permits: PERMITS, ttl, hold: ttl / 4 };
-        let order = process.gives("cycle permits", Task::CyclePermits(cycles));
+        let order = process.send("cycle permits", Command::CyclePermits(cycles));
         self.processes.insert(self.started, (process, order));
     }
 
@@ -70,12 +70,12 @@ impl<'a> Pool<'a> {
                 }
             }
         };
-        t.soon(grant, "a process to acquire a permit").await
+        t.wait_for(grant, "a process to acquire a permit").await
     }
 
     /// Waits for a grant after `since` to a running process, of a slot that is `wanted`.
     async fn grant(&mut self, since: BootTime, wanted: impl Fn(&LockName) -> bool) -> Event {
-        let deadline = self.t.clock().now() + self.t.patience();
+        let deadline = self.t.clock().now() + self.t.wait_limit();
         let mut others = 0;
         loop {
             let grant = self.next_grant(since).await;
@@ -89,17 +89,17 @@ impl<'a> Pool<'a> {
     }
 
     /// Stops a process, and records from when it may no longer count as a holder.
-    fn stop(&mut self, number: u32) -> (Process, GivenOrder) {
+    fn stop(&mut self, number: u32) -> (Process, PendingRequest) {
         self.record(number, Became::Stopped);
         let mut stopped = self.processes.remove(&number).expect("the process is running");
-        stopped.0.is_stopped();
+        stopped.0.pause();
         stopped
     }
 
     fn kill(&mut self, number: u32) {
         let (mut process, mut order) = self.stop(number);
-        order.is_pending();
-        process.is_killed();
+        order.ensure_pending();
+        process.kill();
         self.record(number, Became::Dead);
     }
 
@@ -119,7 +119,7 @@ impl<'a> Pool<'a> {
             let grant = self.grant(paused.at, |slot| slots.contains(slot)).await;
             slots.retain(|slot| *slot != grant.name);
         }
-        process.goes_on();
+        process.resume();
         self.record(paused.process(), Became::Running);
         self.processes.insert(paused.process(), (process, order));
     }
@@ -152,7 +152,7 @@ async fn twelve_processes_share_three_permits_while_holders_fail(t: &Trial) {
             pool.next_grant(recovered).await;
         }
     };
-    let was_full = timeout(t.patience(), is_full).await.is_ok();
+    let was_full = timeout(t.wait_limit(), is_full).await.is_ok();
     Vec::from_iter(pool.processes.keys().copied()).into_iter().for_each(|number| pool.kill(number));
     pool.lines.extend(std::iter::from_fn(|| pool.receiver.try_recv().ok()));
 
@@ -173,25 +173,25 @@ async fn transfers_between_accounts_finish_and_keep_the_total(t: &Trial) {
     const BALANCE: i64 = 1000;
 
     let seed = Seed::from_environment("processes::transfers_between_accounts_finish_and_keep_the_total");
-    let directory = Temporary::create(t.name());
+    let directory = TempDir::create(t.name());
     let name = t.name().clone();
     let bank = Bank {
         name,
         directory: directory.path().to_owned(),
         accounts: ACCOUNTS,
         ttl: t.long_ttl(),
-        wait: t.patience() * 2,
+        wait: t.wait_limit() * 2,
     };
     (0..ACCOUNTS).for_each(|number| bank.write(number, Account { balance: BALANCE, transfers: 0 }));
 
     let processes = Vec::from_iter((0..PROCESSES).map(|number| {
         let mut process = t.process();
-        let order = process.gives("transfer", Task::Transfer { bank: bank.clone(), seed, number, count: TRANSFERS });
-        (process, order.with_patience(t.patience() * 6))
+        let order = process.send("transfer", Command::Transfer { bank: bank.clone(), seed, number, count: TRANSFERS });
+        (process, order.with_timeout(t.wait_limit() * 6))
     }));
     for (_process, mut order) in processes {
-        match order.answer(Location::caller()).await {
-            Answer::Done => {}
+        match order.response(Location::caller()).await {
+            Response::Done => {}
             other => order.fail(Location::caller(), &format!("its transfers to finish ({seed})"), &other),
         }
     }

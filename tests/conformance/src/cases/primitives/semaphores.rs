@@ -7,8 +7,8 @@ use tokio::time::sleep;
 
 use crate::Trial;
 use crate::suite::case::cases;
-use crate::suite::failure::{ensure, refute};
-use crate::trial::client_checks::{Ending, Holding, Locking};
+use crate::suite::failure::{bail, ensure};
+use crate::trial::client_checks::{GuardChecks, LockChecks, ResultChecks};
 
 cases! { "semaphores":
     all_permits_are_granted_and_no_more since 3,
@@ -25,7 +25,7 @@ fn semaphore(t: &Trial, permits: usize) -> Semaphore {
 }
 
 fn semaphore_of(t: &Trial, client: &LockClient, permits: usize) -> Semaphore {
-    client.semaphore(t.name().as_str(), permits).ttl(t.long_ttl()).wait(t.patience())
+    client.semaphore(t.name().as_str(), permits).ttl(t.long_ttl()).wait(t.wait_limit())
 }
 
 /// Acquires all permits of an unused semaphore, sorted by slot, and checks that there is no other one.
@@ -35,7 +35,7 @@ async fn fill(t: &Trial, permits: usize) -> Vec<Permit> {
     for semaphore in semaphores.iter().cycle().take(permits) {
         match semaphore.try_acquire().await.succeeds() {
             Some(permit) => held.push(permit),
-            None => refute!("only {} of {permits} permits were granted", held.len()),
+            None => bail!("only {} of {permits} permits were granted", held.len()),
         }
     }
     let extra = semaphores[permits % 2].try_acquire().await.succeeds();
@@ -48,7 +48,7 @@ async fn fill(t: &Trial, permits: usize) -> Vec<Permit> {
 /// Waits until the gate is held, or is free.
 async fn gate_becomes(t: &Trial, is_held: bool) {
     let gate = t.client().lock(t.name_with("/gate"));
-    let deadline = t.clock().now() + t.patience();
+    let deadline = t.clock().now() + t.wait_limit();
     while gate.inspect().await.succeeds().is_some() != is_held {
         let state = if is_held { "free although a client waits" } else { "held although no client waits" };
         ensure!(t.clock().now() < deadline, "the gate is {state}");
@@ -60,7 +60,7 @@ async fn all_permits_are_granted_and_no_more(t: &Trial) {
     let held = fill(t, 5).await;
     let slots = Vec::from_iter(held.iter().map(Permit::slot));
     ensure!(slots == [0, 1, 2, 3, 4], "five permits have the slots {slots:?}");
-    semaphore(t, 5).wait(t.ttl()).acquire().await.fails_as(ErrorKind::Timeout);
+    semaphore(t, 5).wait(t.ttl()).acquire().await.fails_with(ErrorKind::Timeout);
 }
 
 async fn a_waiter_gets_the_slot_that_is_released(t: &Trial) {
@@ -70,7 +70,7 @@ async fn a_waiter_gets_the_slot_that_is_released(t: &Trial) {
         let waiting = tokio::spawn(waiter.acquire());
         sleep(t.ttl() / 10).await;
         permit.releases().await;
-        let next = t.all([waiting]).await.remove(0).succeeds();
+        let next = t.join_all([waiting]).await.remove(0).succeeds();
         ensure!(next.slot() == permit.slot(), "slot {} was released, but {} was granted", permit.slot(), next.slot());
         ensure!(next.token() > permit.token(), "token {} is not higher than token {}", next.token(), permit.token());
         successors.push(next);
@@ -91,7 +91,7 @@ async fn a_waiter_gets_the_slot_that_expires(t: &Trial) {
 async fn a_new_caller_does_not_overtake_a_waiter(t: &Trial) {
     // Stands for a waiter that has not found the free slot yet.
     let gate = t.client().lock(t.name_with("/gate")).ttl(t.long_ttl()).acquires().await;
-    semaphore(t, 2).wait(t.ttl()).acquire().await.fails_as(ErrorKind::Timeout);
+    semaphore(t, 2).wait(t.ttl()).acquire().await.fails_with(ErrorKind::Timeout);
     gate.releases().await;
     semaphore(t, 2).acquire().await.succeeds().releases().await;
 }
@@ -101,14 +101,14 @@ async fn the_gate_is_released_after_a_grant(t: &Trial) {
     let waiting = tokio::spawn(semaphore(t, 1).acquire());
     gate_becomes(t, true).await;
     permit.releases().await;
-    let next = t.all([waiting]).await.remove(0).succeeds();
+    let next = t.join_all([waiting]).await.remove(0).succeeds();
     gate_becomes(t, false).await;
     next.still_holds();
 }
 
 async fn the_gate_is_released_after_a_cancellation(t: &Trial) {
     let permit = fill(t, 1).await.remove(0);
-    let waiting = tokio::spawn(semaphore(t, 1).wait(t.patience() * 4).acquire());
+    let waiting = tokio::spawn(semaphore(t, 1).wait(t.wait_limit() * 4).acquire());
     gate_becomes(t, true).await;
     waiting.abort();
     gate_becomes(t, false).await;
@@ -120,7 +120,7 @@ async fn many_waiters_never_exceed_the_limit(t: &Trial) {
     let clients = [t.client(), t.client(), t.client()];
     let holders = Arc::new(AtomicUsize::new(0));
     let tasks = clients.iter().cycle().take(15).map(|client| {
-        let semaphore = semaphore_of(t, client, 3).wait(t.patience() * 4);
+        let semaphore = semaphore_of(t, client, 3).wait(t.wait_limit() * 4);
         let holders = Arc::clone(&holders);
         let hold = t.ttl() / 10;
         tokio::spawn(semaphore.run(move |_, _| async move {
@@ -130,7 +130,7 @@ async fn many_waiters_never_exceed_the_limit(t: &Trial) {
             count
         }))
     });
-    for count in t.all(tasks).await {
+    for count in t.join_all(tasks).await {
         let count = count.succeeds();
         ensure!(count <= 3, "a semaphore with 3 permits had {count} concurrent holders");
     }

@@ -9,7 +9,7 @@ use tokio::time::sleep;
 use crate::Trial;
 use crate::suite::case::cases;
 use crate::suite::failure::ensure;
-use crate::trial::client_checks::{Ending, Holding, Locking};
+use crate::trial::client_checks::{GuardChecks, LockChecks, ResultChecks};
 
 cases! { "shared_client":
     a_writer_acquires_under_a_stream_of_readers since 4 needs Shared,
@@ -54,15 +54,15 @@ async fn a_writer_acquires_under_a_stream_of_readers(t: &Trial) {
             sleep(hold).await;
         }
     };
-    t.soon(has_started, "the first readers").await;
+    t.wait_for(has_started, "the first readers").await;
 
-    let backend = t.open_unattended();
-    let is_waiting = backend.next_answer();
+    let backend = t.open_unmanaged();
+    let is_waiting = backend.next_acquire_response();
     let client = t.builder(backend).build();
-    t.client_closes_in_the_end(&client);
+    t.close_client_at_end(&client);
     let lock = t.lock_of(&client);
     let writer = tokio::spawn(async move { lock.acquires().await });
-    t.soon(is_waiting, "the writer's first request").await;
+    t.wait_for(is_waiting, "the writer's first request").await;
     stream.has_writer.store(true, SeqCst);
     sleep(hold * 8).await;
     let overtaking = stream.overtaking.load(SeqCst);
@@ -70,10 +70,10 @@ async fn a_writer_acquires_under_a_stream_of_readers(t: &Trial) {
     ensure!(!writer.is_finished(), "a writer has stopped waiting for {slowest:?}");
 
     slowest.releases().await;
-    let guard = t.all([writer]).await.remove(0);
+    let guard = t.join_all([writer]).await.remove(0);
     stream.is_over.store(true, SeqCst);
     guard.releases().await;
-    t.all(readers).await;
+    t.join_all(readers).await;
 }
 
 async fn waiting_readers_hold_the_lock_together_after_a_writer(t: &Trial) {
@@ -85,7 +85,7 @@ async fn waiting_readers_hold_the_lock_together_after_a_writer(t: &Trial) {
     sleep(t.ttl() / 4).await;
     ensure!(readers.iter().all(|reader| !reader.is_finished()), "a reader has stopped waiting for {writer:?}");
     writer.releases().await;
-    for reader in t.all(readers).await {
+    for reader in t.join_all(readers).await {
         reader.still_holds();
         ensure!(reader.token() > writer.token(), "{reader:?} has no higher token than the earlier {writer:?}");
     }
@@ -94,7 +94,7 @@ async fn waiting_readers_hold_the_lock_together_after_a_writer(t: &Trial) {
 async fn a_set_can_have_shared_members(t: &Trial) {
     let lock = |client: &LockClient, end: &str| client.lock(t.name_with(end).as_str()).ttl(t.long_ttl());
     let (client, other) = (t.client(), t.client());
-    let reader = lock(&other, "/read").shared().wait(t.patience()).acquires().await;
+    let reader = lock(&other, "/read").shared().wait(t.wait_limit()).acquires().await;
     let members = [lock(&client, "/both").shared(), lock(&client, "/read").shared(), lock(&client, "/both")];
     let set = client.all(members).try_acquire().await.succeeds();
     ensure!(set.is_some(), "a set was refused although only {reader:?} holds one of its shared members");

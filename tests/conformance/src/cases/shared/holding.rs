@@ -35,7 +35,7 @@ async fn a_reader_and_a_writer_exclude_each_other(t: &Trial) {
         writer.is_refused().await;
         reader.releases().await;
         writer.acquires().await;
-        reader.has_lost().await;
+        reader.extend_reports_lost().await;
         client.sibling().shared().is_refused().await;
         writer.releases().await;
     }
@@ -46,12 +46,12 @@ async fn concurrent_readers_are_all_granted(t: &Trial) {
     let readers = (0..8).map(|number| {
         let reader = clients[number % 2].sibling().shared();
         let mut reader = if number < 4 { reader.queueing() } else { reader };
-        t.start_beside(async move {
+        t.spawn_parallel(async move {
             reader.acquires().await;
             reader
         })
     });
-    for mut reader in t.all(readers).await {
+    for mut reader in t.join_all(readers).await {
         reader.extends().await;
     }
 }
@@ -65,15 +65,15 @@ async fn of_concurrent_claims_no_conflicting_two_are_granted(t: &Trial) {
             let grants = Arc::clone(&grants);
             let claim = clients[number % 3].sibling_for(&name);
             let mut claim = if number % 4 == round { claim } else { claim.shared() };
-            t.start_beside(async move {
-                if matches!(claim.tries().await.answer, Attempt::Granted(_)) {
+            t.spawn_parallel(async move {
+                if matches!(claim.tries_to_acquire().await.response, Attempt::Granted(_)) {
                     let mut modes = grants.lock().unwrap_or_else(PoisonError::into_inner);
                     modes.push(claim.claim().mode);
                     ensure!(modes.len() == 1 || !modes.contains(&Mode::Exclusive), "concurrent grants: {modes:?}");
                 }
             })
         });
-        t.all(claims).await;
+        t.join_all(claims).await;
     }
 }
 
@@ -89,8 +89,8 @@ async fn the_lock_is_held_until_the_last_reader_leaves(t: &Trial) {
             writer.is_refused().await;
             readers[index].extends().await;
             readers[index].releases().await;
-            readers[index].has_lost().await;
-            readers[index].has_nothing_to_release().await;
+            readers[index].extend_reports_lost().await;
+            readers[index].release_reports_not_held().await;
         }
         writer.acquires().await;
         writer.releases().await;
@@ -100,18 +100,18 @@ async fn the_lock_is_held_until_the_last_reader_leaves(t: &Trial) {
 async fn a_late_release_leaves_the_next_holder_alone(t: &Trial) {
     let mut reader = t.contender().shared().with_ttl(t.ttl());
     reader.acquires().await;
-    reader.falls_silent().await;
+    reader.waits_for_expiry().await;
     let mut writer = t.contender();
     writer.acquires().await;
-    reader.has_lost().await;
-    reader.has_nothing_to_release().await;
+    reader.extend_reports_lost().await;
+    reader.release_reports_not_held().await;
     writer.extends().await;
     writer.releases().await;
 
     let mut next = writer.sibling().shared();
     next.acquires().await;
-    writer.has_nothing_to_release().await;
-    reader.has_nothing_to_release().await;
+    writer.release_reports_not_held().await;
+    reader.release_reports_not_held().await;
     next.extends().await;
 }
 
@@ -133,7 +133,7 @@ async fn a_reader_expires_while_another_is_extended(t: &Trial) {
     active.acquires().await;
     silent.acquires().await;
     tokio::select! {
-        () = silent.falls_silent() => {}
+        () = silent.waits_for_expiry() => {}
         () = async {
             loop {
                 active.extends().await;
@@ -141,7 +141,7 @@ async fn a_reader_expires_while_another_is_extended(t: &Trial) {
             }
         } => {}
     }
-    silent.has_lost().await;
+    silent.extend_reports_lost().await;
     active.releases().await;
     t.contender().acquires().await;
 }
@@ -152,7 +152,7 @@ async fn a_released_reader_does_not_prolong_the_lock(t: &Trial) {
     longer.acquires().await;
     silent.acquires().await;
     longer.releases().await;
-    silent.falls_silent().await;
+    silent.waits_for_expiry().await;
     t.contender().acquires().await;
 }
 
@@ -160,7 +160,7 @@ async fn a_released_reader_does_not_prolong_the_lock(t: &Trial) {
 async fn a_retry_finds_the_readers_own_grant(t: &Trial) {
     let mut reader = t.contender().shared();
     let mut writer = t.contender().queueing();
-    reader.hears_no_answer().await;
+    reader.loses_acquire_response().await;
     writer.is_refused().await;
     let first = reader.acquires().await.token;
     let second = reader.acquires().await.token;
@@ -174,11 +174,11 @@ async fn a_force_released_reader_stays_ended(t: &Trial) {
     for reader in &mut readers {
         reader.acquires().await;
     }
-    t.takes_away(None).await;
-    readers[0].has_lost().await;
+    t.force_releases(None).await;
+    readers[0].extend_reports_lost().await;
     let mut next = t.contender().shared();
     next.acquires().await;
-    readers[1].has_lost().await;
+    readers[1].extend_reports_lost().await;
     next.releases().await;
     t.contender().acquires().await;
 }

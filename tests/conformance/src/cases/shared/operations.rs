@@ -4,7 +4,7 @@ use tokio::time::sleep;
 
 use crate::suite::case::cases;
 use crate::suite::failure::ensure;
-use crate::trial::client_checks::Ending;
+use crate::trial::client_checks::ResultChecks;
 use crate::{Contender, Trial};
 
 cases! { "shared_operations":
@@ -23,7 +23,7 @@ async fn readers(t: &Trial) -> Vec<Contender> {
     for client in [&one, &other, &one] {
         let mut reader = client.sibling().shared();
         if let Some(token) = readers.last().and_then(|last| last.claim().token) {
-            reader = reader.having_seen(token);
+            reader = reader.with_token_above(token);
         }
         reader.acquires().await;
         readers.push(reader);
@@ -50,7 +50,7 @@ async fn shared_claims_are_unsupported_unless_declared(t: &Trial) {
         reader.acquires().await;
         return;
     }
-    reader.tries_and_may_fail().await.fails_as(ErrorKind::Unsupported);
+    reader.tries_allowing_errors().await.fails_with(ErrorKind::Unsupported);
     t.contender().acquires().await;
 }
 
@@ -84,11 +84,11 @@ async fn force_release_ends_all_readers_and_no_waiter(t: &Trial) {
     let readers = readers(t).await;
     let mut writer = t.contender().queueing();
     writer.is_refused().await;
-    let release = t.takes_away(None).await;
+    let release = t.force_releases(None).await;
     ensure!(release == Release::Released, "force_release of a shared lock returned {release:?}");
     writer.acquires().await;
     for mut reader in readers {
-        reader.has_lost().await;
+        reader.extend_reports_lost().await;
     }
 }
 
@@ -99,10 +99,10 @@ async fn force_release_with_a_token_ends_one_reader(t: &Trial) {
         writer.is_refused().await;
         let mut reader = readers.remove(index);
         for expected in [Release::Released, Release::NotHeld] {
-            let release = t.takes_away(reader.claim().token).await;
+            let release = t.force_releases(reader.claim().token).await;
             ensure!(release == expected, "expected {expected:?} from force_release of {reader}, got {release:?}");
         }
-        reader.has_lost().await;
+        reader.extend_reports_lost().await;
         for other in &mut readers {
             other.extends().await;
         }
@@ -113,11 +113,11 @@ async fn force_release_with_a_token_ends_one_reader(t: &Trial) {
 async fn a_force_released_reader_is_notified(t: &Trial) {
     let readers = readers(t).await;
     let token = readers[2].claim().token;
-    let watch = |mut reader: Contender| tokio::spawn(async move { reader.is_called_for_its_loss().await });
+    let watch = |mut reader: Contender| tokio::spawn(async move { reader.is_notified_of_loss().await });
     let mut watching = Vec::from_iter(readers.into_iter().map(watch));
     sleep(t.ttl() / 10).await;
-    t.takes_away(token).await;
-    t.all(watching.pop()).await;
-    t.takes_away(None).await;
-    t.all(watching).await;
+    t.force_releases(token).await;
+    t.join_all(watching.pop()).await;
+    t.force_releases(None).await;
+    t.join_all(watching).await;
 }

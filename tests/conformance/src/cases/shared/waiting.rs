@@ -3,7 +3,7 @@ use lock_core::Attempt;
 use tokio::time::sleep;
 
 use crate::suite::case::cases;
-use crate::suite::failure::{ensure, refute};
+use crate::suite::failure::{bail, ensure};
 use crate::{Contender, Trial};
 
 cases! { "shared_waiting":
@@ -42,12 +42,12 @@ async fn a_waiting_writer_blocks_new_readers_but_not_extensions(t: &Trial) {
 
 async fn a_writer_that_gives_up_leaves_no_trace(t: &Trial) {
     let (reader, writer) = reader_and_waiting_writer(t).await;
-    writer.has_nothing_to_release().await;
+    writer.release_reports_not_held().await;
     reader.sibling().shared().acquires().await;
 
     let mut in_doubt = writer.sibling().queueing();
-    in_doubt.hears_no_answer().await;
-    in_doubt.cleans_up().await;
+    in_doubt.loses_acquire_response().await;
+    in_doubt.releases_if_held().await;
     reader.sibling().shared().acquires().await;
 
     // It may not queue, so the core does not release it.
@@ -61,7 +61,7 @@ async fn a_refused_reader_leaves_no_trace(t: &Trial) {
     writer.acquires().await;
     reader.is_refused().await;
     reader.sibling().shared().is_refused().await;
-    reader.has_nothing_to_release().await;
+    reader.release_reports_not_held().await;
     writer.releases().await;
     writer.sibling().acquires().await;
 }
@@ -71,7 +71,7 @@ async fn a_silent_writer_stops_blocking_readers(t: &Trial) {
     let mut writer = t.contender().with_ttl(t.ttl()).queueing();
     reader.acquires().await;
     writer.is_refused().await;
-    writer.falls_silent().await;
+    writer.waits_for_expiry().await;
     reader.sibling().shared().acquires().await;
 }
 
@@ -84,15 +84,15 @@ async fn a_queue_of_writer_reader_and_writer_drains(t: &Trial) {
     }
     holder.releases().await;
     // In any order, unless the backend declares one.
-    let deadline = t.clock().now() + t.patience();
+    let deadline = t.clock().now() + t.wait_limit();
     while !waiters.is_empty() {
         let mut waiter = waiters.remove(0);
-        let response = waiter.tries().await;
-        if let Attempt::Granted(_) = response.answer {
+        let response = waiter.tries_to_acquire().await;
+        if let Attempt::Granted(_) = response.response {
             waiter.releases().await;
             continue;
         }
-        ensure!(response.sent < deadline, "{waiter} is still refused {:?} after the last release", t.patience());
+        ensure!(response.sent < deadline, "{waiter} is still refused {:?} after the last release", t.wait_limit());
         waiters.push(waiter);
         sleep(t.ttl() / 10).await;
     }
@@ -107,14 +107,14 @@ async fn are_notified_by(t: &Trial, waiters: Vec<Contender>, event: impl Future<
             waiter
         })
     });
-    let waiting = Vec::from_iter(t.all(refusals).await.into_iter().map(|mut waiter| {
-        let (patience, backoff) = (t.patience(), t.ttl() / 10);
+    let waiting = Vec::from_iter(t.join_all(refusals).await.into_iter().map(|mut waiter| {
+        let (patience, backoff) = (t.wait_limit(), t.ttl() / 10);
         tokio::spawn(async move {
             loop {
                 let was_notified = waiter.watches_for(patience).await;
-                match waiter.tries().await.answer {
+                match waiter.tries_to_acquire().await.response {
                     Attempt::Granted(_) if was_notified => return,
-                    Attempt::Granted(_) => refute!("the lock was available to {waiter}, but watch did not return"),
+                    Attempt::Granted(_) => bail!("the lock was available to {waiter}, but watch did not return"),
                     Attempt::Contended(_) => ensure!(was_notified, "{waiter} is still refused after {patience:?}"),
                 }
                 sleep(backoff).await;
@@ -123,7 +123,7 @@ async fn are_notified_by(t: &Trial, waiters: Vec<Contender>, event: impl Future<
     }));
     sleep(t.ttl() / 10).await;
     event.await;
-    t.all(waiting).await;
+    t.join_all(waiting).await;
 }
 
 /// Returns readers of two clients, of which the last may not queue.
@@ -141,7 +141,7 @@ async fn all_readers_are_notified_after_a_writer(t: &Trial) {
 
 async fn readers_are_notified_when_the_writer_ahead_gives_up(t: &Trial) {
     let (_reader, writer) = reader_and_waiting_writer(t).await;
-    are_notified_by(t, readers(t), writer.has_nothing_to_release()).await;
+    are_notified_by(t, readers(t), writer.release_reports_not_held()).await;
 }
 
 async fn a_writer_is_notified_when_the_last_reader_leaves(t: &Trial) {

@@ -11,15 +11,15 @@ use tokio::time::{sleep, timeout};
 use crate::Seed;
 use crate::history::What;
 use crate::history::recorder::{Acquisition, Recorder};
-use crate::trial::client_checks::Ending;
+use crate::trial::client_checks::ResultChecks;
 
 /// Many tasks that fight for a few locks. They hold them for a moment, give up waiting, give them back early or late or by
 /// dropping the guard, extend them, let a lease run out, and forget a guard.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub(crate) struct Crowd {
+pub(crate) struct StressWorkload {
     pub(crate) seed: Seed,
     /// The number of the first task. No two tasks of a run have the same number, and so the same randomness.
-    pub(crate) first: usize,
+    pub(crate) first_task: usize,
     pub(crate) tasks: usize,
     /// How often each task asks for a lock; none to go on until the crowd is told to end.
     pub(crate) rounds: Option<usize>,
@@ -29,7 +29,7 @@ pub(crate) struct Crowd {
     /// Of those that are not.
     pub(crate) short_ttl: Duration,
     /// Most locks are held for no longer than this.
-    pub(crate) moment: Duration,
+    pub(crate) hold: Duration,
     pub(crate) wait: Duration,
     /// Whether two of three acquisitions are shared.
     pub(crate) has_readers: bool,
@@ -38,16 +38,16 @@ pub(crate) struct Crowd {
 /// Up to which round a task does the things that it does only once.
 const EARLY: usize = 8;
 
-impl Crowd {
+impl StressWorkload {
     /// Works with these clients until the rounds are over, or until it is told to end. Returns the failures of its
     /// tasks.
-    pub(crate) async fn lives(
+    pub(crate) async fn run(
         &self,
         clients: &[LockClient],
         recorder: &Recorder,
         told_to_end: &watch::Receiver<bool>,
     ) -> Vec<JoinError> {
-        let tasks = (self.first..self.first + self.tasks).map(|number| {
+        let tasks = (self.first_task..self.first_task + self.tasks).map(|number| {
             let one = OneOfTheCrowd {
                 rng: self.seed.rng(number),
                 recorder: recorder.clone(),
@@ -68,7 +68,7 @@ struct OneOfTheCrowd {
     rng: Rng,
     recorder: Recorder,
     client: LockClient,
-    crowd: Crowd,
+    crowd: StressWorkload,
 }
 
 impl OneOfTheCrowd {
@@ -154,7 +154,7 @@ impl OneOfTheCrowd {
     }
 
     fn a_moment(&mut self) -> Duration {
-        self.crowd.moment.mul_f64(self.rng.f64())
+        self.crowd.hold.mul_f64(self.rng.f64())
     }
 
     async fn tries(&self, acquisition: &Acquisition, lock: &Lock) -> Option<LockGuard> {
