@@ -1,21 +1,22 @@
 //! The flaws, a file for each part of the contract, and what is odd but legal.
-mod calls;
-mod ends;
+mod conforming;
+mod errors;
 mod exclusion;
+mod inspection;
 mod intermittent;
-mod legal;
-mod looking;
-mod own_only;
+mod lifetime;
+mod ownership;
 mod primitives;
 mod queue;
-mod repetition;
+mod retries;
+mod scheduling_policy;
 mod shared;
 mod shared_waiting;
 mod tokens;
 mod watching;
 mod watermarks;
 
-pub(crate) use legal::{ConnectsSlowly, IsInUse, IsOverloaded, LEGAL};
+pub(crate) use conforming::{ConnectsSlowly, IsInUse, IsOverloaded, LEGAL};
 
 use crate::mutant::Mutant;
 
@@ -23,14 +24,15 @@ use crate::mutant::Mutant;
 pub(crate) fn all() -> impl Iterator<Item = &'static Mutant> {
     let files = [
         exclusion::MUTANTS,
-        ends::MUTANTS,
-        repetition::MUTANTS,
-        own_only::MUTANTS,
+        lifetime::MUTANTS,
+        retries::MUTANTS,
+        ownership::MUTANTS,
         queue::MUTANTS,
         tokens::MUTANTS,
-        calls::MUTANTS,
+        scheduling_policy::MUTANTS,
+        errors::MUTANTS,
         watching::MUTANTS,
-        looking::MUTANTS,
+        inspection::MUTANTS,
         primitives::MUTANTS,
         shared::MUTANTS,
         shared_waiting::MUTANTS,
