@@ -1,4 +1,4 @@
-//! The memory backend passes the whole suite in paused time, with every hook but other processes.
+//! The memory backend passes the whole suite on paused time, with every hook except child processes.
 mod remote;
 
 use std::process::ExitCode;

@@ -1,4 +1,4 @@
-//! The memory backend passes the whole suite in real time, where threads and their scheduling are real too.
+//! The memory backend passes the whole suite in real time, with real threads and scheduling.
 mod remote;
 
 use std::process::ExitCode;

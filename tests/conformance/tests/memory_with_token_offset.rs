@@ -1,4 +1,4 @@
-//! The memory backend passes the whole suite also behind a client's token offset.
+//! The memory backend passes the whole suite when a client adds a token offset.
 use std::process::ExitCode;
 
 use lock_conformance::Suite;

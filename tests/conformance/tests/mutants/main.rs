@@ -1,7 +1,9 @@
-//! The suite catches what it is for. Each backend here keeps locks in memory and has one flaw, and the case that names
-//! the flaw must find it, by a wrong answer and not by waiting in vain. What is odd but legal must pass every case.
+//! Mutation tests of the conformance suite.
 //!
-//! The run ends with a table of the mutants and what gave each of them away. It fails if there is a new case that no mutant fails.
+//! Each mutant is an in-memory backend with one flaw. The case that it names must catch it by an incorrect result, not
+//! by a timeout. Unusual but conforming backends must pass every case.
+//!
+//! The run ends with a table of the mutants and the failure that caught each. It fails if a new case catches no mutant.
 mod flaws;
 mod mutant;
 #[path = "../remote/mod.rs"]
@@ -30,7 +32,7 @@ fn main() -> ExitCode {
             Ok(())
         })
     });
-    let passing = flaws::LEGAL.iter().map(|(name, start)| {
+    let passing = flaws::CONFORMING.iter().map(|(name, start)| {
         Trial::test(format!("{name}::passes_every_case"), move || passes_every_case(name, *start))
     });
     let in_use = Trial::test("IsInUse::has_no_lock_of_others_touched", no_lock_of_others_is_touched);
@@ -76,7 +78,7 @@ fn is_caught(mutant: &Mutant, unproved: &BTreeSet<String>) -> Result<Catch, Fail
     Ok(Catch { evidence, failed })
 }
 
-/// It may skip no more than what paused time, a single process and its own promises exclude.
+/// The backend may skip only cases that paused time, a single process or its own capabilities rule out.
 fn passes_every_case(name: &str, start: Start) -> Result<(), Failed> {
     let excluded = [Need::RealTime, Need::Processes, Need::PushedWakeup, Need::PushedLoss];
     for (case, (_, outcome)) in cases().zip(outcomes(name, start, |_| true)) {
@@ -90,7 +92,8 @@ fn passes_every_case(name: &str, start: Start) -> Result<(), Failed> {
     Ok(())
 }
 
-/// What [`Suite::with_service_in_use`](lock_conformance::Suite::with_service_in_use) promises, of each case that it runs.
+/// Checks that no case that runs with [`Suite::with_service_in_use`](lock_conformance::Suite::with_service_in_use)
+/// touches an application's lock.
 fn no_lock_of_others_is_touched() -> Result<(), Failed> {
     let runs = |name: &str| cases().any(|case| case.name() == name && !case.needs().contains(&Need::OwnService));
     for (case, outcome) in outcomes("IsInUse", with_flaw::<flaws::IsInUse>, runs) {

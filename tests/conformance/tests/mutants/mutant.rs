@@ -1,3 +1,4 @@
+//! Backends with one flaw each, and how the suite runs on them.
 use std::collections::BTreeSet;
 use std::fmt;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -12,113 +13,113 @@ use lock_core::{
 
 use crate::remote::{Remote, memory, remote};
 
-/// What is wrong with a backend. Apart from this it does what the sound one does.
+/// A defect of a backend. By default, each method forwards to `remote`, which is correct.
 ///
-/// A clone is the same flaw at the same service. [`opened`](Self::opened) begins with the private state of a new
-/// instance.
+/// A clone is the same flaw on the same service. State that is private to one backend instance starts in
+/// [`new_instance`](Self::new_instance).
 #[async_trait]
 pub(crate) trait Flaw: Send + Sync + 'static {
-    /// The flaw in one more instance.
-    fn opened(&self) -> Self
+    /// Returns the flaw for another backend instance.
+    fn new_instance(&self) -> Self
     where
         Self: Clone,
     {
         self.clone()
     }
 
-    /// What is changed behind the instances.
-    fn behind(&self, service: Service) -> Service {
+    /// Changes the service's hooks.
+    fn configure_service(&self, service: Service) -> Service {
         service
     }
 
-    /// What the backend says of itself.
-    fn promises(&self, sound: Capabilities) -> Capabilities {
-        sound
+    /// Returns the capabilities that the backend declares, given the correct ones.
+    fn capabilities(&self, capabilities: Capabilities) -> Capabilities {
+        capabilities
     }
 
-    /// The name that it uses instead of the given one.
-    fn reads(&self, name: &str) -> String {
+    /// Returns the name that the backend uses in place of `name`.
+    fn map_name(&self, name: &str) -> String {
         name.to_owned()
     }
 
-    async fn try_acquire(&self, sound: &Remote, claim: &Claim) -> Result<Attempt> {
-        sound.try_acquire(claim).await
+    async fn try_acquire(&self, remote: &Remote, claim: &Claim) -> Result<Attempt> {
+        remote.try_acquire(claim).await
     }
 
     /// The memory backend reads the mode from the claim, so by default a flaw of `try_acquire` affects readers too.
-    async fn try_acquire_shared(&self, sound: &Remote, claim: &Claim) -> Result<Attempt> {
-        self.try_acquire(sound, claim).await
+    async fn try_acquire_shared(&self, remote: &Remote, claim: &Claim) -> Result<Attempt> {
+        self.try_acquire(remote, claim).await
     }
 
-    async fn extend(&self, sound: &Remote, claim: &Claim) -> Result<Extension> {
-        sound.extend(claim).await
+    async fn extend(&self, remote: &Remote, claim: &Claim) -> Result<Extension> {
+        remote.extend(claim).await
     }
 
-    async fn release(&self, sound: &Remote, claim: &Claim) -> Result<Release> {
-        sound.release(claim).await
+    async fn release(&self, remote: &Remote, claim: &Claim) -> Result<Release> {
+        remote.release(claim).await
     }
 
-    async fn inspect(&self, sound: &Remote, name: &LockName) -> Result<Option<Holder>> {
-        sound.inspect(name).await
+    async fn inspect(&self, remote: &Remote, name: &LockName) -> Result<Option<Holder>> {
+        remote.inspect(name).await
     }
 
-    async fn holders(&self, sound: &Remote, name: &LockName) -> Result<Vec<Holder>> {
-        sound.holders(name).await
+    async fn holders(&self, remote: &Remote, name: &LockName) -> Result<Vec<Holder>> {
+        remote.holders(name).await
     }
 
-    async fn watch(&self, sound: &Remote, claim: &Claim, what: Watching) {
-        sound.watch(claim, what).await;
+    async fn watch(&self, remote: &Remote, claim: &Claim, what: Watching) {
+        remote.watch(claim, what).await;
     }
 
-    async fn watch_holder(&self, sound: &Remote, name: &LockName, seen: Option<&Holder>) {
-        sound.watch_holder(name, seen).await;
+    async fn watch_holder(&self, remote: &Remote, name: &LockName, seen: Option<&Holder>) {
+        remote.watch_holder(name, seen).await;
     }
 
-    async fn force_release(&self, sound: &Remote, name: &LockName, only: Option<FencingToken>) -> Result<Release> {
-        sound.force_release(name, only).await
+    async fn force_release(&self, remote: &Remote, name: &LockName, only: Option<FencingToken>) -> Result<Release> {
+        remote.force_release(name, only).await
     }
 
-    async fn list(&self, sound: &Remote, prefix: &str, after: Option<&LockName>) -> Result<Page<Holder>> {
-        sound.list(prefix, after).await
+    async fn list(&self, remote: &Remote, prefix: &str, after: Option<&LockName>) -> Result<Page<Holder>> {
+        remote.list(prefix, after).await
     }
 
-    async fn queued_claims(&self, sound: &Remote, name: &LockName) -> Result<Vec<Holder>> {
-        sound.queued_claims(name).await
+    async fn queued_claims(&self, remote: &Remote, name: &LockName) -> Result<Vec<Holder>> {
+        remote.queued_claims(name).await
     }
 
-    async fn raise_watermark(&self, sound: &Remote, name: &LockName, to: u64) -> Result<u64> {
-        sound.raise_watermark(name, to).await
+    async fn raise_watermark(&self, remote: &Remote, name: &LockName, to: u64) -> Result<u64> {
+        remote.raise_watermark(name, to).await
     }
 
-    async fn clear_watermark(&self, sound: &Remote, name: &LockName) -> Result<()> {
-        sound.clear_watermark(name).await
+    async fn clear_watermark(&self, remote: &Remote, name: &LockName) -> Result<()> {
+        remote.clear_watermark(name).await
     }
 
-    async fn list_watermarks(&self, sound: &Remote, after: Option<&LockName>) -> Result<Page<LockName>> {
-        sound.list_watermarks(after).await
+    async fn list_watermarks(&self, remote: &Remote, after: Option<&LockName>) -> Result<Page<LockName>> {
+        remote.list_watermarks(after).await
     }
 }
 
-/// What the clones of a flaw share.
+/// State that the clones of a flaw share.
 #[derive(Clone, Default)]
-pub(crate) struct Notes<T>(Arc<Mutex<T>>);
+pub(crate) struct SharedState<T>(Arc<Mutex<T>>);
 
-impl<T> Notes<T> {
-    pub(crate) fn now(&self) -> MutexGuard<'_, T> {
+impl<T> SharedState<T> {
+    pub(crate) fn lock(&self) -> MutexGuard<'_, T> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
 /// A backend with one flaw.
 pub(crate) struct Mutant {
-    /// The flaw in one word.
+    /// The name of the flaw's type.
     pub(crate) flaw: &'static str,
-    /// The case that names it.
+    /// The case that must catch it.
     pub(crate) case: &'static str,
     pub(crate) start: Start,
 }
 
-/// Starts the service behind a backend's instances: each case has one of its own.
+/// Starts the service to which a backend's instances connect. Each case has its own.
 pub(crate) type Start = fn() -> Service;
 
 impl Mutant {
@@ -145,34 +146,35 @@ impl Mutant {
     }
 }
 
-/// Whether it is a crowd that does random things. That takes long, and finds what the other cases find.
-pub(crate) fn is_crowd(case: &str) -> bool {
+/// Returns whether the case runs many clients with a random workload. Such cases are slow, and find the same flaws as
+/// the others.
+pub(crate) fn is_stress_case(case: &str) -> bool {
     case.starts_with("client_crowd::") || case.starts_with("stress::")
 }
 
-/// How the `tried` cases of the suite end, in paused time.
-pub(crate) fn outcomes(backend: &str, start: Start, tried: impl Fn(&str) -> bool) -> Vec<(String, Outcome)> {
+/// Runs the selected cases on paused time, and returns their outcomes.
+pub(crate) fn outcomes(backend: &str, start: Start, is_selected: impl Fn(&str) -> bool) -> Vec<(String, Outcome)> {
     let suite = suite(backend, start);
-    cases().filter(|case| tried(&case.name())).map(|case| (case.name(), suite.outcome(case))).collect()
+    cases().filter(|case| is_selected(&case.name())).map(|case| (case.name(), suite.outcome(case))).collect()
 }
 
 fn suite(backend: &str, start: impl Fn() -> Service + Send + Sync + 'static) -> Suite {
     Suite::starting(backend, move || Ok::<_, String>(start())).with_paused_time().with_version(Suite::VERSION)
 }
 
-/// Locks in memory, behind a backend with this flaw.
+/// Returns an in-memory service whose backend has the flaw `F`.
 pub(crate) fn with_flaw<F: Flaw + Clone + Default>() -> Service {
     let flaw = F::default();
-    let each = flaw.clone();
-    flaw.behind(flawed(Arc::new(move || Box::new(each.opened()))))
+    let prototype = flaw.clone();
+    flaw.configure_service(flawed(Arc::new(move || Box::new(prototype.new_instance()))))
 }
 
 /// This is not generic, so that the backend and its service are compiled once instead of for each flaw.
 fn flawed(open: Arc<dyn Fn() -> Box<dyn Flaw> + Send + Sync>) -> Service {
-    remote(move |sound| Flawed { flaw: open(), sound })
+    remote(move |remote| Flawed { flaw: open(), remote })
 }
 
-/// The flaws of a file, each with the case that names it.
+/// Lists the flaws of a file, each with the case that must catch it.
 macro_rules! mutants {
     ($($flaw:ident: $case:literal),+ $(,)?) => {
         pub(super) const MUTANTS: &[$crate::mutant::Mutant] = &[$(
@@ -188,102 +190,102 @@ pub(crate) use mutants;
 
 struct Flawed {
     flaw: Box<dyn Flaw>,
-    sound: Remote,
+    remote: Remote,
 }
 
 impl Flawed {
-    fn misread(&self, name: &LockName) -> LockName {
-        LockName::new(self.flaw.reads(name.as_str())).expect("a flaw takes a name for another name")
+    fn mapped_name(&self, name: &LockName) -> LockName {
+        LockName::new(self.flaw.map_name(name.as_str())).expect("a flaw maps a name to a valid name")
     }
 
-    fn misread_of(&self, claim: &Claim) -> Claim {
+    fn mapped_claim(&self, claim: &Claim) -> Claim {
         let mut claim = claim.clone();
-        claim.name = self.misread(&claim.name);
+        claim.name = self.mapped_name(&claim.name);
         claim
     }
 }
 
 #[async_trait]
-#[deny(clippy::missing_trait_methods, reason = "a default would stand in for what it forwards to")]
+#[deny(clippy::missing_trait_methods, reason = "a default method would hide that of the wrapped backend")]
 impl Backend for Flawed {
     fn capabilities(&self) -> Capabilities {
-        self.flaw.promises(self.sound.capabilities())
+        self.flaw.capabilities(self.remote.capabilities())
     }
 
     async fn try_acquire(&self, claim: &Claim) -> Result<Attempt> {
-        self.flaw.try_acquire(&self.sound, &self.misread_of(claim)).await
+        self.flaw.try_acquire(&self.remote, &self.mapped_claim(claim)).await
     }
 
     async fn try_acquire_shared(&self, claim: &Claim) -> Result<Attempt> {
-        self.flaw.try_acquire_shared(&self.sound, &self.misread_of(claim)).await
+        self.flaw.try_acquire_shared(&self.remote, &self.mapped_claim(claim)).await
     }
 
     async fn extend(&self, claim: &Claim) -> Result<Extension> {
-        self.flaw.extend(&self.sound, &self.misread_of(claim)).await
+        self.flaw.extend(&self.remote, &self.mapped_claim(claim)).await
     }
 
     async fn release(&self, claim: &Claim) -> Result<Release> {
-        self.flaw.release(&self.sound, &self.misread_of(claim)).await
+        self.flaw.release(&self.remote, &self.mapped_claim(claim)).await
     }
 
     async fn inspect(&self, name: &LockName) -> Result<Option<Holder>> {
-        self.flaw.inspect(&self.sound, &self.misread(name)).await
+        self.flaw.inspect(&self.remote, &self.mapped_name(name)).await
     }
 
     async fn holders(&self, name: &LockName) -> Result<Vec<Holder>> {
-        self.flaw.holders(&self.sound, &self.misread(name)).await
+        self.flaw.holders(&self.remote, &self.mapped_name(name)).await
     }
 
     async fn watch(&self, claim: &Claim, what: Watching) {
-        self.flaw.watch(&self.sound, &self.misread_of(claim), what).await;
+        self.flaw.watch(&self.remote, &self.mapped_claim(claim), what).await;
     }
 
     async fn watch_holder(&self, name: &LockName, seen: Option<&Holder>) {
-        self.flaw.watch_holder(&self.sound, &self.misread(name), seen).await;
+        self.flaw.watch_holder(&self.remote, &self.mapped_name(name), seen).await;
     }
 
     async fn force_release(&self, name: &LockName, only: Option<FencingToken>) -> Result<Release> {
-        self.flaw.force_release(&self.sound, &self.misread(name), only).await
+        self.flaw.force_release(&self.remote, &self.mapped_name(name), only).await
     }
 
     async fn list(&self, prefix: &str, after: Option<&LockName>) -> Result<Page<Holder>> {
-        self.flaw.list(&self.sound, prefix, after).await
+        self.flaw.list(&self.remote, prefix, after).await
     }
 
     async fn queued_claims(&self, name: &LockName) -> Result<Vec<Holder>> {
-        self.flaw.queued_claims(&self.sound, &self.misread(name)).await
+        self.flaw.queued_claims(&self.remote, &self.mapped_name(name)).await
     }
 
     async fn raise_watermark(&self, name: &LockName, to: u64) -> Result<u64> {
-        self.flaw.raise_watermark(&self.sound, &self.misread(name), to).await
+        self.flaw.raise_watermark(&self.remote, &self.mapped_name(name), to).await
     }
 
     async fn clear_watermark(&self, name: &LockName) -> Result<()> {
-        self.flaw.clear_watermark(&self.sound, &self.misread(name)).await
+        self.flaw.clear_watermark(&self.remote, &self.mapped_name(name)).await
     }
 
     async fn list_watermarks(&self, after: Option<&LockName>) -> Result<Page<LockName>> {
-        self.flaw.list_watermarks(&self.sound, after).await
+        self.flaw.list_watermarks(&self.remote, after).await
     }
 
     async fn preflight(&self, ttl: Duration) -> Vec<Finding> {
-        self.sound.preflight(ttl).await
+        self.remote.preflight(ttl).await
     }
 
     async fn quick_preflight(&self, ttl: Duration) -> Vec<Finding> {
-        self.sound.quick_preflight(ttl).await
+        self.remote.quick_preflight(ttl).await
     }
 
     async fn close(&self) {
-        self.sound.close().await;
+        self.remote.close().await;
     }
 
     fn set_timeouts(&self, timeouts: Timeouts) {
-        self.sound.set_timeouts(timeouts);
+        self.remote.set_timeouts(timeouts);
     }
 
     fn needs_connection(&self) -> bool {
-        self.sound.needs_connection()
+        self.remote.needs_connection()
     }
 
     fn unresponsive_service(&self) -> Option<&'static str> {
@@ -293,6 +295,6 @@ impl Backend for Flawed {
 
 impl fmt::Debug for Flawed {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Flawed").field("sound", &self.sound).finish_non_exhaustive()
+        f.debug_struct("Flawed").field("remote", &self.remote).finish_non_exhaustive()
     }
 }

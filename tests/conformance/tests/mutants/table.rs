@@ -1,13 +1,14 @@
+//! The table of caught mutants, and the cases that catch none.
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use lock_conformance::{Case, cases};
 
 use crate::flaws;
-use crate::mutant::{Mutant, is_crowd};
+use crate::mutant::{Mutant, is_stress_case};
 
-/// The cases that no mutant fails, apart from the crowds. Most need real time or other processes, which mutants don't
-/// have.
+/// The cases that no mutant fails, apart from the stress cases. Most need real time or other processes, which mutants
+/// don't have.
 const UNPROVED: &[&str] = &[
     "client_clean_up::closing_gives_back_what_is_held",
     "client_clean_up::dropping_the_client_gives_back_what_is_held",
@@ -30,11 +31,11 @@ const UNPROVED: &[&str] = &[
     "processes::waiters_of_several_processes_are_served_in_order",
 ];
 
-/// What gave a mutant away.
+/// How a mutant was caught.
 pub(crate) struct Catch {
-    /// What its case found to be wrong.
+    /// The failure message of its own case.
     pub(crate) evidence: String,
-    /// Every case that ran and found something to be wrong.
+    /// Every case that ran and found an incorrect result.
     pub(crate) failed: BTreeSet<String>,
 }
 
@@ -45,16 +46,16 @@ pub(crate) struct Table {
 }
 
 impl Table {
-    /// Adds a mutant, by where it stands among all.
+    /// Adds a mutant. `number` is its position in the list of all mutants.
     pub(crate) fn add(&mut self, number: usize, mutant: &'static Mutant, catch: Catch) {
         self.rows.insert(number, (mutant, catch));
     }
 
-    /// Returns the cases that no mutant names, and that none has failed so far, apart from the crowds.
+    /// Returns the cases that no mutant names, and that none has failed so far, apart from the stress cases.
     pub(crate) fn unproved(&self) -> BTreeSet<String> {
         let failed = self.rows.values().flat_map(|(_, catch)| &catch.failed).map(String::as_str);
         let proved = BTreeSet::from_iter(flaws::all().map(|mutant| mutant.case).chain(failed));
-        cases().map(Case::name).filter(|case| !proved.contains(case.as_str()) && !is_crowd(case)).collect()
+        cases().map(Case::name).filter(|case| !proved.contains(case.as_str()) && !is_stress_case(case)).collect()
     }
 
     /// Fails if the cases that no mutant fails are not the known ones.
@@ -63,13 +64,13 @@ impl Table {
         let known = UNPROVED.iter().map(|&case| case.to_owned()).collect();
         let list =
             |cases: &mut dyn Iterator<Item = &String>| cases.map(|case| format!("\n  {case}")).collect::<String>();
-        let (new, gone) = (list(&mut unproved.difference(&known)), list(&mut known.difference(&unproved)));
-        if new.is_empty() && gone.is_empty() {
+        let (new, stale) = (list(&mut unproved.difference(&known)), list(&mut known.difference(&unproved)));
+        if new.is_empty() && stale.is_empty() {
             return Ok(());
         }
         Err(format!(
             "no mutant fails these cases; add a flaw for each:{new}\n\
-             these cases now fail or no longer exist; remove them from UNPROVED:{gone}"
+             these cases now fail or no longer exist; remove them from UNPROVED:{stale}"
         ))
     }
 }
@@ -77,11 +78,17 @@ impl Table {
 impl fmt::Display for Table {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let rows = self.rows.values();
-        let flaws = rows.clone().map(|(mutant, _)| mutant.flaw.len()).max().unwrap_or_default();
-        let named = rows.clone().map(|(mutant, _)| mutant.case.len()).max().unwrap_or_default();
-        writeln!(f, "{:flaws$}  {:named$}  evidence", "flaw", "caught by")?;
+        let flaw_width = rows.clone().map(|(mutant, _)| mutant.flaw.len()).max().unwrap_or_default();
+        let case_width = rows.clone().map(|(mutant, _)| mutant.case.len()).max().unwrap_or_default();
+        writeln!(f, "{:flaw_width$}  {:case_width$}  evidence", "flaw", "caught by")?;
         for (mutant, catch) in rows {
-            writeln!(f, "{:flaws$}  {:named$}  {}", mutant.flaw, mutant.case, catch.evidence.replace('\n', " "))?;
+            writeln!(
+                f,
+                "{:flaw_width$}  {:case_width$}  {}",
+                mutant.flaw,
+                mutant.case,
+                catch.evidence.replace('\n', " ")
+            )?;
         }
         Ok(())
     }

@@ -1,4 +1,4 @@
-//! The memory backend as a service with faults: every hook of the suite, in this process.
+//! The memory backend behind a simulated network, which provides the suite's fault hooks within this process.
 use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,52 +11,52 @@ use lock_core::{
 use tokio::sync::{oneshot, watch};
 use tokio::time::{Instant, sleep};
 
-/// Locks in memory with all hooks but other processes. Their time is tokio's.
-#[allow(dead_code, reason = "not every test program wants them as they are")]
+/// Returns an in-memory service on tokio's clock, with every hook except child processes.
+#[allow(dead_code, reason = "some test programs only use a wrapped backend")]
 pub(crate) fn memory() -> Service {
     remote(|memory| memory)
 }
 
-/// The same, with each backend instance wrapped by `over`, between the client and its network.
-pub(crate) fn remote<B: Backend>(over: impl Fn(Remote) -> B + Clone + Send + Sync + 'static) -> Service {
-    remote_with_relay(over, Some)
+/// Like [`memory`], but `wrap` wraps each backend instance, between the client and its network.
+pub(crate) fn remote<B: Backend>(wrap: impl Fn(Remote) -> B + Clone + Send + Sync + 'static) -> Service {
+    remote_with_relay(wrap, Some)
 }
 
-/// The same, with a relay that applies the state that `relay` returns instead of the requested one, or changes nothing.
+/// Like [`remote`], but `relay` maps each requested network state to the one that is applied. `None` changes nothing.
 pub(crate) fn remote_with_relay<B: Backend>(
-    over: impl Fn(Remote) -> B + Clone + Send + Sync + 'static,
+    wrap: impl Fn(Remote) -> B + Clone + Send + Sync + 'static,
     relay: fn(Network) -> Option<Network>,
 ) -> Service {
-    remote_in(MemoryBackend::with_clock(Clock::tokio()), over, relay)
+    remote_in(MemoryBackend::with_clock(Clock::tokio()), wrap, relay)
 }
 
-/// The same, with the locks in `store`.
+/// Like [`remote_with_relay`], but keeps the locks in `store`.
 pub(crate) fn remote_in<B: Backend>(
     store: MemoryBackend,
-    over: impl Fn(Remote) -> B + Clone + Send + Sync + 'static,
+    wrap: impl Fn(Remote) -> B + Clone + Send + Sync + 'static,
     relay: fn(Network) -> Option<Network>,
 ) -> Service {
-    // What a restart breaks is under way everywhere.
+    // A restart breaks the requests in flight of every client.
     let restarts = watch::Sender::new(0_u64);
     let connect = {
         let (store, restarts) = (store.clone(), restarts.clone());
         move || Remote::new(store.clone(), &restarts)
     };
-    let (opens, links) = ((connect.clone(), over.clone()), (connect, over));
-    let (evicted, looked) = (store.clone(), store);
+    let (opens, links) = ((connect.clone(), wrap.clone()), (connect, wrap));
+    let (evicted, inspected) = (store.clone(), store);
     Service::new(move || opens.1(opens.0()))
         .with_evict(move |name| {
             let store = evicted.clone();
             async move {
-                store.force_release(&name, None).await.expect("memory answers");
+                store.force_release(&name, None).await.expect("the memory backend does not fail");
             }
         })
         .with_look(move |name| {
-            let store = looked.clone();
+            let store = inspected.clone();
             async move {
-                let holder = store.inspect(&name).await.expect("memory answers");
+                let holder = store.inspect(&name).await.expect("the memory backend does not fail");
                 holder
-                    .map(|holder| Entry::new().with_remaining(holder.remaining.expect("memory tells")))
+                    .map(|holder| Entry::new().with_remaining(holder.remaining.expect("the memory backend reports it")))
                     .into_iter()
                     .collect()
             }
@@ -76,23 +76,23 @@ pub(crate) fn remote_in<B: Backend>(
         })
 }
 
-/// One client's way to the locks. What it sends arrives even if the caller has given up, as far as the network lets it.
+/// One client's connection to the store. If the network allows it, a request arrives even after its call was cancelled.
 #[derive(Clone)]
 pub(crate) struct Remote {
     memory: MemoryBackend,
     wire: Arc<watch::Sender<Wire>>,
     restarts: watch::Receiver<u64>,
-    redials: bool,
+    reconnects: bool,
     connects_per_request: bool,
 }
 
-/// The network of one client, and its connection.
+/// The state of one client's network and connection.
 #[derive(Clone, Copy)]
 struct Wire {
     network: Network,
-    /// The number of the connection that is used now.
+    /// The number of the current connection.
     connection: u64,
-    /// The last connection that the network has forgotten, with all before it.
+    /// The network drops the packets of this connection and of all earlier ones.
     forgotten: u64,
 }
 
@@ -102,8 +102,8 @@ impl Wire {
         self.network = network;
     }
 
-    /// What the network does with what is sent over a connection.
-    fn over(&self, connection: u64) -> Network {
+    /// Returns the network state that applies to `connection`.
+    fn state_of(&self, connection: u64) -> Network {
         match self.network {
             Network::Forgotten if connection <= self.forgotten => Network::Silent,
             Network::Forgotten => Network::Healthy,
@@ -112,8 +112,8 @@ impl Wire {
     }
 }
 
-/// How long a client takes to find out that its connection is silent and another one would not be.
-const REDIALS_AFTER: Duration = Duration::from_millis(100);
+/// The time that a client needs to detect that its connection is unresponsive, while a new one would work.
+const RECONNECT_DELAY: Duration = Duration::from_millis(100);
 
 impl Remote {
     fn new(memory: MemoryBackend, restarts: &watch::Sender<u64>) -> Self {
@@ -122,25 +122,26 @@ impl Remote {
             memory,
             wire: Arc::new(watch::Sender::new(wire)),
             restarts: restarts.subscribe(),
-            redials: true,
+            reconnects: true,
             connects_per_request: false,
         }
     }
 
-    /// The same client, which never changes its connection.
-    #[allow(dead_code, reason = "only the flaws want it")]
-    pub(crate) fn without_redialling(&self) -> Self {
-        Self { redials: false, ..self.clone() }
+    /// Returns the same client, except that it never replaces its connection.
+    #[allow(dead_code, reason = "only the mutants use it")]
+    pub(crate) fn without_reconnects(&self) -> Self {
+        Self { reconnects: false, ..self.clone() }
     }
 
-    /// The same client, which opens a new connection for each request. It supports one request at a time.
+    /// Returns the same client, except that it opens a new connection for each request. It supports one request at a
+    /// time.
     #[allow(dead_code, reason = "only one test program uses it")]
     pub(crate) fn connecting_per_request(self) -> Self {
         Self { connects_per_request: true, ..self }
     }
 
-    /// Sends a request, lets the service answer it, and waits for the answer.
-    async fn ask<T, F>(&self, request: impl FnOnce(MemoryBackend) -> F + Send + 'static) -> Result<T>
+    /// Sends a request to the store, and waits for the response.
+    async fn send<T, F>(&self, request: impl FnOnce(MemoryBackend) -> F + Send + 'static) -> Result<T>
     where
         T: Send + 'static,
         F: Future<Output = Result<T>> + Send + 'static,
@@ -148,68 +149,68 @@ impl Remote {
         if self.connects_per_request {
             self.wire.send_modify(|wire| wire.connection += 1);
         }
-        let (answer, answered) = oneshot::channel();
+        let (response_sender, response_receiver) = oneshot::channel();
         let (memory, mut wire, connection) =
             (self.memory.clone(), self.wire.subscribe(), self.wire.borrow().connection);
         let mut broken = std::pin::pin!(self.broken(connection));
         tokio::spawn(async move {
-            if passes(&mut wire, connection, false).await {
-                let answered = request(memory).await;
-                if passes(&mut wire, connection, true).await {
-                    // The caller may have given up.
-                    let _ = answer.send(answered);
+            if is_delivered(&mut wire, connection, false).await {
+                let response = request(memory).await;
+                if is_delivered(&mut wire, connection, true).await {
+                    // The caller may have cancelled the call.
+                    let _ = response_sender.send(response);
                 }
             }
         });
         tokio::select! {
             biased;
             () = &mut broken => Err(Error::new(ErrorKind::Unavailable, "the connection is broken")),
-            Ok(answer) = answered => answer,
+            Ok(response) = response_receiver => response,
         }
     }
 
     /// Runs a watch of the service over the network.
     async fn subscribe(&self, watch: impl Future<Output = ()>) {
         let (mut wire, connection) = (self.wire.subscribe(), self.wire.borrow().connection);
-        if !passes(&mut wire, connection, false).await {
+        if !is_delivered(&mut wire, connection, false).await {
             return std::future::pending().await;
         }
-        let called = async {
+        let notified = async {
             watch.await;
-            if !passes(&mut wire, connection, true).await {
+            if !is_delivered(&mut wire, connection, true).await {
                 std::future::pending().await
             }
         };
         tokio::select! {
-            () = called => {}
-            // It was armed, and then broke, so it might have missed something.
+            () = notified => {}
+            // An established subscription broke, so the watch may have missed an event.
             () = self.broken(connection) => {}
         }
     }
 
-    /// Ends when the connection breaks, or was given up. One whose answers were swallowed can never go on.
+    /// Completes when the connection breaks or is replaced. A connection that has lost responses cannot recover.
     async fn broken(&self, connection: u64) {
         let (mut wire, mut restarts) = (self.wire.subscribe(), self.restarts.clone());
         restarts.mark_unchanged();
-        let mut swallowed = false;
-        let cut = wire.wait_for(|wire| {
-            let was_swallowing = std::mem::replace(&mut swallowed, wire.network == Network::RepliesLost);
-            wire.network == Network::Refused || (was_swallowing && !swallowed) || wire.connection != connection
+        let mut is_lossy = false;
+        let disconnected = wire.wait_for(|wire| {
+            let was_lossy = std::mem::replace(&mut is_lossy, wire.network == Network::RepliesLost);
+            wire.network == Network::Refused || (was_lossy && !is_lossy) || wire.connection != connection
         });
         tokio::select! {
-            cut = cut => drop(cut),
+            disconnected = disconnected => drop(disconnected),
             _ = restarts.changed() => {}
-            () = self.gives_up(connection), if self.redials => {}
+            () = self.reconnect(connection), if self.reconnects => {}
         }
     }
 
-    /// Ends when the client has made another connection, since this one was silent and that one is not.
-    async fn gives_up(&self, connection: u64) {
+    /// Replaces the connection once it is unresponsive while a new one would work, and then completes.
+    async fn reconnect(&self, connection: u64) {
         let is_forgotten = |wire: &Wire| wire.network == Network::Forgotten && connection <= wire.forgotten;
         loop {
-            // The sender lives in `self`: neither can fail.
+            // This cannot fail, since `self` owns the sender.
             let _ = self.wire.subscribe().wait_for(is_forgotten).await;
-            sleep(REDIALS_AFTER).await;
+            sleep(RECONNECT_DELAY).await;
             if is_forgotten(&self.wire.borrow()) {
                 self.wire.send_modify(|wire| wire.connection = wire.connection.max(connection + 1));
                 return;
@@ -218,22 +219,22 @@ impl Remote {
     }
 }
 
-/// Waits until the network passes what is on its way: a request or an answer. False if it never will.
-async fn passes(wire: &mut watch::Receiver<Wire>, connection: u64, is_answer: bool) -> bool {
-    let silence = (wire.borrow().over(connection) == Network::Silent).then(Instant::now);
-    let heard = wire.wait_for(|wire| wire.over(connection) != Network::Silent).await;
-    let Ok(now) = heard.map(|wire| wire.over(connection)) else {
+/// Waits until the network delivers a request or a response. Returns `false` if it never will.
+async fn is_delivered(wire: &mut watch::Receiver<Wire>, connection: u64, is_response: bool) -> bool {
+    let blocked_since = (wire.borrow().state_of(connection) == Network::Silent).then(Instant::now);
+    let unblocked = wire.wait_for(|wire| wire.state_of(connection) != Network::Silent).await;
+    let Ok(network) = unblocked.map(|wire| wire.state_of(connection)) else {
         return false;
     };
-    if let Some(sent) = silence {
-        // What was sent first comes last, as it may over several connections.
+    if let Some(sent) = blocked_since {
+        // Deliver the oldest message last, as can happen with several connections.
         sleep(sent.elapsed() / 10).await;
     }
-    match now {
+    match network {
         Network::Refused => false,
-        Network::RepliesLost => !is_answer,
-        Network::Slow(by) if is_answer => {
-            sleep(by).await;
+        Network::RepliesLost => !is_response,
+        Network::Slow(delay) if is_response => {
+            sleep(delay).await;
             true
         }
         _ => true,
@@ -241,7 +242,7 @@ async fn passes(wire: &mut watch::Receiver<Wire>, connection: u64, is_answer: bo
 }
 
 #[async_trait]
-#[deny(clippy::missing_trait_methods, reason = "a default would stand in for what it forwards to")]
+#[deny(clippy::missing_trait_methods, reason = "a default method would hide that of the wrapped backend")]
 impl Backend for Remote {
     fn capabilities(&self) -> Capabilities {
         let mut capabilities = self.memory.capabilities();
@@ -251,32 +252,32 @@ impl Backend for Remote {
 
     async fn try_acquire(&self, claim: &Claim) -> Result<Attempt> {
         let claim = claim.clone();
-        self.ask(|memory| async move { memory.try_acquire(&claim).await }).await
+        self.send(|memory| async move { memory.try_acquire(&claim).await }).await
     }
 
     async fn try_acquire_shared(&self, claim: &Claim) -> Result<Attempt> {
         let claim = claim.clone();
-        self.ask(|memory| async move { memory.try_acquire_shared(&claim).await }).await
+        self.send(|memory| async move { memory.try_acquire_shared(&claim).await }).await
     }
 
     async fn extend(&self, claim: &Claim) -> Result<Extension> {
         let claim = claim.clone();
-        self.ask(|memory| async move { memory.extend(&claim).await }).await
+        self.send(|memory| async move { memory.extend(&claim).await }).await
     }
 
     async fn release(&self, claim: &Claim) -> Result<Release> {
         let claim = claim.clone();
-        self.ask(|memory| async move { memory.release(&claim).await }).await
+        self.send(|memory| async move { memory.release(&claim).await }).await
     }
 
     async fn inspect(&self, name: &LockName) -> Result<Option<Holder>> {
         let name = name.clone();
-        self.ask(|memory| async move { memory.inspect(&name).await }).await
+        self.send(|memory| async move { memory.inspect(&name).await }).await
     }
 
     async fn holders(&self, name: &LockName) -> Result<Vec<Holder>> {
         let name = name.clone();
-        self.ask(|memory| async move { memory.holders(&name).await }).await
+        self.send(|memory| async move { memory.holders(&name).await }).await
     }
 
     async fn watch(&self, claim: &Claim, what: Watching) {
@@ -289,32 +290,32 @@ impl Backend for Remote {
 
     async fn force_release(&self, name: &LockName, only: Option<FencingToken>) -> Result<Release> {
         let name = name.clone();
-        self.ask(move |memory| async move { memory.force_release(&name, only).await }).await
+        self.send(move |memory| async move { memory.force_release(&name, only).await }).await
     }
 
     async fn list(&self, prefix: &str, after: Option<&LockName>) -> Result<Page<Holder>> {
         let (prefix, after) = (prefix.to_owned(), after.cloned());
-        self.ask(|memory| async move { memory.list(&prefix, after.as_ref()).await }).await
+        self.send(|memory| async move { memory.list(&prefix, after.as_ref()).await }).await
     }
 
     async fn queued_claims(&self, name: &LockName) -> Result<Vec<Holder>> {
         let name = name.clone();
-        self.ask(|memory| async move { memory.queued_claims(&name).await }).await
+        self.send(|memory| async move { memory.queued_claims(&name).await }).await
     }
 
     async fn raise_watermark(&self, name: &LockName, to: u64) -> Result<u64> {
         let name = name.clone();
-        self.ask(move |memory| async move { memory.raise_watermark(&name, to).await }).await
+        self.send(move |memory| async move { memory.raise_watermark(&name, to).await }).await
     }
 
     async fn clear_watermark(&self, name: &LockName) -> Result<()> {
         let name = name.clone();
-        self.ask(|memory| async move { memory.clear_watermark(&name).await }).await
+        self.send(|memory| async move { memory.clear_watermark(&name).await }).await
     }
 
     async fn list_watermarks(&self, after: Option<&LockName>) -> Result<Page<LockName>> {
         let after = after.cloned();
-        self.ask(|memory| async move { memory.list_watermarks(after.as_ref()).await }).await
+        self.send(|memory| async move { memory.list_watermarks(after.as_ref()).await }).await
     }
 
     async fn preflight(&self, ttl: Duration) -> Vec<Finding> {

@@ -1,4 +1,4 @@
-//! A released suite version keeps its cases and its verdicts.
+//! A released suite version keeps its cases and their outcomes.
 #![cfg(test)]
 
 #[path = "../remote/mod.rs"]

@@ -1,4 +1,4 @@
-//! Unusual but correct backends. Those in [`LEGAL`] pass every case, and the others have their own tests.
+//! Unusual but correct backends. Those in [`CONFORMING`] pass every case, and the others have their own tests.
 use std::future::pending;
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,12 +12,12 @@ use tokio::time::sleep;
 use crate::mutant::{Flaw, Start, with_flaw};
 use crate::remote::{self, Remote};
 
-/// The legal ones by their names.
-pub(crate) const LEGAL: &[(&str, Start)] = &[
+/// The backends that must pass every case, with their names.
+pub(crate) const CONFORMING: &[(&str, Start)] = &[
     ("NoFlaw", remote::memory),
-    ("HintsAllTheTime", with_flaw::<HintsAllTheTime>),
-    ("HintsNever", with_flaw::<HintsNever>),
-    ("IsFarAway", with_flaw::<IsFarAway>),
+    ("WakesSpuriously", with_flaw::<WakesSpuriously>),
+    ("NeverWakes", with_flaw::<NeverWakes>),
+    ("HasHighLatency", with_flaw::<HasHighLatency>),
     ("ShowsNoLabelOrToken", with_flaw::<ShowsNoLabelOrToken>),
 ];
 
@@ -27,13 +27,13 @@ pub(crate) struct ConnectsSlowly(Arc<OnceCell<()>>);
 
 #[async_trait]
 impl Flaw for ConnectsSlowly {
-    fn opened(&self) -> Self {
+    fn new_instance(&self) -> Self {
         Self::default()
     }
 
-    async fn try_acquire(&self, sound: &Remote, claim: &Claim) -> Result<Attempt> {
+    async fn try_acquire(&self, remote: &Remote, claim: &Claim) -> Result<Attempt> {
         self.0.get_or_init(|| sleep(Duration::from_secs(1))).await;
-        sound.try_acquire(claim).await
+        remote.try_acquire(claim).await
     }
 }
 
@@ -43,36 +43,36 @@ pub(crate) struct IsOverloaded;
 
 #[async_trait]
 impl Flaw for IsOverloaded {
-    async fn try_acquire(&self, sound: &Remote, claim: &Claim) -> Result<Attempt> {
+    async fn try_acquire(&self, remote: &Remote, claim: &Claim) -> Result<Attempt> {
         sleep(Duration::from_secs(3)).await;
         let mut claim = claim.clone();
         if claim.may_queue {
             claim.ttl = claim.ttl.min(Duration::from_secs(6));
         }
-        sound.try_acquire(&claim).await
+        remote.try_acquire(&claim).await
     }
 }
 
-/// Each watch returns at once. A hint too many only costs a request.
+/// Each watch returns immediately. A spurious hint only costs one request.
 #[derive(Clone, Default)]
-struct HintsAllTheTime;
+struct WakesSpuriously;
 
 #[async_trait]
-impl Flaw for HintsAllTheTime {
+impl Flaw for WakesSpuriously {
     async fn watch(&self, _: &Remote, _: &Claim, _: Watching) {}
 
     async fn watch_holder(&self, _: &Remote, _: &LockName, _: Option<&Holder>) {}
 }
 
-/// No watch ever returns, and the capabilities say so.
+/// No watch ever returns, and the capabilities declare polling.
 #[derive(Clone, Default)]
-struct HintsNever;
+struct NeverWakes;
 
 #[async_trait]
-impl Flaw for HintsNever {
-    fn promises(&self, mut sound: Capabilities) -> Capabilities {
-        (sound.wakeup, sound.loss) = (Notice::Poll, Notice::Poll);
-        sound
+impl Flaw for NeverWakes {
+    fn capabilities(&self, mut capabilities: Capabilities) -> Capabilities {
+        (capabilities.wakeup, capabilities.loss) = (Notice::Poll, Notice::Poll);
+        capabilities
     }
 
     async fn watch(&self, _: &Remote, _: &Claim, _: Watching) {
@@ -84,33 +84,33 @@ impl Flaw for HintsNever {
     }
 }
 
-/// Every call takes a while, and no lease is long enough for hundreds of them.
+/// Every call is slow, and the maximum TTL is too short for hundreds of calls.
 #[derive(Clone, Default)]
-struct IsFarAway;
+struct HasHighLatency;
 
-/// How long a request is on its way.
-const WAY: Duration = Duration::from_millis(80);
+/// The time that a request takes to reach the service.
+const LATENCY: Duration = Duration::from_millis(80);
 
 #[async_trait]
-impl Flaw for IsFarAway {
-    fn promises(&self, mut sound: Capabilities) -> Capabilities {
-        sound.ttl_max = Duration::from_secs(10);
-        sound
+impl Flaw for HasHighLatency {
+    fn capabilities(&self, mut capabilities: Capabilities) -> Capabilities {
+        capabilities.ttl_max = Duration::from_secs(10);
+        capabilities
     }
 
-    async fn try_acquire(&self, sound: &Remote, claim: &Claim) -> Result<Attempt> {
-        sleep(WAY).await;
-        sound.try_acquire(claim).await
+    async fn try_acquire(&self, remote: &Remote, claim: &Claim) -> Result<Attempt> {
+        sleep(LATENCY).await;
+        remote.try_acquire(claim).await
     }
 
-    async fn extend(&self, sound: &Remote, claim: &Claim) -> Result<Extension> {
-        sleep(WAY).await;
-        sound.extend(claim).await
+    async fn extend(&self, remote: &Remote, claim: &Claim) -> Result<Extension> {
+        sleep(LATENCY).await;
+        remote.extend(claim).await
     }
 
-    async fn release(&self, sound: &Remote, claim: &Claim) -> Result<Release> {
-        sleep(WAY).await;
-        sound.release(claim).await
+    async fn release(&self, remote: &Remote, claim: &Claim) -> Result<Release> {
+        sleep(LATENCY).await;
+        remote.release(claim).await
     }
 }
 
@@ -120,8 +120,8 @@ struct ShowsNoLabelOrToken;
 
 #[async_trait]
 impl Flaw for ShowsNoLabelOrToken {
-    async fn inspect(&self, sound: &Remote, name: &LockName) -> Result<Option<Holder>> {
-        let mut holder = sound.inspect(name).await?;
+    async fn inspect(&self, remote: &Remote, name: &LockName) -> Result<Option<Holder>> {
+        let mut holder = remote.inspect(name).await?;
         if let Some(holder) = &mut holder {
             holder.label = None;
             holder.token = None;
@@ -130,15 +130,15 @@ impl Flaw for ShowsNoLabelOrToken {
     }
 }
 
-/// A service on which every name belongs to somebody else, unless it contains the suite's random letters.
+/// A service on which every name may belong to an application, unless it contains the suite's prefix.
 #[derive(Clone, Default)]
 pub(crate) struct IsInUse;
 
 #[async_trait]
 impl Flaw for IsInUse {
-    fn reads(&self, name: &str) -> String {
-        // One case has the names in capitals, and one leaves out the first letter.
-        assert!(name.to_lowercase().contains("onformance-"), "the lock {name:?} can be somebody else's");
+    fn map_name(&self, name: &str) -> String {
+        // One case converts the names to upper case, and another omits the first letter.
+        assert!(name.to_lowercase().contains("onformance-"), "the lock {name:?} may belong to an application");
         name.to_owned()
     }
 }

@@ -1,4 +1,4 @@
-//! Two hold one lock, or one lock is taken for another.
+//! A lock has two concurrent holders, or two names map to the same lock.
 use std::collections::HashMap;
 
 use lock_core::{
@@ -6,55 +6,55 @@ use lock_core::{
     Result, async_trait,
 };
 
-use crate::mutant::{Flaw, Notes, mutants};
+use crate::mutant::{Flaw, SharedState, mutants};
 use crate::remote::Remote;
 
 mutants! {
     GrantsAlways: "1_exclusion::a_second_owner_is_refused_while_the_first_holds",
-    TakesAClientForAnOwner: "1_exclusion::two_owners_of_one_client_exclude_each_other",
-    LooksAndThenGrants: "1_exclusion::of_many_claims_at_once_no_two_are_granted",
+    UsesOneOwnerPerClient: "1_exclusion::two_owners_of_one_client_exclude_each_other",
+    AcquiresNonAtomically: "1_exclusion::of_many_claims_at_once_no_two_are_granted",
     GrantsAlways: "stress::the_history_of_a_crowd_is_sound",
     ReleasesNothing: "1_exclusion::a_released_lock_can_be_had_at_once",
-    HoldsALockBackAfterItsRelease: "1_exclusion::a_released_lock_can_be_had_at_once",
+    BlocksTheLockAfterARelease: "1_exclusion::a_released_lock_can_be_had_at_once",
     FoldsCase: "1_exclusion::names_that_are_almost_the_same_are_independent",
-    CutsNames: "1_exclusion::names_that_are_almost_the_same_are_independent",
+    TruncatesNames: "1_exclusion::names_that_are_almost_the_same_are_independent",
     ComposesNames: "1_exclusion::names_that_are_almost_the_same_are_independent",
     DecodesNames: "1_exclusion::names_that_are_almost_the_same_are_independent",
-    TakesNamesForPaths: "1_exclusion::names_that_are_almost_the_same_are_independent",
+    NormalizesNamesAsPaths: "1_exclusion::names_that_are_almost_the_same_are_independent",
     FoldsAccents: "1_exclusion::names_that_are_almost_the_same_are_independent",
     DecodesPlus: "1_exclusion::names_that_are_almost_the_same_are_independent",
-    CutsAtHash: "1_exclusion::names_that_are_almost_the_same_are_independent",
-    TakesAHashForTheName: "1_exclusion::names_that_are_almost_the_same_are_independent",
-    RefusesBelowAHeldPrefix: "1_exclusion::names_that_are_almost_the_same_are_independent",
-    ReleasesAllBelowAPrefix: "1_exclusion::names_that_are_almost_the_same_are_independent",
-    EndsLocksByTheAskersClock: "2_floor::no_clients_clock_ends_a_grant",
+    DropsTheUrlFragment: "1_exclusion::names_that_are_almost_the_same_are_independent",
+    UsesAHashAsTheName: "1_exclusion::names_that_are_almost_the_same_are_independent",
+    RefusesByPrefix: "1_exclusion::names_that_are_almost_the_same_are_independent",
+    ReleasesByPrefix: "1_exclusion::names_that_are_almost_the_same_are_independent",
+    ExpiresLocksByTheClientsClock: "2_floor::no_clients_clock_ends_a_grant",
 }
 
-/// A token that no grant in memory has.
-fn token_of_its_own(claim: &Claim) -> Result<FencingToken> {
+/// Returns a token that the memory backend has not issued.
+fn invented_token(claim: &Claim) -> Result<FencingToken> {
     FencingToken::new(claim.above.map_or(1 << 40, FencingToken::as_u64) + 1)
 }
 
-/// It never says no.
+/// It never refuses a claim.
 #[derive(Clone, Default)]
 struct GrantsAlways;
 
 #[async_trait]
 impl Flaw for GrantsAlways {
-    async fn try_acquire(&self, sound: &Remote, claim: &Claim) -> Result<Attempt> {
-        match sound.try_acquire(claim).await? {
-            Attempt::Contended(_) => Ok(Attempt::Granted(Grant::new(token_of_its_own(claim)?, claim.ttl))),
+    async fn try_acquire(&self, remote: &Remote, claim: &Claim) -> Result<Attempt> {
+        match remote.try_acquire(claim).await? {
+            Attempt::Contended(_) => Ok(Attempt::Granted(Grant::new(invented_token(claim)?, claim.ttl))),
             granted => Ok(granted),
         }
     }
 }
 
-/// One owner for each connection, so that a client's tasks do not exclude each other.
+/// It uses one owner ID per connection, so a client's tasks have no mutual exclusion.
 #[derive(Clone, Default)]
-struct TakesAClientForAnOwner(Option<OwnerId>);
+struct UsesOneOwnerPerClient(Option<OwnerId>);
 
-impl TakesAClientForAnOwner {
-    fn as_the_client(&self, claim: &Claim) -> Claim {
+impl UsesOneOwnerPerClient {
+    fn with_client_owner(&self, claim: &Claim) -> Claim {
         let mut claim = claim.clone();
         claim.owner = self.0.unwrap_or(claim.owner);
         claim
@@ -62,39 +62,39 @@ impl TakesAClientForAnOwner {
 }
 
 #[async_trait]
-impl Flaw for TakesAClientForAnOwner {
-    fn opened(&self) -> Self {
+impl Flaw for UsesOneOwnerPerClient {
+    fn new_instance(&self) -> Self {
         Self(Some(OwnerId::random()))
     }
 
-    async fn try_acquire(&self, sound: &Remote, claim: &Claim) -> Result<Attempt> {
-        sound.try_acquire(&self.as_the_client(claim)).await
+    async fn try_acquire(&self, remote: &Remote, claim: &Claim) -> Result<Attempt> {
+        remote.try_acquire(&self.with_client_owner(claim)).await
     }
 
-    async fn extend(&self, sound: &Remote, claim: &Claim) -> Result<Extension> {
-        sound.extend(&self.as_the_client(claim)).await
+    async fn extend(&self, remote: &Remote, claim: &Claim) -> Result<Extension> {
+        remote.extend(&self.with_client_owner(claim)).await
     }
 
-    async fn release(&self, sound: &Remote, claim: &Claim) -> Result<Release> {
-        sound.release(&self.as_the_client(claim)).await
+    async fn release(&self, remote: &Remote, claim: &Claim) -> Result<Release> {
+        remote.release(&self.with_client_owner(claim)).await
     }
 }
 
-/// It reads that the lock is free, and writes itself down as the holder, in two steps.
+/// It checks that the lock is free, and records the holder in a separate request.
 #[derive(Clone, Default)]
-struct LooksAndThenGrants;
+struct AcquiresNonAtomically;
 
 #[async_trait]
-impl Flaw for LooksAndThenGrants {
-    async fn try_acquire(&self, sound: &Remote, claim: &Claim) -> Result<Attempt> {
-        if sound.inspect(&claim.name).await?.is_some() {
-            return sound.try_acquire(claim).await;
+impl Flaw for AcquiresNonAtomically {
+    async fn try_acquire(&self, remote: &Remote, claim: &Claim) -> Result<Attempt> {
+        if remote.inspect(&claim.name).await?.is_some() {
+            return remote.try_acquire(claim).await;
         }
-        GrantsAlways.try_acquire(sound, claim).await
+        GrantsAlways.try_acquire(remote, claim).await
     }
 }
 
-/// Its deletions fail, and nobody looks at the answer.
+/// Its deletions fail, and it ignores the response.
 #[derive(Clone, Default)]
 struct ReleasesNothing;
 
@@ -105,108 +105,108 @@ impl Flaw for ReleasesNothing {
     }
 }
 
-/// A delay after each release, which some services have by default, for holders that do not know yet that they lost the
-/// lock.
+/// It blocks the lock for a while after each release. Some services do that by default, to protect holders that have
+/// not yet detected their loss.
 #[derive(Clone, Default)]
-struct HoldsALockBackAfterItsRelease;
+struct BlocksTheLockAfterARelease;
 
 #[async_trait]
-impl Flaw for HoldsALockBackAfterItsRelease {
-    async fn release(&self, sound: &Remote, claim: &Claim) -> Result<Release> {
-        let released = sound.release(claim).await?;
+impl Flaw for BlocksTheLockAfterARelease {
+    async fn release(&self, remote: &Remote, claim: &Claim) -> Result<Release> {
+        let released = remote.release(claim).await?;
         if released == Release::Released {
-            sound.try_acquire(&Claim::new(claim.name.clone(), claim.ttl / 10)).await?;
+            remote.try_acquire(&Claim::new(claim.name.clone(), claim.ttl / 10)).await?;
         }
         Ok(released)
     }
 }
 
-/// A file system or a collation that does not tell upper from lower case.
+/// The file system or collation is case-insensitive.
 #[derive(Clone, Default)]
 struct FoldsCase;
 
 impl Flaw for FoldsCase {
-    fn reads(&self, name: &str) -> String {
+    fn map_name(&self, name: &str) -> String {
         name.to_lowercase()
     }
 }
 
-/// A column of 64 bytes.
+/// It stores names in a column of 64 bytes.
 #[derive(Clone, Default)]
-struct CutsNames;
+struct TruncatesNames;
 
-impl Flaw for CutsNames {
-    fn reads(&self, name: &str) -> String {
+impl Flaw for TruncatesNames {
+    fn map_name(&self, name: &str) -> String {
         (0..=64).rev().find_map(|end| name.get(..end)).unwrap_or_default().to_owned()
     }
 }
 
-/// A file system that composes letters and accents.
+/// The file system normalizes a letter and a combining accent to one character.
 #[derive(Clone, Default)]
 struct ComposesNames;
 
 impl Flaw for ComposesNames {
-    fn reads(&self, name: &str) -> String {
+    fn map_name(&self, name: &str) -> String {
         name.replace("e\u{301}", "\u{e9}")
     }
 }
 
-/// It escapes names in URLs, and forgets to escape the escape.
+/// It percent-encodes names in URLs, but not the percent sign itself.
 #[derive(Clone, Default)]
 struct DecodesNames;
 
 impl Flaw for DecodesNames {
-    fn reads(&self, name: &str) -> String {
+    fn map_name(&self, name: &str) -> String {
         name.replace("%2F", "/")
     }
 }
 
-/// A tree of nodes or directories, in which two slashes are one.
+/// It uses the name as a path of nodes or directories, so two slashes are the same as one.
 #[derive(Clone, Default)]
-struct TakesNamesForPaths;
+struct NormalizesNamesAsPaths;
 
-impl Flaw for TakesNamesForPaths {
-    fn reads(&self, name: &str) -> String {
+impl Flaw for NormalizesNamesAsPaths {
+    fn map_name(&self, name: &str) -> String {
         name.replace("//", "/")
     }
 }
 
-/// A collation that does not tell letters with and without accents apart.
+/// The collation is accent-insensitive.
 #[derive(Clone, Default)]
 struct FoldsAccents;
 
 impl Flaw for FoldsAccents {
-    fn reads(&self, name: &str) -> String {
+    fn map_name(&self, name: &str) -> String {
         name.replace('\u{e9}', "e").replace('\u{df}', "s")
     }
 }
 
-/// It decodes names as a form's fields are decoded.
+/// It decodes names like form fields, in which a plus sign is a space.
 #[derive(Clone, Default)]
 struct DecodesPlus;
 
 impl Flaw for DecodesPlus {
-    fn reads(&self, name: &str) -> String {
+    fn map_name(&self, name: &str) -> String {
         name.replace('+', " ")
     }
 }
 
-/// A URL, whose fragment is not sent.
+/// It puts the name in a URL, whose fragment is not sent.
 #[derive(Clone, Default)]
-struct CutsAtHash;
+struct DropsTheUrlFragment;
 
-impl Flaw for CutsAtHash {
-    fn reads(&self, name: &str) -> String {
+impl Flaw for DropsTheUrlFragment {
+    fn map_name(&self, name: &str) -> String {
         name.split('#').next().filter(|cut| !cut.is_empty()).unwrap_or(name).to_owned()
     }
 }
 
-/// The service's locks have numbers instead of names, and CRC-32 makes the number from the name.
+/// The service identifies locks by number, and the backend uses the name's CRC-32.
 #[derive(Clone, Default)]
-struct TakesAHashForTheName;
+struct UsesAHashAsTheName;
 
-impl Flaw for TakesAHashForTheName {
-    fn reads(&self, name: &str) -> String {
+impl Flaw for UsesAHashAsTheName {
+    fn map_name(&self, name: &str) -> String {
         let crc = name.bytes().fold(u32::MAX, |crc, byte| {
             (0..8).fold(crc ^ u32::from(byte), |crc, _| (crc >> 1) ^ (0xedb8_8320 * (crc & 1)))
         });
@@ -214,67 +214,67 @@ impl Flaw for TakesAHashForTheName {
     }
 }
 
-/// It reads all keys that begin with the name, and takes the first one for the holder.
+/// It reads all keys that start with the name, and treats the first one as the holder.
 #[derive(Clone, Default)]
-struct RefusesBelowAHeldPrefix;
+struct RefusesByPrefix;
 
 #[async_trait]
-impl Flaw for RefusesBelowAHeldPrefix {
-    async fn try_acquire(&self, sound: &Remote, claim: &Claim) -> Result<Attempt> {
-        let held = sound.list(claim.name.as_str(), Some(&claim.name)).await?.items;
+impl Flaw for RefusesByPrefix {
+    async fn try_acquire(&self, remote: &Remote, claim: &Claim) -> Result<Attempt> {
+        let held = remote.list(claim.name.as_str(), Some(&claim.name)).await?.items;
         match held.first() {
             Some(_) => Ok(Attempt::Contended(Contention::new())),
-            None => sound.try_acquire(claim).await,
+            None => remote.try_acquire(claim).await,
         }
     }
 }
 
-/// It deletes all keys that begin with the name.
+/// It deletes all keys that start with the name.
 #[derive(Clone, Default)]
-struct ReleasesAllBelowAPrefix;
+struct ReleasesByPrefix;
 
 #[async_trait]
-impl Flaw for ReleasesAllBelowAPrefix {
-    async fn release(&self, sound: &Remote, claim: &Claim) -> Result<Release> {
-        for holder in sound.list(claim.name.as_str(), Some(&claim.name)).await?.items {
-            sound.force_release(&holder.name, None).await?;
+impl Flaw for ReleasesByPrefix {
+    async fn release(&self, remote: &Remote, claim: &Claim) -> Result<Release> {
+        for holder in remote.list(claim.name.as_str(), Some(&claim.name)).await?.items {
+            remote.force_release(&holder.name, None).await?;
         }
-        sound.release(claim).await
+        remote.release(claim).await
     }
 }
 
-/// The record says until when it is valid, by its writer's clock, and whoever finds it over removes it.
+/// The record stores its expiry by the writer's clock. A client deletes the record if its own clock is past that time.
 #[derive(Clone, Default)]
-struct EndsLocksByTheAskersClock(Notes<HashMap<LockName, BootTime>>, Option<Clock>);
+struct ExpiresLocksByTheClientsClock(SharedState<HashMap<LockName, BootTime>>, Option<Clock>);
 
-impl EndsLocksByTheAskersClock {
+impl ExpiresLocksByTheClientsClock {
     fn now(&self) -> BootTime {
-        self.1.as_ref().expect("it is an instance's").now()
+        self.1.as_ref().expect("new_instance sets the clock").now()
     }
 }
 
 #[async_trait]
-impl Flaw for EndsLocksByTheAskersClock {
-    fn opened(&self) -> Self {
+impl Flaw for ExpiresLocksByTheClientsClock {
+    fn new_instance(&self) -> Self {
         Self(self.0.clone(), Some(Clock::tokio()))
     }
 
-    async fn try_acquire(&self, sound: &Remote, claim: &Claim) -> Result<Attempt> {
-        let is_over = self.0.now().get(&claim.name).is_some_and(|until| *until <= self.now());
-        if is_over {
-            sound.force_release(&claim.name, None).await?;
+    async fn try_acquire(&self, remote: &Remote, claim: &Claim) -> Result<Attempt> {
+        let has_expired = self.0.lock().get(&claim.name).is_some_and(|expiry| *expiry <= self.now());
+        if has_expired {
+            remote.force_release(&claim.name, None).await?;
         }
-        let attempt = sound.try_acquire(claim).await?;
+        let attempt = remote.try_acquire(claim).await?;
         if let Attempt::Granted(grant) = &attempt {
-            self.0.now().insert(claim.name.clone(), self.now() + grant.ttl);
+            self.0.lock().insert(claim.name.clone(), self.now() + grant.ttl);
         }
         Ok(attempt)
     }
 
-    async fn extend(&self, sound: &Remote, claim: &Claim) -> Result<Extension> {
-        let extension = sound.extend(claim).await?;
+    async fn extend(&self, remote: &Remote, claim: &Claim) -> Result<Extension> {
+        let extension = remote.extend(claim).await?;
         if let Extension::Extended { ttl, .. } = &extension {
-            self.0.now().insert(claim.name.clone(), self.now() + *ttl);
+            self.0.lock().insert(claim.name.clone(), self.now() + *ttl);
         }
         Ok(extension)
     }

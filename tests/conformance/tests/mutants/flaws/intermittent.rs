@@ -1,4 +1,4 @@
-//! Flaws of a single call, which a case must not mistake for a slow machine.
+//! Flaws that affect a single call, which a case must not mistake for a slow machine.
 use std::future::pending;
 use std::mem::{replace, take};
 use std::time::Duration;
@@ -10,55 +10,55 @@ use lock_core::{
 };
 use tokio::time::sleep;
 
-use crate::mutant::{Flaw, Notes, mutants};
+use crate::mutant::{Flaw, SharedState, mutants};
 use crate::remote::Remote;
 
 mutants! {
     ForgetsOneGrantInARestart: "client_restart::a_held_lock_outlives_a_restart_as_far_as_promised",
     ReportsOneFailedExtensionAsLost: "client_outage::an_outage_shorter_than_the_lease_loses_nothing",
     LosesOneGrantAfterAnOutage: "client_outage::an_outage_shorter_than_the_lease_loses_nothing",
-    HandsOneLockOfASetToARival: "lock_sets::losing_one_lock_loses_the_set",
+    ReassignsOneLockOfASet: "lock_sets::losing_one_lock_loses_the_set",
     LosesOneExtensionOfASet: "lock_sets::losing_one_lock_loses_the_set",
-    HandsTheSecondTermToARival: "elections::a_leader_campaigns_again_after_a_loss",
+    ReassignsTheSecondTerm: "elections::a_leader_campaigns_again_after_a_loss",
     DropsTheSecondGrant: "elections::an_observer_blocks_no_client",
     MisreadsOneHolder: "elections::an_observer_starts_with_the_current_state",
 }
 
 /// The first grant that is extended after a restart was not on disk.
 #[derive(Clone, Default)]
-struct ForgetsOneGrantInARestart(Notes<bool>);
+struct ForgetsOneGrantInARestart(SharedState<bool>);
 
 #[async_trait]
 impl Flaw for ForgetsOneGrantInARestart {
-    fn promises(&self, mut capabilities: Capabilities) -> Capabilities {
+    fn capabilities(&self, mut capabilities: Capabilities) -> Capabilities {
         capabilities.restart = Restart::Everything;
         capabilities
     }
 
-    fn behind(&self, service: Service) -> Service {
+    fn configure_service(&self, service: Service) -> Service {
         let has_restarted = self.0.clone();
         service.with_restart(move || {
-            *has_restarted.now() = true;
+            *has_restarted.lock() = true;
             async {}
         })
     }
 
-    async fn extend(&self, sound: &Remote, claim: &Claim) -> Result<Extension> {
-        if take(&mut *self.0.now()) {
-            sound.release(claim).await?;
+    async fn extend(&self, remote: &Remote, claim: &Claim) -> Result<Extension> {
+        if take(&mut *self.0.lock()) {
+            remote.release(claim).await?;
         }
-        sound.extend(claim).await
+        remote.extend(claim).await
     }
 }
 
 #[derive(Clone, Default)]
-struct ReportsOneFailedExtensionAsLost(Notes<bool>);
+struct ReportsOneFailedExtensionAsLost(SharedState<bool>);
 
 #[async_trait]
 impl Flaw for ReportsOneFailedExtensionAsLost {
-    async fn extend(&self, sound: &Remote, claim: &Claim) -> Result<Extension> {
-        match sound.extend(claim).await {
-            Err(_) if !replace(&mut *self.0.now(), true) => Ok(Extension::Lost),
+    async fn extend(&self, remote: &Remote, claim: &Claim) -> Result<Extension> {
+        match remote.extend(claim).await {
+            Err(_) if !replace(&mut *self.0.lock(), true) => Ok(Extension::Lost),
             result => result,
         }
     }
@@ -66,13 +66,13 @@ impl Flaw for ReportsOneFailedExtensionAsLost {
 
 /// A reconnect starts a new session, which does not have the grant.
 #[derive(Clone, Default)]
-struct LosesOneGrantAfterAnOutage(Notes<Option<LockName>>);
+struct LosesOneGrantAfterAnOutage(SharedState<Option<LockName>>);
 
 #[async_trait]
 impl Flaw for LosesOneGrantAfterAnOutage {
-    async fn extend(&self, sound: &Remote, claim: &Claim) -> Result<Extension> {
-        let result = sound.extend(claim).await;
-        let mut first_failed = self.0.now();
+    async fn extend(&self, remote: &Remote, claim: &Claim) -> Result<Extension> {
+        let result = remote.extend(claim).await;
+        let mut first_failed = self.0.lock();
         match result {
             Ok(_) if first_failed.as_ref() == Some(&claim.name) => Ok(Extension::Lost),
             Ok(_) => result,
@@ -85,21 +85,21 @@ impl Flaw for LosesOneGrantAfterAnOutage {
 }
 
 /// Force-releases the lock, and grants it to `claim` after the holder has been notified.
-async fn hand_over(sound: &Remote, claim: &Claim) -> Result<Attempt> {
-    sound.force_release(&claim.name, None).await?;
+async fn hand_over(remote: &Remote, claim: &Claim) -> Result<Attempt> {
+    remote.force_release(&claim.name, None).await?;
     sleep(Duration::from_millis(100)).await;
-    sound.try_acquire(claim).await
+    remote.try_acquire(claim).await
 }
 
 /// The first contended attempt replaces the holder.
 #[derive(Clone, Default)]
-struct HandsOneLockOfASetToARival(Notes<bool>);
+struct ReassignsOneLockOfASet(SharedState<bool>);
 
 #[async_trait]
-impl Flaw for HandsOneLockOfASetToARival {
-    async fn try_acquire(&self, sound: &Remote, claim: &Claim) -> Result<Attempt> {
-        match sound.try_acquire(claim).await? {
-            Attempt::Contended(_) if !replace(&mut *self.0.now(), true) => hand_over(sound, claim).await,
+impl Flaw for ReassignsOneLockOfASet {
+    async fn try_acquire(&self, remote: &Remote, claim: &Claim) -> Result<Attempt> {
+        match remote.try_acquire(claim).await? {
+            Attempt::Contended(_) if !replace(&mut *self.0.lock(), true) => hand_over(remote, claim).await,
             attempt => Ok(attempt),
         }
     }
@@ -111,11 +111,11 @@ struct LosesOneExtensionOfASet;
 
 #[async_trait]
 impl Flaw for LosesOneExtensionOfASet {
-    async fn extend(&self, sound: &Remote, claim: &Claim) -> Result<Extension> {
+    async fn extend(&self, remote: &Remote, claim: &Claim) -> Result<Extension> {
         if claim.name.as_str().ends_with("-second") {
             return Ok(Extension::Lost);
         }
-        match sound.extend(claim).await? {
+        match remote.extend(claim).await? {
             Extension::Lost => pending().await,
             extended => Ok(extended),
         }
@@ -128,13 +128,13 @@ impl Flaw for LosesOneExtensionOfASet {
 
 /// An attempt that cannot queue replaces the holder.
 #[derive(Clone, Default)]
-struct HandsTheSecondTermToARival;
+struct ReassignsTheSecondTerm;
 
 #[async_trait]
-impl Flaw for HandsTheSecondTermToARival {
-    async fn try_acquire(&self, sound: &Remote, claim: &Claim) -> Result<Attempt> {
-        match sound.try_acquire(claim).await? {
-            Attempt::Contended(_) if !claim.may_queue => hand_over(sound, claim).await,
+impl Flaw for ReassignsTheSecondTerm {
+    async fn try_acquire(&self, remote: &Remote, claim: &Claim) -> Result<Attempt> {
+        match remote.try_acquire(claim).await? {
+            Attempt::Contended(_) if !claim.may_queue => hand_over(remote, claim).await,
             attempt => Ok(attempt),
         }
     }
@@ -142,16 +142,16 @@ impl Flaw for HandsTheSecondTermToARival {
 
 /// The second refusal also deletes the holder's grant.
 #[derive(Clone, Default)]
-struct DropsTheSecondGrant(Notes<usize>);
+struct DropsTheSecondGrant(SharedState<usize>);
 
 #[async_trait]
 impl Flaw for DropsTheSecondGrant {
-    async fn try_acquire(&self, sound: &Remote, claim: &Claim) -> Result<Attempt> {
-        let attempt = sound.try_acquire(claim).await?;
+    async fn try_acquire(&self, remote: &Remote, claim: &Claim) -> Result<Attempt> {
+        let attempt = remote.try_acquire(claim).await?;
         if matches!(attempt, Attempt::Contended(_)) {
-            *self.0.now() += 1;
-            if *self.0.now() == 2 {
-                sound.force_release(&claim.name, None).await?;
+            *self.0.lock() += 1;
+            if *self.0.lock() == 2 {
+                remote.force_release(&claim.name, None).await?;
                 sleep(Duration::from_millis(100)).await;
             }
         }
@@ -160,13 +160,13 @@ impl Flaw for DropsTheSecondGrant {
 }
 
 #[derive(Clone, Default)]
-struct MisreadsOneHolder(Notes<bool>);
+struct MisreadsOneHolder(SharedState<bool>);
 
 #[async_trait]
 impl Flaw for MisreadsOneHolder {
-    async fn inspect(&self, sound: &Remote, name: &LockName) -> Result<Option<Holder>> {
-        match sound.inspect(name).await? {
-            Some(_) if !replace(&mut *self.0.now(), true) => Err(Error::new(ErrorKind::Unexpected, "invalid record")),
+    async fn inspect(&self, remote: &Remote, name: &LockName) -> Result<Option<Holder>> {
+        match remote.inspect(name).await? {
+            Some(_) if !replace(&mut *self.0.lock(), true) => Err(Error::new(ErrorKind::Unexpected, "invalid record")),
             holder => Ok(holder),
         }
     }

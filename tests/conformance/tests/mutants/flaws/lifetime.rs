@@ -1,4 +1,4 @@
-//! A grant ends earlier than promised, or never.
+//! A grant or a queue entry expires too early, too late or never.
 use std::collections::HashMap;
 use std::time::Duration;
 
@@ -8,320 +8,321 @@ use lock_core::{
 };
 use tokio::time::Instant;
 
-use crate::mutant::{Flaw, Notes, mutants};
+use crate::mutant::{Flaw, SharedState, mutants};
 use crate::remote::Remote;
 
 mutants! {
-    PromisesMoreThanItKeeps: "2_floor::a_grant_lives_as_long_as_promised",
-    EndsEarly: "2_floor::a_grant_lives_as_long_as_promised",
-    CountsInWholeSeconds: "2_floor::a_ttl_between_two_seconds_is_kept_as_promised",
+    OverstatesTheTtl: "2_floor::a_grant_lives_as_long_as_promised",
+    ExpiresEarly: "2_floor::a_grant_lives_as_long_as_promised",
+    RoundsTheTtlDown: "2_floor::a_ttl_between_two_seconds_is_kept_as_promised",
     ExtendsNothing: "2_floor::an_extension_lives_as_long_as_promised",
-    PromisesTheWholeTtlOnARetry: "2_floor::a_repeated_ask_promises_only_what_it_keeps",
+    ReturnsTheFullTtlOnARetry: "2_floor::a_repeated_ask_promises_only_what_it_keeps",
     OverwritesTheHolder: "2_floor::a_grant_outlives_the_refusals_of_others",
-    HasOneTtlForAClient: "2_floor::a_grant_outlives_a_shorter_one_of_its_client",
-    CountsALeaseFromTheLastAskInTheQueue: "2_floor::a_grant_to_a_waiter_lives_as_long_as_promised",
-    RoundsUpAndDoesNotSay: "3_ceiling::a_ttl_between_two_seconds_ends_in_time",
-    ExtendsTheHolderByRefusing: "3_ceiling::a_grant_ends_of_itself_while_others_ask",
+    UsesOneTtlPerClient: "2_floor::a_grant_outlives_a_shorter_one_of_its_client",
+    StartsTheLeaseWhileQueued: "2_floor::a_grant_to_a_waiter_lives_as_long_as_promised",
+    RoundsTheTtlUp: "3_ceiling::a_ttl_between_two_seconds_ends_in_time",
+    ExtendsTheHolderOnARefusal: "3_ceiling::a_grant_ends_of_itself_while_others_ask",
     NeverExpires: "3_ceiling::a_grant_ends_of_itself",
     NeverExpiresOnceExtended: "3_ceiling::an_extended_grant_ends_of_itself",
-    AddsExtensionsUp: "3_ceiling::extensions_do_not_add_up",
-    GuardsItsRecordWithoutEnd: "3_ceiling::an_ask_given_up_at_any_point_leaves_nothing_that_stays",
-    KeepsPlacesForEver: "3_ceiling::a_place_in_the_queue_ends_of_itself",
-    RenewsNoPlace: "3_ceiling::a_place_that_is_asked_for_again_lives_on",
+    AccumulatesExtensions: "3_ceiling::extensions_do_not_add_up",
+    UsesAMutexWithoutExpiry: "3_ceiling::an_ask_given_up_at_any_point_leaves_nothing_that_stays",
+    NeverExpiresQueueEntries: "3_ceiling::a_place_in_the_queue_ends_of_itself",
+    NeverRenewsAQueueEntry: "3_ceiling::a_place_that_is_asked_for_again_lives_on",
 }
 
 const HOUR: Duration = Duration::from_secs(3600);
 
-/// The claim, with another ttl.
-fn asking_for(claim: &Claim, ttl: Duration) -> Claim {
+/// Returns the claim with another TTL.
+fn with_ttl(claim: &Claim, ttl: Duration) -> Claim {
     let mut claim = claim.clone();
     claim.ttl = ttl;
     claim
 }
 
-/// Asks for `ttl`, and answers as if that were what the claim asks for.
-async fn acquires_for(sound: &Remote, claim: &Claim, ttl: Duration) -> Result<Attempt> {
-    Ok(match sound.try_acquire(&asking_for(claim, ttl)).await? {
+/// Requests `ttl` from the service, but reports the claim's TTL to the caller.
+async fn acquire_with_ttl(remote: &Remote, claim: &Claim, ttl: Duration) -> Result<Attempt> {
+    Ok(match remote.try_acquire(&with_ttl(claim, ttl)).await? {
         Attempt::Granted(grant) => Attempt::Granted(Grant::new(grant.token, claim.ttl)),
         contended => contended,
     })
 }
 
-/// Extends by `ttl`, and answers as if that were what the claim asks for.
-async fn extends_by(sound: &Remote, claim: &Claim, ttl: Duration) -> Result<Extension> {
-    Ok(match sound.extend(&asking_for(claim, ttl)).await? {
+/// Extends by `ttl`, but reports the claim's TTL to the caller.
+async fn extend_with_ttl(remote: &Remote, claim: &Claim, ttl: Duration) -> Result<Extension> {
+    Ok(match remote.extend(&with_ttl(claim, ttl)).await? {
         Extension::Extended { .. } => Extension::extended(claim.ttl),
         Extension::Lost => Extension::Lost,
     })
 }
 
-/// It answers with the longest timeout of a session, and not with the negotiated one.
+/// It returns the maximum session timeout instead of the negotiated one.
 #[derive(Clone, Default)]
-struct PromisesMoreThanItKeeps;
+struct OverstatesTheTtl;
 
 #[async_trait]
-impl Flaw for PromisesMoreThanItKeeps {
-    async fn try_acquire(&self, sound: &Remote, claim: &Claim) -> Result<Attempt> {
-        Ok(match sound.try_acquire(claim).await? {
+impl Flaw for OverstatesTheTtl {
+    async fn try_acquire(&self, remote: &Remote, claim: &Claim) -> Result<Attempt> {
+        Ok(match remote.try_acquire(claim).await? {
             Attempt::Granted(grant) => Attempt::Granted(Grant::new(grant.token, grant.ttl * 2)),
             contended => contended,
         })
     }
 }
 
-/// It subtracts a margin for the clocks, and does not say so.
+/// It subtracts a margin for clock drift, but returns the full TTL.
 #[derive(Clone, Default)]
-struct EndsEarly;
+struct ExpiresEarly;
 
 #[async_trait]
-impl Flaw for EndsEarly {
-    async fn try_acquire(&self, sound: &Remote, claim: &Claim) -> Result<Attempt> {
-        acquires_for(sound, claim, claim.ttl * 9 / 10).await
+impl Flaw for ExpiresEarly {
+    async fn try_acquire(&self, remote: &Remote, claim: &Claim) -> Result<Attempt> {
+        acquire_with_ttl(remote, claim, claim.ttl * 9 / 10).await
     }
 
-    async fn extend(&self, sound: &Remote, claim: &Claim) -> Result<Extension> {
-        extends_by(sound, claim, claim.ttl * 9 / 10).await
+    async fn extend(&self, remote: &Remote, claim: &Claim) -> Result<Extension> {
+        extend_with_ttl(remote, claim, claim.ttl * 9 / 10).await
     }
 }
 
-/// A service that takes whole seconds, and a conversion that rounds down.
+/// The service accepts only whole seconds, and the backend rounds down.
 #[derive(Clone, Default)]
-struct CountsInWholeSeconds;
+struct RoundsTheTtlDown;
 
 #[async_trait]
-impl Flaw for CountsInWholeSeconds {
-    fn promises(&self, mut sound: Capabilities) -> Capabilities {
-        sound.ttl_min = Duration::from_secs(1);
-        sound
+impl Flaw for RoundsTheTtlDown {
+    fn capabilities(&self, mut capabilities: Capabilities) -> Capabilities {
+        capabilities.ttl_min = Duration::from_secs(1);
+        capabilities
     }
 
-    async fn try_acquire(&self, sound: &Remote, claim: &Claim) -> Result<Attempt> {
-        acquires_for(sound, claim, Duration::from_secs(claim.ttl.as_secs())).await
+    async fn try_acquire(&self, remote: &Remote, claim: &Claim) -> Result<Attempt> {
+        acquire_with_ttl(remote, claim, Duration::from_secs(claim.ttl.as_secs())).await
     }
 
-    async fn extend(&self, sound: &Remote, claim: &Claim) -> Result<Extension> {
-        extends_by(sound, claim, Duration::from_secs(claim.ttl.as_secs())).await
+    async fn extend(&self, remote: &Remote, claim: &Claim) -> Result<Extension> {
+        extend_with_ttl(remote, claim, Duration::from_secs(claim.ttl.as_secs())).await
     }
 }
 
-/// To extend, it only checks that the claim's record is still there.
+/// An extension only checks that the claim's record still exists.
 #[derive(Clone, Default)]
 struct ExtendsNothing;
 
 #[async_trait]
 impl Flaw for ExtendsNothing {
-    async fn extend(&self, sound: &Remote, claim: &Claim) -> Result<Extension> {
-        let holder = sound.inspect(&claim.name).await?;
+    async fn extend(&self, remote: &Remote, claim: &Claim) -> Result<Extension> {
+        let holder = remote.inspect(&claim.name).await?;
         let is_own = holder.is_some_and(|holder| holder.owner == claim.owner.to_string());
         Ok(if is_own { Extension::extended(claim.ttl) } else { Extension::Lost })
     }
 }
 
-/// It finds its own grant, does not renew it, and answers with what was asked.
+/// A retry finds the claim's grant and does not renew it, but returns the requested TTL.
 #[derive(Clone, Default)]
-struct PromisesTheWholeTtlOnARetry;
+struct ReturnsTheFullTtlOnARetry;
 
 #[async_trait]
-impl Flaw for PromisesTheWholeTtlOnARetry {
-    async fn try_acquire(&self, sound: &Remote, claim: &Claim) -> Result<Attempt> {
-        let holder = sound.inspect(&claim.name).await?;
+impl Flaw for ReturnsTheFullTtlOnARetry {
+    async fn try_acquire(&self, remote: &Remote, claim: &Claim) -> Result<Attempt> {
+        let holder = remote.inspect(&claim.name).await?;
         match holder.filter(|holder| holder.owner == claim.owner.to_string()).and_then(|holder| holder.token) {
             Some(token) => Ok(Attempt::Granted(Grant::new(token, claim.ttl))),
-            None => sound.try_acquire(claim).await,
+            None => remote.try_acquire(claim).await,
         }
     }
 }
 
-/// It swaps its own record in, and says no when there was another one before.
+/// It swaps in its own record, and reports contention if that replaced another one.
 #[derive(Clone, Default)]
 struct OverwritesTheHolder;
 
 #[async_trait]
 impl Flaw for OverwritesTheHolder {
-    async fn try_acquire(&self, sound: &Remote, claim: &Claim) -> Result<Attempt> {
-        let attempt = sound.try_acquire(claim).await?;
+    async fn try_acquire(&self, remote: &Remote, claim: &Claim) -> Result<Attempt> {
+        let attempt = remote.try_acquire(claim).await?;
         if matches!(attempt, Attempt::Contended(_)) {
-            sound.force_release(&claim.name, None).await?;
-            sound.try_acquire(&Claim::new(claim.name.clone(), claim.ttl)).await?;
+            remote.force_release(&claim.name, None).await?;
+            remote.try_acquire(&Claim::new(claim.name.clone(), claim.ttl)).await?;
         }
         Ok(attempt)
     }
 }
 
-/// A record without an end.
+/// It stores the record without an expiry.
 #[derive(Clone, Default)]
 struct NeverExpires;
 
 #[async_trait]
 impl Flaw for NeverExpires {
-    async fn try_acquire(&self, sound: &Remote, claim: &Claim) -> Result<Attempt> {
-        acquires_for(sound, claim, HOUR).await
+    async fn try_acquire(&self, remote: &Remote, claim: &Claim) -> Result<Attempt> {
+        acquire_with_ttl(remote, claim, HOUR).await
     }
 
-    async fn extend(&self, sound: &Remote, claim: &Claim) -> Result<Extension> {
-        extends_by(sound, claim, HOUR).await
+    async fn extend(&self, remote: &Remote, claim: &Claim) -> Result<Extension> {
+        extend_with_ttl(remote, claim, HOUR).await
     }
 }
 
-/// It writes the record again when it extends, without an end.
+/// An extension rewrites the record without an expiry.
 #[derive(Clone, Default)]
 struct NeverExpiresOnceExtended;
 
 #[async_trait]
 impl Flaw for NeverExpiresOnceExtended {
-    async fn extend(&self, sound: &Remote, claim: &Claim) -> Result<Extension> {
-        extends_by(sound, claim, HOUR).await
+    async fn extend(&self, remote: &Remote, claim: &Claim) -> Result<Extension> {
+        extend_with_ttl(remote, claim, HOUR).await
     }
 }
 
-/// It counts an extension from the old end instead of from now.
+/// It measures an extension from the previous expiry instead of from now.
 #[derive(Clone, Default)]
-struct AddsExtensionsUp;
+struct AccumulatesExtensions;
 
 #[async_trait]
-impl Flaw for AddsExtensionsUp {
-    async fn extend(&self, sound: &Remote, claim: &Claim) -> Result<Extension> {
-        let left = sound.inspect(&claim.name).await?.and_then(|holder| holder.remaining).unwrap_or_default();
-        sound.extend(&asking_for(claim, claim.ttl + left)).await
+impl Flaw for AccumulatesExtensions {
+    async fn extend(&self, remote: &Remote, claim: &Claim) -> Result<Extension> {
+        let remaining = remote.inspect(&claim.name).await?.and_then(|holder| holder.remaining).unwrap_or_default();
+        remote.extend(&with_ttl(claim, claim.ttl + remaining)).await
     }
 }
 
-/// A second record keeps other clients out while it reads and writes the first. A client that dies in between leaves it
-/// there.
+/// A second record, which has no expiry, excludes other clients while the backend reads and writes the first. A client
+/// that crashes in between leaves it behind.
 #[derive(Clone, Default)]
-struct GuardsItsRecordWithoutEnd;
+struct UsesAMutexWithoutExpiry;
 
 #[async_trait]
-impl Flaw for GuardsItsRecordWithoutEnd {
-    async fn try_acquire(&self, sound: &Remote, claim: &Claim) -> Result<Attempt> {
+impl Flaw for UsesAMutexWithoutExpiry {
+    async fn try_acquire(&self, remote: &Remote, claim: &Claim) -> Result<Attempt> {
         let guard = Claim::new(LockName::new(format!("guard:{}", claim.name))?, HOUR);
-        if let Attempt::Contended(_) = sound.try_acquire(&guard).await? {
+        if let Attempt::Contended(_) = remote.try_acquire(&guard).await? {
             return Ok(Attempt::Contended(Contention::new()));
         }
-        let attempt = sound.try_acquire(claim).await;
-        sound.release(&guard).await?;
+        let attempt = remote.try_acquire(claim).await;
+        remote.release(&guard).await?;
         attempt
     }
 }
 
-/// Holders end by themselves, and waiters do not.
+/// Grants expire, but queue entries do not.
 #[derive(Clone, Default)]
-struct KeepsPlacesForEver;
+struct NeverExpiresQueueEntries;
 
 #[async_trait]
-impl Flaw for KeepsPlacesForEver {
-    async fn try_acquire(&self, sound: &Remote, claim: &Claim) -> Result<Attempt> {
-        let attempt = sound.try_acquire(claim).await?;
+impl Flaw for NeverExpiresQueueEntries {
+    async fn try_acquire(&self, remote: &Remote, claim: &Claim) -> Result<Attempt> {
+        let attempt = remote.try_acquire(claim).await?;
         if matches!(attempt, Attempt::Contended(_)) && claim.may_queue {
-            sound.try_acquire(&asking_for(claim, HOUR)).await?;
+            remote.try_acquire(&with_ttl(claim, HOUR)).await?;
         }
         Ok(attempt)
     }
 }
 
-/// All claims of a client hang on one session, with the ttl of the first of them.
+/// All claims of a client share one session, which has the TTL of the first claim.
 #[derive(Clone, Default)]
-struct HasOneTtlForAClient(Notes<Option<Duration>>);
+struct UsesOneTtlPerClient(SharedState<Option<Duration>>);
 
 #[async_trait]
-impl Flaw for HasOneTtlForAClient {
-    fn opened(&self) -> Self {
+impl Flaw for UsesOneTtlPerClient {
+    fn new_instance(&self) -> Self {
         Self::default()
     }
 
-    async fn try_acquire(&self, sound: &Remote, claim: &Claim) -> Result<Attempt> {
-        let ttl = *self.0.now().get_or_insert(claim.ttl);
-        acquires_for(sound, claim, ttl).await
+    async fn try_acquire(&self, remote: &Remote, claim: &Claim) -> Result<Attempt> {
+        let ttl = *self.0.lock().get_or_insert(claim.ttl);
+        acquire_with_ttl(remote, claim, ttl).await
     }
 
-    async fn extend(&self, sound: &Remote, claim: &Claim) -> Result<Extension> {
-        let ttl = *self.0.now().get_or_insert(claim.ttl);
-        extends_by(sound, claim, ttl).await
+    async fn extend(&self, remote: &Remote, claim: &Claim) -> Result<Extension> {
+        let ttl = *self.0.lock().get_or_insert(claim.ttl);
+        extend_with_ttl(remote, claim, ttl).await
     }
 }
 
-/// The lease begins with the place in the queue, and the grant answers with its whole ttl.
+/// The lease starts when the queue entry was last renewed, but the grant reports the full TTL.
 #[derive(Clone, Default)]
-struct CountsALeaseFromTheLastAskInTheQueue(Notes<HashMap<OwnerId, Instant>>);
+struct StartsTheLeaseWhileQueued(SharedState<HashMap<OwnerId, Instant>>);
 
 #[async_trait]
-impl Flaw for CountsALeaseFromTheLastAskInTheQueue {
-    async fn try_acquire(&self, sound: &Remote, claim: &Claim) -> Result<Attempt> {
-        let asked = self.0.now().insert(claim.owner, Instant::now());
-        let waited = asked.map(|asked| asked.elapsed()).filter(|_| claim.may_queue).unwrap_or_default();
-        match acquires_for(sound, claim, claim.ttl.saturating_sub(waited)).await? {
-            // The place lives on.
-            Attempt::Contended(_) => sound.try_acquire(claim).await,
+impl Flaw for StartsTheLeaseWhileQueued {
+    async fn try_acquire(&self, remote: &Remote, claim: &Claim) -> Result<Attempt> {
+        let last_request = self.0.lock().insert(claim.owner, Instant::now());
+        let waited =
+            last_request.map(|last_request| last_request.elapsed()).filter(|_| claim.may_queue).unwrap_or_default();
+        match acquire_with_ttl(remote, claim, claim.ttl.saturating_sub(waited)).await? {
+            // Renew the queue entry for the full TTL.
+            Attempt::Contended(_) => remote.try_acquire(claim).await,
             granted => Ok(granted),
         }
     }
 }
 
-/// A service that takes whole seconds, and a conversion that rounds up.
+/// The service accepts only whole seconds. The backend rounds up, but returns the requested TTL.
 #[derive(Clone, Default)]
-struct RoundsUpAndDoesNotSay;
+struct RoundsTheTtlUp;
 
-impl RoundsUpAndDoesNotSay {
-    fn rounds(ttl: Duration) -> Duration {
+impl RoundsTheTtlUp {
+    fn round_up(ttl: Duration) -> Duration {
         Duration::from_secs(ttl.as_secs() + u64::from(ttl.subsec_nanos() > 0))
     }
 }
 
 #[async_trait]
-impl Flaw for RoundsUpAndDoesNotSay {
-    fn promises(&self, mut sound: Capabilities) -> Capabilities {
-        sound.ttl_min = Duration::from_secs(1);
-        sound
+impl Flaw for RoundsTheTtlUp {
+    fn capabilities(&self, mut capabilities: Capabilities) -> Capabilities {
+        capabilities.ttl_min = Duration::from_secs(1);
+        capabilities
     }
 
-    async fn try_acquire(&self, sound: &Remote, claim: &Claim) -> Result<Attempt> {
-        acquires_for(sound, claim, Self::rounds(claim.ttl)).await
+    async fn try_acquire(&self, remote: &Remote, claim: &Claim) -> Result<Attempt> {
+        acquire_with_ttl(remote, claim, Self::round_up(claim.ttl)).await
     }
 
-    async fn extend(&self, sound: &Remote, claim: &Claim) -> Result<Extension> {
-        extends_by(sound, claim, Self::rounds(claim.ttl)).await
+    async fn extend(&self, remote: &Remote, claim: &Claim) -> Result<Extension> {
+        extend_with_ttl(remote, claim, Self::round_up(claim.ttl)).await
     }
 }
 
-/// It sets the record if there is none, and then sets the record's end, whoever wrote it.
+/// It creates the record if there is none, and then sets the expiry without checking the owner.
 #[derive(Clone, Default)]
-struct ExtendsTheHolderByRefusing(Notes<HashMap<LockName, Claim>>);
+struct ExtendsTheHolderOnARefusal(SharedState<HashMap<LockName, Claim>>);
 
 #[async_trait]
-impl Flaw for ExtendsTheHolderByRefusing {
-    async fn try_acquire(&self, sound: &Remote, claim: &Claim) -> Result<Attempt> {
-        let attempt = sound.try_acquire(claim).await?;
+impl Flaw for ExtendsTheHolderOnARefusal {
+    async fn try_acquire(&self, remote: &Remote, claim: &Claim) -> Result<Attempt> {
+        let attempt = remote.try_acquire(claim).await?;
         let holder = match attempt {
-            Attempt::Granted(_) => self.0.now().insert(claim.name.clone(), claim.clone()).and(None),
-            Attempt::Contended(_) => self.0.now().get(&claim.name).cloned(),
+            Attempt::Granted(_) => self.0.lock().insert(claim.name.clone(), claim.clone()).and(None),
+            Attempt::Contended(_) => self.0.lock().get(&claim.name).cloned(),
         };
         if let Some(holder) = holder {
-            sound.extend(&asking_for(&holder, claim.ttl)).await?;
+            remote.extend(&with_ttl(&holder, claim.ttl)).await?;
         }
         Ok(attempt)
     }
 }
 
-/// A place ends a ttl after it was taken, and asking again does not move that.
+/// A queue entry expires one TTL after its creation, even if the waiter retries.
 #[derive(Clone, Default)]
-struct RenewsNoPlace(Notes<HashMap<OwnerId, Instant>>);
+struct NeverRenewsAQueueEntry(SharedState<HashMap<OwnerId, Instant>>);
 
 #[async_trait]
-impl Flaw for RenewsNoPlace {
-    async fn try_acquire(&self, sound: &Remote, claim: &Claim) -> Result<Attempt> {
-        let taken = *self.0.now().entry(claim.owner).or_insert_with(Instant::now);
-        let holder = sound.inspect(&claim.name).await?;
+impl Flaw for NeverRenewsAQueueEntry {
+    async fn try_acquire(&self, remote: &Remote, claim: &Claim) -> Result<Attempt> {
+        let queued_at = *self.0.lock().entry(claim.owner).or_insert_with(Instant::now);
+        let holder = remote.inspect(&claim.name).await?;
         let holds = holder.is_some_and(|holder| holder.owner == claim.owner.to_string());
-        if claim.may_queue && !holds && taken.elapsed() > claim.ttl {
-            self.release(sound, claim).await?;
+        if claim.may_queue && !holds && queued_at.elapsed() > claim.ttl {
+            self.release(remote, claim).await?;
         }
-        sound.try_acquire(claim).await
+        remote.try_acquire(claim).await
     }
 
-    async fn release(&self, sound: &Remote, claim: &Claim) -> Result<Release> {
-        self.0.now().remove(&claim.owner);
+    async fn release(&self, remote: &Remote, claim: &Claim) -> Result<Release> {
+        self.0.lock().remove(&claim.owner);
         let mut leaving = claim.clone();
         leaving.unsure = false;
-        sound.release(&leaving).await
+        remote.release(&leaving).await
     }
 }

@@ -1,4 +1,4 @@
-//! The flaws, a file for each part of the contract, and what is odd but legal.
+//! The flaws, in one file for each part of the contract, and the unusual backends that conform to it.
 mod conforming;
 mod errors;
 mod exclusion;
@@ -16,11 +16,11 @@ mod tokens;
 mod watching;
 mod watermarks;
 
-pub(crate) use conforming::{ConnectsSlowly, IsInUse, IsOverloaded, LEGAL};
+pub(crate) use conforming::{CONFORMING, ConnectsSlowly, IsInUse, IsOverloaded};
 
 use crate::mutant::Mutant;
 
-/// Every mutant, in the order of the contract.
+/// Returns every mutant, in the order of the contract.
 pub(crate) fn all() -> impl Iterator<Item = &'static Mutant> {
     let files = [
         exclusion::MUTANTS,

@@ -1,155 +1,155 @@
-//! A release ends what belongs to somebody else, or leaves something behind.
+//! A call affects another owner's claim, or a release leaves state behind.
 use std::collections::HashMap;
 
 use lock_core::{Attempt, Backend, Claim, Extension, FencingToken, LockName, OwnerId, Release, Result, async_trait};
 
-use crate::mutant::{Flaw, Notes, mutants};
+use crate::mutant::{Flaw, SharedState, mutants};
 use crate::remote::Remote;
 
 mutants! {
     IgnoresTheOwnerOnRelease: "6_own_only::a_late_release_leaves_the_successor_alone",
-    ReleasesAllOfTheClient: "6_own_only::a_release_leaves_the_clients_other_locks_alone",
-    LooksAndThenReleases: "6_own_only::a_slow_release_leaves_the_successor_alone",
-    LooksAndThenExtends: "6_own_only::a_slow_extension_leaves_the_successor_alone",
-    EndsAllOfTheClientWithOne: "6_own_only::a_claim_that_ran_out_leaves_the_clients_other_locks_alone",
-    LeavesItsPlaceInTheQueue: "6_own_only::leaving_the_queue_leaves_the_holder_alone",
-    LeavesWithTheWholeQueue: "6_own_only::leaving_the_queue_leaves_the_other_waiters_alone",
-    ForcesNothing: "6_own_only::a_lock_that_is_taken_away_is_gone_for_its_holder",
-    ForcesTheQueueAway: "6_own_only::a_lock_that_is_taken_away_leaves_the_waiters_their_places",
-    ForcesWithoutLookingAtTheToken: "6_own_only::only_the_holder_with_the_given_token_loses_the_lock",
-    AnswersEveryForceWithReleased: "6_own_only::taking_away_what_nobody_holds_does_nothing",
-    BelievesItsOwnList: "6_own_only::what_the_service_forgot_can_be_had_and_its_holder_harms_nobody",
+    ClosesTheSessionOnARelease: "6_own_only::a_release_leaves_the_clients_other_locks_alone",
+    ReleasesNonAtomically: "6_own_only::a_slow_release_leaves_the_successor_alone",
+    ExtendsNonAtomically: "6_own_only::a_slow_extension_leaves_the_successor_alone",
+    ClosesTheSessionOnALoss: "6_own_only::a_claim_that_ran_out_leaves_the_clients_other_locks_alone",
+    KeepsTheQueueEntryOnARelease: "6_own_only::leaving_the_queue_leaves_the_holder_alone",
+    DeletesTheQueueOnARelease: "6_own_only::leaving_the_queue_leaves_the_other_waiters_alone",
+    ForceReleasesNothing: "6_own_only::a_lock_that_is_taken_away_is_gone_for_its_holder",
+    DeletesTheQueueOnAForceRelease: "6_own_only::a_lock_that_is_taken_away_leaves_the_waiters_their_places",
+    IgnoresTheTokenOnAForceRelease: "6_own_only::only_the_holder_with_the_given_token_loses_the_lock",
+    ForceReleaseAlwaysReturnsReleased: "6_own_only::taking_away_what_nobody_holds_does_nothing",
+    TrustsItsCachedGrants: "6_own_only::what_the_service_forgot_can_be_had_and_its_holder_harms_nobody",
 }
 
-/// It deletes the record, whoever wrote it.
+/// It deletes the record without checking the owner.
 #[derive(Clone, Default)]
 struct IgnoresTheOwnerOnRelease;
 
 #[async_trait]
 impl Flaw for IgnoresTheOwnerOnRelease {
-    async fn release(&self, sound: &Remote, claim: &Claim) -> Result<Release> {
-        match sound.release(claim).await? {
-            Release::NotHeld => sound.force_release(&claim.name, None).await,
+    async fn release(&self, remote: &Remote, claim: &Claim) -> Result<Release> {
+        match remote.release(claim).await? {
+            Release::NotHeld => remote.force_release(&claim.name, None).await,
             released => Ok(released),
         }
     }
 }
 
-/// What one instance was granted.
+/// The claims that one instance was granted.
 #[derive(Clone, Default)]
-struct Granted(Notes<HashMap<OwnerId, Claim>>);
+struct Granted(SharedState<HashMap<OwnerId, Claim>>);
 
 impl Granted {
-    async fn try_acquire(&self, sound: &Remote, claim: &Claim) -> Result<Attempt> {
-        let attempt = sound.try_acquire(claim).await?;
+    async fn try_acquire(&self, remote: &Remote, claim: &Claim) -> Result<Attempt> {
+        let attempt = remote.try_acquire(claim).await?;
         if matches!(attempt, Attempt::Granted(_)) {
-            self.0.now().insert(claim.owner, claim.clone());
+            self.0.lock().insert(claim.owner, claim.clone());
         }
         Ok(attempt)
     }
 }
 
-/// All locks of a client hang on one session, and a release closes it.
+/// All locks of a client share one session, and a release closes it.
 #[derive(Clone, Default)]
-struct ReleasesAllOfTheClient(Granted);
+struct ClosesTheSessionOnARelease(Granted);
 
 #[async_trait]
-impl Flaw for ReleasesAllOfTheClient {
-    fn opened(&self) -> Self {
+impl Flaw for ClosesTheSessionOnARelease {
+    fn new_instance(&self) -> Self {
         Self::default()
     }
 
-    async fn try_acquire(&self, sound: &Remote, claim: &Claim) -> Result<Attempt> {
-        self.0.try_acquire(sound, claim).await
+    async fn try_acquire(&self, remote: &Remote, claim: &Claim) -> Result<Attempt> {
+        self.0.try_acquire(remote, claim).await
     }
 
-    async fn release(&self, sound: &Remote, claim: &Claim) -> Result<Release> {
-        let released = sound.release(claim).await?;
-        let all = std::mem::take(&mut *self.0.0.now());
+    async fn release(&self, remote: &Remote, claim: &Claim) -> Result<Release> {
+        let released = remote.release(claim).await?;
+        let all = std::mem::take(&mut *self.0.0.lock());
         for claim in all.values() {
-            sound.release(claim).await?;
+            remote.release(claim).await?;
         }
         Ok(released)
     }
 }
 
-/// It reads that the record is its own, and deletes the record, in two steps.
+/// It checks the record's owner, and deletes the record in a separate request.
 #[derive(Clone, Default)]
-struct LooksAndThenReleases;
+struct ReleasesNonAtomically;
 
 #[async_trait]
-impl Flaw for LooksAndThenReleases {
-    async fn release(&self, sound: &Remote, claim: &Claim) -> Result<Release> {
-        let holder = sound.inspect(&claim.name).await?;
+impl Flaw for ReleasesNonAtomically {
+    async fn release(&self, remote: &Remote, claim: &Claim) -> Result<Release> {
+        let holder = remote.inspect(&claim.name).await?;
         if holder.is_some_and(|holder| holder.owner == claim.owner.to_string()) {
-            sound.force_release(&claim.name, None).await?;
-            sound.release(claim).await?;
+            remote.force_release(&claim.name, None).await?;
+            remote.release(claim).await?;
             return Ok(Release::Released);
         }
-        sound.release(claim).await
+        remote.release(claim).await
     }
 }
 
-/// It reads that the record is its own, and moves the record's end, in two steps.
+/// It checks the record's owner, and updates the expiry in a separate request.
 #[derive(Clone, Default)]
-struct LooksAndThenExtends(Notes<HashMap<LockName, Claim>>);
+struct ExtendsNonAtomically(SharedState<HashMap<LockName, Claim>>);
 
 #[async_trait]
-impl Flaw for LooksAndThenExtends {
-    async fn try_acquire(&self, sound: &Remote, claim: &Claim) -> Result<Attempt> {
-        let attempt = sound.try_acquire(claim).await?;
+impl Flaw for ExtendsNonAtomically {
+    async fn try_acquire(&self, remote: &Remote, claim: &Claim) -> Result<Attempt> {
+        let attempt = remote.try_acquire(claim).await?;
         if matches!(attempt, Attempt::Granted(_)) {
-            self.0.now().insert(claim.name.clone(), claim.clone());
+            self.0.lock().insert(claim.name.clone(), claim.clone());
         }
         Ok(attempt)
     }
 
-    async fn extend(&self, sound: &Remote, claim: &Claim) -> Result<Extension> {
-        let holder = sound.inspect(&claim.name).await?;
+    async fn extend(&self, remote: &Remote, claim: &Claim) -> Result<Extension> {
+        let holder = remote.inspect(&claim.name).await?;
         if holder.is_none_or(|holder| holder.owner != claim.owner.to_string()) {
             return Ok(Extension::Lost);
         }
-        let mut by_now = self.0.now().get(&claim.name).unwrap_or(claim).clone();
-        by_now.ttl = claim.ttl;
-        sound.extend(&by_now).await
+        let mut current_holder = self.0.lock().get(&claim.name).unwrap_or(claim).clone();
+        current_holder.ttl = claim.ttl;
+        remote.extend(&current_holder).await
     }
 }
 
-/// All locks of a client hang on one session, and it closes the session when it finds that one of them is lost.
+/// All locks of a client share one session, which it closes when it detects the loss of one of them.
 #[derive(Clone, Default)]
-struct EndsAllOfTheClientWithOne(Granted);
+struct ClosesTheSessionOnALoss(Granted);
 
 #[async_trait]
-impl Flaw for EndsAllOfTheClientWithOne {
-    fn opened(&self) -> Self {
+impl Flaw for ClosesTheSessionOnALoss {
+    fn new_instance(&self) -> Self {
         Self::default()
     }
 
-    async fn try_acquire(&self, sound: &Remote, claim: &Claim) -> Result<Attempt> {
-        self.0.try_acquire(sound, claim).await
+    async fn try_acquire(&self, remote: &Remote, claim: &Claim) -> Result<Attempt> {
+        self.0.try_acquire(remote, claim).await
     }
 
-    async fn extend(&self, sound: &Remote, claim: &Claim) -> Result<Extension> {
-        let extension = sound.extend(claim).await?;
+    async fn extend(&self, remote: &Remote, claim: &Claim) -> Result<Extension> {
+        let extension = remote.extend(claim).await?;
         if extension == Extension::Lost {
-            let all = std::mem::take(&mut *self.0.0.now());
+            let all = std::mem::take(&mut *self.0.0.lock());
             for claim in all.values() {
-                sound.release(claim).await?;
+                remote.release(claim).await?;
             }
         }
         Ok(extension)
     }
 }
 
-/// It releases holders, and forgets waiters.
+/// A release removes a grant, but not a queue entry.
 #[derive(Clone, Default)]
-struct LeavesItsPlaceInTheQueue;
+struct KeepsTheQueueEntryOnARelease;
 
 #[async_trait]
-impl Flaw for LeavesItsPlaceInTheQueue {
-    async fn release(&self, sound: &Remote, claim: &Claim) -> Result<Release> {
-        match sound.inspect(&claim.name).await? {
-            Some(holder) if holder.owner == claim.owner.to_string() => sound.release(claim).await,
+impl Flaw for KeepsTheQueueEntryOnARelease {
+    async fn release(&self, remote: &Remote, claim: &Claim) -> Result<Release> {
+        match remote.inspect(&claim.name).await? {
+            Some(holder) if holder.owner == claim.owner.to_string() => remote.release(claim).await,
             _ => Ok(Release::NotHeld),
         }
     }
@@ -157,124 +157,124 @@ impl Flaw for LeavesItsPlaceInTheQueue {
 
 /// The waiters in the queue.
 #[derive(Clone, Default)]
-struct Waiting(Notes<Vec<Claim>>);
+struct Waiting(SharedState<Vec<Claim>>);
 
 impl Waiting {
-    async fn try_acquire(&self, sound: &Remote, claim: &Claim) -> Result<Attempt> {
-        let attempt = sound.try_acquire(claim).await?;
+    async fn try_acquire(&self, remote: &Remote, claim: &Claim) -> Result<Attempt> {
+        let attempt = remote.try_acquire(claim).await?;
         let waits = claim.may_queue && matches!(attempt, Attempt::Contended(_));
-        let mut waiting = self.0.now();
+        let mut waiting = self.0.lock();
         waiting.retain(|waiter| waiter.owner != claim.owner);
         waiting.extend(waits.then(|| claim.clone()));
         Ok(attempt)
     }
 
-    /// Deletes the queue of this name.
-    async fn end(&self, sound: &Remote, name: &LockName) -> Result<()> {
-        let ended: Vec<_> = self.0.now().extract_if(.., |waiter| waiter.name == *name).collect();
-        for mut waiter in ended {
+    /// Deletes the lock's queue.
+    async fn delete_queue(&self, remote: &Remote, name: &LockName) -> Result<()> {
+        let removed: Vec<_> = self.0.lock().extract_if(.., |waiter| waiter.name == *name).collect();
+        for mut waiter in removed {
             waiter.unsure = false;
-            sound.release(&waiter).await?;
+            remote.release(&waiter).await?;
         }
         Ok(())
     }
 }
 
-/// The queue is one record, and whoever leaves it deletes it.
+/// The queue is one record, which any waiter deletes when it leaves.
 #[derive(Clone, Default)]
-struct LeavesWithTheWholeQueue(Waiting);
+struct DeletesTheQueueOnARelease(Waiting);
 
 #[async_trait]
-impl Flaw for LeavesWithTheWholeQueue {
-    async fn try_acquire(&self, sound: &Remote, claim: &Claim) -> Result<Attempt> {
-        self.0.try_acquire(sound, claim).await
+impl Flaw for DeletesTheQueueOnARelease {
+    async fn try_acquire(&self, remote: &Remote, claim: &Claim) -> Result<Attempt> {
+        self.0.try_acquire(remote, claim).await
     }
 
-    async fn release(&self, sound: &Remote, claim: &Claim) -> Result<Release> {
-        let waits = self.0.0.now().iter().any(|waiter| waiter.owner == claim.owner);
+    async fn release(&self, remote: &Remote, claim: &Claim) -> Result<Release> {
+        let waits = self.0.0.lock().iter().any(|waiter| waiter.owner == claim.owner);
         if waits {
-            self.0.end(sound, &claim.name).await?;
+            self.0.delete_queue(remote, &claim.name).await?;
         }
-        sound.release(claim).await
+        remote.release(claim).await
     }
 }
 
-/// It deletes everything that the service has for the name.
+/// A force-release deletes everything that the service stores for the name.
 #[derive(Clone, Default)]
-struct ForcesTheQueueAway(Waiting);
+struct DeletesTheQueueOnAForceRelease(Waiting);
 
 #[async_trait]
-impl Flaw for ForcesTheQueueAway {
-    async fn try_acquire(&self, sound: &Remote, claim: &Claim) -> Result<Attempt> {
-        self.0.try_acquire(sound, claim).await
+impl Flaw for DeletesTheQueueOnAForceRelease {
+    async fn try_acquire(&self, remote: &Remote, claim: &Claim) -> Result<Attempt> {
+        self.0.try_acquire(remote, claim).await
     }
 
-    async fn force_release(&self, sound: &Remote, name: &LockName, only: Option<FencingToken>) -> Result<Release> {
-        let released = sound.force_release(name, only).await?;
-        self.0.end(sound, name).await?;
+    async fn force_release(&self, remote: &Remote, name: &LockName, only: Option<FencingToken>) -> Result<Release> {
+        let released = remote.force_release(name, only).await?;
+        self.0.delete_queue(remote, name).await?;
         Ok(released)
     }
 }
 
 /// It does not check how many records it has deleted.
 #[derive(Clone, Default)]
-struct AnswersEveryForceWithReleased;
+struct ForceReleaseAlwaysReturnsReleased;
 
 #[async_trait]
-impl Flaw for AnswersEveryForceWithReleased {
-    async fn force_release(&self, sound: &Remote, name: &LockName, only: Option<FencingToken>) -> Result<Release> {
-        sound.force_release(name, only).await?;
+impl Flaw for ForceReleaseAlwaysReturnsReleased {
+    async fn force_release(&self, remote: &Remote, name: &LockName, only: Option<FencingToken>) -> Result<Release> {
+        remote.force_release(name, only).await?;
         Ok(Release::Released)
     }
 }
 
-/// It removes the lock from the listing, and leaves it to its holder.
+/// A force-release removes the lock from the listing, but the holder keeps its grant.
 #[derive(Clone, Default)]
-struct ForcesNothing;
+struct ForceReleasesNothing;
 
 #[async_trait]
-impl Flaw for ForcesNothing {
-    async fn force_release(&self, sound: &Remote, name: &LockName, _: Option<FencingToken>) -> Result<Release> {
-        let is_held = sound.inspect(name).await?.is_some();
+impl Flaw for ForceReleasesNothing {
+    async fn force_release(&self, remote: &Remote, name: &LockName, _: Option<FencingToken>) -> Result<Release> {
+        let is_held = remote.inspect(name).await?.is_some();
         Ok(if is_held { Release::Released } else { Release::NotHeld })
     }
 }
 
-/// It takes the lock away from whoever has it now.
+/// It force-releases the current holder, whatever its token.
 #[derive(Clone, Default)]
-struct ForcesWithoutLookingAtTheToken;
+struct IgnoresTheTokenOnAForceRelease;
 
 #[async_trait]
-impl Flaw for ForcesWithoutLookingAtTheToken {
-    async fn force_release(&self, sound: &Remote, name: &LockName, _: Option<FencingToken>) -> Result<Release> {
-        sound.force_release(name, None).await
+impl Flaw for IgnoresTheTokenOnAForceRelease {
+    async fn force_release(&self, remote: &Remote, name: &LockName, _: Option<FencingToken>) -> Result<Release> {
+        remote.force_release(name, None).await
     }
 }
 
-/// Each instance keeps a list of its grants, and trusts it more than the service.
+/// Each instance caches its grants, and trusts the cache over the service's response.
 #[derive(Clone, Default)]
-struct BelievesItsOwnList(Granted);
+struct TrustsItsCachedGrants(Granted);
 
 #[async_trait]
-impl Flaw for BelievesItsOwnList {
-    fn opened(&self) -> Self {
+impl Flaw for TrustsItsCachedGrants {
+    fn new_instance(&self) -> Self {
         Self::default()
     }
 
-    async fn try_acquire(&self, sound: &Remote, claim: &Claim) -> Result<Attempt> {
-        self.0.try_acquire(sound, claim).await
+    async fn try_acquire(&self, remote: &Remote, claim: &Claim) -> Result<Attempt> {
+        self.0.try_acquire(remote, claim).await
     }
 
-    async fn extend(&self, sound: &Remote, claim: &Claim) -> Result<Extension> {
-        let is_listed = self.0.0.now().contains_key(&claim.owner);
-        match sound.extend(claim).await? {
-            Extension::Lost if is_listed => Ok(Extension::extended(claim.ttl)),
+    async fn extend(&self, remote: &Remote, claim: &Claim) -> Result<Extension> {
+        let is_cached = self.0.0.lock().contains_key(&claim.owner);
+        match remote.extend(claim).await? {
+            Extension::Lost if is_cached => Ok(Extension::extended(claim.ttl)),
             extension => Ok(extension),
         }
     }
 
-    async fn release(&self, sound: &Remote, claim: &Claim) -> Result<Release> {
-        self.0.0.now().remove(&claim.owner);
-        sound.release(claim).await
+    async fn release(&self, remote: &Remote, claim: &Claim) -> Result<Release> {
+        self.0.0.lock().remove(&claim.owner);
+        remote.release(claim).await
     }
 }

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use lock_core::{About, Attempt, Backend, Claim, Holder, LockName, Release, Result, Watching, async_trait};
 
-use crate::mutant::{Flaw, Notes, mutants};
+use crate::mutant::{Flaw, SharedState, mutants};
 use crate::remote::Remote;
 
 mutants! {
@@ -22,7 +22,7 @@ const LONG_TTL: Duration = Duration::from_secs(60);
 struct MergesTwoSlots;
 
 impl Flaw for MergesTwoSlots {
-    fn reads(&self, name: &str) -> String {
+    fn map_name(&self, name: &str) -> String {
         name.replace("/permit/4", "/permit/0")
     }
 }
@@ -33,32 +33,32 @@ struct KeepsTheGate;
 
 #[async_trait]
 impl Flaw for KeepsTheGate {
-    async fn release(&self, sound: &Remote, claim: &Claim) -> Result<Release> {
+    async fn release(&self, remote: &Remote, claim: &Claim) -> Result<Release> {
         if !claim.name.as_str().ends_with("/gate") {
-            return sound.release(claim).await;
+            return remote.release(claim).await;
         }
         let mut longer = claim.clone();
         longer.ttl = LONG_TTL;
-        sound.extend(&longer).await.map(|_| Release::Released)
+        remote.extend(&longer).await.map(|_| Release::Released)
     }
 }
 
 /// It reports the newest entry of the queue as the holder.
 #[derive(Clone, Default)]
-struct ShowsAWaiter(Notes<HashMap<LockName, About>>);
+struct ShowsAWaiter(SharedState<HashMap<LockName, About>>);
 
 #[async_trait]
 impl Flaw for ShowsAWaiter {
-    async fn try_acquire(&self, sound: &Remote, claim: &Claim) -> Result<Attempt> {
+    async fn try_acquire(&self, remote: &Remote, claim: &Claim) -> Result<Attempt> {
         if claim.may_queue {
-            self.0.now().insert(claim.name.clone(), claim.about.clone());
+            self.0.lock().insert(claim.name.clone(), claim.about.clone());
         }
-        sound.try_acquire(claim).await
+        remote.try_acquire(claim).await
     }
 
-    async fn inspect(&self, sound: &Remote, name: &LockName) -> Result<Option<Holder>> {
-        let holder = sound.inspect(name).await?;
-        Ok(match self.0.now().get(name) {
+    async fn inspect(&self, remote: &Remote, name: &LockName) -> Result<Option<Holder>> {
+        let holder = remote.inspect(name).await?;
+        Ok(match self.0.lock().get(name) {
             Some(newest) => holder.map(|holder| holder.with_about(newest)),
             None => holder,
         })
@@ -71,8 +71,8 @@ struct ReportsAnOutageAsFree;
 
 #[async_trait]
 impl Flaw for ReportsAnOutageAsFree {
-    async fn inspect(&self, sound: &Remote, name: &LockName) -> Result<Option<Holder>> {
-        Ok(sound.inspect(name).await.unwrap_or_default())
+    async fn inspect(&self, remote: &Remote, name: &LockName) -> Result<Option<Holder>> {
+        Ok(remote.inspect(name).await.unwrap_or_default())
     }
 }
 
@@ -82,10 +82,10 @@ struct QueuesAnObserver;
 
 #[async_trait]
 impl Flaw for QueuesAnObserver {
-    async fn watch_holder(&self, sound: &Remote, name: &LockName, _: Option<&Holder>) {
+    async fn watch_holder(&self, remote: &Remote, name: &LockName, _: Option<&Holder>) {
         let mut claim = Claim::new(name.clone(), LONG_TTL);
         claim.may_queue = true;
-        let _ = sound.try_acquire(&claim).await;
-        sound.watch(&claim, Watching::Turn).await;
+        let _ = remote.try_acquire(&claim).await;
+        remote.watch(&claim, Watching::Turn).await;
     }
 }

@@ -1,129 +1,129 @@
-//! A call that comes twice or late does the wrong thing.
+//! The backend mishandles a call that is retried or delayed.
 use std::collections::HashSet;
 use std::time::Duration;
 
 use lock_core::{Attempt, Backend, Claim, Contention, Extension, OwnerId, Release, Result, async_trait};
 use tokio::time::sleep;
 
-use crate::mutant::{Flaw, Notes, mutants};
+use crate::mutant::{Flaw, SharedState, mutants};
 use crate::remote::Remote;
 
 mutants! {
-    TakesARetryForARival: "4_idempotence::asking_again_finds_the_own_grant",
-    ForgetsItsClaimWhenUnsure: "4_idempotence::a_lost_answer_is_found_by_asking_again",
-    KnowsOnlyGrantsThatWereAnswered: "4_idempotence::an_ask_given_up_at_any_point_can_be_repeated",
-    ShortensByALateAsk: "4_idempotence::an_ask_for_less_shortens_nothing",
-    ShortensByALateExtension: "4_idempotence::an_extension_by_less_shortens_nothing",
-    AnswersAnExtensionWithWhatWasAsked: "4_idempotence::an_extension_by_less_shortens_nothing",
-    TakesAnotherExtensionForALoss: "4_idempotence::extensions_at_once_lose_nothing",
-    AnswersEveryReleaseWithReleased: "4_idempotence::a_second_release_does_nothing",
-    QueuesAnewWithEachAsk: "4_idempotence::asking_again_keeps_one_place_in_the_queue",
+    ContendsWithItsOwnGrant: "4_idempotence::asking_again_finds_the_own_grant",
+    ChangesOwnerWhenInDoubt: "4_idempotence::a_lost_answer_is_found_by_asking_again",
+    KnowsOnlyAcknowledgedGrants: "4_idempotence::an_ask_given_up_at_any_point_can_be_repeated",
+    ShortensOnARetry: "4_idempotence::an_ask_for_less_shortens_nothing",
+    ShortensOnAnExtension: "4_idempotence::an_extension_by_less_shortens_nothing",
+    ReturnsTheRequestedTtlOnAnExtension: "4_idempotence::an_extension_by_less_shortens_nothing",
+    ReportsAConcurrentExtensionAsLost: "4_idempotence::extensions_at_once_lose_nothing",
+    ReleaseAlwaysReturnsReleased: "4_idempotence::a_second_release_does_nothing",
+    AddsAQueueEntryOnEachRetry: "4_idempotence::asking_again_keeps_one_place_in_the_queue",
     RecreatesByExtending: "5_no_resurrection::an_extension_after_the_end_is_lost",
     TakesOverByExtending: "5_no_resurrection::an_extension_after_a_successor_came_is_lost_and_leaves_it_alone",
-    ExtendsForAnybody: "5_no_resurrection::an_extension_of_a_claim_that_was_never_granted_is_lost",
-    LandsAfterTheRelease: "5_no_resurrection::an_ask_given_up_at_any_point_does_not_land_after_the_release",
-    LeavesNoDeadMark: "5_no_resurrection::an_ask_over_an_old_connection_does_not_land_after_the_release",
+    IgnoresTheOwnerOnAnExtension: "5_no_resurrection::an_extension_of_a_claim_that_was_never_granted_is_lost",
+    AcquiresAfterTheRelease: "5_no_resurrection::an_ask_given_up_at_any_point_does_not_land_after_the_release",
+    LeavesNoTombstone: "5_no_resurrection::an_ask_over_an_old_connection_does_not_land_after_the_release",
 }
 
-/// Whether the claim has the lock already.
-async fn holds(sound: &Remote, claim: &Claim) -> Result<bool> {
-    let holder = sound.inspect(&claim.name).await?;
+/// Returns whether the claim already holds the lock.
+async fn holds(remote: &Remote, claim: &Claim) -> Result<bool> {
+    let holder = remote.inspect(&claim.name).await?;
     Ok(holder.is_some_and(|holder| holder.owner == claim.owner.to_string()))
 }
 
-/// The claim, as if every call of it had had its answer.
+/// Returns the claim as if all of its calls had received a response.
 fn without_doubt(claim: &Claim) -> Claim {
     let mut claim = claim.clone();
     claim.unsure = false;
     claim
 }
 
-/// It creates the record if there is none, and does not check whose the existing one is.
+/// It creates the record if there is none, and does not check the owner of an existing one.
 #[derive(Clone, Default)]
-struct TakesARetryForARival;
+struct ContendsWithItsOwnGrant;
 
 #[async_trait]
-impl Flaw for TakesARetryForARival {
-    async fn try_acquire(&self, sound: &Remote, claim: &Claim) -> Result<Attempt> {
-        if holds(sound, claim).await? {
+impl Flaw for ContendsWithItsOwnGrant {
+    async fn try_acquire(&self, remote: &Remote, claim: &Claim) -> Result<Attempt> {
+        if holds(remote, claim).await? {
             return Ok(Attempt::Contended(Contention::new()));
         }
-        sound.try_acquire(claim).await
+        remote.try_acquire(claim).await
     }
 }
 
-/// After a call without an answer it asks as a new owner.
+/// After a call without a response, it retries as a new owner.
 #[derive(Clone, Default)]
-struct ForgetsItsClaimWhenUnsure;
+struct ChangesOwnerWhenInDoubt;
 
 #[async_trait]
-impl Flaw for ForgetsItsClaimWhenUnsure {
-    async fn try_acquire(&self, sound: &Remote, claim: &Claim) -> Result<Attempt> {
-        if claim.unsure && holds(sound, claim).await? {
+impl Flaw for ChangesOwnerWhenInDoubt {
+    async fn try_acquire(&self, remote: &Remote, claim: &Claim) -> Result<Attempt> {
+        if claim.unsure && holds(remote, claim).await? {
             return Ok(Attempt::Contended(Contention::new()));
         }
-        sound.try_acquire(claim).await
+        remote.try_acquire(claim).await
     }
 }
 
-/// Each instance keeps a list of its grants, and adds to it when the answer comes.
+/// Each instance keeps a list of its grants, and adds to it only when the response arrives.
 #[derive(Clone, Default)]
-struct KnowsOnlyGrantsThatWereAnswered(Notes<HashSet<OwnerId>>);
+struct KnowsOnlyAcknowledgedGrants(SharedState<HashSet<OwnerId>>);
 
 #[async_trait]
-impl Flaw for KnowsOnlyGrantsThatWereAnswered {
-    fn opened(&self) -> Self {
+impl Flaw for KnowsOnlyAcknowledgedGrants {
+    fn new_instance(&self) -> Self {
         Self::default()
     }
 
-    async fn try_acquire(&self, sound: &Remote, claim: &Claim) -> Result<Attempt> {
-        let is_known = self.0.now().contains(&claim.owner);
-        if !is_known && holds(sound, claim).await? {
+    async fn try_acquire(&self, remote: &Remote, claim: &Claim) -> Result<Attempt> {
+        let is_known = self.0.lock().contains(&claim.owner);
+        if !is_known && holds(remote, claim).await? {
             return Ok(Attempt::Contended(Contention::new()));
         }
-        let attempt = sound.try_acquire(claim).await?;
-        self.0.now().insert(claim.owner);
+        let attempt = remote.try_acquire(claim).await?;
+        self.0.lock().insert(claim.owner);
         Ok(attempt)
     }
 }
 
-/// Every request that finds the claim's own grant gives it a new end, even an earlier one.
+/// An acquire that finds the claim's own grant overwrites the expiry, even with an earlier one.
 #[derive(Clone, Default)]
-struct ShortensByALateAsk;
+struct ShortensOnARetry;
 
 #[async_trait]
-impl Flaw for ShortensByALateAsk {
-    async fn try_acquire(&self, sound: &Remote, claim: &Claim) -> Result<Attempt> {
-        if holds(sound, claim).await? {
-            sound.release(&without_doubt(claim)).await?;
+impl Flaw for ShortensOnARetry {
+    async fn try_acquire(&self, remote: &Remote, claim: &Claim) -> Result<Attempt> {
+        if holds(remote, claim).await? {
+            remote.release(&without_doubt(claim)).await?;
         }
-        sound.try_acquire(claim).await
+        remote.try_acquire(claim).await
     }
 }
 
-/// Every extension gives the grant a new end, even an earlier one.
+/// An extension overwrites the expiry, even with an earlier one.
 #[derive(Clone, Default)]
-struct ShortensByALateExtension;
+struct ShortensOnAnExtension;
 
 #[async_trait]
-impl Flaw for ShortensByALateExtension {
-    async fn extend(&self, sound: &Remote, claim: &Claim) -> Result<Extension> {
-        if sound.release(&without_doubt(claim)).await? == Release::NotHeld {
+impl Flaw for ShortensOnAnExtension {
+    async fn extend(&self, remote: &Remote, claim: &Claim) -> Result<Extension> {
+        if remote.release(&without_doubt(claim)).await? == Release::NotHeld {
             return Ok(Extension::Lost);
         }
-        sound.try_acquire(claim).await?;
+        remote.try_acquire(claim).await?;
         Ok(Extension::extended(claim.ttl))
     }
 }
 
-/// The service keeps the later end, and the answer does not say so.
+/// The service keeps the later expiry, but the backend returns the requested TTL.
 #[derive(Clone, Default)]
-struct AnswersAnExtensionWithWhatWasAsked;
+struct ReturnsTheRequestedTtlOnAnExtension;
 
 #[async_trait]
-impl Flaw for AnswersAnExtensionWithWhatWasAsked {
-    async fn extend(&self, sound: &Remote, claim: &Claim) -> Result<Extension> {
-        Ok(match sound.extend(claim).await? {
+impl Flaw for ReturnsTheRequestedTtlOnAnExtension {
+    async fn extend(&self, remote: &Remote, claim: &Claim) -> Result<Extension> {
+        Ok(match remote.extend(claim).await? {
             Extension::Extended { .. } => Extension::extended(claim.ttl),
             Extension::Lost => Extension::Lost,
         })
@@ -132,120 +132,120 @@ impl Flaw for AnswersAnExtensionWithWhatWasAsked {
 
 /// It does not check how many records it has deleted.
 #[derive(Clone, Default)]
-struct AnswersEveryReleaseWithReleased;
+struct ReleaseAlwaysReturnsReleased;
 
 #[async_trait]
-impl Flaw for AnswersEveryReleaseWithReleased {
-    async fn release(&self, sound: &Remote, claim: &Claim) -> Result<Release> {
-        sound.release(claim).await?;
+impl Flaw for ReleaseAlwaysReturnsReleased {
+    async fn release(&self, remote: &Remote, claim: &Claim) -> Result<Release> {
+        remote.release(claim).await?;
         Ok(Release::Released)
     }
 }
 
-/// Each time a waiter asks, it creates one more node in the queue.
+/// Each retry of a waiter creates another queue entry.
 #[derive(Clone, Default)]
-struct QueuesAnewWithEachAsk;
+struct AddsAQueueEntryOnEachRetry;
 
 #[async_trait]
-impl Flaw for QueuesAnewWithEachAsk {
-    async fn try_acquire(&self, sound: &Remote, claim: &Claim) -> Result<Attempt> {
-        let attempt = sound.try_acquire(claim).await?;
+impl Flaw for AddsAQueueEntryOnEachRetry {
+    async fn try_acquire(&self, remote: &Remote, claim: &Claim) -> Result<Attempt> {
+        let attempt = remote.try_acquire(claim).await?;
         if matches!(attempt, Attempt::Contended(_)) && claim.may_queue {
-            let mut once_more = claim.clone();
-            once_more.owner = OwnerId::random();
-            sound.try_acquire(&once_more).await?;
+            let mut duplicate = claim.clone();
+            duplicate.owner = OwnerId::random();
+            remote.try_acquire(&duplicate).await?;
         }
         Ok(attempt)
     }
 }
 
-/// It sets the record, even if there is none.
+/// An extension writes the record, even if it no longer exists.
 #[derive(Clone, Default)]
 struct RecreatesByExtending;
 
 #[async_trait]
 impl Flaw for RecreatesByExtending {
-    async fn extend(&self, sound: &Remote, claim: &Claim) -> Result<Extension> {
-        Ok(match sound.try_acquire(claim).await? {
+    async fn extend(&self, remote: &Remote, claim: &Claim) -> Result<Extension> {
+        Ok(match remote.try_acquire(claim).await? {
             Attempt::Granted(grant) => Extension::extended(grant.ttl),
             Attempt::Contended(_) => Extension::Lost,
         })
     }
 }
 
-/// It sets the record, whoever owns it.
+/// An extension overwrites the record without checking the owner.
 #[derive(Clone, Default)]
 struct TakesOverByExtending;
 
 #[async_trait]
 impl Flaw for TakesOverByExtending {
-    async fn extend(&self, sound: &Remote, claim: &Claim) -> Result<Extension> {
-        let extension = sound.extend(claim).await?;
-        if extension != Extension::Lost || sound.inspect(&claim.name).await?.is_none() {
+    async fn extend(&self, remote: &Remote, claim: &Claim) -> Result<Extension> {
+        let extension = remote.extend(claim).await?;
+        if extension != Extension::Lost || remote.inspect(&claim.name).await?.is_none() {
             return Ok(extension);
         }
-        sound.force_release(&claim.name, None).await?;
-        RecreatesByExtending.extend(sound, claim).await
+        remote.force_release(&claim.name, None).await?;
+        RecreatesByExtending.extend(remote, claim).await
     }
 }
 
-/// It moves the record's end, whoever owns it.
+/// An extension updates the expiry without checking the owner.
 #[derive(Clone, Default)]
-struct ExtendsForAnybody;
+struct IgnoresTheOwnerOnAnExtension;
 
 #[async_trait]
-impl Flaw for ExtendsForAnybody {
-    async fn extend(&self, sound: &Remote, claim: &Claim) -> Result<Extension> {
-        let is_held = sound.inspect(&claim.name).await?.is_some();
-        let extension = sound.extend(claim).await?;
+impl Flaw for IgnoresTheOwnerOnAnExtension {
+    async fn extend(&self, remote: &Remote, claim: &Claim) -> Result<Extension> {
+        let is_held = remote.inspect(&claim.name).await?.is_some();
+        let extension = remote.extend(claim).await?;
         Ok(if is_held && extension == Extension::Lost { Extension::extended(claim.ttl) } else { extension })
     }
 }
 
-/// What was sent stays in a queue for a while, and the release of an unsure claim leaves nothing to stop it.
+/// Requests wait in a send queue, and the release of an in-doubt claim leaves no tombstone to reject them.
 #[derive(Clone, Default)]
-struct LandsAfterTheRelease;
+struct AcquiresAfterTheRelease;
 
 #[async_trait]
-impl Flaw for LandsAfterTheRelease {
-    async fn try_acquire(&self, sound: &Remote, claim: &Claim) -> Result<Attempt> {
-        let (sound, claim) = (sound.clone(), claim.clone());
-        let landing = tokio::spawn(async move {
+impl Flaw for AcquiresAfterTheRelease {
+    async fn try_acquire(&self, remote: &Remote, claim: &Claim) -> Result<Attempt> {
+        let (remote, claim) = (remote.clone(), claim.clone());
+        let delayed = tokio::spawn(async move {
             sleep(Duration::from_millis(20)).await;
-            sound.try_acquire(&claim).await
+            remote.try_acquire(&claim).await
         });
-        landing.await.expect("memory does not panic")
+        delayed.await.expect("the memory backend does not panic")
     }
 
-    async fn release(&self, sound: &Remote, claim: &Claim) -> Result<Release> {
-        sound.release(&without_doubt(claim)).await
-    }
-}
-
-/// One connection keeps the order of its requests, and usually there is only one.
-#[derive(Clone, Default)]
-struct LeavesNoDeadMark;
-
-#[async_trait]
-impl Flaw for LeavesNoDeadMark {
-    async fn release(&self, sound: &Remote, claim: &Claim) -> Result<Release> {
-        sound.release(&without_doubt(claim)).await
+    async fn release(&self, remote: &Remote, claim: &Claim) -> Result<Release> {
+        remote.release(&without_doubt(claim)).await
     }
 }
 
-/// It reads the record, and replaces it if it is still the same. If not, it assumes that somebody else has the lock.
+/// It relies on the order of requests within a connection, since there is usually only one connection.
 #[derive(Clone, Default)]
-struct TakesAnotherExtensionForALoss(Notes<u64>);
+struct LeavesNoTombstone;
 
 #[async_trait]
-impl Flaw for TakesAnotherExtensionForALoss {
-    async fn extend(&self, sound: &Remote, claim: &Claim) -> Result<Extension> {
-        let version = *self.0.now();
-        sound.inspect(&claim.name).await?;
-        if *self.0.now() != version {
+impl Flaw for LeavesNoTombstone {
+    async fn release(&self, remote: &Remote, claim: &Claim) -> Result<Release> {
+        remote.release(&without_doubt(claim)).await
+    }
+}
+
+/// It extends with a compare-and-swap, and assumes that any conflict means that another client has the lock.
+#[derive(Clone, Default)]
+struct ReportsAConcurrentExtensionAsLost(SharedState<u64>);
+
+#[async_trait]
+impl Flaw for ReportsAConcurrentExtensionAsLost {
+    async fn extend(&self, remote: &Remote, claim: &Claim) -> Result<Extension> {
+        let version = *self.0.lock();
+        remote.inspect(&claim.name).await?;
+        if *self.0.lock() != version {
             return Ok(Extension::Lost);
         }
-        *self.0.now() += 1;
-        sound.extend(claim).await
+        *self.0.lock() += 1;
+        remote.extend(claim).await
     }
 }

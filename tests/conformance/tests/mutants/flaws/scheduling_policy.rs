@@ -12,43 +12,43 @@ use crate::remote::Remote;
 
 mutants! {
     WaitsForTheLock: "9_no_policy::a_refusal_does_not_wait_for_the_lock",
-    AsksOnItsOwn: "9_no_policy::a_waiter_gets_nothing_without_asking_again",
-    ExtendsOnItsOwn: "9_no_policy::an_idle_backend_extends_nothing",
-    NeedsARuntimeToBeMade: "9_no_policy::a_backend_can_be_made_and_dropped_outside_any_runtime",
-    PromisesWhatItFindsOut: "9_no_policy::every_instance_promises_the_same",
+    RetriesInTheBackground: "9_no_policy::a_waiter_gets_nothing_without_asking_again",
+    ExtendsInTheBackground: "9_no_policy::an_idle_backend_extends_nothing",
+    RequiresARuntimeAtConstruction: "9_no_policy::a_backend_can_be_made_and_dropped_outside_any_runtime",
+    ReportsCapabilitiesPerServer: "9_no_policy::every_instance_promises_the_same",
 }
 
-/// A blocking call of the service, with a limit of ten seconds.
+/// It uses the service's blocking acquire, with a timeout of ten seconds.
 #[derive(Clone, Default)]
 struct WaitsForTheLock;
 
 #[async_trait]
 impl Flaw for WaitsForTheLock {
-    async fn try_acquire(&self, sound: &Remote, claim: &Claim) -> Result<Attempt> {
+    async fn try_acquire(&self, remote: &Remote, claim: &Claim) -> Result<Attempt> {
         for _ in 0..100 {
-            if let granted @ Attempt::Granted(_) = sound.try_acquire(claim).await? {
+            if let granted @ Attempt::Granted(_) = remote.try_acquire(claim).await? {
                 return Ok(granted);
             }
             sleep(Duration::from_millis(100)).await;
         }
-        sound.try_acquire(claim).await
+        remote.try_acquire(claim).await
     }
 }
 
-/// A client of the service that goes on asking for whoever is in its queue.
+/// Its client library keeps retrying for every queued claim.
 #[derive(Clone, Default)]
-struct AsksOnItsOwn;
+struct RetriesInTheBackground;
 
 #[async_trait]
-impl Flaw for AsksOnItsOwn {
-    async fn try_acquire(&self, sound: &Remote, claim: &Claim) -> Result<Attempt> {
-        let attempt = sound.try_acquire(claim).await?;
+impl Flaw for RetriesInTheBackground {
+    async fn try_acquire(&self, remote: &Remote, claim: &Claim) -> Result<Attempt> {
+        let attempt = remote.try_acquire(claim).await?;
         if matches!(attempt, Attempt::Contended(_)) && claim.may_queue {
-            let (sound, claim) = (sound.clone(), claim.clone());
+            let (remote, claim) = (remote.clone(), claim.clone());
             tokio::spawn(async move {
                 for _ in 0..10 {
                     sleep(claim.ttl / 3).await;
-                    let _ = sound.try_acquire(&claim).await;
+                    let _ = remote.try_acquire(&claim).await;
                 }
             });
         }
@@ -56,18 +56,18 @@ impl Flaw for AsksOnItsOwn {
     }
 }
 
-/// A client of the service that keeps its sessions alive.
+/// Its client library keeps sessions alive automatically.
 #[derive(Clone, Default)]
-struct ExtendsOnItsOwn;
+struct ExtendsInTheBackground;
 
 #[async_trait]
-impl Flaw for ExtendsOnItsOwn {
-    async fn try_acquire(&self, sound: &Remote, claim: &Claim) -> Result<Attempt> {
-        let attempt = sound.try_acquire(claim).await?;
+impl Flaw for ExtendsInTheBackground {
+    async fn try_acquire(&self, remote: &Remote, claim: &Claim) -> Result<Attempt> {
+        let attempt = remote.try_acquire(claim).await?;
         if matches!(attempt, Attempt::Granted(_)) {
-            let (sound, claim) = (sound.clone(), claim.clone());
+            let (remote, claim) = (remote.clone(), claim.clone());
             tokio::spawn(async move {
-                while let Ok(Extension::Extended { .. }) = sound.extend(&claim).await {
+                while let Ok(Extension::Extended { .. }) = remote.extend(&claim).await {
                     sleep(claim.ttl / 3).await;
                 }
             });
@@ -76,36 +76,36 @@ impl Flaw for ExtendsOnItsOwn {
     }
 }
 
-/// Its connections belong to the runtime that it was made on.
+/// Its connections belong to the runtime on which it was constructed.
 #[derive(Clone, Default)]
-struct NeedsARuntimeToBeMade(Option<Handle>);
+struct RequiresARuntimeAtConstruction(Option<Handle>);
 
 #[async_trait]
-impl Flaw for NeedsARuntimeToBeMade {
-    fn opened(&self) -> Self {
+impl Flaw for RequiresARuntimeAtConstruction {
+    fn new_instance(&self) -> Self {
         Self(Handle::try_current().ok())
     }
 
-    async fn try_acquire(&self, sound: &Remote, claim: &Claim) -> Result<Attempt> {
+    async fn try_acquire(&self, remote: &Remote, claim: &Claim) -> Result<Attempt> {
         match &self.0 {
-            Some(_) => sound.try_acquire(claim).await,
+            Some(_) => remote.try_acquire(claim).await,
             None => Err(Error::new(ErrorKind::Unavailable, "there was no runtime to connect on")),
         }
     }
 }
 
-/// Its limits are those of the server that it has reached.
+/// It declares the limits of whichever server it has connected to.
 #[derive(Clone, Default)]
-struct PromisesWhatItFindsOut(Arc<AtomicU32>, Duration);
+struct ReportsCapabilitiesPerServer(Arc<AtomicU32>, Duration);
 
-impl Flaw for PromisesWhatItFindsOut {
-    fn opened(&self) -> Self {
-        let found = self.0.fetch_add(1, Ordering::Relaxed);
-        Self(Arc::clone(&self.0), Duration::from_millis(10) * (found + 1))
+impl Flaw for ReportsCapabilitiesPerServer {
+    fn new_instance(&self) -> Self {
+        let server = self.0.fetch_add(1, Ordering::Relaxed);
+        Self(Arc::clone(&self.0), Duration::from_millis(10) * (server + 1))
     }
 
-    fn promises(&self, mut sound: Capabilities) -> Capabilities {
-        sound.ttl_min = self.1;
-        sound
+    fn capabilities(&self, mut capabilities: Capabilities) -> Capabilities {
+        capabilities.ttl_min = self.1;
+        capabilities
     }
 }

@@ -7,7 +7,7 @@ use lock_core::{
 };
 use tokio::time::Instant;
 
-use crate::mutant::{Flaw, Notes, mutants};
+use crate::mutant::{Flaw, SharedState, mutants};
 use crate::remote::Remote;
 
 mutants! {
@@ -36,8 +36,8 @@ fn changed(claim: &Claim, change: impl FnOnce(&mut Claim)) -> Claim {
     claim
 }
 
-async fn is_shared(sound: &Remote, name: &LockName) -> Result<bool> {
-    Ok(sound.inspect(name).await?.is_some_and(|holder| holder.mode == Mode::Shared))
+async fn is_shared(remote: &Remote, name: &LockName) -> Result<bool> {
+    Ok(remote.inspect(name).await?.is_some_and(|holder| holder.mode == Mode::Shared))
 }
 
 /// Changes the fencing token of a grant.
@@ -52,9 +52,9 @@ struct HidesReadersFromWriters;
 
 #[async_trait]
 impl Flaw for HidesReadersFromWriters {
-    async fn try_acquire_shared(&self, sound: &Remote, claim: &Claim) -> Result<Attempt> {
+    async fn try_acquire_shared(&self, remote: &Remote, claim: &Claim) -> Result<Attempt> {
         let name = LockName::new(format!("{}/readers", claim.name))?;
-        sound.try_acquire_shared(&changed(claim, |claim| claim.name = name)).await
+        remote.try_acquire_shared(&changed(claim, |claim| claim.name = name)).await
     }
 }
 
@@ -63,8 +63,8 @@ struct TreatsReadersAsWriters;
 
 #[async_trait]
 impl Flaw for TreatsReadersAsWriters {
-    async fn try_acquire_shared(&self, sound: &Remote, claim: &Claim) -> Result<Attempt> {
-        sound.try_acquire(&changed(claim, |claim| claim.mode = Mode::Exclusive)).await
+    async fn try_acquire_shared(&self, remote: &Remote, claim: &Claim) -> Result<Attempt> {
+        remote.try_acquire(&changed(claim, |claim| claim.mode = Mode::Exclusive)).await
     }
 }
 
@@ -73,10 +73,10 @@ struct FreesTheLockWithTheFirstReader;
 
 #[async_trait]
 impl Flaw for FreesTheLockWithTheFirstReader {
-    async fn release(&self, sound: &Remote, claim: &Claim) -> Result<Release> {
-        let release = sound.release(claim).await?;
+    async fn release(&self, remote: &Remote, claim: &Claim) -> Result<Release> {
+        let release = remote.release(claim).await?;
         if claim.mode == Mode::Shared && release == Release::Released {
-            sound.force_release(&claim.name, None).await?;
+            remote.force_release(&claim.name, None).await?;
         }
         Ok(release)
     }
@@ -88,10 +88,10 @@ struct ReleasesWithoutReadingTheLock;
 
 #[async_trait]
 impl Flaw for ReleasesWithoutReadingTheLock {
-    async fn release(&self, sound: &Remote, claim: &Claim) -> Result<Release> {
-        let release = sound.release(claim).await?;
-        if claim.mode == Mode::Shared && !is_shared(sound, &claim.name).await? {
-            sound.force_release(&claim.name, None).await?;
+    async fn release(&self, remote: &Remote, claim: &Claim) -> Result<Release> {
+        let release = remote.release(claim).await?;
+        if claim.mode == Mode::Shared && !is_shared(remote, &claim.name).await? {
+            remote.force_release(&claim.name, None).await?;
         }
         Ok(release)
     }
@@ -99,39 +99,39 @@ impl Flaw for ReleasesWithoutReadingTheLock {
 
 /// Each reader overwrites the expiry of the whole lock.
 #[derive(Clone, Default)]
-struct ExpiresAllWithTheNewestReader(Notes<HashMap<LockName, Instant>>);
+struct ExpiresAllWithTheNewestReader(SharedState<HashMap<LockName, Instant>>);
 
 #[async_trait]
 impl Flaw for ExpiresAllWithTheNewestReader {
-    async fn try_acquire(&self, sound: &Remote, claim: &Claim) -> Result<Attempt> {
-        let has_expired = self.0.now().get(&claim.name).is_some_and(|expiry| *expiry <= Instant::now());
-        if has_expired && is_shared(sound, &claim.name).await? {
-            sound.force_release(&claim.name, None).await?;
+    async fn try_acquire(&self, remote: &Remote, claim: &Claim) -> Result<Attempt> {
+        let has_expired = self.0.lock().get(&claim.name).is_some_and(|expiry| *expiry <= Instant::now());
+        if has_expired && is_shared(remote, &claim.name).await? {
+            remote.force_release(&claim.name, None).await?;
         }
         if claim.mode == Mode::Shared {
-            self.0.now().insert(claim.name.clone(), Instant::now() + claim.ttl);
+            self.0.lock().insert(claim.name.clone(), Instant::now() + claim.ttl);
         }
-        sound.try_acquire(claim).await
+        remote.try_acquire(claim).await
     }
 }
 
 /// An extension renews every reader, including dead ones.
 #[derive(Clone, Default)]
-struct ExtendsAllReaders(Notes<Vec<Claim>>);
+struct ExtendsAllReaders(SharedState<Vec<Claim>>);
 
 #[async_trait]
 impl Flaw for ExtendsAllReaders {
-    async fn try_acquire_shared(&self, sound: &Remote, claim: &Claim) -> Result<Attempt> {
-        self.0.now().push(claim.clone());
-        sound.try_acquire_shared(claim).await
+    async fn try_acquire_shared(&self, remote: &Remote, claim: &Claim) -> Result<Attempt> {
+        self.0.lock().push(claim.clone());
+        remote.try_acquire_shared(claim).await
     }
 
-    async fn extend(&self, sound: &Remote, claim: &Claim) -> Result<Extension> {
-        let readers = self.0.now().clone();
+    async fn extend(&self, remote: &Remote, claim: &Claim) -> Result<Extension> {
+        let readers = self.0.lock().clone();
         for reader in readers.iter().filter(|reader| reader.name == claim.name) {
-            sound.extend(reader).await?;
+            remote.extend(reader).await?;
         }
-        sound.extend(claim).await
+        remote.extend(claim).await
     }
 }
 
@@ -141,10 +141,10 @@ struct KeepsTheLongestTtl;
 
 #[async_trait]
 impl Flaw for KeepsTheLongestTtl {
-    async fn release(&self, sound: &Remote, claim: &Claim) -> Result<Release> {
-        let release = sound.release(claim).await?;
-        if release == Release::Released && is_shared(sound, &claim.name).await? {
-            sound.try_acquire_shared(&changed(claim, |claim| claim.owner = OwnerId::random())).await?;
+    async fn release(&self, remote: &Remote, claim: &Claim) -> Result<Release> {
+        let release = remote.release(claim).await?;
+        if release == Release::Released && is_shared(remote, &claim.name).await? {
+            remote.try_acquire_shared(&changed(claim, |claim| claim.owner = OwnerId::random())).await?;
         }
         Ok(release)
     }
@@ -152,34 +152,38 @@ impl Flaw for KeepsTheLongestTtl {
 
 /// A force-release leaves the list of readers, and an extension reads only that.
 #[derive(Clone, Default)]
-struct ExtendsWithoutReadingTheLock(Notes<HashSet<String>>);
+struct ExtendsWithoutReadingTheLock(SharedState<HashSet<String>>);
 
 #[async_trait]
 impl Flaw for ExtendsWithoutReadingTheLock {
-    async fn force_release(&self, sound: &Remote, name: &LockName, only: Option<FencingToken>) -> Result<Release> {
-        let readers = sound.holders(name).await?.into_iter().filter(|holder| holder.mode == Mode::Shared);
-        self.0.now().extend(readers.map(|reader| reader.owner));
-        sound.force_release(name, only).await
+    async fn force_release(&self, remote: &Remote, name: &LockName, only: Option<FencingToken>) -> Result<Release> {
+        let readers = remote.holders(name).await?.into_iter().filter(|holder| holder.mode == Mode::Shared);
+        self.0.lock().extend(readers.map(|reader| reader.owner));
+        remote.force_release(name, only).await
     }
 
-    async fn extend(&self, sound: &Remote, claim: &Claim) -> Result<Extension> {
-        let is_listed = self.0.now().contains(&claim.owner.to_string());
-        if is_listed { Ok(Extension::extended(claim.ttl)) } else { sound.extend(claim).await }
+    async fn extend(&self, remote: &Remote, claim: &Claim) -> Result<Extension> {
+        let is_listed = self.0.lock().contains(&claim.owner.to_string());
+        if is_listed { Ok(Extension::extended(claim.ttl)) } else { remote.extend(claim).await }
     }
 }
 
-/// That list counts again as soon as the lock is shared again.
+/// A force-release leaves the list of readers, which becomes valid again when the lock is next shared.
 #[derive(Clone, Default)]
 struct ReusesStaleReaders(ExtendsWithoutReadingTheLock);
 
 #[async_trait]
 impl Flaw for ReusesStaleReaders {
-    async fn force_release(&self, sound: &Remote, name: &LockName, only: Option<FencingToken>) -> Result<Release> {
-        self.0.force_release(sound, name, only).await
+    async fn force_release(&self, remote: &Remote, name: &LockName, only: Option<FencingToken>) -> Result<Release> {
+        self.0.force_release(remote, name, only).await
     }
 
-    async fn extend(&self, sound: &Remote, claim: &Claim) -> Result<Extension> {
-        if is_shared(sound, &claim.name).await? { self.0.extend(sound, claim).await } else { sound.extend(claim).await }
+    async fn extend(&self, remote: &Remote, claim: &Claim) -> Result<Extension> {
+        if is_shared(remote, &claim.name).await? {
+            self.0.extend(remote, claim).await
+        } else {
+            remote.extend(claim).await
+        }
     }
 }
 
@@ -188,8 +192,8 @@ struct LeavesNoTombstoneForAReader;
 
 #[async_trait]
 impl Flaw for LeavesNoTombstoneForAReader {
-    async fn release(&self, sound: &Remote, claim: &Claim) -> Result<Release> {
-        sound.release(&changed(claim, |claim| claim.unsure &= claim.mode == Mode::Exclusive)).await
+    async fn release(&self, remote: &Remote, claim: &Claim) -> Result<Release> {
+        remote.release(&changed(claim, |claim| claim.unsure &= claim.mode == Mode::Exclusive)).await
     }
 }
 
@@ -199,8 +203,8 @@ struct DoesNotRecordAReadersToken;
 
 #[async_trait]
 impl Flaw for DoesNotRecordAReadersToken {
-    async fn try_acquire_shared(&self, sound: &Remote, claim: &Claim) -> Result<Attempt> {
-        with_token(sound.try_acquire_shared(claim).await?, |token| token + 1)
+    async fn try_acquire_shared(&self, remote: &Remote, claim: &Claim) -> Result<Attempt> {
+        with_token(remote.try_acquire_shared(claim).await?, |token| token + 1)
     }
 }
 
@@ -210,26 +214,26 @@ struct CountsReadersFromOne;
 
 #[async_trait]
 impl Flaw for CountsReadersFromOne {
-    async fn try_acquire_shared(&self, sound: &Remote, claim: &Claim) -> Result<Attempt> {
-        let attempt = sound.try_acquire_shared(claim).await?;
-        let count = sound.holders(&claim.name).await?.len();
+    async fn try_acquire_shared(&self, remote: &Remote, claim: &Claim) -> Result<Attempt> {
+        let attempt = remote.try_acquire_shared(claim).await?;
+        let count = remote.holders(&claim.name).await?.len();
         with_token(attempt, |_| count as u64)
     }
 }
 
-/// It does not know shared locks, and grants an exclusive one instead.
+/// It does not support shared locks, and grants an exclusive one instead.
 #[derive(Clone, Default)]
 struct ForwardsToTryAcquire;
 
 #[async_trait]
 impl Flaw for ForwardsToTryAcquire {
-    fn promises(&self, mut sound: Capabilities) -> Capabilities {
-        sound.can_share = false;
-        sound
+    fn capabilities(&self, mut capabilities: Capabilities) -> Capabilities {
+        capabilities.can_share = false;
+        capabilities
     }
 
-    async fn try_acquire_shared(&self, sound: &Remote, claim: &Claim) -> Result<Attempt> {
-        TreatsReadersAsWriters.try_acquire_shared(sound, claim).await
+    async fn try_acquire_shared(&self, remote: &Remote, claim: &Claim) -> Result<Attempt> {
+        TreatsReadersAsWriters.try_acquire_shared(remote, claim).await
     }
 }
 
@@ -239,8 +243,8 @@ struct ShowsOnlyOneReader;
 
 #[async_trait]
 impl Flaw for ShowsOnlyOneReader {
-    async fn holders(&self, sound: &Remote, name: &LockName) -> Result<Vec<Holder>> {
-        sound.inspect(name).await.map(Vec::from_iter)
+    async fn holders(&self, remote: &Remote, name: &LockName) -> Result<Vec<Holder>> {
+        remote.inspect(name).await.map(Vec::from_iter)
     }
 }
 
@@ -249,10 +253,10 @@ struct ListsEveryReader;
 
 #[async_trait]
 impl Flaw for ListsEveryReader {
-    async fn list(&self, sound: &Remote, prefix: &str, after: Option<&LockName>) -> Result<Page<Holder>> {
-        let mut page = sound.list(prefix, after).await?;
+    async fn list(&self, remote: &Remote, prefix: &str, after: Option<&LockName>) -> Result<Page<Holder>> {
+        let mut page = remote.list(prefix, after).await?;
         for first in std::mem::take(&mut page.items) {
-            page.items.extend(sound.holders(&first.name).await?);
+            page.items.extend(remote.holders(&first.name).await?);
         }
         Ok(page)
     }
@@ -263,9 +267,9 @@ struct ForceReleasesOnlyTheFirstReader;
 
 #[async_trait]
 impl Flaw for ForceReleasesOnlyTheFirstReader {
-    async fn force_release(&self, sound: &Remote, name: &LockName, only: Option<FencingToken>) -> Result<Release> {
-        let first = sound.inspect(name).await?.and_then(|holder| holder.token);
-        sound.force_release(name, only.or(first)).await
+    async fn force_release(&self, remote: &Remote, name: &LockName, only: Option<FencingToken>) -> Result<Release> {
+        let first = remote.inspect(name).await?.and_then(|holder| holder.token);
+        remote.force_release(name, only.or(first)).await
     }
 }
 
@@ -274,8 +278,8 @@ struct ForceReleasesAllReadersForOneToken;
 
 #[async_trait]
 impl Flaw for ForceReleasesAllReadersForOneToken {
-    async fn force_release(&self, sound: &Remote, name: &LockName, only: Option<FencingToken>) -> Result<Release> {
-        let has_token = sound.holders(name).await?.iter().any(|holder| holder.token == only);
-        sound.force_release(name, only.filter(|_| !has_token)).await
+    async fn force_release(&self, remote: &Remote, name: &LockName, only: Option<FencingToken>) -> Result<Release> {
+        let has_token = remote.holders(name).await?.iter().any(|holder| holder.token == only);
+        remote.force_release(name, only.filter(|_| !has_token)).await
     }
 }

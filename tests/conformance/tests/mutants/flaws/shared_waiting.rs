@@ -6,7 +6,7 @@ use lock_core::{
     Attempt, Backend, Claim, Contention, Extension, LockName, Mode, OwnerId, Release, Result, Watching, async_trait,
 };
 
-use crate::mutant::{Flaw, Notes, mutants};
+use crate::mutant::{Flaw, SharedState, mutants};
 use crate::remote::Remote;
 
 mutants! {
@@ -23,28 +23,28 @@ struct IgnoresAWaitingWriter;
 
 #[async_trait]
 impl Flaw for IgnoresAWaitingWriter {
-    async fn try_acquire(&self, sound: &Remote, claim: &Claim) -> Result<Attempt> {
+    async fn try_acquire(&self, remote: &Remote, claim: &Claim) -> Result<Attempt> {
         let mut claim = claim.clone();
-        claim.may_queue &= sound.inspect(&claim.name).await?.is_none_or(|holder| holder.mode == Mode::Exclusive);
-        sound.try_acquire(&claim).await
+        claim.may_queue &= remote.inspect(&claim.name).await?.is_none_or(|holder| holder.mode == Mode::Exclusive);
+        remote.try_acquire(&claim).await
     }
 }
 
 /// Records the lock of each waiting writer.
 #[derive(Clone, Default)]
-struct WaitingWriters(Notes<HashMap<OwnerId, LockName>>);
+struct WaitingWriters(SharedState<HashMap<OwnerId, LockName>>);
 
 impl WaitingWriters {
     fn block(&self, claim: &Claim) -> bool {
-        claim.mode == Mode::Shared && self.0.now().values().any(|name| *name == claim.name)
+        claim.mode == Mode::Shared && self.0.lock().values().any(|name| *name == claim.name)
     }
 
-    async fn try_acquire(&self, sound: &Remote, claim: &Claim) -> Result<Attempt> {
-        let attempt = sound.try_acquire(claim).await?;
+    async fn try_acquire(&self, remote: &Remote, claim: &Claim) -> Result<Attempt> {
+        let attempt = remote.try_acquire(claim).await?;
         if claim.mode == Mode::Exclusive && claim.may_queue && matches!(attempt, Attempt::Contended(_)) {
-            self.0.now().insert(claim.owner, claim.name.clone());
+            self.0.lock().insert(claim.owner, claim.name.clone());
         } else {
-            self.0.now().remove(&claim.owner);
+            self.0.lock().remove(&claim.owner);
         }
         Ok(attempt)
     }
@@ -55,12 +55,12 @@ struct StopsExtensionsForAWaitingWriter(WaitingWriters);
 
 #[async_trait]
 impl Flaw for StopsExtensionsForAWaitingWriter {
-    async fn try_acquire(&self, sound: &Remote, claim: &Claim) -> Result<Attempt> {
-        self.0.try_acquire(sound, claim).await
+    async fn try_acquire(&self, remote: &Remote, claim: &Claim) -> Result<Attempt> {
+        self.0.try_acquire(remote, claim).await
     }
 
-    async fn extend(&self, sound: &Remote, claim: &Claim) -> Result<Extension> {
-        if self.0.block(claim) { Ok(Extension::Lost) } else { sound.extend(claim).await }
+    async fn extend(&self, remote: &Remote, claim: &Claim) -> Result<Extension> {
+        if self.0.block(claim) { Ok(Extension::Lost) } else { remote.extend(claim).await }
     }
 }
 
@@ -69,9 +69,9 @@ struct KeepsTheEntryOfAWriterThatGaveUp;
 
 #[async_trait]
 impl Flaw for KeepsTheEntryOfAWriterThatGaveUp {
-    async fn release(&self, sound: &Remote, claim: &Claim) -> Result<Release> {
-        let has_readers = sound.inspect(&claim.name).await?.is_some_and(|holder| holder.mode == Mode::Shared);
-        if has_readers && claim.mode == Mode::Exclusive { Ok(Release::NotHeld) } else { sound.release(claim).await }
+    async fn release(&self, remote: &Remote, claim: &Claim) -> Result<Release> {
+        let has_readers = remote.inspect(&claim.name).await?.is_some_and(|holder| holder.mode == Mode::Shared);
+        if has_readers && claim.mode == Mode::Exclusive { Ok(Release::NotHeld) } else { remote.release(claim).await }
     }
 }
 
@@ -81,22 +81,22 @@ struct WaitsForALaterWriter(WaitingWriters);
 
 #[async_trait]
 impl Flaw for WaitsForALaterWriter {
-    async fn try_acquire(&self, sound: &Remote, claim: &Claim) -> Result<Attempt> {
+    async fn try_acquire(&self, remote: &Remote, claim: &Claim) -> Result<Attempt> {
         if self.0.block(claim) {
             return Ok(Attempt::Contended(Contention::new()));
         }
-        self.0.try_acquire(sound, claim).await
+        self.0.try_acquire(remote, claim).await
     }
 }
 
 #[derive(Clone, Default)]
-struct NotifiesOnlyOneReader(Notes<HashSet<LockName>>);
+struct NotifiesOnlyOneReader(SharedState<HashSet<LockName>>);
 
 #[async_trait]
 impl Flaw for NotifiesOnlyOneReader {
-    async fn watch(&self, sound: &Remote, claim: &Claim, what: Watching) {
-        sound.watch(claim, what).await;
-        if claim.mode == Mode::Shared && !self.0.now().insert(claim.name.clone()) {
+    async fn watch(&self, remote: &Remote, claim: &Claim, what: Watching) {
+        remote.watch(claim, what).await;
+        if claim.mode == Mode::Shared && !self.0.lock().insert(claim.name.clone()) {
             pending().await
         }
     }

@@ -1,4 +1,4 @@
-//! A token is not above all those before it.
+//! Fencing tokens do not increase strictly, or the backend reports a wrong one.
 use std::collections::HashMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -9,24 +9,24 @@ use lock_core::{
     Restart, Result, async_trait,
 };
 
-use crate::mutant::{Flaw, Notes, mutants};
+use crate::mutant::{Flaw, SharedState, mutants};
 use crate::remote::Remote;
 
 mutants! {
-    GivesAConstantToken: "8_tokens::tokens_rise_from_grant_to_grant",
+    ReturnsAConstantToken: "8_tokens::tokens_rise_from_grant_to_grant",
     CountsInEachClient: "8_tokens::tokens_rise_from_grant_to_grant",
-    CountsInARecordThatExpires: "8_tokens::tokens_rise_when_a_lease_ran_out",
-    CountsInARecordThatIsForced: "8_tokens::tokens_rise_when_a_lock_was_taken_away",
-    CountsOwnersAndNotGrants: "8_tokens::tokens_rise_when_a_claim_comes_back_after_its_end",
-    TakesARevisionForAToken: "8_tokens::extending_keeps_the_token",
+    LosesTheCounterOnExpiry: "8_tokens::tokens_rise_when_a_lease_ran_out",
+    LosesTheCounterOnAForceRelease: "8_tokens::tokens_rise_when_a_lock_was_taken_away",
+    ReusesAnOwnersToken: "8_tokens::tokens_rise_when_a_claim_comes_back_after_its_end",
+    UsesTheLatestRevisionAsTheToken: "8_tokens::extending_keeps_the_token",
     IgnoresTheTokenSeen: "8_tokens::a_grant_is_above_the_highest_token_seen",
     ForgetsTheTokenSeen: "8_tokens::a_grant_is_above_the_highest_token_seen",
     ShowsTheNextToken: "8_tokens::the_holder_is_shown_with_its_token",
     RefusesWithTheNextToken: "8_tokens::a_refusal_tells_of_no_token_that_nobody_was_granted",
-    CountsAnewAfterARestart: "8_tokens::tokens_rise_over_a_restart",
+    ResetsTheCounterOnARestart: "8_tokens::tokens_rise_over_a_restart",
 }
 
-/// The attempt, with another token if it is granted.
+/// Changes the fencing token if the attempt was granted.
 fn with_token(attempt: Attempt, token: impl FnOnce(u64) -> u64) -> Result<Attempt> {
     Ok(match attempt {
         Attempt::Granted(mut grant) => {
@@ -37,38 +37,38 @@ fn with_token(attempt: Attempt, token: impl FnOnce(u64) -> u64) -> Result<Attemp
     })
 }
 
-/// The trait wants one, and the service has none.
+/// The trait requires a token, and the service provides none.
 #[derive(Clone, Default)]
-struct GivesAConstantToken;
+struct ReturnsAConstantToken;
 
 #[async_trait]
-impl Flaw for GivesAConstantToken {
-    async fn try_acquire(&self, sound: &Remote, claim: &Claim) -> Result<Attempt> {
-        with_token(sound.try_acquire(claim).await?, |_| 1)
+impl Flaw for ReturnsAConstantToken {
+    async fn try_acquire(&self, remote: &Remote, claim: &Claim) -> Result<Attempt> {
+        with_token(remote.try_acquire(claim).await?, |_| 1)
     }
 }
 
-/// Each instance has a counter of its own.
+/// Each instance has its own counter.
 #[derive(Clone, Default)]
-struct CountsInEachClient(Notes<HashMap<OwnerId, u64>>);
+struct CountsInEachClient(SharedState<HashMap<OwnerId, u64>>);
 
 #[async_trait]
 impl Flaw for CountsInEachClient {
-    fn opened(&self) -> Self {
+    fn new_instance(&self) -> Self {
         Self::default()
     }
 
-    async fn try_acquire(&self, sound: &Remote, claim: &Claim) -> Result<Attempt> {
-        let attempt = sound.try_acquire(claim).await?;
-        let mut counted = self.0.now();
+    async fn try_acquire(&self, remote: &Remote, claim: &Claim) -> Result<Attempt> {
+        let attempt = remote.try_acquire(claim).await?;
+        let mut counted = self.0.lock();
         let next = counted.len() as u64 + 1;
         with_token(attempt, |_| *counted.entry(claim.owner).or_insert(next))
     }
 }
 
-/// A counter for each name, which may get lost.
+/// One counter per name, which can be lost.
 #[derive(Clone, Default)]
-struct Counters(Notes<HashMap<LockName, Counter>>);
+struct Counters(SharedState<HashMap<LockName, Counter>>);
 
 #[derive(Clone, Default)]
 struct Counter {
@@ -78,9 +78,9 @@ struct Counter {
 }
 
 impl Counters {
-    /// Counts the owners of a name. The count may be lost with the grant.
-    fn counts(&self, claim: &Claim, outlives_its_grant: bool) -> u64 {
-        let mut counters = self.0.now();
+    /// Returns the number of owners that the name has had. The count may be lost when a grant ends.
+    fn token_for(&self, claim: &Claim, outlives_its_grant: bool) -> u64 {
+        let mut counters = self.0.lock();
         let counter = counters.entry(claim.name.clone()).or_default();
         if counter.owner != Some(claim.owner) {
             let before = if counter.outlives_its_grant { counter.count } else { 0 };
@@ -89,98 +89,98 @@ impl Counters {
         counter.count
     }
 
-    /// Says whether the count of this name outlives its grant.
+    /// Sets whether the name's counter outlives the current grant.
     fn set(&self, name: &LockName, outlives_its_grant: bool) {
-        self.0.now().entry(name.clone()).or_default().outlives_its_grant = outlives_its_grant;
+        self.0.lock().entry(name.clone()).or_default().outlives_its_grant = outlives_its_grant;
     }
 }
 
-/// The counter is part of the lock's record: a release leaves it there, and the record's end does not.
+/// The counter is part of the lock's record. It survives a release, but not the record's expiry.
 #[derive(Clone, Default)]
-struct CountsInARecordThatExpires(Counters);
+struct LosesTheCounterOnExpiry(Counters);
 
 #[async_trait]
-impl Flaw for CountsInARecordThatExpires {
-    async fn try_acquire(&self, sound: &Remote, claim: &Claim) -> Result<Attempt> {
-        with_token(sound.try_acquire(claim).await?, |_| self.0.counts(claim, false))
+impl Flaw for LosesTheCounterOnExpiry {
+    async fn try_acquire(&self, remote: &Remote, claim: &Claim) -> Result<Attempt> {
+        with_token(remote.try_acquire(claim).await?, |_| self.0.token_for(claim, false))
     }
 
-    async fn release(&self, sound: &Remote, claim: &Claim) -> Result<Release> {
+    async fn release(&self, remote: &Remote, claim: &Claim) -> Result<Release> {
         self.0.set(&claim.name, true);
-        sound.release(claim).await
+        remote.release(claim).await
     }
 
-    async fn force_release(&self, sound: &Remote, name: &LockName, only: Option<FencingToken>) -> Result<Release> {
+    async fn force_release(&self, remote: &Remote, name: &LockName, only: Option<FencingToken>) -> Result<Release> {
         self.0.set(name, true);
-        sound.force_release(name, only).await
+        remote.force_release(name, only).await
     }
 }
 
-/// The counter is part of the lock's record, and the operator deletes all of it.
+/// The counter is part of the lock's record, which a force-release deletes.
 #[derive(Clone, Default)]
-struct CountsInARecordThatIsForced(Counters);
+struct LosesTheCounterOnAForceRelease(Counters);
 
 #[async_trait]
-impl Flaw for CountsInARecordThatIsForced {
-    async fn try_acquire(&self, sound: &Remote, claim: &Claim) -> Result<Attempt> {
-        with_token(sound.try_acquire(claim).await?, |_| self.0.counts(claim, true))
+impl Flaw for LosesTheCounterOnAForceRelease {
+    async fn try_acquire(&self, remote: &Remote, claim: &Claim) -> Result<Attempt> {
+        with_token(remote.try_acquire(claim).await?, |_| self.0.token_for(claim, true))
     }
 
-    async fn force_release(&self, sound: &Remote, name: &LockName, only: Option<FencingToken>) -> Result<Release> {
+    async fn force_release(&self, remote: &Remote, name: &LockName, only: Option<FencingToken>) -> Result<Release> {
         self.0.set(name, false);
-        sound.force_release(name, only).await
+        remote.force_release(name, only).await
     }
 }
 
-/// The record's last revision instead of its first: it rises with each extension.
+/// It uses the record's latest revision instead of its first, so each extension increases the token.
 #[derive(Clone, Default)]
-struct TakesARevisionForAToken(Arc<AtomicU64>);
+struct UsesTheLatestRevisionAsTheToken(Arc<AtomicU64>);
 
 #[async_trait]
-impl Flaw for TakesARevisionForAToken {
-    async fn try_acquire(&self, sound: &Remote, claim: &Claim) -> Result<Attempt> {
-        with_token(sound.try_acquire(claim).await?, |token| token + self.0.load(Ordering::Relaxed))
+impl Flaw for UsesTheLatestRevisionAsTheToken {
+    async fn try_acquire(&self, remote: &Remote, claim: &Claim) -> Result<Attempt> {
+        with_token(remote.try_acquire(claim).await?, |token| token + self.0.load(Ordering::Relaxed))
     }
 
-    async fn extend(&self, sound: &Remote, claim: &Claim) -> Result<Extension> {
+    async fn extend(&self, remote: &Remote, claim: &Claim) -> Result<Extension> {
         self.0.fetch_add(1, Ordering::Relaxed);
-        sound.extend(claim).await
+        remote.extend(claim).await
     }
 }
 
-/// It counts on from its own counter.
+/// It increments its counter, and ignores the claim's `above`.
 #[derive(Clone, Default)]
 struct IgnoresTheTokenSeen;
 
 #[async_trait]
 impl Flaw for IgnoresTheTokenSeen {
-    async fn try_acquire(&self, sound: &Remote, claim: &Claim) -> Result<Attempt> {
+    async fn try_acquire(&self, remote: &Remote, claim: &Claim) -> Result<Attempt> {
         let mut claim = claim.clone();
         claim.above = None;
-        sound.try_acquire(&claim).await
+        remote.try_acquire(&claim).await
     }
 }
 
-/// It takes the larger of its counter and what was seen, and counts on from its counter.
+/// It returns a token greater than the claim's `above`, but does not advance its counter to that token.
 #[derive(Clone, Default)]
 struct ForgetsTheTokenSeen;
 
 #[async_trait]
 impl Flaw for ForgetsTheTokenSeen {
-    async fn try_acquire(&self, sound: &Remote, claim: &Claim) -> Result<Attempt> {
+    async fn try_acquire(&self, remote: &Remote, claim: &Claim) -> Result<Attempt> {
         let seen = claim.above.map_or(0, FencingToken::as_u64);
-        with_token(IgnoresTheTokenSeen.try_acquire(sound, claim).await?, |token| token.max(seen + 1))
+        with_token(IgnoresTheTokenSeen.try_acquire(remote, claim).await?, |token| token.max(seen + 1))
     }
 }
 
-/// It recognizes an owner, and gives it the same token again.
+/// It recognizes a previous owner, and returns the same token again.
 #[derive(Clone, Default)]
-struct CountsOwnersAndNotGrants(Notes<HashMap<OwnerId, u64>>);
+struct ReusesAnOwnersToken(SharedState<HashMap<OwnerId, u64>>);
 
 #[async_trait]
-impl Flaw for CountsOwnersAndNotGrants {
-    async fn try_acquire(&self, sound: &Remote, claim: &Claim) -> Result<Attempt> {
-        with_token(sound.try_acquire(claim).await?, |token| *self.0.now().entry(claim.owner).or_insert(token))
+impl Flaw for ReusesAnOwnersToken {
+    async fn try_acquire(&self, remote: &Remote, claim: &Claim) -> Result<Attempt> {
+        with_token(remote.try_acquire(claim).await?, |token| *self.0.lock().entry(claim.owner).or_insert(token))
     }
 }
 
@@ -190,8 +190,8 @@ struct RefusesWithTheNextToken;
 
 #[async_trait]
 impl Flaw for RefusesWithTheNextToken {
-    async fn try_acquire(&self, sound: &Remote, claim: &Claim) -> Result<Attempt> {
-        let mut attempt = sound.try_acquire(claim).await?;
+    async fn try_acquire(&self, remote: &Remote, claim: &Claim) -> Result<Attempt> {
+        let mut attempt = remote.try_acquire(claim).await?;
         if let Attempt::Contended(Contention { token: Some(token), .. }) = &mut attempt {
             *token = FencingToken::new(token.as_u64() + 1)?;
         }
@@ -205,8 +205,8 @@ struct ShowsTheNextToken;
 
 #[async_trait]
 impl Flaw for ShowsTheNextToken {
-    async fn inspect(&self, sound: &Remote, name: &LockName) -> Result<Option<Holder>> {
-        let mut holder = sound.inspect(name).await?;
+    async fn inspect(&self, remote: &Remote, name: &LockName) -> Result<Option<Holder>> {
+        let mut holder = remote.inspect(name).await?;
         if let Some(Holder { token: Some(token), .. }) = &mut holder {
             *token = FencingToken::new(token.as_u64() + 1)?;
         }
@@ -214,21 +214,21 @@ impl Flaw for ShowsTheNextToken {
     }
 }
 
-/// The counter is not on disk, and the capabilities say that it is.
+/// The counter is not persisted, although the capabilities declare that it is.
 #[derive(Clone, Default)]
-struct CountsAnewAfterARestart {
+struct ResetsTheCounterOnARestart {
     last: Arc<AtomicU64>,
     before_the_restart: Arc<AtomicU64>,
 }
 
 #[async_trait]
-impl Flaw for CountsAnewAfterARestart {
-    fn promises(&self, mut sound: Capabilities) -> Capabilities {
-        sound.restart = Restart::Tokens;
-        sound
+impl Flaw for ResetsTheCounterOnARestart {
+    fn capabilities(&self, mut capabilities: Capabilities) -> Capabilities {
+        capabilities.restart = Restart::Tokens;
+        capabilities
     }
 
-    fn behind(&self, service: Service) -> Service {
+    fn configure_service(&self, service: Service) -> Service {
         let flaw = self.clone();
         service.with_restart(move || {
             flaw.before_the_restart.store(flaw.last.load(Ordering::Relaxed), Ordering::Relaxed);
@@ -236,8 +236,8 @@ impl Flaw for CountsAnewAfterARestart {
         })
     }
 
-    async fn try_acquire(&self, sound: &Remote, claim: &Claim) -> Result<Attempt> {
-        with_token(sound.try_acquire(claim).await?, |token| {
+    async fn try_acquire(&self, remote: &Remote, claim: &Claim) -> Result<Attempt> {
+        with_token(remote.try_acquire(claim).await?, |token| {
             self.last.fetch_max(token, Ordering::Relaxed);
             token.saturating_sub(self.before_the_restart.load(Ordering::Relaxed)).max(1)
         })

@@ -1,4 +1,4 @@
-//! A watch sleeps through what it waits for.
+//! A watch misses the event that it waits for.
 use std::future::pending;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -11,83 +11,83 @@ use crate::mutant::{Flaw, mutants};
 use crate::remote::Remote;
 
 mutants! {
-    ListensWithoutLooking: "watching::a_free_lock_calls_at_once",
-    LooksOnce: "watching::a_release_calls_a_waiter",
-    ListensOnlyForReleases: "watching::taking_a_lock_away_calls_a_waiter",
-    LooksAndThenArms: "watching::no_release_is_missed",
-    EndsTheStreamOfAll: "watching::one_watch_given_up_leaves_the_others",
+    SubscribesWithoutReading: "watching::a_free_lock_calls_at_once",
+    ReadsWithoutSubscribing: "watching::a_release_calls_a_waiter",
+    MissesAForceRelease: "watching::taking_a_lock_away_calls_a_waiter",
+    ReadsBeforeSubscribing: "watching::no_release_is_missed",
+    ClosesTheSharedStream: "watching::one_watch_given_up_leaves_the_others",
     WatchesOnlyTheLock: "watching::a_place_that_is_gone_calls_at_once",
-    ArmsForOneRelease: "watching::the_next_in_the_queue_is_called",
-    SleepsOnWithoutAConnection: "watching::a_watch_whose_connection_broke_does_not_sleep_on",
-    ListensWithoutLooking: "watching::a_holder_without_a_grant_is_called_at_once",
-    TellsNoLoss: "watching::a_holder_is_called_when_its_lock_is_taken_away",
+    SubscribesToOneRelease: "watching::the_next_in_the_queue_is_called",
+    LosesTheSubscriptionOnAReconnect: "watching::a_watch_whose_connection_broke_does_not_sleep_on",
+    SubscribesWithoutReading: "watching::a_holder_without_a_grant_is_called_at_once",
+    NeverNotifiesAHolder: "watching::a_holder_is_called_when_its_lock_is_taken_away",
 }
 
-/// Whether a watch would return at once.
-async fn calls_at_once(sound: &Remote, claim: &Claim, what: Watching) -> bool {
-    timeout(Duration::ZERO, sound.watch(claim, what)).await.is_ok()
+/// Returns whether a watch would return immediately.
+async fn returns_immediately(remote: &Remote, claim: &Claim, what: Watching) -> bool {
+    timeout(Duration::ZERO, remote.watch(claim, what)).await.is_ok()
 }
 
-/// It waits for an event, and misses what has happened before.
+/// It waits for an event without reading the current state, and so misses earlier changes.
 #[derive(Clone, Default)]
-struct ListensWithoutLooking;
+struct SubscribesWithoutReading;
 
 #[async_trait]
-impl Flaw for ListensWithoutLooking {
-    async fn watch(&self, sound: &Remote, claim: &Claim, what: Watching) {
-        if calls_at_once(sound, claim, what).await {
+impl Flaw for SubscribesWithoutReading {
+    async fn watch(&self, remote: &Remote, claim: &Claim, what: Watching) {
+        if returns_immediately(remote, claim, what).await {
             pending().await
         }
-        sound.watch(claim, what).await;
+        remote.watch(claim, what).await;
     }
 }
 
-/// The client of the service connects again by itself, and the subscription is gone.
+/// Its client library reconnects automatically, without restoring the subscription.
 #[derive(Clone, Default)]
-struct SleepsOnWithoutAConnection;
+struct LosesTheSubscriptionOnAReconnect;
 
 #[async_trait]
-impl Flaw for SleepsOnWithoutAConnection {
-    async fn watch(&self, sound: &Remote, claim: &Claim, what: Watching) {
-        sound.watch(claim, what).await;
-        if !calls_at_once(sound, claim, what).await {
-            pending().await
-        }
-    }
-}
-
-/// It looks, and does not arm itself.
-#[derive(Clone, Default)]
-struct LooksOnce;
-
-#[async_trait]
-impl Flaw for LooksOnce {
-    async fn watch(&self, sound: &Remote, claim: &Claim, what: Watching) {
-        if !calls_at_once(sound, claim, what).await {
+impl Flaw for LosesTheSubscriptionOnAReconnect {
+    async fn watch(&self, remote: &Remote, claim: &Claim, what: Watching) {
+        remote.watch(claim, what).await;
+        if !returns_immediately(remote, claim, what).await {
             pending().await
         }
     }
 }
 
-/// It looks, arms itself after the answer, and misses what happened in between.
+/// It reads the state once, and does not subscribe.
 #[derive(Clone, Default)]
-struct LooksAndThenArms;
+struct ReadsWithoutSubscribing;
 
 #[async_trait]
-impl Flaw for LooksAndThenArms {
-    async fn watch(&self, sound: &Remote, claim: &Claim, what: Watching) {
-        if !calls_at_once(sound, claim, what).await {
+impl Flaw for ReadsWithoutSubscribing {
+    async fn watch(&self, remote: &Remote, claim: &Claim, what: Watching) {
+        if !returns_immediately(remote, claim, what).await {
+            pending().await
+        }
+    }
+}
+
+/// It subscribes only after the response to its read, and misses any change in between.
+#[derive(Clone, Default)]
+struct ReadsBeforeSubscribing;
+
+#[async_trait]
+impl Flaw for ReadsBeforeSubscribing {
+    async fn watch(&self, remote: &Remote, claim: &Claim, what: Watching) {
+        if !returns_immediately(remote, claim, what).await {
             sleep(Duration::from_millis(3)).await;
-            ListensWithoutLooking.watch(sound, claim, what).await;
+            SubscribesWithoutReading.watch(remote, claim, what).await;
         }
     }
 }
 
-/// All watches of an instance share one stream, and the first that is given up closes it.
+/// All watches of an instance share one stream, and the first one that is cancelled closes it.
 #[derive(Clone, Default)]
-struct EndsTheStreamOfAll(Arc<AtomicBool>);
+struct ClosesTheSharedStream(Arc<AtomicBool>);
 
-/// A watch under way: dropped before it has returned, it closes the stream.
+/// A pending watch. Dropping it before it has returned closes the stream.
 struct Subscription<'a>(Option<&'a AtomicBool>);
 
 impl Drop for Subscription<'_> {
@@ -99,14 +99,14 @@ impl Drop for Subscription<'_> {
 }
 
 #[async_trait]
-impl Flaw for EndsTheStreamOfAll {
-    fn opened(&self) -> Self {
+impl Flaw for ClosesTheSharedStream {
+    fn new_instance(&self) -> Self {
         Self::default()
     }
 
-    async fn watch(&self, sound: &Remote, claim: &Claim, what: Watching) {
+    async fn watch(&self, remote: &Remote, claim: &Claim, what: Watching) {
         let mut subscription = Subscription(Some(&self.0));
-        sound.watch(claim, what).await;
+        remote.watch(claim, what).await;
         if self.0.load(Ordering::Relaxed) {
             pending().await
         }
@@ -114,67 +114,67 @@ impl Flaw for EndsTheStreamOfAll {
     }
 }
 
-/// It waits for the lock to be free, and ignores its own place in the queue.
+/// It waits for the lock to be free, and ignores the claim's queue entry.
 #[derive(Clone, Default)]
 struct WatchesOnlyTheLock;
 
 #[async_trait]
 impl Flaw for WatchesOnlyTheLock {
-    async fn watch(&self, sound: &Remote, claim: &Claim, what: Watching) {
+    async fn watch(&self, remote: &Remote, claim: &Claim, what: Watching) {
         let mut claim = claim.clone();
         claim.may_queue = false;
-        sound.watch(&claim, what).await;
+        remote.watch(&claim, what).await;
     }
 }
 
-/// A watch of the service reports one release, and is not armed again if that was another waiter's turn.
+/// The service's watch fires once. The backend does not subscribe again if that release was another waiter's turn.
 #[derive(Clone, Default)]
-struct ArmsForOneRelease(Arc<AtomicU64>);
+struct SubscribesToOneRelease(Arc<AtomicU64>);
 
 #[async_trait]
-impl Flaw for ArmsForOneRelease {
-    async fn release(&self, sound: &Remote, claim: &Claim) -> Result<Release> {
+impl Flaw for SubscribesToOneRelease {
+    async fn release(&self, remote: &Remote, claim: &Claim) -> Result<Release> {
         self.0.fetch_add(1, Ordering::Relaxed);
-        sound.release(claim).await
+        remote.release(claim).await
     }
 
-    async fn watch(&self, sound: &Remote, claim: &Claim, what: Watching) {
+    async fn watch(&self, remote: &Remote, claim: &Claim, what: Watching) {
         let before = self.0.load(Ordering::Relaxed);
-        sound.watch(claim, what).await;
+        remote.watch(claim, what).await;
         if what == Watching::Turn && self.0.load(Ordering::Relaxed) > before + 1 {
             pending().await
         }
     }
 }
 
-/// It promises to report a loss, and only listens for waiters.
+/// It declares loss notifications, but only notifies waiters.
 #[derive(Clone, Default)]
-struct TellsNoLoss;
+struct NeverNotifiesAHolder;
 
 #[async_trait]
-impl Flaw for TellsNoLoss {
-    async fn watch(&self, sound: &Remote, claim: &Claim, what: Watching) {
+impl Flaw for NeverNotifiesAHolder {
+    async fn watch(&self, remote: &Remote, claim: &Claim, what: Watching) {
         if what == Watching::Grant {
             pending().await
         }
-        sound.watch(claim, what).await;
+        remote.watch(claim, what).await;
     }
 }
 
-/// A release sends the event, but an operator's command does not.
+/// A release publishes an event, but a force-release does not.
 #[derive(Clone, Default)]
-struct ListensOnlyForReleases(Arc<AtomicU64>);
+struct MissesAForceRelease(Arc<AtomicU64>);
 
 #[async_trait]
-impl Flaw for ListensOnlyForReleases {
-    async fn force_release(&self, sound: &Remote, name: &LockName, only: Option<FencingToken>) -> Result<Release> {
+impl Flaw for MissesAForceRelease {
+    async fn force_release(&self, remote: &Remote, name: &LockName, only: Option<FencingToken>) -> Result<Release> {
         self.0.fetch_add(1, Ordering::Relaxed);
-        sound.force_release(name, only).await
+        remote.force_release(name, only).await
     }
 
-    async fn watch(&self, sound: &Remote, claim: &Claim, what: Watching) {
+    async fn watch(&self, remote: &Remote, claim: &Claim, what: Watching) {
         let before = self.0.load(Ordering::Relaxed);
-        sound.watch(claim, what).await;
+        remote.watch(claim, what).await;
         if what == Watching::Turn && self.0.load(Ordering::Relaxed) != before {
             pending().await
         }

@@ -6,7 +6,7 @@ use lock_conformance::Service;
 use lock_core::{Backend, Capabilities, Claim, LockName, Page, Release, Restart, Result, async_trait};
 use tokio::time::sleep;
 
-use crate::mutant::{Flaw, Notes, mutants};
+use crate::mutant::{Flaw, SharedState, mutants};
 use crate::remote::Remote;
 
 mutants! {
@@ -14,7 +14,7 @@ mutants! {
     OverwritesAWatermark: "watermarks::a_watermark_only_increases",
     ComparesWatermarksAsText: "watermarks::a_watermark_only_increases",
     RoundsAWatermark: "watermarks::the_highest_values_are_exact",
-    RaisesInTwoSteps: "watermarks::concurrent_raises_keep_the_maximum",
+    RaisesNonAtomically: "watermarks::concurrent_raises_keep_the_maximum",
     IgnoresTheCaseOfAWatermark: "watermarks::similar_names_have_separate_watermarks",
     ListsOnlyPlainNames: "watermarks::all_watermarks_are_listed",
     ClearsByPrefix: "watermarks::clearing_resets_only_that_watermark",
@@ -26,18 +26,18 @@ mutants! {
     KeepsWatermarksInTheClient: "once_per_period::hosts_with_different_clocks_run_each_period_once",
 }
 
-async fn overwrite(sound: &Remote, name: &LockName, value: u64) -> Result<u64> {
-    sound.clear_watermark(name).await?;
-    sound.raise_watermark(name, value).await
+async fn overwrite(remote: &Remote, name: &LockName, value: u64) -> Result<u64> {
+    remote.clear_watermark(name).await?;
+    remote.raise_watermark(name, value).await
 }
 
 #[derive(Clone, Default)]
 struct HidesItsWatermarks;
 
 impl Flaw for HidesItsWatermarks {
-    fn promises(&self, mut sound: Capabilities) -> Capabilities {
-        sound.has_watermarks = false;
-        sound
+    fn capabilities(&self, mut capabilities: Capabilities) -> Capabilities {
+        capabilities.has_watermarks = false;
+        capabilities
     }
 }
 
@@ -46,8 +46,8 @@ struct OverwritesAWatermark;
 
 #[async_trait]
 impl Flaw for OverwritesAWatermark {
-    async fn raise_watermark(&self, sound: &Remote, name: &LockName, to: u64) -> Result<u64> {
-        if to == 0 { sound.raise_watermark(name, 0).await } else { overwrite(sound, name, to).await }
+    async fn raise_watermark(&self, remote: &Remote, name: &LockName, to: u64) -> Result<u64> {
+        if to == 0 { remote.raise_watermark(name, 0).await } else { overwrite(remote, name, to).await }
     }
 }
 
@@ -56,9 +56,9 @@ struct ComparesWatermarksAsText;
 
 #[async_trait]
 impl Flaw for ComparesWatermarksAsText {
-    async fn raise_watermark(&self, sound: &Remote, name: &LockName, to: u64) -> Result<u64> {
-        let stored = sound.raise_watermark(name, 0).await?;
-        if to.to_string() > stored.to_string() { overwrite(sound, name, to).await } else { Ok(stored) }
+    async fn raise_watermark(&self, remote: &Remote, name: &LockName, to: u64) -> Result<u64> {
+        let stored = remote.raise_watermark(name, 0).await?;
+        if to.to_string() > stored.to_string() { overwrite(remote, name, to).await } else { Ok(stored) }
     }
 }
 
@@ -68,21 +68,21 @@ struct RoundsAWatermark;
 
 #[async_trait]
 impl Flaw for RoundsAWatermark {
-    async fn raise_watermark(&self, sound: &Remote, name: &LockName, to: u64) -> Result<u64> {
-        sound.raise_watermark(name, if to < 10_u64.pow(15) { to } else { to / 100 * 100 }).await
+    async fn raise_watermark(&self, remote: &Remote, name: &LockName, to: u64) -> Result<u64> {
+        remote.raise_watermark(name, if to < 10_u64.pow(15) { to } else { to / 100 * 100 }).await
     }
 }
 
 /// It compares in the client, and then writes without a condition.
 #[derive(Clone, Default)]
-struct RaisesInTwoSteps;
+struct RaisesNonAtomically;
 
 #[async_trait]
-impl Flaw for RaisesInTwoSteps {
-    async fn raise_watermark(&self, sound: &Remote, name: &LockName, to: u64) -> Result<u64> {
-        let stored = sound.raise_watermark(name, 0).await?;
+impl Flaw for RaisesNonAtomically {
+    async fn raise_watermark(&self, remote: &Remote, name: &LockName, to: u64) -> Result<u64> {
+        let stored = remote.raise_watermark(name, 0).await?;
         sleep(Duration::from_millis(100 - to % 100)).await;
-        if to > stored { overwrite(sound, name, to).await } else { Ok(stored) }
+        if to > stored { overwrite(remote, name, to).await } else { Ok(stored) }
     }
 }
 
@@ -91,8 +91,8 @@ struct IgnoresTheCaseOfAWatermark;
 
 #[async_trait]
 impl Flaw for IgnoresTheCaseOfAWatermark {
-    async fn raise_watermark(&self, sound: &Remote, name: &LockName, to: u64) -> Result<u64> {
-        sound.raise_watermark(&LockName::new(name.as_str().to_lowercase())?, to).await
+    async fn raise_watermark(&self, remote: &Remote, name: &LockName, to: u64) -> Result<u64> {
+        remote.raise_watermark(&LockName::new(name.as_str().to_lowercase())?, to).await
     }
 }
 
@@ -101,27 +101,27 @@ struct ListsOnlyPlainNames;
 
 #[async_trait]
 impl Flaw for ListsOnlyPlainNames {
-    async fn list_watermarks(&self, sound: &Remote, after: Option<&LockName>) -> Result<Page<LockName>> {
-        let mut page = sound.list_watermarks(after).await?;
+    async fn list_watermarks(&self, remote: &Remote, after: Option<&LockName>) -> Result<Page<LockName>> {
+        let mut page = remote.list_watermarks(after).await?;
         page.items.retain(|name| name.as_str().is_ascii());
         Ok(page)
     }
 }
 
 #[derive(Clone, Default)]
-struct ClearsByPrefix(Notes<BTreeSet<LockName>>);
+struct ClearsByPrefix(SharedState<BTreeSet<LockName>>);
 
 #[async_trait]
 impl Flaw for ClearsByPrefix {
-    async fn raise_watermark(&self, sound: &Remote, name: &LockName, to: u64) -> Result<u64> {
-        self.0.now().insert(name.clone());
-        sound.raise_watermark(name, to).await
+    async fn raise_watermark(&self, remote: &Remote, name: &LockName, to: u64) -> Result<u64> {
+        self.0.lock().insert(name.clone());
+        remote.raise_watermark(name, to).await
     }
 
-    async fn clear_watermark(&self, sound: &Remote, name: &LockName) -> Result<()> {
-        let names = self.0.now().clone();
+    async fn clear_watermark(&self, remote: &Remote, name: &LockName) -> Result<()> {
+        let names = self.0.lock().clone();
         for other in names.iter().filter(|other| other.as_str().starts_with(name.as_str())) {
-            sound.clear_watermark(other).await?;
+            remote.clear_watermark(other).await?;
         }
         Ok(())
     }
@@ -142,13 +142,13 @@ struct ExpiresAWatermark;
 
 #[async_trait]
 impl Flaw for ExpiresAWatermark {
-    async fn raise_watermark(&self, sound: &Remote, name: &LockName, to: u64) -> Result<u64> {
-        let (server, key) = (sound.clone(), name.clone());
+    async fn raise_watermark(&self, remote: &Remote, name: &LockName, to: u64) -> Result<u64> {
+        let (server, key) = (remote.clone(), name.clone());
         tokio::spawn(async move {
             sleep(Duration::from_millis(50)).await;
             server.clear_watermark(&key).await
         });
-        sound.raise_watermark(name, to).await
+        remote.raise_watermark(name, to).await
     }
 }
 
@@ -157,9 +157,9 @@ struct ReleasesTheWatermarkToo;
 
 #[async_trait]
 impl Flaw for ReleasesTheWatermarkToo {
-    async fn release(&self, sound: &Remote, claim: &Claim) -> Result<Release> {
-        sound.clear_watermark(&claim.name).await?;
-        sound.release(claim).await
+    async fn release(&self, remote: &Remote, claim: &Claim) -> Result<Release> {
+        remote.clear_watermark(&claim.name).await?;
+        remote.release(claim).await
     }
 }
 
@@ -168,8 +168,8 @@ struct ReadsAnOutageAsZero;
 
 #[async_trait]
 impl Flaw for ReadsAnOutageAsZero {
-    async fn raise_watermark(&self, sound: &Remote, name: &LockName, to: u64) -> Result<u64> {
-        Ok(sound.raise_watermark(name, to).await.unwrap_or(to))
+    async fn raise_watermark(&self, remote: &Remote, name: &LockName, to: u64) -> Result<u64> {
+        Ok(remote.raise_watermark(name, to).await.unwrap_or(to))
     }
 }
 
@@ -179,34 +179,34 @@ struct LosesWatermarksInARestart(KeepsWatermarksInTheClient);
 
 #[async_trait]
 impl Flaw for LosesWatermarksInARestart {
-    fn behind(&self, service: Service) -> Service {
+    fn configure_service(&self, service: Service) -> Service {
         let watermarks = self.0.0.clone();
         service.with_restart(move || {
-            watermarks.now().clear();
+            watermarks.lock().clear();
             async {}
         })
     }
 
-    fn promises(&self, mut sound: Capabilities) -> Capabilities {
-        sound.restart = Restart::Everything;
-        sound
+    fn capabilities(&self, mut capabilities: Capabilities) -> Capabilities {
+        capabilities.restart = Restart::Everything;
+        capabilities
     }
 
-    async fn raise_watermark(&self, sound: &Remote, name: &LockName, to: u64) -> Result<u64> {
-        self.0.raise_watermark(sound, name, to).await
+    async fn raise_watermark(&self, remote: &Remote, name: &LockName, to: u64) -> Result<u64> {
+        self.0.raise_watermark(remote, name, to).await
     }
 }
 
 #[derive(Clone, Default)]
-struct KeepsWatermarksInTheClient(Notes<BTreeMap<LockName, u64>>);
+struct KeepsWatermarksInTheClient(SharedState<BTreeMap<LockName, u64>>);
 
 #[async_trait]
 impl Flaw for KeepsWatermarksInTheClient {
-    fn opened(&self) -> Self {
+    fn new_instance(&self) -> Self {
         Self::default()
     }
 
     async fn raise_watermark(&self, _: &Remote, name: &LockName, to: u64) -> Result<u64> {
-        Ok(*self.0.now().entry(name.clone()).and_modify(|stored| *stored = to.max(*stored)).or_insert(to))
+        Ok(*self.0.lock().entry(name.clone()).and_modify(|stored| *stored = to.max(*stored)).or_insert(to))
     }
 }
