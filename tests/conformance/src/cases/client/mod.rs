@@ -1,7 +1,7 @@
 //! Cases that use a backend through the client, as applications do.
 
-pub(super) mod clean_up;
-pub(super) mod crowd;
+pub(super) mod cleanup;
+pub(super) mod contention;
 pub(super) mod holding;
 pub(super) mod in_doubt;
 pub(super) mod limits;

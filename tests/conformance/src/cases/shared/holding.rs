@@ -4,7 +4,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use lock_core::{Attempt, FencingToken, Mode};
 use tokio::time::sleep;
 
-use crate::cases::contract::floor::nobody_else_is_granted_before_the_promise_ends;
+use crate::cases::contract::min_lifetime::nobody_else_is_granted_before_the_promise_ends;
 use crate::cases::contract::resurrection::release_overtakes_a_request;
 use crate::suite::case::cases;
 use crate::suite::failure::ensure;
