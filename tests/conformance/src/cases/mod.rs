@@ -1,4 +1,6 @@
-//! The cases: a file for each heading of the contract, and one for each thing that applications do with a client.
+//! The cases: one file for each rule of the contract, and one for each aspect of the client.
+//!
+//! A comment such as "Field case A7" cites the table of field cases in `docs/testing.md`.
 mod client;
 mod contract;
 mod periodic;
@@ -69,10 +71,10 @@ mod tests {
 
     #[test]
     fn every_number_of_the_contract_has_three_cases_that_any_backend_runs() {
-        let least = Capabilities::new(Scope::Process, "nothing");
+        let minimal = Capabilities::new(Scope::Process, "nothing");
         let service = Service::new(MemoryBackend::new);
-        let least = Environment {
-            capabilities: &least,
+        let minimal = Environment {
+            capabilities: &minimal,
             service: &service,
             has_processes: false,
             has_paused_time: true,
@@ -80,7 +82,7 @@ mod tests {
         };
         for number in 1..=10 {
             let group = format!("{number}_");
-            let cases = all().filter(|case| case.name().starts_with(&group) && case.skip_reason(&least).is_none());
+            let cases = all().filter(|case| case.name().starts_with(&group) && case.skip_reason(&minimal).is_none());
             assert!(cases.count() >= 3, "{number}");
         }
     }

@@ -1,5 +1,5 @@
-//! Many clients at once, at random. What they saw, and what the service was seen to keep, has to obey the rules for
-//! every history.
+//! Stress tests: many concurrent clients run a random workload. The history of their calls, and the service's state as
+//! probed during the run, must satisfy every invariant.
 use std::panic::Location;
 use std::time::Duration;
 
@@ -29,10 +29,10 @@ cases! { "stress":
     the_history_of_paused_and_killed_readers_is_sound since 4 needs Processes Shared,
 }
 
-/// On any machine the threads that matter run at least this often.
-const LATE: Duration = Duration::from_secs(3);
+/// The relevant threads are scheduled at least this often on any machine.
+const MAX_SCHEDULING_DELAY: Duration = Duration::from_secs(3);
 
-/// 100 tasks of four clients fight for four locks.
+/// 100 tasks of four clients contend for four locks.
 async fn the_history_of_a_crowd_is_sound(t: &Trial) {
     run_tasks(t, Seed::from_environment("stress::the_history_of_a_crowd_is_sound"), 100, false).await;
 }
@@ -46,168 +46,169 @@ async fn run_tasks(t: &Trial, seed: Seed, tasks: usize, has_readers: bool) {
     // On paused time the clients run on this thread, so this makes the whole run repeatable.
     let _seeded = seed.seed_thread();
     let recorder = Recorder::new(t.clock().clone());
-    let names = ["/a", "/b", "/c", "/d"].map(|end| t.name_with(end)).to_vec();
-    let crowd = StressWorkload {
+    let names = ["/a", "/b", "/c", "/d"].map(|suffix| t.name_with(suffix)).to_vec();
+    let workload = StressWorkload {
         tasks,
         has_readers,
         rounds: Some(ROUNDS),
         hold: Duration::from_millis(3),
         ttl: t.steady_ttl(),
-        ..crowd(t, seed, &names)
+        ..base_workload(t, seed, &names)
     };
     let prober = t.start_prober(&names);
     let clients: Vec<_> = (0..4).map(|_| t.client()).collect();
-    let failures = crowd.run(&clients, &recorder, &watch::Sender::new(false).subscribe()).await;
+    let failures = workload.run(&clients, &recorder, &watch::Sender::new(false).subscribe()).await;
     for client in &clients {
         let left = client.close(t.wait_limit()).await;
         ensure!(left.is_empty(), "a client failed to release {left:?}; {seed}");
     }
     recorder.becomes(Became::Closed);
-    let grants = judged(t, recorder.lines(), prober.finish(t).await, crowd.ttl, seed);
-    // Checked after the history, since a failure may only follow from what that shows.
+    let grants = check_history(t, recorder.lines(), prober.finish(t).await, workload.ttl, seed);
+    // Check the tasks' failures after the history, since they may be mere consequences of a violation in it.
     let failures = failures.into_iter().map(|failure| AttemptFailure::from(failure.into_panic()));
-    // One that is retried must not hide one that is not.
+    // A retryable failure must not hide one that is final.
     if let Some(failure) = failures.min_by_key(|failure| failure.is_retryable) {
         std::panic::resume_unwind(Box::new(failure));
     }
-    all_can_be_had(t, &names).await;
-    let least = crowd.tasks * ROUNDS / 4;
-    if grants < least {
-        too_slow(format_args!("only {grants} acquisitions succeeded, expected at least {least}; {seed}"));
+    ensure_all_are_free(t, &names).await;
+    let min_grants = workload.tasks * ROUNDS / 4;
+    if grants < min_grants {
+        too_slow(format_args!("only {grants} acquisitions succeeded, expected at least {min_grants}; {seed}"));
     }
 }
 
-/// Eight processes with four tasks each fight for three locks. One that holds a lock is stopped or killed, again and again.
+/// Eight processes with four tasks each contend for three locks, while holders are repeatedly paused or killed.
 async fn the_history_of_processes_that_are_stopped_and_killed_is_sound(t: &Trial) {
     let seed = Seed::from_environment("stress::the_history_of_processes_that_are_stopped_and_killed_is_sound");
-    run_processes(t, seed, PROCESSES, DISTURBANCES, false).await;
+    run_processes(t, seed, PROCESSES, FAULTS, false).await;
 }
 
-/// The same with readers and writers, at half the size. It is always a reader that is stopped or killed.
+/// The same with readers and writers, at half the size. The process that is paused or killed is always a reader.
 async fn the_history_of_paused_and_killed_readers_is_sound(t: &Trial) {
     let seed = Seed::from_environment("stress::the_history_of_paused_and_killed_readers_is_sound");
-    run_processes(t, seed, PROCESSES / 2, DISTURBANCES / 2, true).await;
+    run_processes(t, seed, PROCESSES / 2, FAULTS / 2, true).await;
 }
 
-async fn run_processes(t: &Trial, seed: Seed, processes: usize, disturbances: usize, has_readers: bool) {
-    let names = ["/a", "/b", "/c"].map(|end| t.name_with(end)).to_vec();
-    let crowd = StressWorkload { tasks: 4, has_readers, ttl: t.ttl(), hold: t.ttl() / 8, ..crowd(t, seed, &names) };
+async fn run_processes(t: &Trial, seed: Seed, processes: usize, faults: usize, has_readers: bool) {
+    let names = ["/a", "/b", "/c"].map(|suffix| t.name_with(suffix)).to_vec();
+    let workload =
+        StressWorkload { tasks: 4, has_readers, ttl: t.ttl(), hold: t.ttl() / 8, ..base_workload(t, seed, &names) };
     let prober = t.start_prober(&names);
-    let mut town = Town::new(t, crowd);
+    let mut pool = ProcessPool::new(t, workload);
     let mut rng = seed.rng(usize::MAX);
     for _ in 0..processes {
-        town.one_more();
+        pool.start_process();
     }
-    for _ in 0..disturbances {
-        town.one_is_disturbed(&mut rng).await;
+    for _ in 0..faults {
+        pool.pause_or_kill_holder(&mut rng).await;
     }
-    let undisturbed = t.clock().now();
-    let failures = town.ends().await;
-    let (ttl, Limits { lives, late }) = (town.crowd.ttl, limits(t, town.crowd.ttl, Duration::ZERO));
-    // What the killed ones had is over by then.
-    t.clock().sleep_until(undisturbed + late + lives).await;
-    judged(t, town.lines, prober.finish(t).await, ttl, seed);
+    let last_fault = t.clock().now();
+    let failures = pool.finish().await;
+    let (ttl, Limits { lives, late }) = (pool.workload.ttl, limits(t, pool.workload.ttl, Duration::ZERO));
+    // Wait until the claims of the killed processes have expired.
+    t.clock().sleep_until(last_fault + late + lives).await;
+    check_history(t, pool.lines, prober.finish(t).await, ttl, seed);
     ensure!(failures.is_empty(), "{}; {seed}", failures.join("; "));
-    all_can_be_had(t, &names).await;
+    ensure_all_are_free(t, &names).await;
 }
 
 const PROCESSES: usize = 8;
 
-/// Every second one of them takes about a ttl.
-const DISTURBANCES: usize = 12;
+/// About half of the faults last for roughly one TTL.
+const FAULTS: usize = 12;
 
-/// How much of it a failure shows: enough for what each task did last.
-const LAST: usize = 100;
+/// The number of history lines that a failure shows: enough for the last action of each task.
+const LINES_SHOWN: usize = 100;
 
-/// The processes of a run, and what they and this one have told.
-struct Town<'a> {
+/// The child processes of a run, and the history that they and this process have recorded.
+struct ProcessPool<'a> {
     t: &'a Trial,
-    crowd: StressWorkload,
-    processes: Vec<Citizen>,
-    born: u32,
-    tell: mpsc::UnboundedSender<Line>,
-    told: mpsc::UnboundedReceiver<Line>,
+    workload: StressWorkload,
+    processes: Vec<Worker>,
+    started: u32,
+    sender: mpsc::UnboundedSender<Line>,
+    receiver: mpsc::UnboundedReceiver<Line>,
     lines: Vec<Line>,
 }
 
-struct Citizen {
+struct Worker {
     number: u32,
     process: Process,
-    life: PendingRequest,
+    request: PendingRequest,
 }
 
-impl<'a> Town<'a> {
-    fn new(t: &'a Trial, crowd: StressWorkload) -> Self {
-        let (tell, told) = mpsc::unbounded_channel();
-        Self { t, crowd, processes: Vec::new(), born: 0, tell, told, lines: Vec::new() }
+impl<'a> ProcessPool<'a> {
+    fn new(t: &'a Trial, workload: StressWorkload) -> Self {
+        let (sender, receiver) = mpsc::unbounded_channel();
+        Self { t, workload, processes: Vec::new(), started: 0, sender, receiver, lines: Vec::new() }
     }
 
-    fn one_more(&mut self) {
-        self.born += 1;
-        let (number, tell) = (self.born, self.tell.clone());
+    fn start_process(&mut self) {
+        self.started += 1;
+        let (number, sender) = (self.started, self.sender.clone());
         // The receiver lives as long as the processes.
-        let mut process = self.t.recorded_process(move |line| _ = tell.send(line));
-        let crowd = StressWorkload { first_task: number as usize * self.crowd.tasks, ..self.crowd.clone() };
-        let life = process.send("run workload", Command::RunStress { process: number, workload: crowd });
-        let life = life.with_timeout(self.t.wait_limit() * 4);
-        self.processes.push(Citizen { number, process, life });
+        let mut process = self.t.recorded_process(move |line| _ = sender.send(line));
+        let workload = StressWorkload { first_task: number as usize * self.workload.tasks, ..self.workload.clone() };
+        let request = process.send("run workload", Command::RunStress { process: number, workload });
+        let request = request.with_timeout(self.t.wait_limit() * 4);
+        self.processes.push(Worker { number, process, request });
     }
 
-    /// Somebody who has just got a lock is killed, or stopped for a while.
-    async fn one_is_disturbed(&mut self, rng: &mut Rng) {
+    /// Waits for a process to acquire a lock, and then kills it or pauses it for a while.
+    async fn pause_or_kill_holder(&mut self, rng: &mut Rng) {
         sleep(self.t.ttl().mul_f64(rng.f64() / 2.0)).await;
         let t = self.t;
         let holder = match timeout(t.wait_limit(), self.next_holder()).await {
             Ok(holder) => holder,
-            Err(_) => self.gets_nothing(),
+            Err(_) => self.fail_without_grant(),
         };
-        let is_holder = |citizen: &Citizen| citizen.number == holder;
-        let Some(at) = self.processes.iter().position(is_holder) else { return };
+        let is_holder = |worker: &Worker| worker.number == holder;
+        let Some(index) = self.processes.iter().position(is_holder) else { return };
         if rng.bool() {
-            let mut dead = self.processes.swap_remove(at);
+            let mut dead = self.processes.swap_remove(index);
             self.lines.push(ProcessEvent::new(t.clock().now(), dead.number, Became::Stopped).into());
             let at = dead.process.kill();
             self.lines.push(ProcessEvent::new(at, dead.number, Became::Dead).into());
-            self.one_more();
+            self.start_process();
             return;
         }
         self.lines.push(ProcessEvent::new(t.clock().now(), holder, Became::Stopped).into());
-        self.processes[at].process.pause();
+        self.processes[index].process.pause();
         sleep(t.ttl().mul_f64(rng.f64() * 2.0)).await;
-        self.processes[at].process.resume();
+        self.processes[index].process.resume();
         self.lines.push(ProcessEvent::new(t.clock().now(), holder, Became::Running).into());
     }
 
-    /// Who gets a lock next, of those who are there.
+    /// Waits for the next grant to a process that is still in the pool, and returns that process's number.
     async fn next_holder(&mut self) -> u32 {
-        while let Ok(line) = self.told.try_recv() {
+        while let Ok(line) = self.receiver.try_recv() {
             self.lines.push(line);
         }
         loop {
-            let line = self.told.recv().await.expect("this end can tell too");
+            let line = self.receiver.recv().await.expect("the pool has a sender");
             let holder = match &line {
                 Line::Event(event) if self.is_victim(event) => Some(event.process()),
                 _ => None,
             };
             self.lines.push(line);
-            let is_there = |number: &u32| self.processes.iter().any(|citizen| citizen.number == *number);
-            if let Some(holder) = holder.filter(is_there) {
+            let is_in_pool = |number: &u32| self.processes.iter().any(|worker| worker.number == *number);
+            if let Some(holder) = holder.filter(is_in_pool) {
                 return holder;
             }
         }
     }
 
-    /// Returns whether `event` is a grant, and a reader's if the crowd has readers.
+    /// Returns whether `event` is a grant, and a reader's if the workload has readers.
     fn is_victim(&self, event: &Event) -> bool {
         let is_request =
             |line: &Line| matches!(line, Line::Event(it) if (it.op, it.what) == (event.op, What::AsksShared));
         matches!(event.what, What::Granted { .. })
-            && (!self.crowd.has_readers || self.lines.iter().rev().any(is_request))
+            && (!self.workload.has_readers || self.lines.iter().rev().any(is_request))
     }
 
-    /// Ends the case with what the processes told last.
-    fn gets_nothing(&self) -> ! {
-        let last = self.lines[self.lines.len().saturating_sub(LAST)..].iter().map(|line| format!("\n  {line}"));
+    /// Fails the case because no lock was granted, and shows the end of the history.
+    fn fail_without_grant(&self) -> ! {
+        let last = self.lines[self.lines.len().saturating_sub(LINES_SHOWN)..].iter().map(|line| format!("\n  {line}"));
         let message = format!(
             "no process acquired a lock within {:?}; last events:{}",
             self.t.wait_limit(),
@@ -216,30 +217,30 @@ impl<'a> Town<'a> {
         fail(Location::caller(), Evidence::Silence, message)
     }
 
-    /// All of them end and give back what they have. What went wrong in them.
-    async fn ends(&mut self) -> Vec<String> {
-        for citizen in &mut self.processes {
-            citizen.process.send("end", Command::EndStress);
+    /// Ends each process's workload, which releases its locks, and returns the failures that the processes report.
+    async fn finish(&mut self) -> Vec<String> {
+        for worker in &mut self.processes {
+            worker.process.send("end", Command::EndStress);
         }
         let mut failures = Vec::new();
-        for mut citizen in std::mem::take(&mut self.processes) {
+        for mut worker in std::mem::take(&mut self.processes) {
             let at = Location::caller();
-            match citizen.life.response(at).await {
+            match worker.request.response(at).await {
                 Response::StressEnded { failure } => failures.extend(failure),
-                other => citizen.life.fail(at, "its workload to finish", &other),
+                other => worker.request.fail(at, "its workload to finish", &other),
             }
-            let at = citizen.process.exit().await;
-            self.lines.push(ProcessEvent::new(at, citizen.number, Became::Dead).into());
+            let at = worker.process.exit().await;
+            self.lines.push(ProcessEvent::new(at, worker.number, Became::Dead).into());
         }
-        while let Ok(line) = self.told.try_recv() {
+        while let Ok(line) = self.receiver.try_recv() {
             self.lines.push(line);
         }
         failures
     }
 }
 
-/// A crowd on these locks, as both cases have it.
-fn crowd(t: &Trial, seed: Seed, names: &[LockName]) -> StressWorkload {
+/// Returns the settings that all stress cases share, for a workload on these locks.
+fn base_workload(t: &Trial, seed: Seed, names: &[LockName]) -> StressWorkload {
     StressWorkload {
         seed,
         first_task: 0,
@@ -254,8 +255,8 @@ fn crowd(t: &Trial, seed: Seed, names: &[LockName]) -> StressWorkload {
     }
 }
 
-/// Ends the case unless everything is as it has to be. How often a lock was granted.
-fn judged(t: &Trial, lines: Vec<Line>, probed: ProbeResults, ttl: Duration, seed: Seed) -> usize {
+/// Fails the case if the history violates an invariant. Returns the number of grants.
+fn check_history(t: &Trial, lines: Vec<Line>, probed: ProbeResults, ttl: Duration, seed: Seed) -> usize {
     let probes = probed.probes.into_iter().map(Line::from);
     let history = History::new(lines.into_iter().chain(probes));
     let mut violations = history.violations();
@@ -264,13 +265,13 @@ fn judged(t: &Trial, lines: Vec<Line>, probed: ProbeResults, ttl: Duration, seed
     history.grants()
 }
 
-/// What a grant of `ttl` may outlive, on a machine that was behind by `lag` at some moment.
+/// Returns how long a grant of `ttl` may remain visible, on a machine that stalled for up to `lag`.
 fn limits(t: &Trial, ttl: Duration, lag: Duration) -> Limits {
     let lives = t.expired_by(BootTime::from_boot(Duration::ZERO), ttl).since_boot();
-    Limits { lives, late: LATE + lag * 4 }
+    Limits { lives, late: MAX_SCHEDULING_DELAY + lag * 4 }
 }
 
-async fn all_can_be_had(t: &Trial, names: &[LockName]) {
+async fn ensure_all_are_free(t: &Trial, names: &[LockName]) {
     for name in names {
         t.client().lock(name.as_str()).ttl(t.long_ttl()).wait(t.wait_limit()).acquires_and_releases().await;
     }

@@ -1,4 +1,4 @@
-//! However an acquisition ends, nothing of it is left.
+//! An acquisition leaves no state behind, however it ends.
 use std::time::Duration;
 
 use lock_core::ErrorKind;
@@ -23,17 +23,17 @@ cases! { "client_clean_up":
     dropping_the_client_gives_back_what_is_held,
 }
 
-/// Field case A1, by poll count: with the lock free, either there is a guard or there is no trace.
+/// Field case A1: an acquire of a free lock is cancelled at each await point. It returns a guard or leaves no state.
 async fn an_acquire_dropped_at_any_point_leaves_nothing(t: &Trial) {
     let (client, next) = (t.client(), t.client());
     for polls in 1.. {
         let name = t.name_with(polls);
         let lock = client.lock(name.as_str()).ttl(t.long_ttl()).wait(t.wait_limit());
-        let ended = cancel_after_polls(polls, lock.acquire()).await;
-        let through = ended.is_some();
-        drop(ended);
+        let result = cancel_after_polls(polls, lock.acquire()).await;
+        let has_completed = result.is_some();
+        drop(result);
         next.lock(name.as_str()).ttl(t.long_ttl()).wait(t.wait_limit()).acquires_and_releases().await;
-        if through {
+        if has_completed {
             return;
         }
     }
@@ -41,14 +41,14 @@ async fn an_acquire_dropped_at_any_point_leaves_nothing(t: &Trial) {
 
 /// Field case A1, with a holder that releases at a random moment around the drop.
 async fn a_waiting_acquire_dropped_while_the_lock_is_released_leaves_nothing(t: &Trial) {
-    let (holder, gives_up, next) = (t.lock(), t.lock(), t.lock());
+    let (holder, cancelled, next) = (t.lock(), t.lock(), t.lock());
     for _ in 0..30 {
         let guard = holder.acquires().await;
-        let lock = gives_up.clone();
-        let patience = Duration::from_micros(fastrand::u64(0..3000));
+        let lock = cancelled.clone();
+        let cancel_after = Duration::from_micros(fastrand::u64(0..3000));
         let waiting = tokio::spawn(async move {
-            // A guard in time must be of a lock that the service keeps.
-            if let Ok(acquired) = timeout(patience, lock.acquire()).await {
+            // If the acquire returns a guard in time, the service must have that grant.
+            if let Ok(acquired) = timeout(cancel_after, lock.acquire()).await {
                 acquired.succeeds().releases().await;
             }
         });
@@ -59,7 +59,7 @@ async fn a_waiting_acquire_dropped_while_the_lock_is_released_leaves_nothing(t: 
     }
 }
 
-/// Field case A9: the handle stays usable, and the lock is given back in any case.
+/// Field case A9: after a cancelled release, the guard stays usable and the lock is still released.
 async fn a_release_given_up_still_happens(t: &Trial) {
     let (lock, next) = (t.lock(), t.lock());
     for polls in 1..4 {
@@ -76,7 +76,7 @@ async fn a_release_given_up_still_happens(t: &Trial) {
     }
 }
 
-/// Field case A7.
+/// Field case A7: a repeated release returns `NotHeld`, and does not affect the next holder.
 async fn a_release_can_be_repeated(t: &Trial) {
     let guard = t.lock().acquires().await;
     guard.releases().await;
@@ -89,7 +89,7 @@ async fn a_release_can_be_repeated(t: &Trial) {
     ensure!(successor.is_held(), "the previous holder's releases made the successor lose the lock: {successor:?}");
 }
 
-/// Field case A24: the same client has the lock again by then, and that is another acquisition.
+/// Field case A24: the same client has acquired the lock again by then, and that acquisition has another owner.
 async fn a_late_release_leaves_the_next_task_of_the_client_alone(t: &Trial) {
     let lock = t.lock();
     let late = lock.clone().ttl(t.ttl()).auto_extend(false).acquires().await;
@@ -109,7 +109,7 @@ async fn a_guard_can_be_dropped_outside_any_runtime(t: &Trial) {
     t.lock().acquires_and_releases().await;
 }
 
-/// Field case A3: no extension of an earlier hold may come after its release, and keep the lock or bring it back.
+/// Field case A3: an extension that arrives after its guard's release must not prolong or recreate the grant.
 async fn many_short_holds_leave_nothing(t: &Trial) {
     let client = t.client();
     let tasks = (0..8).map(|_| {
@@ -134,36 +134,38 @@ async fn many_short_holds_leave_nothing(t: &Trial) {
     ensure!(seen.is_none(), "all guards were released, but the lock still has a holder: {seen:?}");
 }
 
+/// Closing a client releases its locks.
 async fn closing_gives_back_what_is_held(t: &Trial) {
     let client = t.client();
     let lock = t.lock_of(&client);
     let guard = lock.acquires().await;
-    let left = client.close(t.wait_limit()).await;
-    ensure!(left.is_empty(), "close failed to release {left:?}");
+    let unreleased = client.close(t.wait_limit()).await;
+    ensure!(unreleased.is_empty(), "close failed to release {unreleased:?}");
     ensure!(!guard.is_held(), "{guard:?} is held after its client was closed");
     t.lock().acquires_and_releases().await;
     lock.acquire().await.fails_with(ErrorKind::Closed);
 }
 
-/// A waiter of a client that closes is told that, not that its time is over. Others go on waiting.
+/// Closing a client fails its waiters with `Closed`, not `Timeout`. The waiters of other clients keep waiting.
 async fn closing_ends_what_waits(t: &Trial) {
     let (client, guard) = (t.client(), t.lock().acquires().await);
     let (lock, other) = (t.lock_of(&client), t.lock());
     let waiting = [lock.clone(), lock].map(|lock| tokio::spawn(async move { lock.acquire().await }));
-    let goes_on = tokio::spawn(async move { other.acquires().await });
+    let other_waiter = tokio::spawn(async move { other.acquires().await });
     sleep(t.ttl() / 4).await;
-    let left = client.close(t.wait_limit()).await;
-    ensure!(left.is_empty(), "close failed to release {left:?}");
-    for ended in t.wait_for(t.join_all(waiting), "the pending acquires to return").await {
-        ended.fails_with(ErrorKind::Closed);
+    let unreleased = client.close(t.wait_limit()).await;
+    ensure!(unreleased.is_empty(), "close failed to release {unreleased:?}");
+    for result in t.wait_for(t.join_all(waiting), "the pending acquires to return").await {
+        result.fails_with(ErrorKind::Closed);
     }
     ensure!(guard.is_held(), "closing one client made another client lose its lock: {guard:?}");
     guard.releases().await;
-    for guard in t.join_all([goes_on]).await {
+    for guard in t.join_all([other_waiter]).await {
         guard.releases().await;
     }
 }
 
+/// A guard outlives its client's handle, and dropping both releases the lock.
 async fn dropping_the_client_gives_back_what_is_held(t: &Trial) {
     let client = t.unmanaged_client();
     let guard = t.lock_of(&client).acquires().await;

@@ -1,4 +1,4 @@
-//! One client with very many tasks, locks and waiters.
+//! One client with many concurrent tasks, locks and waiters.
 use std::collections::HashSet;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
@@ -21,8 +21,8 @@ cases! { "client_crowd":
     many_guards_dropped_at_once_free_their_locks,
 }
 
-/// Field case A24: an acquisition is an owner, and not the lock's clone, the task or the thread. Each guard is given back by
-/// another task than the one that acquired it.
+/// Field case A24: each acquisition has its own owner, regardless of the `Lock` clone, task or thread. Each guard is
+/// released by a different task than the one that acquired it.
 async fn tasks_that_share_a_lock_exclude_each_other(t: &Trial) {
     let lock = t.lock().wait(t.wait_limit() * 4);
     let counter = Arc::new(AtomicU32::new(0));
@@ -50,10 +50,10 @@ async fn tasks_that_share_a_lock_exclude_each_other(t: &Trial) {
     t.lock().acquires_and_releases().await;
 }
 
-/// Field case A17: the same client holds one lock, waits for it, and waits for very many others.
+/// Field case A17: one client holds a lock, and also waits for that lock and for many others.
 async fn waiters_do_not_starve_the_holder(t: &Trial) {
-    let (client, elsewhere) = (t.client(), t.client());
-    let held = all_of(t, &elsewhere, t.capped_count(200)).await;
+    let (client, other_client) = (t.client(), t.client());
+    let held = acquire_many(t, &other_client, t.capped_count(200)).await;
     let holder = t.lock_of(&client).ttl(t.double_ttl()).acquires().await;
     let others = held.iter().map(|guard| client.lock(guard.name().as_str()).ttl(t.long_ttl()));
     let same = std::iter::repeat_n(t.lock_of(&client), held.len());
@@ -72,27 +72,27 @@ async fn waiters_do_not_starve_the_holder(t: &Trial) {
     t.lock().acquires_and_releases().await;
 }
 
-/// Field case A39: extending one must not wait for the extension of all others.
+/// Field case A39: the extension of one lock must not wait for the extensions of all others.
 async fn a_hundred_locks_are_all_extended(t: &Trial) {
     let client = t.client();
-    are_all_extended(t, &client, || {}).await;
+    ensure_all_are_extended(t, &client, || {}).await;
 }
 
 /// Field case A39.
 async fn a_hundred_locks_are_all_extended_over_a_slow_network(t: &Trial) {
     let (client, link) = t.client_over_link();
-    are_all_extended(t, &client, || link.set(Network::Slow(t.op_timeout() / 40))).await;
+    ensure_all_are_extended(t, &client, || link.set(Network::Slow(t.op_timeout() / 40))).await;
     link.set(Network::Healthy);
 }
 
-async fn are_all_extended(t: &Trial, client: &LockClient, now_hurt: impl FnOnce()) {
+async fn ensure_all_are_extended(t: &Trial, client: &LockClient, inject_fault: impl FnOnce()) {
     let ttl = t.double_ttl();
     let locks = (0..100).map(|number| {
         let lock = client.lock(t.name_with(number).as_str()).ttl(ttl).wait(t.wait_limit());
         tokio::spawn(async move { lock.acquires().await })
     });
     let guards = t.join_all(locks.collect::<Vec<_>>()).await;
-    now_hurt();
+    inject_fault();
     sleep(ttl * 2).await;
     for guard in &guards {
         guard.still_holds();
@@ -101,21 +101,21 @@ async fn are_all_extended(t: &Trial, client: &LockClient, now_hurt: impl FnOnce(
     t.join_all(releases.collect::<Vec<_>>()).await;
 }
 
-/// Field case A38. No drop waits for anything, and every lock is given back.
+/// Field case A38: dropping a guard does not block, and each lock is released.
 async fn many_guards_dropped_at_once_free_their_locks(t: &Trial) {
     let (client, next) = (t.client(), t.client());
-    let guards = all_of(t, &client, t.capped_count(2_000)).await;
-    let number = guards.len();
+    let guards = acquire_many(t, &client, t.capped_count(2_000)).await;
+    let count = guards.len();
     let begin = t.clock().now();
     drop(guards);
     let took = t.clock().now().since(begin);
-    ensure!(took < t.wait_limit() / 2, "dropping {number} guards took {took:?}");
-    drop(all_of(t, &next, number).await);
+    ensure!(took < t.wait_limit() / 2, "dropping {count} guards took {took:?}");
+    drop(acquire_many(t, &next, count).await);
 }
 
-/// This many locks, all acquired.
-async fn all_of(t: &Trial, client: &LockClient, number: usize) -> Vec<LockGuard> {
-    let acquires = (0..number).map(|number| {
+/// Acquires `count` locks concurrently.
+async fn acquire_many(t: &Trial, client: &LockClient, count: usize) -> Vec<LockGuard> {
+    let acquires = (0..count).map(|number| {
         let lock =
             client.lock(t.name_with(format_args!("/{number}")).as_str()).ttl(t.long_ttl()).wait(t.wait_limit() * 2);
         tokio::spawn(async move { lock.acquires().await })

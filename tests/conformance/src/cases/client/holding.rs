@@ -1,4 +1,4 @@
-//! A client's lease: it lasts while it is extended, and its holder knows when it is over.
+//! A client's lease lasts while it is extended, and its holder is notified when it is lost.
 use std::time::Duration;
 
 use lock_core::{ErrorKind, LeaseState, LossReason, Release};
@@ -35,7 +35,7 @@ async fn a_lock_is_held_over_several_ttls(t: &Trial) {
     rival.acquires_and_releases().await;
 }
 
-/// Field case A39: the application's only thread makes no progress for two ttls, and the client's own one does.
+/// Field case A39: the application's only thread blocks for two TTLs, while the client's dedicated thread extends.
 async fn a_lock_is_held_while_the_application_blocks_its_thread(t: &Trial) {
     let (lock, rival, ttl) = (t.lock().ttl(t.steady_ttl()), t.lock(), t.steady_ttl());
     let first_expiry = t.valid_until(t.clock().now(), ttl);
@@ -49,58 +49,58 @@ async fn a_lock_is_held_while_the_application_blocks_its_thread(t: &Trial) {
         })
     });
     t.wait_for(t.wait_until_held(), "the application to acquire the lock").await;
-    let mut taken = None;
-    while !application.is_finished() && taken.is_none() {
-        taken = rival.try_acquire().await.succeeds();
+    let mut rival_guard = None;
+    while !application.is_finished() && rival_guard.is_none() {
+        rival_guard = rival.try_acquire().await.succeeds();
         sleep(ttl / 10).await;
     }
     let may_have_expired = t.clock().now() >= first_expiry;
     match application.join() {
-        Ok(Ok(guard)) if taken.is_some() => {
+        Ok(Ok(guard)) if rival_guard.is_some() => {
             guard.still_holds();
-            bail!("two concurrent holders: {guard:?} and {taken:?}")
+            bail!("two concurrent holders: {guard:?} and {rival_guard:?}")
         }
         Ok(Ok(_)) => {}
-        // The grant that was seen was over before the application heard of it.
-        Ok(Err(error)) if taken.is_some() && may_have_expired => too_slow(error),
+        // The grant that this case saw expired before its response reached the application.
+        Ok(Err(error)) if rival_guard.is_some() && may_have_expired => too_slow(error),
         Ok(Err(error)) => bail!("the application was not granted the lock: {error}"),
         Err(panic) => std::panic::resume_unwind(panic),
     }
 }
 
 /// Blocks the thread, like an application that computes or calls a blocking library.
-#[expect(clippy::disallowed_methods, reason = "to block the runtime is the point")]
+#[expect(clippy::disallowed_methods, reason = "the case must block the runtime")]
 fn block_for(time: Duration) {
     std::thread::sleep(time);
 }
 
-/// The holder is told of the loss at the deadline: not before it, and not after somebody else may be granted the lock.
+/// The holder is notified at its deadline: not earlier, and not after another client can be granted the lock.
 async fn a_lock_that_is_not_extended_is_lost_in_time(t: &Trial) {
     let guard = t.lock().ttl(t.ttl()).auto_extend(false).acquires().await;
     let (rival, deadline) = (t.lock(), guard.lease().deadline());
-    let loser = tokio::spawn({
+    let notification = tokio::spawn({
         let (lost, clock) = (guard.lost(), t.clock().clone());
         async move { (lost.await, clock.now()) }
     });
     let successor = rival.acquires().await;
     ensure!(!guard.is_held(), "two concurrent holders: {guard:?} and {successor:?}");
     ensure!(guard.state() == LeaseState::Lost, "the lease expired, but its state is {:?}", guard.state());
-    for (reason, told) in t.wait_for(t.join_all([loser]), "the loss notification").await {
+    for (reason, notified_at) in t.wait_for(t.join_all([notification]), "the loss notification").await {
         ensure!(reason == LossReason::Expired, "the lease expired, but the loss reason is {reason:?}");
-        ensure!(told >= deadline, "the loss was reported {:?} before the deadline", deadline.since(told));
+        ensure!(notified_at >= deadline, "the loss was reported {:?} before the deadline", deadline.since(notified_at));
     }
     guard.extend_reports_lost().await;
     guard.release_reports_not_held().await;
     ensure!(successor.is_held(), "a late release made the successor lose the lock: {successor:?}");
 }
 
-/// Field cases A5 and A35: the holder learns of it at once if the service tells, otherwise with its next extension.
+/// Field cases A5 and A35: the holder detects a force-release by a notification, or else by its next extension.
 async fn a_holder_learns_that_its_lock_was_taken_away(t: &Trial) {
     let (guard, operator) = (t.lock().ttl(t.steady_ttl()).acquires().await, t.lock());
     ensure!(guard.is_held(), "{guard:?} is not held");
     let release = operator.force_release(Some(guard.token())).await.succeeds();
     if release != Release::Released {
-        // If it ran out on a busy machine, the case is repeated with longer times.
+        // If the lease expired on a busy machine, this retries the case with longer times.
         guard.still_holds();
         bail!("force_release with the current token {} returned {release:?}", guard.token());
     }
@@ -123,7 +123,7 @@ async fn a_holder_learns_that_its_lock_was_taken_away(t: &Trial) {
     ensure!(successor.is_held(), "the successor also lost the lock: {successor:?}");
 }
 
-/// Field case A10, on one guard: at once, then at intervals, and then no more.
+/// Field case A10: one guard is extended in quick succession, then at intervals, and is finally left to expire.
 async fn extending_does_not_add_up(t: &Trial) {
     let (lock, rival) = (t.lock().ttl(t.steady_ttl()).auto_extend(false), t.lock());
     let guard = lock.acquires().await;
@@ -158,11 +158,12 @@ async fn a_lock_can_be_extended_to_a_longer_ttl(t: &Trial) {
         guard.remaining()
     );
     guard.extend(ttl).await.fails_with(ErrorKind::InvalidConfig);
-    // Beyond the first ttl and within the longer one, which may be no more than the backend's longest.
+    // Sleep past the first TTL, but not past the longer one, which the backend's maximum TTL may limit.
     sleep((ttl * 2).min((ttl + t.long_ttl()) / 2)).await;
     t.lock().is_refused().await;
 }
 
+/// `run` returns its closure's value, and releases the lock.
 async fn a_body_gives_its_value_and_the_lock_back(t: &Trial) {
     let (lock, rival) = (t.lock(), t.lock());
     let (held, token) = lock.run(|lease| async move { (lease.is_held(), lease.token()) }).await.succeeds();
@@ -174,16 +175,16 @@ async fn a_body_gives_its_value_and_the_lock_back(t: &Trial) {
 async fn a_body_does_not_run_without_the_lock(t: &Trial) {
     let guard = t.lock().acquires().await;
     let mut ran = false;
-    let ended = t.contended_lock().await.wait(t.ttl() / 4).run(async |_| ran = true).await;
+    let result = t.contended_lock().await.wait(t.ttl() / 4).run(async |_| ran = true).await;
     ensure!(!ran, "the closure ran while {guard:?} was held");
-    ended.fails_with(ErrorKind::Timeout);
+    result.fails_with(ErrorKind::Timeout);
 }
 
-/// One run per tick, although the clocks of the hosts differ.
+/// `min_hold` limits a scheduled job to one run per tick, even if the hosts' clocks differ.
 async fn a_lock_is_kept_for_its_min_hold(t: &Trial) {
     let (min, begin) = (t.steady_ttl(), t.clock().now());
     drop(t.lock().ttl(t.double_ttl()).min_hold(min).acquires().await);
     t.lock().acquires_and_releases().await;
-    let kept = t.clock().now().since(begin);
-    ensure!(kept >= min, "a lock with a min_hold of {min:?} was acquired by another client after {kept:?}");
+    let held_for = t.clock().now().since(begin);
+    ensure!(held_for >= min, "a lock with a min_hold of {min:?} was acquired by another client after {held_for:?}");
 }

@@ -1,4 +1,4 @@
-//! When nobody knows whether a call took effect: the client finds out, and leaves nothing that it does not own.
+//! If the outcome of a call is unknown, the client resolves it and leaves no orphaned claim.
 use lock_core::ErrorKind;
 use tokio::time::{sleep, timeout};
 
@@ -18,14 +18,14 @@ cases! { "client_in_doubt":
     a_waiter_that_was_cut_off_gets_the_lock needs Link,
 }
 
-/// Field case A2: the first try was granted the lock, and the second must not take that for somebody else's.
+/// Field case A2: the response to a grant was lost, and the retry must not mistake that grant for another client's.
 async fn an_acquire_whose_answer_was_lost_finds_its_own_lock(t: &Trial) {
     let (client, link) = t.client_over_link();
     let lock = t.lock_of(&client);
     lock.acquires_and_releases().await;
     link.set(Network::RepliesLost);
     let acquiring = tokio::spawn(async move { lock.acquires().await });
-    // If no connection was there to be sent over, nothing will be held.
+    // If the client had no open connection, the request was not sent and the lock stays free.
     let _ = timeout(t.op_timeout() / 2, t.wait_until_held()).await;
     link.set(Network::Healthy);
     for guard in t.join_all([acquiring]).await {
@@ -36,17 +36,17 @@ async fn an_acquire_whose_answer_was_lost_finds_its_own_lock(t: &Trial) {
     }
 }
 
-/// Field cases A1 and A2: what took effect, or takes effect only later, is given back, and that harms nobody.
+/// Field cases A1 and A2: the client releases a failed acquire, even one that arrives late, without affecting others.
 async fn an_acquire_that_ends_without_an_answer_leaves_nothing(t: &Trial) {
     tokio::join!(
-        ends_without_a_trace(t, Network::RepliesLost, false),
-        ends_without_a_trace(t, Network::RepliesLost, true),
-        ends_without_a_trace(t, Network::Silent, false),
-        ends_without_a_trace(t, Network::Silent, true),
+        ensure_failed_acquire_is_released(t, Network::RepliesLost, false),
+        ensure_failed_acquire_is_released(t, Network::RepliesLost, true),
+        ensure_failed_acquire_is_released(t, Network::Silent, false),
+        ensure_failed_acquire_is_released(t, Network::Silent, true),
     );
 }
 
-async fn ends_without_a_trace(t: &Trial, network: Network, is_dropped: bool) {
+async fn ensure_failed_acquire_is_released(t: &Trial, network: Network, is_dropped: bool) {
     let (client, link) = t.client_over_link();
     let name = t.name_with(format_args!("/{network:?}/{is_dropped}"));
     let lock = client.lock(name.as_str()).ttl(t.long_ttl()).wait(t.wait_limit());
@@ -54,20 +54,20 @@ async fn ends_without_a_trace(t: &Trial, network: Network, is_dropped: bool) {
     lock.acquires_and_releases().await;
     link.set(network);
     if is_dropped {
-        let ended = timeout(t.op_timeout() / 2, lock.acquire()).await;
-        ensure!(ended.is_err(), "{network:?}: acquire should still be pending, but returned {ended:?}");
+        let result = timeout(t.op_timeout() / 2, lock.acquire()).await;
+        ensure!(result.is_err(), "{network:?}: acquire should still be pending, but returned {result:?}");
     } else {
         lock.wait(t.op_timeout() / 2).acquire().await.fails_with(ErrorKind::Unavailable);
     }
     link.set(Network::Healthy);
     let successor = next.acquires().await;
-    // What was on its way arrives now.
+    // Wait for the requests in flight to arrive.
     sleep(t.ttl()).await;
     successor.releases().await;
     next.acquires_and_releases().await;
 }
 
-/// Field case A9. The lock is gone, and nobody was told. Asking again shows it.
+/// Field case A9: the release succeeded but its response was lost. A retry confirms that the lock is released.
 async fn a_release_whose_answer_was_lost_can_be_repeated(t: &Trial) {
     let (client, link) = t.client_over_link();
     let guard = t.lock_of(&client).acquires().await;
@@ -82,7 +82,7 @@ async fn a_release_whose_answer_was_lost_can_be_repeated(t: &Trial) {
     successor.releases().await;
 }
 
-/// Field case A9: the holder has nothing more to do. The ttl is long, so only the release can have freed the lock.
+/// Field case A9: the client retries a failed release by itself. The TTL is long, so only that can have freed the lock.
 async fn a_release_in_an_outage_happens_after_it(t: &Trial) {
     for network in [Network::Silent, Network::Refused] {
         for is_dropped in [false, true] {
@@ -101,7 +101,7 @@ async fn a_release_in_an_outage_happens_after_it(t: &Trial) {
     }
 }
 
-/// Field case A3. The extension may arrive before the release, after it, or when the lock has a new holder.
+/// Field case A3: an extension in flight may arrive before the release, after it, or when the lock has a new holder.
 async fn a_release_ends_even_what_an_extension_under_way_would_keep(t: &Trial) {
     for network in [Network::Slow(t.op_timeout() / 6), Network::RepliesLost, Network::Silent] {
         let (client, link) = t.client_over_link();
@@ -111,7 +111,7 @@ async fn a_release_ends_even_what_an_extension_under_way_would_keep(t: &Trial) {
             sleep(t.op_timeout() / 20).await;
             guard.release().await
         };
-        // Whether they are answered depends on the network.
+        // Whether these calls get a response depends on the network fault.
         let _ = tokio::join!(guard.extend(guard.ttl()), releasing);
         ensure!(!guard.is_held(), "{network:?}: {guard:?} is held after its release");
         link.set(Network::Healthy);
@@ -122,7 +122,7 @@ async fn a_release_ends_even_what_an_extension_under_way_would_keep(t: &Trial) {
     }
 }
 
-/// Field case A29. The waiter's time is over while it can't leave its queue, and a try ends when it can't leave one either.
+/// Field case A29: a wait and a single attempt both end during an outage. Their queue entries are removed afterwards.
 async fn a_wait_that_ends_in_an_outage_leaves_no_place(t: &Trial) {
     for network in [Network::RepliesLost, Network::Silent, Network::Refused] {
         let (client, link) = t.client_over_link();
@@ -132,10 +132,10 @@ async fn a_wait_that_ends_in_an_outage_leaves_no_place(t: &Trial) {
         lock.is_refused().await;
         link.set(network);
         lock.try_acquire().await.fails_with(ErrorKind::Unavailable);
-        for ended in t.wait_for(t.join_all([waiting]), "the pending acquire to return").await {
-            let kind = ended.as_ref().err().map(lock_core::Error::kind);
-            let in_vain = matches!(kind, Some(ErrorKind::Timeout | ErrorKind::Unavailable));
-            ensure!(in_vain, "{network:?}: expected Timeout or Unavailable from acquire, got {ended:?}");
+        for result in t.wait_for(t.join_all([waiting]), "the pending acquire to return").await {
+            let kind = result.as_ref().err().map(lock_core::Error::kind);
+            let is_expected = matches!(kind, Some(ErrorKind::Timeout | ErrorKind::Unavailable));
+            ensure!(is_expected, "{network:?}: expected Timeout or Unavailable from acquire, got {result:?}");
         }
         link.set(Network::Healthy);
         holder.releases().await;
@@ -144,7 +144,7 @@ async fn a_wait_that_ends_in_an_outage_leaves_no_place(t: &Trial) {
     }
 }
 
-/// Field cases A16 and A32: the release fell into the outage, and no hint of it will ever come.
+/// Field cases A16 and A32: the lock is released while the waiter is partitioned, so the waiter never gets a hint.
 async fn a_waiter_that_was_cut_off_gets_the_lock(t: &Trial) {
     for network in [Network::RepliesLost, Network::Silent, Network::Refused] {
         let (client, link) = t.client_over_link();
@@ -159,7 +159,7 @@ async fn a_waiter_that_was_cut_off_gets_the_lock(t: &Trial) {
         for guard in t.join_all([waiting]).await {
             t.retry_while_unavailable(|| guard.release()).await;
         }
-        // It can wait again after that, and somebody else too.
+        // Both this client and another one can acquire the lock afterwards.
         lock.acquires_and_releases().await;
         t.lock().acquires_and_releases().await;
     }

@@ -1,4 +1,4 @@
-//! What may be asked for, and the errors for the rest: the same on every backend.
+//! Every backend accepts the same names and TTLs within its bounds, and rejects the rest with the same errors.
 use std::time::Duration;
 
 use lock_core::ErrorKind;
@@ -14,15 +14,15 @@ cases! { "client_limits":
     an_odd_ttl_is_rounded_and_not_refused,
 }
 
-/// Field case A41: whole names to which a path, a pattern, a query or the service gives a meaning. Other runs may use them too,
-/// so they are held for a moment only.
+/// Field case A41: names that have a special meaning in a path, a pattern, a query or the service. They have no random
+/// prefix, so other runs may use them too, and each is held only briefly.
 async fn names_that_mean_something_elsewhere_are_just_names(t: &Trial) {
     let client = t.client();
     let paths = [".", "..", "/", "//", "/a", "a/", "a//b", "a/../b", "file:///var/x", "zookeeper"];
-    let signs = [
+    let symbols = [
         " ", "*", "?", "%", "%2F", "{}", "{a}", ":", "-", "\\", "\"", "🔒", "\u{e9}", "e\u{301}", "\u{5d0}", "\u{ffff}",
     ];
-    for name in paths.into_iter().chain(signs) {
+    for name in paths.into_iter().chain(symbols) {
         let lock = client.lock(name).ttl(t.steady_ttl()).wait(t.wait_limit());
         let guard = lock.acquires().await;
         ensure!(guard.name().as_str() == name, "the lock {name:?} became {:?}", guard.name());
@@ -30,29 +30,29 @@ async fn names_that_mean_something_elsewhere_are_just_names(t: &Trial) {
     }
 }
 
-/// Field case A11: never a lock without an end, and never one that ends at once.
+/// Field case A11: an invalid TTL is rejected. It must not create a lock that never expires, or expires immediately.
 async fn a_ttl_out_of_bounds_is_refused(t: &Trial) {
     let (min, max) = (t.capabilities().ttl_min, t.capabilities().ttl_max);
     let (below, above) = (min - Duration::from_nanos(1), max.saturating_add(Duration::from_nanos(1)));
     let guard = t.lock().acquires().await;
     let lock = t.lock();
     let tiny = [Duration::ZERO, Duration::from_nanos(1), Duration::from_micros(999), Duration::from_millis(1)];
-    // What is too much for a service's own number: etcd's seconds, JavaScript's and Java's milliseconds.
+    // These overflow a service's numeric type: etcd's seconds, or JavaScript's and Java's milliseconds.
     let huge = [9_000_000_001_000, 9_000_000_000_000_000, i64::MAX as u64, u64::MAX].map(Duration::from_millis);
-    let odd = tiny.into_iter().chain(huge).chain([below, above, Duration::MAX]);
-    for ttl in odd.filter(|ttl| *ttl < min || *ttl > max) {
+    let extremes = tiny.into_iter().chain(huge).chain([below, above, Duration::MAX]);
+    for ttl in extremes.filter(|ttl| *ttl < min || *ttl > max) {
         guard.extend(ttl).await.fails_with(ErrorKind::InvalidConfig);
         lock.clone().ttl(ttl).try_acquire().await.fails_with(ErrorKind::InvalidConfig);
         let error = lock.clone().ttl(ttl).acquire().await.fails_with(ErrorKind::InvalidConfig).to_string();
-        let named = error.contains(&format!("{min:?}")) && error.contains(&format!("{max:?}"));
-        ensure!(named, "the error does not name the bounds {min:?} and {max:?}: {error}");
+        let names_the_bounds = error.contains(&format!("{min:?}")) && error.contains(&format!("{max:?}"));
+        ensure!(names_the_bounds, "the error does not name the bounds {min:?} and {max:?}: {error}");
     }
     ensure!(guard.is_held(), "rejected extensions made the holder lose the lock: {guard:?}");
     guard.releases().await;
     lock.ttl(max).acquires_and_releases().await;
 }
 
-/// Field case A11: a service that counts in milliseconds or seconds must take every duration between the bounds.
+/// Field case A11: a service that counts milliseconds or seconds must accept every duration within the bounds.
 async fn an_odd_ttl_is_rounded_and_not_refused(t: &Trial) {
     let odd = t.ttl() + Duration::from_nanos(1_234_567);
     let guard = t.lock().ttl(odd).auto_extend(false).acquires().await;

@@ -1,4 +1,4 @@
-//! However a lease is lost, its holder knows before it does anything else under the lock.
+//! However a lease is lost, its holder detects that before it does any more work under the lock.
 use lock_core::{Fencing, LeaseState, LossReason};
 use tokio::time::sleep;
 
@@ -16,28 +16,28 @@ cases! { "client_loss":
     a_forgotten_guard_ends_by_its_max_hold,
 }
 
-/// Field cases A5 and A35: the key was deleted under the holder, and somebody else came at once.
+/// Field cases A5 and A35: the holder's key is deleted, and another client acquires the lock immediately.
 async fn a_holder_learns_that_the_service_forgot_it(t: &Trial) {
     let guard = t.lock().ttl(t.double_ttl()).acquires().await;
     t.evict_holder().await;
     let successor = t.lock().acquires().await;
-    is_told_of_the_loss(t, &guard).await;
-    // Whatever the client still does about the lost lock must not harm the successor.
+    ensure_eviction_is_detected(t, &guard).await;
+    // The client's cleanup of the lost lock must not affect the successor.
     sleep(t.steady_ttl()).await;
     ensure!(guard.state() == LeaseState::Lost, "a lost lock changed state to {:?}", guard.state());
     ensure!(successor.is_held(), "the successor also lost the lock: {successor:?}");
-    // A service that was made to forget may have forgotten the tokens too: only some keep them elsewhere.
-    let rises =
+    // An eviction may also delete the last token, since only some services store it separately.
+    let is_valid =
         successor.token() > guard.token() || matches!(t.capabilities().fencing, Fencing::BestEffort | Fencing::Process);
-    ensure!(rises, "token {} is not higher than the previous token {}", successor.token(), guard.token());
+    ensure!(is_valid, "token {} is not higher than the previous token {}", successor.token(), guard.token());
     successor.releases().await;
 }
 
-/// Field case A35: nobody came, so an extension that takes a missing key for a free one would find nothing wrong.
+/// Field case A35: an evicted lock stays free. An extension that treats a missing key as a free lock would recreate it.
 async fn what_the_service_forgot_is_not_brought_back(t: &Trial) {
     let guard = t.lock().ttl(t.double_ttl()).acquires().await;
     t.evict_holder().await;
-    is_told_of_the_loss(t, &guard).await;
+    ensure_eviction_is_detected(t, &guard).await;
     for _ in 0..5 {
         let seen = t.holder().await;
         ensure!(seen.is_none(), "the lock was evicted and not acquired again, but has a holder: {seen:?}");
@@ -46,8 +46,8 @@ async fn what_the_service_forgot_is_not_brought_back(t: &Trial) {
     t.lock().acquires_and_releases().await;
 }
 
-/// The service has told, long before the lease would have run out, and the answer does not change.
-async fn is_told_of_the_loss(t: &Trial, guard: &lock_core::LockGuard) {
+/// Checks that the guard reports the loss as `Gone`, before its lease would have expired, and keeps that reason.
+async fn ensure_eviction_is_detected(t: &Trial, guard: &lock_core::LockGuard) {
     let reason = t.wait_for(guard.lost(), "the loss notification").await;
     if reason == LossReason::Expired {
         too_slow("the lease expired before the next request to the service");
@@ -59,7 +59,8 @@ async fn is_told_of_the_loss(t: &Trial, guard: &lock_core::LockGuard) {
     guard.release_reports_not_held().await;
 }
 
-/// Field cases A8 and A37. Timers stood still, and no call was made: the clock alone must tell, as soon as it is asked.
+/// Field cases A8 and A37: during a suspend, no timer fires and no call is made. The first check after it must detect
+/// the expiry from the clock alone.
 async fn a_machine_that_slept_for_too_long_is_a_loss_before_any_use(t: &Trial) {
     let lock = t.lock().ttl(t.steady_ttl());
     let guard = lock.acquires().await;
@@ -67,8 +68,8 @@ async fn a_machine_that_slept_for_too_long_is_a_loss_before_any_use(t: &Trial) {
     t.clock().jump(t.capabilities().longest_life(guard.ttl() * 2));
     ensure!(!guard.is_held(), "{guard:?} is still held after the machine was suspended for two TTLs");
     ensure!(guard.remaining().is_zero(), "a lease that expired during suspend has {:?} left", guard.remaining());
-    let told = cancel_after_polls(1, guard.lost()).await;
-    ensure!(told == Some(LossReason::Expired), "the lease expired during suspend, but the loss reason is {told:?}");
+    let reason = cancel_after_polls(1, guard.lost()).await;
+    ensure!(reason == Some(LossReason::Expired), "the lease expired during suspend, but the loss reason is {reason:?}");
     guard.extend_reports_lost().await;
     guard.release_reports_not_held().await;
     t.wait_for(t.join_all([waiting]), "the loss notification").await;
@@ -76,7 +77,7 @@ async fn a_machine_that_slept_for_too_long_is_a_loss_before_any_use(t: &Trial) {
     t.lock().acquires_and_releases().await;
 }
 
-/// Field case A37: what is left is less than the time to the next extension, which therefore has to come at once.
+/// Field case A37: after a short suspend, the lease would expire before the next extension, so the client extends now.
 async fn a_machine_that_slept_for_a_moment_loses_nothing(t: &Trial) {
     let (guard, rival) = (t.lock().ttl(t.double_ttl()).acquires().await, t.lock());
     t.clock().jump(guard.ttl() * 3 / 4);
@@ -88,7 +89,7 @@ async fn a_machine_that_slept_for_a_moment_loses_nothing(t: &Trial) {
     rival.acquires_and_releases().await;
 }
 
-/// Field case A38: nothing is dropped, so nothing but the holder's own limit can end it.
+/// Field case A38: the guard is leaked and never dropped, so only `max_hold` can end its lease.
 async fn a_forgotten_guard_ends_by_its_max_hold(t: &Trial) {
     let (lock, max) = (t.lock().ttl(t.steady_ttl()), t.steady_ttl() * 2);
     let begin = t.clock().now();
@@ -103,7 +104,7 @@ async fn a_forgotten_guard_ends_by_its_max_hold(t: &Trial) {
     }
     ensure!(held >= max, "a lock with a max_hold of {max:?} was acquired by another client after only {held:?}");
     ensure!(reason == LossReason::MaxHold, "the lock reached its max_hold, but the loss reason is {reason:?}");
-    let most = lease.deadline().since(granted);
-    ensure!(most <= max, "a lock with a max_hold of {max:?} had a lease of {most:?}");
+    let lease_length = lease.deadline().since(granted);
+    ensure!(lease_length <= max, "a lock with a max_hold of {max:?} had a lease of {lease_length:?}");
     successor.releases().await;
 }

@@ -1,4 +1,4 @@
-//! A client whose service gives no answer: no call hangs, silence is not taken for an answer, and a lease ends in time.
+//! During an outage, no call hangs, a missing response is never treated as a result, and a lease expires on time.
 use std::time::Duration;
 
 use lock_core::{ErrorKind, LeaseState, Lock, LockGuard, LossReason};
@@ -22,26 +22,26 @@ cases! { "client_outage":
     an_answer_slower_than_the_lease_is_no_grant needs Link,
 }
 
-/// Every way in which a network can bring no answer.
+/// Every network fault under which no response arrives.
 const OUTAGES: [Network; 3] = [Network::RepliesLost, Network::Silent, Network::Refused];
 
-/// Field case A19. A lock that somebody else holds makes no difference: nobody can know that now.
+/// Field case A19: each call fails with `Unavailable` in time. The client cannot know whether a lock is held.
 async fn no_call_hangs_or_takes_silence_for_an_answer(t: &Trial) {
-    let lock_of = |client: &lock_core::LockClient, end: &str| {
-        client.lock(t.name_with(end).as_str()).ttl(t.long_ttl()).wait(t.wait_limit())
+    let lock_of = |client: &lock_core::LockClient, suffix: &str| {
+        client.lock(t.name_with(suffix).as_str()).ttl(t.long_ttl()).wait(t.wait_limit())
     };
-    let elsewhere = t.client();
+    let other_client = t.client();
     for network in OUTAGES {
         let (client, link) = t.client_over_link();
-        let lock = |end: &str| lock_of(&client, &format!("/{network:?}/{end}"));
-        let held = lock_of(&elsewhere, &format!("/{network:?}/held")).acquires().await;
+        let lock = |suffix: &str| lock_of(&client, &format!("/{network:?}/{suffix}"));
+        let held = lock_of(&other_client, &format!("/{network:?}/held")).acquires().await;
         let [extended, released, dropped] =
             [lock("extended").acquires().await, lock("released").acquires().await, lock("dropped").acquires().await];
         link.set(network);
-        let (try_it, wait, wait_for_held) = (lock("tried"), lock("waited").wait(t.ttl()), lock("held").wait(t.ttl()));
+        let (try_free, wait, wait_for_held) = (lock("tried"), lock("waited").wait(t.ttl()), lock("held").wait(t.ttl()));
         let (try_held, inspected) = (lock("held"), lock("inspected"));
         tokio::join!(
-            is_unavailable(t, t.op_timeout(), "try_acquire", try_it.try_acquire()),
+            is_unavailable(t, t.op_timeout(), "try_acquire", try_free.try_acquire()),
             is_unavailable(t, t.op_timeout(), "try_acquire of a held lock", try_held.try_acquire()),
             is_unavailable(t, t.ttl(), "acquire", wait.acquire()),
             is_unavailable(t, t.ttl(), "acquire of a held lock", wait_for_held.acquire()),
@@ -54,8 +54,8 @@ async fn no_call_hangs_or_takes_silence_for_an_answer(t: &Trial) {
         ensure!(!released.is_held(), "{released:?} is still held after a failed release");
         link.set(Network::Healthy);
         t.retry_while_unavailable(|| extended.extend(extended.ttl())).await;
-        for end in ["tried", "waited", "released", "dropped"] {
-            lock(end).acquires_and_releases().await;
+        for suffix in ["tried", "waited", "released", "dropped"] {
+            lock(suffix).acquires_and_releases().await;
         }
         lock("held").is_refused().await;
         held.releases().await;
@@ -69,13 +69,13 @@ async fn is_unavailable<T: std::fmt::Debug>(
     what: &str,
     call: impl Future<Output = lock_core::Result<T>>,
 ) {
-    let ended = t.returns_within(within, what, call).await;
-    match ended {
+    let result = t.returns_within(within, what, call).await;
+    match result {
         Err(error) if error.kind() == ErrorKind::Unavailable => {}
         Err(error) => {
             bail!("expected Unavailable from {what} during an outage, got error {:?}: {error}", error.kind())
         }
-        Ok(answer) => bail!("expected Unavailable from {what} during an outage, got {answer:?}"),
+        Ok(value) => bail!("expected Unavailable from {what} during an outage, got {value:?}"),
     }
 }
 
@@ -91,40 +91,43 @@ async fn a_client_made_in_an_outage_works_after_it(t: &Trial) {
     }
 }
 
-/// Field case A19. What could not be given back is named, and is given back when the service is there again.
+/// Field case A19: `close` returns the locks that it could not release, and releases them once the service recovers.
 async fn closing_in_an_outage_takes_no_longer_than_allowed(t: &Trial) {
     for network in OUTAGES {
         let (client, link) = t.client_over_link();
         let guard = t.lock_of(&client).acquires().await;
         link.set(network);
-        let left = t.returns_within(t.ttl(), "close", client.close(t.ttl())).await;
-        ensure!(left == [guard.name().clone()], "expected close to report {guard:?} as unreleased, got {left:?}");
+        let unreleased = t.returns_within(t.ttl(), "close", client.close(t.ttl())).await;
+        ensure!(
+            unreleased == [guard.name().clone()],
+            "expected close to report {guard:?} as unreleased, got {unreleased:?}"
+        );
         ensure!(guard.state() == LeaseState::Lost, "after close the state is {:?}", guard.state());
         link.set(Network::Healthy);
-        let left = client.close(t.wait_limit()).await;
-        ensure!(left.is_empty(), "the service recovered, but close failed to release {left:?}");
+        let unreleased = client.close(t.wait_limit()).await;
+        ensure!(unreleased.is_empty(), "the service recovered, but close failed to release {unreleased:?}");
         t.lock().acquires_and_releases().await;
     }
 }
 
-/// Field case A4: one failed extension is no loss, and the next tries come sooner than the next third of the ttl.
+/// Field case A4: a failed extension does not lose the lock, and is retried before the next third of the TTL.
 async fn an_outage_shorter_than_the_lease_loses_nothing(t: &Trial) {
     tokio::join!(
-        outlasts(t, Network::RepliesLost, 0.4),
-        outlasts(t, Network::Silent, 0.4),
-        // By then two tries at thirds of the ttl have failed, and a third one would come too late.
-        outlasts(t, Network::Refused, 0.3),
+        survives_outage(t, Network::RepliesLost, 0.4),
+        survives_outage(t, Network::Silent, 0.4),
+        // By then, two attempts at thirds of the TTL have failed, and a third one would be too late.
+        survives_outage(t, Network::Refused, 0.3),
     );
 }
 
-/// Holds a lock through an outage that ends when only this share of its ttl is left, and goes on holding it.
-async fn outlasts(t: &Trial, network: Network, share: f64) {
+/// Holds a lock during and after an outage, which ends when only `fraction` of the TTL remains.
+async fn survives_outage(t: &Trial, network: Network, fraction: f64) {
     let (client, link) = t.client_over_link();
-    let (guard, rival) = rivals(t, &client, network, t.double_ttl()).await;
+    let (guard, rival) = guard_and_rival(t, &client, network, t.double_ttl()).await;
     let ttl = guard.ttl();
-    let least = ttl.mul_f64(share);
+    let threshold = ttl.mul_f64(fraction);
     link.set(network);
-    while guard.state() != LeaseState::AtRisk || guard.remaining() > least {
+    while guard.state() != LeaseState::AtRisk || guard.remaining() > threshold {
         guard.still_holds();
         sleep(ttl / 100).await;
     }
@@ -149,14 +152,19 @@ async fn outlasts(t: &Trial, network: Network, share: f64) {
     rival.acquires_and_releases().await;
 }
 
-/// A guard of the client whose network will be hurt, and the same lock for somebody else.
-async fn rivals(t: &Trial, client: &lock_core::LockClient, network: Network, ttl: Duration) -> (LockGuard, Lock) {
+/// Returns a guard of `client`, whose network will fail, and the same lock on another client.
+async fn guard_and_rival(
+    t: &Trial,
+    client: &lock_core::LockClient,
+    network: Network,
+    ttl: Duration,
+) -> (LockGuard, Lock) {
     let name = t.name_with(format_args!("/{network:?}"));
     let guard = client.lock(name.as_str()).ttl(ttl).wait(t.wait_limit()).acquires().await;
     (guard, t.client().lock(name.as_str()).ttl(t.long_ttl()).wait(t.wait_limit()))
 }
 
-/// Field cases A4 and A6: the holder gives up no later than somebody else can get in, and never comes back.
+/// Field cases A4 and A6: the holder's lease expires before another client can acquire the lock, and stays lost.
 async fn an_outage_longer_than_the_lease_is_a_loss_in_time(t: &Trial) {
     tokio::join!(
         is_lost_in_time(t, Network::RepliesLost),
@@ -167,24 +175,24 @@ async fn an_outage_longer_than_the_lease_is_a_loss_in_time(t: &Trial) {
 
 async fn is_lost_in_time(t: &Trial, network: Network) {
     let (client, link) = t.client_over_link();
-    let (guard, rival) = rivals(t, &client, network, t.steady_ttl()).await;
-    let loser = tokio::spawn({
+    let (guard, rival) = guard_and_rival(t, &client, network, t.steady_ttl()).await;
+    let notification = tokio::spawn({
         let (lost, clock) = (guard.lost(), t.clock().clone());
         async move { (lost.await, clock.now()) }
     });
     link.set(network);
     let successor = rival.acquires().await;
     ensure!(!guard.is_held(), "{network:?}: two concurrent holders: {guard:?} and {successor:?}");
-    let told = cancel_after_polls(1, guard.lost()).await;
-    ensure!(told == Some(LossReason::Expired), "{network:?}: the lease expired, but the loss reason is {told:?}");
-    for (_, told) in t.wait_for(t.join_all([loser]), "the loss notification").await {
-        let early = guard.lease().deadline().since(told);
+    let reason = cancel_after_polls(1, guard.lost()).await;
+    ensure!(reason == Some(LossReason::Expired), "{network:?}: the lease expired, but the loss reason is {reason:?}");
+    for (_, notified_at) in t.wait_for(t.join_all([notification]), "the loss notification").await {
+        let early = guard.lease().deadline().since(notified_at);
         ensure!(early.is_zero(), "{network:?}: the loss was reported {early:?} before the deadline");
     }
     t.returns_within(t.op_timeout(), "extend", guard.extend_reports_lost()).await;
     t.returns_within(t.op_timeout(), "release", guard.release_reports_not_held()).await;
     link.set(Network::Healthy);
-    // What was on its way arrives now, and the client is connected again.
+    // Wait for the requests in flight to arrive, and for the client to reconnect.
     sleep(t.steady_ttl()).await;
     ensure!(guard.state() == LeaseState::Lost, "{network:?}: a lost lock changed state to {:?}", guard.state());
     ensure!(successor.is_held(), "{network:?}: the successor also lost the lock: {successor:?}");
@@ -192,17 +200,17 @@ async fn is_lost_in_time(t: &Trial, network: Network) {
     client.lock(guard.name().as_str()).ttl(t.long_ttl()).wait(t.wait_limit()).acquires_and_releases().await;
 }
 
-/// Field case A6: a router forgot the connection, and the service answers over new ones.
+/// Field case A6: a router drops the packets of the existing connection, while new connections work.
 async fn a_connection_that_fell_silent_is_replaced(t: &Trial) {
     if t.version() >= 2 {
         t.check_link_implements_forgotten().await;
     }
     let (client, link) = t.client_over_link();
     let ttl = (t.double_ttl() * 2).min(t.capabilities().ttl_max);
-    let (guard, rival) = rivals(t, &client, Network::Forgotten, ttl).await;
+    let (guard, rival) = guard_and_rival(t, &client, Network::Forgotten, ttl).await;
     link.set(Network::Forgotten);
     let lease = guard.lease();
-    // The first one may have been on its way back.
+    // Wait for two extensions, since the response to the first may already have been in flight.
     for _ in 0..2 {
         lease.deadline_moved(lease.deadline()).await;
     }
@@ -215,38 +223,38 @@ async fn a_connection_that_fell_silent_is_replaced(t: &Trial) {
     link.set(Network::Healthy);
 }
 
-/// Field case A22. The ttl counts from before the request was sent, so a slow answer has used some of it up.
+/// Field case A22: the TTL is measured from before the request was sent, so a slow response consumes part of it.
 async fn a_slow_answer_shortens_the_lease(t: &Trial) {
     let (client, link) = t.client_over_link();
     let lock = t.lock_of(&client).ttl(t.double_ttl()).auto_extend(false);
     lock.acquires_and_releases().await;
-    // When the waits are longer for a slow machine, the network stays as it is: a backend may have limits of its own.
-    let late = (t.op_timeout() / 6).min(Duration::from_millis(250));
-    link.set(Network::Slow(late));
+    // The delay does not grow with the longer times for a slow machine, since a backend may have its own timeouts.
+    let delay = (t.op_timeout() / 6).min(Duration::from_millis(250));
+    link.set(Network::Slow(delay));
     let guard = lock.acquires().await;
     let (left, granted) = (guard.remaining(), guard.ttl());
-    let most = granted - granted / 500 - late;
-    ensure!(left <= most, "a grant of {granted:?} was delayed by {late:?}, but still has {left:?} left");
+    let max_left = granted - granted / 500 - delay;
+    ensure!(left <= max_left, "a grant of {granted:?} was delayed by {delay:?}, but still has {left:?} left");
     guard.extends_to(granted).await;
     let (left, granted) = (guard.remaining(), guard.ttl());
-    let most = granted - granted / 500 - late;
-    ensure!(left <= most, "an extension to {granted:?} was delayed by {late:?}, but still has {left:?} left");
+    let max_left = granted - granted / 500 - delay;
+    ensure!(left <= max_left, "an extension to {granted:?} was delayed by {delay:?}, but still has {left:?} left");
     link.set(Network::Healthy);
 }
 
-/// Field case A22: a grant that is over when its answer comes does not count, and nothing is left of it.
+/// Field case A22: a grant that has expired when its response arrives is discarded, and leaves no state behind.
 async fn an_answer_slower_than_the_lease_is_no_grant(t: &Trial) {
     let (client, link) = t.client_over_link();
     let lock = t.lock_of(&client).ttl(t.ttl()).auto_extend(false);
     lock.acquires_and_releases().await;
-    let late = t.ttl() * 2;
-    link.set(Network::Slow(late));
+    let delay = t.ttl() * 2;
+    link.set(Network::Slow(delay));
     match lock.try_acquire().await {
         Err(error) if matches!(error.kind(), ErrorKind::Unavailable | ErrorKind::Lost) => {}
-        // The service may grant more than it was asked for.
-        Ok(Some(guard)) if guard.ttl() > late => {}
+        // The service may grant a longer TTL than requested.
+        Ok(Some(guard)) if guard.ttl() > delay => {}
         other => {
-            bail!("expected Unavailable or Lost for a TTL of {:?} and a delay of {late:?}, got {other:?}", t.ttl())
+            bail!("expected Unavailable or Lost for a TTL of {:?} and a delay of {delay:?}, got {other:?}", t.ttl())
         }
     }
     link.set(Network::Healthy);

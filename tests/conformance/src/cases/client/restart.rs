@@ -1,4 +1,4 @@
-//! A client whose service restarts: it goes on working, and everything holds that the capabilities promise.
+//! A client keeps working after its service restarts, with the guarantees that the capabilities declare.
 use lock_core::{ErrorKind, Restart};
 use tokio::time::sleep;
 
@@ -12,10 +12,10 @@ cases! { "client_restart":
     a_held_lock_outlives_a_restart_as_far_as_promised needs Restart,
 }
 
-/// Field case A32: the watch that would have woken the waiter is gone with the service's connections.
+/// Field case A32: the restart closes the service's connections, and with them the waiter's watch.
 async fn a_waiter_gets_the_lock_even_after_a_restart(t: &Trial) {
     let (holder, lock) = (t.lock().acquires().await, t.lock());
-    // For longer than a restart takes on a busy machine.
+    // Wait for longer than a restart takes on a busy machine.
     let waiter = lock.clone().wait(t.wait_limit() * 4);
     let waiting = tokio::spawn(async move { waiter.acquire().await });
     lock.is_refused().await;
@@ -23,7 +23,7 @@ async fn a_waiter_gets_the_lock_even_after_a_restart(t: &Trial) {
     t.retry_while_unavailable(|| holder.release()).await;
     for acquired in t.join_all([waiting]).await {
         match acquired {
-            // It has seen a token, and the service may have forgotten that.
+            // The waiter has seen a token, and the service may have lost its record of that token.
             Err(error) if error.kind() == ErrorKind::TokenRegression => {
                 ensure!(
                     t.capabilities().restart < Restart::Tokens,
@@ -39,8 +39,8 @@ async fn a_waiter_gets_the_lock_even_after_a_restart(t: &Trial) {
     t.lock().acquires_and_releases().await;
 }
 
-/// Where grants survive, a restart is a short outage. Where they don't, the holder may find out late: the client itself must
-/// still go on.
+/// If grants survive, a restart is a short outage. Otherwise the holder may detect its loss late, but the client must
+/// keep working.
 async fn a_held_lock_outlives_a_restart_as_far_as_promised(t: &Trial) {
     let (client, rival) = (t.client(), t.lock());
     let guard = t.lock_of(&client).ttl(t.double_ttl()).acquires().await;
@@ -49,19 +49,19 @@ async fn a_held_lock_outlives_a_restart_as_far_as_promised(t: &Trial) {
         for _ in 0..6 {
             sleep(guard.ttl() / 5).await;
             guard.still_holds();
-            let taken = t.retry_while_unavailable(|| rival.try_acquire()).await;
-            if taken.is_some() {
-                // Its time may have ended while the other one asked.
+            let rival_guard = t.retry_while_unavailable(|| rival.try_acquire()).await;
+            if rival_guard.is_some() {
+                // The lease may have expired during the other client's attempt.
                 guard.still_holds();
             }
             ensure!(
-                taken.is_none(),
-                "grants should survive a restart, but {taken:?} was granted while {guard:?} was held"
+                rival_guard.is_none(),
+                "grants should survive a restart, but {rival_guard:?} was granted while {guard:?} was held"
             );
         }
     }
     t.retry_while_unavailable(|| guard.release()).await;
-    // Another one, since the client has seen a token of the first, and the service may have forgotten that.
+    // Use another lock: the client has seen a token of the first, and the service may have lost its record of it.
     client.lock(t.name_with("/other").as_str()).ttl(t.long_ttl()).wait(t.wait_limit()).acquires_and_releases().await;
     rival.acquires_and_releases().await;
 }

@@ -1,4 +1,4 @@
-//! How a client waits: until it has the lock or the time is over, and never otherwise.
+//! A client waits until it is granted the lock or its timeout elapses, and stops for no other reason.
 use std::time::Duration;
 
 use tokio::sync::mpsc;
@@ -22,7 +22,7 @@ cases! { "client_waiting":
     a_wait_without_limit_is_no_overflow,
 }
 
-/// Field case A16: well before the holder's ttl is over.
+/// Field case A16: the waiter acquires the lock well before the holder's TTL would have expired.
 async fn a_waiter_gets_the_lock_when_it_is_released(t: &Trial) {
     let (holder, waiter) = (t.lock(), t.lock());
     for round in 0..5 {
@@ -37,15 +37,16 @@ async fn a_waiter_gets_the_lock_when_it_is_released(t: &Trial) {
     }
 }
 
-/// Field case A22: the ttl counts from the request that was granted, and not from when the wait began.
+/// Field case A22: the TTL is measured from the request that was granted, not from the start of the wait.
 async fn a_waiter_gets_the_whole_ttl_when_a_lease_ran_out(t: &Trial) {
     let mut dead = t.contender().with_ttl(t.ttl());
     dead.acquires().await;
     let guard = t.lock().acquires().await;
-    let (left, granted) = (guard.remaining(), guard.ttl());
-    ensure!(left > granted / 2, "a lease with a TTL of {granted:?} was returned with only {left:?} left");
+    let (remaining, granted) = (guard.remaining(), guard.ttl());
+    ensure!(remaining > granted / 2, "a lease with a TTL of {granted:?} was returned with only {remaining:?} left");
 }
 
+/// A wait on a held lock fails with `Timeout` after its full duration, and not much later.
 async fn a_wait_that_is_over_is_a_timeout_and_not_before(t: &Trial) {
     let guard = t.lock().acquires().await;
     for wait in [t.ttl() / 4, t.ttl()] {
@@ -59,7 +60,7 @@ async fn a_wait_that_is_over_is_a_timeout_and_not_before(t: &Trial) {
     ensure!(guard.is_held(), "waiting made the holder lose the lock: {guard:?}");
 }
 
-/// Field case A29. The same client and another one get the lock as soon as it is free.
+/// Field case A29: after a timeout, the same client and another one can acquire the lock as soon as it is free.
 async fn a_wait_that_is_over_leaves_nothing_behind(t: &Trial) {
     let guard = t.lock().acquires().await;
     let waiter = t.contended_lock().await;
@@ -70,7 +71,7 @@ async fn a_wait_that_is_over_leaves_nothing_behind(t: &Trial) {
     }
 }
 
-/// Field case A19, the other way round: a lock that is taken must not look like an outage.
+/// Field case A19, reversed: a held lock must not look like an outage.
 async fn contention_is_no_error_for_a_try(t: &Trial) {
     let (holder, other) = (t.lock(), t.lock());
     let guard = holder.acquires().await;
@@ -82,7 +83,7 @@ async fn contention_is_no_error_for_a_try(t: &Trial) {
     drop(guard);
 }
 
-/// It asks once, however long the answer takes: a free lock is granted, and a taken one is a timeout.
+/// A zero wait makes one attempt, however slow the response: a free lock is granted, and a held one is a `Timeout`.
 async fn a_wait_of_nothing_is_a_try(t: &Trial) {
     let lock = t.lock().wait(Duration::ZERO);
     let guard = lock.acquires().await;
@@ -92,27 +93,27 @@ async fn a_wait_of_nothing_is_a_try(t: &Trial) {
     lock.acquires_and_releases().await;
 }
 
-/// Only the first in line asks the service, so the order is the client's, whatever the service's is.
+/// Only a client's first waiter sends requests, so the client determines the order, regardless of the service's.
 async fn waiters_of_one_client_are_served_in_order(t: &Trial) {
     let lock = t.lock();
     let guard = lock.acquires().await;
-    let (calls, mut called) = mpsc::unbounded_channel();
+    let (sender, mut receiver) = mpsc::unbounded_channel();
     let mut waiting = Vec::new();
     for number in 0..10 {
-        let (lock, calls) = (lock.clone(), calls.clone());
+        let (lock, sender) = (lock.clone(), sender.clone());
         let mut acquiring = Box::pin(async move {
             let guard = lock.acquires().await;
-            calls.send(number).expect("the case receives until all are served");
+            sender.send(number).expect("the case receives until all are served");
             drop(guard);
         });
-        // The first poll puts it into the queue.
-        let ended = cancel_after_polls(1, &mut acquiring).await;
-        ensure!(ended.is_none(), "waiter {number} got a lock that is held");
+        // The first poll adds it to the client's queue.
+        let result = cancel_after_polls(1, &mut acquiring).await;
+        ensure!(result.is_none(), "waiter {number} got a lock that is held");
         waiting.push(tokio::spawn(acquiring));
     }
     guard.releases().await;
     t.join_all(waiting).await;
-    let served: Vec<_> = std::iter::from_fn(|| called.try_recv().ok()).collect();
+    let served: Vec<_> = std::iter::from_fn(|| receiver.try_recv().ok()).collect();
     ensure!(served.is_sorted(), "waiters 0 to 9 were served in the order {served:?}");
 }
 

@@ -1,4 +1,4 @@
-//! What is known is answered; an error says that something is not known, or can't be done.
+//! Rule 10, accurate errors: a known outcome is a result, and an unknown outcome or an unsupported call is an error.
 use lock_core::{Backend, ErrorKind};
 use tokio::time::{sleep, timeout};
 
@@ -19,7 +19,7 @@ cases! { "10_honest_errors":
     an_answer_belongs_to_its_own_call_even_if_it_is_late needs Link,
 }
 
-/// Field case A19, with a service that is up: 50 refused tries and no error among them.
+/// Field case A19, with a healthy service: 50 refused attempts return `Contended`, and none returns an error.
 async fn contention_is_an_answer(t: &Trial) {
     let (mut holder, other) = (t.contender(), t.contender());
     holder.acquires().await;
@@ -31,20 +31,20 @@ async fn contention_is_an_answer(t: &Trial) {
     t.join_all(rivals).await;
 }
 
-/// Field case A7: none of this is a failure of the service.
+/// Field case A7: a missing grant results in `Lost` or `NotHeld`, not in an error.
 async fn what_is_gone_is_an_answer(t: &Trial) {
-    let mut nobody = t.contender();
+    let mut contender = t.contender();
     let seen = t.holder().await;
     ensure!(seen.is_none(), "a lock that was never acquired has a holder: {seen:?}");
-    nobody.extend_reports_lost().await;
-    nobody.release_reports_not_held().await;
-    nobody.acquires().await;
-    nobody.releases().await;
-    nobody.extend_reports_lost().await;
-    nobody.release_reports_not_held().await;
+    contender.extend_reports_lost().await;
+    contender.release_reports_not_held().await;
+    contender.acquires().await;
+    contender.releases().await;
+    contender.extend_reports_lost().await;
+    contender.release_reports_not_held().await;
 }
 
-/// Programs decide by the capabilities: a call must be Unsupported exactly when they say so.
+/// Applications rely on the capabilities, so a call must fail with `Unsupported` if and only if they declare that.
 async fn what_the_backend_cannot_do_is_unsupported(t: &Trial) {
     let backend = t.open();
     let capabilities = t.capabilities();
@@ -52,14 +52,14 @@ async fn what_the_backend_cannot_do_is_unsupported(t: &Trial) {
         ("force_release", capabilities.can_force_release, backend.force_release(t.name(), None).await.err()),
         ("list", capabilities.can_list, backend.list(t.name().as_str(), None).await.err()),
     ];
-    for (call, promised, error) in calls {
+    for (call, is_declared, error) in calls {
         match error {
-            None => ensure!(promised, "{call} succeeded, but the capabilities declare it unsupported"),
+            None => ensure!(is_declared, "{call} succeeded, but the capabilities declare it unsupported"),
             Some(error) => {
                 let unsupported = error.kind() == ErrorKind::Unsupported;
                 ensure!(
-                    unsupported && !promised,
-                    "{call} (declared as supported: {promised}) failed with {} error: {error}",
+                    unsupported && !is_declared,
+                    "{call} (declared as supported: {is_declared}) failed with {} error: {error}",
                     error.kind()
                 );
             }
@@ -67,36 +67,36 @@ async fn what_the_backend_cannot_do_is_unsupported(t: &Trial) {
     }
 }
 
-/// Field cases A2 and A19: "I do not know" is never a yes, and never somebody else's lock.
+/// Field cases A2 and A19: a call without a response must not report success, contention or loss.
 async fn a_call_without_an_answer_is_neither_yes_nor_no(t: &Trial) {
     for (number, network) in [Network::RepliesLost, Network::Silent, Network::Refused].into_iter().enumerate() {
         let (client, link) = t.contender_over_link();
-        // What could not be released stays locked.
+        // Each round uses new names, since a lock stays held after a failed release.
         let mut holder = client.sibling_for(&t.name_with(format_args!("/held {number}")));
-        let mut stranger = client.sibling_for(&t.name_with(format_args!("/free {number}")));
+        let mut acquirer = client.sibling_for(&t.name_with(format_args!("/free {number}")));
         holder.acquires().await;
         link.set(network);
-        stranger.acquire_gets_no_response().await;
+        acquirer.acquire_gets_no_response().await;
         holder.extend_gets_no_response().await;
         holder.release_gets_no_response().await;
         link.set(Network::Healthy);
     }
 }
 
-/// Field case A2: nobody cleans up after a call whose error denies any effect.
+/// Field case A2: an error may report "no effect" only if that is true, because the core then skips the cleanup.
 async fn a_call_that_is_said_to_have_done_nothing_did_nothing(t: &Trial) {
     for network in [Network::RepliesLost, Network::Silent, Network::Refused] {
         let (client, link) = t.contender_over_link();
         client.sibling_for(&t.name_with(format_args!("/{network:?}/before"))).acquires().await;
         let name = t.name_with(format_args!("/{network:?}"));
-        let mut asks = client.sibling_for(&name);
+        let mut acquirer = client.sibling_for(&name);
         link.set(network);
-        let asking = tokio::spawn(async move { asks.tries_allowing_errors().await });
+        let acquiring = tokio::spawn(async move { acquirer.tries_allowing_errors().await });
         sleep(t.ttl() / 3).await;
         link.set(Network::Healthy);
-        for asked in t.wait_for(t.join_all([asking]), "the call to return after the network recovered").await {
-            if asked.is_err_and(|error| error.had_no_effect()) {
-                // What was on its way arrives now.
+        for result in t.wait_for(t.join_all([acquiring]), "the call to return after the network recovered").await {
+            if result.is_err_and(|error| error.had_no_effect()) {
+                // Wait for the requests in flight to arrive.
                 sleep(t.ttl()).await;
                 t.contender_for(&name).acquires().await;
             }
@@ -104,6 +104,7 @@ async fn a_call_that_is_said_to_have_done_nothing_did_nothing(t: &Trial) {
     }
 }
 
+/// A listing without a response fails or stays pending. It must not return an empty page.
 async fn a_listing_without_an_answer_is_not_empty(t: &Trial) {
     for network in [Network::RepliesLost, Network::Silent, Network::Refused] {
         let (client, link) = t.contender_over_link();
@@ -118,48 +119,49 @@ async fn a_listing_without_an_answer_is_not_empty(t: &Trial) {
     }
 }
 
+/// A force-release without a response returns neither `Released` nor `NotHeld`.
 async fn taking_a_lock_away_without_an_answer_is_neither_yes_nor_no(t: &Trial) {
     for network in [Network::RepliesLost, Network::Silent, Network::Refused] {
         let (client, link) = t.contender_over_link();
         let mut holder = client.sibling_for(&t.name_with(format_args!("/{network:?}")));
         holder.acquires().await;
         link.set(network);
-        let taken = timeout(t.ttl(), client.backend().force_release(holder.name(), None)).await;
+        let result = timeout(t.ttl(), client.backend().force_release(holder.name(), None)).await;
         ensure!(
-            !matches!(taken, Ok(Ok(_))),
-            "force_release should not succeed during a network fault ({network:?}), but returned {taken:?}"
+            !matches!(result, Ok(Ok(_))),
+            "force_release should not succeed during a network fault ({network:?}), but returned {result:?}"
         );
         link.set(Network::Healthy);
     }
 }
 
-/// Field case A18: calls share connections, and one that was given up leaves its answer behind.
+/// Field case A18: calls share connections, and must not receive the response to a cancelled call.
 async fn an_answer_belongs_to_its_own_call(t: &Trial) {
-    answers_are_not_mixed_up(t, t.contender(), 100).await;
+    ensure_responses_match_calls(t, t.contender(), 100).await;
 }
 
-/// Field case A18: the call was sent when it is given up, and its answer is on its way.
+/// Field case A18: a call is cancelled after its request was sent, while the response is still in flight.
 async fn an_answer_belongs_to_its_own_call_even_if_it_is_late(t: &Trial) {
     let (client, link) = t.contender_over_link();
     link.set(Network::Slow(t.ttl() / 60));
-    answers_are_not_mixed_up(t, client, 30).await;
+    ensure_responses_match_calls(t, client, 30).await;
     link.set(Network::Healthy);
 }
 
-/// If a call took the yes to another one for its own, a taken lock would be held twice, or a lost one extended.
-async fn answers_are_not_mixed_up(t: &Trial, client: Contender, rounds: usize) {
+/// A call that received another's response would report a held lock as granted, or a lost one as extended.
+async fn ensure_responses_match_calls(t: &Trial, client: Contender, rounds: usize) {
     let mut holder = t.contender();
     holder.acquires().await;
-    let mut gone = client.sibling_for(&t.name_with("/gone"));
-    gone.acquires().await;
-    gone.releases().await;
+    let mut released = client.sibling_for(&t.name_with("/gone"));
+    released.acquires().await;
+    released.releases().await;
     for round in 0..rounds {
         let free = t.name_with(format_args!("/{round}"));
-        let mut gives_up = client.sibling_for(&free);
-        gives_up.cancels_acquire_after(1 + round % 10).await;
+        let mut cancelled = client.sibling_for(&free);
+        cancelled.cancels_acquire_after(1 + round % 10).await;
         client.sibling().is_refused().await;
-        gone.extend_reports_lost().await;
-        gives_up.releases_if_held().await;
+        released.extend_reports_lost().await;
+        cancelled.releases_if_held().await;
         holder.extends().await;
     }
 }

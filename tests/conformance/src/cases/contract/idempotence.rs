@@ -1,4 +1,4 @@
-//! Every call may be repeated, and no call ever shortens a grant.
+//! Rule 4, idempotence: every call is safe to retry, and no call shortens a grant.
 use lock_core::{Backend, Extension};
 
 use crate::Trial;
@@ -16,22 +16,23 @@ cases! { "4_idempotence":
     asking_again_keeps_one_place_in_the_queue needs Fifo,
 }
 
+/// A retry recognizes the claim's own grant, and returns the same token.
 async fn asking_again_finds_the_own_grant(t: &Trial) {
     let mut first = t.contender();
     let granted = first.acquires().await;
     for _ in 0..5 {
-        let again = first.acquires().await;
+        let retried = first.acquires().await;
         ensure!(
-            again.token == granted.token,
+            retried.token == granted.token,
             "{first} has token {}, but a retry returned token {}",
             granted.token,
-            again.token
+            retried.token
         );
     }
     t.contender().is_refused().await;
 }
 
-/// Field case A2. The service said yes and nobody heard it: the same claim must not take its own lock for somebody else's.
+/// Field case A2: the response to a grant was lost. The retry must not mistake the claim's grant for another client's.
 async fn a_lost_answer_is_found_by_asking_again(t: &Trial) {
     let mut first = t.contender();
     first.loses_acquire_response().await;
@@ -41,46 +42,46 @@ async fn a_lost_answer_is_found_by_asking_again(t: &Trial) {
     t.contender().acquires().await;
 }
 
-/// Field case A2, at every await point of the call.
+/// Field case A2: an acquire can be retried after it was cancelled at any await point.
 async fn an_ask_given_up_at_any_point_can_be_repeated(t: &Trial) {
     let (one, other) = (t.contender(), t.contender());
     for polls in 1.. {
         let name = t.name_with(polls);
         let mut first = one.sibling_for(&name);
-        let through = first.cancels_acquire_after(polls).await;
+        let has_completed = first.cancels_acquire_after(polls).await;
         first.acquires().await;
         other.sibling_for(&name).is_refused().await;
         first.releases().await;
         other.sibling_for(&name).acquires().await;
-        if through {
+        if has_completed {
             return;
         }
     }
 }
 
-/// A repeated ask may overtake a longer one, or come from a holder that now wants less.
+/// A retry with a shorter TTL does not shorten the grant. Requests may be reordered, or a holder may lower its TTL.
 async fn an_ask_for_less_shortens_nothing(t: &Trial) {
     let mut first = t.contender();
     let granted = first.acquires().await.ttl;
     first = first.with_ttl(t.ttl());
-    let left = first.acquires().await.ttl;
-    ensure!(left > granted / 2, "a retry shortened the grant of {first} from {granted:?} to {left:?}");
+    let remaining = first.acquires().await.ttl;
+    ensure!(remaining > granted / 2, "a retry shortened the grant of {first} from {granted:?} to {remaining:?}");
     tokio::time::sleep(t.ttl() * 2).await;
     t.contender().is_refused().await;
 }
 
-/// The answer tells what the grant now has, and that is more than was asked for.
+/// An extension with a shorter TTL keeps the grant's longer remaining time, and returns that.
 async fn an_extension_by_less_shortens_nothing(t: &Trial) {
     let mut first = t.contender();
     let granted = first.acquires().await.ttl;
     first = first.with_ttl(t.ttl());
-    let left = first.extends().await;
-    ensure!(left > granted / 2, "an extension shortened the grant of {first} from {granted:?} to {left:?}");
+    let remaining = first.extends().await;
+    ensure!(remaining > granted / 2, "an extension shortened the grant of {first} from {granted:?} to {remaining:?}");
     tokio::time::sleep(t.ttl() * 2).await;
     t.contender().is_refused().await;
 }
 
-/// While one extension has no answer the core sends another.
+/// Concurrent extensions do not lose the lock. The core sends another extension while one has no response.
 async fn extensions_at_once_lose_nothing(t: &Trial) {
     let mut first = t.contender();
     first.acquires().await;
@@ -89,14 +90,14 @@ async fn extensions_at_once_lose_nothing(t: &Trial) {
         tokio::spawn(async move { backend.extend(&claim).await })
     });
     let extensions: Vec<_> = extensions.collect();
-    let answers = t.wait_for(t.join_all(extensions), "ten concurrent extensions to return").await;
-    // A call that got in the way of another may answer that it does not know.
-    let lost = answers.iter().any(|answer| matches!(answer, Ok(Extension::Lost)));
-    ensure!(!lost, "one of ten concurrent extensions by {first} returned Lost: {answers:?}");
+    let results = t.wait_for(t.join_all(extensions), "ten concurrent extensions to return").await;
+    // A call that conflicts with another may fail with an unknown outcome.
+    let lost = results.iter().any(|result| matches!(result, Ok(Extension::Lost)));
+    ensure!(!lost, "one of ten concurrent extensions by {first} returned Lost: {results:?}");
     first.extends().await;
 }
 
-/// Field case A7: the second release is harmless and says that it did nothing, whoever holds the lock by then.
+/// Field case A7: a second release has no effect and returns `NotHeld`, even if the lock has a new holder.
 async fn a_second_release_does_nothing(t: &Trial) {
     let mut first = t.contender();
     first.acquires().await;
@@ -108,6 +109,7 @@ async fn a_second_release_does_nothing(t: &Trial) {
     second.extends().await;
 }
 
+/// A waiter's retries do not create more queue entries.
 async fn asking_again_keeps_one_place_in_the_queue(t: &Trial) {
     let mut holder = t.contender();
     let mut waiter = t.contender().queueing();

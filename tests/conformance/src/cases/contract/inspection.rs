@@ -1,4 +1,4 @@
-//! Looking shows what is there, and changes nothing.
+//! `inspect`, `list` and `queued_claims` report the current state, and change nothing.
 use std::time::Duration;
 
 use lock_core::{Backend, ErrorKind, LockName, Mode};
@@ -22,7 +22,7 @@ cases! { "looking":
     waiters_are_listed_unless_that_is_unsupported since 7,
 }
 
-/// What a service can't tell is not shown; what is shown is true.
+/// `inspect` returns the holder's metadata. A service may omit a field, but every field that it reports is correct.
 async fn a_holder_is_shown_with_what_it_said_of_itself(t: &Trial) {
     let lock = t.lock().label("the conformance suite");
     ensure!(lock.inspect().await.succeeds().is_none(), "a lock that was never acquired has a holder");
@@ -41,28 +41,29 @@ async fn a_holder_is_shown_with_what_it_said_of_itself(t: &Trial) {
     ensure!(holder.pid.is_none_or(|pid| pid == std::process::id()), "inspect reports the wrong PID: {:?}", holder.pid);
 }
 
+/// The reported remaining time is within the grant's TTL, and decreases.
 async fn what_is_left_is_shown_and_falls(t: &Trial) {
     let mut first = t.contender();
     let granted = first.acquires().await.ttl;
     let before = t.holder().await.and_then(|holder| holder.remaining);
-    sleep(A_SECOND).await;
+    sleep(OVER_A_SECOND).await;
     let after = t.holder().await.and_then(|holder| holder.remaining);
-    let most = t.capabilities().longest_life(granted) + A_SECOND;
+    let max_left = t.capabilities().longest_life(granted) + OVER_A_SECOND;
     ensure!(
-        before.is_none_or(|left| left <= most),
+        before.is_none_or(|left| left <= max_left),
         "{granted:?} was granted, but inspect reports {before:?} remaining"
     );
     ensure!(before.is_none() || after < before, "the remaining time did not decrease: {before:?}, then {after:?}");
 }
 
-/// A bit more than a second, since some services tell what is left in whole seconds.
-const A_SECOND: Duration = Duration::from_millis(1100);
+/// Slightly more than a second, since some services report the remaining time in whole seconds.
+const OVER_A_SECOND: Duration = Duration::from_millis(1100);
 
-/// Nobody can wait for its end: a service that keeps less than it promised shows that, if it shows anything.
+/// The maximum TTL is too long to wait for. So the reported remaining time, if any, must cover the returned TTL.
 async fn what_is_left_of_the_longest_ttl_is_shown(t: &Trial) {
     let mut holder = t.contender().with_ttl(t.capabilities().ttl_max);
     holder.acquires().await;
-    what_is_shown_to_be_left_is_as_promised(t, &holder).await;
+    ensure_remaining_covers_lease(t, &holder).await;
     holder.releases().await;
 }
 
@@ -71,61 +72,61 @@ async fn what_is_left_after_an_extension_is_shown(t: &Trial) {
     holder.acquires().await;
     holder = holder.with_ttl(t.long_ttl());
     holder.extends().await;
-    what_is_shown_to_be_left_is_as_promised(t, &holder).await;
+    ensure_remaining_covers_lease(t, &holder).await;
 }
 
-async fn what_is_shown_to_be_left_is_as_promised(t: &Trial, holder: &Contender) {
-    let asked = t.clock().now();
+async fn ensure_remaining_covers_lease(t: &Trial, holder: &Contender) {
+    let sent = t.clock().now();
     let left = t.holder().await.and_then(|holder| holder.remaining);
-    let promised = holder.valid_until().since(asked);
-    let passed = t.clock().now().since(asked);
+    let guaranteed = holder.valid_until().since(sent);
+    let elapsed = t.clock().now().since(sent);
     ensure!(
-        left.is_none_or(|left| left + passed + A_SECOND >= promised),
-        "{holder} is guaranteed {promised:?}, but inspect reports only {left:?} remaining"
+        left.is_none_or(|left| left + elapsed + OVER_A_SECOND >= guaranteed),
+        "{holder} is guaranteed {guaranteed:?}, but inspect reports only {left:?} remaining"
     );
 }
 
-/// The prefix is text: a service's patterns and separators mean nothing in it.
+/// The prefix is literal text, even if it contains the service's wildcards or separators.
 async fn held_locks_are_listed_in_the_order_of_their_names(t: &Trial) {
     let client = t.client();
     let mut guards = Vec::new();
-    for end in ["*b", "*", "*a", "*/", "x", "", "?b"] {
-        let name = t.name_with(end);
+    for suffix in ["*b", "*", "*a", "*/", "x", "", "?b"] {
+        let name = t.name_with(suffix);
         guards.push(client.lock(name.as_str()).ttl(t.long_ttl()).acquires().await);
     }
     client.lock(t.name_with("*free").as_str()).ttl(t.long_ttl()).acquires_and_releases().await;
     let listed = t.client().list(t.name_with("*").as_str()).await.succeeds();
     let listed: Vec<_> = listed.into_iter().map(|holder| holder.name).collect();
-    let expected = ["*", "*/", "*a", "*b"].map(|end| t.name_with(end));
+    let expected = ["*", "*/", "*a", "*b"].map(|suffix| t.name_with(suffix));
     ensure!(listed == expected, "expected list with a prefix to return {expected:?}, got {listed:?}");
 }
 
-/// Neither by a language's letters or accents, nor by the halves of a character.
+/// The order is that of the UTF-8 bytes, not that of a locale's collation or of UTF-16 code units.
 async fn names_are_listed_in_the_order_of_their_bytes(t: &Trial) {
     let one = t.contender();
-    let names = ["B", "Z", "_", "a", "b", "z", "\u{e9}", "\u{ffff}", "🔒"].map(|end| t.name_with(end));
+    let names = ["B", "Z", "_", "a", "b", "z", "\u{e9}", "\u{ffff}", "🔒"].map(|suffix| t.name_with(suffix));
     for name in &names {
         one.sibling_for(name).acquires().await;
     }
-    let listed = names_listed(t).await;
+    let listed = listed_names(t).await;
     ensure!(listed == names, "expected list to return {names:?}, got {listed:?}");
 }
 
 async fn many_held_locks_are_all_listed(t: &Trial) {
-    let (one, many) = (t.contender(), t.capped_count(300));
-    let acquired = (0..many).map(|number| {
+    let (one, count) = (t.contender(), t.capped_count(300));
+    let acquired = (0..count).map(|number| {
         let mut holder = one.sibling_for(&t.name_with(format_args!("/{number}")));
         tokio::spawn(async move {
             holder.acquires().await;
             holder.valid_until()
         })
     });
-    let first_ends = t.join_all(acquired).await.into_iter().min();
-    let listed = names_listed(t).await.len();
-    if listed < many && first_ends.is_some_and(|end| end <= t.clock().now()) {
+    let first_expiry = t.join_all(acquired).await.into_iter().min();
+    let listed = listed_names(t).await.len();
+    if listed < count && first_expiry.is_some_and(|expiry| expiry <= t.clock().now()) {
         too_slow("the first lease expired before all locks were listed");
     }
-    ensure!(listed == many, "{many} locks are held, but list returned {listed}");
+    ensure!(listed == count, "{count} locks are held, but list returned {listed}");
 }
 
 async fn waiters_are_listed_unless_that_is_unsupported(t: &Trial) {
@@ -163,20 +164,22 @@ async fn waiters_are_listed_unless_that_is_unsupported(t: &Trial) {
     has_length(0).await;
 }
 
+/// An expired lock is not listed.
 async fn what_ran_out_is_not_listed(t: &Trial) {
     let mut first = t.contender().with_ttl(t.ttl());
     first.acquires().await;
     first.waits_for_expiry().await;
-    let listed = names_listed(t).await;
+    let listed = listed_names(t).await;
     ensure!(listed.is_empty(), "the lease of {first} expired, but list returned {listed:?}");
 }
 
-/// The held locks among those that the case names.
-async fn names_listed(t: &Trial) -> Vec<LockName> {
+/// Lists the held locks whose names start with the case's name.
+async fn listed_names(t: &Trial) -> Vec<LockName> {
     let listed = t.client().list(t.name().as_str()).await.succeeds();
     listed.into_iter().map(|holder| holder.name).collect()
 }
 
+/// A listing resumes after the given name, and does not include it.
 async fn a_listing_goes_on_after_a_name(t: &Trial) {
     let (one, backend) = (t.contender(), t.open());
     let names: Vec<_> = (0..5).map(|number| t.name_with(format_args!("/{number}"))).collect();

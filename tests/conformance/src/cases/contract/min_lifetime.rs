@@ -1,4 +1,4 @@
-//! A yes promises that the grant lives at least the answered ttl, counted from when the service handled the call.
+//! Rule 2, minimum lifetime: a grant stays live for at least the returned TTL, from when the service handled the call.
 use std::time::Duration;
 
 use lock_core::Attempt;
@@ -21,15 +21,15 @@ cases! { "2_floor":
 async fn a_grant_lives_as_long_as_promised(t: &Trial) {
     let mut holder = t.contender().with_ttl(t.ttl());
     holder.acquires().await;
-    nobody_else_is_granted_before_the_promise_ends(t, &holder).await;
+    ensure_held_until_expiry(t, &holder).await;
 }
 
-/// A service that counts in whole seconds may promise less than it was asked for, and not more than it keeps.
+/// A service that counts whole seconds may round the TTL down, but the backend must then return the rounded TTL.
 async fn a_ttl_between_two_seconds_is_kept_as_promised(t: &Trial) {
     let ttl = t.ttl() + Duration::from_millis(900);
     let mut holder = t.contender().with_ttl(ttl.min(t.capabilities().ttl_max));
     holder.acquires().await;
-    nobody_else_is_granted_before_the_promise_ends(t, &holder).await;
+    ensure_held_until_expiry(t, &holder).await;
 }
 
 async fn an_extension_lives_as_long_as_promised(t: &Trial) {
@@ -39,16 +39,16 @@ async fn an_extension_lives_as_long_as_promised(t: &Trial) {
         tokio::time::sleep(t.ttl() / 3).await;
         holder.extends().await;
     }
-    nobody_else_is_granted_before_the_promise_ends(t, &holder).await;
+    ensure_held_until_expiry(t, &holder).await;
 }
 
-/// A yes to a retry renews the grant or reports what is left, and never more than that.
+/// A successful retry must either renew the grant or return no more than its remaining time.
 async fn a_repeated_ask_promises_only_what_it_keeps(t: &Trial) {
     let mut holder = t.contender().with_ttl(t.ttl());
     holder.acquires().await;
     tokio::time::sleep(t.ttl() / 2).await;
     holder.tries_to_acquire().await;
-    nobody_else_is_granted_before_the_promise_ends(t, &holder).await;
+    ensure_held_until_expiry(t, &holder).await;
 }
 
 async fn a_grant_outlives_the_refusals_of_others(t: &Trial) {
@@ -60,17 +60,17 @@ async fn a_grant_outlives_the_refusals_of_others(t: &Trial) {
     holder.extends().await;
 }
 
-/// Where claims share a session, the later one may be promised less than it asked for, and not more than the session lives.
+/// If claims share a session, the later one may get less than it requested, but no TTL that outlasts the session.
 async fn a_grant_outlives_a_shorter_one_of_its_client(t: &Trial) {
     let ttl = (t.ttl() * 2).min(t.capabilities().ttl_max);
     let mut longer = t.contender().with_ttl(ttl);
     let mut shorter = longer.sibling_for(&t.name_with("/shorter")).with_ttl(t.ttl());
     shorter.acquires().await;
     longer.acquires().await;
-    nobody_else_is_granted_before_the_promise_ends(t, &longer).await;
+    ensure_held_until_expiry(t, &longer).await;
 }
 
-/// The grant begins when it is made, not when the claim took its place in the queue.
+/// The lease starts when the lock is granted, not when the claim joined the queue.
 async fn a_grant_to_a_waiter_lives_as_long_as_promised(t: &Trial) {
     let mut holder = t.contender();
     let mut waiter = t.contender().with_ttl(t.ttl()).queueing();
@@ -79,35 +79,36 @@ async fn a_grant_to_a_waiter_lives_as_long_as_promised(t: &Trial) {
     tokio::time::sleep(t.ttl() / 2).await;
     holder.releases().await;
     waiter.acquires().await;
-    nobody_else_is_granted_before_the_promise_ends(t, &waiter).await;
+    ensure_held_until_expiry(t, &waiter).await;
 }
 
-/// Field case A37. The clocks of hosts differ, and so they do here: one that is ahead ends nothing early, and one that
-/// is behind ends nothing late.
+/// Field case A37: the clients' clocks differ, as those of hosts do. A clock that is ahead must not expire a grant
+/// early, and one that is behind must not expire it late.
 async fn no_clients_clock_ends_a_grant(t: &Trial) {
     let (behind, holder) = (t.contender(), t.contender());
     let mut early = holder.sibling().with_ttl(t.ttl());
     early.acquires().await;
-    nobody_else_is_granted_before_the_promise_ends(t, &early).await;
+    ensure_held_until_expiry(t, &early).await;
     let mut late = holder.sibling_for(&t.name_with("/late")).with_ttl(t.ttl());
     late.acquires().await;
     late.waits_for_expiry().await;
     behind.sibling_for(late.name()).acquires().await;
 }
 
-/// Asks on and on. A grant whose answer came after the end of the promise proves nothing, so a slow machine can't fail this.
-pub(crate) async fn nobody_else_is_granted_before_the_promise_ends(t: &Trial, holder: &Contender) {
+/// Checks that another client is refused until the lease of `holder` expires. A grant whose response arrives after that
+/// proves nothing and is ignored, so a slow machine cannot fail this check.
+pub(crate) async fn ensure_held_until_expiry(t: &Trial, holder: &Contender) {
     let mut rival = t.contender().with_ttl(t.ttl());
     loop {
-        let told = rival.tries_to_acquire().await;
-        let left = holder.valid_until().since(told.received);
-        if left.is_zero() {
+        let attempt = rival.tries_to_acquire().await;
+        let remaining = holder.valid_until().since(attempt.received);
+        if remaining.is_zero() {
             return;
         }
         ensure!(
-            matches!(told.response, Attempt::Contended(_)),
-            "{rival} was granted the lock {left:?} before the lease of {holder} ended"
+            matches!(attempt.response, Attempt::Contended(_)),
+            "{rival} was granted the lock {remaining:?} before the lease of {holder} ended"
         );
-        tokio::time::sleep((t.ttl() / 50).min(left)).await;
+        tokio::time::sleep((t.ttl() / 50).min(remaining)).await;
     }
 }

@@ -1,4 +1,4 @@
-//! Cases that call a backend directly, by the headings of the contract.
+//! Cases that call a backend directly, in one file for each section of the contract.
 
 pub(super) mod errors;
 pub(super) mod exclusion;

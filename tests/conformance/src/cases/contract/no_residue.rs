@@ -1,4 +1,4 @@
-//! A claim that is not allowed to queue leaves nothing behind when it is refused, and queues are served in order.
+//! Rule 7, no residue: a refused claim that may not queue leaves no state behind, and queues are served in order.
 use lock_core::Attempt;
 
 use crate::Trial;
@@ -15,7 +15,7 @@ cases! { "7_no_trace":
     waiters_for_names_that_are_almost_the_same_are_independent needs Fifo,
 }
 
-/// Field case A29, without waiting.
+/// Field case A29, for claims that may not queue.
 async fn refused_tries_leave_nothing_behind(t: &Trial) {
     let (mut holder, other) = (t.contender(), t.contender());
     holder.acquires().await;
@@ -28,11 +28,11 @@ async fn refused_tries_leave_nothing_behind(t: &Trial) {
     t.contender().acquires().await;
 }
 
-/// If the service decides by votes, all may be refused when they meet. Even then the lock is free afterwards.
+/// Concurrent attempts may all be refused if the service needs a quorum. Even then, the lock is free afterwards.
 async fn tries_that_meet_leave_nothing_behind(t: &Trial) {
     let clients: Vec<_> = (0..4).map(|_| t.contender()).collect();
     for _ in 0..5 {
-        let tries = clients.iter().map(|client| {
+        let attempts = clients.iter().map(|client| {
             let mut contender = client.sibling();
             tokio::spawn(async move {
                 if let Attempt::Granted(_) = contender.tries_to_acquire().await.response {
@@ -40,8 +40,8 @@ async fn tries_that_meet_leave_nothing_behind(t: &Trial) {
                 }
             })
         });
-        let tries: Vec<_> = tries.collect();
-        t.join_all(tries).await;
+        let attempts: Vec<_> = attempts.collect();
+        t.join_all(attempts).await;
         let mut next = clients[0].sibling();
         next.acquires().await;
         next.releases().await;
@@ -58,6 +58,7 @@ async fn a_refused_try_leaves_the_holder_as_it_was(t: &Trial) {
     ensure!(after == before, "a refused attempt changed the holder from {before:?} to {after:?}");
 }
 
+/// A refused claim that may not queue does not block a waiter.
 async fn a_refused_try_does_not_stand_before_a_waiter(t: &Trial) {
     let mut holder = t.contender();
     let mut waiter = t.contender().queueing();
@@ -69,7 +70,7 @@ async fn a_refused_try_does_not_stand_before_a_waiter(t: &Trial) {
     waiter.acquires().await;
 }
 
-/// The lock is free, but promised to the waiter that has not asked again yet.
+/// The lock is free, but reserved for a waiter that has not retried yet.
 async fn a_try_does_not_overtake_a_waiter(t: &Trial) {
     let mut holder = t.contender();
     let mut waiter = t.contender().queueing();
@@ -80,7 +81,7 @@ async fn a_try_does_not_overtake_a_waiter(t: &Trial) {
     waiter.acquires().await;
 }
 
-/// Field case A40, among the living.
+/// Field case A40, with waiters that are all alive.
 async fn waiters_are_served_in_order(t: &Trial) {
     let mut holder = t.contender();
     holder.acquires().await;
@@ -89,7 +90,7 @@ async fn waiters_are_served_in_order(t: &Trial) {
         waiter.is_refused().await;
     }
     for next in 0..waiters.len() {
-        // Those behind ask again, in the wrong order, which must not help them.
+        // Later waiters retry in reverse order, which must not change their positions.
         for behind in waiters[next..].iter_mut().rev() {
             behind.is_refused().await;
         }
@@ -102,10 +103,10 @@ async fn waiters_are_served_in_order(t: &Trial) {
     }
 }
 
-/// Field case A27: each name has a queue of its own, even where names are paths or the beginnings of keys.
+/// Field case A27: each name has its own queue, even if the service uses names as paths or key prefixes.
 async fn waiters_for_names_that_are_almost_the_same_are_independent(t: &Trial) {
     let one = t.contender();
-    let names = ["", "/", "/b", "//b", "b", "/b/c"].map(|end| t.name_with(end));
+    let names = ["", "/", "/b", "//b", "b", "/b/c"].map(|suffix| t.name_with(suffix));
     let mut pairs = Vec::new();
     for name in &names {
         let (mut holder, mut waiter) = (one.sibling_for(name), one.sibling_for(name).queueing());

@@ -1,4 +1,4 @@
-//! A release ends what its owner has, and nothing else.
+//! Rule 6, owner-only release: a release removes its owner's grant or queue entry, and nothing else.
 use lock_core::{Attempt, Backend, Extension, FencingToken, Release, TtlPer};
 use tokio::time::{sleep, timeout};
 
@@ -26,6 +26,7 @@ cases! { "6_own_only":
     what_the_service_forgot_can_be_had_and_its_holder_harms_nobody needs Evict,
 }
 
+/// A release by a claim that does not hold the lock has no effect.
 async fn a_stranger_releases_nothing(t: &Trial) {
     let mut holder = t.contender();
     holder.acquires().await;
@@ -38,17 +39,17 @@ async fn a_stranger_releases_nothing(t: &Trial) {
 async fn of_many_releases_only_the_holders_frees_the_lock(t: &Trial) {
     let (mut holder, other) = (t.contender(), t.contender());
     holder.acquires().await;
-    let strangers = (0..20).map(|number| {
-        let stranger = if number % 2 == 0 { holder.sibling() } else { other.sibling() };
-        tokio::spawn(async move { stranger.release_reports_not_held().await })
+    let releases = (0..20).map(|number| {
+        let non_holder = if number % 2 == 0 { holder.sibling() } else { other.sibling() };
+        tokio::spawn(async move { non_holder.release_reports_not_held().await })
     });
-    t.join_all(strangers.collect::<Vec<_>>()).await;
+    t.join_all(releases.collect::<Vec<_>>()).await;
     other.sibling().is_refused().await;
     holder.releases().await;
     other.sibling().acquires().await;
 }
 
-/// Field case A7. The lease ran out, somebody else came, and only now the first one is done.
+/// Field case A7: the first holder releases after its lease has expired and another client has acquired the lock.
 async fn a_late_release_leaves_the_successor_alone(t: &Trial) {
     let mut first = t.contender().with_ttl(t.ttl());
     let mut successor = t.contender();
@@ -60,15 +61,15 @@ async fn a_late_release_leaves_the_successor_alone(t: &Trial) {
     t.contender().is_refused().await;
 }
 
-/// The lease runs out while the answers are on their way: a release in two steps would delete what it did not look at.
+/// The lease expires while responses are delayed. A non-atomic release would delete the next holder's grant.
 async fn a_slow_release_leaves_the_successor_alone(t: &Trial) {
     let (client, link) = t.contender_over_link();
     let (mut first, mut successor) = (client.sibling().with_ttl(t.ttl()), t.contender());
     first.acquires().await;
     link.set(Network::Slow(t.ttl() * 2));
-    let (backend, claim, patience) = (first.backend(), first.claim(), t.wait_limit());
-    // Its answer does not matter here, if there is one.
-    let releasing = tokio::spawn(async move { timeout(patience, backend.release(&claim)).await.ok() });
+    let (backend, claim, wait_limit) = (first.backend(), first.claim(), t.wait_limit());
+    // The result does not matter here, and there may be none.
+    let releasing = tokio::spawn(async move { timeout(wait_limit, backend.release(&claim)).await.ok() });
     while let Attempt::Contended(_) = successor.tries_to_acquire().await.response {
         sleep(t.ttl() / 20).await;
     }
@@ -77,22 +78,22 @@ async fn a_slow_release_leaves_the_successor_alone(t: &Trial) {
     successor.extends().await;
 }
 
-/// The lease runs out while the answers are on their way: an extension in two steps would extend what it did not look at.
+/// The lease expires while responses are delayed. A non-atomic extension would extend the next holder's grant.
 async fn a_slow_extension_leaves_the_successor_alone(t: &Trial) {
     let (client, link) = t.contender_over_link();
     let (mut first, mut successor) = (client.sibling().with_ttl(t.ttl()), t.contender());
     first.acquires().await;
     sleep(t.ttl() / 2).await;
     link.set(Network::Slow(t.ttl() * 2));
-    let (backend, claim, patience, clock) = (first.backend(), first.claim(), t.wait_limit(), t.clock().clone());
+    let (backend, claim, wait_limit, clock) = (first.backend(), first.claim(), t.wait_limit(), t.clock().clone());
     let extending = tokio::spawn(async move {
         let sent = clock.now();
-        (sent, timeout(patience, backend.extend(&claim)).await)
+        (sent, timeout(wait_limit, backend.extend(&claim)).await)
     });
     let granted = loop {
-        let told = successor.tries_to_acquire().await;
-        if let Attempt::Granted(_) = told.response {
-            break told.received;
+        let attempt = successor.tries_to_acquire().await;
+        if let Attempt::Granted(_) = attempt.response {
+            break attempt.received;
         }
         sleep(t.ttl() / 20).await;
     };
@@ -109,16 +110,16 @@ async fn a_slow_extension_leaves_the_successor_alone(t: &Trial) {
 async fn a_release_leaves_the_clients_other_locks_alone(t: &Trial) {
     let mut kept = t.contender();
     kept.acquires().await;
-    for other in ["/1", "/2"].map(|end| t.name_with(end)) {
-        let mut given_back = kept.sibling_for(&other);
-        given_back.acquires().await;
-        given_back.releases().await;
+    for other in ["/1", "/2"].map(|suffix| t.name_with(suffix)) {
+        let mut released = kept.sibling_for(&other);
+        released.acquires().await;
+        released.releases().await;
     }
     kept.extends().await;
     t.contender().is_refused().await;
 }
 
-/// Only claims that share a session may end together.
+/// The expiry of one claim does not affect the client's other locks, unless they share a session.
 async fn a_claim_that_ran_out_leaves_the_clients_other_locks_alone(t: &Trial) {
     // Read through a client builder, which also applies the deprecated `ceiling` field.
     if t.builder(t.open()).capabilities().ttl_per == TtlPer::Session {
@@ -126,10 +127,10 @@ async fn a_claim_that_ran_out_leaves_the_clients_other_locks_alone(t: &Trial) {
     }
     let mut kept = t.contender();
     kept.acquires().await;
-    let mut ran_out = kept.sibling_for(&t.name_with("/1")).with_ttl(t.ttl());
-    ran_out.acquires().await;
-    ran_out.waits_for_expiry().await;
-    ran_out.extend_reports_lost().await;
+    let mut expired = kept.sibling_for(&t.name_with("/1")).with_ttl(t.ttl());
+    expired.acquires().await;
+    expired.waits_for_expiry().await;
+    expired.extend_reports_lost().await;
     kept.extends().await;
     t.contender().is_refused().await;
 }
@@ -143,7 +144,7 @@ async fn a_release_leaves_nothing_behind(t: &Trial) {
     ensure!(holder.is_none(), "{first} released the lock, but it still has a holder: {holder:?}");
 }
 
-/// Field case A29: a waiter that gives up takes its place in the queue with it.
+/// Field case A29: releasing a waiter removes its queue entry, and does not affect the holder.
 async fn leaving_the_queue_leaves_the_holder_alone(t: &Trial) {
     let mut holder = t.contender();
     let mut waiter = t.contender().queueing();
@@ -158,17 +159,17 @@ async fn leaving_the_queue_leaves_the_holder_alone(t: &Trial) {
 
 async fn leaving_the_queue_leaves_the_other_waiters_alone(t: &Trial) {
     let mut holder = t.contender();
-    let (mut leaves, mut stays) = (t.contender().queueing(), t.contender().queueing());
+    let (mut leaving, mut staying) = (t.contender().queueing(), t.contender().queueing());
     holder.acquires().await;
-    leaves.is_refused().await;
-    stays.is_refused().await;
-    leaves.release_reports_not_held().await;
+    leaving.is_refused().await;
+    staying.is_refused().await;
+    leaving.release_reports_not_held().await;
     holder.releases().await;
     t.contender().is_refused().await;
-    stays.acquires().await;
+    staying.acquires().await;
 }
 
-/// Field case A35: an operator removes a lock that seems stuck, while its holder is still there.
+/// Field case A35: an operator force-releases a lock that appears stuck, and its live holder finds the grant lost.
 async fn a_lock_that_is_taken_away_is_gone_for_its_holder(t: &Trial) {
     let mut evicted = t.contender();
     evicted.acquires().await;
@@ -181,6 +182,7 @@ async fn a_lock_that_is_taken_away_is_gone_for_its_holder(t: &Trial) {
     successor.extends().await;
 }
 
+/// A force-release keeps the waiters' queue entries.
 async fn a_lock_that_is_taken_away_leaves_the_waiters_their_places(t: &Trial) {
     let mut holder = t.contender();
     let mut waiter = t.contender().queueing();
@@ -205,6 +207,7 @@ async fn only_the_holder_with_the_given_token_loses_the_lock(t: &Trial) {
     second.extend_reports_lost().await;
 }
 
+/// A force-release returns `NotHeld` if the lock is free, or if its holder has another token.
 async fn taking_away_what_nobody_holds_does_nothing(t: &Trial) {
     let release = t.force_releases(None).await;
     ensure!(release == Release::NotHeld, "force_release of a lock that was never acquired returned {release:?}");
@@ -223,14 +226,15 @@ async fn the_service_keeps_one_entry_of_a_grant_and_none_after_its_release(t: &T
     let mut holder = t.contender();
     holder.acquires().await;
     t.contender().is_refused().await;
-    let kept = t.entries().await;
-    ensure!(kept.len() == 1, "expected one entry for a held lock, but the service stores {kept:?}");
+    let entries = t.entries().await;
+    ensure!(entries.len() == 1, "expected one entry for a held lock, but the service stores {entries:?}");
     holder.releases().await;
-    let kept = t.entries().await;
-    ensure!(kept.is_empty(), "the lock was released, but the service still stores {kept:?}");
+    let entries = t.entries().await;
+    ensure!(entries.is_empty(), "the lock was released, but the service still stores {entries:?}");
 }
 
-/// Field cases A5 and A35: an operator deleted the key under the holder, and somebody else came.
+/// Field cases A5 and A35: an operator deletes the holder's key, and another client acquires the lock. The evicted
+/// holder's calls do not affect the new one.
 async fn what_the_service_forgot_can_be_had_and_its_holder_harms_nobody(t: &Trial) {
     let (mut first, mut successor) = (t.contender(), t.contender());
     first.acquires().await;

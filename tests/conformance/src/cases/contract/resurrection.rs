@@ -1,4 +1,4 @@
-//! What is gone stays gone.
+//! Rule 5, no resurrection: no request restores a claim that was released or has expired.
 use std::convert::identity;
 use std::panic::Location;
 use std::time::Duration;
@@ -21,7 +21,7 @@ cases! { "5_no_resurrection":
     an_ask_over_an_old_connection_does_not_land_after_the_release needs Link,
 }
 
-/// Field case A3: a late renewal must not bring back what was released.
+/// Field case A3: a late extension must not recreate a released grant.
 async fn an_extension_after_the_release_is_lost(t: &Trial) {
     let mut first = t.contender();
     first.acquires().await;
@@ -30,7 +30,7 @@ async fn an_extension_after_the_release_is_lost(t: &Trial) {
     t.contender().acquires().await;
 }
 
-/// Field cases A7 and A8: the name is free and nobody else came, but the grant is gone.
+/// Field cases A7 and A8: an expired grant cannot be extended, even if the lock is still free.
 async fn an_extension_after_the_end_is_lost(t: &Trial) {
     let mut first = t.contender().with_ttl(t.ttl());
     first.acquires().await;
@@ -39,7 +39,7 @@ async fn an_extension_after_the_end_is_lost(t: &Trial) {
     t.contender().acquires().await;
 }
 
-/// Field case A8: a holder that was paused for too long resumes.
+/// Field case A8: a holder resumes after its lease has expired, and its extension does not affect the next holder.
 async fn an_extension_after_a_successor_came_is_lost_and_leaves_it_alone(t: &Trial) {
     let mut first = t.contender().with_ttl(t.ttl());
     let mut successor = t.contender();
@@ -52,64 +52,66 @@ async fn an_extension_after_a_successor_came_is_lost_and_leaves_it_alone(t: &Tri
 }
 
 async fn an_extension_of_a_claim_that_was_never_granted_is_lost(t: &Trial) {
-    let mut stranger = t.contender();
-    stranger.extend_reports_lost().await;
+    let mut non_holder = t.contender();
+    non_holder.extend_reports_lost().await;
     let mut holder = t.contender();
     holder.acquires().await;
-    stranger.extend_reports_lost().await;
+    non_holder.extend_reports_lost().await;
     holder.extends().await;
 }
 
-/// Field case A1, at every await point of the call: what was sent before it was given up may still be on its way when the
-/// claim is released, and must do nothing when it arrives.
+/// Field case A1: an acquire is cancelled at each await point. Its request may still be in flight when the claim is
+/// released, and must have no effect when it arrives.
 async fn an_ask_given_up_at_any_point_does_not_land_after_the_release(t: &Trial) {
     let (one, other) = (t.contender(), t.contender());
     let mut names = Vec::new();
     for polls in 1.. {
         let name = t.name_with(polls);
         let mut first = one.sibling_for(&name);
-        let through = first.cancels_acquire_after(polls).await;
+        let has_completed = first.cancels_acquire_after(polls).await;
         first.releases_if_held().await;
         names.push(name);
-        if through {
+        if has_completed {
             break;
         }
     }
-    // Long enough for what is on its way to arrive.
+    // Wait for the requests in flight to arrive.
     sleep(t.ttl() / 2).await;
     for name in names {
         other.sibling_for(&name).acquires().await;
     }
 }
 
-/// Field case A1, with a busy backend: the call that was given up waits in the backend's own queue, perhaps behind the
-/// release.
+/// Field case A1, with a busy backend: a cancelled acquire waits in the backend's send queue, possibly behind the
+/// release, and must have no effect.
 async fn of_many_asks_given_up_none_lands_after_its_release(t: &Trial) {
     let (one, other) = (t.contender(), t.contender());
     let names: Vec<_> = (0..50).map(|number| t.name_with(number)).collect();
-    let mut crowd = Vec::new();
+    let mut contenders = Vec::new();
     for name in &names {
-        let mut gives_up = one.sibling_for(name);
-        gives_up.cancels_acquire_after(1).await;
-        crowd.push(gives_up);
+        let mut contender = one.sibling_for(name);
+        contender.cancels_acquire_after(1).await;
+        contenders.push(contender);
     }
-    let releasing: Vec<_> =
-        crowd.into_iter().map(|contender| tokio::spawn(async move { contender.releases_if_held().await })).collect();
+    let releasing: Vec<_> = contenders
+        .into_iter()
+        .map(|contender| tokio::spawn(async move { contender.releases_if_held().await }))
+        .collect();
     t.join_all(releasing).await;
-    // Long enough for what is on its way to arrive.
+    // Wait for the requests in flight to arrive.
     sleep(t.ttl() / 2).await;
     for name in names {
         other.sibling_for(&name).acquires().await;
     }
 }
 
-/// Field case A1, over two connections, between which there is no order: the release went over a new one, and what had
-/// been sent over the old one arrives only after it.
+/// Field case A1: requests on different connections are not ordered. The release uses a new connection, and an acquire
+/// that was sent on the old one arrives after it.
 async fn an_ask_over_an_old_connection_does_not_land_after_the_release(t: &Trial) {
     release_overtakes_a_request(t, identity).await;
 }
 
-/// Runs that case for the claim that `configure` returns.
+/// Checks that an acquire which arrives after the release has no effect, for the claim that `configure` returns.
 pub(crate) async fn release_overtakes_a_request(t: &Trial, configure: fn(Contender) -> Contender) {
     if t.version() >= 2 {
         t.check_link_implements_forgotten().await;
@@ -119,7 +121,7 @@ pub(crate) async fn release_overtakes_a_request(t: &Trial, configure: fn(Contend
     let mut before = first.sibling_for(&t.name_with("/before"));
     before.acquires().await;
     link.set(Network::Forgotten);
-    // It may be answered, if the backend asks again over another connection.
+    // This may get a response, if the backend resends the request on another connection.
     let _ = timeout(t.ttl(), first.tries_allowing_errors()).await;
     first.mark_in_doubt();
     // A release that also entered the dead connection would arrive after the delayed request and undo it.

@@ -1,4 +1,4 @@
-//! A backend answers what it is asked, and does nothing else.
+//! Rule 9, no scheduling policy: a backend handles each call, and does not wait, retry or extend on its own schedule.
 use lock_core::Backend;
 
 use crate::Trial;
@@ -13,17 +13,18 @@ cases! { "9_no_policy":
     every_instance_promises_the_same,
 }
 
-/// Whether and how long to wait is the core's to decide.
+/// The core decides whether and how long to wait.
 async fn a_refusal_does_not_wait_for_the_lock(t: &Trial) {
     let mut holder = t.contender().with_ttl(t.long_ttl());
     holder.acquires().await;
     for mut waiter in [t.contender(), t.contender().queueing()] {
-        let told = waiter.tries_to_acquire().await;
-        let took = told.received.since(told.sent);
+        let attempt = waiter.tries_to_acquire().await;
+        let took = attempt.received.since(attempt.sent);
         ensure!(took < t.wait_limit() / 2, "try_acquire by {waiter} blocked for {took:?} on a held lock");
     }
 }
 
+/// A waiter is not granted a released lock unless it retries.
 async fn a_waiter_gets_nothing_without_asking_again(t: &Trial) {
     let mut holder = t.contender();
     let mut waiter = t.contender().with_ttl(t.ttl()).queueing();
@@ -36,8 +37,7 @@ async fn a_waiter_gets_nothing_without_asking_again(t: &Trial) {
     t.contender().acquires().await;
 }
 
-/// The core extends at a third of the ttl. The backend is still there, with a second lock in use, and must not extend
-/// by itself.
+/// The core extends after a third of the TTL. A backend must not extend a grant by itself, even while it stays open.
 async fn an_idle_backend_extends_nothing(t: &Trial) {
     let mut first = t.contender().with_ttl(t.ttl());
     first.acquires().await;
@@ -47,19 +47,20 @@ async fn an_idle_backend_extends_nothing(t: &Trial) {
     first.extend_reports_lost().await;
 }
 
-/// The constructor opens nothing: connections start in the first call, on the runtime that polls it.
+/// The constructor does not connect. The first call does, on the runtime that polls it.
 async fn a_backend_can_be_made_and_dropped_outside_any_runtime(t: &Trial) {
     let trial = t.clone();
-    let elsewhere = std::thread::spawn(move || drop(trial.open_unmanaged()));
-    ensure!(elsewhere.join().is_ok(), "creating and dropping a backend outside a runtime panicked");
+    let thread = std::thread::spawn(move || drop(trial.open_unmanaged()));
+    ensure!(thread.join().is_ok(), "creating and dropping a backend outside a runtime panicked");
     let trial = t.clone();
-    let elsewhere = std::thread::spawn(move || trial.contender());
-    match elsewhere.join() {
-        Ok(mut made_elsewhere) => made_elsewhere.acquires().await,
+    let thread = std::thread::spawn(move || trial.contender());
+    match thread.join() {
+        Ok(mut contender) => contender.acquires().await,
         Err(panic) => std::panic::resume_unwind(panic),
     };
 }
 
+/// All instances declare the same capabilities, and those are valid.
 async fn every_instance_promises_the_same(t: &Trial) {
     let (one, other) = (t.open().capabilities(), t.open().capabilities());
     ensure!(one == other, "two instances report different capabilities: {one:?} and {other:?}");

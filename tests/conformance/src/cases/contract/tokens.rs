@@ -1,4 +1,4 @@
-//! Successive grants of a name carry strictly increasing tokens.
+//! Rule 8, fencing tokens: successive grants of a name have strictly increasing tokens.
 use lock_core::{Attempt, ErrorKind, FencingToken, Restart};
 
 use crate::Trial;
@@ -18,7 +18,8 @@ cases! { "8_tokens":
     tokens_rise_over_a_restart needs Restart,
 }
 
-/// Field case A36. Two clients in turn, and a look at the lock while it is free: no memory of the name may be needed.
+/// Field case A36: two clients alternate, and the free lock is inspected in between. Tokens must increase even if the
+/// service keeps no record of a free lock.
 async fn tokens_rise_from_grant_to_grant(t: &Trial) {
     let mut last = None;
     let (one, other) = (t.contender(), t.contender());
@@ -32,24 +33,25 @@ async fn tokens_rise_from_grant_to_grant(t: &Trial) {
     }
 }
 
-/// Field case A36. Two locks are granted, extended and given back in turn; each has an order of its own.
+/// Field case A36: two locks are acquired, extended and released in turn, and the tokens of each one increase.
 async fn tokens_rise_whatever_happens_to_other_locks(t: &Trial) {
     let (one, other) = (t.contender(), t.contender_for(&t.name_with("/other")));
     let mut last = [None; 2];
     for cycle in 0..10 {
-        let (mut here, mut there) = (one.sibling(), other.sibling());
-        let tokens = [here.acquires().await.token, there.acquires().await.token];
+        let (mut first_lock, mut second_lock) = (one.sibling(), other.sibling());
+        let tokens = [first_lock.acquires().await.token, second_lock.acquires().await.token];
         for _ in 0..cycle % 3 {
-            there.extends().await;
+            second_lock.extends().await;
         }
-        let rise = last[0] < Some(tokens[0]) && last[1] < Some(tokens[1]);
-        ensure!(rise, "the tokens of two locks did not both increase: {last:?}, then {tokens:?}");
+        let increased = last[0] < Some(tokens[0]) && last[1] < Some(tokens[1]);
+        ensure!(increased, "the tokens of two locks did not both increase: {last:?}, then {tokens:?}");
         last = tokens.map(Some);
-        here.releases().await;
-        there.releases().await;
+        first_lock.releases().await;
+        second_lock.releases().await;
     }
 }
 
+/// The grant after an expiry has a higher token.
 async fn tokens_rise_when_a_lease_ran_out(t: &Trial) {
     let mut first = t.contender().with_ttl(t.ttl());
     let mut second = t.contender();
@@ -59,6 +61,7 @@ async fn tokens_rise_when_a_lease_ran_out(t: &Trial) {
     ensure!(before < after, "{second} was granted token {after} after {first} had {before}");
 }
 
+/// The grant after a force-release has a higher token.
 async fn tokens_rise_when_a_lock_was_taken_away(t: &Trial) {
     let mut evicted = t.contender();
     let mut successor = t.contender();
@@ -68,7 +71,7 @@ async fn tokens_rise_when_a_lock_was_taken_away(t: &Trial) {
     ensure!(before < after, "{successor} was granted token {after} after {evicted} had {before}");
 }
 
-/// A claim that ran out may be asked for again; it finds nothing of its own then, and gets a new grant.
+/// An expired claim may be retried. It no longer has a grant, so it gets a new one with a higher token.
 async fn tokens_rise_when_a_claim_comes_back_after_its_end(t: &Trial) {
     let mut first = t.contender().with_ttl(t.ttl());
     let mut second = t.contender();
@@ -91,8 +94,8 @@ async fn extending_keeps_the_token(t: &Trial) {
     }
 }
 
-/// The service may have lost its memory since. If it can't grant a higher token then it must say so; to grant a lower one
-/// would make the new holder's writes look stale.
+/// The service may have lost data since the client saw the token. The backend must grant a higher one or return
+/// `TokenRegression`, because a lower one would make the new holder's writes look stale.
 async fn a_grant_is_above_the_highest_token_seen(t: &Trial) {
     let mut first = t.contender();
     let last = first.acquires().await.token;
@@ -128,18 +131,19 @@ async fn the_holder_is_shown_with_its_token(t: &Trial) {
     );
 }
 
-/// A client that has heard of a token asks for one above it.
+/// A refusal reports no token above the holder's, because the client will request a token above any that it has seen.
 async fn a_refusal_tells_of_no_token_that_nobody_was_granted(t: &Trial) {
     let (mut holder, mut other) = (t.contender(), t.contender());
     let token = holder.acquires().await.token;
-    let told = other.is_refused().await.token;
+    let reported = other.is_refused().await.token;
     ensure!(
-        told.is_none_or(|told| told <= token),
-        "{holder} has token {token}, but the refusal to {other} reports {told:?}"
+        reported.is_none_or(|reported| reported <= token),
+        "{holder} has token {token}, but the refusal to {other} reports {reported:?}"
     );
 }
 
-/// Field case A36, as far as the capabilities promise it. Nobody has seen the tokens before: the service itself has to know.
+/// Field case A36: tokens increase across a restart, if the capabilities guarantee that. The new client has seen no
+/// token, so the service itself must preserve the order.
 async fn tokens_rise_over_a_restart(t: &Trial) {
     let one = t.contender();
     let mut before = None;
@@ -150,6 +154,6 @@ async fn tokens_rise_over_a_restart(t: &Trial) {
     }
     t.restart_service().await;
     let after = Some(t.contender().acquires().await.token);
-    let promised = t.capabilities().restart >= Restart::Tokens;
-    ensure!(before < after || !promised, "tokens did not increase across a restart: {before:?}, then {after:?}");
+    let is_guaranteed = t.capabilities().restart >= Restart::Tokens;
+    ensure!(before < after || !is_guaranteed, "tokens did not increase across a restart: {before:?}, then {after:?}");
 }

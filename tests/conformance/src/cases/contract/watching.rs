@@ -1,5 +1,4 @@
-//! A watch returns when asking again may give another answer. It is a hint: one too many is allowed, one too few is
-//! not.
+//! A watch returns when a retry could get a different result. A spurious hint is allowed, but a missed one is not.
 use std::time::Duration;
 
 use lock_core::{Release, Watching};
@@ -23,10 +22,12 @@ cases! { "watching":
     a_holder_is_called_when_its_lock_is_taken_away needs PushedLoss ForceRelease,
 }
 
+/// A watch on a free lock returns immediately.
 async fn a_free_lock_calls_at_once(t: &Trial) {
     t.contender().is_notified(Watching::Turn).await;
 }
 
+/// A release notifies a waiter, whether or not it has queued.
 async fn a_release_calls_a_waiter(t: &Trial) {
     let (one, other) = (t.contender(), t.contender());
     for mut waiter in [other.sibling(), other.sibling().queueing()] {
@@ -43,6 +44,7 @@ async fn a_release_calls_a_waiter(t: &Trial) {
     }
 }
 
+/// A force-release notifies a waiter.
 async fn taking_a_lock_away_calls_a_waiter(t: &Trial) {
     let (mut holder, mut waiter) = (t.contender(), t.contender());
     holder.acquires().await;
@@ -53,7 +55,7 @@ async fn taking_a_lock_away_calls_a_waiter(t: &Trial) {
     t.join_all([waiting]).await;
 }
 
-/// Field case A16. The release falls before, into and after the moment at which the watch is armed.
+/// Field case A16: the release happens before, while or after the watch subscribes.
 async fn no_release_is_missed(t: &Trial) {
     let (one, other) = (t.contender(), t.contender());
     for round in 0..100 {
@@ -70,22 +72,22 @@ async fn no_release_is_missed(t: &Trial) {
     }
 }
 
-/// All watches of a backend share one stream: the end of one must not end it.
+/// All watches of a backend may share one stream. Cancelling one watch must not close it.
 async fn one_watch_given_up_leaves_the_others(t: &Trial) {
     let mut holder = t.contender();
     holder.acquires().await;
     let mut waiter = t.contender();
     waiter.is_refused().await;
-    let mut gives_up = waiter.sibling();
-    gives_up.is_refused().await;
+    let mut cancelled = waiter.sibling();
+    cancelled.is_refused().await;
     let waiting = tokio::spawn(async move { waiter.acquires_when_notified().await });
-    // It may be called: a hint too many is allowed.
-    gives_up.watches_for(t.ttl() / 4).await;
+    // This watch may return, since a spurious hint is allowed.
+    cancelled.watches_for(t.ttl() / 4).await;
     holder.releases().await;
     t.join_all([waiting]).await;
 }
 
-/// Field case A25: the place ended while the waiter slept, and no release will ever wake it.
+/// Field case A25: a watch returns immediately if the waiter's queue entry has expired, since no release will wake it.
 async fn a_place_that_is_gone_calls_at_once(t: &Trial) {
     let mut holder = t.contender();
     let mut waiter = t.contender().with_ttl(t.ttl()).queueing();
@@ -93,17 +95,18 @@ async fn a_place_that_is_gone_calls_at_once(t: &Trial) {
     waiter.is_refused().await;
     waiter.waits_for_expiry().await;
     if !waiter.watches_for(t.wait_limit()).await {
-        // Its place would be ahead of anybody who comes now.
+        // If the queue entry still existed, it would block a later claim.
         let mut later = t.contender();
         holder.releases().await;
         later.acquires().await;
         bail!(
-            "{waiter} lost its queue position ({later} overtook it), but watch did not return within {:?}",
+            "{waiter} lost its queue entry ({later} overtook it), but watch did not return within {:?}",
             t.wait_limit()
         );
     }
 }
 
+/// Each release notifies the next waiter in the queue.
 async fn the_next_in_the_queue_is_called(t: &Trial) {
     let mut holder = t.contender();
     holder.acquires().await;
@@ -122,16 +125,16 @@ async fn the_next_in_the_queue_is_called(t: &Trial) {
     t.join_all(waiting).await;
 }
 
-/// Field case A32: the release happened while there was no connection, and will not be reported again.
+/// Field case A32: a watch returns if its connection breaks, since a release in the meantime is not reported again.
 async fn a_watch_whose_connection_broke_does_not_sleep_on(t: &Trial) {
-    // One that was not armed in time may wait for ever: on a slow machine it is given more time.
-    for patience in [1, 4, 16] {
+    // A watch that had not subscribed before the fault may never return, so retry with more time for a slow machine.
+    for time_factor in [1, 4, 16] {
         let ((mut waiter, link), mut holder) = (t.contender_over_link(), t.contender());
         holder.acquires().await;
         waiter.is_refused().await;
         let limit = t.wait_limit();
         let waiting = tokio::spawn(async move { waiter.watches_for(limit).await });
-        sleep(t.ttl() / 10 * patience).await;
+        sleep(t.ttl() / 10 * time_factor).await;
         link.set(Network::Refused);
         holder.releases().await;
         sleep(t.ttl() / 10).await;
@@ -143,6 +146,7 @@ async fn a_watch_whose_connection_broke_does_not_sleep_on(t: &Trial) {
     bail!("the lock was released while a watch was disconnected, but watch did not return within {:?}", t.wait_limit());
 }
 
+/// A watch on a grant returns immediately if the grant no longer exists.
 async fn a_holder_without_a_grant_is_called_at_once(t: &Trial) {
     let mut first = t.contender();
     first.acquires().await;
@@ -150,7 +154,7 @@ async fn a_holder_without_a_grant_is_called_at_once(t: &Trial) {
     first.is_notified(Watching::Grant).await;
 }
 
-/// Field case A35: the lock was deleted by hand, and the holder must know at once, not only with its next extension.
+/// Field case A35: a force-release notifies the holder immediately, without waiting for its next extension.
 async fn a_holder_is_called_when_its_lock_is_taken_away(t: &Trial) {
     let mut evicted = t.contender();
     evicted.acquires().await;

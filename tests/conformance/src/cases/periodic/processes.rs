@@ -43,8 +43,8 @@ impl<'a> Fleet<'a> {
     fn start(&mut self, host: usize, period: u32) -> PendingRequest {
         let boundary = (self.first_period + PERIOD * period).as_secs();
         let time = Duration::from_secs(boundary.saturating_add_signed(SKEWS[host]));
-        let task = Command::RunOncePer { job: self.job.clone(), time, period, host };
-        self.hosts[host].send("run once per period", task).with_timeout(self.t.wait_limit() * 2)
+        let command = Command::RunOncePer { job: self.job.clone(), time, period, host };
+        self.hosts[host].send("run once per period", command).with_timeout(self.t.wait_limit() * 2)
     }
 
     fn start_all(&mut self, period: u32) -> [PendingRequest; SKEWS.len()] {
@@ -74,32 +74,32 @@ impl<'a> Fleet<'a> {
 }
 
 /// Waits for the responses. It checks the job's log first, since a failed response may cause a retry.
-async fn finish(fleet: &Fleet<'_>, orders: [PendingRequest; SKEWS.len()]) {
+async fn finish(fleet: &Fleet<'_>, requests: [PendingRequest; SKEWS.len()]) {
     let at = Location::caller();
     let mut failed = Vec::new();
-    for mut order in orders {
-        match order.response(at).await {
+    for mut request in requests {
+        match request.response(at).await {
             Response::Done => {}
-            answer => failed.push((order, answer)),
+            response => failed.push((request, response)),
         }
     }
     let periods = fleet.periods();
     ensure!(periods.is_sorted_by(|one, next| one < next), "a period ran twice: {periods:?}");
     let has_expired =
-        |answer: &Response| matches!(answer, Response::Failed { kind, message } if is_expiry(*kind, message));
-    if let Some((order, answer)) = failed.iter().find(|(_, answer)| !has_expired(answer)) {
-        order.fail(at, "to run or skip its job", answer);
+        |response: &Response| matches!(response, Response::Failed { kind, message } if is_expiry(*kind, message));
+    if let Some((request, response)) = failed.iter().find(|(_, response)| !has_expired(response)) {
+        request.fail(at, "to run or skip its job", response);
     }
-    if let Some((_, answer)) = failed.first() {
-        too_slow(format_args!("a lease expired: {answer:?}"));
+    if let Some((_, response)) = failed.first() {
+        too_slow(format_args!("a lease expired: {response:?}"));
     }
 }
 
 async fn five_processes_with_skewed_clocks_run_twenty_periods_once_each(t: &Trial) {
     let mut fleet = Fleet::new(t, Duration::ZERO);
     for period in 0..PERIODS {
-        let orders = fleet.start_all(period);
-        finish(&fleet, orders).await;
+        let requests = fleet.start_all(period);
+        finish(&fleet, requests).await;
     }
     let periods = fleet.periods();
     ensure!(periods.iter().copied().eq(0..PERIODS), "expected each of {PERIODS} periods to run once, got {periods:?}");
@@ -112,7 +112,7 @@ async fn no_period_runs_twice_while_processes_are_killed(t: &Trial) {
     let mut rng = seed.rng(0);
     let mut fleet = Fleet::new(t, Duration::from_millis(JOB_MILLIS));
     for period in 0..PERIODS {
-        let mut orders = fleet.start_all(period);
+        let mut requests = fleet.start_all(period);
         // A killed claim blocks the others until it expires, so not every period has one.
         let victim = match period % 10 {
             // If no process starts the job, their responses show why, and whether a slow machine can be the cause.
@@ -124,9 +124,9 @@ async fn no_period_runs_twice_while_processes_are_killed(t: &Trial) {
             _ => None,
         };
         if let Some(victim) = victim {
-            orders[victim] = fleet.restart(victim, period);
+            requests[victim] = fleet.restart(victim, period);
         }
-        finish(&fleet, orders).await;
+        finish(&fleet, requests).await;
         ensure!(
             period % 10 != 1 || victim.is_some(),
             "no process started the job within {:?} ({seed})",

@@ -76,8 +76,8 @@ async fn concurrent_raises_keep_the_maximum(t: &Trial) {
 
 fn similar_names(t: &Trial) -> Vec<LockName> {
     let long = "é".repeat(200);
-    let ends = ["", "a", "A", "/", "/a", "%2Fa", "/..", " ", "*", "{a}", "'", "🔒", &long, &format!("{long}a")];
-    ends.map(|end| t.name_with(end)).into()
+    let suffixes = ["", "a", "A", "/", "/a", "%2Fa", "/..", " ", "*", "{a}", "'", "🔒", &long, &format!("{long}a")];
+    suffixes.map(|suffix| t.name_with(suffix)).into()
 }
 
 async fn similar_names_have_separate_watermarks(t: &Trial) {

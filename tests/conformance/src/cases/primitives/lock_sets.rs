@@ -1,4 +1,4 @@
-//! A set of locks is acquired whole or not at all, within one deadline and without a deadlock.
+//! A set of locks is acquired completely or not at all, within one deadline and without a deadlock.
 use lock_core::{ErrorKind, Lock, LockName, LossReason, MultiLock};
 use tokio::time::sleep;
 

@@ -51,8 +51,8 @@ impl<'a> Pool<'a> {
         let ttl = self.t.steady_ttl();
         let name = self.t.name().clone();
         let cycles = PermitCycles { process: self.started, name, permits: PERMITS, ttl, hold: ttl / 4 };
-        let order = process.send("cycle permits", Command::CyclePermits(cycles));
-        self.processes.insert(self.started, (process, order));
+        let request = process.send("cycle permits", Command::CyclePermits(cycles));
+        self.processes.insert(self.started, (process, request));
     }
 
     /// Waits for the next grant after `since` to a running process.
@@ -88,17 +88,17 @@ impl<'a> Pool<'a> {
         }
     }
 
-    /// Stops a process, and records from when it may no longer count as a holder.
-    fn stop(&mut self, number: u32) -> (Process, PendingRequest) {
+    /// Pauses a process, and records from when it may no longer count as a holder.
+    fn pause(&mut self, number: u32) -> (Process, PendingRequest) {
         self.record(number, Became::Stopped);
-        let mut stopped = self.processes.remove(&number).expect("the process is running");
-        stopped.0.pause();
-        stopped
+        let mut entry = self.processes.remove(&number).expect("the process is running");
+        entry.0.pause();
+        entry
     }
 
     fn kill(&mut self, number: u32) {
-        let (mut process, mut order) = self.stop(number);
-        order.ensure_pending();
+        let (mut process, mut request) = self.pause(number);
+        request.ensure_pending();
         process.kill();
         self.record(number, Became::Dead);
     }
@@ -113,7 +113,7 @@ impl<'a> Pool<'a> {
         self.kill(killed.process());
         self.start_process();
         let paused = self.grant(self.t.clock().now(), |slot| *slot != killed.name).await;
-        let (mut process, order) = self.stop(paused.process());
+        let (mut process, request) = self.pause(paused.process());
         let mut slots = vec![killed.name, paused.name.clone()];
         while !slots.is_empty() {
             let grant = self.grant(paused.at, |slot| slots.contains(slot)).await;
@@ -121,7 +121,7 @@ impl<'a> Pool<'a> {
         }
         process.resume();
         self.record(paused.process(), Became::Running);
-        self.processes.insert(paused.process(), (process, order));
+        self.processes.insert(paused.process(), (process, request));
     }
 
     /// Returns the highest number of valid permits at any time, among the holds that lie within `period`.
@@ -140,7 +140,7 @@ async fn twelve_processes_share_three_permits_while_holders_fail(t: &Trial) {
     (0..12).for_each(|_| pool.start_process());
     pool.fail_two_holders().await;
     pool.fail_two_holders().await;
-    // The failures must not have cost a permit.
+    // The failures must not have leaked a permit.
     let recovered = t.clock().now();
     let mut granted = Vec::new();
     while granted.len() < PERMITS {
@@ -186,13 +186,14 @@ async fn transfers_between_accounts_finish_and_keep_the_total(t: &Trial) {
 
     let processes = Vec::from_iter((0..PROCESSES).map(|number| {
         let mut process = t.process();
-        let order = process.send("transfer", Command::Transfer { bank: bank.clone(), seed, number, count: TRANSFERS });
-        (process, order.with_timeout(t.wait_limit() * 6))
+        let request =
+            process.send("transfer", Command::Transfer { bank: bank.clone(), seed, number, count: TRANSFERS });
+        (process, request.with_timeout(t.wait_limit() * 6))
     }));
-    for (_process, mut order) in processes {
-        match order.response(Location::caller()).await {
+    for (_process, mut request) in processes {
+        match request.response(Location::caller()).await {
             Response::Done => {}
-            other => order.fail(Location::caller(), &format!("its transfers to finish ({seed})"), &other),
+            other => request.fail(Location::caller(), &format!("its transfers to finish ({seed})"), &other),
         }
     }
     let accounts = Vec::from_iter((0..ACCOUNTS).map(|number| bank.read(number)));

@@ -89,7 +89,7 @@ async fn a_waiter_gets_the_slot_that_expires(t: &Trial) {
 }
 
 async fn a_new_caller_does_not_overtake_a_waiter(t: &Trial) {
-    // Stands for a waiter that has not found the free slot yet.
+    // Holding the gate simulates a waiter that has not found the free slot yet.
     let gate = t.client().lock(t.name_with("/gate")).ttl(t.long_ttl()).acquires().await;
     semaphore(t, 2).wait(t.ttl()).acquire().await.fails_with(ErrorKind::Timeout);
     gate.releases().await;

@@ -24,12 +24,12 @@ struct Stream {
     has_writer: AtomicBool,
     /// The grants that were requested while the writer was waiting.
     overtaking: AtomicUsize,
-    is_over: AtomicBool,
+    is_stopped: AtomicBool,
 }
 
 impl Stream {
     async fn read(self: Arc<Self>, lock: Lock, hold: Duration) {
-        while !self.is_over.load(SeqCst) {
+        while !self.is_stopped.load(SeqCst) {
             let is_behind_writer = self.has_writer.load(SeqCst);
             let guard = lock.acquires().await;
             self.grants.fetch_add(1, SeqCst);
@@ -71,7 +71,7 @@ async fn a_writer_acquires_under_a_stream_of_readers(t: &Trial) {
 
     slowest.releases().await;
     let guard = t.join_all([writer]).await.remove(0);
-    stream.is_over.store(true, SeqCst);
+    stream.is_stopped.store(true, SeqCst);
     guard.releases().await;
     t.join_all(readers).await;
 }
@@ -79,7 +79,7 @@ async fn a_writer_acquires_under_a_stream_of_readers(t: &Trial) {
 async fn waiting_readers_hold_the_lock_together_after_a_writer(t: &Trial) {
     let writer = t.lock().acquires().await;
     let clients = [t.client(), t.client()];
-    // More than a client sends requests for at the same time.
+    // This is more readers than a client sends concurrent requests for.
     let locks = (0..24).map(|number| t.lock_of(&clients[usize::from(number < 4)]).shared());
     let readers = Vec::from_iter(locks.map(|lock| tokio::spawn(async move { lock.acquires().await })));
     sleep(t.ttl() / 4).await;
@@ -92,7 +92,7 @@ async fn waiting_readers_hold_the_lock_together_after_a_writer(t: &Trial) {
 }
 
 async fn a_set_can_have_shared_members(t: &Trial) {
-    let lock = |client: &LockClient, end: &str| client.lock(t.name_with(end).as_str()).ttl(t.long_ttl());
+    let lock = |client: &LockClient, suffix: &str| client.lock(t.name_with(suffix).as_str()).ttl(t.long_ttl());
     let (client, other) = (t.client(), t.client());
     let reader = lock(&other, "/read").shared().wait(t.wait_limit()).acquires().await;
     let members = [lock(&client, "/both").shared(), lock(&client, "/read").shared(), lock(&client, "/both")];

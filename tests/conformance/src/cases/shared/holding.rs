@@ -4,7 +4,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use lock_core::{Attempt, FencingToken, Mode};
 use tokio::time::sleep;
 
-use crate::cases::contract::min_lifetime::nobody_else_is_granted_before_the_promise_ends;
+use crate::cases::contract::min_lifetime::ensure_held_until_expiry;
 use crate::cases::contract::resurrection::release_overtakes_a_request;
 use crate::suite::case::cases;
 use crate::suite::failure::ensure;
@@ -124,16 +124,16 @@ async fn a_short_ttl_does_not_shorten_other_readers(t: &Trial) {
     shorter.extends().await;
     brief.acquires().await;
     brief.releases().await;
-    nobody_else_is_granted_before_the_promise_ends(t, &longer).await;
+    ensure_held_until_expiry(t, &longer).await;
 }
 
 async fn a_reader_expires_while_another_is_extended(t: &Trial) {
-    let mut silent = t.contender().shared().with_ttl(t.ttl());
+    let mut idle = t.contender().shared().with_ttl(t.ttl());
     let mut active = t.contender().shared();
     active.acquires().await;
-    silent.acquires().await;
+    idle.acquires().await;
     tokio::select! {
-        () = silent.waits_for_expiry() => {}
+        () = idle.waits_for_expiry() => {}
         () = async {
             loop {
                 active.extends().await;
@@ -141,22 +141,22 @@ async fn a_reader_expires_while_another_is_extended(t: &Trial) {
             }
         } => {}
     }
-    silent.extend_reports_lost().await;
+    idle.extend_reports_lost().await;
     active.releases().await;
     t.contender().acquires().await;
 }
 
 async fn a_released_reader_does_not_prolong_the_lock(t: &Trial) {
-    let mut silent = t.contender().shared().with_ttl(t.ttl());
+    let mut idle = t.contender().shared().with_ttl(t.ttl());
     let mut longer = t.contender().shared();
     longer.acquires().await;
-    silent.acquires().await;
+    idle.acquires().await;
     longer.releases().await;
-    silent.waits_for_expiry().await;
+    idle.waits_for_expiry().await;
     t.contender().acquires().await;
 }
 
-/// Even behind a waiting writer, for which a new reader would have to wait.
+/// A reader's retry finds its own grant even behind a waiting writer, which would block a new reader.
 async fn a_retry_finds_the_readers_own_grant(t: &Trial) {
     let mut reader = t.contender().shared();
     let mut writer = t.contender().queueing();
@@ -190,7 +190,7 @@ async fn a_delayed_request_does_not_land_after_the_release(t: &Trial) {
 async fn tokens_increase_between_conflicting_grants(t: &Trial) {
     let (one, other) = (t.contender(), t.contender());
     let mut highest: Option<FencingToken> = None;
-    // No readers means one writer.
+    // A round with zero readers has one writer instead.
     for readers in [0, 2, 0, 0, 3, 0] {
         let earlier = highest;
         let mut holders =
@@ -201,7 +201,7 @@ async fn tokens_increase_between_conflicting_grants(t: &Trial) {
             ensure!(Some(token) > earlier, "{holder} was granted token {token} after a conflicting {earlier:?}");
             highest = highest.max(Some(token));
         }
-        // The highest token leaves first, so that it cannot be derived from the last holder.
+        // Release the highest token first, so that the backend cannot derive it from the last holder.
         holders.sort_by_key(|holder| holder.claim().token);
         for holder in holders.iter().rev() {
             holder.releases().await;

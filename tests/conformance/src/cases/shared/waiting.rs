@@ -1,4 +1,4 @@
-//! A waiting writer is served and leaves no trace, and every waiting reader is woken.
+//! A waiting writer is served or leaves no state behind, and every waiting reader is notified.
 use lock_core::Attempt;
 use tokio::time::sleep;
 
@@ -66,6 +66,7 @@ async fn a_refused_reader_leaves_no_trace(t: &Trial) {
     writer.sibling().acquires().await;
 }
 
+/// The queue entry of a writer that stops retrying expires, and then no longer blocks readers.
 async fn a_silent_writer_stops_blocking_readers(t: &Trial) {
     let mut reader = t.contender().shared();
     let mut writer = t.contender().with_ttl(t.ttl()).queueing();
@@ -83,16 +84,16 @@ async fn a_queue_of_writer_reader_and_writer_drains(t: &Trial) {
         waiter.is_refused().await;
     }
     holder.releases().await;
-    // In any order, unless the backend declares one.
+    // The waiters may be served in any order, unless the backend declares one.
     let deadline = t.clock().now() + t.wait_limit();
     while !waiters.is_empty() {
         let mut waiter = waiters.remove(0);
-        let response = waiter.tries_to_acquire().await;
-        if let Attempt::Granted(_) = response.response {
+        let attempt = waiter.tries_to_acquire().await;
+        if let Attempt::Granted(_) = attempt.response {
             waiter.releases().await;
             continue;
         }
-        ensure!(response.sent < deadline, "{waiter} is still refused {:?} after the last release", t.wait_limit());
+        ensure!(attempt.sent < deadline, "{waiter} is still refused {:?} after the last release", t.wait_limit());
         waiters.push(waiter);
         sleep(t.ttl() / 10).await;
     }
@@ -108,14 +109,14 @@ async fn are_notified_by(t: &Trial, waiters: Vec<Contender>, event: impl Future<
         })
     });
     let waiting = Vec::from_iter(t.join_all(refusals).await.into_iter().map(|mut waiter| {
-        let (patience, backoff) = (t.wait_limit(), t.ttl() / 10);
+        let (wait_limit, backoff) = (t.wait_limit(), t.ttl() / 10);
         tokio::spawn(async move {
             loop {
-                let was_notified = waiter.watches_for(patience).await;
+                let was_notified = waiter.watches_for(wait_limit).await;
                 match waiter.tries_to_acquire().await.response {
                     Attempt::Granted(_) if was_notified => return,
                     Attempt::Granted(_) => bail!("the lock was available to {waiter}, but watch did not return"),
-                    Attempt::Contended(_) => ensure!(was_notified, "{waiter} is still refused after {patience:?}"),
+                    Attempt::Contended(_) => ensure!(was_notified, "{waiter} is still refused after {wait_limit:?}"),
                 }
                 sleep(backoff).await;
             }
