@@ -105,13 +105,11 @@ async fn a_process_killed_at_any_moment_of_an_acquire_blocks_nobody(t: &Trial) {
             let died_at = process.kill();
             let token = acquire_after_expiry(&t, died_at, &mut t.contender_for(&name)).await;
             let last = *last.lock().unwrap_or_else(PoisonError::into_inner);
-            ensure!(
-                last < Some(token),
-                "token {token} is not higher than token {last:?} of the killed process; {seed}"
-            );
+            let is_higher = last < Some(token);
+            ensure!(is_higher, "token {token} is not higher than token {last:?} of the killed process; {seed}");
         })
     });
-    t.join_all(killed.collect::<Vec<_>>()).await;
+    t.join_all(killed).await;
 }
 
 /// Field cases A8 and A37: a resumed holder detects its loss before any request, and does not affect its successor.

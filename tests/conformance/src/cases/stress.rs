@@ -158,10 +158,7 @@ impl<'a> ProcessPool<'a> {
     async fn pause_or_kill_holder(&mut self, rng: &mut Rng) {
         sleep(self.t.ttl().mul_f64(rng.f64() / 2.0)).await;
         let t = self.t;
-        let holder = match timeout(t.wait_limit(), self.next_holder()).await {
-            Ok(holder) => holder,
-            Err(_) => self.fail_without_grant(),
-        };
+        let Ok(holder) = timeout(t.wait_limit(), self.next_holder()).await else { self.fail_without_grant() };
         let is_holder = |worker: &Worker| worker.number == holder;
         let Some(index) = self.processes.iter().position(is_holder) else { return };
         if rng.bool() {

@@ -125,7 +125,6 @@ async fn many_short_holds_leave_nothing(t: &Trial) {
             }
         })
     });
-    let tasks: Vec<_> = tasks.collect();
     t.join_all(tasks).await;
     let last = t.lock().acquires().await;
     last.releases().await;
@@ -160,9 +159,7 @@ async fn closing_ends_what_waits(t: &Trial) {
     }
     ensure!(guard.is_held(), "closing one client made another client lose its lock: {guard:?}");
     guard.releases().await;
-    for guard in t.join_all([other_waiter]).await {
-        guard.releases().await;
-    }
+    t.join_all([other_waiter]).await.remove(0).releases().await;
 }
 
 /// A guard outlives its client's handle, and dropping both releases the lock.

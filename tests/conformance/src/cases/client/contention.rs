@@ -39,7 +39,7 @@ async fn tasks_that_share_a_lock_exclude_each_other(t: &Trial) {
             (identity, tokio::spawn(async move { guard.releases().await }))
         })
     });
-    let (identities, releases): (Vec<_>, Vec<_>) = t.join_all(tasks.collect::<Vec<_>>()).await.into_iter().unzip();
+    let (identities, releases): (Vec<_>, Vec<_>) = t.join_all(tasks).await.into_iter().unzip();
     t.join_all(releases).await;
     let counted = counter.load(Ordering::Relaxed);
     ensure!(counted == 50, "50 tasks incremented a counter under the lock, but its value is {counted}");
@@ -91,14 +91,14 @@ async fn ensure_all_are_extended(t: &Trial, client: &LockClient, inject_fault: i
         let lock = client.lock(t.name_with(number).as_str()).ttl(ttl).wait(t.wait_limit());
         tokio::spawn(async move { lock.acquires().await })
     });
-    let guards = t.join_all(locks.collect::<Vec<_>>()).await;
+    let guards = t.join_all(locks).await;
     inject_fault();
     sleep(ttl * 2).await;
     for guard in &guards {
         guard.still_holds();
     }
     let releases = guards.into_iter().map(|guard| tokio::spawn(async move { guard.releases().await }));
-    t.join_all(releases.collect::<Vec<_>>()).await;
+    t.join_all(releases).await;
 }
 
 /// Field case A38: dropping a guard does not block, and each lock is released.
@@ -120,5 +120,5 @@ async fn acquire_many(t: &Trial, client: &LockClient, count: usize) -> Vec<LockG
             client.lock(t.name_with(format_args!("/{number}")).as_str()).ttl(t.long_ttl()).wait(t.wait_limit() * 2);
         tokio::spawn(async move { lock.acquires().await })
     });
-    t.join_all(acquires.collect::<Vec<_>>()).await
+    t.join_all(acquires).await
 }

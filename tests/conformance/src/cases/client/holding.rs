@@ -85,10 +85,9 @@ async fn a_lock_that_is_not_extended_is_lost_in_time(t: &Trial) {
     let successor = rival.acquires().await;
     ensure!(!guard.is_held(), "two concurrent holders: {guard:?} and {successor:?}");
     ensure!(guard.state() == LeaseState::Lost, "the lease expired, but its state is {:?}", guard.state());
-    for (reason, notified_at) in t.wait_for(t.join_all([notification]), "the loss notification").await {
-        ensure!(reason == LossReason::Expired, "the lease expired, but the loss reason is {reason:?}");
-        ensure!(notified_at >= deadline, "the loss was reported {:?} before the deadline", deadline.since(notified_at));
-    }
+    let (reason, notified_at) = t.wait_for(t.join_all([notification]), "the loss notification").await.remove(0);
+    ensure!(reason == LossReason::Expired, "the lease expired, but the loss reason is {reason:?}");
+    ensure!(notified_at >= deadline, "the loss was reported {:?} before the deadline", deadline.since(notified_at));
     guard.extend_reports_lost().await;
     guard.release_reports_not_held().await;
     ensure!(successor.is_held(), "a late release made the successor lose the lock: {successor:?}");
@@ -113,12 +112,8 @@ async fn a_holder_learns_that_its_lock_was_taken_away(t: &Trial) {
     guard.extend_reports_lost().await;
     guard.release_reports_not_held().await;
     ensure!(guard.state() == LeaseState::Lost, "a lost lock changed state to {:?}", guard.state());
-    ensure!(
-        successor.token() > guard.token(),
-        "token {} is not higher than the previous token {}",
-        successor.token(),
-        guard.token()
-    );
+    let (token, next) = (guard.token(), successor.token());
+    ensure!(next > token, "token {next} is not higher than the previous token {token}");
     sleep(t.ttl()).await;
     ensure!(successor.is_held(), "the successor also lost the lock: {successor:?}");
 }
@@ -151,12 +146,8 @@ async fn a_lock_can_be_extended_to_a_longer_ttl(t: &Trial) {
     let ttl = t.steady_ttl();
     let guard = t.lock().ttl(ttl).auto_extend(false).acquires().await;
     guard.extends_to(t.long_ttl()).await;
-    ensure!(
-        guard.remaining() > t.long_ttl() / 2,
-        "a lease extended to {:?} has only {:?} left",
-        t.long_ttl(),
-        guard.remaining()
-    );
+    let left = guard.remaining();
+    ensure!(left > t.long_ttl() / 2, "a lease extended to {:?} has only {left:?} left", t.long_ttl());
     guard.extend(ttl).await.fails_with(ErrorKind::InvalidConfig);
     // Sleep past the first TTL, but not past the longer one, which the backend's maximum TTL may limit.
     sleep((ttl * 2).min((ttl + t.long_ttl()) / 2)).await;

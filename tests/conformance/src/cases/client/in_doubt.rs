@@ -28,12 +28,11 @@ async fn an_acquire_whose_answer_was_lost_finds_its_own_lock(t: &Trial) {
     // If the client had no open connection, the request was not sent and the lock stays free.
     let _ = timeout(t.op_timeout() / 2, t.wait_until_held()).await;
     link.set(Network::Healthy);
-    for guard in t.join_all([acquiring]).await {
-        t.lock().is_refused().await;
-        ensure!(guard.is_held(), "a lock that was just granted is not held: {guard:?}");
-        guard.releases().await;
-        t.lock().acquires_and_releases().await;
-    }
+    let guard = t.join_all([acquiring]).await.remove(0);
+    t.lock().is_refused().await;
+    ensure!(guard.is_held(), "a lock that was just granted is not held: {guard:?}");
+    guard.releases().await;
+    t.lock().acquires_and_releases().await;
 }
 
 /// Field cases A1 and A2: the client releases a failed acquire, even one that arrives late, without affecting others.
@@ -132,11 +131,10 @@ async fn a_wait_that_ends_in_an_outage_leaves_no_place(t: &Trial) {
         lock.is_refused().await;
         link.set(network);
         lock.try_acquire().await.fails_with(ErrorKind::Unavailable);
-        for result in t.wait_for(t.join_all([waiting]), "the pending acquire to return").await {
-            let kind = result.as_ref().err().map(lock_core::Error::kind);
-            let is_expected = matches!(kind, Some(ErrorKind::Timeout | ErrorKind::Unavailable));
-            ensure!(is_expected, "{network:?}: expected Timeout or Unavailable from acquire, got {result:?}");
-        }
+        let result = t.wait_for(t.join_all([waiting]), "the pending acquire to return").await.remove(0);
+        let kind = result.as_ref().err().map(lock_core::Error::kind);
+        let is_expected = matches!(kind, Some(ErrorKind::Timeout | ErrorKind::Unavailable));
+        ensure!(is_expected, "{network:?}: expected Timeout or Unavailable from acquire, got {result:?}");
         link.set(Network::Healthy);
         holder.releases().await;
         t.lock().acquires_and_releases().await;

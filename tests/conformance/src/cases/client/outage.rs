@@ -185,10 +185,9 @@ async fn is_lost_in_time(t: &Trial, network: Network) {
     ensure!(!guard.is_held(), "{network:?}: two concurrent holders: {guard:?} and {successor:?}");
     let reason = cancel_after_polls(1, guard.lost()).await;
     ensure!(reason == Some(LossReason::Expired), "{network:?}: the lease expired, but the loss reason is {reason:?}");
-    for (_, notified_at) in t.wait_for(t.join_all([notification]), "the loss notification").await {
-        let early = guard.lease().deadline().since(notified_at);
-        ensure!(early.is_zero(), "{network:?}: the loss was reported {early:?} before the deadline");
-    }
+    let (_, notified_at) = t.wait_for(t.join_all([notification]), "the loss notification").await.remove(0);
+    let early = guard.lease().deadline().since(notified_at);
+    ensure!(early.is_zero(), "{network:?}: the loss was reported {early:?} before the deadline");
     t.returns_within(t.op_timeout(), "extend", guard.extend_reports_lost()).await;
     t.returns_within(t.op_timeout(), "release", guard.release_reports_not_held()).await;
     link.set(Network::Healthy);

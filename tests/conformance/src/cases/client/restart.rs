@@ -21,19 +21,18 @@ async fn a_waiter_gets_the_lock_even_after_a_restart(t: &Trial) {
     lock.is_refused().await;
     t.restart_service().await;
     t.retry_while_unavailable(|| holder.release()).await;
-    for acquired in t.join_all([waiting]).await {
-        match acquired {
-            // The waiter has seen a token, and the service may have lost its record of that token.
-            Err(error) if error.kind() == ErrorKind::TokenRegression => {
-                ensure!(
-                    t.capabilities().restart < Restart::Tokens,
-                    "the capabilities guarantee that tokens survive a restart, but acquire failed: {error}"
-                );
-            }
-            acquired => {
-                let guard = acquired.succeeds();
-                t.retry_while_unavailable(|| guard.release()).await;
-            }
+    match t.join_all([waiting]).await.remove(0) {
+        // The waiter has seen a token, and the service may have lost its record of that token.
+        Err(error) if error.kind() == ErrorKind::TokenRegression => {
+            let is_allowed = t.capabilities().restart < Restart::Tokens;
+            ensure!(
+                is_allowed,
+                "the capabilities guarantee that tokens survive a restart, but acquire failed: {error}"
+            );
+        }
+        acquired => {
+            let guard = acquired.succeeds();
+            t.retry_while_unavailable(|| guard.release()).await;
         }
     }
     t.lock().acquires_and_releases().await;

@@ -31,9 +31,7 @@ async fn a_waiter_gets_the_lock_when_it_is_released(t: &Trial) {
         let waiting = tokio::spawn(async move { waiter.acquires().await });
         sleep(t.ttl() / 20 * round).await;
         guard.releases().await;
-        for guard in t.join_all([waiting]).await {
-            guard.releases().await;
-        }
+        t.join_all([waiting]).await.remove(0).releases().await;
     }
 }
 

@@ -27,7 +27,6 @@ async fn contention_is_an_answer(t: &Trial) {
         let mut rival = other.sibling();
         tokio::spawn(async move { rival.is_refused().await })
     });
-    let rivals: Vec<_> = rivals.collect();
     t.join_all(rivals).await;
 }
 
@@ -94,12 +93,12 @@ async fn a_call_that_is_said_to_have_done_nothing_did_nothing(t: &Trial) {
         let acquiring = tokio::spawn(async move { acquirer.tries_allowing_errors().await });
         sleep(t.ttl() / 3).await;
         link.set(Network::Healthy);
-        for result in t.wait_for(t.join_all([acquiring]), "the call to return after the network recovered").await {
-            if result.is_err_and(|error| error.had_no_effect()) {
-                // Wait for the requests in flight to arrive.
-                sleep(t.ttl()).await;
-                t.contender_for(&name).acquires().await;
-            }
+        let result =
+            t.wait_for(t.join_all([acquiring]), "the call to return after the network recovered").await.remove(0);
+        if result.is_err_and(|error| error.had_no_effect()) {
+            // Wait for the requests in flight to arrive.
+            sleep(t.ttl()).await;
+            t.contender_for(&name).acquires().await;
         }
     }
 }
@@ -111,10 +110,8 @@ async fn a_listing_without_an_answer_is_not_empty(t: &Trial) {
         client.sibling_for(&t.name_with(format_args!("/{network:?}"))).acquires().await;
         link.set(network);
         let listed = timeout(t.ttl(), client.backend().list(t.name().as_str(), None)).await;
-        ensure!(
-            !matches!(listed, Ok(Ok(_))),
-            "list should not succeed during a network fault ({network:?}), but returned {listed:?}"
-        );
+        let is_unknown = !matches!(listed, Ok(Ok(_)));
+        ensure!(is_unknown, "list should not succeed during a network fault ({network:?}), but returned {listed:?}");
         link.set(Network::Healthy);
     }
 }

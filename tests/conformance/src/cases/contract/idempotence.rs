@@ -21,13 +21,8 @@ async fn asking_again_finds_the_own_grant(t: &Trial) {
     let mut first = t.contender();
     let granted = first.acquires().await;
     for _ in 0..5 {
-        let retried = first.acquires().await;
-        ensure!(
-            retried.token == granted.token,
-            "{first} has token {}, but a retry returned token {}",
-            granted.token,
-            retried.token
-        );
+        let retried = first.acquires().await.token;
+        ensure!(retried == granted.token, "{first} has token {}, but a retry returned token {retried}", granted.token);
     }
     t.contender().is_refused().await;
 }

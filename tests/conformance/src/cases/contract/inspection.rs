@@ -32,10 +32,8 @@ async fn a_holder_is_shown_with_what_it_said_of_itself(t: &Trial) {
     };
     ensure!(holder.name == *guard.name(), "inspect reports the lock {:?} as {:?}", guard.name(), holder.name);
     ensure!(!holder.owner.is_empty(), "the holder has no owner: {holder:?}");
-    ensure!(
-        holder.token.is_none_or(|token| token == guard.token()),
-        "inspect reports the wrong token for {guard:?}: {holder:?}"
-    );
+    let is_correct = holder.token.is_none_or(|token| token == guard.token());
+    ensure!(is_correct, "inspect reports the wrong token for {guard:?}: {holder:?}");
     let label = holder.label.as_deref();
     ensure!(label.is_none_or(|label| label == "the conformance suite"), "inspect reports the wrong label: {label:?}");
     ensure!(holder.pid.is_none_or(|pid| pid == std::process::id()), "inspect reports the wrong PID: {:?}", holder.pid);
@@ -80,10 +78,8 @@ async fn ensure_remaining_covers_lease(t: &Trial, holder: &Contender) {
     let left = t.holder().await.and_then(|holder| holder.remaining);
     let guaranteed = holder.valid_until().since(sent);
     let elapsed = t.clock().now().since(sent);
-    ensure!(
-        left.is_none_or(|left| left + elapsed + OVER_A_SECOND >= guaranteed),
-        "{holder} is guaranteed {guaranteed:?}, but inspect reports only {left:?} remaining"
-    );
+    let is_enough = left.is_none_or(|left| left + elapsed + OVER_A_SECOND >= guaranteed);
+    ensure!(is_enough, "{holder} is guaranteed {guaranteed:?}, but inspect reports only {left:?} remaining");
 }
 
 /// The prefix is literal text, even if it contains the service's wildcards or separators.

@@ -105,10 +105,8 @@ pub(crate) async fn ensure_held_until_expiry(t: &Trial, holder: &Contender) {
         if remaining.is_zero() {
             return;
         }
-        ensure!(
-            matches!(attempt.response, Attempt::Contended(_)),
-            "{rival} was granted the lock {remaining:?} before the lease of {holder} ended"
-        );
+        let is_refused = matches!(attempt.response, Attempt::Contended(_));
+        ensure!(is_refused, "{rival} was granted the lock {remaining:?} before the lease of {holder} ended");
         tokio::time::sleep((t.ttl() / 50).min(remaining)).await;
     }
 }

@@ -40,7 +40,6 @@ async fn tries_that_meet_leave_nothing_behind(t: &Trial) {
                 }
             })
         });
-        let attempts: Vec<_> = attempts.collect();
         t.join_all(attempts).await;
         let mut next = clients[0].sibling();
         next.acquires().await;

@@ -43,7 +43,7 @@ async fn of_many_releases_only_the_holders_frees_the_lock(t: &Trial) {
         let non_holder = if number % 2 == 0 { holder.sibling() } else { other.sibling() };
         tokio::spawn(async move { non_holder.release_reports_not_held().await })
     });
-    t.join_all(releases.collect::<Vec<_>>()).await;
+    t.join_all(releases).await;
     other.sibling().is_refused().await;
     holder.releases().await;
     other.sibling().acquires().await;
@@ -97,11 +97,10 @@ async fn a_slow_extension_leaves_the_successor_alone(t: &Trial) {
         }
         sleep(t.ttl() / 20).await;
     };
-    for (sent, extended) in t.join_all([extending]).await {
-        if let Ok(Ok(Extension::Extended { ttl, .. })) = extended {
-            let early = t.valid_until(sent, ttl).since(granted);
-            ensure!(early.is_zero(), "{successor} was granted the lock {early:?} before the lease of {first} ended");
-        }
+    let (sent, extended) = t.join_all([extending]).await.remove(0);
+    if let Ok(Ok(Extension::Extended { ttl, .. })) = extended {
+        let early = t.valid_until(sent, ttl).since(granted);
+        ensure!(early.is_zero(), "{successor} was granted the lock {early:?} before the lease of {first} ended");
     }
     link.set(Network::Healthy);
     successor.extends().await;

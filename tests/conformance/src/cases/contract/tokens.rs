@@ -109,10 +109,8 @@ async fn a_grant_is_above_the_highest_token_seen(t: &Trial) {
         }
         Ok(Attempt::Contended(contention)) => bail!("{second} was refused a free lock: {contention:?}"),
         Err(error) => {
-            ensure!(
-                error.kind() == ErrorKind::TokenRegression,
-                "{second} expected a token above {seen} or TokenRegression, got: {error}"
-            );
+            let is_regression = error.kind() == ErrorKind::TokenRegression;
+            ensure!(is_regression, "{second} expected a token above {seen} or TokenRegression, got: {error}");
             None
         }
     };
@@ -125,10 +123,8 @@ async fn the_holder_is_shown_with_its_token(t: &Trial) {
     let mut first = t.contender();
     let token = first.acquires().await.token;
     let shown = t.holder().await.and_then(|holder| holder.token);
-    ensure!(
-        shown.is_none_or(|shown| shown == token),
-        "{first} was granted token {token}, but inspect reports {shown:?}"
-    );
+    let is_correct = shown.is_none_or(|shown| shown == token);
+    ensure!(is_correct, "{first} was granted token {token}, but inspect reports {shown:?}");
 }
 
 /// A refusal reports no token above the holder's, because the client will request a token above any that it has seen.
@@ -136,10 +132,8 @@ async fn a_refusal_tells_of_no_token_that_nobody_was_granted(t: &Trial) {
     let (mut holder, mut other) = (t.contender(), t.contender());
     let token = holder.acquires().await.token;
     let reported = other.is_refused().await.token;
-    ensure!(
-        reported.is_none_or(|reported| reported <= token),
-        "{holder} has token {token}, but the refusal to {other} reports {reported:?}"
-    );
+    let was_granted = reported.is_none_or(|reported| reported <= token);
+    ensure!(was_granted, "{holder} has token {token}, but the refusal to {other} reports {reported:?}");
 }
 
 /// Field case A36: tokens increase across a restart, if the capabilities guarantee that. The new client has seen no

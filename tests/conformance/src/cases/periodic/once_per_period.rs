@@ -99,10 +99,8 @@ async fn a_failed_run_is_retried_if_only_a_success_counts(t: &Trial) {
     let [one, two, three] = hosts.each_ref().map(|host| host.lock.succeed_once_per(PERIOD, job));
     let mut results = <[_; 3]>::from(tokio::join!(one, two, three)).map(ResultChecks::succeeds);
     results.sort_unstable();
-    ensure!(
-        results == [None, Some(Ok(())), Some(Err(()))],
-        "expected a skip, a success and a failure, got {results:?}"
-    );
+    let is_expected = results == [None, Some(Ok(())), Some(Err(()))];
+    ensure!(is_expected, "expected a skip, a success and a failure, got {results:?}");
 }
 
 async fn a_period_in_the_future_is_an_error_until_it_is_reset(t: &Trial) {

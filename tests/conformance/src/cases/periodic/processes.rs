@@ -127,11 +127,8 @@ async fn no_period_runs_twice_while_processes_are_killed(t: &Trial) {
             requests[victim] = fleet.restart(victim, period);
         }
         finish(&fleet, requests).await;
-        ensure!(
-            period % 10 != 1 || victim.is_some(),
-            "no process started the job within {:?} ({seed})",
-            t.wait_limit()
-        );
+        let has_started = period % 10 != 1 || victim.is_some();
+        ensure!(has_started, "no process started the job within {:?} ({seed})", t.wait_limit());
         let periods = fleet.periods();
         ensure!(victim.is_some() || periods.contains(&period), "period {period} did not run ({seed}): {periods:?}");
     }

@@ -38,10 +38,8 @@ fn check_shown(call: &str, shown: &[Holder], expected: &[Contender]) {
         shown.mode == claim.mode && shown.token.is_none_or(|token| Some(token) == claim.token)
     };
     let claims = Vec::from_iter(expected.iter().map(Contender::claim).map(|claim| (claim.mode, claim.token)));
-    ensure!(
-        shown.len() == expected.len() && shown.iter().zip(expected).all(matches),
-        "expected {call} to report {claims:?}, got {shown:?}"
-    );
+    let is_correct = shown.len() == expected.len() && shown.iter().zip(expected).all(matches);
+    ensure!(is_correct, "expected {call} to report {claims:?}, got {shown:?}");
 }
 
 async fn shared_claims_are_unsupported_unless_declared(t: &Trial) {
