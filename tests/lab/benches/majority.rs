@@ -14,6 +14,7 @@ use futures_util::stream::FuturesUnordered;
 use lock_core::{Attempt, Backend, Claim, Clock, FencingToken, OwnerId};
 use lock_lab::{Server, redis};
 use lock_redis::RedisConfig;
+use lock_redis::parts::PRIMARY_LUA;
 use lock_redlock::{Redis, RedlockBackend};
 use redis::aio::MultiplexedConnection;
 use redis::{Script, Value};
@@ -109,7 +110,7 @@ async fn plain(servers: &[Server]) -> Contestant {
         include_str!("../../../lock-redlock/src/redis/scripts/acquire.lua"),
         include_str!("../../../lock-redlock/src/redis/scripts/release.lua"),
     ]
-    .map(|script| Arc::new(Script::new(&format!("{record}{script}"))));
+    .map(|script| Arc::new(Script::new(&format!("{PRIMARY_LUA}{record}{script}"))));
     Contestant::new("five plain clients that send the same scripts", move || {
         let (connections, acquire, release) = (connections.clone(), Arc::clone(&acquire), Arc::clone(&release));
         async move {

@@ -1,4 +1,4 @@
--- Reads and writes the record of one lock. Every script starts with the Redis backend's primary.lua and this file.
+-- Reads and writes the record of one lock. Every script starts with lock-redis's require_primary.lua and this file.
 --
 -- KEYS: the lock, its fence
 -- ARGV[1]: how long the fence is kept after a release, in ms
