@@ -1,12 +1,12 @@
 //! The lock protocol on one server: round trips, keys, fencing tokens and compatibility with other clients.
 use std::time::Duration;
 
-use lock_core::{Backend, ErrorKind, Extension, FencingToken, Release};
+use lock_core::{Backend, Claim, ErrorKind, Extension, FencingToken, Release};
 use lock_lab::{Data, Relay};
 use lock_redis::RedisBackend;
 use rslock::LockManager;
 
-use crate::support::{LONG, Redis, acquires, claim, config, is_refused};
+use crate::support::{LONG, Redis, acquires, claim, config, is_refused, reader};
 
 pub(crate) async fn each_call_is_one_round_trip_and_one_more_after_a_script_flush() {
     let redis = Redis::start().await;
@@ -122,12 +122,21 @@ pub(crate) async fn tokens_increase_after_data_loss_and_exceed_those_that_a_clie
 
 pub(crate) async fn an_acquire_after_the_maximum_token_is_an_error() {
     let redis = Redis::start().await;
-    let (backend, mut claim) = (redis.backend(), claim("a"));
-    claim.above = Some(FencingToken::MAX);
-    let error = backend.try_acquire(&claim).await.unwrap_err();
-    assert_eq!(error.kind(), ErrorKind::Unexpected);
-    assert!(error.to_string().contains(&FencingToken::MAX.to_string()), "{error}");
-    assert_eq!(backend.inspect(&claim.name).await.unwrap(), None);
+    for (prefix, new_claim) in [("exclusive:", claim as fn(&str) -> Claim), ("shared:", reader)] {
+        let backend = RedisBackend::new(redis.config().with_prefix(prefix));
+        let [mut above_maximum, mut last, next] = ["a", "b", "c"].map(new_claim);
+        above_maximum.above = Some(FencingToken::MAX);
+        last.above = FencingToken::new(FencingToken::MAX.as_u64() - 1).ok();
+        let is_rejected = async |claim: &Claim| {
+            let error = backend.try_acquire(claim).await.unwrap_err();
+            assert_eq!(error.kind(), ErrorKind::Unexpected);
+            assert!(error.to_string().contains(&FencingToken::MAX.to_string()), "{error}");
+            assert_eq!(backend.inspect(&claim.name).await.unwrap(), None);
+        };
+        is_rejected(&above_maximum).await;
+        assert_eq!(acquires(&backend, &last).await, FencingToken::MAX);
+        is_rejected(&next).await;
+    }
 }
 
 pub(crate) async fn locks_are_listed_in_order_and_nothing_else_is() {
