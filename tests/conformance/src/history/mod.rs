@@ -14,8 +14,6 @@ use std::io::{self, BufRead};
 use lock_core::{BootTime, ErrorKind, FencingToken, LockName};
 use serde::{Deserialize, Serialize};
 
-use crate::history::error_kind::kind;
-
 /// The record of a run: the lock events of every client, probes of the service, and process state changes.
 ///
 /// All timestamps are boot times of one machine, so they are directly comparable across threads and processes. A client
@@ -72,7 +70,7 @@ pub enum What {
     /// The request was refused because the lock is contended.
     Refused,
     /// A call failed with this kind of error.
-    Failed(#[serde(with = "kind")] ErrorKind),
+    Failed(#[serde(with = "error_kind")] ErrorKind),
     /// The client cancelled the acquisition before it received a result.
     GaveUp,
     /// The lease was extended.

@@ -1,16 +1,16 @@
 //! Another process, which a case can stop and kill.
 
 pub(crate) mod child;
+mod inbox;
 pub(crate) mod pending_request;
 pub(crate) mod protocol;
 pub(crate) mod workloads;
 
-use std::collections::HashMap;
 use std::fmt;
-use std::io::{BufRead, BufReader, Write};
+use std::io::Write;
 use std::panic::{Location, resume_unwind};
-use std::process::{Child, ChildStdin, ChildStdout, Stdio};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::process::{Child, ChildStdin, Stdio};
+use std::sync::{Arc, Mutex};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
@@ -22,11 +22,10 @@ use tokio::time::sleep;
 use crate::Trial;
 use crate::history::Line;
 use crate::process::child::ADDRESS;
+use crate::process::inbox::{Inbox, lock, read_output};
 use crate::process::pending_request::PendingRequest;
-use crate::process::protocol::{Command, Order, Response, Said};
-
-/// The case's line that a failure is reported at.
-type At = &'static Location<'static>;
+use crate::process::protocol::{Command, Order, Response};
+use crate::suite::failure::CallSite;
 
 /// Another process with a client of its own: this test binary again, which follows orders.
 ///
@@ -39,22 +38,13 @@ pub(crate) struct Process {
     ttl: Duration,
     child: Child,
     orders: ChildStdin,
-    heard: Arc<Mutex<Heard>>,
+    heard: Arc<Mutex<Inbox>>,
     listener: Option<JoinHandle<()>>,
     given: u64,
 }
 
 /// A process that is told to end does so in milliseconds.
 const LOOKS_AGAIN_AFTER: Duration = Duration::from_millis(5);
-
-/// What a process has said.
-#[derive(Debug, Default)]
-pub(crate) struct Heard {
-    /// Which order each waiting caller gave.
-    waiting: HashMap<u64, mpsc::UnboundedSender<Response>>,
-    /// Why nobody listens any more.
-    end: Option<String>,
-}
 
 impl Trial {
     /// Another process, that can ask for the case's lock with a ttl that outlives the case.
@@ -70,62 +60,13 @@ impl Trial {
         command.env(ADDRESS, address).stdin(Stdio::piped()).stdout(Stdio::piped());
         let mut child = command.spawn().expect("failed to spawn a child process");
         let (orders, said) = (child.stdin.take().expect("it is a pipe"), child.stdout.take().expect("it is a pipe"));
-        let heard = Arc::<Mutex<Heard>>::default();
+        let heard = Arc::<Mutex<Inbox>>::default();
         let listener = Arc::clone(&heard);
         let pid = Pid::from_child(&child);
-        let listener = std::thread::spawn(move || listen(pid, said, &listener, tell));
+        let listener = std::thread::spawn(move || read_output(pid, said, &listener, tell));
         let who = self.next_contender().replace("contender", "process");
         let (name, ttl) = (self.name().clone(), self.long_ttl());
         Process { trial: self.clone(), who, name, ttl, child, orders, heard, listener: Some(listener), given: 0 }
-    }
-}
-
-/// Passes on what a process says, until it has ended.
-fn listen(pid: Pid, said: ChildStdout, heard: &Mutex<Heard>, mut tell: impl FnMut(Line)) {
-    let mut said = BufReader::new(said);
-    let mut line = String::new();
-    let end = loop {
-        line.clear();
-        match said.read_line(&mut line) {
-            // If the process was killed, its last line may be incomplete.
-            Ok(_) if !line.ends_with('\n') => break describe_exit(pid),
-            Ok(_) => {}
-            Err(error) => break format!("cannot read its output: {error}"),
-        }
-        match serde_json::from_str(&line) {
-            Ok(Said::History(line)) => tell(line),
-            Ok(Said::Response { number, answer }) => {
-                let waiting = lock(heard).waiting.get(&number).cloned();
-                // A case does not have to wait for every answer.
-                let _ = waiting.map(|waiting| waiting.send(answer));
-            }
-            Err(_) => break format!("unexpected output {line:?}: main must not print before Suite::run"),
-        }
-    };
-    let mut heard = lock(heard);
-    heard.waiting.clear();
-    heard.end = Some(end);
-}
-
-/// Waits for a child that has closed its output to exit, without reaping it, and describes how it exited.
-fn describe_exit(pid: Pid) -> String {
-    // This fails if the case has already reaped the child.
-    let status = waitid(WaitId::Pid(pid), WaitIdOptions::EXITED | WaitIdOptions::NOWAIT).ok().flatten();
-    match status.map(|status| (status.exit_status(), status.terminating_signal())) {
-        Some((Some(code), _)) => format!("the process exited with status {code}"),
-        Some((_, Some(signal))) => format!("the process was killed by signal {signal}"),
-        _ => "the process exited".to_owned(),
-    }
-}
-
-fn lock(heard: &Mutex<Heard>) -> MutexGuard<'_, Heard> {
-    heard.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
-impl Heard {
-    /// Why there will be no more answers.
-    pub(crate) fn end(&self) -> String {
-        self.end.clone().unwrap_or_else(|| "the process exited".to_owned())
     }
 }
 
@@ -201,7 +142,7 @@ impl Process {
 
     fn answers(
         &mut self,
-        at: At,
+        at: CallSite,
         what: &'static str,
         task: Command,
         expected: Response,
@@ -220,11 +161,11 @@ impl Process {
         self.given += 1;
         let (sender, answers) = mpsc::unbounded_channel();
         let sent = self.trial.clock().now();
-        lock(&self.heard).waiting.insert(self.given, sender);
+        lock(&self.heard).pending.insert(self.given, sender);
         let order = serde_json::to_string(&Order { number: self.given, task }).expect("an order is plain data") + "\n";
         if self.orders.write_all(order.as_bytes()).is_err() {
             // It has ended, and there will be no answer.
-            lock(&self.heard).waiting.remove(&self.given);
+            lock(&self.heard).pending.remove(&self.given);
         }
         let (trial, who, heard) = (self.trial.clone(), self.who.clone(), Arc::clone(&self.heard));
         PendingRequest { patience: trial.wait_limit(), trial, who, what, sent, answers, heard }
@@ -308,21 +249,5 @@ impl Drop for Process {
 impl fmt::Debug for Process {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Process").field("who", &self.who).field("id", &self.child.id()).finish_non_exhaustive()
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn an_exit_is_described_and_left_to_be_reaped() {
-        for (script, expected) in
-            [("exit 3", "the process exited with status 3"), ("kill -9 $$", "the process was killed by signal 9")]
-        {
-            let mut child = std::process::Command::new("sh").args(["-c", script]).spawn().unwrap();
-            assert_eq!(describe_exit(Pid::from_child(&child)), expected);
-            assert!(!child.wait().unwrap().success());
-        }
     }
 }

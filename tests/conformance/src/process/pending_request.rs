@@ -1,5 +1,5 @@
 use std::panic::Location;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use lock_core::{BootTime, FencingToken};
@@ -7,24 +7,21 @@ use tokio::sync::mpsc;
 use tokio::time::timeout;
 
 use crate::Trial;
-use crate::process::Heard;
+use crate::process::inbox::{Inbox, lock};
 use crate::process::protocol::Response;
-use crate::suite::failure::{Evidence, fail, fail_with_error, is_expiry, too_slow};
-
-/// The case's line that a failure is reported at.
-type At = &'static Location<'static>;
+use crate::suite::failure::{CallSite, Evidence, fail, fail_with_error, is_expiry, too_slow};
 
 /// An order that was given.
 #[derive(Debug)]
 pub(crate) struct PendingRequest {
-    pub(crate) trial: Trial,
-    pub(crate) who: String,
-    pub(crate) what: &'static str,
-    pub(crate) sent: BootTime,
-    pub(crate) answers: mpsc::UnboundedReceiver<Response>,
-    pub(crate) heard: Arc<Mutex<Heard>>,
+    pub(super) trial: Trial,
+    pub(super) who: String,
+    pub(super) what: &'static str,
+    pub(super) sent: BootTime,
+    pub(super) answers: mpsc::UnboundedReceiver<Response>,
+    pub(super) heard: Arc<Mutex<Inbox>>,
     /// How long to wait for an answer.
-    pub(crate) patience: Duration,
+    pub(super) patience: Duration,
 }
 
 impl PendingRequest {
@@ -52,7 +49,7 @@ impl PendingRequest {
         self.gets_the_lock_at(Location::caller())
     }
 
-    pub(crate) async fn gets_the_lock_at(mut self, at: At) -> FencingToken {
+    pub(crate) async fn gets_the_lock_at(mut self, at: CallSite) -> FencingToken {
         loop {
             match self.response(at).await {
                 Response::Waits => {}
@@ -98,7 +95,7 @@ impl PendingRequest {
     }
 
     /// The next answer.
-    pub(crate) async fn response(&mut self, at: At) -> Response {
+    pub(crate) async fn response(&mut self, at: CallSite) -> Response {
         let answer = timeout(self.patience, self.answers.recv()).await;
         let took = self.trial.clock().now().since(self.sent);
         match answer {
@@ -107,7 +104,7 @@ impl PendingRequest {
                 answer
             }
             Ok(None) => {
-                let end = self.heard.lock().unwrap_or_else(PoisonError::into_inner).end();
+                let end = lock(&self.heard).close_reason.clone().unwrap_or_else(|| "the process exited".to_owned());
                 fail(at, Evidence::Panic, format!("{} did not respond to {}: {end}", self.who, self.what))
             }
             Err(_) => {
@@ -117,7 +114,7 @@ impl PendingRequest {
         }
     }
 
-    pub(crate) fn fail(&self, at: At, expected: &str, came: &Response) -> ! {
+    pub(crate) fn fail(&self, at: CallSite, expected: &str, came: &Response) -> ! {
         let message = format!("{} expected {expected}, got {came:?}", self.who);
         match came {
             Response::Failed { kind, .. } => fail_with_error(*kind, at, message),

@@ -5,8 +5,7 @@ use lock_core::{ErrorKind, FencingToken, LockName};
 use serde::{Deserialize, Serialize};
 
 use crate::Seed;
-use crate::history::Line;
-use crate::history::error_kind::kind;
+use crate::history::{Line, error_kind};
 use crate::process::workloads::stress::StressWorkload;
 use crate::process::workloads::{Bank, PeriodicJob, PermitCycles};
 
@@ -74,7 +73,7 @@ pub(crate) enum Response {
         was_held: bool,
     },
     Failed {
-        #[serde(with = "kind")]
+        #[serde(with = "error_kind")]
         kind: ErrorKind,
         message: String,
     },

@@ -60,6 +60,7 @@ mod tests {
     use lock_core::MemoryBackend;
 
     use super::*;
+    use crate::suite::tests::message;
 
     #[test]
     fn the_expected_skips_are_compared_both_ways() {
@@ -72,12 +73,5 @@ mod tests {
 
     fn suite() -> Suite {
         Suite::new("memory", MemoryBackend::new)
-    }
-
-    fn message(outcome: Outcome) -> String {
-        match outcome {
-            Outcome::Failed(failure) => failure.message,
-            other => panic!("{other:?}"),
-        }
     }
 }

@@ -63,6 +63,9 @@ impl fmt::Display for Failure {
     }
 }
 
+/// The line of the case at which a failure is reported.
+pub(crate) type CallSite = &'static Location<'static>;
+
 /// What unwinds through a case that ends early.
 pub(crate) struct AttemptFailure {
     pub(crate) failure: Failure,
@@ -73,13 +76,13 @@ pub(crate) struct AttemptFailure {
 /// Ends the case with a failure at the line `at`.
 ///
 /// It unwinds as a failed assertion does, and past the panic hook: the suite prints it once, at the end.
-pub(crate) fn fail(at: &'static Location<'static>, evidence: Evidence, message: String) -> ! {
+pub(crate) fn fail(at: CallSite, evidence: Evidence, message: String) -> ! {
     resume_unwind(Box::new(AttemptFailure::from(Failure { at: Some(at), ..Failure::new(evidence, message) })))
 }
 
 /// Ends the case because a call failed with an error of this kind. `Unavailable` is retried with longer times, since
 /// a slow machine causes it too.
-pub(crate) fn fail_with_error(kind: ErrorKind, at: &'static Location<'static>, message: String) -> ! {
+pub(crate) fn fail_with_error(kind: ErrorKind, at: CallSite, message: String) -> ! {
     let failure = Failure { at: Some(at), ..Failure::new(Evidence::Answer, message) };
     resume_unwind(Box::new(AttemptFailure { failure, is_retryable: kind == ErrorKind::Unavailable }))
 }

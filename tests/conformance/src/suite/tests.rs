@@ -14,7 +14,7 @@ fn case(needs: &'static [Need], body: crate::suite::case::Body) -> Case {
     Case { group: "test", sentence: "a_case", since: 1, needs, body }
 }
 
-fn message(outcome: Outcome) -> String {
+pub(super) fn message(outcome: Outcome) -> String {
     match outcome {
         Outcome::Failed(failure) => failure.message,
         other => panic!("{other:?}"),

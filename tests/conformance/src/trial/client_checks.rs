@@ -8,13 +8,10 @@ use std::time::Duration;
 use lock_core::{Error, ErrorKind, Lease, Lock, LockGuard, LossReason, Release, Result};
 use tokio::time::Instant;
 
-use crate::suite::failure::{Evidence, bail, fail, fail_with_error, is_expiry, too_slow};
+use crate::suite::failure::{CallSite, Evidence, bail, fail, fail_with_error, is_expiry, too_slow};
 
 /// An answer that takes longer is late: a tenth of the time that a client gives a call by default.
 pub(crate) const OVERDUE: Duration = Duration::from_millis(500);
-
-/// The case's line that a failure is reported at.
-type At = &'static Location<'static>;
 
 /// The verbs of cases on the client, as [`Contender`](crate::Contender) has those of cases on the trait: each makes one call
 /// and fails the case unless it ends as the verb says.
@@ -148,7 +145,7 @@ impl GuardChecks for LockGuard {
     }
 }
 
-async fn acquires(lock: &Lock, at: At) -> LockGuard {
+async fn acquires(lock: &Lock, at: CallSite) -> LockGuard {
     match lock.acquire().await {
         Ok(guard) => guard,
         Err(error) if error.kind() == ErrorKind::Timeout => {
@@ -181,7 +178,7 @@ pub(crate) fn ensure_held(lease: &Arc<Lease>) {
     }
 }
 
-async fn releases(guard: &LockGuard, at: At) {
+async fn releases(guard: &LockGuard, at: CallSite) {
     let (begin, left) = (Instant::now(), guard.remaining());
     let was_slow = || !left.is_zero() && begin.elapsed() >= left.min(OVERDUE);
     match guard.release().await {
@@ -221,7 +218,7 @@ impl<T: Debug> ResultChecks<T> for Result<T> {
     }
 }
 
-fn wrong<T: Debug>(at: At, expected: &str, came: &Result<T>) -> ! {
+fn wrong<T: Debug>(at: CallSite, expected: &str, came: &Result<T>) -> ! {
     match came {
         Ok(value) => fail(at, Evidence::Answer, format!("expected {expected}, got {value:?}")),
         Err(error) => {

@@ -10,7 +10,7 @@ use lock_core::{
 use tokio::time::timeout;
 
 use crate::Trial;
-use crate::suite::failure::{Evidence, fail, fail_with_error, too_slow};
+use crate::suite::failure::{CallSite, Evidence, fail, fail_with_error, too_slow};
 use crate::trial::cancellation::cancel_after_polls;
 use crate::trial::client_checks::OVERDUE;
 use crate::trial::instance::Instance;
@@ -52,9 +52,6 @@ pub(crate) struct Timed<T> {
     pub(crate) sent: BootTime,
     pub(crate) received: BootTime,
 }
-
-/// The case's line that a failure is reported at.
-type At = &'static Location<'static>;
 
 impl Contender {
     pub(crate) fn new(trial: &Trial, who: String, backend: Instance, name: LockName) -> Self {
@@ -140,12 +137,12 @@ impl Contender {
         async move { self.ask_once(at).await.response }
     }
 
-    pub(crate) async fn ask(&mut self, at: At) -> Timed<Attempt> {
+    pub(crate) async fn ask(&mut self, at: CallSite) -> Timed<Attempt> {
         let told = self.ask_once(at).await;
         self.answered(at, "try_acquire", told)
     }
 
-    async fn ask_once(&mut self, at: At) -> Timed<Result<Attempt>> {
+    async fn ask_once(&mut self, at: CallSite) -> Timed<Result<Attempt>> {
         let call = |backend: Instance, claim: Claim| async move { claim.try_acquire_on(&backend).await };
         let told = self.send(at, "try_acquire", call).await;
         match &told.response {
@@ -209,12 +206,12 @@ impl Contender {
         }
     }
 
-    pub(crate) async fn ask_to_extend(&mut self, at: At) -> Timed<Extension> {
+    pub(crate) async fn ask_to_extend(&mut self, at: CallSite) -> Timed<Extension> {
         let told = self.send_extension(at).await;
         self.answered(at, "extend", told)
     }
 
-    async fn send_extension(&mut self, at: At) -> Timed<Result<Extension>> {
+    async fn send_extension(&mut self, at: CallSite) -> Timed<Result<Extension>> {
         let call = |backend: Instance, claim| async move { backend.extend(&claim).await };
         let told = self.send(at, "extend", call).await;
         if let Ok(Extension::Extended { ttl, place, .. }) = &told.response {
@@ -245,7 +242,7 @@ impl Contender {
         }
     }
 
-    async fn gives_back(&self, at: At, expected: Release, wish: &str) {
+    async fn gives_back(&self, at: CallSite, expected: Release, wish: &str) {
         let is_first = self.is_unreleased.load(Ordering::Relaxed);
         let told = self.ask_to_release(at).await;
         if told.response == expected {
@@ -260,7 +257,7 @@ impl Contender {
         self.fail(at, wish, &told.response);
     }
 
-    fn ask_to_release(&self, at: At) -> impl Future<Output = Timed<Release>> {
+    fn ask_to_release(&self, at: CallSite) -> impl Future<Output = Timed<Release>> {
         self.is_unreleased.store(false, Ordering::Relaxed);
         self.call(at, "release", |backend: Instance, claim| async move { backend.release(&claim).await })
     }
@@ -298,7 +295,7 @@ impl Contender {
     }
 
     /// Makes one call, and fails the case when the answer is an error.
-    pub(crate) async fn call<T, F>(&self, at: At, what: &str, call: impl Fn(Instance, Claim) -> F) -> Timed<T>
+    pub(crate) async fn call<T, F>(&self, at: CallSite, what: &str, call: impl Fn(Instance, Claim) -> F) -> Timed<T>
     where
         T: fmt::Debug,
         F: Future<Output = Result<T>>,
@@ -307,7 +304,7 @@ impl Contender {
         self.answered(at, what, told)
     }
 
-    fn answered<T>(&self, at: At, what: &str, told: Timed<Result<T>>) -> Timed<T> {
+    fn answered<T>(&self, at: CallSite, what: &str, told: Timed<Result<T>>) -> Timed<T> {
         match told.response {
             Ok(answer) => Timed { response: answer, sent: told.sent, received: told.received },
             Err(error) => {
@@ -322,7 +319,7 @@ impl Contender {
     }
 
     /// Makes one call and writes it into the story. Silence ends the case.
-    async fn send<T, F>(&self, at: At, what: &str, call: impl Fn(Instance, Claim) -> F) -> Timed<Result<T>>
+    async fn send<T, F>(&self, at: CallSite, what: &str, call: impl Fn(Instance, Claim) -> F) -> Timed<Result<T>>
     where
         T: fmt::Debug,
         F: Future<Output = Result<T>>,
@@ -380,7 +377,7 @@ impl Contender {
         self.claim.clone()
     }
 
-    fn fail(&self, at: At, expected: &str, came: &dyn fmt::Debug) -> ! {
+    fn fail(&self, at: CallSite, expected: &str, came: &dyn fmt::Debug) -> ! {
         fail(at, Evidence::Answer, format!("{self} expected {expected}, got {came:?}"))
     }
 }

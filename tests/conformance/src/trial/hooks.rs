@@ -42,7 +42,7 @@ impl Trial {
     /// A contender for the case's lock that reaches the service over a network of its own.
     pub(crate) fn contender_over_link(&self) -> (Contender, Link) {
         let (backend, link) = self.backend_over_link();
-        self.close_at_end(&backend);
+        self.cleanup.add_backend(&backend);
         (Contender::new(self, self.next_contender(), backend, self.name().clone()), link)
     }
 

@@ -2,6 +2,7 @@
 
 pub(crate) mod call_log;
 pub(crate) mod cancellation;
+mod cleanup;
 pub(crate) mod client_checks;
 pub(crate) mod contender;
 mod dead_connections;
@@ -12,11 +13,11 @@ mod timing;
 pub(crate) mod watch;
 pub(crate) mod watermarks;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::fmt;
 use std::panic::Location;
 use std::sync::atomic::{AtomicU32, AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
 use lock_core::{
@@ -24,12 +25,12 @@ use lock_core::{
     LockClientBuilder, LockName, Release, Result, Scope,
 };
 use tokio::runtime::Handle;
-use tokio::task::{JoinHandle, JoinSet, spawn_blocking};
+use tokio::task::{JoinHandle, spawn_blocking};
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
-use self::timing::MANY;
 use crate::suite::failure::{AttemptFailure, Evidence, fail, too_slow};
 use crate::trial::call_log::Story;
+use crate::trial::cleanup::{Cleanup, force_release_all};
 use crate::trial::client_checks::LockChecks;
 use crate::trial::instance::Instance;
 use crate::{Contender, Pace, Service};
@@ -53,11 +54,9 @@ pub(crate) struct Trial {
     contenders: Arc<AtomicUsize>,
     machines: Arc<AtomicU32>,
     visitor: Arc<OnceLock<Instance>>,
-    opened: Arc<Mutex<Vec<Instance>>>,
-    clients: Arc<Mutex<Vec<LockClient>>>,
+    cleanup: Arc<Cleanup>,
     /// Until when each lock was promised to a contender.
     promised: Arc<Mutex<BTreeMap<LockName, BootTime>>>,
-    watermarks: Arc<Mutex<BTreeSet<LockName>>>,
 }
 
 impl Trial {
@@ -66,7 +65,7 @@ impl Trial {
         let clock = if paused_time { Clock::tokio() } else { Clock::system() };
         let capabilities = (service.open)(Duration::ZERO).capabilities();
         let (story, name) = (Story::beginning_now(&clock), random_name());
-        let (contenders, machines, visitor, opened, clients, promised) = Default::default();
+        let (contenders, machines, visitor, cleanup, promised) = Default::default();
         Self {
             service,
             paused_time,
@@ -79,10 +78,8 @@ impl Trial {
             contenders,
             machines,
             visitor,
-            opened,
-            clients,
+            cleanup,
             promised,
-            watermarks: Arc::default(),
         }
     }
 
@@ -126,12 +123,8 @@ impl Trial {
     /// One more backend instance, closed when the case ends.
     pub(crate) fn open(&self) -> Instance {
         let backend = self.open_unmanaged();
-        self.close_at_end(&backend);
+        self.cleanup.add_backend(&backend);
         backend
-    }
-
-    pub(crate) fn close_at_end(&self, backend: &Instance) {
-        self.opened.lock().unwrap_or_else(PoisonError::into_inner).push(backend.clone());
     }
 
     /// One more backend instance, which is the case's own to drop.
@@ -155,7 +148,7 @@ impl Trial {
     }
 
     pub(crate) fn close_client_at_end(&self, client: &LockClient) {
-        self.clients.lock().unwrap_or_else(PoisonError::into_inner).push(client.clone());
+        self.cleanup.add_client(client);
     }
 
     /// A client on one more backend instance, which is the case's own to close or drop.
@@ -341,44 +334,13 @@ impl Trial {
         Contender::new(self, "observer".to_owned(), backend, self.name.clone())
     }
 
-    /// Takes the locks away that the case has left: of processes that were killed, and of contenders that never gave theirs back. They
-    /// exclude nobody, but nobody should find them in a listing of a service that is in use.
-    async fn clean_up(&self) {
-        if !(self.capabilities.can_list && self.capabilities.can_force_release) {
-            return;
-        }
-        let backend = (self.service.open)(Duration::ZERO);
-        let cleaned = timeout(self.wait_limit(), async {
-            // A waiter that is gone too may be the next holder. No case has more of them.
-            for _ in 0..MANY {
-                let Ok(left) = backend.list(self.name.as_str(), None).await else { return };
-                let mut has_changed = false;
-                for holder in left.items {
-                    let released = backend.force_release(&holder.name, None).await;
-                    has_changed |= matches!(released, Ok(Release::Released));
-                }
-                if !has_changed {
-                    return;
-                }
-            }
-        });
-        // What can't be taken away ends by itself, and says nothing of the case.
-        let _ = cleaned.await;
-        let _ = timeout(self.wait_limit(), backend.close()).await;
-    }
-
     /// Closes what the case has opened, and leaves no lock behind.
     pub(crate) async fn end(&self) {
-        let opened = std::mem::take(&mut *self.opened.lock().unwrap_or_else(PoisonError::into_inner));
-        let clients = std::mem::take(&mut *self.clients.lock().unwrap_or_else(PoisonError::into_inner));
-        // Where one has lost its service, the others need not wait for it. How the case ended is known by now.
-        let patience = self.wait_limit();
-        let clients = clients.into_iter().map(|client| async move { client.close(patience).await });
-        clients.collect::<JoinSet<_>>().join_all().await;
-        let backends = opened.into_iter().map(|backend| async move { timeout(patience, backend.close()).await });
-        backends.collect::<JoinSet<_>>().join_all().await;
-        self.clean_up().await;
-        self.clear_watermarks().await;
+        self.cleanup.close_all(self.wait_limit()).await;
+        if self.capabilities.can_list && self.capabilities.can_force_release {
+            force_release_all(&self.service, &self.name, self.wait_limit()).await;
+        }
+        self.cleanup.clear_watermarks(&self.service, self.wait_limit()).await;
     }
 }
 

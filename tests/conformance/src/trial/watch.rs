@@ -7,14 +7,11 @@ use lock_core::{Attempt, Backend, Claim, Extension, Grant, Watching};
 use tokio::time::{sleep, timeout};
 
 use crate::Contender;
-use crate::suite::failure::{Evidence, fail};
+use crate::suite::failure::{CallSite, Evidence, fail};
 use crate::trial::instance::Instance;
 
 /// As in the core, so that a watch that keeps returning does not cause a storm of requests.
 const BETWEEN_ASKS: Duration = Duration::from_millis(50);
-
-/// The case's line that a failure is reported at.
-type At = &'static Location<'static>;
 
 impl Contender {
     /// Watches, and is called before long.
@@ -63,7 +60,7 @@ impl Contender {
     }
 
     /// Watches until it is called. To wait in vain proves nothing by itself: what asking shows in the meantime does.
-    async fn watch(&mut self, at: At, what: Watching) {
+    async fn watch(&mut self, at: CallSite, what: Watching) {
         let call = match what {
             Watching::Grant => "watch(Grant)",
             _ => "watch(Turn)",
@@ -92,7 +89,7 @@ impl Contender {
         fail(at, Evidence::Silence, silence)
     }
 
-    async fn sees_what_it_watches_for(&mut self, at: At, what: Watching) -> bool {
+    async fn sees_what_it_watches_for(&mut self, at: CallSite, what: Watching) -> bool {
         if what == Watching::Grant {
             return self.ask_to_extend(at).await.response == Extension::Lost;
         }

@@ -1,5 +1,4 @@
 //! Watermarks and periods in a case.
-use std::sync::PoisonError;
 use std::time::Duration;
 
 use lock_core::{Backend, LockName};
@@ -13,7 +12,7 @@ pub(crate) const PERIOD: Duration = Duration::from_secs(3600);
 impl Trial {
     /// Has the watermark `name` deleted when the case ends, since it would never expire.
     pub(crate) fn uses_watermark(&self, name: &LockName) {
-        self.watermarks.lock().unwrap_or_else(PoisonError::into_inner).insert(name.clone());
+        self.cleanup.add_watermark(name);
     }
 
     /// Raises a watermark and returns its value. It retries until the service responds.
@@ -31,21 +30,5 @@ impl Trial {
     /// Returns the Unix time at which a period starts that is still ahead of every clock in the case.
     pub(crate) fn future_period(&self) -> Duration {
         Duration::from_secs((self.clock.unix_time().as_secs() / PERIOD.as_secs() + 2) * PERIOD.as_secs())
-    }
-
-    /// A failure says nothing about the case, and is ignored.
-    pub(super) async fn clear_watermarks(&self) {
-        let names = std::mem::take(&mut *self.watermarks.lock().unwrap_or_else(PoisonError::into_inner));
-        if names.is_empty() {
-            return;
-        }
-        let backend = (self.service.open)(Duration::ZERO);
-        let clear = async {
-            for name in &names {
-                let _ = backend.clear_watermark(name).await;
-            }
-            backend.close().await;
-        };
-        let _ = tokio::time::timeout(self.wait_limit(), clear).await;
     }
 }

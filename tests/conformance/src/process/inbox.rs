@@ -1,0 +1,78 @@
+//! Reads a child process's output, and routes each response to its request.
+use std::collections::HashMap;
+use std::io::{BufRead, BufReader};
+use std::process::ChildStdout;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use rustix::process::{Pid, WaitId, WaitIdOptions, waitid};
+use tokio::sync::mpsc::UnboundedSender;
+
+use crate::history::Line;
+use crate::process::protocol::{Response, Said};
+
+/// The requests to one child process that may still get a response.
+#[derive(Debug, Default)]
+pub(super) struct Inbox {
+    /// The channel of each request, by the request's number.
+    pub(super) pending: HashMap<u64, UnboundedSender<Response>>,
+    /// Why there will be no more responses.
+    pub(super) close_reason: Option<String>,
+}
+
+/// Forwards the child's responses to `inbox` and its history to `record`, until the child exits.
+pub(super) fn read_output(pid: Pid, stdout: ChildStdout, inbox: &Mutex<Inbox>, mut record: impl FnMut(Line)) {
+    let mut stdout = BufReader::new(stdout);
+    let mut line = String::new();
+    let reason = loop {
+        line.clear();
+        match stdout.read_line(&mut line) {
+            // If the process was killed, its last line may be incomplete.
+            Ok(_) if !line.ends_with('\n') => break describe_exit(pid),
+            Ok(_) => {}
+            Err(error) => break format!("cannot read its output: {error}"),
+        }
+        match serde_json::from_str(&line) {
+            Ok(Said::History(line)) => record(line),
+            Ok(Said::Response { number, answer }) => {
+                let sender = lock(inbox).pending.get(&number).cloned();
+                // A case does not have to wait for every response.
+                let _ = sender.map(|sender| sender.send(answer));
+            }
+            Err(_) => break format!("unexpected output {line:?}: main must not print before Suite::run"),
+        }
+    };
+    let mut inbox = lock(inbox);
+    inbox.pending.clear();
+    inbox.close_reason = Some(reason);
+}
+
+/// Waits for a child that has closed its output to exit, without reaping it, and describes how it exited.
+fn describe_exit(pid: Pid) -> String {
+    // This fails if the case has already reaped the child.
+    let status = waitid(WaitId::Pid(pid), WaitIdOptions::EXITED | WaitIdOptions::NOWAIT).ok().flatten();
+    match status.map(|status| (status.exit_status(), status.terminating_signal())) {
+        Some((Some(code), _)) => format!("the process exited with status {code}"),
+        Some((_, Some(signal))) => format!("the process was killed by signal {signal}"),
+        _ => "the process exited".to_owned(),
+    }
+}
+
+pub(super) fn lock(inbox: &Mutex<Inbox>) -> MutexGuard<'_, Inbox> {
+    inbox.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_exit_is_described_and_left_to_be_reaped() {
+        for (script, expected) in
+            [("exit 3", "the process exited with status 3"), ("kill -9 $$", "the process was killed by signal 9")]
+        {
+            let mut child = std::process::Command::new("sh").args(["-c", script]).spawn().unwrap();
+            assert_eq!(describe_exit(Pid::from_child(&child)), expected);
+            assert!(!child.wait().unwrap().success());
+        }
+    }
+}
