@@ -56,6 +56,6 @@ pub use suite::run::is_asked_by_a_case;
 pub use suite::service::{Entry, Network, Service};
 
 pub(crate) use suite::seed::Seed;
-pub(crate) use suite::time_scale::Pace;
+pub(crate) use suite::time_scale::TimeScale;
 pub(crate) use trial::Trial;
 pub(crate) use trial::contender::Contender;

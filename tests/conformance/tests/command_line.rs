@@ -1,5 +1,6 @@
-//! A suite's arguments, exit status and report, as a user and a runner such as cargo nextest see them: this program starts
-//! itself as a suite.
+//! Tests a suite's arguments, exit status and reports, as a user or a runner such as cargo nextest sees them.
+//!
+//! This program runs itself as the suite under test.
 #![allow(clippy::unwrap_used, reason = "a test that fails")]
 use std::process::{Command, ExitCode, Output};
 use std::sync::{Arc, Mutex};
@@ -14,7 +15,7 @@ use quick_xml::Reader;
 use quick_xml::events::Event;
 use serde_json::Value;
 
-/// Names the suite that this process is to be.
+/// The environment variable that makes this process run the named suite.
 const SUITE: &str = "LOCK_CONFORMANCE_TEST_SUITE";
 
 const QUICK: &str = "1_exclusion::a_second_owner_is_refused_while_the_first_holds";
@@ -26,7 +27,7 @@ fn main() -> ExitCode {
     match std::env::var(SUITE).as_deref() {
         Ok("memory") => memory().run(),
         Ok("unordered") => unordered().run(),
-        Ok("unordered and pinned") => unordered().with_expected_skips(skips_of_unordered()).run(),
+        Ok("unordered with expected skips") => unordered().with_expected_skips(skips_of_unordered()).run(),
         Ok("memory and unordered") => Suite::run_together([memory(), unordered()]),
         Ok("unavailable once") => unavailable(1).run(),
         Ok("always unavailable") => unavailable(usize::MAX).run(),
@@ -42,7 +43,7 @@ fn memory() -> Suite {
     Suite::new("memory", move || store.clone())
 }
 
-/// Memory that promises the least.
+/// An in-memory backend with the minimum of capabilities.
 fn unordered() -> Suite {
     let store = MemoryBackend::new();
     Suite::new("unordered", move || Unordered(store.clone(), Arc::default(), None))
@@ -67,16 +68,16 @@ fn skips_of_unordered() -> Vec<String> {
     cases().filter(|case| case.needs().iter().any(needs_more)).map(lock_conformance::Case::name).collect()
 }
 
-/// It also has the number of `inspect` calls that are yet to fail, and a clock if it prints the time of each acquire.
+/// The store, the number of `inspect` calls that will still fail, and a clock if each acquire prints its time.
 #[derive(Clone, Debug)]
 struct Unordered(MemoryBackend, Arc<Mutex<usize>>, Option<Clock>);
 
 #[async_trait]
 impl Backend for Unordered {
     fn capabilities(&self) -> Capabilities {
-        let mut least = Capabilities::new(Scope::Process, "nothing else fails");
-        least.ttl_change = lock_core::TtlChange::Fixed;
-        least
+        let mut minimal = Capabilities::new(Scope::Process, "nothing else fails");
+        minimal.ttl_change = lock_core::TtlChange::Fixed;
+        minimal
     }
 
     async fn try_acquire(&self, claim: &Claim) -> Result<Attempt> {
@@ -112,18 +113,18 @@ fn tests() -> Vec<Trial> {
         ("strict_mode_fails_instead_of_retrying", strict_mode_fails_instead_of_retrying),
         ("the_junit_report_has_every_outcome", the_junit_report_has_every_outcome),
         ("skips_are_grouped_by_reason", skips_are_grouped_by_reason),
-        ("a_filter_that_matches_nothing_says_so", a_filter_that_matches_nothing_says_so),
+        ("a_filter_that_matches_nothing_is_reported", a_filter_that_matches_nothing_is_reported),
         ("the_summary_stays_out_of_json_output", the_summary_stays_out_of_json_output),
-        ("help_tells_of_every_option", help_tells_of_every_option),
+        ("help_lists_every_option", help_lists_every_option),
         ("every_case_is_listed", every_case_is_listed),
-        ("a_runner_is_told_beforehand_what_will_be_skipped", a_runner_is_told_beforehand_what_will_be_skipped),
-        ("a_filter_chooses_and_exact_chooses_one", a_filter_chooses_and_exact_chooses_one),
+        ("a_runner_can_list_the_skipped_cases_in_advance", a_runner_can_list_the_skipped_cases_in_advance),
+        ("a_filter_selects_cases_and_exact_selects_one", a_filter_selects_cases_and_exact_selects_one),
         ("filters_accept_a_former_case_name", filters_accept_a_former_case_name),
-        ("skip_leaves_out", skip_leaves_out),
+        ("skip_excludes_cases", skip_excludes_cases),
         ("a_skip_is_shown_with_its_reason", a_skip_is_shown_with_its_reason),
         ("a_failure_is_the_exit_status", a_failure_is_the_exit_status),
-        ("the_report_says_what_ran", the_report_says_what_ran),
-        ("suites_that_run_together_are_told_apart", suites_that_run_together_are_told_apart),
+        ("the_report_lists_what_ran", the_report_lists_what_ran),
+        ("suites_that_run_together_are_reported_separately", suites_that_run_together_are_reported_separately),
         ("a_report_that_can_not_be_written_is_a_failure", a_report_that_can_not_be_written_is_a_failure),
         ("a_missing_service_fails_the_run_in_ci_only", a_missing_service_fails_the_run_in_ci_only),
     ];
@@ -148,17 +149,17 @@ fn run(name: &str, arguments: &[&str]) -> Output {
     suite(name, arguments).output().unwrap()
 }
 
-fn said(output: &Output) -> String {
+fn stdout(output: &Output) -> String {
     String::from_utf8_lossy(&output.stdout).into_owned()
 }
 
 fn listed(name: &str, arguments: &[&str]) -> Vec<String> {
-    let output = said(&run(name, arguments));
+    let output = stdout(&run(name, arguments));
     output.lines().filter_map(|line| line.strip_suffix(": test")).map(str::to_owned).collect()
 }
 
-fn help_tells_of_every_option() {
-    let output = said(&run("memory", &["--help"]));
+fn help_lists_every_option() {
+    let output = stdout(&run("memory", &["--help"]));
     assert!(output.contains("--report <FILE>") && output.contains("--test-threads"), "{output}");
 }
 
@@ -168,7 +169,7 @@ fn every_case_is_listed() {
     assert!(missing.is_empty(), "{missing:?}");
 }
 
-fn a_runner_is_told_beforehand_what_will_be_skipped() {
+fn a_runner_can_list_the_skipped_cases_in_advance() {
     let ignored = listed("memory", &["--list", "--format", "terse", "--ignored"]);
     assert!(ignored.contains(&NEEDS_A_HOOK.to_owned()), "{ignored:?}");
     assert!(!ignored.contains(&NEEDS_ORDER.to_owned()), "{ignored:?}");
@@ -176,12 +177,12 @@ fn a_runner_is_told_beforehand_what_will_be_skipped() {
     assert!(ignored.contains(&NEEDS_ORDER.to_owned()), "{ignored:?}");
 }
 
-fn a_filter_chooses_and_exact_chooses_one() {
+fn a_filter_selects_cases_and_exact_selects_one() {
     let output = run("memory", &["10_honest_errors::contention"]);
     assert!(output.status.success());
-    assert!(said(&output).contains("running 1 test\n"), "{}", said(&output));
+    assert!(stdout(&output).contains("running 1 test\n"), "{}", stdout(&output));
     let output = run("memory", &["--exact", QUICK, "--nocapture"]);
-    assert!(said(&output).contains(&format!("test {QUICK} ... ok")), "{}", said(&output));
+    assert!(stdout(&output).contains(&format!("test {QUICK} ... ok")), "{}", stdout(&output));
 }
 
 fn filters_accept_a_former_case_name() {
@@ -193,40 +194,40 @@ fn filters_accept_a_former_case_name() {
     assert!(!lists_it(&["--list", "--skip", former]));
 }
 
-fn skip_leaves_out() {
+fn skip_excludes_cases() {
     let output = run("memory", &["10_honest_errors", "--skip", "contention"]);
     assert!(output.status.success());
-    assert!(!said(&output).contains("contention_is_an_answer"), "{}", said(&output));
+    assert!(!stdout(&output).contains("contention_is_an_answer"), "{}", stdout(&output));
 }
 
 fn a_skip_is_shown_with_its_reason() {
-    let output = said(&run("unordered", &["--exact", NEEDS_ORDER]));
+    let output = stdout(&run("unordered", &["--exact", NEEDS_ORDER]));
     assert!(output.contains("ignored (needs FIFO ordering of waiters)"), "{output}");
-    let output = said(&run("memory", &["--exact", NEEDS_A_HOOK]));
+    let output = stdout(&run("memory", &["--exact", NEEDS_A_HOOK]));
     assert!(output.contains("ignored (needs the hook Service::with_restart)"), "{output}");
 }
 
 fn a_failure_is_the_exit_status() {
-    let pins = ["--exact", "suite::the_skipped_cases_are_the_expected_ones"];
-    assert!(!run("unordered", &pins).status.success());
-    assert!(run("unordered and pinned", &pins).status.success());
+    let check_skips = ["--exact", "suite::the_skipped_cases_are_the_expected_ones"];
+    assert!(!run("unordered", &check_skips).status.success());
+    assert!(run("unordered with expected skips", &check_skips).status.success());
     assert_eq!(run("memory", &["--report"]).status.code(), Some(2));
     assert!(!run("memory", &["--no-such-flag"]).status.success());
 }
 
-fn suites_that_run_together_are_told_apart() {
+fn suites_that_run_together_are_reported_separately() {
     let directory = tempfile::tempdir().unwrap();
     let file = directory.path().join("report.json");
     let output = run("memory and unordered", &[QUICK, "--report", file.to_str().unwrap()]);
     for name in ["memory", "unordered"] {
-        assert!(said(&output).contains(&format!("test {name}::{QUICK} ")), "{}", said(&output));
+        assert!(stdout(&output).contains(&format!("test {name}::{QUICK} ")), "{}", stdout(&output));
     }
     let reports: Value = serde_json::from_slice(&std::fs::read(&file).unwrap()).unwrap();
     let names = reports.as_array().unwrap().iter().map(|report| report["backend"]["name"].as_str().unwrap());
     assert_eq!(names.collect::<Vec<_>>(), ["memory", "unordered"]);
 }
 
-fn the_report_says_what_ran() {
+fn the_report_lists_what_ran() {
     let directory = tempfile::tempdir().unwrap();
     let file = directory.path().join("report.json");
     let filter = ["1_exclusion", "--report", file.to_str().unwrap()];
@@ -236,12 +237,12 @@ fn the_report_says_what_ran() {
     assert_eq!(report["backend"]["name"], "unordered");
     assert_eq!(report["backend"]["capabilities"]["order"], "none");
     assert!(report["unexpected_skips"].as_str().unwrap().contains(NEEDS_ORDER), "{report}");
-    let ended = |name: &str| {
+    let outcome_of = |name: &str| {
         let case = report["cases"].as_array().unwrap().iter().find(|case| case["name"] == name).unwrap();
         (case["outcome"].as_str().unwrap().to_owned(), case["reason"].as_str().map(str::to_owned))
     };
-    assert_eq!(ended(QUICK), ("passed".to_owned(), None));
-    assert_eq!(ended(NEEDS_ORDER), ("skipped".to_owned(), Some("not selected".to_owned())));
+    assert_eq!(outcome_of(QUICK), ("passed".to_owned(), None));
+    assert_eq!(outcome_of(NEEDS_ORDER), ("skipped".to_owned(), Some("not selected".to_owned())));
     assert_eq!(report["cases"].as_array().unwrap().len(), cases().count());
 }
 
@@ -255,12 +256,12 @@ fn a_report_that_can_not_be_written_is_a_failure() {
 fn a_missing_service_fails_the_run_in_ci_only() {
     let output = run("absent", &["--exact", QUICK]);
     assert!(output.status.success());
-    assert!(said(&output).contains("ignored (absent is not available: no server)"), "{}", said(&output));
+    assert!(stdout(&output).contains("ignored (absent is not available: no server)"), "{}", stdout(&output));
     let output = suite("absent", &["--exact", QUICK]).env("CI", "true").output().unwrap();
     assert!(!output.status.success());
-    // Nor may a runner that asks beforehand be told to leave it out.
+    // A runner that lists the ignored tests in advance must not skip it either.
     let listed = suite("absent", &["--list", "--format", "terse", "--ignored"]).env("CI", "true").output().unwrap();
-    assert!(!said(&listed).contains(QUICK), "{}", said(&listed));
+    assert!(!stdout(&listed).contains(QUICK), "{}", stdout(&listed));
 }
 
 /// Runs a suite, and returns its output and the report that `option` writes.
@@ -280,14 +281,14 @@ fn a_retry_is_printed_and_reported() {
     assert!(output.status.success(), "{output:?}");
     let retries = String::from_utf8_lossy(&output.stderr);
     assert!(retries.starts_with(&format!("retrying {INSPECTS}: ")) && retries.contains("<busy>"), "{retries}");
-    assert!(said(&output).ends_with(&format!("--strict would fail:\n  {INSPECTS} (2 attempts)\n")), "{output:?}");
+    assert!(stdout(&output).ends_with(&format!("--strict would fail:\n  {INSPECTS} (2 attempts)\n")), "{output:?}");
     let case = reported_case(&report, INSPECTS);
     assert_eq!((&case["outcome"], &case["attempts"]), (&"passed".into(), &2.into()));
     assert!(case["retries"][0].as_str().unwrap().contains("<busy>"), "{case}");
     assert_eq!(reported_case(&report, QUICK)["attempts"], 0);
 
     let (output, report) = run_with_report(suite("memory", &[INSPECTS, "--strict"]), "--report");
-    assert!(output.status.success() && said(&output).ends_with("No case was retried.\n"), "{output:?}");
+    assert!(output.status.success() && stdout(&output).ends_with("No case was retried.\n"), "{output:?}");
     assert_eq!(reported_case(&report, INSPECTS)["attempts"], 1);
 }
 
@@ -300,14 +301,14 @@ fn strict_mode_fails_instead_of_retrying() {
 }
 
 fn the_junit_report_has_every_outcome() {
-    const PINS: &str = "suite::the_skipped_cases_are_the_expected_ones";
+    const CHECK_SKIPS: &str = "suite::the_skipped_cases_are_the_expected_ones";
     let mut absent_in_ci = suite("absent", &[QUICK]);
     absent_in_ci.env("CI", "true");
     let retry = "rerunFailure stackTrace";
     for (suite, counts, elements) in [
         (suite("memory", &[QUICK]), [0, 0, 0], String::new()),
         (suite("memory", &[NEEDS_A_HOOK]), [0, 0, 1], "skipped".to_owned()),
-        (suite("unordered", &[PINS]), [1, 0, 0], "failure".to_owned()),
+        (suite("unordered", &[CHECK_SKIPS]), [1, 0, 0], "failure".to_owned()),
         (suite("unavailable once", &[INSPECTS]), [0, 0, 0], "flakyFailure stackTrace".to_owned()),
         (suite("always unavailable", &[INSPECTS]), [1, 0, 0], format!("failure {retry} {retry} {retry}")),
         (suite("absent", &[QUICK]), [0, 0, 1], "skipped".to_owned()),
@@ -334,28 +335,28 @@ fn the_junit_report_has_every_outcome() {
 }
 
 fn skips_are_grouped_by_reason() {
-    let output = said(&run("memory", &["client_restart", "--suite", "latest"]));
+    let output = stdout(&run("memory", &["client_restart", "--suite", "latest"]));
     assert!(output.ends_with("Skipped 2 cases:\n    2  needs the hook Service::with_restart\n"), "{output}");
 }
 
-fn a_filter_that_matches_nothing_says_so() {
+fn a_filter_that_matches_nothing_is_reported() {
     let output = run("memory", &["no_such_case"]);
-    assert!(said(&output).contains("No conformance case matches the filter \"no_such_case\""), "{output:?}");
+    assert!(stdout(&output).contains("No conformance case matches the filter \"no_such_case\""), "{output:?}");
     // `cargo test FILTER` passes its filter to every test program.
     assert!(output.status.success());
-    assert!(!said(&run("memory", &[NEEDS_A_HOOK])).contains("No conformance case"));
+    assert!(!stdout(&run("memory", &[NEEDS_A_HOOK])).contains("No conformance case"));
 }
 
 fn the_summary_stays_out_of_json_output() {
     let output = run("memory", &["semaphores", "--format", "json"]);
-    assert!(said(&output).lines().all(|line| serde_json::from_str::<Value>(line).is_ok()), "{output:?}");
+    assert!(stdout(&output).lines().all(|line| serde_json::from_str::<Value>(line).is_ok()), "{output:?}");
     assert!(String::from_utf8_lossy(&output.stderr).contains("--suite latest"), "{output:?}");
 }
 
 fn a_seed_repeats_a_stress_case_on_paused_time() {
     let [first, second, other] = ["1", "1", "2"].map(|seed| {
         let mut suite = suite("printing", &["--exact", "stress::the_history_of_a_crowd_is_sound"]);
-        let output = said(&suite.env("LOCK_CONFORMANCE_SEED", seed).output().unwrap());
+        let output = stdout(&suite.env("LOCK_CONFORMANCE_SEED", seed).output().unwrap());
         Vec::from_iter(output.lines().filter(|line| line.contains("acquire at")).map(str::to_owned))
     });
     assert!(first.len() > 100 && first != other, "{first:?}");

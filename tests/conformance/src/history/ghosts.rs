@@ -1,11 +1,11 @@
-//! The rule about what is left at the service when nobody has it any more.
+//! Finds ghost locks: entries that remain in the service although no client can still own them.
 use std::collections::{BTreeMap, HashMap};
 use std::time::Duration;
 
 use lock_core::{BootTime, FencingToken, LockName};
 
 use crate::history::oracles::{Oracle, Violation};
-use crate::history::process_timeline::ProcessLife;
+use crate::history::process_timeline::ProcessTimeline;
 use crate::history::{Event, History, Line, Probe, What};
 
 /// Time bounds for [`History::ghosts`] that cannot be derived from the history itself.
@@ -28,19 +28,19 @@ impl Limits {
     }
 }
 
-/// One acquisition, and what it may leave at the service.
+/// One acquisition, and how long its entries may remain in the service.
 struct Op<'a> {
     events: Vec<&'a Event>,
     token: Option<FencingToken>,
-    asked: BootTime,
-    /// When nothing of it can be there any more, whatever its token; `None` if that is not known.
-    gone: Option<BootTime>,
-    /// The same for the grant that it was told of.
-    grant_gone: Option<BootTime>,
+    requested: BootTime,
+    /// The time by which all its entries must be removed, whatever their tokens. `None` if that is unknown.
+    removed_by: Option<BootTime>,
+    /// The same for the grant that the client received.
+    grant_removed_by: Option<BootTime>,
 }
 
-/// What the service showed: a grant, or something without a token.
-type Sight<'a> = (&'a LockName, Option<FencingToken>);
+/// An entry that a probe found: a grant, or an entry without a token.
+type Observation<'a> = (&'a LockName, Option<FencingToken>);
 
 impl History {
     /// Returns a violation for each ghost lock: an entry that a probe found although no client could still own it.
@@ -56,37 +56,37 @@ impl History {
     ///
     /// Time during which a process was stopped does not count.
     pub fn ghosts(&self, limits: &Limits) -> Vec<Violation> {
-        let lives = self.lives();
+        let timelines = self.timelines();
         let mut ops: HashMap<&LockName, Vec<Op<'_>>> = HashMap::new();
         for events in self.by_acquisition().into_values() {
-            let op = Op::new(events, &lives, limits);
+            let op = Op::new(events, &timelines, limits);
             ops.entry(&op.events[0].name).or_default().push(op);
         }
-        let mut sights: BTreeMap<Sight<'_>, Vec<&Probe>> = BTreeMap::new();
+        let mut observations: BTreeMap<Observation<'_>, Vec<&Probe>> = BTreeMap::new();
         for probe in self.probes() {
             for token in &probe.seen {
-                sights.entry((&probe.name, *token)).or_default().push(probe);
+                observations.entry((&probe.name, *token)).or_default().push(probe);
             }
         }
-        let everybody = ProcessLife {
-            stops: lives.values().flat_map(|life| life.stops.iter().copied()).collect(),
-            ..ProcessLife::default()
+        let all_processes = ProcessTimeline {
+            stops: timelines.values().flat_map(|timeline| timeline.stops.iter().copied()).collect(),
+            ..ProcessTimeline::default()
         };
         let mut ghosts = Vec::new();
-        for ((name, token), probes) in sights {
+        for ((name, token), probes) in observations {
             let ops = ops.get(name).map(Vec::as_slice).unwrap_or_default();
             let own: Vec<_> = ops.iter().filter(|op| token.is_some() && op.token == token).collect();
             let mut evidence: Vec<Line> = Vec::new();
             let worst = if own.is_empty() {
-                let told = |first| everybody.last_call(first, limits.late) + limits.late;
-                let ended = |told| everybody.last_call(told, limits.late) + limits.late + limits.lives;
-                let known_by = token.map(|_| ended(told(probes[0].answered)));
+                let received = |first| all_processes.last_call(first, limits.late) + limits.late;
+                let expired = |received| all_processes.last_call(received, limits.late) + limits.late + limits.lives;
+                let unreceived_removed_by = token.map(|_| expired(received(probes[0].answered)));
                 evidence.push(probes[0].clone().into());
-                most_overdue(&probes, |probe| earlier(known_by, all_gone(ops, probe)))
+                most_overdue(&probes, |probe| earlier(unreceived_removed_by, all_removed_by(ops, probe)))
             } else {
                 evidence.extend(own.iter().flat_map(|op| &op.events).map(|event| Line::from((*event).clone())));
-                let gone = latest(own.iter().map(|op| op.grant_gone));
-                most_overdue(&probes, |_| gone)
+                let removed_by = latest(own.iter().map(|op| op.grant_removed_by));
+                most_overdue(&probes, |_| removed_by)
             };
             if let Some((duration, probe)) = worst {
                 evidence.push(probe.clone().into());
@@ -97,50 +97,53 @@ impl History {
     }
 }
 
-/// The last of the probes, by `gone`, that should not have seen what it saw, and how much too late it was.
-fn most_overdue<'a>(probes: &[&'a Probe], gone: impl Fn(&Probe) -> Option<BootTime>) -> Option<(Duration, &'a Probe)> {
+/// Returns the probe that saw the entry longest after its `removed_by` time, and by how much.
+fn most_overdue<'a>(
+    probes: &[&'a Probe],
+    removed_by: impl Fn(&Probe) -> Option<BootTime>,
+) -> Option<(Duration, &'a Probe)> {
     let too_late = probes.iter().filter_map(|probe| {
-        let gone = gone(probe).filter(|gone| probe.sent > *gone)?;
-        Some((probe.sent.since(gone), *probe))
+        let removed_by = removed_by(probe).filter(|removed_by| probe.sent > *removed_by)?;
+        Some((probe.sent.since(removed_by), *probe))
     });
     too_late.max_by_key(|(late, _)| *late)
 }
 
-/// When nothing is left of any acquisition that may have brought about what was seen.
-fn all_gone(ops: &[Op<'_>], seen: &Probe) -> Option<BootTime> {
-    latest(ops.iter().filter(|op| op.asked <= seen.answered).map(|op| op.gone))
+/// Returns the time by which the entries of all acquisitions that could explain the probe must be removed.
+fn all_removed_by(ops: &[Op<'_>], seen: &Probe) -> Option<BootTime> {
+    latest(ops.iter().filter(|op| op.requested <= seen.answered).map(|op| op.removed_by))
 }
 
-/// The last of them, unless there is none or one can't be told.
-fn latest(moments: impl Iterator<Item = Option<BootTime>>) -> Option<BootTime> {
-    moments.reduce(|one, other| Some(one?.max(other?))).flatten()
+/// Returns the latest time, or `None` if there is none or any is unknown.
+fn latest(times: impl Iterator<Item = Option<BootTime>>) -> Option<BootTime> {
+    times.reduce(|one, other| Some(one?.max(other?))).flatten()
 }
 
-/// The first of those that can be told.
+/// Returns the earlier of the times that are known.
 fn earlier(one: Option<BootTime>, other: Option<BootTime>) -> Option<BootTime> {
     one.into_iter().chain(other).min()
 }
 
 impl<'a> Op<'a> {
-    fn new(events: Vec<&'a Event>, lives: &HashMap<u32, ProcessLife>, limits: &Limits) -> Self {
-        let alone = ProcessLife::default();
-        let life = lives.get(&events[0].process()).unwrap_or(&alone);
-        let (asked, mut token) = (events[0].at, None);
-        let (mut over, mut released) = (None, None);
+    fn new(events: Vec<&'a Event>, timelines: &HashMap<u32, ProcessTimeline>, limits: &Limits) -> Self {
+        let no_events = ProcessTimeline::default();
+        let timeline = timelines.get(&events[0].process()).unwrap_or(&no_events);
+        let (requested, mut token) = (events[0].at, None);
+        let (mut ended, mut released) = (None, None);
         for event in &events {
             match event.what {
                 What::Granted { token: granted, .. } => token = Some(granted),
-                What::Releases | What::Lost | What::GaveUp | What::Refused => over = over.or(Some(event.at)),
+                What::Releases | What::Lost | What::GaveUp | What::Refused => ended = ended.or(Some(event.at)),
                 // A failed extension does not end the grant.
-                What::Failed(_) if token.is_none() => over = over.or(Some(event.at)),
+                What::Failed(_) if token.is_none() => ended = ended.or(Some(event.at)),
                 What::Released => released = Some(event.at),
                 What::Asks | What::AsksShared | What::Extended { .. } | What::Failed(_) => {}
             }
         }
-        let last_call = earlier(over.map(|over| life.last_call(over, limits.late)), life.dead);
-        let ended = last_call.map(|call| call + limits.late + limits.lives);
-        let gone = earlier(ended, life.closed.filter(|closed| asked <= *closed));
-        Self { events, token, asked, gone, grant_gone: earlier(gone, released) }
+        let last_call = earlier(ended.map(|ended| timeline.last_call(ended, limits.late)), timeline.dead);
+        let expired = last_call.map(|call| call + limits.late + limits.lives);
+        let removed_by = earlier(expired, timeline.closed.filter(|closed| requested <= *closed));
+        Self { events, token, requested, removed_by, grant_removed_by: earlier(removed_by, released) }
     }
 }
 
@@ -149,7 +152,7 @@ mod tests {
     use super::*;
     use crate::history::{Became, ProcessEvent};
 
-    /// A grant is over a second after its last call, which is no more than a tenth of a second late.
+    /// A grant expires 1 s after its last call, which is delayed by at most 100 ms.
     const LIMITS: Limits = Limits::new(Duration::from_millis(1000), Duration::from_millis(100));
 
     fn at(millis: u64) -> BootTime {
@@ -164,7 +167,7 @@ mod tests {
         FencingToken::new(token).unwrap()
     }
 
-    /// An acquisition by process 1 that asks at 0, and what happens to it afterwards.
+    /// An acquisition by process 1 with a request at time 0, followed by the events `then`.
     fn op(then: &[(u64, What)]) -> Vec<Line> {
         let all = [(0, What::Asks)].into_iter().chain(then.iter().copied());
         all.map(|(millis, what)| Event::new(at(millis), 1 << u32::BITS, name(), what).into()).collect()
@@ -174,7 +177,7 @@ mod tests {
         What::Granted { token: FencingToken::MAX, until: BootTime::from_boot(Duration::from_millis(1000)) }
     }
 
-    /// Grants that were seen at these moments, in answers that took two milliseconds.
+    /// Probes that were sent at these times, took 2 ms each, and saw `token`.
     fn seen(token: Option<FencingToken>, when: &[u64]) -> Vec<Line> {
         when.iter().map(|millis| Probe::new(at(*millis), at(millis + 2), name(), vec![token]).into()).collect()
     }
@@ -183,7 +186,7 @@ mod tests {
         ProcessEvent::new(at(millis), 1, became).into()
     }
 
-    /// For how long there was a ghost, in milliseconds, if there was one.
+    /// Returns the duration of the ghost lock in milliseconds, if there is one.
     fn ghost(lines: &[&[Line]]) -> Option<u128> {
         let ghosts = History::new(lines.concat()).ghosts(&LIMITS);
         assert!(ghosts.len() <= 1, "{ghosts:?}");
@@ -193,22 +196,22 @@ mod tests {
     const OWN: Option<FencingToken> = Some(FencingToken::MAX);
 
     #[test]
-    fn a_held_lock_may_be_seen_for_ever() {
+    fn a_held_lock_may_be_observed_indefinitely() {
         assert_eq!(ghost(&[&op(&[(10, granted())]), &seen(OWN, &[5, 20, 100_000])]), None);
         let failed = op(&[(10, granted()), (50, What::Failed(lock_core::ErrorKind::Unavailable))]);
         assert_eq!(ghost(&[&failed, &seen(OWN, &[100_000])]), None);
     }
 
     #[test]
-    fn nothing_may_be_seen_of_a_grant_whose_release_was_confirmed() {
+    fn a_grant_is_a_ghost_once_its_release_is_confirmed() {
         let released = op(&[(10, granted()), (20, What::Releases), (25, What::Released)]);
-        // The answer to a request that was sent before may be older than the release.
+        // A probe that was sent before the confirmation may see the state before the release.
         assert_eq!(ghost(&[&released, &seen(OWN, &[24, 25])]), None);
         assert_eq!(ghost(&[&released, &seen(OWN, &[24, 25, 26, 30])]), Some(5));
     }
 
     #[test]
-    fn what_was_not_confirmed_has_its_time() {
+    fn a_grant_without_a_confirmed_release_may_remain_until_it_expires() {
         for end in [What::Releases, What::Lost] {
             let ended = op(&[(10, granted()), (20, end)]);
             assert_eq!(ghost(&[&ended, &seen(OWN, &[1120])]), None);
@@ -224,7 +227,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_may_be_seen_of_a_process_that_has_closed_its_clients() {
+    fn any_entry_of_a_process_that_has_closed_its_clients_is_a_ghost() {
         for op in [op(&[(10, What::GaveUp)]), op(&[(10, granted()), (20, What::Releases)])] {
             for token in [OWN, Some(token(7)), None] {
                 assert_eq!(ghost(&[&op, &[became(Became::Closed, 30)], &seen(token, &[30])]), None);
@@ -237,13 +240,13 @@ mod tests {
     fn the_time_that_a_process_is_stopped_does_not_count() {
         let stopped = |from, until| [became(Became::Stopped, from), became(Became::Running, until)];
         let released = op(&[(10, granted()), (20, What::Releases)]);
-        // Its last call may be caught by the stop, also by a second one, and goes out when the process goes on.
+        // One or two pauses may delay the last call until the process resumes.
         let (one, other) = (stopped(120, 600), stopped(650, 900));
         assert_eq!(ghost(&[&released, &one, &other, &seen(OWN, &[2000])]), None);
         assert_eq!(ghost(&[&released, &one, &other, &seen(OWN, &[2001])]), Some(1));
-        // By then it was through.
+        // This pause starts after the call must have arrived.
         assert_eq!(ghost(&[&released, &stopped(121, 600), &seen(OWN, &[1121])]), Some(1));
-        // The call is sent once the process goes on, however often it was stopped.
+        // The call is sent when the process resumes, however often it was stopped.
         let twice = [became(Became::Stopped, 120), became(Became::Stopped, 130), became(Became::Running, 600)];
         assert_eq!(ghost(&[&released, &twice, &seen(OWN, &[1700])]), None);
         assert_eq!(ghost(&[&released, &twice, &seen(OWN, &[1701])]), Some(1));
@@ -254,13 +257,13 @@ mod tests {
     }
 
     #[test]
-    fn a_grant_that_nobody_heard_of_ends_with_all_that_may_have_it() {
+    fn an_unreceived_grant_must_expire_after_all_its_possible_owners_end() {
         let gave_up = op(&[(10, What::GaveUp)]);
         for token in [Some(token(7)), None] {
             assert_eq!(ghost(&[&gave_up, &seen(token, &[1110])]), None);
             assert_eq!(ghost(&[&gave_up, &seen(token, &[1111])]), Some(1));
         }
-        // Whoever asked later has nothing to do with what was seen before.
+        // A later request cannot explain an earlier probe.
         let mut later = op(&[]);
         later.iter_mut().for_each(|line| {
             if let Line::Event(event) = line {
@@ -272,17 +275,17 @@ mod tests {
     }
 
     #[test]
-    fn a_grant_that_nobody_was_told_of_does_not_outlive_everybody_s_patience() {
-        // A waiter may have been granted it, but would have been told long ago.
+    fn an_unreceived_grant_must_expire_even_while_a_client_waits() {
+        // The grant may be a waiter's, but that waiter would have received it long ago.
         let waits = op(&[]);
         assert_eq!(ghost(&[&waits, &seen(Some(token(7)), &[100, 1302])]), None);
         assert_eq!(ghost(&[&waits, &seen(Some(token(7)), &[100, 1303])]), Some(1));
-        // A place in a queue has no token, and lasts as long as somebody waits.
+        // A queue position has no token, and lasts as long as its client waits.
         assert_eq!(ghost(&[&waits, &seen(None, &[100, 100_000])]), None);
     }
 
     #[test]
-    fn the_evidence_is_what_happened_and_what_was_seen() {
+    fn the_evidence_has_the_events_and_the_probe() {
         let released = op(&[(10, granted()), (20, What::Releases), (25, What::Released)]);
         let ghosts = History::new([released, seen(OWN, &[30, 40])].concat()).ghosts(&LIMITS);
         let text = ghosts[0].to_string();
@@ -290,9 +293,9 @@ mod tests {
         assert!(text.contains("gets its release confirmed") && text.contains("0.040000 s  probe of"), "{text}");
     }
 
-    /// Random histories of a service that does what it promises, and of one that keeps something a little too long.
+    /// Checks random histories of a correct service, and of one that keeps a grant slightly too long.
     #[test]
-    fn random_histories_are_judged_by_what_the_service_did() {
+    fn random_histories_have_a_ghost_only_if_a_grant_remains_too_long() {
         for seed in 0..500 {
             let mut rng = fastrand::Rng::with_seed(seed);
             let mut lines = Vec::new();
@@ -303,23 +306,23 @@ mod tests {
                 event(now, What::Asks);
                 now += rng.u64(1..50);
                 let (from, confirmed) = (now, rng.bool());
-                let is_told = confirmed || rng.bool();
-                if is_told {
+                let is_received = confirmed || rng.bool();
+                if is_received {
                     event(now + 1, What::Granted { token: token(number), until: at(now + 900) });
                 }
-                now += if is_told { rng.u64(10..300) } else { rng.u64(0..100) };
-                event(now, if is_told { What::Releases } else { What::GaveUp });
+                now += if is_received { rng.u64(10..300) } else { rng.u64(0..100) };
+                event(now, if is_received { What::Releases } else { What::GaveUp });
                 now += if confirmed { rng.u64(0..50) } else { rng.u64(0..1100) };
-                let gone = now;
+                let removed_by = now;
                 if confirmed {
                     event(now, What::Released);
                 }
-                lines.extend((from..=gone).step_by(50).flat_map(|millis| seen(Some(token(number)), &[millis])));
-                last = Some((number, gone, confirmed));
+                lines.extend((from..=removed_by).step_by(50).flat_map(|millis| seen(Some(token(number)), &[millis])));
+                last = Some((number, removed_by, confirmed));
             }
             assert_eq!(History::new(lines.clone()).ghosts(&LIMITS), [], "seed {seed}");
-            let (number, gone, confirmed) = last.unwrap();
-            let too_late = if confirmed { gone + 1 } else { gone + 1101 };
+            let (number, removed_by, confirmed) = last.unwrap();
+            let too_late = if confirmed { removed_by + 1 } else { removed_by + 1101 };
             lines.extend(seen(Some(token(number)), &[too_late]));
             let ghosts = History::new(lines).ghosts(&LIMITS);
             assert_eq!(ghosts.len(), 1, "seed {seed}");

@@ -1,11 +1,11 @@
-//! The rules about those who hold a lock, or believe that they do.
+//! Checks mutual exclusion and token order, from the periods in which clients held each lock.
 use std::collections::HashMap;
 use std::time::Duration;
 
 use lock_core::{BootTime, FencingToken, LockName, Mode};
 
 use crate::history::oracles::{Oracle, Violation};
-use crate::history::process_timeline::ProcessLife;
+use crate::history::process_timeline::ProcessTimeline;
 use crate::history::{Event, History, Probe, What};
 
 /// The period during which an acquisition held a lock, derived from its events.
@@ -26,17 +26,17 @@ pub struct Hold {
     pub mode: Mode,
 }
 
-/// A token that was granted, and who said so.
+/// A token that is known to have been granted, and the source of that knowledge.
 #[derive(Clone, Copy)]
-struct Known<'a> {
+struct KnownToken<'a> {
     since: BootTime,
     token: FencingToken,
     mode: Mode,
-    by: Word<'a>,
+    source: Source<'a>,
 }
 
 #[derive(Clone, Copy)]
-enum Word<'a> {
+enum Source<'a> {
     Holder(u64),
     Service(&'a Probe),
 }
@@ -44,12 +44,12 @@ enum Word<'a> {
 impl History {
     /// Returns the granted acquisitions of each lock, ordered by when the client received the grant.
     pub fn holds_by_lock(&self) -> HashMap<&LockName, Vec<Hold>> {
-        let (lives, mut by_lock) = (self.lives(), HashMap::<_, Vec<_>>::new());
+        let (timelines, mut by_lock) = (self.timelines(), HashMap::<_, Vec<_>>::new());
         for events in self.by_acquisition().values() {
-            if let Some(mut hold) = Hold::of(events) {
-                // A dead process believes nothing, and a service that knows of its end may grant the lock again.
-                let last_thought = lives.get(&events[0].process()).and_then(ProcessLife::last_thought);
-                hold.end = last_thought.map_or(hold.end, |last| last.min(hold.end));
+            if let Some(mut hold) = Hold::from_events(events) {
+                // A dead process holds nothing, and a service that detects its death may grant the lock again.
+                let last_active = timelines.get(&events[0].process()).and_then(ProcessTimeline::last_active);
+                hold.end = last_active.map_or(hold.end, |last| last.min(hold.end));
                 by_lock.entry(&events[0].name).or_default().push(hold);
             }
         }
@@ -67,7 +67,7 @@ impl History {
         changed.then(|| self.violation(Oracle::TokenChanged, Duration::ZERO, &[events[0].op], None))
     }
 
-    /// A loss is final: a client that was told of it is not told later that it has the lock beyond that moment.
+    /// A loss is final: after it, a client must not get a grant or an extension whose deadline is later than the loss.
     pub(crate) fn claim_after_loss(&self, events: &[&Event]) -> Option<Violation> {
         let lost = events.iter().find(|event| event.what == What::Lost)?.at;
         let ends = events.iter().filter(|event| event.at > lost).filter_map(|event| match event.what {
@@ -78,8 +78,8 @@ impl History {
         Some(self.violation(Oracle::ClaimAfterLoss, end.since(lost), &[events[0].op], None))
     }
 
-    /// `holds` by grant: each is compared with the conflicting one before it that lasts longest. One that was over
-    /// before its holder was told of it has nothing to say: the holder slept meanwhile, and never took itself for one.
+    /// Compares each hold with the earlier conflicting hold that ends last. `holds` must be ordered by grant. A hold
+    /// that had expired when its client received it is ignored: the client was paused, and never acted as the holder.
     pub(crate) fn overlaps(&self, holds: &[Hold]) -> Vec<Violation> {
         let mut violations = Vec::new();
         let mut longest: HashMap<Mode, Hold> = HashMap::new();
@@ -88,10 +88,10 @@ impl History {
             if let Some(before) = conflicting.max_by_key(|before| before.end).filter(|before| hold.granted < before.end)
             {
                 let (ops, early) = ([before.op, hold.op], before.end.since(hold.granted));
-                let both_hold = before.end.min(hold.end).since(hold.granted);
+                let overlap = before.end.min(hold.end).since(hold.granted);
                 violations.push(self.violation(Oracle::PrematureGrant, early, &ops, None));
-                if !both_hold.is_zero() {
-                    violations.push(self.violation(Oracle::ClaimOverlap, both_hold, &ops, None));
+                if !overlap.is_zero() {
+                    violations.push(self.violation(Oracle::ClaimOverlap, overlap, &ops, None));
                 }
             }
             if longest.get(&hold.mode).is_none_or(|before| before.end < hold.end) {
@@ -101,11 +101,11 @@ impl History {
         violations
     }
 
-    /// A higher token that the service shows while somebody holds the lock is a grant that came too early, whether or not a
-    /// client was told of it. `probes` by time. Of each hold the first that tells, if it was asked for and came within the
-    /// hold: at the very moment of its beginning or end, the order is not known.
+    /// Finds probes that saw a higher token during a hold. That is a premature grant, even if no client received it.
+    /// `probes` must be in chronological order. Only the first such probe of each hold is reported, and it must lie
+    /// strictly within the hold, because the order of events with equal timestamps is unknown.
     pub(crate) fn successors_seen(&self, holds: &[Hold], probes: &[&Probe]) -> Vec<Violation> {
-        let of = |hold: &Hold| {
+        let check = |hold: &Hold| {
             let first = probes.partition_point(|probe| probe.sent <= hold.granted);
             let mut within = probes[first..].iter().take_while(|probe| probe.sent < hold.end);
             let seen = within.find(|probe| {
@@ -116,10 +116,10 @@ impl History {
             let early = hold.end.since(seen.answered);
             Some(self.violation(Oracle::PrematureGrant, early, &[hold.op], Some(seen)))
         };
-        holds.iter().filter_map(of).collect()
+        holds.iter().filter_map(check).collect()
     }
 
-    pub(crate) fn tokens_twice(&self, holds: &[Hold]) -> Vec<Violation> {
+    pub(crate) fn duplicate_tokens(&self, holds: &[Hold]) -> Vec<Violation> {
         let mut seen: HashMap<FencingToken, Hold> = HashMap::new();
         let mut violations = Vec::new();
         for hold in holds {
@@ -134,26 +134,26 @@ impl History {
     /// Each hold in this `mode` is compared with the highest conflicting token that was known before its request: a
     /// holder had received it, or the service had shown it.
     pub(crate) fn tokens_out_of_order(&self, holds: &[Hold], probes: &[&Probe], mode: Mode) -> Vec<Violation> {
-        let told = holds.iter().map(|hold| Known {
+        let received = holds.iter().map(|hold| KnownToken {
             since: hold.granted,
             token: hold.token,
             mode: hold.mode,
-            by: Word::Holder(hold.op),
+            source: Source::Holder(hold.op),
         });
-        let shown = probes.iter().flat_map(|probe| {
+        let observed = probes.iter().flat_map(|probe| {
             let tokens = probe.seen.iter().flatten();
-            tokens.map(|token| Known {
+            tokens.map(|token| KnownToken {
                 since: probe.answered,
                 token: *token,
                 mode: probe.mode(),
-                by: Word::Service(probe),
+                source: Source::Service(probe),
             })
         });
-        let mut highest: Vec<_> = told.chain(shown).filter(|known| known.mode.conflicts_with(mode)).collect();
+        let mut highest: Vec<_> = received.chain(observed).filter(|known| known.mode.conflicts_with(mode)).collect();
         highest.sort_by_key(|known| known.since);
         for at in 1..highest.len() {
             if highest[at].token <= highest[at - 1].token {
-                highest[at] = Known { since: highest[at].since, ..highest[at - 1] };
+                highest[at] = KnownToken { since: highest[at].since, ..highest[at - 1] };
             }
         }
         let mut violations = Vec::new();
@@ -161,9 +161,9 @@ impl History {
             let known_before = highest.partition_point(|known| known.since < hold.asked);
             let before = known_before.checked_sub(1).map(|last| highest[last]);
             if let Some(before) = before.filter(|before| before.token >= hold.token) {
-                let (ops, seen) = match before.by {
-                    Word::Holder(op) => (vec![op, hold.op], None),
-                    Word::Service(probe) => (vec![hold.op], Some(probe)),
+                let (ops, seen) = match before.source {
+                    Source::Holder(op) => (vec![op, hold.op], None),
+                    Source::Service(probe) => (vec![hold.op], Some(probe)),
                 };
                 violations.push(self.violation(Oracle::TokenOrder, Duration::ZERO, &ops, seen));
             }
@@ -179,8 +179,8 @@ impl Probe {
 }
 
 impl Hold {
-    /// From the grant that was told to the first of: the release that was sent, the loss that was told, the deadline.
-    fn of(events: &[&Event]) -> Option<Self> {
+    /// A hold starts when the client receives the grant, and ends at the first of its release, loss and deadline.
+    fn from_events(events: &[&Event]) -> Option<Self> {
         let (granted, token, mut until) = events.iter().find_map(|event| match event.what {
             What::Granted { token, until } => Some((event.at, token, until)),
             _ => None,

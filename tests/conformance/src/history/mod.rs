@@ -1,4 +1,4 @@
-//! What happened to the locks of a run, and the rules that it must obey.
+//! The record of a run's lock events, and the invariants that it must satisfy.
 
 pub(crate) mod error_kind;
 pub(crate) mod ghosts;
@@ -303,11 +303,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn lines_are_read_back_and_a_torn_last_one_is_left_out() {
+    fn lines_round_trip_and_an_incomplete_last_line_is_ignored() {
         let (name, token) = (LockName::new("a\"b").unwrap(), FencingToken::new(7).unwrap());
         let at = |seconds| BootTime::from_boot(Duration::new(seconds, 123_456_789));
         let op = (3 << u32::BITS) + 5;
-        let whats = [
+        let kinds = [
             What::Asks,
             What::Granted { token, until: at(9) },
             What::Refused,
@@ -318,17 +318,17 @@ mod tests {
             What::Released,
             What::Lost,
         ];
-        let mut lines: Vec<Line> = whats.map(|what| Event::new(at(1), op, name.clone(), what).into()).into();
+        let mut lines: Vec<Line> = kinds.map(|what| Event::new(at(1), op, name.clone(), what).into()).into();
         lines.push(Probe::new(at(2), at(3), name.clone(), vec![Some(token), None]).into());
         lines.push(ProcessEvent::new(at(4), 3, Became::Dead).into());
         let text: String = lines.iter().map(|line| serde_json::to_string(line).unwrap() + "\n").collect();
         let read = History::read((text.clone() + "{\"event\":{\"at\":1").as_bytes()).unwrap();
-        assert_eq!(read.events().len(), whats.len());
+        assert_eq!(read.events().len(), kinds.len());
         assert_eq!(read.events()[0].process(), 3);
         let written = History::new(lines);
         assert_eq!(read.events(), written.events());
         assert_eq!((read.probes(), read.processes()), (written.probes(), written.processes()));
-        let wrong = History::read((text + "{}\n").as_bytes()).unwrap_err();
-        assert!(wrong.to_string().starts_with("line 12: "), "{wrong}");
+        let error = History::read((text + "{}\n").as_bytes()).unwrap_err();
+        assert!(error.to_string().starts_with("line 12: "), "{error}");
     }
 }

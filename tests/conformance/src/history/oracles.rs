@@ -1,3 +1,4 @@
+//! The invariants of a history, and the report of their violations.
 use std::collections::HashMap;
 use std::fmt;
 use std::time::Duration;
@@ -69,7 +70,7 @@ impl History {
             let probes = probes.get(name).map(Vec::as_slice).unwrap_or_default();
             violations.extend(self.overlaps(holds));
             violations.extend(self.successors_seen(holds, probes));
-            violations.extend(self.tokens_twice(holds));
+            violations.extend(self.duplicate_tokens(holds));
             for mode in [Mode::Exclusive, Mode::Shared] {
                 violations.extend(self.tokens_out_of_order(holds, probes, mode));
             }
@@ -77,7 +78,7 @@ impl History {
         violations
     }
 
-    /// The events of each acquisition, by time.
+    /// Returns the events of each acquisition, in chronological order.
     pub(crate) fn by_acquisition(&self) -> HashMap<u64, Vec<&Event>> {
         let mut by_op: HashMap<u64, Vec<&Event>> = HashMap::new();
         for event in self.events() {
@@ -94,7 +95,7 @@ impl History {
         by_lock
     }
 
-    /// With what these acquisitions did, and what was seen, for evidence.
+    /// Builds a violation whose evidence is the events of the acquisitions `ops`, and the probe `seen`.
     pub(crate) fn violation(&self, oracle: Oracle, duration: Duration, ops: &[u64], seen: Option<&Probe>) -> Violation {
         let events = self.events().iter().filter(|event| ops.contains(&event.op)).cloned().map(Line::from);
         Violation { oracle, duration, evidence: events.chain(seen.cloned().map(Line::from)).collect() }
@@ -102,18 +103,18 @@ impl History {
 }
 
 impl Violation {
-    /// For each broken rule, how often it was broken, and the worst case.
+    /// Describes, for each violated invariant, the number of violations and the longest one.
     pub(crate) fn summary(violations: &[Self]) -> String {
         let mut by_oracle: Vec<Vec<&Self>> = Vec::new();
         for violation in violations {
-            match by_oracle.iter_mut().find(|others| others[0].oracle == violation.oracle) {
-                Some(others) => others.push(violation),
+            match by_oracle.iter_mut().find(|group| group[0].oracle == violation.oracle) {
+                Some(group) => group.push(violation),
                 None => by_oracle.push(vec![violation]),
             }
         }
-        let lines = by_oracle.iter().filter_map(|others| {
-            let worst = others.iter().max_by_key(|violation| violation.duration)?;
-            Some(format!("{} violation(s), worst: {worst}", others.len()))
+        let lines = by_oracle.iter().filter_map(|group| {
+            let worst = group.iter().max_by_key(|violation| violation.duration)?;
+            Some(format!("{} violation(s), worst: {worst}", group.len()))
         });
         lines.collect::<Vec<_>>().join("\n  ")
     }

@@ -1,3 +1,4 @@
+//! Polls the service for the holders of locks, and records the results as probes.
 use std::time::Duration;
 
 use lock_core::{Backend, BootTime, Holder, LockName, Mode, Result};
@@ -8,50 +9,50 @@ use tokio::time::sleep;
 use crate::Trial;
 use crate::history::Probe;
 
-/// How often the service is asked: many times within the shortest ttl, and seldom beside what a crowd asks.
-const PERIOD: Duration = Duration::from_millis(50);
+/// Short enough for many probes within the shortest TTL, and long enough to add little to a stress workload's load.
+const INTERVAL: Duration = Duration::from_millis(50);
 
-/// Asks the service again and again who holds which lock, on behalf of nobody.
+/// Reads the holders of some locks periodically. It never acquires a lock.
 pub(crate) struct Prober {
     stop: oneshot::Sender<()>,
-    running: JoinHandle<ProbeResults>,
+    task: JoinHandle<ProbeResults>,
 }
 
-/// What a [`Prober`] has found.
+/// The observations of a [`Prober`].
 #[derive(Debug, Default)]
 pub(crate) struct ProbeResults {
     pub(crate) probes: Vec<Probe>,
-    /// By how much this machine was behind when it was slowest.
+    /// The longest scheduling delay that the prober measured on this machine.
     pub(crate) lag: Duration,
 }
 
 impl Trial {
-    /// Begins to ask for the holders of these locks.
+    /// Starts probing these locks.
     pub(crate) fn start_prober(&self, names: &[LockName]) -> Prober {
         let (stop, mut stopped) = oneshot::channel();
         let (trial, names, backend) = (self.clone(), names.to_vec(), self.open());
-        let running = tokio::spawn(async move {
-            let mut probed = ProbeResults::default();
+        let task = tokio::spawn(async move {
+            let mut results = ProbeResults::default();
             while stopped.try_recv() == Err(oneshot::error::TryRecvError::Empty) {
                 for name in &names {
                     let sent = trial.clock().now();
-                    // Where there is no answer there is nothing to be judged.
+                    // A failed request observes nothing, so it is not recorded.
                     if let Ok(holders) = trial.read_holders(&backend, name).await {
                         let seen = holders.iter().map(|holder| holder.token).collect();
                         let is_shared = holders.iter().any(|holder| holder.mode == Mode::Shared);
-                        probed
+                        results
                             .probes
                             .push(Probe { is_shared, ..Probe::new(sent, trial.clock().now(), name.clone(), seen) });
                     }
-                    probed.probes.extend(trial.looks(name).await);
+                    results.probes.extend(trial.probe_with_hook(name).await);
                 }
-                let begin = trial.clock().now();
-                sleep(PERIOD).await;
-                probed.lag = probed.lag.max(trial.clock().now().since(begin + PERIOD));
+                let start = trial.clock().now();
+                sleep(INTERVAL).await;
+                results.lag = results.lag.max(trial.clock().now().since(start + INTERVAL));
             }
-            probed
+            results
         });
-        Prober { stop, running }
+        Prober { stop, task }
     }
 
     /// Earlier versions of the suite check only `inspect`.
@@ -59,8 +60,8 @@ impl Trial {
         if self.version() >= 4 { backend.holders(name).await } else { backend.inspect(name).await.map(Vec::from_iter) }
     }
 
-    /// What the service's own tools show of `name`, where there are any. They tell no tokens.
-    async fn looks(&self, name: &LockName) -> Option<Probe> {
+    /// Probes `name` with the service's own tools, if it has that hook. They report no tokens.
+    async fn probe_with_hook(&self, name: &LockName) -> Option<Probe> {
         let look = self.service().look.as_ref()?;
         let sent: BootTime = self.clock().now();
         let seen = look(name.clone()).await.iter().map(|_| None).collect();
@@ -69,13 +70,13 @@ impl Trial {
 }
 
 impl Prober {
-    /// What was found, after one more look.
+    /// Waits for one more probe, then stops and returns the results.
     pub(crate) async fn finish(self, t: &Trial) -> ProbeResults {
-        sleep(PERIOD * 2).await;
+        sleep(INTERVAL * 2).await;
         drop(self.stop);
-        match t.wait_for(self.running, "the last probe of the service").await {
-            Ok(probed) => probed,
-            Err(ended) => std::panic::resume_unwind(ended.into_panic()),
+        match t.wait_for(self.task, "the last probe of the service").await {
+            Ok(results) => results,
+            Err(error) => std::panic::resume_unwind(error.into_panic()),
         }
     }
 }

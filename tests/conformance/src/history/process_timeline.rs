@@ -1,4 +1,4 @@
-//! What the history tells of the processes that took part.
+//! When each process of a history was paused, closed its clients and exited.
 use std::collections::HashMap;
 use std::time::Duration;
 
@@ -6,10 +6,10 @@ use lock_core::BootTime;
 
 use crate::history::{Became, History};
 
-/// What became of one process.
+/// The state changes of one process.
 #[derive(Default)]
-pub(crate) struct ProcessLife {
-    /// From when to when it was stopped.
+pub(crate) struct ProcessTimeline {
+    /// The start and the end of each pause.
     pub(crate) stops: Vec<(BootTime, BootTime)>,
     pub(crate) closed: Option<BootTime>,
     pub(crate) dead: Option<BootTime>,
@@ -18,37 +18,39 @@ pub(crate) struct ProcessLife {
 const NEVER: BootTime = BootTime::from_boot(Duration::MAX);
 
 impl History {
-    pub(crate) fn lives(&self) -> HashMap<u32, ProcessLife> {
-        let mut lives: HashMap<u32, ProcessLife> = HashMap::new();
+    pub(crate) fn timelines(&self) -> HashMap<u32, ProcessTimeline> {
+        let mut timelines: HashMap<u32, ProcessTimeline> = HashMap::new();
         for event in self.processes() {
-            let life = lives.entry(event.process).or_default();
+            let timeline = timelines.entry(event.process).or_default();
             match event.became {
-                Became::Stopped => life.stops.push((event.at, NEVER)),
-                // Once is enough, however often it was stopped.
+                Became::Stopped => timeline.stops.push((event.at, NEVER)),
+                // One resume ends all earlier stops.
                 Became::Running => {
-                    let open = life.stops.iter_mut().filter(|(_, until)| *until == NEVER);
+                    let open = timeline.stops.iter_mut().filter(|(_, until)| *until == NEVER);
                     open.for_each(|(_, until)| *until = event.at);
                 }
-                Became::Closed => life.closed = life.closed.or(Some(event.at)),
-                Became::Dead => life.dead = Some(event.at),
+                Became::Closed => timeline.closed = timeline.closed.or(Some(event.at)),
+                Became::Dead => timeline.dead = Some(event.at),
             }
         }
-        lives
+        timelines
     }
 }
 
-impl ProcessLife {
-    /// When a dead process last believed anything: before the stop from which it never woke.
-    pub(crate) fn last_thought(&self) -> Option<BootTime> {
+impl ProcessTimeline {
+    /// Returns when a dead process last ran: at its death, or at a stop from which it was never resumed.
+    pub(crate) fn last_active(&self) -> Option<BootTime> {
         let dead = self.dead?;
         self.stops.iter().filter(|(_, until)| *until == NEVER).map(|(from, _)| *from).chain([dead]).min()
     }
 
-    /// The moment from which a call of something that was over at `over` may still be `late`: a call that a stop has caught on
-    /// its way out is sent when the process goes on.
-    pub(crate) fn last_call(&self, over: BootTime, late: Duration) -> BootTime {
+    /// Returns when the last call of an acquisition that `ended` is sent, apart from a delay of up to `late`. A call
+    /// that a pause interrupts is sent when the process resumes.
+    pub(crate) fn last_call(&self, ended: BootTime, late: Duration) -> BootTime {
         let mut stops = self.stops.clone();
         stops.sort_unstable();
-        stops.into_iter().fold(over, |over, (from, until)| if from <= over + late { over.max(until) } else { over })
+        stops
+            .into_iter()
+            .fold(ended, |ended, (from, until)| if from <= ended + late { ended.max(until) } else { ended })
     }
 }

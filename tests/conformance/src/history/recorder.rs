@@ -1,3 +1,4 @@
+//! Records the lock events of one process.
 use std::fmt;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
@@ -10,13 +11,13 @@ use crate::history::{Became, Event, History, Line, ProcessEvent, What};
 pub struct Recorder {
     clock: Clock,
     process: u32,
-    written: Arc<Mutex<Written>>,
+    log: Arc<Mutex<Log>>,
 }
 
-struct Written {
+struct Log {
     lines: Vec<Line>,
     ops: u32,
-    tell: Box<dyn FnMut(&Line) + Send>,
+    on_line: Box<dyn FnMut(&Line) + Send>,
 }
 
 /// Records the events of one acquisition.
@@ -39,8 +40,8 @@ impl Recorder {
     /// `tell` writes the entry to a pipe or a file, the record therefore includes every request, even if the process is
     /// killed.
     pub fn of_process(clock: Clock, process: u32, tell: impl FnMut(&Line) + Send + 'static) -> Self {
-        let written = Written { lines: Vec::new(), ops: 0, tell: Box::new(tell) };
-        Self { clock, process, written: Arc::new(Mutex::new(written)) }
+        let log = Log { lines: Vec::new(), ops: 0, on_line: Box::new(tell) };
+        Self { clock, process, log: Arc::new(Mutex::new(log)) }
     }
 
     /// Starts a new acquisition of `name` and records [`What::Asks`]. Call this just before requesting the lock.
@@ -55,9 +56,9 @@ impl Recorder {
 
     fn begin(&self, name: &LockName, request: What) -> Acquisition {
         let number = {
-            let mut written = self.written();
-            written.ops += 1;
-            (u64::from(self.process) << u32::BITS) + u64::from(written.ops)
+            let mut log = self.log();
+            log.ops += 1;
+            (u64::from(self.process) << u32::BITS) + u64::from(log.ops)
         };
         let op = Acquisition { recorder: self.clone(), number, name: name.clone() };
         op.record(request);
@@ -71,7 +72,7 @@ impl Recorder {
 
     /// Returns the entries that this process has recorded so far.
     pub fn lines(&self) -> Vec<Line> {
-        self.written().lines.clone()
+        self.log().lines.clone()
     }
 
     /// Returns the entries recorded so far as a [`History`].
@@ -80,13 +81,13 @@ impl Recorder {
     }
 
     fn write(&self, line: Line) {
-        let mut written = self.written();
-        (written.tell)(&line);
-        written.lines.push(line);
+        let mut log = self.log();
+        (log.on_line)(&line);
+        log.lines.push(line);
     }
 
-    fn written(&self) -> MutexGuard<'_, Written> {
-        self.written.lock().unwrap_or_else(PoisonError::into_inner)
+    fn log(&self) -> MutexGuard<'_, Log> {
+        self.log.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -102,8 +103,8 @@ impl Acquisition {
     }
 }
 
-impl fmt::Debug for Written {
+impl fmt::Debug for Log {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Written").field("lines", &self.lines.len()).finish_non_exhaustive()
+        f.debug_struct("Log").field("lines", &self.lines.len()).finish_non_exhaustive()
     }
 }

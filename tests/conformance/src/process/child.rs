@@ -1,4 +1,4 @@
-//! The other side of a [`Process`](crate::process::Process): this test binary, started again to do what a case says.
+//! The main loop of a [`Process`](crate::process::Process): this test binary, restarted to execute a case's commands.
 use std::io::{self, BufRead, Write};
 use std::process::ExitCode;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -11,32 +11,32 @@ use tokio::sync::{mpsc, watch};
 
 use crate::history::recorder::Recorder;
 use crate::history::{Became, Line, What};
-use crate::process::protocol::{Command, Order, Response, Said};
+use crate::process::protocol::{Command, Output, Request, Response};
 use crate::process::workloads::stress::StressWorkload;
 use crate::suite::failure::AttemptFailure;
 use crate::trial::instance::Instance;
 
-/// The variable that turns this binary into such a process, and says where the service is.
+/// The environment variable that makes this binary run as a child process. Its value is the service's address.
 pub(crate) const ADDRESS: &str = "LOCK_CONFORMANCE_PROCESS";
 
-/// How long a crowd's client may take to give everything back.
-const CLOSING: Duration = Duration::from_secs(15);
+/// How long a stress workload's client may take to release its locks.
+const CLOSE_TIMEOUT: Duration = Duration::from_secs(15);
 
-/// What a process has, whichever of its threads and tasks works on it.
+/// Executes commands. Its clones, in the process's threads and tasks, share the same state.
 #[derive(Clone)]
-struct Serving {
+struct Executor {
     backend: Instance,
     client: LockClient,
     /// The clock of `client`.
     clock: Clock,
     guard: Arc<Mutex<Option<Arc<LockGuard>>>>,
-    end_of_crowd: watch::Sender<bool>,
+    end_stress: watch::Sender<bool>,
 }
 
-/// Follows the orders on the standard input, until it ends. This process exits with its parent, except that
-/// outside Linux it survives if it is stopped when the parent is killed.
+/// Executes the commands on standard input until it is closed. This process exits with its parent, except that outside
+/// Linux it survives if it is paused when the parent is killed.
 pub(crate) fn serve(backend: Instance) -> ExitCode {
-    // The end of the input comes as well when the other process is killed, but a process that is stopped would not see it.
+    // Standard input is also closed when the parent is killed, but a paused process would not notice that.
     #[cfg(target_os = "linux")]
     if let Err(error) = rustix::process::set_parent_process_death_signal(Some(Signal::KILL)) {
         eprintln!("error: cannot set the parent-death signal: {error}");
@@ -44,105 +44,105 @@ pub(crate) fn serve(backend: Instance) -> ExitCode {
     }
     let clock = Clock::system();
     let client = LockClient::builder(backend.clone()).clock(clock.clone()).build();
-    let serving = Serving { backend, client, clock, guard: Arc::default(), end_of_crowd: watch::Sender::new(false) };
+    let executor = Executor { backend, client, clock, guard: Arc::default(), end_stress: watch::Sender::new(false) };
     let runtime = Builder::new_current_thread().enable_all().build().expect("failed to build a tokio runtime");
-    let (sender, mut orders) = mpsc::unbounded_channel();
-    let reader = serving.clone();
-    // A thread of its own: whatever blocks the runtime, the end of the input ends the process.
-    std::thread::spawn(move || reader.reads(&sender));
+    let (sender, mut requests) = mpsc::unbounded_channel();
+    let reader = executor.clone();
+    // A dedicated thread ends the process at the end of the input, even if the runtime is blocked.
+    std::thread::spawn(move || reader.read_requests(&sender));
     runtime.block_on(async {
-        while let Some(order) = orders.recv().await {
-            tokio::spawn(serving.clone().does(order));
+        while let Some(request) = requests.recv().await {
+            tokio::spawn(executor.clone().execute(request));
         }
     });
     ExitCode::SUCCESS
 }
 
-impl Serving {
-    fn reads(&self, orders: &mpsc::UnboundedSender<Order>) {
+impl Executor {
+    fn read_requests(&self, requests: &mpsc::UnboundedSender<Request>) {
         for line in io::stdin().lock().lines() {
             let Ok(line) = line.inspect_err(|error| report("read a command", error)) else { break };
-            let order: Order = serde_json::from_str(&line).expect("invalid command from the parent process");
-            match order.task {
-                // At once and from here: nothing that is under way in the runtime comes before it.
-                Command::Stand => says(order.number, answer(self.stands())),
+            let request: Request = serde_json::from_str(&line).expect("invalid command from the parent process");
+            match request.command {
+                // Handled on this thread, so that it does not wait for any task in the runtime.
+                Command::CheckLease => respond(request.number, into_response(self.lease_status())),
                 Command::Exit => std::process::exit(0),
                 // The receiver lives as long as the process.
-                _ => _ = orders.send(order),
+                _ => _ = requests.send(request),
             }
         }
-        ends_at_once();
+        kill_self();
     }
 
-    async fn does(self, order: Order) {
-        let answer = match order.task {
-            Command::Acquire { name, ttl } => self.acquires(order.number, &self.lock(&name, ttl)).await,
+    async fn execute(self, request: Request) {
+        let response = match request.command {
+            Command::Acquire { name, ttl } => self.acquire(request.number, &self.lock(&name, ttl)).await,
             Command::TryAcquire { name, ttl } => {
-                let tried = self.lock(&name, ttl).try_acquire().await;
-                answer(tried.map(|guard| guard.map_or(Response::Refused, |guard| self.holds(guard))))
+                let result = self.lock(&name, ttl).try_acquire().await;
+                into_response(result.map(|guard| guard.map_or(Response::Refused, |guard| self.keep_guard(guard))))
             }
-            Command::Extend => answer(self.extends().await),
-            Command::Release => answer(self.releases().await),
+            Command::Extend => into_response(self.extend().await),
+            Command::Release => into_response(self.release().await),
             Command::Churn { process, name, ttl } => {
                 let recorder = recorder(process);
-                answer(self.churns(&recorder, &name, ttl).await)
+                into_response(self.churn(&recorder, &name, ttl).await)
             }
-            Command::RunStress { process, workload: crowd } => self.is_a_crowd(&recorder(process), &crowd).await,
-            Command::CyclePermits(cycles) => {
-                answer(cycles.run(&self.client, |line| say(&Said::History(line))).await.map(|()| Response::Done))
-            }
+            Command::RunStress { process, workload } => self.run_stress(&recorder(process), &workload).await,
+            Command::CyclePermits(cycles) => into_response(
+                cycles.run(&self.client, |line| write_output(&Output::History(line))).await.map(|()| Response::Done),
+            ),
             Command::Transfer { bank, seed, number, count } => {
-                answer(bank.transfer(&self.client, seed, number, count).await.map(|()| Response::Done))
+                into_response(bank.transfer(&self.client, seed, number, count).await.map(|()| Response::Done))
             }
             Command::RunOncePer { job, time, period, host } => {
                 self.clock.jump(time.saturating_sub(self.clock.unix_time()));
-                answer(job.run(&self.client, period, host).await.map(|()| Response::Done))
+                into_response(job.run(&self.client, period, host).await.map(|()| Response::Done))
             }
             Command::EndStress => {
-                self.end_of_crowd.send_replace(true);
+                self.end_stress.send_replace(true);
                 return;
             }
-            Command::Stand | Command::Exit => unreachable!("whoever reads the orders does these"),
+            Command::CheckLease | Command::Exit => unreachable!("the input thread handles these commands"),
         };
-        says(order.number, answer);
+        respond(request.number, response);
     }
 
-    async fn acquires(&self, order: u64, lock: &Lock) -> Response {
-        let answered = self.backend.next_acquire_response();
+    async fn acquire(&self, number: u64, lock: &Lock) -> Response {
+        let first_response = self.backend.next_acquire_response();
         let mut acquired = std::pin::pin!(lock.acquire());
-        let ended = tokio::select! {
+        let result = tokio::select! {
             biased;
-            ended = &mut acquired => ended,
-            () = answered => {
-                says(order, Response::Waits);
+            result = &mut acquired => result,
+            () = first_response => {
+                respond(number, Response::Waiting);
                 acquired.await
             }
         };
-        answer(ended.map(|guard| self.holds(guard)))
+        into_response(result.map(|guard| self.keep_guard(guard)))
     }
 
-    fn holds(&self, guard: LockGuard) -> Response {
+    fn keep_guard(&self, guard: LockGuard) -> Response {
         let token = guard.token();
         *self.guard.lock().unwrap_or_else(PoisonError::into_inner) = Some(Arc::new(guard));
         Response::Granted { token }
     }
 
-    fn stands(&self) -> Result<Response> {
+    fn lease_status(&self) -> Result<Response> {
         let guard = self.guard()?;
-        Ok(Response::Stands { is_held: guard.is_held(), is_lost: guard.state() == LeaseState::Lost })
+        Ok(Response::LeaseStatus { is_held: guard.is_held(), is_lost: guard.state() == LeaseState::Lost })
     }
 
-    async fn extends(&self) -> Result<Response> {
+    async fn extend(&self) -> Result<Response> {
         let guard = self.guard()?;
         guard.extend(guard.ttl()).await.map(|()| Response::Extended)
     }
 
-    async fn releases(&self) -> Result<Response> {
+    async fn release(&self) -> Result<Response> {
         let release = self.guard()?.release().await?;
         Ok(Response::Released { was_held: release == Release::Released })
     }
 
-    async fn churns(&self, recorder: &Recorder, name: &LockName, ttl: Duration) -> Result<Response> {
+    async fn churn(&self, recorder: &Recorder, name: &LockName, ttl: Duration) -> Result<Response> {
         loop {
             let acquisition = recorder.asks(name);
             match self.lock(name, ttl).acquire().await {
@@ -151,20 +151,20 @@ impl Serving {
                     acquisition.record(What::Releases);
                     guard.release().await?;
                 }
-                // On a busy machine a lease can be over before anybody comes to take it.
+                // On a busy machine, a lease can expire before the caller receives the guard.
                 Err(error) if error.kind() == ErrorKind::Lost => acquisition.record(What::Failed(error.kind())),
                 Err(error) => return Err(error),
             }
         }
     }
 
-    async fn is_a_crowd(&self, recorder: &Recorder, crowd: &StressWorkload) -> Response {
-        let failures = crowd.run(std::slice::from_ref(&self.client), recorder, &self.end_of_crowd.subscribe()).await;
-        if self.client.close(CLOSING).await.is_empty() {
+    async fn run_stress(&self, recorder: &Recorder, workload: &StressWorkload) -> Response {
+        let failures = workload.run(std::slice::from_ref(&self.client), recorder, &self.end_stress.subscribe()).await;
+        if self.client.close(CLOSE_TIMEOUT).await.is_empty() {
             recorder.becomes(Became::Closed);
         }
         let failure =
-            failures.into_iter().next().map(|ended| AttemptFailure::from(ended.into_panic()).failure.to_string());
+            failures.into_iter().next().map(|error| AttemptFailure::from(error.into_panic()).failure.to_string());
         Response::StressEnded { failure }
     }
 
@@ -179,24 +179,24 @@ impl Serving {
 }
 
 fn recorder(process: u32) -> Recorder {
-    Recorder::of_process(Clock::system(), process, |line: &Line| say(&Said::History(line.clone())))
+    Recorder::of_process(Clock::system(), process, |line: &Line| write_output(&Output::History(line.clone())))
 }
 
-fn answer(ended: Result<Response>) -> Response {
-    ended.unwrap_or_else(|error| Response::Failed { kind: error.kind(), message: error.to_string() })
+fn into_response(result: Result<Response>) -> Response {
+    result.unwrap_or_else(|error| Response::Failed { kind: error.kind(), message: error.to_string() })
 }
 
-fn says(number: u64, answer: Response) {
-    say(&Said::Response { number, answer });
+fn respond(number: u64, response: Response) {
+    write_output(&Output::Response { number, response });
 }
 
-/// It has to be in the pipe, where it outlives this process, before anything else happens.
-fn say(said: &Said) {
-    let line = serde_json::to_string(said).expect("what is said is plain data") + "\n";
-    let mut output = io::stdout().lock();
-    if let Err(error) = output.write_all(line.as_bytes()).and_then(|()| output.flush()) {
+/// Writes one line and flushes it before the process continues, since the pipe's contents survive a kill.
+fn write_output(output: &Output) {
+    let line = serde_json::to_string(output).expect("the output is plain data") + "\n";
+    let mut stdout = io::stdout().lock();
+    if let Err(error) = stdout.write_all(line.as_bytes()).and_then(|()| stdout.flush()) {
         report("write a response", &error);
-        ends_at_once();
+        kill_self();
     }
 }
 
@@ -207,8 +207,8 @@ fn report(action: &str, error: &io::Error) {
     }
 }
 
-/// Without a clean exit, which might wait for something that a stopped or blocked thread holds.
-fn ends_at_once() {
+/// Skips the clean exit, which could wait for a resource that a stopped or blocked thread holds.
+fn kill_self() {
     // This can't fail: a process may always signal itself.
     let _ = kill_process(getpid(), Signal::KILL);
 }

@@ -8,7 +8,7 @@ use rustix::process::{Pid, WaitId, WaitIdOptions, waitid};
 use tokio::sync::mpsc::UnboundedSender;
 
 use crate::history::Line;
-use crate::process::protocol::{Response, Said};
+use crate::process::protocol::{Output, Response};
 
 /// The requests to one child process that may still get a response.
 #[derive(Debug, Default)]
@@ -32,11 +32,11 @@ pub(super) fn read_output(pid: Pid, stdout: ChildStdout, inbox: &Mutex<Inbox>, m
             Err(error) => break format!("cannot read its output: {error}"),
         }
         match serde_json::from_str(&line) {
-            Ok(Said::History(line)) => record(line),
-            Ok(Said::Response { number, answer }) => {
+            Ok(Output::History(line)) => record(line),
+            Ok(Output::Response { number, response }) => {
                 let sender = lock(inbox).pending.get(&number).cloned();
                 // A case does not have to wait for every response.
-                let _ = sender.map(|sender| sender.send(answer));
+                let _ = sender.map(|sender| sender.send(response));
             }
             Err(_) => break format!("unexpected output {line:?}: main must not print before Suite::run"),
         }

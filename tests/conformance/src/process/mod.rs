@@ -1,4 +1,4 @@
-//! Another process, which a case can stop and kill.
+//! Child processes, which a case can pause and kill.
 
 pub(crate) mod child;
 mod inbox;
@@ -24,151 +24,153 @@ use crate::history::Line;
 use crate::process::child::ADDRESS;
 use crate::process::inbox::{Inbox, lock, read_output};
 use crate::process::pending_request::PendingRequest;
-use crate::process::protocol::{Command, Order, Response};
+use crate::process::protocol::{Command, Request, Response};
 use crate::suite::failure::CallSite;
 
-/// Another process with a client of its own: this test binary again, which follows orders.
+/// A child process with its own client. It runs this test binary, and executes the commands that it is sent.
 ///
-/// It has the same verbs as a contender, but uses the core's client. It ends with this value at the latest, even if it
-/// is stopped, and with this process, even if that is killed.
+/// It has the same checked calls as a contender, but uses a `LockClient`. It is killed, even if it is paused, when this
+/// value is dropped, and it exits if this process is killed.
 pub(crate) struct Process {
     trial: Trial,
-    who: String,
+    label: String,
     name: LockName,
     ttl: Duration,
     child: Child,
-    orders: ChildStdin,
-    heard: Arc<Mutex<Inbox>>,
-    listener: Option<JoinHandle<()>>,
-    given: u64,
+    stdin: ChildStdin,
+    inbox: Arc<Mutex<Inbox>>,
+    reader: Option<JoinHandle<()>>,
+    last_request: u64,
 }
 
-/// A process that is told to end does so in milliseconds.
-const LOOKS_AGAIN_AFTER: Duration = Duration::from_millis(5);
+/// A process exits within milliseconds of the command.
+const EXIT_POLL_INTERVAL: Duration = Duration::from_millis(5);
 
 impl Trial {
-    /// Another process, that can ask for the case's lock with a ttl that outlives the case.
+    /// Spawns a process that uses the case's lock, with a TTL that outlasts the case.
     pub(crate) fn process(&self) -> Process {
         self.recorded_process(|_| {})
     }
 
-    /// A process whose part of the history goes to `tell`, line by line, when it has just happened.
-    pub(crate) fn recorded_process(&self, tell: impl FnMut(Line) + Send + 'static) -> Process {
+    /// Like [`process`](Self::process), and passes each entry of the process's history to `record` as it occurs.
+    pub(crate) fn recorded_process(&self, record: impl FnMut(Line) + Send + 'static) -> Process {
         let address = self.service().address.as_ref().expect("the case does not declare Need::Processes");
         let program = std::env::current_exe().expect("failed to find the current executable");
         let mut command = std::process::Command::new(program);
         command.env(ADDRESS, address).stdin(Stdio::piped()).stdout(Stdio::piped());
         let mut child = command.spawn().expect("failed to spawn a child process");
-        let (orders, said) = (child.stdin.take().expect("it is a pipe"), child.stdout.take().expect("it is a pipe"));
-        let heard = Arc::<Mutex<Inbox>>::default();
-        let listener = Arc::clone(&heard);
+        let (stdin, stdout) = (child.stdin.take().expect("it is a pipe"), child.stdout.take().expect("it is a pipe"));
+        let inbox = Arc::<Mutex<Inbox>>::default();
+        let shared = Arc::clone(&inbox);
         let pid = Pid::from_child(&child);
-        let listener = std::thread::spawn(move || read_output(pid, said, &listener, tell));
-        let who = self.next_contender().replace("contender", "process");
+        let reader = std::thread::spawn(move || read_output(pid, stdout, &shared, record));
+        let label = self.next_contender_label().replace("contender", "process");
         let (name, ttl) = (self.name().clone(), self.long_ttl());
-        Process { trial: self.clone(), who, name, ttl, child, orders, heard, listener: Some(listener), given: 0 }
+        Process { trial: self.clone(), label, name, ttl, child, stdin, inbox, reader: Some(reader), last_request: 0 }
     }
 }
 
 impl Process {
-    /// Asks for another lock from now on.
+    /// Sets the lock of later requests.
     pub(crate) fn with_name(mut self, name: LockName) -> Self {
         self.name = name;
         self
     }
 
-    /// Asks for this ttl from now on.
+    /// Sets the TTL of later requests.
     pub(crate) fn with_ttl(mut self, ttl: Duration) -> Self {
         self.ttl = ttl;
         self
     }
 
-    /// Waits for the lock, and holds it from then on.
+    /// Acquires the lock and keeps holding it.
     #[track_caller]
     pub(crate) fn acquires(&mut self) -> impl Future<Output = FencingToken> {
         let at = Location::caller();
-        let given = self.starts_acquiring();
-        async move { given.gets_the_lock_at(at).await }
+        let request = self.starts_acquiring();
+        async move { request.wait_for_grant_at(at).await }
     }
 
-    /// Asks for the lock and waits for it, in its own time.
+    /// Starts to acquire the lock, and returns without waiting for the grant.
     pub(crate) fn starts_acquiring(&mut self) -> PendingRequest {
-        let task = Command::Acquire { name: self.name.clone(), ttl: self.ttl };
-        self.send("acquire", task)
+        let command = Command::Acquire { name: self.name.clone(), ttl: self.ttl };
+        self.send("acquire", command)
     }
 
-    /// Asks once, and is told that somebody else has the lock.
+    /// Calls `try_acquire`, and expects a refusal.
     #[track_caller]
     pub(crate) fn is_refused(&mut self) -> impl Future<Output = ()> {
-        let task = Command::TryAcquire { name: self.name.clone(), ttl: self.ttl };
-        self.answers(Location::caller(), "try_acquire", task, Response::Refused)
+        let command = Command::TryAcquire { name: self.name.clone(), ttl: self.ttl };
+        self.expect_response(Location::caller(), "try_acquire", command, Response::Refused)
     }
 
-    /// Extends, and is told that the lock is lost.
+    /// Extends the lease, and expects a `Lost` error.
     #[track_caller]
     pub(crate) fn extend_reports_lost(&mut self) -> impl Future<Output = ()> {
         let at = Location::caller();
-        let mut given = self.send("extend", Command::Extend);
+        let mut request = self.send("extend", Command::Extend);
         async move {
-            match given.response(at).await {
+            match request.response(at).await {
                 Response::Failed { kind: ErrorKind::Lost, .. } => {}
-                other => given.fail(at, "extend to report the lock as lost", &other),
+                other => request.fail(at, "extend to report the lock as lost", &other),
             }
         }
     }
 
-    /// Releases, and is told that this ended its grant.
+    /// Releases the lock, and expects `Released`.
     #[track_caller]
     pub(crate) fn releases(&mut self) -> impl Future<Output = ()> {
-        self.answers(Location::caller(), "release", Command::Release, Response::Released { was_held: true })
+        self.expect_response(Location::caller(), "release", Command::Release, Response::Released { was_held: true })
     }
 
-    /// Releases, and is told that it held nothing.
+    /// Releases the lock, and expects `NotHeld`.
     #[track_caller]
     pub(crate) fn release_reports_not_held(&mut self) -> impl Future<Output = ()> {
-        self.answers(Location::caller(), "release", Command::Release, Response::Released { was_held: false })
+        self.expect_response(Location::caller(), "release", Command::Release, Response::Released { was_held: false })
     }
 
-    /// Says how it stands with the lock, before it does anything else. If it is stopped, it does so as soon as it goes on.
+    /// Requests the state of the lease. The process responds before it does anything else, or as soon as it is resumed.
     pub(crate) fn checks_lease(&mut self) -> PendingRequest {
-        self.send("check lease", Command::Stand)
+        self.send("check lease", Command::CheckLease)
     }
 
-    /// Keeps taking the lock and giving it back, as fast as possible.
+    /// Acquires and releases the lock in a loop, as fast as possible.
     pub(crate) fn churns(&mut self) -> PendingRequest {
-        let task = Command::Churn { process: self.number(), name: self.name.clone(), ttl: self.ttl };
-        self.send("churn", task)
+        let command = Command::Churn { process: self.number(), name: self.name.clone(), ttl: self.ttl };
+        self.send("churn", command)
     }
 
-    fn answers(
+    fn expect_response(
         &mut self,
         at: CallSite,
-        what: &'static str,
-        task: Command,
+        operation: &'static str,
+        command: Command,
         expected: Response,
     ) -> impl Future<Output = ()> + use<> {
-        let mut given = self.send(what, task);
+        let mut request = self.send(operation, command);
         async move {
-            let answer = given.response(at).await;
-            if answer != expected {
-                given.fail(at, &format!("{expected:?}"), &answer);
+            let response = request.response(at).await;
+            if response != expected {
+                request.fail(at, &format!("{expected:?}"), &response);
             }
         }
     }
 
-    /// Gives an order.
-    pub(crate) fn send(&mut self, what: &'static str, task: Command) -> PendingRequest {
-        self.given += 1;
-        let (sender, answers) = mpsc::unbounded_channel();
+    /// Sends a command. `operation` names it in the call log.
+    pub(crate) fn send(&mut self, operation: &'static str, command: Command) -> PendingRequest {
+        self.last_request += 1;
+        let (sender, responses) = mpsc::unbounded_channel();
         let sent = self.trial.clock().now();
-        lock(&self.heard).pending.insert(self.given, sender);
-        let order = serde_json::to_string(&Order { number: self.given, task }).expect("an order is plain data") + "\n";
-        if self.orders.write_all(order.as_bytes()).is_err() {
-            // It has ended, and there will be no answer.
-            lock(&self.heard).pending.remove(&self.given);
+        lock(&self.inbox).pending.insert(self.last_request, sender);
+        let line = serde_json::to_string(&Request { number: self.last_request, command })
+            .expect("a request is plain data")
+            + "\n";
+        if self.stdin.write_all(line.as_bytes()).is_err() {
+            // The process has exited, so there will be no response.
+            lock(&self.inbox).pending.remove(&self.last_request);
         }
-        let (trial, who, heard) = (self.trial.clone(), self.who.clone(), Arc::clone(&self.heard));
-        PendingRequest { patience: trial.wait_limit(), trial, who, what, sent, answers, heard }
+        let (trial, label, inbox) = (self.trial.clone(), self.label.clone(), Arc::clone(&self.inbox));
+        PendingRequest { timeout: trial.wait_limit(), trial, label, operation, sent, responses, inbox }
     }
 
     /// The process's number in a history.
@@ -176,51 +178,51 @@ impl Process {
         self.child.id()
     }
 
-    /// Stops it in the middle of whatever it does. When this ends, no thread of it runs.
+    /// Pauses the process with SIGSTOP. When this returns, none of its threads is running.
     pub(crate) fn pause(&mut self) {
         self.signal(Signal::STOP);
-        // A process that has ended meanwhile counts as stopped, and is left for `Drop` to reap.
+        // A process that has already exited counts as stopped, and is left for `Drop` to reap.
         let options = WaitIdOptions::STOPPED | WaitIdOptions::EXITED | WaitIdOptions::NOWAIT;
         waitid(WaitId::Pid(self.pid()), options).expect("it is our own child");
-        self.tells("SIGSTOP");
+        self.log_action("SIGSTOP");
     }
 
-    /// Lets it go on.
+    /// Resumes the process with SIGCONT.
     pub(crate) fn resume(&mut self) {
         self.signal(Signal::CONT);
-        self.tells("SIGCONT");
+        self.log_action("SIGCONT");
     }
 
-    /// Kills it in the middle of whatever it does, and says when it was certainly dead. By then everything that it has
-    /// said was passed on.
+    /// Kills the process with SIGKILL and forwards the rest of its output. Returns a time at which it was certainly
+    /// dead.
     pub(crate) fn kill(&mut self) -> BootTime {
         self.child.kill().expect("it is our own child");
         self.child.wait().expect("it is our own child");
-        let dead = self.trial.clock().now();
-        self.is_heard_out();
-        self.tells("SIGKILL");
-        dead
+        let exited_at = self.trial.clock().now();
+        self.drain_output();
+        self.log_action("SIGKILL");
+        exited_at
     }
 
-    /// Ends it like a program that returns from `main`, and says when it was certainly gone.
+    /// Makes the process exit as if `main` had returned. Returns a time at which it had certainly exited.
     pub(crate) async fn exit(&mut self) -> BootTime {
         self.send("exit", Command::Exit);
         let t = self.trial.clone();
-        let ended = async {
+        let exited = async {
             while self.child.try_wait().expect("it is our own child").is_none() {
-                sleep(LOOKS_AGAIN_AFTER).await;
+                sleep(EXIT_POLL_INTERVAL).await;
             }
         };
-        t.wait_for(ended, "a child process to exit").await;
-        let dead = t.clock().now();
-        self.is_heard_out();
-        self.tells("exit");
-        dead
+        t.wait_for(exited, "a child process to exit").await;
+        let exited_at = t.clock().now();
+        self.drain_output();
+        self.log_action("exit");
+        exited_at
     }
 
-    /// It has ended: all that it has said is handed on.
-    fn is_heard_out(&mut self) {
-        if let Some(Err(panic)) = self.listener.take().map(JoinHandle::join) {
+    /// Waits until all output of the process has been forwarded. The process must have exited.
+    fn drain_output(&mut self) {
+        if let Some(Err(panic)) = self.reader.take().map(JoinHandle::join) {
             resume_unwind(panic);
         }
     }
@@ -233,14 +235,20 @@ impl Process {
         Pid::from_child(&self.child)
     }
 
-    fn tells(&self, what: &str) {
-        self.trial.story().tell(self.trial.clock().now(), &self.who, what, &format_args!("done"), Duration::ZERO);
+    fn log_action(&self, operation: &str) {
+        self.trial.call_log().record(
+            self.trial.clock().now(),
+            &self.label,
+            operation,
+            &format_args!("done"),
+            Duration::ZERO,
+        );
     }
 }
 
 impl Drop for Process {
     fn drop(&mut self) {
-        // Also one that is stopped, and one that is dead and reaped: then both do nothing.
+        // This also kills a paused process. If the process is already reaped, both calls do nothing.
         let _ = self.child.kill();
         let _ = self.child.wait();
     }
@@ -248,6 +256,6 @@ impl Drop for Process {
 
 impl fmt::Debug for Process {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Process").field("who", &self.who).field("id", &self.child.id()).finish_non_exhaustive()
+        f.debug_struct("Process").field("who", &self.label).field("id", &self.child.id()).finish_non_exhaustive()
     }
 }

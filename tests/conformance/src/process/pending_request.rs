@@ -1,3 +1,4 @@
+//! Waits for a child process's responses to one request, and checks them.
 use std::panic::Location;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -11,69 +12,69 @@ use crate::process::inbox::{Inbox, lock};
 use crate::process::protocol::Response;
 use crate::suite::failure::{CallSite, Evidence, fail, fail_with_error, is_expiry, too_slow};
 
-/// An order that was given.
+/// A request that was sent to a child process.
 #[derive(Debug)]
 pub(crate) struct PendingRequest {
     pub(super) trial: Trial,
-    pub(super) who: String,
-    pub(super) what: &'static str,
+    pub(super) label: String,
+    pub(super) operation: &'static str,
     pub(super) sent: BootTime,
-    pub(super) answers: mpsc::UnboundedReceiver<Response>,
-    pub(super) heard: Arc<Mutex<Inbox>>,
-    /// How long to wait for an answer.
-    pub(super) patience: Duration,
+    pub(super) responses: mpsc::UnboundedReceiver<Response>,
+    pub(super) inbox: Arc<Mutex<Inbox>>,
+    /// How long to wait for each response.
+    pub(super) timeout: Duration,
 }
 
 impl PendingRequest {
-    /// It takes long, even on a machine that is not busy.
-    pub(crate) fn with_timeout(mut self, patience: Duration) -> Self {
-        self.patience = patience;
+    /// Sets the timeout, for a command that is slow even on an idle machine.
+    pub(crate) fn with_timeout(mut self, limit: Duration) -> Self {
+        self.timeout = limit;
         self
     }
 
-    /// Waits until the service knows of the claim, which waits.
+    /// Waits until the service has seen the claim, and the process is waiting for the lock.
     #[track_caller]
     pub(crate) fn waits(&mut self) -> impl Future<Output = ()> {
         let at = Location::caller();
         async move {
             match self.response(at).await {
-                Response::Waits => {}
+                Response::Waiting => {}
                 other => self.fail(at, "to wait", &other),
             }
         }
     }
 
-    /// Waits for the lock.
+    /// Waits until the process is granted the lock.
     #[track_caller]
     pub(crate) fn wait_for_grant(self) -> impl Future<Output = FencingToken> {
-        self.gets_the_lock_at(Location::caller())
+        self.wait_for_grant_at(Location::caller())
     }
 
-    pub(crate) async fn gets_the_lock_at(mut self, at: CallSite) -> FencingToken {
+    pub(crate) async fn wait_for_grant_at(mut self, at: CallSite) -> FencingToken {
         loop {
             match self.response(at).await {
-                Response::Waits => {}
+                Response::Waiting => {}
                 Response::Granted { token } => return token,
-                // The lease was over before anybody came to take it.
+                // The lease expired before the process received the guard.
                 Response::Failed { kind, message } if is_expiry(kind, &message) => too_slow(message),
                 other => self.fail(at, "to be granted the lock", &other),
             }
         }
     }
 
-    /// It was asked how it stands with the lock, and says that it has lost it.
+    /// Expects the response to a lease check to be that the lock is lost.
     #[track_caller]
     pub(crate) fn reports_lost(mut self) -> impl Future<Output = ()> {
         let at = Location::caller();
         async move {
-            let answer = self.response(at).await;
-            if answer != (Response::Stands { is_held: false, is_lost: true }) {
-                self.fail(at, "to detect that its lock is lost", &answer);
+            let response = self.response(at).await;
+            if response != (Response::LeaseStatus { is_held: false, is_lost: true }) {
+                self.fail(at, "to detect that its lock is lost", &response);
             }
         }
     }
 
-    /// It has no end, and does it until `event` comes.
+    /// Waits for `event`, and fails the case if this command, which should run forever, ends first.
     #[track_caller]
     pub(crate) fn runs_until(mut self, event: impl Future<Output = ()>) -> impl Future<Output = ()> {
         let at = Location::caller();
@@ -81,42 +82,42 @@ impl PendingRequest {
             tokio::select! {
                 biased;
                 () = event => {}
-                answer = self.response(at) => self.fail(at, "to keep running", &answer),
+                response = self.response(at) => self.fail(at, "to keep running", &response),
             }
         }
     }
 
-    /// Checks that an order that has no end has not failed.
+    /// Checks that a command that should run forever has not failed.
     #[track_caller]
     pub(crate) fn ensure_pending(&mut self) {
-        if let Ok(answer) = self.answers.try_recv() {
-            self.fail(Location::caller(), "to keep running", &answer);
+        if let Ok(response) = self.responses.try_recv() {
+            self.fail(Location::caller(), "to keep running", &response);
         }
     }
 
-    /// The next answer.
+    /// Waits for the next response.
     pub(crate) async fn response(&mut self, at: CallSite) -> Response {
-        let answer = timeout(self.patience, self.answers.recv()).await;
-        let took = self.trial.clock().now().since(self.sent);
-        match answer {
-            Ok(Some(answer)) => {
-                self.trial.story().tell(self.sent, &self.who, self.what, &answer, took);
-                answer
+        let response = timeout(self.timeout, self.responses.recv()).await;
+        let elapsed = self.trial.clock().now().since(self.sent);
+        match response {
+            Ok(Some(response)) => {
+                self.trial.call_log().record(self.sent, &self.label, self.operation, &response, elapsed);
+                response
             }
             Ok(None) => {
-                let end = lock(&self.heard).close_reason.clone().unwrap_or_else(|| "the process exited".to_owned());
-                fail(at, Evidence::Panic, format!("{} did not respond to {}: {end}", self.who, self.what))
+                let reason = lock(&self.inbox).close_reason.clone().unwrap_or_else(|| "the process exited".to_owned());
+                fail(at, Evidence::Panic, format!("{} did not respond to {}: {reason}", self.label, self.operation))
             }
             Err(_) => {
-                let message = format!("{} did not respond to {} within {took:.1?}", self.who, self.what);
+                let message = format!("{} did not respond to {} within {elapsed:.1?}", self.label, self.operation);
                 fail(at, Evidence::Silence, message)
             }
         }
     }
 
-    pub(crate) fn fail(&self, at: CallSite, expected: &str, came: &Response) -> ! {
-        let message = format!("{} expected {expected}, got {came:?}", self.who);
-        match came {
+    pub(crate) fn fail(&self, at: CallSite, expected: &str, actual: &Response) -> ! {
+        let message = format!("{} expected {expected}, got {actual:?}", self.label);
+        match actual {
             Response::Failed { kind, .. } => fail_with_error(*kind, at, message),
             _ => fail(at, Evidence::Answer, message),
         }

@@ -11,27 +11,27 @@ use crate::process::workloads::{Bank, PeriodicJob, PermitCycles};
 
 /// A line on a process's standard input.
 #[derive(Debug, Serialize, Deserialize)]
-pub(crate) struct Order {
+pub(crate) struct Request {
     pub(crate) number: u64,
-    pub(crate) task: Command,
+    pub(crate) command: Command,
 }
 
-/// What a process is told to do. It has one lock at most, beside those of its crowd.
+/// An action for a child process. The process holds at most one lock, apart from those of a workload.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) enum Command {
-    /// Wait for the lock as long as it takes, and hold it.
+    /// Acquire the lock without a timeout, and hold it.
     Acquire { name: LockName, ttl: Duration },
-    /// Ask for the lock once, and hold it.
+    /// Try to acquire the lock once, and hold it.
     TryAcquire { name: LockName, ttl: Duration },
-    /// Say how it stands with the lock.
-    Stand,
-    /// Extend the lease by the ttl that it has.
+    /// Report the state of the lease.
+    CheckLease,
+    /// Extend the lease by its current TTL.
     Extend,
-    /// Give the lock back.
+    /// Release the lock.
     Release,
-    /// Keep taking the lock and giving it back, as fast as possible. `process` is who does it in the history.
+    /// Acquire and release the lock in a loop, as fast as possible. `process` identifies the process in the history.
     Churn { process: u32, name: LockName, ttl: Duration },
-    /// Be a crowd, until told to end.
+    /// Run a stress workload until `EndStress`.
     RunStress { process: u32, workload: StressWorkload },
     /// Keep acquiring and releasing a permit.
     CyclePermits(PermitCycles),
@@ -39,31 +39,31 @@ pub(crate) enum Command {
     Transfer { bank: Bank, seed: Seed, number: usize, count: usize },
     /// Advance the clock to this Unix `time`, and run or skip the job. The log gets `period` and `host`.
     RunOncePer { job: PeriodicJob, time: Duration, period: u32, host: usize },
-    /// End the crowd and close its client.
+    /// End the stress workload and close its client.
     EndStress,
-    /// End like a program that returns from `main`, and give nothing back.
+    /// Exit as if `main` had returned, without releasing any lock.
     Exit,
 }
 
 /// A line on a process's standard output.
 #[derive(Debug, Serialize, Deserialize)]
-pub(crate) enum Said {
-    /// Of an order.
-    Response { number: u64, answer: Response },
-    /// Of the history.
+pub(crate) enum Output {
+    /// A response to the request with this number.
+    Response { number: u64, response: Response },
+    /// An entry of the process's history.
     History(Line),
 }
 
-/// How an order goes.
+/// The progress or the result of a command.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Response {
-    /// The service knows of the claim, which waits. Another answer follows.
-    Waits,
+    /// The service has seen the claim, and the process is waiting for the lock. Another response follows.
+    Waiting,
     Granted {
         token: FencingToken,
     },
     Refused,
-    Stands {
+    LeaseStatus {
         is_held: bool,
         is_lost: bool,
     },
@@ -77,7 +77,7 @@ pub(crate) enum Response {
         kind: ErrorKind,
         message: String,
     },
-    /// The crowd has ended, and this went wrong in it.
+    /// The stress workload has ended, with its first failure if it had one.
     StressEnded {
         failure: Option<String>,
     },

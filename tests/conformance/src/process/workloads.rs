@@ -1,4 +1,4 @@
-//! What a process does with semaphores, sets of locks and periodic jobs.
+//! Workloads for child processes: semaphores, sets of locks and periodic jobs.
 pub(crate) mod stress;
 
 use std::fs::{self, File};
@@ -35,7 +35,7 @@ impl Drop for TempDir {
     }
 }
 
-/// Acquires a permit, holds it and releases it, again and again.
+/// Acquires a permit, holds it and releases it, in a loop.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct PermitCycles {
     pub(crate) process: u32,

@@ -1,3 +1,4 @@
+//! A case, and the macro that lists a group's cases.
 use std::fmt;
 use std::pin::Pin;
 
@@ -8,19 +9,19 @@ use crate::{Need, Trial};
 #[derive(Clone, Copy)]
 pub struct Case {
     pub(crate) group: &'static str,
-    pub(crate) sentence: &'static str,
+    pub(crate) function: &'static str,
     pub(crate) since: u32,
     pub(crate) needs: &'static [Need],
     pub(crate) body: Body,
 }
 
-/// An `async fn(&Trial)`, as a value.
+/// A type-erased `async fn(&Trial)`.
 pub(crate) type Body = for<'a> fn(&'a Trial) -> Pin<Box<dyn Future<Output = ()> + 'a>>;
 
 impl Case {
     /// Returns the name used in listings and filters, in the form `group::case`.
     pub fn name(&self) -> String {
-        format!("{}::{}", self.group, self.sentence)
+        format!("{}::{}", self.group, self.function)
     }
 
     /// Returns the suite version that introduced this case. Runs of an earlier version skip it.
@@ -33,18 +34,18 @@ impl Case {
         self.needs
     }
 
-    /// Why it is skipped for this backend and service, if it is.
-    pub(crate) fn skip_reason(&self, offer: &Environment<'_>) -> Option<String> {
-        self.unmet(offer, |_| true)
+    /// Returns the unmet needs as a skip reason, if there are any.
+    pub(crate) fn skip_reason(&self, environment: &Environment<'_>) -> Option<String> {
+        self.unmet(environment, |_| true)
     }
 
-    /// Why any suite would skip it for this backend, if it would.
-    pub(crate) fn skipped_by_backend(&self, offer: &Environment<'_>) -> Option<String> {
-        self.unmet(offer, Need::is_of_the_backend)
+    /// Like [`skip_reason`](Self::skip_reason), but only for the needs that depend on the backend's capabilities.
+    pub(crate) fn backend_skip_reason(&self, environment: &Environment<'_>) -> Option<String> {
+        self.unmet(environment, Need::is_of_the_backend)
     }
 
-    fn unmet(&self, offer: &Environment<'_>, counts: impl Fn(Need) -> bool) -> Option<String> {
-        let unmet = self.needs.iter().filter(|need| counts(**need) && !need.is_met_by(offer));
+    fn unmet(&self, environment: &Environment<'_>, is_relevant: impl Fn(Need) -> bool) -> Option<String> {
+        let unmet = self.needs.iter().filter(|need| is_relevant(**need) && !need.is_met_by(environment));
         let unmet: Vec<_> = unmet.map(Need::to_string).collect();
         (!unmet.is_empty()).then(|| unmet.join(", "))
     }
@@ -56,20 +57,20 @@ impl fmt::Debug for Case {
     }
 }
 
-/// The table of a group's cases: the group's name, then each case's function with the version of the suite that it came with,
-/// if that is not the first, and with what it needs.
+/// Defines a group's table of cases: the group's name, then each case's function, with the suite version that
+/// introduced it (unless that is 1) and its needs.
 ///
 /// A function that is not in its table is dead code, which the compiler reports.
 macro_rules! cases {
-    ($group:literal: $($sentence:ident $(since $since:literal)? $(needs $($need:ident)+)?),+ $(,)?) => {
+    ($group:literal: $($function:ident $(since $since:literal)? $(needs $($need:ident)+)?),+ $(,)?) => {
         pub(crate) const CASES: &[$crate::Case] = &[$(
             $crate::Case {
                 group: $group,
-                sentence: stringify!($sentence),
+                function: stringify!($function),
                 // The last of the list: the case's own version, or the first one.
                 since: { let versions: &[u32] = &[1, $($since)?]; versions[versions.len() - 1] },
                 needs: &[$($($crate::Need::$need),+)?],
-                body: |t| Box::pin($sentence(t)),
+                body: |t| Box::pin($function(t)),
             }
         ),+];
     };

@@ -1,3 +1,4 @@
+//! The outcome of a case, and the ways in which a case ends with a failure.
 use std::any::Any;
 use std::fmt;
 use std::panic::{Location, resume_unwind};
@@ -66,16 +67,16 @@ impl fmt::Display for Failure {
 /// The line of the case at which a failure is reported.
 pub(crate) type CallSite = &'static Location<'static>;
 
-/// What unwinds through a case that ends early.
+/// The panic payload that ends an attempt at a case.
 pub(crate) struct AttemptFailure {
     pub(crate) failure: Failure,
-    /// The machine may have been too slow. This counts only if it also happens with longer times.
+    /// Whether a slow machine could explain the failure. If so, it counts only if it recurs with longer TTLs.
     pub(crate) is_retryable: bool,
 }
 
 /// Ends the case with a failure at the line `at`.
 ///
-/// It unwinds as a failed assertion does, and past the panic hook: the suite prints it once, at the end.
+/// It unwinds like a failed assertion, but bypasses the panic hook, so that the suite prints it only once, at the end.
 pub(crate) fn fail(at: CallSite, evidence: Evidence, message: String) -> ! {
     resume_unwind(Box::new(AttemptFailure::from(Failure { at: Some(at), ..Failure::new(evidence, message) })))
 }
@@ -92,13 +93,13 @@ pub(crate) fn is_expiry(kind: ErrorKind, message: &str) -> bool {
     kind == ErrorKind::Lost && message.contains(&LossReason::Expired.to_string())
 }
 
-/// Ends this attempt, so that the case is retried with longer times. `missed` says what came too late.
+/// Ends this attempt, so that the case is retried with longer times. `reason` describes what was too late.
 ///
-/// A retry hides a fault that occurs only sometimes. So the caller must have seen that time has run out: a lease has
-/// expired, or a measured duration is too long. It must first check every result that slowness cannot explain.
+/// A retry hides an intermittent fault. The caller must therefore have evidence of slowness: a lease has expired, or a
+/// measured duration is too long. It must first check every result that slowness cannot explain.
 #[track_caller]
-pub(crate) fn too_slow(missed: impl fmt::Display) -> ! {
-    let message = format!("the machine or service is too slow for this case: {missed}");
+pub(crate) fn too_slow(reason: impl fmt::Display) -> ! {
+    let message = format!("the machine or service is too slow for this case: {reason}");
     let failure = Failure { at: Some(Location::caller()), ..Failure::new(Evidence::Silence, message) };
     resume_unwind(Box::new(AttemptFailure { failure, is_retryable: true }))
 }
@@ -112,30 +113,30 @@ impl From<Failure> for AttemptFailure {
 impl From<Box<dyn Any + Send>> for AttemptFailure {
     fn from(panic: Box<dyn Any + Send>) -> Self {
         match panic.downcast::<Self>() {
-            Ok(raised) => *raised,
+            Ok(failure) => *failure,
             Err(panic) => {
-                let said = panic.downcast_ref::<&str>().copied();
-                let said = said.or_else(|| panic.downcast_ref::<String>().map(String::as_str));
-                let message = format!("panicked: {}", said.unwrap_or("(no message)"));
+                let text = panic.downcast_ref::<&str>().copied();
+                let text = text.or_else(|| panic.downcast_ref::<String>().map(String::as_str));
+                let message = format!("panicked: {}", text.unwrap_or("(no message)"));
                 Failure::new(Evidence::Panic, message).into()
             }
         }
     }
 }
 
-/// Ends the case, which is refuted: the arguments say what was found, as for `format!`.
+/// Fails the case. The arguments describe the actual result, as for `format!`.
 macro_rules! bail {
-    ($($found:tt)+) => {
-        $crate::suite::failure::fail(::std::panic::Location::caller(), $crate::Evidence::Answer, format!($($found)+))
+    ($($message:tt)+) => {
+        $crate::suite::failure::fail(::std::panic::Location::caller(), $crate::Evidence::Answer, format!($($message)+))
     };
 }
 pub(crate) use bail;
 
-/// Ends the case unless `condition` holds: the rest says what was found instead.
+/// Fails the case unless `condition` holds. The other arguments describe the actual result.
 macro_rules! ensure {
-    ($condition:expr, $($found:tt)+) => {
+    ($condition:expr, $($message:tt)+) => {
         if !$condition {
-            $crate::suite::failure::bail!($($found)+);
+            $crate::suite::failure::bail!($($message)+);
         }
     };
 }

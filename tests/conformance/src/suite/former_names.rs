@@ -1,4 +1,4 @@
-//! Case names that users' pins and filters may still contain.
+//! Former case names, which users' expected skips and filters may still contain.
 
 /// Renamed cases: the former name and the current one, both without the group.
 const RENAMED: [(&str, &str); 7] = [
@@ -14,7 +14,8 @@ const RENAMED: [(&str, &str); 7] = [
     ("a_waiter_gets_the_lock_also_after_a_restart", "a_waiter_gets_the_lock_even_after_a_restart"),
 ];
 
-/// Cases that are tests of lock-core now, because they do not depend on the backend. Pins for them are ignored.
+/// Cases that moved to lock-core's tests, because they do not depend on the backend. Expected skips may still name
+/// them.
 pub(super) const REMOVED: [&str; 8] = [
     "client_clean_up::a_dropped_guard_frees_the_lock",
     "client_clean_up::a_panic_frees_the_lock",
@@ -26,7 +27,7 @@ pub(super) const REMOVED: [&str; 8] = [
     "client_loss::a_guard_whose_runtime_is_gone_is_lost",
 ];
 
-/// Replaces a former case name in a pin or a filter with the current one.
+/// Replaces a former case name in an expected skip or a filter with the current one.
 pub(super) fn updated(text: &str) -> String {
     RENAMED.iter().fold(text.to_owned(), |text, (former, current)| text.replace(former, current))
 }

@@ -7,16 +7,16 @@ use crate::suite::results::{CaseResult, Results};
 use crate::{Case, Suite, cases};
 
 #[derive(Serialize)]
-struct Written<'a> {
-    suite: SuiteWritten,
-    backend: BackendWritten<'a>,
-    /// What of the skips is not as it was pinned; null where all is.
+struct Report<'a> {
+    suite: SuiteReport,
+    backend: BackendReport<'a>,
+    /// How the skips differ from the expected ones, or null if they match.
     unexpected_skips: Option<String>,
-    cases: Vec<CaseWritten>,
+    cases: Vec<CaseReport>,
 }
 
 #[derive(Serialize)]
-struct SuiteWritten {
+struct SuiteReport {
     name: &'static str,
     release: &'static str,
     version: u32,
@@ -24,16 +24,16 @@ struct SuiteWritten {
 }
 
 #[derive(Serialize)]
-struct BackendWritten<'a> {
+struct BackendReport<'a> {
     name: &'a str,
-    /// Null where the service was not there.
+    /// Null if the service was unavailable.
     capabilities: Option<Capabilities>,
-    /// Why the service was not there.
+    /// Why the service was unavailable.
     unavailable: Option<String>,
 }
 
 #[derive(Serialize)]
-struct CaseWritten {
+struct CaseReport {
     name: String,
     since: u32,
     outcome: &'static str,
@@ -48,16 +48,16 @@ struct CaseWritten {
 
 /// Returns the report of one suite, or an array of those of several.
 pub(super) fn render(runs: &[(&Suite, &Results)]) -> String {
-    let written = Vec::from_iter(runs.iter().map(|(suite, results)| Written::of(suite, results)));
-    let json = match &written[..] {
+    let reports = Vec::from_iter(runs.iter().map(|(suite, results)| Report::new(suite, results)));
+    let json = match &reports[..] {
         [one] => serde_json::to_string_pretty(one),
         all => serde_json::to_string_pretty(all),
     };
     json.expect("the report has only string keys") + "\n"
 }
 
-impl<'a> Written<'a> {
-    fn of(suite: &'a Suite, results: &Results) -> Self {
+impl<'a> Report<'a> {
+    fn new(suite: &'a Suite, results: &Results) -> Self {
         let results = results.cases();
         let result_of = |name: String| results.iter().find(|result| result.name == name);
         let (capabilities, unavailable) = match suite.capabilities() {
@@ -65,24 +65,24 @@ impl<'a> Written<'a> {
             Err(reason) => (None, Some(reason)),
         };
         Self {
-            suite: SuiteWritten {
+            suite: SuiteReport {
                 name: env!("CARGO_PKG_NAME"),
                 release: env!("CARGO_PKG_VERSION"),
                 version: suite.version,
                 strict: suite.is_strict,
             },
-            backend: BackendWritten { name: &suite.name, capabilities, unavailable },
+            backend: BackendReport { name: &suite.name, capabilities, unavailable },
             unexpected_skips: match suite.check_skips() {
                 Outcome::Failed(failure) => Some(failure.message),
                 _ => None,
             },
-            cases: cases::all().map(|case| CaseWritten::of(case, result_of(case.name()))).collect(),
+            cases: cases::all().map(|case| CaseReport::new(case, result_of(case.name()))).collect(),
         }
     }
 }
 
-impl CaseWritten {
-    fn of(case: &Case, result: Option<&CaseResult>) -> Self {
+impl CaseReport {
+    fn new(case: &Case, result: Option<&CaseResult>) -> Self {
         let (outcome, reason) = match result.map(|result| &result.outcome) {
             Some(Outcome::Passed) => ("passed", None),
             Some(Outcome::Skipped(reason)) => ("skipped", Some(reason.clone())),
@@ -110,7 +110,7 @@ mod tests {
     use crate::suite::failure::{Evidence, Failure};
 
     #[test]
-    fn it_says_what_ran_and_what_did_not_and_why() {
+    fn the_report_has_each_outcome_with_its_reason() {
         let store = MemoryBackend::new();
         let suite = Suite::new("memory", move || store.clone());
         let results = Results::default();
@@ -119,23 +119,23 @@ mod tests {
         next(Outcome::Passed);
         next(Outcome::Skipped("needs more".to_owned()));
         next(Outcome::Failed(Failure::new(Evidence::Answer, "a wrong answer".to_owned())));
-        let json = serde_json::to_value(Written::of(&suite, &results)).unwrap();
+        let json = serde_json::to_value(Report::new(&suite, &results)).unwrap();
         assert_eq!(json["suite"]["version"], 1);
         assert_eq!(json["backend"]["name"], "memory");
         assert_eq!(json["backend"]["capabilities"]["order"], "fifo");
         assert_eq!(json["backend"]["unavailable"], serde_json::Value::Null);
         assert_eq!(json["unexpected_skips"], serde_json::Value::Null);
-        let ended = |number: usize| (&json["cases"][number]["outcome"], &json["cases"][number]["reason"]);
-        assert_eq!(ended(0), (&"passed".into(), &serde_json::Value::Null));
-        assert_eq!(ended(1), (&"skipped".into(), &"needs more".into()));
-        assert_eq!(ended(2), (&"failed".into(), &"a wrong answer".into()));
-        assert_eq!(ended(3), (&"skipped".into(), &"not selected".into()));
+        let outcome_of = |number: usize| (&json["cases"][number]["outcome"], &json["cases"][number]["reason"]);
+        assert_eq!(outcome_of(0), (&"passed".into(), &serde_json::Value::Null));
+        assert_eq!(outcome_of(1), (&"skipped".into(), &"needs more".into()));
+        assert_eq!(outcome_of(2), (&"failed".into(), &"a wrong answer".into()));
+        assert_eq!(outcome_of(3), (&"skipped".into(), &"not selected".into()));
     }
 
     #[test]
-    fn a_service_that_is_not_there_is_said_to_be_so() {
+    fn an_unavailable_service_is_reported() {
         let suite = Suite::starting("there", || Err::<fn() -> MemoryBackend, _>("no server on port 1"));
-        let json = serde_json::to_value(Written::of(&suite, &Results::default())).unwrap();
+        let json = serde_json::to_value(Report::new(&suite, &Results::default())).unwrap();
         assert_eq!(json["backend"]["unavailable"], "there is not available: no server on port 1");
         assert_eq!(json["backend"]["capabilities"], serde_json::Value::Null);
     }

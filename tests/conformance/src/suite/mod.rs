@@ -1,4 +1,4 @@
-//! Runs the cases: a suite for one backend, its service, and the outcomes.
+//! Configures a suite for one backend, and runs a case with retries.
 
 mod arguments;
 pub(crate) mod case;
@@ -28,15 +28,15 @@ use tokio::time::timeout;
 
 use crate::suite::failure::{AttemptFailure, Evidence, Failure, Outcome};
 use crate::suite::need::Environment;
-use crate::suite::time_scale::Pace;
+use crate::suite::time_scale::TimeScale;
 use crate::trial::instance::Instance;
 use crate::{Case, Need, Service, Trial};
 
-/// How many cases run at once by default. They mostly wait for leases to end, and each uses other names.
-const AT_ONCE: usize = 16;
+/// Cases can run concurrently because they use different lock names, and mostly wait for leases to expire.
+const DEFAULT_PARALLELISM: usize = 16;
 
-/// How often a case is tried on a machine that is too slow for its times, with doubled times each time.
-const TRIES: usize = 4;
+/// How often a case is attempted on a machine that is too slow. Each retry doubles the TTLs and timeouts.
+const MAX_ATTEMPTS: usize = 4;
 
 /// The cases that delete a watermark or read a queue. This is not a [`Need`], because the needs of a released case
 /// never change.
@@ -58,16 +58,16 @@ pub struct Suite {
     is_degraded: bool,
     is_strict: bool,
     pub(crate) version: u32,
-    pub(crate) at_once: usize,
-    pace: Pace,
+    pub(crate) parallelism: usize,
+    time_scale: TimeScale,
     paused_time: bool,
-    /// Held for writing by a case that restarts the service, which all others would notice.
-    service_stays: RwLock<()>,
+    /// Held for writing by a case that restarts the service, since that would disturb all other cases.
+    restart_lock: RwLock<()>,
 }
 
 type Start = Box<dyn Fn() -> Result<Service, String> + Send + Sync>;
 
-/// Opens a backend instance in another process, by the service's address.
+/// Opens a backend instance in a child process, given the service's address.
 pub(crate) type Connect = Box<dyn Fn(&str) -> Instance + Send + Sync>;
 
 impl Suite {
@@ -84,7 +84,7 @@ impl Suite {
         let service = Ok(Arc::new(service.into()));
         let start =
             Box::new(|| Err("paused time requires a new service for each case: use Suite::starting".to_owned()));
-        Self { started: OnceLock::from(service), ..Self::over(name.into(), start) }
+        Self { started: OnceLock::from(service), ..Self::with_defaults(name.into(), start) }
     }
 
     /// Creates a suite for a backend whose service must be started first, or may be unavailable.
@@ -99,10 +99,10 @@ impl Suite {
         name: impl Into<String>,
         start: impl Fn() -> Result<S, E> + Send + Sync + 'static,
     ) -> Self {
-        Self::over(name.into(), Box::new(move || start().map(Into::into).map_err(|error| error.to_string())))
+        Self::with_defaults(name.into(), Box::new(move || start().map(Into::into).map_err(|error| error.to_string())))
     }
 
-    fn over(name: String, start: Start) -> Self {
+    fn with_defaults(name: String, start: Start) -> Self {
         Self {
             name,
             start,
@@ -113,10 +113,10 @@ impl Suite {
             is_degraded: false,
             is_strict: false,
             version: 1,
-            at_once: AT_ONCE,
-            pace: Pace::from_environment(),
+            parallelism: DEFAULT_PARALLELISM,
+            time_scale: TimeScale::from_environment(),
             paused_time: false,
-            service_stays: RwLock::new(()),
+            restart_lock: RwLock::new(()),
         }
     }
 
@@ -193,7 +193,7 @@ impl Suite {
     /// Panics if `scale` is not a finite number greater than zero.
     #[must_use]
     pub fn with_time_scale(mut self, scale: f64) -> Self {
-        self.pace = self.pace.scaled(scale);
+        self.time_scale = self.time_scale.scaled(scale);
         self
     }
 
@@ -201,8 +201,8 @@ impl Suite {
     ///
     /// The default is 16, because cases spend most of their time waiting for leases to expire.
     #[must_use]
-    pub fn with_parallelism(mut self, at_once: usize) -> Self {
-        self.at_once = at_once;
+    pub fn with_parallelism(mut self, parallelism: usize) -> Self {
+        self.parallelism = parallelism;
         self
     }
 
@@ -243,42 +243,42 @@ impl Suite {
 
     /// Runs a case, and passes the failure of each attempt that is retried to `on_retry`.
     fn run_case(&self, case: &Case, mut on_retry: impl FnMut(Failure)) -> Outcome {
-        if let Some(wrong) = self.misfit() {
-            return Outcome::Failed(Failure::new(Evidence::Answer, wrong));
+        if let Some(problem) = self.configuration_error() {
+            return Outcome::Failed(Failure::new(Evidence::Answer, problem));
         }
-        match self.skips(case) {
+        match self.skip_reason(case) {
             Err(reason) => return Outcome::Unavailable(reason),
             Ok(Some(reason)) => return Outcome::Skipped(reason),
             Ok(None) => {}
         }
-        // In paused time each case has a service of its own.
+        // With paused time, each case has its own service.
         let restarts = case.needs.contains(&Need::Restart) && !self.paused_time;
-        let _alone = restarts.then(|| self.service_stays.write().unwrap_or_else(PoisonError::into_inner));
-        let _with_others = (!restarts).then(|| self.service_stays.read().unwrap_or_else(PoisonError::into_inner));
-        let mut pace = self.pace;
-        let mut tries = 1;
+        let _exclusive = restarts.then(|| self.restart_lock.write().unwrap_or_else(PoisonError::into_inner));
+        let _shared = (!restarts).then(|| self.restart_lock.read().unwrap_or_else(PoisonError::into_inner));
+        let mut time_scale = self.time_scale;
+        let mut attempts = 1;
         loop {
-            match self.attempt(case, pace) {
+            match self.attempt(case, time_scale) {
                 Ok(()) => return Outcome::Passed,
                 Err(AttemptFailure { mut failure, is_retryable: true }) if self.is_strict => {
                     failure.message += " (not retried in strict mode)";
                     return Outcome::Failed(failure);
                 }
-                Err(AttemptFailure { failure, is_retryable: true }) if tries < TRIES => {
+                Err(AttemptFailure { failure, is_retryable: true }) if attempts < MAX_ATTEMPTS => {
                     on_retry(failure);
-                    (tries, pace) = (tries + 1, pace.slower());
+                    (attempts, time_scale) = (attempts + 1, time_scale.doubled());
                 }
-                Err(raised) => return Outcome::Failed(raised.failure),
+                Err(failed) => return Outcome::Failed(failed.failure),
             }
         }
     }
 
-    /// Why it skips the case, if it does.
+    /// Returns the reason to skip the case, if there is one.
     ///
     /// # Errors
     ///
-    /// Why the service could not be started.
-    pub(crate) fn skips(&self, case: &Case) -> Result<Option<String>, String> {
+    /// Returns the reason if the service could not be started.
+    pub(crate) fn skip_reason(&self, case: &Case) -> Result<Option<String>, String> {
         if self.version < case.since {
             let newer = format!("needs suite version {}, but this run uses version {}", case.since, self.version);
             return Ok(Some(newer));
@@ -286,7 +286,7 @@ impl Suite {
         if self.is_degraded && CASES_FOR_ALL_SERVERS.contains(&case.name().as_str()) {
             return Ok(Some("needs all servers to be up".to_owned()));
         }
-        self.offers(|offer| case.skip_reason(offer))
+        self.with_environment(|environment| case.skip_reason(environment))
     }
 
     /// Returns the backend's capabilities, starting the service if necessary.
@@ -295,19 +295,19 @@ impl Suite {
     ///
     /// Returns the reason if the service could not be started.
     pub fn capabilities(&self) -> Result<Capabilities, String> {
-        self.offers(|offer| offer.capabilities.clone())
+        self.with_environment(|environment| environment.capabilities.clone())
     }
 
-    /// Asks what the backend and its service offer.
+    /// Calls `read` with what the backend, the service and this suite provide to cases.
     ///
     /// # Errors
     ///
-    /// Why the service could not be started.
-    pub(crate) fn offers<T>(&self, ask: impl FnOnce(&Environment<'_>) -> T) -> Result<T, String> {
+    /// Returns the reason if the service could not be started.
+    pub(crate) fn with_environment<T>(&self, read: impl FnOnce(&Environment<'_>) -> T) -> Result<T, String> {
         let service = self.service()?;
         let capabilities = (service.open)(Duration::ZERO).capabilities();
         let has_processes = self.connect.is_some() && service.address.is_some() && !self.paused_time;
-        Ok(ask(&Environment {
+        Ok(read(&Environment {
             capabilities: &capabilities,
             service: &service,
             has_processes,
@@ -316,17 +316,16 @@ impl Suite {
         }))
     }
 
-    /// What is wrong in the set-up.
-    fn misfit(&self) -> Option<String> {
+    fn configuration_error(&self) -> Option<String> {
         let has_address = self.service().ok()?.address.is_some();
-        let wrong = match (self.connect.is_some(), has_address) {
+        let problem = match (self.connect.is_some(), has_address) {
             (true, false) => {
                 "Suite::with_processes needs Service::with_address, so that child processes can find the service"
             }
             (false, true) => "Service::with_address needs Suite::with_processes, which is the only user of the address",
             _ => return None,
         };
-        Some(format!("invalid suite configuration for {}: {wrong}", self.name))
+        Some(format!("invalid suite configuration for {}: {problem}", self.name))
     }
 
     fn service(&self) -> Result<Arc<Service>, String> {
@@ -334,20 +333,20 @@ impl Suite {
         started.clone().map_err(|reason| format!("{} is not available: {reason}", self.name))
     }
 
-    /// Runs the case once, on a runtime of its own.
-    fn attempt(&self, case: &Case, pace: Pace) -> Result<(), AttemptFailure> {
+    /// Runs the case once, on a new runtime.
+    fn attempt(&self, case: &Case, time_scale: TimeScale) -> Result<(), AttemptFailure> {
         let runtime = self.runtime();
         let trial = {
-            let _within = runtime.enter();
+            let _entered = runtime.enter();
             // Paused time belongs to one runtime, and so must the locks that depend on it.
             let service = if self.paused_time { (self.start)().map(Arc::new) } else { self.service() };
             let service = service.map_err(|reason| Failure::new(Evidence::Panic, reason))?;
-            Trial::new(service, pace, self.paused_time, self.version)
+            Trial::new(service, time_scale, self.paused_time, self.version)
         };
-        let limit = pace.limit(trial.capabilities());
+        let limit = time_scale.case_timeout(trial.capabilities());
         let run =
             catch_unwind(AssertUnwindSafe(|| runtime.block_on(async { timeout(limit, (case.body)(&trial)).await })));
-        let ended = match run {
+        let result = match run {
             Ok(Ok(())) => Ok(()),
             Ok(Err(_)) => {
                 let message = format!("the case timed out after {limit:?}");
@@ -357,9 +356,9 @@ impl Suite {
         };
         runtime.block_on(trial.end());
         runtime.shutdown_background();
-        ended.map_err(|raised| {
-            let failure = Failure { story: trial.story().lines(), ..raised.failure };
-            AttemptFailure { failure, ..raised }
+        result.map_err(|failed| {
+            let failure = Failure { story: trial.call_log().lines(), ..failed.failure };
+            AttemptFailure { failure, ..failed }
         })
     }
 
@@ -374,6 +373,6 @@ impl Suite {
 
 impl fmt::Debug for Suite {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Suite").field("name", &self.name).field("pace", &self.pace).finish_non_exhaustive()
+        f.debug_struct("Suite").field("name", &self.name).field("time_scale", &self.time_scale).finish_non_exhaustive()
     }
 }

@@ -1,3 +1,4 @@
+//! The requirements of a case, and whether a run meets them.
 use std::fmt;
 
 use lock_core::{Capabilities, Notice, Order, TtlChange};
@@ -41,7 +42,7 @@ pub enum Need {
     Watermarks,
 }
 
-/// What a suite has to offer to its cases.
+/// What the backend, the service and the suite's configuration provide to cases.
 #[derive(Clone, Debug)]
 pub(crate) struct Environment<'a> {
     pub(crate) capabilities: &'a Capabilities,
@@ -68,8 +69,8 @@ impl Need {
         )
     }
 
-    pub(crate) fn is_met_by(self, offer: &Environment<'_>) -> bool {
-        let Environment { capabilities, service, .. } = offer;
+    pub(crate) fn is_met_by(self, environment: &Environment<'_>) -> bool {
+        let Environment { capabilities, service, .. } = environment;
         match self {
             Self::Fifo => capabilities.order == Order::Fifo,
             Self::ForceRelease => capabilities.can_force_release,
@@ -80,10 +81,10 @@ impl Need {
             Self::Evict => service.evict.is_some(),
             Self::Look => service.look.is_some(),
             Self::Link => service.link.is_some(),
-            Self::OwnService => !offer.is_in_use,
-            Self::Processes => offer.has_processes,
+            Self::OwnService => !environment.is_in_use,
+            Self::Processes => environment.has_processes,
             Self::Restart => service.restart.is_some(),
-            Self::RealTime => !offer.has_paused_time,
+            Self::RealTime => !environment.has_paused_time,
             Self::Shared => capabilities.can_share,
             Self::Watermarks => capabilities.has_watermarks,
         }

@@ -15,8 +15,8 @@ use crate::suite::results::{Results, in_ci};
 use crate::suite::{former_names, json, junit, summary};
 use crate::{Case, Suite};
 
-/// The name of the case that compares the skips with the pins.
-const PINS: &str = "suite::the_skipped_cases_are_the_expected_ones";
+/// The name of the test that compares the actual skips with the expected ones.
+const EXPECTED_SKIPS_TEST: &str = "suite::the_skipped_cases_are_the_expected_ones";
 
 impl Suite {
     /// Runs the suite as a test binary and returns the exit code for `main`.
@@ -89,7 +89,7 @@ fn run(suites: impl IntoIterator<Item = Suite>, arguments: impl IntoIterator<Ite
     for filter in arguments.filter.iter_mut().chain(&mut arguments.skip) {
         *filter = former_names::updated(filter);
     }
-    arguments.test_threads.get_or_insert(runs.iter().map(|run| run.0.at_once).sum());
+    arguments.test_threads.get_or_insert(runs.iter().map(|run| run.0.parallelism).sum());
     let prefix = |suite: &Suite| if runs.len() == 1 { String::new() } else { format!("{}::", suite.name) };
     let tests = Vec::from_iter(runs.iter().flat_map(|run| tests(run, &prefix(&run.0), &arguments)));
     let matches_nothing = tests.iter().all(|test| arguments.is_filtered_out(test));
@@ -111,9 +111,9 @@ fn run(suites: impl IntoIterator<Item = Suite>, arguments: impl IntoIterator<Ite
 /// Returns a suite's tests, with `prefix` before their names.
 fn tests(run: &Arc<(Suite, Results)>, prefix: &str, arguments: &Arguments) -> Vec<libtest_mimic::Trial> {
     let test = |case: &'static Case| {
-        // A runner that starts a process for each case (cargo nextest) asks in advance what to ignore. In a normal run
-        // the reason can be printed instead.
-        let is_ignored = (arguments.list || arguments.ignored) && matches!(run.0.skips(case), Ok(Some(_)));
+        // A runner that starts a process for each case (cargo nextest) lists the ignored tests in advance. In a normal
+        // run, the reason can be printed instead.
+        let is_ignored = (arguments.list || arguments.ignored) && matches!(run.0.skip_reason(case), Ok(Some(_)));
         let name = format!("{prefix}{}", case.name());
         let run = Arc::clone(run);
         let test = libtest_mimic::Trial::ignorable_test(name.clone(), move || {
@@ -131,8 +131,8 @@ fn tests(run: &Arc<(Suite, Results)>, prefix: &str, arguments: &Arguments) -> Ve
     let mut tests = Vec::from_iter(cases::all().map(test));
     if !run.0.is_in_use {
         let run = Arc::clone(run);
-        let check = move || completion(run.1.record(PINS, 0, |_| run.0.check_skips()), in_ci());
-        tests.push(libtest_mimic::Trial::ignorable_test(format!("{prefix}{PINS}"), check));
+        let check = move || completion(run.1.record(EXPECTED_SKIPS_TEST, 0, |_| run.0.check_skips()), in_ci());
+        tests.push(libtest_mimic::Trial::ignorable_test(format!("{prefix}{EXPECTED_SKIPS_TEST}"), check));
     }
     tests
 }

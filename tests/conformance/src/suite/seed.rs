@@ -1,3 +1,4 @@
+//! The seed that makes a randomized case repeatable.
 use std::fmt;
 use std::io::Write;
 
@@ -8,16 +9,15 @@ use serde::{Deserialize, Serialize};
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub(crate) struct Seed(u64);
 
-/// The variable that sets it.
+/// The environment variable that sets the seed.
 const VARIABLE: &str = "LOCK_CONFORMANCE_SEED";
 
 impl Seed {
-    /// The seed from the environment, or a new one. It is printed at once, since a run that is killed can't do so
-    /// later.
+    /// Returns the seed from the environment, or a random one. Prints it immediately, since the run may be killed.
     ///
     /// # Panics
     ///
-    /// When the variable is not a whole number.
+    /// Panics if the variable is not an unsigned integer.
     pub(crate) fn from_environment(case: &str) -> Self {
         let seed = match std::env::var(VARIABLE) {
             Ok(text) => Self(
@@ -25,7 +25,7 @@ impl Seed {
             ),
             Err(_) => Self(fastrand::u64(..)),
         };
-        // In one piece, since other threads print too. It is no problem if standard error is closed.
+        // In one write, since other threads print too. Standard error may be closed.
         let _ = std::io::stderr().write_all(format!("{case}: {seed}\n").as_bytes());
         seed
     }
@@ -37,7 +37,7 @@ impl Seed {
         SeededThread { previous }
     }
 
-    /// The random numbers of one of many tasks, independent of what the others do.
+    /// Returns the generator for the task `number`, which is independent of the other tasks.
     pub(crate) fn rng(self, number: usize) -> Rng {
         Rng::with_seed(self.0.wrapping_add(number as u64))
     }
@@ -54,7 +54,7 @@ impl Drop for SeededThread {
     }
 }
 
-/// The setting that repeats the run.
+/// Formats the seed as the environment setting that repeats the run.
 impl fmt::Display for Seed {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{VARIABLE}={}", self.0)

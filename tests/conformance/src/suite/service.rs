@@ -1,3 +1,4 @@
+//! The service under test, and the hooks with which cases inspect it and inject faults.
 use std::fmt;
 use std::pin::Pin;
 use std::sync::Arc;
@@ -31,7 +32,7 @@ use crate::trial::instance::Instance;
 /// # }
 /// ```
 pub struct Service {
-    /// On a machine whose clocks are ahead by this much.
+    /// Opens a backend instance whose clocks are ahead by the given offset.
     pub(crate) open: Box<dyn Fn(Duration) -> Instance + Send + Sync>,
     pub(crate) evict: Option<Hook<LockName, ()>>,
     pub(crate) look: Option<Hook<LockName, Vec<Entry>>>,
@@ -40,12 +41,12 @@ pub struct Service {
     pub(crate) address: Option<String>,
 }
 
-/// Something that can be done to a service, from within the case's runtime.
-pub(crate) type Hook<Q, A> = Box<dyn Fn(Q) -> Pin<Box<dyn Future<Output = A> + Send>> + Send + Sync>;
+/// An operation on the service. It runs on the case's runtime.
+pub(crate) type Hook<In, Out> = Box<dyn Fn(In) -> Pin<Box<dyn Future<Output = Out> + Send>> + Send + Sync>;
 
 type OpenOverLink = Box<dyn Fn(Duration) -> (Instance, Link) + Send + Sync>;
 
-/// The network between one backend instance and its service, which a case can hurt.
+/// The network between one backend instance and its service, into which a case can inject faults.
 #[derive(Clone)]
 pub(crate) struct Link(Arc<dyn Fn(Network) + Send + Sync>);
 
@@ -86,7 +87,7 @@ impl Service {
     /// `open` creates a new backend instance on each call, as a separate client would. All instances must share the
     /// same locks.
     pub fn new<B: Backend>(open: impl Fn() -> B + Send + Sync + 'static) -> Self {
-        let open = Box::new(move |ahead| Instance::new(Clock::ahead_by(ahead, &open), ahead));
+        let open = Box::new(move |clock_offset| Instance::new(Clock::ahead_by(clock_offset, &open), clock_offset));
         Self { open, evict: None, look: None, link: None, restart: None, address: None }
     }
 
@@ -126,9 +127,9 @@ impl Service {
         B: Backend,
         L: Fn(Network) + Send + Sync + 'static,
     {
-        self.link = Some(Box::new(move |ahead| {
-            let (backend, set) = Clock::ahead_by(ahead, &open);
-            (Instance::new(backend, ahead), Link(Arc::new(set)))
+        self.link = Some(Box::new(move |clock_offset| {
+            let (backend, set) = Clock::ahead_by(clock_offset, &open);
+            (Instance::new(backend, clock_offset), Link(Arc::new(set)))
         }));
         self
     }
@@ -165,7 +166,7 @@ where
 }
 
 impl Link {
-    /// Makes the network this from now on.
+    /// Changes the state of the network.
     pub(crate) fn set(&self, network: Network) {
         (self.0)(network);
     }

@@ -18,7 +18,7 @@ pub(super) fn render(suite: &Suite, results: &Results) -> Vec<String> {
     let (newer, cases): (Vec<_>, Vec<_>) = cases.iter().partition(|case| case.since > suite.version);
     let mut lines = skips(&cases);
     lines.extend(retries(&cases));
-    lines.extend(left_out(&newer, suite.version));
+    lines.extend(newer_cases(&newer, suite.version));
     lines
 }
 
@@ -51,7 +51,7 @@ fn retries(cases: &[&CaseResult]) -> Vec<String> {
     std::iter::once(heading).chain(rows).collect()
 }
 
-fn left_out(newer: &[&CaseResult], version: u32) -> Option<String> {
+fn newer_cases(newer: &[&CaseResult], version: u32) -> Option<String> {
     let groups = BTreeSet::from_iter(newer.iter().filter_map(|case| case.name.split("::").next()));
     (!newer.is_empty()).then(|| {
         format!(

@@ -1,3 +1,4 @@
+//! Tests how the suite skips, retries and fails cases.
 use std::time::Duration;
 
 use lock_core::MemoryBackend;
@@ -11,7 +12,7 @@ fn memory() -> Suite {
 }
 
 fn case(needs: &'static [Need], body: crate::suite::case::Body) -> Case {
-    Case { group: "test", sentence: "a_case", since: 1, needs, body }
+    Case { group: "test", function: "a_case", since: 1, needs, body }
 }
 
 pub(super) fn message(outcome: Outcome) -> String {
@@ -22,7 +23,7 @@ pub(super) fn message(outcome: Outcome) -> String {
 }
 
 #[test]
-fn a_case_of_a_later_version_is_skipped_until_it_is_asked_for() {
+fn a_case_of_a_later_version_is_skipped_unless_that_version_is_selected() {
     let newer = Case { since: 2, ..case(&[], |_| Box::pin(async {})) };
     match memory().outcome(&newer) {
         Outcome::Skipped(reason) => assert_eq!(reason, "needs suite version 2, but this run uses version 1"),
@@ -35,7 +36,7 @@ fn a_case_of_a_later_version_is_skipped_until_it_is_asked_for() {
 fn a_degraded_service_skips_only_the_cases_that_need_all_servers() {
     let healthy = memory().with_version(Suite::VERSION);
     let degraded = memory().with_version(Suite::VERSION).with_degraded_service();
-    let affected = crate::cases().filter(|case| degraded.skips(case) != healthy.skips(case));
+    let affected = crate::cases().filter(|case| degraded.skip_reason(case) != healthy.skip_reason(case));
     let mut names: Vec<_> = affected.map(Case::name).collect();
     names.sort();
     assert_eq!(names, super::CASES_FOR_ALL_SERVERS);
@@ -53,19 +54,19 @@ fn a_case_that_needs_a_hook_is_skipped_without_it() {
 }
 
 #[test]
-fn half_of_what_other_processes_need_is_an_error_and_no_skip() {
+fn an_incomplete_configuration_for_processes_fails_instead_of_skipping() {
     let any = case(&[Need::Processes], |_| Box::pin(async {}));
     let without_address = memory().with_processes(|_| MemoryBackend::new());
-    let wrong = message(without_address.outcome(&any));
-    assert!(wrong.contains("Suite::with_processes needs Service::with_address"), "{wrong}");
+    let error = message(without_address.outcome(&any));
+    assert!(error.contains("Suite::with_processes needs Service::with_address"), "{error}");
     let without_processes = Suite::new("memory", Service::new(MemoryBackend::new).with_address("here"));
-    let wrong = message(without_processes.outcome(&any));
-    assert!(wrong.contains("Service::with_address needs Suite::with_processes"), "{wrong}");
+    let error = message(without_processes.outcome(&any));
+    assert!(error.contains("Service::with_address needs Suite::with_processes"), "{error}");
     assert!(matches!(memory().outcome(&any), Outcome::Skipped(_)));
 }
 
 #[test]
-fn paused_time_passes_by_itself() {
+fn paused_time_advances_automatically() {
     let suite = Suite::starting("memory", || Ok::<_, String>(MemoryBackend::new)).with_paused_time();
     let long = case(&[], |t| {
         Box::pin(async {
@@ -80,7 +81,7 @@ fn paused_time_passes_by_itself() {
 }
 
 #[test]
-fn a_case_that_found_the_machine_too_slow_is_repeated_with_longer_times() {
+fn a_case_that_finds_the_machine_too_slow_is_retried_with_longer_ttls() {
     let slow = case(&[], |t| {
         Box::pin(async {
             if t.ttl() < Duration::from_secs(1) {
@@ -89,10 +90,10 @@ fn a_case_that_found_the_machine_too_slow_is_repeated_with_longer_times() {
         })
     });
     assert!(matches!(memory().outcome(&slow), Outcome::Passed));
-    let wrong = message(memory().with_strict_mode().outcome(&slow));
-    assert!(wrong.contains("something came too late") && wrong.contains("strict mode"), "{wrong}");
-    let wrong = message(memory().outcome(&case(&[], |_| Box::pin(async { too_slow("nothing is quick enough") }))));
-    assert!(wrong.contains("nothing is quick enough"), "{wrong}");
+    let error = message(memory().with_strict_mode().outcome(&slow));
+    assert!(error.contains("something came too late") && error.contains("strict mode"), "{error}");
+    let error = message(memory().outcome(&case(&[], |_| Box::pin(async { too_slow("nothing is quick enough") }))));
+    assert!(error.contains("nothing is quick enough"), "{error}");
 }
 
 #[test]
@@ -118,15 +119,15 @@ fn a_claim_that_outlives_its_ttl_is_retried_only_after_a_call_that_may_have_been
     /// A copy of the request arrives after the response to a call that took `millis`.
     async fn renewed_late(t: &Trial, millis: u64, is_waiter: bool) {
         let mut holder = t.contender();
-        let mut silent = t.contender().with_ttl(t.ttl()).queueing();
+        let mut idle = t.contender().with_ttl(t.ttl()).queueing();
         if is_waiter {
             holder.acquires().await;
         }
-        silent.tries_to_acquire().await;
-        silent.tells(t.clock().now(), "try_acquire", &(), Duration::from_millis(millis));
-        tokio::join!(silent.waits_for_expiry(), async {
+        idle.tries_to_acquire().await;
+        idle.log_call(t.clock().now(), "try_acquire", &(), Duration::from_millis(millis));
+        tokio::join!(idle.waits_for_expiry(), async {
             tokio::time::sleep(t.ttl() / 2).await;
-            silent.claim().try_acquire_on(&silent.backend()).await.unwrap();
+            idle.claim().try_acquire_on(&idle.backend()).await.unwrap();
         });
         crate::suite::failure::bail!("not expired");
     }

@@ -1,82 +1,82 @@
+//! Derives the TTLs and timeouts of a run from the backend's capabilities and the time scale.
 use std::time::Duration;
 
 use lock_core::Capabilities;
 
-/// How long the waits of a run are: everything is measured in the shortest ttl that the backend allows.
+/// The factor for all TTLs and timeouts of a run. They are based on the shortest TTL that the backend allows.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Pace {
-    /// 1 is for a machine of one's own.
+pub(crate) struct TimeScale {
+    /// 1 suits an otherwise idle machine.
     pub(crate) scale: f64,
 }
 
-/// The variable that makes every wait longer.
+/// The environment variable that sets the scale.
 const VARIABLE: &str = "LOCK_CONFORMANCE_TIME_SCALE";
 
-/// The shortest ttl of any case. Below it a busy machine's hiccups are longer than the lease.
-const SHORTEST: Duration = Duration::from_millis(300);
+/// The shortest TTL of any case. A busy machine's scheduling delays can exceed a shorter lease.
+const SHORT_TTL: Duration = Duration::from_millis(300);
 
-/// A third of it, in which the core extends, is much longer than a busy machine's hiccups.
-const STEADY: Duration = Duration::from_millis(1500);
+/// lock-core extends a lease within a third of its TTL, which here far exceeds a busy machine's scheduling delays.
+const STEADY_TTL: Duration = Duration::from_millis(1500);
 
-/// A ttl that nobody waits out must outlive a case on any machine.
-const LONG: Duration = Duration::from_secs(120);
+/// Outlasts a case on any machine.
+const LONG_TTL: Duration = Duration::from_secs(120);
 
-impl Pace {
-    /// By `LOCK_CONFORMANCE_TIME_SCALE`, or 1.
+impl TimeScale {
+    /// Reads `LOCK_CONFORMANCE_TIME_SCALE`. The default is 1.
     ///
     /// # Panics
     ///
-    /// When the variable is not a number above zero.
+    /// Panics if the variable is not a positive number.
     pub(crate) fn from_environment() -> Self {
         match std::env::var(VARIABLE) {
             Ok(text) => {
-                let scale = text.parse().ok().and_then(|by| Self { scale: 1.0 }.try_scaled(by));
+                let scale = text.parse().ok().and_then(|factor| Self { scale: 1.0 }.try_scaled(factor));
                 scale.unwrap_or_else(|| panic!("invalid {VARIABLE} {text:?}: expected a positive number, such as 2.5"))
             }
             Err(_) => Self { scale: 1.0 },
         }
     }
 
-    pub(crate) fn scaled(self, by: f64) -> Self {
-        self.try_scaled(by).unwrap_or_else(|| panic!("invalid time scale {by}: expected a positive number"))
+    pub(crate) fn scaled(self, factor: f64) -> Self {
+        self.try_scaled(factor).unwrap_or_else(|| panic!("invalid time scale {factor}: expected a positive number"))
     }
 
-    fn try_scaled(self, by: f64) -> Option<Self> {
-        (by.is_finite() && by > 0.0).then_some(Self { scale: self.scale * by })
+    fn try_scaled(self, factor: f64) -> Option<Self> {
+        (factor.is_finite() && factor > 0.0).then_some(Self { scale: self.scale * factor })
     }
 
     pub(crate) fn short_ttl(self, capabilities: &Capabilities) -> Duration {
-        whole(capabilities.ttl_min.max(SHORTEST).mul_f64(self.scale), capabilities)
+        round_ttl(capabilities.ttl_min.max(SHORT_TTL).mul_f64(self.scale), capabilities)
     }
 
     pub(crate) fn steady_ttl(self, capabilities: &Capabilities) -> Duration {
-        whole(capabilities.ttl_min.max(STEADY).mul_f64(self.scale), capabilities)
+        round_ttl(capabilities.ttl_min.max(STEADY_TTL).mul_f64(self.scale), capabilities)
     }
 
     pub(crate) fn long_ttl(self, capabilities: &Capabilities) -> Duration {
-        LONG.mul_f64(self.scale).clamp(capabilities.ttl_min, capabilities.ttl_max)
+        LONG_TTL.mul_f64(self.scale).clamp(capabilities.ttl_min, capabilities.ttl_max)
     }
 
     pub(crate) fn wait_limit(self, capabilities: &Capabilities) -> Duration {
-        let least = Duration::from_secs(15).mul_f64(self.scale.max(1.0));
+        let minimum = Duration::from_secs(15).mul_f64(self.scale.max(1.0));
         let ttl = self.short_ttl(capabilities);
-        (ttl * 10).max(least) + capabilities.longest_life(ttl).saturating_sub(ttl)
+        (ttl * 10).max(minimum) + capabilities.longest_life(ttl).saturating_sub(ttl)
     }
 
-    /// How long a whole case may take.
-    pub(crate) fn limit(self, capabilities: &Capabilities) -> Duration {
+    pub(crate) fn case_timeout(self, capabilities: &Capabilities) -> Duration {
         self.wait_limit(capabilities) * 8
     }
 
-    /// For another try on a machine that was too slow.
-    pub(crate) fn slower(self) -> Self {
+    /// Returns the scale for a retry on a machine that was too slow.
+    pub(crate) fn doubled(self) -> Self {
         self.scaled(2.0)
     }
 }
 
-/// A ttl that this backend takes, and that a service which counts in whole seconds does not round up: what it grants to a
-/// queue place, or in an answer that gets lost, nobody is told.
-fn whole(ttl: Duration, capabilities: &Capabilities) -> Duration {
+/// Returns a TTL that the backend accepts, and that a service with whole-second TTLs does not round up. The client
+/// would not learn the rounded TTL of a queue position, or of a grant whose response is lost.
+fn round_ttl(ttl: Duration, capabilities: &Capabilities) -> Duration {
     let counts_seconds = capabilities.ttl_min >= Duration::from_secs(1);
     let ttl = if counts_seconds { Duration::from_secs(ttl.as_secs_f64().ceil() as u64) } else { ttl };
     ttl.clamp(capabilities.ttl_min, capabilities.ttl_max)

@@ -1,39 +1,40 @@
+//! The log of a case's calls.
 use std::fmt;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use lock_core::{BootTime, Clock};
 
-/// Every call that a case made, with its answer: what a failure shows beside its own line.
+/// Every call that a case made, with its response. A failure report includes it.
 #[derive(Clone, Debug)]
-pub(crate) struct Story {
-    begin: BootTime,
+pub(crate) struct CallLog {
+    start: BootTime,
     lines: Arc<Mutex<Vec<String>>>,
 }
 
-/// A case that asks in a loop must not drown the rest.
-const LONGEST: usize = 200;
+/// Keeps a case that retries in a loop from flooding the report.
+const MAX_LINES: usize = 200;
 
-impl Story {
-    pub(crate) fn beginning_now(clock: &Clock) -> Self {
-        Self { begin: clock.now(), lines: Arc::default() }
+impl CallLog {
+    pub(crate) fn new(clock: &Clock) -> Self {
+        Self { start: clock.now(), lines: Arc::default() }
     }
 
     /// Returns when the attempt started.
-    pub(crate) fn begin(&self) -> BootTime {
-        self.begin
+    pub(crate) fn start(&self) -> BootTime {
+        self.start
     }
 
     /// Adds one call.
-    pub(crate) fn tell(&self, sent: BootTime, who: &str, call: &str, answer: &dyn fmt::Debug, took: Duration) {
-        let at = sent.since(self.begin).as_secs_f64();
-        let line = format!("{at:8.3} s  {who}: {call} -> {answer:?}, after {took:.1?}");
+    pub(crate) fn record(&self, sent: BootTime, label: &str, call: &str, response: &dyn fmt::Debug, elapsed: Duration) {
+        let at = sent.since(self.start).as_secs_f64();
+        let line = format!("{at:8.3} s  {label}: {call} -> {response:?}, after {elapsed:.1?}");
         self.lines.lock().unwrap_or_else(PoisonError::into_inner).push(line);
     }
 
-    /// The calls up to now; of very many, the last ones.
+    /// Returns the most recent calls.
     pub(crate) fn lines(&self) -> Vec<String> {
         let lines = self.lines.lock().unwrap_or_else(PoisonError::into_inner);
-        lines[lines.len().saturating_sub(LONGEST)..].to_vec()
+        lines[lines.len().saturating_sub(MAX_LINES)..].to_vec()
     }
 }

@@ -1,20 +1,20 @@
+//! Cancels a call at a chosen await point.
 use std::future::poll_fn;
 use std::pin::pin;
 use std::task::Poll;
 
-/// Polls `call` up to `polls` times, whenever it is woken, and then drops it: what a caller does that gives up at some await
-/// point. The output if it ended by then.
+/// Polls `call` each time it is woken, up to `polls` times, and then drops it. Returns its output if it completed.
 pub(crate) async fn cancel_after_polls<T>(polls: usize, call: impl Future<Output = T>) -> Option<T> {
     let mut call = pin!(call);
-    let mut left = polls;
+    let mut remaining = polls;
     poll_fn(|context| {
-        if left == 0 {
+        if remaining == 0 {
             return Poll::Ready(None);
         }
-        left -= 1;
+        remaining -= 1;
         match call.as_mut().poll(context) {
             Poll::Ready(output) => Poll::Ready(Some(output)),
-            Poll::Pending if left == 0 => Poll::Ready(None),
+            Poll::Pending if remaining == 0 => Poll::Ready(None),
             Poll::Pending => Poll::Pending,
         }
     })

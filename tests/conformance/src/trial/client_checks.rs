@@ -1,3 +1,4 @@
+//! Checked calls for the cases that use a `LockClient`. Each fails the case unless it gets the expected result.
 use std::fmt::Debug;
 use std::panic::Location;
 use std::pin::pin;
@@ -10,23 +11,21 @@ use tokio::time::Instant;
 
 use crate::suite::failure::{CallSite, Evidence, bail, fail, fail_with_error, is_expiry, too_slow};
 
-/// An answer that takes longer is late: a tenth of the time that a client gives a call by default.
-pub(crate) const OVERDUE: Duration = Duration::from_millis(500);
+/// A response that takes longer counts as slow. This is a tenth of a client's default operation timeout.
+pub(crate) const SLOW_RESPONSE: Duration = Duration::from_millis(500);
 
-/// The verbs of cases on the client, as [`Contender`](crate::Contender) has those of cases on the trait: each makes one call
-/// and fails the case unless it ends as the verb says.
+/// Checked calls on a lock, like those that [`Contender`](crate::Contender) makes on a backend.
 pub(crate) trait LockChecks {
-    /// Gets the lock, within the time that the lock is set to wait.
+    /// Acquires the lock within its wait timeout.
     fn acquires(&self) -> impl Future<Output = LockGuard> + Send;
 
-    /// Gets the lock, within the time that the lock is set to wait, and gives it back.
+    /// Acquires the lock within its wait timeout, and releases it.
     fn acquires_and_releases(&self) -> impl Future<Output = ()> + Send;
 
-    /// Tries, and is told that somebody else has the lock.
+    /// Calls `try_acquire`, and expects a refusal.
     fn is_refused(&self) -> impl Future<Output = ()> + Send;
 
-    /// Waits for this long, and is told that the time is over. A service that gave no answer in that time proves
-    /// nothing.
+    /// Waits for the lock for `wait`, and expects a timeout. An unresponsive service causes a retry of the case.
     fn times_out_after(&self, wait: Duration) -> impl Future<Output = ()> + Send;
 }
 
@@ -48,7 +47,7 @@ impl LockChecks for Lock {
         async move {
             match self.try_acquire().await {
                 Ok(None) => {}
-                other => wrong(at, "None from try_acquire", &other),
+                other => fail_unexpected(at, "None from try_acquire", &other),
             }
         }
     }
@@ -60,30 +59,30 @@ impl LockChecks for Lock {
         async move {
             match lock.acquire().await {
                 Err(error) if error.kind() == ErrorKind::Timeout => {}
-                other => wrong(at, "a timeout from acquire", &other),
+                other => fail_unexpected(at, "a timeout from acquire", &other),
             }
         }
     }
 }
 
-/// The verbs of a guard.
+/// Checked calls on a guard.
 pub(crate) trait GuardChecks {
-    /// Looks, and holds the lock. A lease that ran out proves nothing, unless it does so with any ttl.
+    /// Checks that the lock is held. If the lease has expired, the case is retried with a longer TTL.
     fn still_holds(&self);
 
-    /// Holds the lock still, and a try of somebody else is refused.
+    /// Checks that the lock is still held, and that `rival` is refused.
     fn excludes(&self, rival: &Lock) -> impl Future<Output = ()> + Send;
 
-    /// Extends the lease to `ttl`. A service that gave no answer in time proves nothing.
+    /// Extends the lease to `ttl`. If the service did not respond in time, the case is retried.
     fn extends_to(&self, ttl: Duration) -> impl Future<Output = ()> + Send;
 
-    /// Releases, and is told that this ended its grant.
+    /// Releases the lock, and expects `Released`.
     fn releases(&self) -> impl Future<Output = ()> + Send;
 
-    /// Releases, and is told that it held nothing.
+    /// Releases the lock, and expects `NotHeld`.
     fn release_reports_not_held(&self) -> impl Future<Output = ()> + Send;
 
-    /// Extends, and is told that the lock is lost.
+    /// Extends the lease, and expects a `Lost` error.
     fn extend_reports_lost(&self) -> impl Future<Output = ()> + Send;
 }
 
@@ -97,10 +96,10 @@ impl GuardChecks for LockGuard {
     fn excludes(&self, rival: &Lock) -> impl Future<Output = ()> + Send {
         let (at, rival) = (Location::caller(), rival.clone());
         async move {
-            let tried = rival.try_acquire().await;
+            let result = rival.try_acquire().await;
             self.still_holds();
-            if !matches!(tried, Ok(None)) {
-                wrong(at, "None from try_acquire on a held lock", &tried);
+            if !matches!(result, Ok(None)) {
+                fail_unexpected(at, "None from try_acquire on a held lock", &result);
             }
         }
     }
@@ -111,8 +110,8 @@ impl GuardChecks for LockGuard {
         async move {
             match self.extend(ttl).await {
                 Ok(()) => {}
-                Err(error) if loss(&self.lease()) == Some(LossReason::Expired) => too_slow(error),
-                failed => wrong(at, "extend to succeed", &failed),
+                Err(error) if loss_reason(&self.lease()) == Some(LossReason::Expired) => too_slow(error),
+                failed => fail_unexpected(at, "extend to succeed", &failed),
             }
         }
     }
@@ -128,7 +127,7 @@ impl GuardChecks for LockGuard {
         async move {
             match self.release().await {
                 Ok(Release::NotHeld) => {}
-                other => wrong(at, "NotHeld from release after the lease ended", &other),
+                other => fail_unexpected(at, "NotHeld from release after the lease ended", &other),
             }
         }
     }
@@ -139,7 +138,7 @@ impl GuardChecks for LockGuard {
         async move {
             match self.extend(self.ttl()).await {
                 Err(error) if error.kind() == ErrorKind::Lost => {}
-                other => wrong(at, "Lost from extend after the lease ended", &other),
+                other => fail_unexpected(at, "Lost from extend after the lease ended", &other),
             }
         }
     }
@@ -151,14 +150,14 @@ async fn acquires(lock: &Lock, at: CallSite) -> LockGuard {
         Err(error) if error.kind() == ErrorKind::Timeout => {
             fail(at, Evidence::Silence, format!("expected a guard from acquire, got a timeout: {error}"))
         }
-        // The lease was over before anybody came to take it.
+        // The lease expired before the caller received the guard.
         Err(error) if is_expiry(error.kind(), &error.to_string()) => too_slow(error),
-        failed => wrong(at, "a guard from acquire", &failed),
+        failed => fail_unexpected(at, "a guard from acquire", &failed),
     }
 }
 
 /// Returns why the lease is lost, if it is.
-fn loss(lease: &Arc<Lease>) -> Option<LossReason> {
+fn loss_reason(lease: &Arc<Lease>) -> Option<LossReason> {
     match pin!(lease.lost()).poll(&mut Context::from_waker(Waker::noop())) {
         Poll::Ready(reason) => Some(reason),
         Poll::Pending => None,
@@ -171,7 +170,7 @@ pub(crate) fn ensure_held(lease: &Arc<Lease>) {
     if lease.is_held() {
         return;
     }
-    match loss(lease) {
+    match loss_reason(lease) {
         Some(LossReason::Expired) => too_slow(format_args!("a lease expired: {lease:?}")),
         Some(reason) => bail!("a lock was lost although it was being extended: {reason}: {lease:?}"),
         None => bail!("a lock was released unexpectedly: {lease:?}"),
@@ -179,24 +178,24 @@ pub(crate) fn ensure_held(lease: &Arc<Lease>) {
 }
 
 async fn releases(guard: &LockGuard, at: CallSite) {
-    let (begin, left) = (Instant::now(), guard.remaining());
-    let was_slow = || !left.is_zero() && begin.elapsed() >= left.min(OVERDUE);
+    let (start, remaining) = (Instant::now(), guard.remaining());
+    let was_slow = || !remaining.is_zero() && start.elapsed() >= remaining.min(SLOW_RESPONSE);
     match guard.release().await {
         Ok(Release::Released) => {}
         // A slow release may have been resent, and its second copy finds no grant.
-        Ok(Release::NotHeld) if loss(&guard.lease()) == Some(LossReason::Expired) || was_slow() => {
+        Ok(Release::NotHeld) if loss_reason(&guard.lease()) == Some(LossReason::Expired) || was_slow() => {
             too_slow("a lease expired before its release, or the release was slow")
         }
-        other => wrong(at, "Released from release of a held lock", &other),
+        other => fail_unexpected(at, "Released from release of a held lock", &other),
     }
 }
 
-/// What a case expects of any other call.
+/// Checks on the result of any other call.
 pub(crate) trait ResultChecks<T> {
-    /// It succeeds.
+    /// Returns the value, and fails the case on an error.
     fn succeeds(self) -> T;
 
-    /// It fails with this kind of error.
+    /// Returns the error, which must be of this kind.
     fn fails_with(self, kind: ErrorKind) -> Error;
 }
 
@@ -205,7 +204,7 @@ impl<T: Debug> ResultChecks<T> for Result<T> {
     fn succeeds(self) -> T {
         match self {
             Ok(value) => value,
-            failed @ Err(_) => wrong(Location::caller(), "success", &failed),
+            failed @ Err(_) => fail_unexpected(Location::caller(), "success", &failed),
         }
     }
 
@@ -213,13 +212,13 @@ impl<T: Debug> ResultChecks<T> for Result<T> {
     fn fails_with(self, kind: ErrorKind) -> Error {
         match self {
             Err(error) if error.kind() == kind => error,
-            other => wrong(Location::caller(), &format!("an error of kind {kind:?}"), &other),
+            other => fail_unexpected(Location::caller(), &format!("an error of kind {kind:?}"), &other),
         }
     }
 }
 
-fn wrong<T: Debug>(at: CallSite, expected: &str, came: &Result<T>) -> ! {
-    match came {
+fn fail_unexpected<T: Debug>(at: CallSite, expected: &str, actual: &Result<T>) -> ! {
+    match actual {
         Ok(value) => fail(at, Evidence::Answer, format!("expected {expected}, got {value:?}")),
         Err(error) => {
             fail_with_error(error.kind(), at, format!("expected {expected}, got error {:?}: {error}", error.kind()))

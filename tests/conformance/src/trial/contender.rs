@@ -1,3 +1,4 @@
+//! A client that calls a backend directly and checks each response.
 use std::fmt;
 use std::panic::Location;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -12,7 +13,7 @@ use tokio::time::timeout;
 use crate::Trial;
 use crate::suite::failure::{CallSite, Evidence, fail, fail_with_error, too_slow};
 use crate::trial::cancellation::cancel_after_polls;
-use crate::trial::client_checks::OVERDUE;
+use crate::trial::client_checks::SLOW_RESPONSE;
 use crate::trial::instance::Instance;
 use crate::trial::timing::EARLIEST_RETRY;
 
@@ -20,32 +21,32 @@ use crate::trial::timing::EARLIEST_RETRY;
 /// always tell whether the first copy or a force-release removed it.
 const MAY_BE_RESENT: Duration = Duration::from_millis(400);
 
-/// One claim and its backend: a client of one lock, without the core's policy.
+/// A claim and its backend: a client of one lock, without the retries and extensions of `LockClient`.
 ///
-/// Cases are written with its verbs. Each one makes a call, fails the case unless the answer is what the verb says, and
-/// updates the claim as the core would.
+/// Each method that a case calls sends a request, fails the case unless the response is the one that the method's name
+/// states, and updates the claim as lock-core would.
 #[derive(Debug)]
 pub(crate) struct Contender {
     trial: Trial,
-    who: String,
+    label: String,
     backend: Instance,
     claim: Claim,
-    yes: Option<Yes>,
+    last_grant: Option<GrantTiming>,
     /// Whether it was granted the lock, and has not sent a release since.
     is_unreleased: AtomicBool,
     /// Whether one of its calls was slow enough for the backend to resend a request.
     may_have_resent: AtomicBool,
 }
 
-/// When the service last said yes, and to what.
+/// The timing of a successful acquire or extend request.
 #[derive(Clone, Copy, Debug)]
-struct Yes {
+struct GrantTiming {
     sent: BootTime,
-    answered: BootTime,
+    received: BootTime,
     ttl: Duration,
 }
 
-/// An answer, and when it was given.
+/// A response, with the times at which the request was sent and the response was received.
 #[derive(Debug)]
 pub(crate) struct Timed<T> {
     pub(crate) response: T,
@@ -54,29 +55,29 @@ pub(crate) struct Timed<T> {
 }
 
 impl Contender {
-    pub(crate) fn new(trial: &Trial, who: String, backend: Instance, name: LockName) -> Self {
+    pub(crate) fn new(trial: &Trial, label: String, backend: Instance, name: LockName) -> Self {
         let claim = Claim::new(name, trial.long_ttl());
         let (is_unreleased, may_have_resent) = Default::default();
-        Self { trial: trial.clone(), who, backend, claim, yes: None, is_unreleased, may_have_resent }
+        Self { trial: trial.clone(), label, backend, claim, last_grant: None, is_unreleased, may_have_resent }
     }
 
-    /// Another claim to the same lock, from the same client.
+    /// Returns another claim for the same lock, on the same backend instance.
     pub(crate) fn sibling(&self) -> Self {
         self.sibling_for(&self.claim.name)
     }
 
-    /// A claim to another lock, from the same client.
+    /// Returns a claim for the lock `name`, on the same backend instance.
     pub(crate) fn sibling_for(&self, name: &LockName) -> Self {
-        Self::new(&self.trial, self.trial.next_contender(), self.backend.clone(), name.clone())
+        Self::new(&self.trial, self.trial.next_contender_label(), self.backend.clone(), name.clone())
     }
 
-    /// Asks for this ttl from now on.
+    /// Sets the TTL of later requests.
     pub(crate) fn with_ttl(mut self, ttl: Duration) -> Self {
         self.claim.ttl = ttl;
         self
     }
 
-    /// Queues at the service, where it has a queue.
+    /// Joins the service's queue when refused, if the service has one.
     pub(crate) fn queueing(mut self) -> Self {
         self.claim.may_queue = true;
         self
@@ -85,38 +86,38 @@ impl Contender {
     /// Requests the lock as a reader.
     pub(crate) fn shared(mut self) -> Self {
         self.claim.mode = Mode::Shared;
-        self.who += " (reader)";
+        self.label += " (reader)";
         self
     }
 
-    /// Has seen this token, and must not be granted one that is not above it.
+    /// Requires a token higher than `token`, as a client that has already seen it does.
     pub(crate) fn with_token_above(mut self, token: FencingToken) -> Self {
         self.claim.above = Some(token);
         self
     }
 
-    /// Asks, and is granted the lock.
+    /// Requests the lock, and expects a grant.
     #[track_caller]
     pub(crate) fn acquires(&mut self) -> impl Future<Output = Grant> {
         let at = Location::caller();
         async move {
-            match self.ask(at).await.response {
+            match self.request_acquire(at).await.response {
                 Attempt::Granted(grant) => grant,
                 refusal @ Attempt::Contended(_) => self.fail(at, "to be granted the lock", &refusal),
             }
         }
     }
 
-    /// Asks, and is told that somebody else has the lock.
+    /// Requests the lock, and expects a refusal.
     #[track_caller]
     pub(crate) fn is_refused(&mut self) -> impl Future<Output = Contention> {
         let at = Location::caller();
         async move {
-            let last_promise = self.trial.last_promise(self.name());
-            let told = self.ask(at).await;
-            match told.response {
+            let latest_deadline = self.trial.latest_deadline(self.name());
+            let timed = self.request_acquire(at).await;
+            match timed.response {
                 Attempt::Contended(contention) => contention,
-                Attempt::Granted(_) if last_promise.is_some_and(|end| end < told.received) => {
+                Attempt::Granted(_) if latest_deadline.is_some_and(|end| end < timed.received) => {
                     too_slow("the acquire attempt completed after the holder's grant expired")
                 }
                 grant @ Attempt::Granted(_) => self.fail(at, "to be refused", &grant),
@@ -124,193 +125,201 @@ impl Contender {
         }
     }
 
-    /// Asks, and takes either answer.
+    /// Requests the lock, and accepts a grant or a refusal.
     #[track_caller]
     pub(crate) fn tries_to_acquire(&mut self) -> impl Future<Output = Timed<Attempt>> {
-        self.ask(Location::caller())
+        self.request_acquire(Location::caller())
     }
 
-    /// Asks, and takes an error as an answer too.
+    /// Requests the lock, and returns an error instead of failing the case.
     #[track_caller]
     pub(crate) fn tries_allowing_errors(&mut self) -> impl Future<Output = Result<Attempt>> {
         let at = Location::caller();
-        async move { self.ask_once(at).await.response }
+        async move { self.send_acquire(at).await.response }
     }
 
-    pub(crate) async fn ask(&mut self, at: CallSite) -> Timed<Attempt> {
-        let told = self.ask_once(at).await;
-        self.answered(at, "try_acquire", told)
+    pub(crate) async fn request_acquire(&mut self, at: CallSite) -> Timed<Attempt> {
+        let timed = self.send_acquire(at).await;
+        self.expect_success(at, "try_acquire", timed)
     }
 
-    async fn ask_once(&mut self, at: CallSite) -> Timed<Result<Attempt>> {
+    async fn send_acquire(&mut self, at: CallSite) -> Timed<Result<Attempt>> {
         let call = |backend: Instance, claim: Claim| async move { claim.try_acquire_on(&backend).await };
-        let told = self.send(at, "try_acquire", call).await;
-        match &told.response {
+        let timed = self.send(at, "try_acquire", call).await;
+        match &timed.response {
             Ok(Attempt::Granted(grant)) => {
-                self.keeps_yes(Yes { sent: told.sent, answered: told.received, ttl: grant.ttl });
+                self.record_grant(GrantTiming { sent: timed.sent, received: timed.received, ttl: grant.ttl });
                 self.claim.token = Some(grant.token);
                 self.claim.place.clone_from(&grant.place);
             }
             Ok(Attempt::Contended(contention)) => self.claim.place.clone_from(&contention.place),
             Err(_) => self.claim.unsure = true,
         }
-        told
+        timed
     }
 
-    /// Asks, is answered, and the answer is lost on its way.
+    /// Requests the lock and discards the response, as if it had been lost in transit.
     pub(crate) async fn loses_acquire_response(&mut self) {
         self.cancels_acquire_after(usize::MAX).await;
     }
 
-    /// Asks, and gives up after this many polls. True if the call had finished by then, and only its answer was lost.
+    /// Requests the lock and cancels the call after `polls` polls. Returns true if the call had completed by then, so
+    /// that only its response was lost.
     pub(crate) async fn cancels_acquire_after(&mut self, polls: usize) -> bool {
         self.mark_in_doubt();
         let sent = self.trial.clock().now();
-        let through = cancel_after_polls(polls, self.claim.try_acquire_on(&self.backend)).await.is_some();
-        let took = self.trial.clock().now().since(sent);
-        if !through {
-            self.backend.note_given_up();
+        let completed = cancel_after_polls(polls, self.claim.try_acquire_on(&self.backend)).await.is_some();
+        let elapsed = self.trial.clock().now().since(sent);
+        if !completed {
+            self.backend.record_cancellation();
         }
-        let answer = if through { "(response lost)".to_owned() } else { format!("(cancelled after {polls} polls)") };
-        self.tells(sent, "try_acquire", &format_args!("{answer}"), took);
-        through
+        let result = if completed { "(response lost)".to_owned() } else { format!("(cancelled after {polls} polls)") };
+        self.log_call(sent, "try_acquire", &format_args!("{result}"), elapsed);
+        completed
     }
 
-    /// Extends, and is told for how long the grant now lives.
+    /// Extends the grant, expects success, and returns the granted TTL.
     #[track_caller]
     pub(crate) fn extends(&mut self) -> impl Future<Output = Duration> {
         let at = Location::caller();
         async move {
-            let told = self.send_extension(at).await;
+            let timed = self.send_extend(at).await;
             // While some of its servers are down, a quorum cannot confirm that a grant has expired.
-            let is_unconfirmed = told.response.as_ref().is_err_and(|error| error.kind() == ErrorKind::Unavailable);
-            if (is_unconfirmed || matches!(told.response, Ok(Extension::Lost))) && self.was_over_by(told.received) {
+            let is_unconfirmed = timed.response.as_ref().is_err_and(|error| error.kind() == ErrorKind::Unavailable);
+            if (is_unconfirmed || matches!(timed.response, Ok(Extension::Lost)))
+                && self.may_have_expired_by(timed.received)
+            {
                 too_slow("an extension completed after the grant expired");
             }
-            match self.answered(at, "extend", told).response {
+            match self.expect_success(at, "extend", timed).response {
                 Extension::Extended { ttl, .. } => ttl,
                 Extension::Lost => self.fail(at, "to extend its grant", &Extension::Lost),
             }
         }
     }
 
-    /// Extends, and is told that the grant is gone.
+    /// Extends the grant, and expects `Lost`.
     #[track_caller]
     pub(crate) fn extend_reports_lost(&mut self) -> impl Future<Output = ()> {
         let at = Location::caller();
         async move {
-            let told = self.ask_to_extend(at).await;
-            if told.response != Extension::Lost {
-                self.fail(at, "extend to report the grant as lost", &told.response);
+            let timed = self.request_extend(at).await;
+            if timed.response != Extension::Lost {
+                self.fail(at, "extend to report the grant as lost", &timed.response);
             }
         }
     }
 
-    pub(crate) async fn ask_to_extend(&mut self, at: CallSite) -> Timed<Extension> {
-        let told = self.send_extension(at).await;
-        self.answered(at, "extend", told)
+    pub(crate) async fn request_extend(&mut self, at: CallSite) -> Timed<Extension> {
+        let timed = self.send_extend(at).await;
+        self.expect_success(at, "extend", timed)
     }
 
-    async fn send_extension(&mut self, at: CallSite) -> Timed<Result<Extension>> {
+    async fn send_extend(&mut self, at: CallSite) -> Timed<Result<Extension>> {
         let call = |backend: Instance, claim| async move { backend.extend(&claim).await };
-        let told = self.send(at, "extend", call).await;
-        if let Ok(Extension::Extended { ttl, place, .. }) = &told.response {
-            self.keeps_yes(Yes { sent: told.sent, answered: told.received, ttl: *ttl });
+        let timed = self.send(at, "extend", call).await;
+        if let Ok(Extension::Extended { ttl, place, .. }) = &timed.response {
+            self.record_grant(GrantTiming { sent: timed.sent, received: timed.received, ttl: *ttl });
             self.claim.place.clone_from(place);
         }
-        told
+        timed
     }
 
-    /// Releases, and is told that this ended its grant.
+    /// Releases the lock, and expects `Released`.
     #[track_caller]
     pub(crate) fn releases(&self) -> impl Future<Output = ()> {
-        self.gives_back(Location::caller(), Release::Released, "to release its grant")
+        self.expect_release(Location::caller(), Release::Released, "to release its grant")
     }
 
-    /// Releases, and is told that it held nothing.
+    /// Releases the lock, and expects `NotHeld`.
     #[track_caller]
     pub(crate) fn release_reports_not_held(&self) -> impl Future<Output = ()> {
-        self.gives_back(Location::caller(), Release::NotHeld, "release to return NotHeld")
+        self.expect_release(Location::caller(), Release::NotHeld, "release to return NotHeld")
     }
 
-    /// Releases, and takes either answer: after a call without an answer nobody knows what it held.
+    /// Releases the lock and accepts either result, since a claim that is in doubt may or may not hold it.
     #[track_caller]
     pub(crate) fn releases_if_held(&self) -> impl Future<Output = ()> {
         let at = Location::caller();
         async move {
-            self.ask_to_release(at).await;
+            self.request_release(at).await;
         }
     }
 
-    async fn gives_back(&self, at: CallSite, expected: Release, wish: &str) {
+    async fn expect_release(&self, at: CallSite, expected: Release, description: &str) {
         let is_first = self.is_unreleased.load(Ordering::Relaxed);
-        let told = self.ask_to_release(at).await;
-        if told.response == expected {
+        let timed = self.request_release(at).await;
+        if timed.response == expected {
             return;
         }
-        if told.response == Release::NotHeld && self.was_over_by(told.received) {
+        if timed.response == Release::NotHeld && self.may_have_expired_by(timed.received) {
             too_slow("a release completed after the grant expired");
         }
-        if is_first && told.response == Release::Released && told.received.since(told.sent) >= MAY_BE_RESENT {
+        if is_first && timed.response == Release::Released && timed.received.since(timed.sent) >= MAY_BE_RESENT {
             too_slow("the first release of a lost grant returned Released, and was slow enough to be resent");
         }
-        self.fail(at, wish, &told.response);
+        self.fail(at, description, &timed.response);
     }
 
-    fn ask_to_release(&self, at: CallSite) -> impl Future<Output = Timed<Release>> {
+    fn request_release(&self, at: CallSite) -> impl Future<Output = Timed<Release>> {
         self.is_unreleased.store(false, Ordering::Relaxed);
         self.call(at, "release", |backend: Instance, claim| async move { backend.release(&claim).await })
     }
 
-    /// Makes no call until its last yes, or its place from an ask that was answered now, must have ended.
+    /// Sends no request until its last grant must have expired. Without a grant, it waits for the expiry of a queue
+    /// position that was renewed just now.
     pub(crate) async fn waits_for_expiry(&self) {
         let now = self.trial.clock().now();
-        let yes = self.yes.unwrap_or(Yes { sent: now, answered: now, ttl: self.claim.ttl });
-        self.trial.clock().sleep_until(self.trial.expired_by(yes.answered, yes.ttl)).await;
+        let grant = self.last_grant.unwrap_or(GrantTiming { sent: now, received: now, ttl: self.claim.ttl });
+        self.trial.clock().sleep_until(self.trial.expired_by(grant.received, grant.ttl)).await;
         // The other copy of a resent request may have arrived after the response, and renewed the claim.
         if self.may_have_resent.load(Ordering::Relaxed) && self.trial.stores(&self.claim).await {
             too_slow("a claim outlived its TTL after a call that was slow enough to be resent");
         }
     }
 
-    /// The moment until which its last yes holds for certain.
+    /// Returns the time until which its last grant is guaranteed to be valid.
     ///
     /// # Panics
     ///
-    /// When it never had a yes.
+    /// Panics if it was never granted the lock.
     pub(crate) fn valid_until(&self) -> BootTime {
-        let yes = self.yes.expect("the contender was never granted the lock");
-        self.trial.valid_until(yes.sent, yes.ttl)
+        let grant = self.last_grant.expect("the contender was never granted the lock");
+        self.trial.valid_until(grant.sent, grant.ttl)
     }
 
-    fn keeps_yes(&mut self, yes: Yes) {
-        self.yes = Some(yes);
+    fn record_grant(&mut self, grant: GrantTiming) {
+        self.last_grant = Some(grant);
         *self.is_unreleased.get_mut() = true;
-        self.trial.note_promise(&self.claim.name, yes.sent, yes.ttl);
+        self.trial.record_deadline(&self.claim.name, grant.sent, grant.ttl);
     }
 
-    /// Whether its grant may have ended of itself before `moment`.
-    fn was_over_by(&self, moment: BootTime) -> bool {
-        self.yes.is_some_and(|yes| self.trial.valid_until(yes.sent, yes.ttl) < moment)
+    fn may_have_expired_by(&self, time: BootTime) -> bool {
+        self.last_grant.is_some_and(|grant| self.trial.valid_until(grant.sent, grant.ttl) < time)
     }
 
-    /// Makes one call, and fails the case when the answer is an error.
-    pub(crate) async fn call<T, F>(&self, at: CallSite, what: &str, call: impl Fn(Instance, Claim) -> F) -> Timed<T>
+    /// Makes one call, and fails the case if it returns an error.
+    pub(crate) async fn call<T, F>(
+        &self,
+        at: CallSite,
+        operation: &str,
+        call: impl Fn(Instance, Claim) -> F,
+    ) -> Timed<T>
     where
         T: fmt::Debug,
         F: Future<Output = Result<T>>,
     {
-        let told = self.send(at, what, call).await;
-        self.answered(at, what, told)
+        let timed = self.send(at, operation, call).await;
+        self.expect_success(at, operation, timed)
     }
 
-    fn answered<T>(&self, at: CallSite, what: &str, told: Timed<Result<T>>) -> Timed<T> {
-        match told.response {
-            Ok(answer) => Timed { response: answer, sent: told.sent, received: told.received },
+    fn expect_success<T>(&self, at: CallSite, operation: &str, timed: Timed<Result<T>>) -> Timed<T> {
+        match timed.response {
+            Ok(response) => Timed { response, sent: timed.sent, received: timed.received },
             Err(error) => {
-                let message = format!("{self} expected {what} to succeed, got error {:?}: {error}", error.kind());
-                // An error that comes at once is not due to a slow machine. After the TTL, a grant may have expired.
-                if told.received.since(told.sent) < OVERDUE.min(self.claim.ttl) {
+                let message = format!("{self} expected {operation} to succeed, got error {:?}: {error}", error.kind());
+                // A slow machine does not explain an immediate error. After the TTL, a grant may have expired.
+                if timed.received.since(timed.sent) < SLOW_RESPONSE.min(self.claim.ttl) {
                     fail(at, Evidence::Answer, message);
                 }
                 fail_with_error(error.kind(), at, message)
@@ -318,8 +327,8 @@ impl Contender {
         }
     }
 
-    /// Makes one call and writes it into the story. Silence ends the case.
-    async fn send<T, F>(&self, at: CallSite, what: &str, call: impl Fn(Instance, Claim) -> F) -> Timed<Result<T>>
+    /// Makes one call and logs it. Fails the case if there is no response within the wait limit.
+    async fn send<T, F>(&self, at: CallSite, operation: &str, call: impl Fn(Instance, Claim) -> F) -> Timed<Result<T>>
     where
         T: fmt::Debug,
         F: Future<Output = Result<T>>,
@@ -327,40 +336,39 @@ impl Contender {
         let mut claim = self.claim.clone();
         loop {
             let sent = self.trial.clock().now();
-            let answer = timeout(self.trial.wait_limit(), call(self.backend.clone(), claim.clone())).await;
-            let answered = self.trial.clock().now();
-            let took = answered.since(sent);
-            let Ok(answer) = answer else {
-                self.tells(sent, what, &format_args!("(no response)"), took);
-                let message = format!("{self} got no response to {what} within {took:.1?}");
+            let response = timeout(self.trial.wait_limit(), call(self.backend.clone(), claim.clone())).await;
+            let received = self.trial.clock().now();
+            let elapsed = received.since(sent);
+            let Ok(response) = response else {
+                self.log_call(sent, operation, &format_args!("(no response)"), elapsed);
+                let message = format!("{self} got no response to {operation} within {elapsed:.1?}");
                 fail(at, Evidence::Silence, message);
             };
-            match &answer {
-                Ok(answer) => self.tells(sent, what, answer, took),
+            match &response {
+                Ok(response) => self.log_call(sent, operation, response, elapsed),
                 Err(error) => {
-                    self.tells(sent, what, &format_args!("{:?}: {error}", error.kind()), took);
-                    if error.kind() == ErrorKind::Unavailable && self.backend.has_an_excuse() {
+                    self.log_call(sent, operation, &format_args!("{:?}: {error}", error.kind()), elapsed);
+                    if error.kind() == ErrorKind::Unavailable && self.backend.take_cancellation() {
                         claim.unsure = true;
                         continue;
                     }
                 }
             }
-            return Timed { response: answer, sent, received: answered };
+            return Timed { response, sent, received };
         }
     }
 
-    /// Records a call that was made in another way.
-    pub(crate) fn tells(&self, sent: BootTime, what: &str, answer: &dyn fmt::Debug, took: Duration) {
-        self.may_have_resent.fetch_or(took >= EARLIEST_RETRY, Ordering::Relaxed);
-        self.trial.story().tell(sent, &self.who, what, answer, took);
+    /// Logs a call, and remembers whether it was slow enough to be resent.
+    pub(crate) fn log_call(&self, sent: BootTime, operation: &str, response: &dyn fmt::Debug, elapsed: Duration) {
+        self.may_have_resent.fetch_or(elapsed >= EARLIEST_RETRY, Ordering::Relaxed);
+        self.trial.call_log().record(sent, &self.label, operation, response, elapsed);
     }
 
-    /// Notes that one of its calls got no answer, or may get none.
+    /// Records that one of its calls got no response, or may get none.
     pub(crate) fn mark_in_doubt(&mut self) {
         self.claim.unsure = true;
     }
 
-    /// The lock that it asks for.
     pub(crate) fn name(&self) -> &LockName {
         &self.claim.name
     }
@@ -377,13 +385,13 @@ impl Contender {
         self.claim.clone()
     }
 
-    fn fail(&self, at: CallSite, expected: &str, came: &dyn fmt::Debug) -> ! {
-        fail(at, Evidence::Answer, format!("{self} expected {expected}, got {came:?}"))
+    fn fail(&self, at: CallSite, expected: &str, actual: &dyn fmt::Debug) -> ! {
+        fail(at, Evidence::Answer, format!("{self} expected {expected}, got {actual:?}"))
     }
 }
 
 impl fmt::Display for Contender {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} (owner {} of {:?})", self.who, self.claim.owner, self.claim.name)
+        write!(f, "{} (owner {} of {:?})", self.label, self.claim.owner, self.claim.name)
     }
 }

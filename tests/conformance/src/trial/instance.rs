@@ -1,3 +1,4 @@
+//! Wraps the backend under test, to skew its clocks and to track its calls.
 use std::future::poll_fn;
 use std::pin::pin;
 use std::sync::Arc;
@@ -14,56 +15,61 @@ use tokio::sync::watch;
 #[derive(Clone, Debug)]
 pub(crate) struct Instance {
     backend: Arc<dyn Backend>,
-    /// By how much the clocks of its machine are ahead of the suite's.
-    ahead: Duration,
-    /// How many asks for a lock were answered, errors aside.
-    answered: watch::Sender<usize>,
-    /// How many calls were given up halfway. Each one excuses one later call without an answer.
-    given_up: Arc<AtomicUsize>,
+    /// How far the instance's clocks are ahead of the suite's.
+    clock_offset: Duration,
+    /// The number of acquire requests that got a grant or a refusal.
+    acquire_responses: watch::Sender<usize>,
+    /// The number of cancelled calls. Each one allows one later call to return `Unavailable`.
+    cancellations: Arc<AtomicUsize>,
 }
 
 impl Instance {
-    pub(crate) fn new(backend: impl Backend, ahead: Duration) -> Self {
-        Self { backend: Arc::new(backend), ahead, answered: watch::Sender::new(0), given_up: Arc::default() }
+    pub(crate) fn new(backend: impl Backend, clock_offset: Duration) -> Self {
+        Self {
+            backend: Arc::new(backend),
+            clock_offset,
+            acquire_responses: watch::Sender::new(0),
+            cancellations: Arc::default(),
+        }
     }
 
-    /// Lets a call of the instance run on its own machine, as far as clocks are concerned.
-    async fn there<T>(&self, call: impl Future<Output = T>) -> T {
+    /// Runs `call` with the instance's clock offset, as if on another host.
+    async fn with_skew<T>(&self, call: impl Future<Output = T>) -> T {
         let mut call = pin!(call);
-        poll_fn(|context| Clock::ahead_by(self.ahead, || call.as_mut().poll(context))).await
+        poll_fn(|context| Clock::ahead_by(self.clock_offset, || call.as_mut().poll(context))).await
     }
 
     async fn acquire(&self, claim: &Claim) -> Result<Attempt> {
-        let answer = self.there(claim.try_acquire_on(&*self.backend)).await;
-        if answer.is_ok() {
-            self.answered.send_modify(|answered| *answered += 1);
+        let result = self.with_skew(claim.try_acquire_on(&*self.backend)).await;
+        if result.is_ok() {
+            self.acquire_responses.send_modify(|count| *count += 1);
         }
-        answer
+        result
     }
 
-    /// A call was given up. That may break the connection under it, and the next call is the one that finds out.
-    pub(crate) fn note_given_up(&self) {
-        self.given_up.fetch_add(1, Ordering::Relaxed);
+    /// Records a cancelled call. Cancellation may break the connection, which only the next call detects.
+    pub(crate) fn record_cancellation(&self) {
+        self.cancellations.fetch_add(1, Ordering::Relaxed);
     }
 
-    /// Whether a call may be without an answer because an earlier one was given up: once for each.
+    /// Returns whether an earlier cancellation can explain an `Unavailable` error. Each one explains only one.
     #[allow(deprecated, reason = "`try_update` requires Rust 1.95")]
-    pub(crate) fn has_an_excuse(&self) -> bool {
-        self.given_up.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |given_up| given_up.checked_sub(1)).is_ok()
+    pub(crate) fn take_cancellation(&self) -> bool {
+        self.cancellations.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |count| count.checked_sub(1)).is_ok()
     }
 
-    /// Ends when the next ask for a lock has been answered: only then is its claim known to the service.
+    /// Completes when the next acquire request gets a response. Only then does the service know the claim.
     pub(crate) fn next_acquire_response(&self) -> impl Future<Output = ()> + use<> {
-        let mut answered = self.answered.subscribe();
+        let mut acquire_responses = self.acquire_responses.subscribe();
         async move {
-            // The sender lives as long as the backend that is asked.
-            let _ = answered.changed().await;
+            // The sender lives as long as the instance.
+            let _ = acquire_responses.changed().await;
         }
     }
 }
 
 #[async_trait]
-#[deny(clippy::missing_trait_methods, reason = "a default would stand in for what it forwards to")]
+#[deny(clippy::missing_trait_methods, reason = "a default method would hide the backend's own")]
 impl Backend for Instance {
     fn capabilities(&self) -> Capabilities {
         self.backend.capabilities()
@@ -78,63 +84,63 @@ impl Backend for Instance {
     }
 
     async fn extend(&self, claim: &Claim) -> Result<Extension> {
-        self.there(self.backend.extend(claim)).await
+        self.with_skew(self.backend.extend(claim)).await
     }
 
     async fn release(&self, claim: &Claim) -> Result<Release> {
-        self.there(self.backend.release(claim)).await
+        self.with_skew(self.backend.release(claim)).await
     }
 
     async fn inspect(&self, name: &LockName) -> Result<Option<Holder>> {
-        self.there(self.backend.inspect(name)).await
+        self.with_skew(self.backend.inspect(name)).await
     }
 
     async fn holders(&self, name: &LockName) -> Result<Vec<Holder>> {
-        self.there(self.backend.holders(name)).await
+        self.with_skew(self.backend.holders(name)).await
     }
 
     async fn watch(&self, claim: &Claim, what: Watching) {
-        self.there(self.backend.watch(claim, what)).await;
+        self.with_skew(self.backend.watch(claim, what)).await;
     }
 
     async fn watch_holder(&self, name: &LockName, seen: Option<&Holder>) {
-        self.there(self.backend.watch_holder(name, seen)).await;
+        self.with_skew(self.backend.watch_holder(name, seen)).await;
     }
 
     async fn force_release(&self, name: &LockName, only: Option<FencingToken>) -> Result<Release> {
-        self.there(self.backend.force_release(name, only)).await
+        self.with_skew(self.backend.force_release(name, only)).await
     }
 
     async fn list(&self, prefix: &str, after: Option<&LockName>) -> Result<Page<Holder>> {
-        self.there(self.backend.list(prefix, after)).await
+        self.with_skew(self.backend.list(prefix, after)).await
     }
 
     async fn queued_claims(&self, name: &LockName) -> Result<Vec<Holder>> {
-        self.there(self.backend.queued_claims(name)).await
+        self.with_skew(self.backend.queued_claims(name)).await
     }
 
     async fn raise_watermark(&self, name: &LockName, to: u64) -> Result<u64> {
-        self.there(self.backend.raise_watermark(name, to)).await
+        self.with_skew(self.backend.raise_watermark(name, to)).await
     }
 
     async fn clear_watermark(&self, name: &LockName) -> Result<()> {
-        self.there(self.backend.clear_watermark(name)).await
+        self.with_skew(self.backend.clear_watermark(name)).await
     }
 
     async fn list_watermarks(&self, after: Option<&LockName>) -> Result<Page<LockName>> {
-        self.there(self.backend.list_watermarks(after)).await
+        self.with_skew(self.backend.list_watermarks(after)).await
     }
 
     async fn preflight(&self, ttl: Duration) -> Vec<Finding> {
-        self.there(self.backend.preflight(ttl)).await
+        self.with_skew(self.backend.preflight(ttl)).await
     }
 
     async fn quick_preflight(&self, ttl: Duration) -> Vec<Finding> {
-        self.there(self.backend.quick_preflight(ttl)).await
+        self.with_skew(self.backend.quick_preflight(ttl)).await
     }
 
     async fn close(&self) {
-        self.there(self.backend.close()).await;
+        self.with_skew(self.backend.close()).await;
     }
 
     fn set_timeouts(&self, timeouts: Timeouts) {

@@ -1,4 +1,4 @@
-//! What a case is written in: one run of it, the clients that take part, and their verbs.
+//! The API that cases are written in: one attempt at a case, its clients, and their checked calls.
 
 pub(crate) mod call_log;
 pub(crate) mod cancellation;
@@ -29,57 +29,57 @@ use tokio::task::{JoinHandle, spawn_blocking};
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use crate::suite::failure::{AttemptFailure, Evidence, fail, too_slow};
-use crate::trial::call_log::Story;
+use crate::trial::call_log::CallLog;
 use crate::trial::cleanup::{Cleanup, force_release_all};
 use crate::trial::client_checks::LockChecks;
 use crate::trial::instance::Instance;
-use crate::{Contender, Pace, Service};
+use crate::{Contender, Service, TimeScale};
 
-/// From one machine to the next. A few seconds are nothing unusual, and a backend may refuse a client that is much farther off.
-const CLOCKS_DIFFER: Duration = Duration::from_secs(4);
+/// The clock skew between simulated hosts. A few seconds are common, and a backend may refuse a client with much more.
+const CLOCK_SKEW: Duration = Duration::from_secs(4);
 
-/// One run of one case: it opens the case's backends, names its locks, and knows how long things may take.
+/// One attempt at a case. It opens the case's backends, names its locks, and provides its TTLs and timeouts.
 ///
-/// Every contender has a backend instance of its own, as every client has; all of them see the same locks.
+/// Each contender has its own backend instance, as a real client does. All instances share the same locks.
 #[derive(Clone)]
 pub(crate) struct Trial {
     service: Arc<Service>,
     paused_time: bool,
     version: u32,
     capabilities: Capabilities,
-    pace: Pace,
+    time_scale: TimeScale,
     name: LockName,
     clock: Clock,
-    story: Story,
+    call_log: CallLog,
     contenders: Arc<AtomicUsize>,
-    machines: Arc<AtomicU32>,
-    visitor: Arc<OnceLock<Instance>>,
+    instances: Arc<AtomicU32>,
+    observer: Arc<OnceLock<Instance>>,
     cleanup: Arc<Cleanup>,
-    /// Until when each lock was promised to a contender.
-    promised: Arc<Mutex<BTreeMap<LockName, BootTime>>>,
+    /// For each lock, the latest time until which a contender's grant is guaranteed.
+    deadlines: Arc<Mutex<BTreeMap<LockName, BootTime>>>,
 }
 
 impl Trial {
-    /// To be called within the case's runtime, whose time may be paused.
-    pub(crate) fn new(service: Arc<Service>, pace: Pace, paused_time: bool, version: u32) -> Self {
+    /// Must be called within the case's runtime, whose time may be paused.
+    pub(crate) fn new(service: Arc<Service>, time_scale: TimeScale, paused_time: bool, version: u32) -> Self {
         let clock = if paused_time { Clock::tokio() } else { Clock::system() };
         let capabilities = (service.open)(Duration::ZERO).capabilities();
-        let (story, name) = (Story::beginning_now(&clock), random_name());
-        let (contenders, machines, visitor, cleanup, promised) = Default::default();
+        let (call_log, name) = (CallLog::new(&clock), random_name());
+        let (contenders, instances, observer, cleanup, deadlines) = Default::default();
         Self {
             service,
             paused_time,
             version,
             capabilities,
-            pace,
+            time_scale,
             name,
             clock,
-            story,
+            call_log,
             contenders,
-            machines,
-            visitor,
+            instances,
+            observer,
             cleanup,
-            promised,
+            deadlines,
         }
     }
 
@@ -88,14 +88,14 @@ impl Trial {
         self.version
     }
 
-    /// The case's own lock, which nobody outside of it uses.
+    /// Returns the name of the case's lock, which no other case uses.
     pub(crate) fn name(&self) -> &LockName {
         &self.name
     }
 
-    /// A name like [`name`](Self::name), that begins with it.
-    pub(crate) fn name_with(&self, end: impl fmt::Display) -> LockName {
-        LockName::new(format!("{}{end}", self.name)).expect("a short name with a printable end is allowed")
+    /// Returns [`name`](Self::name) with a suffix.
+    pub(crate) fn name_with(&self, suffix: impl fmt::Display) -> LockName {
+        LockName::new(format!("{}{suffix}", self.name)).expect("a short, printable suffix is valid")
     }
 
     pub(crate) fn capabilities(&self) -> &Capabilities {
@@ -106,41 +106,42 @@ impl Trial {
         &self.clock
     }
 
-    pub(crate) fn story(&self) -> &Story {
-        &self.story
+    pub(crate) fn call_log(&self) -> &CallLog {
+        &self.call_log
     }
 
-    /// A client that can ask for the case's lock, with a ttl that outlives the case.
+    /// Returns a contender for the case's lock, with a TTL that outlasts the case.
     pub(crate) fn contender(&self) -> Contender {
         self.contender_for(self.name())
     }
 
-    /// A client that can ask for the lock `name`, with a ttl that outlives the case.
+    /// Returns a contender for the lock `name`, with a TTL that outlasts the case.
     pub(crate) fn contender_for(&self, name: &LockName) -> Contender {
-        Contender::new(self, self.next_contender(), self.open(), name.clone())
+        Contender::new(self, self.next_contender_label(), self.open(), name.clone())
     }
 
-    /// One more backend instance, closed when the case ends.
+    /// Opens a backend instance, which is closed when the case ends.
     pub(crate) fn open(&self) -> Instance {
         let backend = self.open_unmanaged();
         self.cleanup.add_backend(&backend);
         backend
     }
 
-    /// One more backend instance, which is the case's own to drop.
+    /// Opens a backend instance that the case has to drop itself.
     pub(crate) fn open_unmanaged(&self) -> Instance {
-        (self.service.open)(self.next_machine())
+        (self.service.open)(self.next_clock_offset())
     }
 
-    /// By how much the clocks of the next instance's machine are ahead of the suite's. Between hosts they differ, and whoever
-    /// lets a client's clock end a lock is found out by that, unless the capabilities say so.
-    pub(crate) fn next_machine(&self) -> Duration {
-        let number = self.machines.fetch_add(1, Ordering::Relaxed) % 3;
-        let differ = self.capabilities.scope == Scope::Network && self.capabilities.expiry_clock != ExpiryClock::Client;
-        if differ { CLOCKS_DIFFER * number } else { Duration::ZERO }
+    /// Returns how far the next instance's clocks are ahead of the suite's. The skew exposes a backend that expires
+    /// locks by a client's clock without declaring that in its capabilities.
+    pub(crate) fn next_clock_offset(&self) -> Duration {
+        let number = self.instances.fetch_add(1, Ordering::Relaxed) % 3;
+        let is_skewed =
+            self.capabilities.scope == Scope::Network && self.capabilities.expiry_clock != ExpiryClock::Client;
+        if is_skewed { CLOCK_SKEW * number } else { Duration::ZERO }
     }
 
-    /// A client on one more backend instance, closed when the case ends.
+    /// Returns a client on a new backend instance. It is closed when the case ends.
     pub(crate) fn client(&self) -> LockClient {
         let client = self.unmanaged_client();
         self.close_client_at_end(&client);
@@ -151,7 +152,7 @@ impl Trial {
         self.cleanup.add_client(client);
     }
 
-    /// A client on one more backend instance, which is the case's own to close or drop.
+    /// Returns a client on a new backend instance, which the case has to close or drop itself.
     pub(crate) fn unmanaged_client(&self) -> LockClient {
         self.builder(self.open_unmanaged()).build()
     }
@@ -161,8 +162,8 @@ impl Trial {
         if self.paused_time { Clock::tokio() } else { Clock::system() }
     }
 
-    /// A client of its own thread, or where time is paused, on the case's runtime. It waits for an answer for a third of what a
-    /// case has patience for, and at least as long as any other client.
+    /// Configures a client that runs on a dedicated thread, or on the case's runtime if time is paused. Its operation
+    /// timeout is a third of the [wait limit](Self::wait_limit), and never shorter than the default.
     pub(crate) fn builder(&self, backend: Instance) -> LockClientBuilder {
         let builder = LockClient::builder(backend).clock(self.clock.clone()).op_timeout(self.wait_limit() / 3);
         if self.paused_time { builder.on_runtime(Handle::current()) } else { builder }
@@ -172,7 +173,7 @@ impl Trial {
         &self.service
     }
 
-    /// The case's lock, from a client of its own. Its lease outlives the case, and its wait ends in a failure.
+    /// Returns the case's lock on a new client. Its TTL outlasts the case, and it waits up to the wait limit.
     pub(crate) fn lock(&self) -> Lock {
         self.lock_of(&self.client())
     }
@@ -185,29 +186,29 @@ impl Trial {
         lock
     }
 
-    /// The case's lock, from this client.
+    /// Like [`lock`](Self::lock), on the given client.
     pub(crate) fn lock_of(&self, client: &LockClient) -> Lock {
         client.lock(self.name().as_str()).ttl(self.long_ttl()).wait(self.wait_limit())
     }
 
-    /// What the next contender is called in the story.
-    pub(crate) fn next_contender(&self) -> String {
+    /// Returns the next contender's label in the call log.
+    pub(crate) fn next_contender_label(&self) -> String {
         format!("contender {}", self.contenders.fetch_add(1, Ordering::Relaxed) + 1)
     }
 
-    /// Waits for `event`, which has to come, and fails when it does not.
+    /// Waits for `event`, and fails the case if it does not occur within the wait limit.
     #[track_caller]
     pub(crate) fn wait_for<T>(&self, event: impl Future<Output = T>, what: &str) -> impl Future<Output = T> {
-        let (at, patience) = (Location::caller(), self.wait_limit());
+        let (at, limit) = (Location::caller(), self.wait_limit());
         async move {
-            match timeout(patience, event).await {
+            match timeout(limit, event).await {
                 Ok(value) => value,
-                Err(_) => fail(at, Evidence::Silence, format!("timed out after {patience:?} waiting for {what}")),
+                Err(_) => fail(at, Evidence::Silence, format!("timed out after {limit:?} waiting for {what}")),
             }
         }
     }
 
-    /// Waits for `call`, which has to be back `within` that time, but for what a busy machine needs.
+    /// Fails the case unless `call` returns `within` this time, plus a margin for a busy machine.
     #[track_caller]
     pub(crate) fn returns_within<T>(
         &self,
@@ -228,7 +229,8 @@ impl Trial {
         }
     }
 
-    /// Repeats `call` until it is answered: after an outage the first calls may still find that their connection is broken.
+    /// Retries `call` while it returns `Unavailable`. After an outage, the first calls may still use a broken
+    /// connection.
     #[track_caller]
     pub(crate) fn retry_while_unavailable<T: fmt::Debug, F>(
         &self,
@@ -237,14 +239,14 @@ impl Trial {
     where
         F: Future<Output = Result<T>>,
     {
-        let (pause, until_answered) = (self.ttl() / 10, self.clock.now() + self.wait_limit());
+        let (backoff, deadline) = (self.ttl() / 10, self.clock.now() + self.wait_limit());
         let (at, clock) = (Location::caller(), self.clock.clone());
         async move {
             loop {
                 match call().await {
-                    Ok(answer) => return answer,
-                    Err(error) if error.kind() == ErrorKind::Unavailable && clock.now() < until_answered => {
-                        sleep(pause).await;
+                    Ok(response) => return response,
+                    Err(error) if error.kind() == ErrorKind::Unavailable && clock.now() < deadline => {
+                        sleep(backoff).await;
                     }
                     Err(error) if error.kind() == ErrorKind::Unavailable => too_slow(error),
                     Err(error) => {
@@ -256,8 +258,8 @@ impl Trial {
         }
     }
 
-    /// Starts `work` on a thread of its own, so that it runs at the same time as others and not in turns with them. Paused time would
-    /// stand still until it is done: there it is a task.
+    /// Starts `work` on a dedicated thread, so that it runs in parallel with other work. Paused time would not advance
+    /// until that thread is done, so with paused time it is a task.
     pub(crate) fn spawn_parallel<T: Send + 'static>(
         &self,
         work: impl Future<Output = T> + Send + 'static,
@@ -266,24 +268,23 @@ impl Trial {
         if self.paused_time { runtime.spawn(work) } else { spawn_blocking(move || runtime.block_on(work)) }
     }
 
-    /// Waits for all of `tasks`, and fails as the first of them that failed. A failure that is retried gives way to one
-    /// that is not.
+    /// Waits for all `tasks`, and propagates the first failure. One that is not retryable takes precedence.
     pub(crate) async fn join_all<T>(&self, tasks: impl IntoIterator<Item = JoinHandle<T>>) -> Vec<T> {
-        // An iterator may start each task only when it is asked for it.
+        // A lazy iterator would start the tasks one at a time.
         let mut tasks = Vec::from_iter(tasks).into_iter();
         let mut values = Vec::new();
         while let Some(task) = tasks.next() {
             match task.await {
                 Ok(value) => values.push(value),
-                Err(ended) => {
-                    let mut failure = AttemptFailure::from(ended.into_panic());
+                Err(error) => {
+                    let mut failure = AttemptFailure::from(error.into_panic());
                     // The other tasks may be waiting for the one that failed.
                     let deadline = Instant::now() + self.steady_ttl();
                     for task in tasks {
                         if failure.is_retryable
-                            && let Ok(Err(ended)) = timeout_at(deadline, task).await
+                            && let Ok(Err(error)) = timeout_at(deadline, task).await
                         {
-                            failure = AttemptFailure::from(ended.into_panic());
+                            failure = AttemptFailure::from(error.into_panic());
                         }
                     }
                     std::panic::resume_unwind(Box::new(failure));
@@ -293,48 +294,48 @@ impl Trial {
         values
     }
 
-    /// Who holds the case's lock, asked by somebody who takes no part.
+    /// Returns the holder of the case's lock, as the observer's `inspect` reports it.
     #[track_caller]
     pub(crate) fn holder(&self) -> impl Future<Output = Option<Holder>> {
         let at = Location::caller();
         async move {
             let call = |backend: Instance, claim: Claim| async move { backend.inspect(&claim.name).await };
-            self.visitor().call(at, "inspect", call).await.response
+            self.observer().call(at, "inspect", call).await.response
         }
     }
 
     /// Returns whether the service reports `claim` as a holder or a waiter. A failed request reports none.
     pub(crate) async fn stores(&self, claim: &Claim) -> bool {
-        let backend = self.visitor().backend();
+        let backend = self.observer().backend();
         let both = async { [backend.holders(&claim.name).await, backend.queued_claims(&claim.name).await] };
         let results = self.wait_for(both, "the holders and the queue").await;
         results.into_iter().flatten().flatten().any(|stored| stored.owner == claim.owner.to_string())
     }
 
-    /// Waits until somebody holds the case's lock.
+    /// Waits until the case's lock is held.
     pub(crate) async fn wait_until_held(&self) {
         while self.holder().await.is_none() {
             sleep(self.ttl() / 20).await;
         }
     }
 
-    /// Takes the case's lock away from its holder, or only from the holder with the token `only`.
+    /// Force-releases the case's lock. If `only` is set, the holder must have that token.
     #[track_caller]
     pub(crate) fn force_releases(&self, only: Option<FencingToken>) -> impl Future<Output = Release> {
         let at = Location::caller();
         async move {
             let call = |backend: Instance, claim: Claim| async move { backend.force_release(&claim.name, only).await };
-            self.visitor().call(at, "force_release", call).await.response
+            self.observer().call(at, "force_release", call).await.response
         }
     }
 
-    /// Somebody who looks and takes away, but never asks for a lock.
-    fn visitor(&self) -> Contender {
-        let backend = self.visitor.get_or_init(|| self.open()).clone();
+    /// Returns a client that inspects and force-releases locks, but never acquires one.
+    fn observer(&self) -> Contender {
+        let backend = self.observer.get_or_init(|| self.open()).clone();
         Contender::new(self, "observer".to_owned(), backend, self.name.clone())
     }
 
-    /// Closes what the case has opened, and leaves no lock behind.
+    /// Closes the case's clients and backends, and removes its locks and watermarks. The outcome is already decided.
     pub(crate) async fn end(&self) {
         self.cleanup.close_all(self.wait_limit()).await;
         if self.capabilities.can_list && self.capabilities.can_force_release {
@@ -344,7 +345,7 @@ impl Trial {
     }
 }
 
-/// A name that no other case and no other run uses.
+/// Returns a name that no other case or run uses.
 fn random_name() -> LockName {
     let letters: String = std::iter::repeat_with(fastrand::lowercase).take(16).collect();
     LockName::new(format!("conformance-{letters}")).expect("letters and a dash are allowed")
@@ -352,6 +353,6 @@ fn random_name() -> LockName {
 
 impl fmt::Debug for Trial {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Trial").field("name", &self.name).field("pace", &self.pace).finish_non_exhaustive()
+        f.debug_struct("Trial").field("name", &self.name).field("time_scale", &self.time_scale).finish_non_exhaustive()
     }
 }

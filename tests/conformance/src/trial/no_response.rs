@@ -1,4 +1,4 @@
-//! Calls to which no answer can come.
+//! Checks calls that are made during a network fault: they must stay pending or return `Unavailable`.
 use std::fmt;
 use std::panic::Location;
 
@@ -10,26 +10,27 @@ use crate::suite::failure::{Evidence, fail};
 use crate::trial::instance::Instance;
 
 impl Contender {
-    /// Asks over a network that brings no answer, and is told neither yes nor no.
     #[track_caller]
     pub(crate) fn acquire_gets_no_response(&mut self) -> impl Future<Output = ()> {
-        self.gets_no_answer("try_acquire", |backend, claim| async move { backend.try_acquire(&claim).await })
+        self.gets_no_response("try_acquire", |backend, claim| async move { backend.try_acquire(&claim).await })
     }
 
-    /// Extends over a network that brings no answer, and is told neither yes nor no.
     #[track_caller]
     pub(crate) fn extend_gets_no_response(&mut self) -> impl Future<Output = ()> {
-        self.gets_no_answer("extend", |backend, claim| async move { backend.extend(&claim).await })
+        self.gets_no_response("extend", |backend, claim| async move { backend.extend(&claim).await })
     }
 
-    /// Releases over a network that brings no answer, and is told neither yes nor no.
     #[track_caller]
     pub(crate) fn release_gets_no_response(&mut self) -> impl Future<Output = ()> {
-        self.gets_no_answer("release", |backend, claim| async move { backend.release(&claim).await })
+        self.gets_no_response("release", |backend, claim| async move { backend.release(&claim).await })
     }
 
     #[track_caller]
-    fn gets_no_answer<T, F>(&mut self, what: &str, call: impl FnOnce(Instance, Claim) -> F) -> impl Future<Output = ()>
+    fn gets_no_response<T, F>(
+        &mut self,
+        what: &str,
+        call: impl FnOnce(Instance, Claim) -> F,
+    ) -> impl Future<Output = ()>
     where
         T: fmt::Debug,
         F: Future<Output = Result<T>>,
@@ -37,20 +38,21 @@ impl Contender {
         let at = Location::caller();
         async move {
             self.mark_in_doubt();
-            let (time, begin) = (self.trial().ttl(), self.trial().clock().now());
-            let ended = timeout(time, call(self.backend(), self.claim())).await;
-            let took = self.trial().clock().now().since(begin);
-            let came = match &ended {
+            let (limit, start) = (self.trial().ttl(), self.trial().clock().now());
+            let result = timeout(limit, call(self.backend(), self.claim())).await;
+            let elapsed = self.trial().clock().now().since(start);
+            let actual = match &result {
                 Err(_) => "(no response)".to_owned(),
                 Ok(Err(error)) => format!("{:?}: {error}", error.kind()),
-                Ok(Ok(answer)) => format!("{answer:?}"),
+                Ok(Ok(response)) => format!("{response:?}"),
             };
-            self.tells(begin, what, &format_args!("{came}"), took);
-            match &ended {
+            self.log_call(start, what, &format_args!("{actual}"), elapsed);
+            match &result {
                 Err(_) => {}
                 Ok(Err(error)) if error.kind() == ErrorKind::Unavailable => {}
                 Ok(_) => {
-                    let message = format!("{self} expected Unavailable from {what} during a network fault, got {came}");
+                    let message =
+                        format!("{self} expected Unavailable from {what} during a network fault, got {actual}");
                     fail(at, Evidence::Answer, message)
                 }
             }

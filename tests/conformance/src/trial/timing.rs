@@ -1,3 +1,4 @@
+//! A case's TTLs and timeouts, and the bounds on when a grant expires.
 use std::sync::PoisonError;
 use std::time::Duration;
 
@@ -5,72 +6,71 @@ use lock_core::{BootTime, LockName};
 
 use crate::Trial;
 
-/// A number of locks or waiters that makes a crowd, and that a real service serves in a moment.
+/// A number of locks or waiters that is large, but that a real service still handles quickly.
 pub(super) const MANY: usize = 300;
 
 /// Backends are assumed not to resend a request sooner than this.
 pub(super) const EARLIEST_RETRY: Duration = Duration::from_millis(100);
 
-/// How long things may take in this run, and how long what was promised lasts.
 impl Trial {
-    /// A ttl for a grant that is to end within the case.
+    /// Returns a TTL for a grant that should expire during the case.
     pub(crate) fn ttl(&self) -> Duration {
-        self.pace.short_ttl(&self.capabilities)
+        self.time_scale.short_ttl(&self.capabilities)
     }
 
-    /// A ttl for a grant that nobody waits out.
+    /// Returns a TTL for a grant that should outlast the case.
     pub(crate) fn long_ttl(&self) -> Duration {
-        self.pace.long_ttl(&self.capabilities)
+        self.time_scale.long_ttl(&self.capabilities)
     }
 
-    /// A ttl for a grant that is extended in time even on a busy machine, and still ends within the case.
+    /// Returns a TTL that is extended in time even on a busy machine, but can still expire during the case.
     pub(crate) fn steady_ttl(&self) -> Duration {
-        self.pace.steady_ttl(&self.capabilities)
+        self.time_scale.steady_ttl(&self.capabilities)
     }
 
-    /// A ttl for a grant that lives through a part of the case without being extended, even on a busy machine.
+    /// Returns a TTL that lasts through part of the case without an extension, even on a busy machine.
     pub(crate) fn double_ttl(&self) -> Duration {
         (self.steady_ttl() * 2).min(self.capabilities.ttl_max)
     }
 
-    /// How long to wait for something that has to come: it is generous, because on a busy machine it costs nothing.
+    /// Returns the timeout for an event that must occur. It is generous for a busy machine, and delays only a failure.
     pub(crate) fn wait_limit(&self) -> Duration {
-        self.pace.wait_limit(&self.capabilities)
+        self.time_scale.wait_limit(&self.capabilities)
     }
 
-    /// How long a call may take of a client whose network is hurt: much longer than a healthy service needs, and no longer
-    /// than a case can wait for.
+    /// Returns the operation timeout of a client with network faults: much longer than a healthy service needs, but
+    /// short enough for a case to wait out.
     pub(crate) fn op_timeout(&self) -> Duration {
         self.steady_ttl()
     }
 
-    /// So many, or fewer where a real service has to bear them.
-    pub(crate) fn capped_count(&self, many: usize) -> usize {
-        if self.paused_time { many } else { many.min(MANY) }
+    /// Returns `count`, capped at [`MANY`] in real time to limit the load on a real service.
+    pub(crate) fn capped_count(&self, count: usize) -> usize {
+        if self.paused_time { count } else { count.min(MANY) }
     }
 
-    /// The moment until which a yes that was asked for at `sent` holds for certain.
+    /// Returns the time until which a grant is guaranteed to be valid, if its request was sent at `sent`.
     ///
-    /// The contract counts in the service's time. Two clocks may differ by a five-hundredth, and a service may count in
-    /// milliseconds; the core allows for just as much.
+    /// The contract measures a TTL on the service's clock. Clock rates may differ by 0.2 %, and a service may count in
+    /// whole milliseconds. lock-core uses the same margin.
     pub(crate) fn valid_until(&self, sent: BootTime, ttl: Duration) -> BootTime {
         sent + ttl.saturating_sub(ttl / 500 + Duration::from_millis(2))
     }
 
-    /// Notes a yes for the lock `name`.
-    pub(crate) fn note_promise(&self, name: &LockName, sent: BootTime, ttl: Duration) {
+    /// Records that the lock `name` was granted or extended.
+    pub(crate) fn record_deadline(&self, name: &LockName, sent: BootTime, ttl: Duration) {
         let until = self.valid_until(sent, ttl);
-        let mut promised = self.promised.lock().unwrap_or_else(PoisonError::into_inner);
-        promised.entry(name.clone()).and_modify(|last| *last = until.max(*last)).or_insert(until);
+        let mut deadlines = self.deadlines.lock().unwrap_or_else(PoisonError::into_inner);
+        deadlines.entry(name.clone()).and_modify(|last| *last = until.max(*last)).or_insert(until);
     }
 
-    /// Until when the last grant of the lock `name` holds for certain, unless it is released.
-    pub(crate) fn last_promise(&self, name: &LockName) -> Option<BootTime> {
-        self.promised.lock().unwrap_or_else(PoisonError::into_inner).get(name).copied()
+    /// Returns the time until which the latest grant of `name` is guaranteed to be valid, unless it is released.
+    pub(crate) fn latest_deadline(&self, name: &LockName) -> Option<BootTime> {
+        self.deadlines.lock().unwrap_or_else(PoisonError::into_inner).get(name).copied()
     }
 
-    /// The moment from which a yes that was answered at `answered` holds no more, for certain.
-    pub(crate) fn expired_by(&self, answered: BootTime, ttl: Duration) -> BootTime {
-        answered + self.capabilities.longest_life(ttl) + ttl / 500 + Duration::from_millis(2)
+    /// Returns the time by which a grant must have expired, if its response arrived at `received`.
+    pub(crate) fn expired_by(&self, received: BootTime, ttl: Duration) -> BootTime {
+        received + self.capabilities.longest_life(ttl) + ttl / 500 + Duration::from_millis(2)
     }
 }

@@ -1,4 +1,4 @@
-//! Hints that have to come.
+//! Checks that a backend's `watch` notifies a contender.
 use std::panic::Location;
 use std::pin::pin;
 use std::time::Duration;
@@ -11,87 +11,87 @@ use crate::suite::failure::{CallSite, Evidence, fail};
 use crate::trial::instance::Instance;
 
 /// As in the core, so that a watch that keeps returning does not cause a storm of requests.
-const BETWEEN_ASKS: Duration = Duration::from_millis(50);
+const MIN_RETRY_INTERVAL: Duration = Duration::from_millis(50);
 
 impl Contender {
-    /// Watches, and is called before long.
+    /// Watches, and expects a notification within the wait limit.
     #[track_caller]
     pub(crate) fn is_notified(&mut self, what: Watching) -> impl Future<Output = ()> {
         self.watch(Location::caller(), what)
     }
 
-    /// Watches and asks when it is called, as often as it takes, until it is granted the lock.
+    /// Requests the lock after each notification, until it is granted.
     #[track_caller]
     pub(crate) fn acquires_when_notified(&mut self) -> impl Future<Output = Grant> {
         let at = Location::caller();
         async move {
             loop {
                 self.watch(at, Watching::Turn).await;
-                if let Attempt::Granted(grant) = self.ask(at).await.response {
+                if let Attempt::Granted(grant) = self.request_acquire(at).await.response {
                     return grant;
                 }
-                sleep(BETWEEN_ASKS).await;
+                sleep(MIN_RETRY_INTERVAL).await;
             }
         }
     }
 
-    /// Watches and extends when it is called, as often as it takes, until its grant is gone.
+    /// Extends the grant after each notification, until the response is `Lost`.
     #[track_caller]
     pub(crate) fn is_notified_of_loss(&mut self) -> impl Future<Output = ()> {
         let at = Location::caller();
         async move {
             loop {
                 self.watch(at, Watching::Grant).await;
-                if self.ask_to_extend(at).await.response == Extension::Lost {
+                if self.request_extend(at).await.response == Extension::Lost {
                     return;
                 }
-                sleep(BETWEEN_ASKS).await;
+                sleep(MIN_RETRY_INTERVAL).await;
             }
         }
     }
 
-    /// Watches for its turn for this long, and gives up. True if it was called before.
+    /// Watches for its turn, for at most `time`. Returns whether it was notified.
     pub(crate) async fn watches_for(&self, time: Duration) -> bool {
-        let begin = self.trial().clock().now();
-        let called = timeout(time, self.backend().watch(&self.claim(), Watching::Turn)).await.is_ok();
-        let told = if called { "()" } else { "(cancelled)" };
-        self.tells(begin, "watch(Turn)", &format_args!("{told}"), self.trial().clock().now().since(begin));
-        called
+        let start = self.trial().clock().now();
+        let notified = timeout(time, self.backend().watch(&self.claim(), Watching::Turn)).await.is_ok();
+        let result = if notified { "()" } else { "(cancelled)" };
+        self.log_call(start, "watch(Turn)", &format_args!("{result}"), self.trial().clock().now().since(start));
+        notified
     }
 
-    /// Watches until it is called. To wait in vain proves nothing by itself: what asking shows in the meantime does.
+    /// Waits for a notification. A timeout alone does not show that one was missed, so it then checks the lock's state.
     async fn watch(&mut self, at: CallSite, what: Watching) {
         let call = match what {
             Watching::Grant => "watch(Grant)",
             _ => "watch(Turn)",
         };
-        let (backend, claim, patience) = (self.backend(), self.claim(), self.trial().wait_limit());
-        let (clock, begin) = (self.trial().clock().clone(), self.trial().clock().now());
+        let (backend, claim, limit) = (self.backend(), self.claim(), self.trial().wait_limit());
+        let (clock, start) = (self.trial().clock().clone(), self.trial().clock().now());
         let mut watch = pin!(backend.watch(&claim, what));
-        if timeout(patience, &mut watch).await.is_ok() {
-            self.tells(begin, call, &(), clock.now().since(begin));
+        if timeout(limit, &mut watch).await.is_ok() {
+            self.log_call(start, call, &(), clock.now().since(start));
             return;
         }
-        self.tells(begin, call, &format_args!("(no response)"), clock.now().since(begin));
-        // It may have come about only now: then the watch has as long again to tell it.
-        let has_come = self.sees_what_it_watches_for(at, what).await;
-        if has_come && timeout(patience, &mut watch).await.is_ok() {
+        self.log_call(start, call, &format_args!("(no response)"), clock.now().since(start));
+        // The event may have occurred only just now, so the watch gets the same time again to report it.
+        let has_occurred = self.event_has_occurred(at, what).await;
+        if has_occurred && timeout(limit, &mut watch).await.is_ok() {
             return;
         }
-        let silence = format!("{self}: {call} did not return within {:.0?}", clock.now().since(begin));
-        if has_come && what == Watching::Grant {
-            fail(at, Evidence::Answer, format!("{silence}, although extend returned Lost {patience:.0?} ago"));
+        let message = format!("{self}: {call} did not return within {:.0?}", clock.now().since(start));
+        if has_occurred && what == Watching::Grant {
+            fail(at, Evidence::Answer, format!("{message}, although extend returned Lost {limit:.0?} ago"));
         }
-        if has_come && let granted @ Attempt::Granted(_) = self.ask(at).await.response {
-            let free = format!("the lock was free {patience:.0?} ago");
-            fail(at, Evidence::Answer, format!("{silence}, although {free} and a retry returned {granted:?}"));
+        if has_occurred && let granted @ Attempt::Granted(_) = self.request_acquire(at).await.response {
+            let free = format!("the lock was free {limit:.0?} ago");
+            fail(at, Evidence::Answer, format!("{message}, although {free} and a retry returned {granted:?}"));
         }
-        fail(at, Evidence::Silence, silence)
+        fail(at, Evidence::Silence, message)
     }
 
-    async fn sees_what_it_watches_for(&mut self, at: CallSite, what: Watching) -> bool {
+    async fn event_has_occurred(&mut self, at: CallSite, what: Watching) -> bool {
         if what == Watching::Grant {
-            return self.ask_to_extend(at).await.response == Extension::Lost;
+            return self.request_extend(at).await.response == Extension::Lost;
         }
         let inspect = |backend: Instance, claim: Claim| async move { backend.inspect(&claim.name).await };
         self.call(at, "inspect", inspect).await.response.is_none()

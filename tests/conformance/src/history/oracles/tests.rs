@@ -1,3 +1,4 @@
+//! Tests each invariant on small, handwritten histories.
 use lock_core::{BootTime, FencingToken};
 
 use super::*;
@@ -7,41 +8,41 @@ fn at(millis: u64) -> BootTime {
     BootTime::from_boot(Duration::from_millis(millis))
 }
 
-/// An acquisition that asks at `asks`, and what happens to it afterwards.
-fn op(number: u64, asks: u64, then: &[(u64, What)]) -> Vec<Event> {
+/// An acquisition with a request at the time `requested`, followed by the events `then`.
+fn op(number: u64, requested: u64, then: &[(u64, What)]) -> Vec<Event> {
     let name = LockName::new("a").unwrap();
-    let asks = Event::new(at(asks), number, name.clone(), What::Asks);
+    let request = Event::new(at(requested), number, name.clone(), What::Asks);
     let then = then.iter().map(|(millis, what)| Event::new(at(*millis), number, name.clone(), *what));
-    std::iter::once(asks).chain(then).collect()
+    std::iter::once(request).chain(then).collect()
 }
 
 fn granted(token: u64, until: u64) -> What {
     What::Granted { token: FencingToken::new(token).unwrap(), until: at(until) }
 }
 
-/// What the service shows in an answer that takes from `sent` to `answered`.
-fn shows(sent: u64, answered: u64, token: u64) -> Probe {
+/// A probe that sees `token`, between the times `sent` and `received`.
+fn probe(sent: u64, received: u64, token: u64) -> Probe {
     let name = LockName::new("a").unwrap();
-    Probe::new(at(sent), at(answered), name, vec![Some(FencingToken::new(token).unwrap())])
+    Probe::new(at(sent), at(received), name, vec![Some(FencingToken::new(token).unwrap())])
 }
 
-fn broken(ops: &[Vec<Event>]) -> Vec<Oracle> {
-    broken_with(ops, None)
+fn violated(ops: &[Vec<Event>]) -> Vec<Oracle> {
+    violated_with(ops, None)
 }
 
-fn broken_with(ops: &[Vec<Event>], seen: impl IntoIterator<Item = Probe>) -> Vec<Oracle> {
+fn violated_with(ops: &[Vec<Event>], seen: impl IntoIterator<Item = Probe>) -> Vec<Oracle> {
     let lines = ops.concat().into_iter().map(Line::from).chain(seen.into_iter().map(Line::from));
     History::new(lines).violations().into_iter().map(|violation| violation.oracle).collect()
 }
 
 #[test]
-fn a_sound_history_has_no_violations() {
+fn a_valid_history_has_no_violations() {
     let released = op(1, 0, &[(10, granted(1, 1000)), (20, What::Releases)]);
     let refused = op(2, 5, &[(15, What::Refused)]);
-    let ran_out = op(3, 15, &[(21, granted(2, 100))]);
+    let expired = op(3, 15, &[(21, granted(2, 100))]);
     let extended = op(4, 30, &[(100, granted(3, 200)), (150, What::Extended { until: at(300) }), (250, What::Lost)]);
     let last = op(5, 30, &[(250, granted(4, 400))]);
-    assert_eq!(broken(&[released, refused, ran_out, extended, last]), []);
+    assert_eq!(violated(&[released, refused, expired, extended, last]), []);
 }
 
 #[test]
@@ -60,33 +61,33 @@ fn a_claim_overlaps_with_the_longest_before_it_and_not_only_with_the_last() {
     let long = op(1, 0, &[(10, granted(1, 1000))]);
     let short = op(2, 0, &[(20, granted(2, 30))]);
     let third = op(3, 0, &[(50, granted(3, 60))]);
-    let overlaps = broken(&[long, short, third]).into_iter().filter(|oracle| *oracle == Oracle::ClaimOverlap).count();
+    let overlaps = violated(&[long, short, third]).into_iter().filter(|oracle| *oracle == Oracle::ClaimOverlap).count();
     assert_eq!(overlaps, 2);
 }
 
 #[test]
-fn a_grant_that_comes_too_early_is_found_even_if_it_ends_at_once() {
+fn a_premature_grant_is_found_even_if_it_ends_immediately() {
     let first = op(1, 0, &[(10, granted(1, 100))]);
     let second = op(2, 5, &[(60, granted(2, 60))]);
-    assert_eq!(broken(&[first, second]), [Oracle::PrematureGrant]);
+    assert_eq!(violated(&[first, second]), [Oracle::PrematureGrant]);
 }
 
 #[test]
 fn an_extension_moves_the_end() {
     let first = op(1, 0, &[(10, granted(1, 50)), (30, What::Extended { until: at(100) })]);
     let second = op(2, 5, &[(60, granted(2, 60))]);
-    assert_eq!(broken(&[first, second]), [Oracle::PrematureGrant]);
+    assert_eq!(violated(&[first, second]), [Oracle::PrematureGrant]);
 }
 
 #[test]
-fn a_grant_that_was_over_when_it_was_told_comes_not_too_early() {
+fn a_grant_that_had_expired_when_it_was_received_is_not_premature() {
     let second = || op(2, 1, &[(10, granted(2, 1000))]);
-    assert_eq!(broken(&[op(1, 0, &[(12, granted(1, 9))]), second()]), []);
-    assert_eq!(broken(&[op(1, 0, &[(12, granted(1, 12))]), second()]), [Oracle::PrematureGrant]);
+    assert_eq!(violated(&[op(1, 0, &[(12, granted(1, 9))]), second()]), []);
+    assert_eq!(violated(&[op(1, 0, &[(12, granted(1, 12))]), second()]), [Oracle::PrematureGrant]);
 }
 
 #[test]
-fn the_dead_hold_nothing() {
+fn a_dead_process_holds_no_lock() {
     let killed = |events: &[(u64, Became)]| {
         let ops = [op(1, 0, &[(10, granted(1, 100))]), op(1 << 32, 5, &[(60, granted(2, 90))])].concat();
         let became = events.iter().map(|(millis, became)| ProcessEvent::new(at(*millis), 0, *became).into());
@@ -95,105 +96,105 @@ fn the_dead_hold_nothing() {
     };
     assert_eq!(killed(&[(50, Became::Stopped), (70, Became::Dead)]), []);
     assert_eq!(killed(&[(60, Became::Dead)]), []);
-    // One that goes on after a stop has believed it all the time.
+    // A process that resumes has considered itself the holder throughout the pause.
     let both = [Oracle::PrematureGrant, Oracle::ClaimOverlap];
     assert_eq!(killed(&[(50, Became::Stopped), (70, Became::Running)]), both);
     assert_eq!(killed(&[(50, Became::Stopped), (61, Became::Running), (80, Became::Dead)]), both);
 }
 
 #[test]
-fn a_grant_that_only_the_service_shows_may_come_too_early_too() {
+fn a_grant_that_only_a_probe_observes_can_be_premature() {
     let held = [op(1, 0, &[(10, granted(1, 1000)), (100, What::Releases)])];
-    // Its own token, an older one, and the next one at the very moment of its beginning or end.
-    let sound = [shows(20, 30, 1), shows(10, 30, 2), shows(90, 100, 2)];
-    assert_eq!(broken_with(&held, sound), []);
-    assert_eq!(broken_with(&held, [shows(11, 99, 2)]), [Oracle::PrematureGrant]);
-    // An answer that took longer than the hold hides no other one.
-    assert_eq!(broken_with(&held, [shows(11, 200, 2), shows(12, 20, 2)]), [Oracle::PrematureGrant]);
+    // Probes of the holder's own token, and of the next token exactly at the start and the end of the hold.
+    let valid = [probe(20, 30, 1), probe(10, 30, 2), probe(90, 100, 2)];
+    assert_eq!(violated_with(&held, valid), []);
+    assert_eq!(violated_with(&held, [probe(11, 99, 2)]), [Oracle::PrematureGrant]);
+    // A probe that outlasts the hold does not hide a later one.
+    assert_eq!(violated_with(&held, [probe(11, 200, 2), probe(12, 20, 2)]), [Oracle::PrematureGrant]);
     let late = [op(1, 0, &[(120, granted(1, 100))])];
-    assert_eq!(broken_with(&late, [shows(105, 110, 2)]), []);
+    assert_eq!(violated_with(&late, [probe(105, 110, 2)]), []);
 }
 
 #[test]
-fn an_older_token_may_be_seen_while_somebody_holds_the_lock() {
+fn a_probe_may_see_an_older_token_while_the_lock_is_held() {
     let first = op(1, 0, &[(10, granted(1, 1000)), (20, What::Releases)]);
     let second = op(2, 5, &[(30, granted(2, 1000))]);
-    assert_eq!(broken_with(&[first, second], [shows(40, 50, 1)]), []);
+    assert_eq!(violated_with(&[first, second], [probe(40, 50, 1)]), []);
 }
 
 #[test]
-fn a_holder_that_goes_on_after_its_loss_is_found() {
+fn a_holder_that_continues_after_its_loss_is_found() {
     let lost = |then: u64, until| {
         op(1, 0, &[(10, granted(1, 1000)), (500, What::Lost), (then, What::Extended { until: at(until) })])
     };
-    assert_eq!(broken(&[lost(600, 501)]), [Oracle::ClaimAfterLoss]);
-    // What it was told up to then, and what was no longer than that.
-    assert_eq!(broken(&[lost(499, 2000)]), []);
-    assert_eq!(broken(&[lost(500, 2000)]), []);
-    assert_eq!(broken(&[lost(600, 500)]), []);
+    assert_eq!(violated(&[lost(600, 501)]), [Oracle::ClaimAfterLoss]);
+    // An extension is allowed if it is recorded by the time of the loss, or if its deadline is no later than that.
+    assert_eq!(violated(&[lost(499, 2000)]), []);
+    assert_eq!(violated(&[lost(500, 2000)]), []);
+    assert_eq!(violated(&[lost(600, 500)]), []);
 }
 
 #[test]
-fn an_extension_that_is_told_after_the_deadline_or_the_release_proves_nothing() {
+fn an_extension_recorded_after_the_deadline_or_the_release_is_no_violation() {
     let late = op(1, 0, &[(10, granted(1, 100)), (150, What::Extended { until: at(300) })]);
-    assert_eq!(broken(&[late]), []);
+    assert_eq!(violated(&[late]), []);
     let extended = (21, What::Extended { until: at(1500) });
     let first = op(1, 0, &[(10, granted(1, 1000)), (20, What::Releases), extended, (22, What::Released)]);
-    assert_eq!(broken(&[first, op(2, 5, &[(30, granted(2, 900))])]), []);
+    assert_eq!(violated(&[first, op(2, 5, &[(30, granted(2, 900))])]), []);
 }
 
 #[test]
 fn two_tokens_for_one_acquisition_are_found() {
-    let told_twice = |token| op(1, 0, &[(10, granted(1, 1000)), (50, granted(token, 1000))]);
-    assert_eq!(broken(&[told_twice(1)]), []);
-    assert_eq!(broken(&[told_twice(2)]), [Oracle::TokenChanged]);
+    let granted_twice = |token| op(1, 0, &[(10, granted(1, 1000)), (50, granted(token, 1000))]);
+    assert_eq!(violated(&[granted_twice(1)]), []);
+    assert_eq!(violated(&[granted_twice(2)]), [Oracle::TokenChanged]);
 }
 
 #[test]
-fn a_token_given_twice_is_found() {
+fn a_duplicate_token_is_found() {
     let first = op(1, 0, &[(10, granted(7, 1000)), (20, What::Releases)]);
-    // It asked before the first was told of its grant: no order is known between the two.
+    // It sent its request before the first client received its grant, so their order is unknown.
     let second = op(2, 5, &[(30, granted(7, 1000))]);
-    assert_eq!(broken(&[first, second]), [Oracle::TokenTwice]);
+    assert_eq!(violated(&[first, second]), [Oracle::TokenTwice]);
 }
 
 #[test]
-fn a_token_that_fell_is_found() {
+fn a_decreasing_token_is_found() {
     let first = op(1, 0, &[(10, granted(2, 1000)), (20, What::Releases)]);
     let second = op(2, 15, &[(30, granted(1, 1000))]);
-    assert_eq!(broken(&[first, second]), [Oracle::TokenOrder]);
+    assert_eq!(violated(&[first, second]), [Oracle::TokenOrder]);
 }
 
 #[test]
-fn tokens_of_acquisitions_under_way_together_may_come_in_any_order() {
+fn tokens_of_concurrent_acquisitions_may_be_in_any_order() {
     let first = op(1, 0, &[(10, granted(2, 1000)), (20, What::Releases)]);
     let second = op(2, 5, &[(30, granted(1, 1000))]);
-    assert_eq!(broken(&[first, second]), []);
+    assert_eq!(violated(&[first, second]), []);
 }
 
 #[test]
-fn a_token_that_the_service_showed_is_known() {
-    let gave_up = op(1, 0, &[(20, What::GaveUp)]);
+fn a_later_grant_must_exceed_a_token_that_a_probe_observed() {
+    let cancelled = op(1, 0, &[(20, What::GaveUp)]);
     let next = |token| op(2, 30, &[(40, granted(token, 1000))]);
-    assert_eq!(broken_with(&[gave_up.clone(), next(4)], [shows(10, 29, 3)]), []);
-    assert_eq!(broken_with(&[gave_up.clone(), next(3)], [shows(10, 29, 3)]), [Oracle::TokenOrder]);
-    // Before it was shown, nobody knew.
-    assert_eq!(broken_with(&[gave_up, next(3)], [shows(10, 30, 3)]), []);
+    assert_eq!(violated_with(&[cancelled.clone(), next(4)], [probe(10, 29, 3)]), []);
+    assert_eq!(violated_with(&[cancelled.clone(), next(3)], [probe(10, 29, 3)]), [Oracle::TokenOrder]);
+    // The token counts as known only after the probe's response.
+    assert_eq!(violated_with(&[cancelled, next(3)], [probe(10, 30, 3)]), []);
 }
 
 #[test]
-fn a_claim_that_may_have_asked_at_any_time_may_have_any_token() {
+fn a_claim_without_a_recorded_request_may_have_any_token() {
     let first = op(1, 0, &[(10, granted(2, 1000)), (20, What::Releases)]);
     let mut second = op(2, 15, &[(30, granted(1, 1000))]);
     second.remove(0);
-    assert_eq!(broken_with(&[first, second], [shows(16, 18, 2)]), []);
+    assert_eq!(violated_with(&[first, second], [probe(16, 18, 2)]), []);
 }
 
 #[test]
-fn locks_are_judged_apart() {
+fn each_lock_is_checked_separately() {
     let mut other = op(2, 15, &[(20, granted(1, 1000))]);
     other.iter_mut().for_each(|event| event.name = LockName::new("b").unwrap());
-    assert_eq!(broken(&[op(1, 0, &[(10, granted(1, 1000))]), other]), []);
+    assert_eq!(violated(&[op(1, 0, &[(10, granted(1, 1000))]), other]), []);
 }
 
 fn shared(mut events: Vec<Event>) -> Vec<Event> {
@@ -206,11 +207,11 @@ fn readers_overlap_with_each_other_and_never_with_a_writer() {
     let long = || shared(op(1, 0, &[(10, granted(1, 100))]));
     let short = || shared(op(2, 0, &[(20, granted(2, 30))]));
     let both = [Oracle::PrematureGrant, Oracle::ClaimOverlap];
-    assert_eq!(broken(&[long(), short(), op(3, 0, &[(100, granted(3, 200))])]), []);
-    assert_eq!(broken(&[long(), short(), op(3, 0, &[(50, granted(3, 200))])]), both);
-    assert_eq!(broken(&[op(3, 0, &[(15, granted(1, 25))]), short()]), both);
+    assert_eq!(violated(&[long(), short(), op(3, 0, &[(100, granted(3, 200))])]), []);
+    assert_eq!(violated(&[long(), short(), op(3, 0, &[(50, granted(3, 200))])]), both);
+    assert_eq!(violated(&[op(3, 0, &[(15, granted(1, 25))]), short()]), both);
     // A longer reader does not hide the writer from a later reader.
-    assert_eq!(broken(&[long(), op(3, 0, &[(15, granted(3, 25))]), short()]), [both, both].concat());
+    assert_eq!(violated(&[long(), op(3, 0, &[(15, granted(3, 25))]), short()]), [both, both].concat());
 }
 
 #[test]
@@ -218,17 +219,17 @@ fn tokens_are_ordered_only_between_conflicting_grants() {
     let first = || op(1, 0, &[(10, granted(5, 1000)), (20, What::Releases)]);
     let second = |token| op(2, 25, &[(30, granted(token, 1000))]);
     for token in [4, 5] {
-        assert_eq!(broken(&[shared(first()), shared(second(token))]), []);
-        assert!(broken(&[shared(first()), second(token)]).contains(&Oracle::TokenOrder));
-        assert!(broken(&[first(), shared(second(token))]).contains(&Oracle::TokenOrder));
+        assert_eq!(violated(&[shared(first()), shared(second(token))]), []);
+        assert!(violated(&[shared(first()), second(token)]).contains(&Oracle::TokenOrder));
+        assert!(violated(&[first(), shared(second(token))]).contains(&Oracle::TokenOrder));
     }
 }
 
 #[test]
 fn only_a_conflicting_grant_at_the_service_is_premature() {
     let held = || op(1, 0, &[(10, granted(1, 1000))]);
-    let reader = || Probe { is_shared: true, ..shows(20, 30, 2) };
-    assert_eq!(broken_with(&[shared(held())], [reader()]), []);
-    assert_eq!(broken_with(&[shared(held())], [shows(20, 30, 2)]), [Oracle::PrematureGrant]);
-    assert_eq!(broken_with(&[held()], [reader()]), [Oracle::PrematureGrant]);
+    let reader = || Probe { is_shared: true, ..probe(20, 30, 2) };
+    assert_eq!(violated_with(&[shared(held())], [reader()]), []);
+    assert_eq!(violated_with(&[shared(held())], [probe(20, 30, 2)]), [Oracle::PrematureGrant]);
+    assert_eq!(violated_with(&[held()], [reader()]), [Oracle::PrematureGrant]);
 }

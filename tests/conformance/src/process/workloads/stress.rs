@@ -1,4 +1,4 @@
-//! Tasks that do at random what clients may do.
+//! The workload of the stress cases: many tasks that use a few locks at random.
 use std::time::Duration;
 
 use fastrand::Rng;
@@ -13,20 +13,20 @@ use crate::history::What;
 use crate::history::recorder::{Acquisition, Recorder};
 use crate::trial::client_checks::ResultChecks;
 
-/// Many tasks that fight for a few locks. They hold them for a moment, give up waiting, give them back early or late or by
-/// dropping the guard, extend them, let a lease run out, and forget a guard.
+/// Many tasks that contend for a few locks. They hold locks briefly, cancel acquisitions, release early, late or by
+/// dropping the guard, extend leases, let leases expire, and leak guards.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct StressWorkload {
     pub(crate) seed: Seed,
-    /// The number of the first task. No two tasks of a run have the same number, and so the same randomness.
+    /// The number of the first task. Numbers are unique within a run, so each task has its own random sequence.
     pub(crate) first_task: usize,
     pub(crate) tasks: usize,
-    /// How often each task asks for a lock; none to go on until the crowd is told to end.
+    /// How often each task requests a lock. `None` means until the workload is ended.
     pub(crate) rounds: Option<usize>,
     pub(crate) names: Vec<LockName>,
-    /// Of the locks that are extended.
+    /// The TTL of the locks that are extended.
     pub(crate) ttl: Duration,
-    /// Of those that are not.
+    /// The TTL of the locks that are left to expire.
     pub(crate) short_ttl: Duration,
     /// Most locks are held for no longer than this.
     pub(crate) hold: Duration,
@@ -35,26 +35,25 @@ pub(crate) struct StressWorkload {
     pub(crate) has_readers: bool,
 }
 
-/// Up to which round a task does the things that it does only once.
-const EARLY: usize = 8;
+/// A task lets a lease expire or leaks a guard at most once, within this many rounds.
+const EARLY_ROUNDS: usize = 8;
 
 impl StressWorkload {
-    /// Works with these clients until the rounds are over, or until it is told to end. Returns the failures of its
-    /// tasks.
+    /// Runs the tasks on `clients` until they finish their rounds or `should_end` is set. Returns their failures.
     pub(crate) async fn run(
         &self,
         clients: &[LockClient],
         recorder: &Recorder,
-        told_to_end: &watch::Receiver<bool>,
+        should_end: &watch::Receiver<bool>,
     ) -> Vec<JoinError> {
         let tasks = (self.first_task..self.first_task + self.tasks).map(|number| {
-            let one = OneOfTheCrowd {
+            let task = StressTask {
                 rng: self.seed.rng(number),
                 recorder: recorder.clone(),
                 client: clients[number % clients.len()].clone(),
-                crowd: self.clone(),
+                workload: self.clone(),
             };
-            tokio::spawn(one.lives(number, told_to_end.clone()))
+            tokio::spawn(task.run(number, should_end.clone()))
         });
         let mut failures = Vec::new();
         for task in tasks.collect::<Vec<_>>() {
@@ -64,57 +63,57 @@ impl StressWorkload {
     }
 }
 
-struct OneOfTheCrowd {
+struct StressTask {
     rng: Rng,
     recorder: Recorder,
     client: LockClient,
-    crowd: StressWorkload,
+    workload: StressWorkload,
 }
 
-impl OneOfTheCrowd {
-    async fn lives(mut self, number: usize, told_to_end: watch::Receiver<bool>) {
-        let (runs_out, forgets) = (number.is_multiple_of(16), number % 16 == 8);
-        let once = self.rng.usize(0..EARLY);
-        for round in 0..self.crowd.rounds.unwrap_or(usize::MAX) {
-            if *told_to_end.borrow() {
+impl StressTask {
+    async fn run(mut self, number: usize, should_end: watch::Receiver<bool>) {
+        let (expires, leaks) = (number.is_multiple_of(16), number % 16 == 8);
+        let special_round = self.rng.usize(0..EARLY_ROUNDS);
+        for round in 0..self.workload.rounds.unwrap_or(usize::MAX) {
+            if *should_end.borrow() {
                 return;
             }
-            let name = self.rng.choice(&self.crowd.names).cloned().expect("a crowd has locks");
-            let lock = self.client.lock(name.as_str()).ttl(self.crowd.ttl).wait(self.crowd.wait);
-            let (lock, acquisition) = if self.crowd.has_readers && self.rng.u8(0..3) > 0 {
+            let name = self.rng.choice(&self.workload.names).cloned().expect("a workload has at least one lock");
+            let lock = self.client.lock(name.as_str()).ttl(self.workload.ttl).wait(self.workload.wait);
+            let (lock, acquisition) = if self.workload.has_readers && self.rng.u8(0..3) > 0 {
                 (lock.shared(), self.recorder.asks_shared(&name))
             } else {
                 (lock, self.recorder.asks(&name))
             };
-            if round == once && runs_out {
-                self.lets_it_run_out(&acquisition, lock).await;
+            if round == special_round && expires {
+                self.let_expire(&acquisition, lock).await;
                 continue;
             }
-            if round == once && forgets {
-                self.forgets(&acquisition, lock).await;
+            if round == special_round && leaks {
+                self.leak_guard(&acquisition, lock).await;
                 continue;
             }
             let guard = match self.rng.u8(0..8) {
-                0 => self.tries(&acquisition, &lock).await,
-                1 | 2 => self.gives_up(&acquisition, &lock).await,
-                _ => self.acquires(&acquisition, &lock).await,
+                0 => self.try_acquire(&acquisition, &lock).await,
+                1 | 2 => self.acquire_or_cancel(&acquisition, &lock).await,
+                _ => self.acquire(&acquisition, &lock).await,
             };
             if let Some(guard) = guard {
-                self.holds(&acquisition, guard).await;
+                self.hold_and_release(&acquisition, guard).await;
             }
         }
     }
 
-    async fn lets_it_run_out(&self, acquisition: &Acquisition, lock: Lock) {
-        if let Some(guard) = self.acquires(acquisition, &lock.ttl(self.crowd.short_ttl).auto_extend(false)).await {
+    async fn let_expire(&self, acquisition: &Acquisition, lock: Lock) {
+        if let Some(guard) = self.acquire(acquisition, &lock.ttl(self.workload.short_ttl).auto_extend(false)).await {
             guard.lost().await;
             acquisition.record(What::Lost);
         }
     }
 
-    /// Its `max_hold` frees the lock later.
-    async fn forgets(&self, acquisition: &Acquisition, lock: Lock) {
-        if let Some(guard) = self.acquires(acquisition, &lock.max_hold(self.crowd.short_ttl)).await {
+    /// Leaks the guard, so that only `max_hold` frees the lock.
+    async fn leak_guard(&self, acquisition: &Acquisition, lock: Lock) {
+        if let Some(guard) = self.acquire(acquisition, &lock.max_hold(self.workload.short_ttl)).await {
             let lost = guard.lost();
             std::mem::forget(guard);
             lost.await;
@@ -122,21 +121,21 @@ impl OneOfTheCrowd {
         }
     }
 
-    async fn gives_up(&mut self, acquisition: &Acquisition, lock: &Lock) -> Option<LockGuard> {
-        let patience = self.a_moment();
-        let acquired = timeout(patience, self.acquires(acquisition, lock)).await;
+    async fn acquire_or_cancel(&mut self, acquisition: &Acquisition, lock: &Lock) -> Option<LockGuard> {
+        let limit = self.random_duration();
+        let acquired = timeout(limit, self.acquire(acquisition, lock)).await;
         acquired.unwrap_or_else(|_| {
             acquisition.record(What::GaveUp);
             None
         })
     }
 
-    async fn holds(&mut self, acquisition: &Acquisition, guard: LockGuard) {
-        sleep(self.a_moment()).await;
+    async fn hold_and_release(&mut self, acquisition: &Acquisition, guard: LockGuard) {
+        sleep(self.random_duration()).await;
         if self.rng.u8(0..4) == 0 {
             match guard.extend(guard.ttl()).await {
                 Ok(()) => acquisition.record(What::Extended { until: guard.lease().deadline() }),
-                // On a busy machine it may have lost the lock by now. Then the history says so.
+                // On a busy machine, the lock may be lost by now. The history records that.
                 Err(error) => acquisition.record(What::Failed(error.kind())),
             }
         }
@@ -147,43 +146,43 @@ impl OneOfTheCrowd {
             match guard.release().await {
                 Ok(Release::Released) => acquisition.record(What::Released),
                 Err(error) if error.kind() == ErrorKind::Unavailable => {}
-                // After a loss there was nothing to give back.
-                ended => _ = ended.succeeds(),
+                // After a loss, there is nothing to release.
+                result => _ = result.succeeds(),
             }
         }
     }
 
-    fn a_moment(&mut self) -> Duration {
-        self.crowd.hold.mul_f64(self.rng.f64())
+    fn random_duration(&mut self) -> Duration {
+        self.workload.hold.mul_f64(self.rng.f64())
     }
 
-    async fn tries(&self, acquisition: &Acquisition, lock: &Lock) -> Option<LockGuard> {
-        let tried = lock.try_acquire().await;
-        if matches!(tried, Ok(None)) {
+    async fn try_acquire(&self, acquisition: &Acquisition, lock: &Lock) -> Option<LockGuard> {
+        let result = lock.try_acquire().await;
+        if matches!(result, Ok(None)) {
             acquisition.record(What::Refused);
         }
-        self.granted(acquisition, tried)
+        self.record_result(acquisition, result)
     }
 
-    async fn acquires(&self, acquisition: &Acquisition, lock: &Lock) -> Option<LockGuard> {
+    async fn acquire(&self, acquisition: &Acquisition, lock: &Lock) -> Option<LockGuard> {
         let acquired = lock.acquire().await;
-        self.granted(acquisition, acquired.map(Some))
+        self.record_result(acquisition, acquired.map(Some))
     }
 
-    fn granted(&self, acquisition: &Acquisition, ended: Result<Option<LockGuard>>) -> Option<LockGuard> {
-        match &ended {
+    fn record_result(&self, acquisition: &Acquisition, result: Result<Option<LockGuard>>) -> Option<LockGuard> {
+        match &result {
             Ok(Some(guard)) => {
                 acquisition.record(What::Granted { token: guard.token(), until: guard.lease().deadline() });
             }
             Ok(None) => {}
             Err(error) => {
                 acquisition.record(What::Failed(error.kind()));
-                // On a busy machine an answer can be too late to count, and a lease over before anybody comes to take it.
+                // On a busy machine, a response can arrive too late, or a lease expire before the guard is returned.
                 if matches!(error.kind(), ErrorKind::Unavailable | ErrorKind::Lost) {
                     return None;
                 }
             }
         }
-        ended.succeeds()
+        result.succeeds()
     }
 }
