@@ -97,14 +97,11 @@ impl History {
     }
 }
 
-/// Returns the probe that saw the entry longest after its `removed_by` time, and by how much.
-fn most_overdue<'a>(
-    probes: &[&'a Probe],
-    removed_by: impl Fn(&Probe) -> Option<BootTime>,
-) -> Option<(Duration, &'a Probe)> {
+/// Returns the probe that saw the entry longest after it was `due` to be removed, and by how much.
+fn most_overdue<'a>(probes: &[&'a Probe], due: impl Fn(&Probe) -> Option<BootTime>) -> Option<(Duration, &'a Probe)> {
     let too_late = probes.iter().filter_map(|probe| {
-        let removed_by = removed_by(probe).filter(|removed_by| probe.sent > *removed_by)?;
-        Some((probe.sent.since(removed_by), *probe))
+        let due = due(probe).filter(|due| probe.sent > *due)?;
+        Some((probe.sent.since(due), *probe))
     });
     too_late.max_by_key(|(late, _)| *late)
 }
@@ -264,12 +261,7 @@ mod tests {
             assert_eq!(ghost(&[&gave_up, &seen(token, &[1111])]), Some(1));
         }
         // A later request cannot explain an earlier probe.
-        let mut later = op(&[]);
-        later.iter_mut().for_each(|line| {
-            if let Line::Event(event) = line {
-                (event.at, event.op) = (at(1200), 2 << u32::BITS);
-            }
-        });
+        let later = [Line::from(Event::new(at(1200), 2 << u32::BITS, name(), What::Asks))];
         assert_eq!(ghost(&[&gave_up, &later, &seen(None, &[1111])]), Some(1));
         assert_eq!(ghost(&[&gave_up, &later, &seen(None, &[1200])]), None);
     }

@@ -134,20 +134,11 @@ impl History {
     /// Each hold in this `mode` is compared with the highest conflicting token that was known before its request: a
     /// holder had received it, or the service had shown it.
     pub(crate) fn tokens_out_of_order(&self, holds: &[Hold], probes: &[&Probe], mode: Mode) -> Vec<Violation> {
-        let received = holds.iter().map(|hold| KnownToken {
-            since: hold.granted,
-            token: hold.token,
-            mode: hold.mode,
-            source: Source::Holder(hold.op),
-        });
+        let known = |since, token, mode, source| KnownToken { since, token, mode, source };
+        let received = holds.iter().map(|hold| known(hold.granted, hold.token, hold.mode, Source::Holder(hold.op)));
         let observed = probes.iter().flat_map(|probe| {
             let tokens = probe.seen.iter().flatten();
-            tokens.map(|token| KnownToken {
-                since: probe.answered,
-                token: *token,
-                mode: probe.mode(),
-                source: Source::Service(probe),
-            })
+            tokens.map(|token| known(probe.answered, *token, probe.mode(), Source::Service(probe)))
         });
         let mut highest: Vec<_> = received.chain(observed).filter(|known| known.mode.conflicts_with(mode)).collect();
         highest.sort_by_key(|known| known.since);

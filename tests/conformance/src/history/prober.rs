@@ -9,7 +9,7 @@ use tokio::time::sleep;
 use crate::Trial;
 use crate::history::Probe;
 
-/// Short enough for many probes within the shortest TTL, and long enough to add little to a stress workload's load.
+/// Short enough for many probes within the shortest TTL, and long enough to add little load to a stress workload.
 const INTERVAL: Duration = Duration::from_millis(50);
 
 /// Reads the holders of some locks periodically. It never acquires a lock.
@@ -40,9 +40,8 @@ impl Trial {
                     if let Ok(holders) = trial.read_holders(&backend, name).await {
                         let seen = holders.iter().map(|holder| holder.token).collect();
                         let is_shared = holders.iter().any(|holder| holder.mode == Mode::Shared);
-                        results
-                            .probes
-                            .push(Probe { is_shared, ..Probe::new(sent, trial.clock().now(), name.clone(), seen) });
+                        let probe = Probe::new(sent, trial.clock().now(), name.clone(), seen);
+                        results.probes.push(Probe { is_shared, ..probe });
                     }
                     results.probes.extend(trial.probe_with_hook(name).await);
                 }
@@ -74,9 +73,7 @@ impl Prober {
     pub(crate) async fn finish(self, t: &Trial) -> ProbeResults {
         sleep(INTERVAL * 2).await;
         drop(self.stop);
-        match t.wait_for(self.task, "the last probe of the service").await {
-            Ok(results) => results,
-            Err(error) => std::panic::resume_unwind(error.into_panic()),
-        }
+        let results = t.wait_for(self.task, "the last probe of the service").await;
+        results.unwrap_or_else(|error| std::panic::resume_unwind(error.into_panic()))
     }
 }

@@ -83,10 +83,7 @@ impl Executor {
             }
             Command::Extend => into_response(self.extend().await),
             Command::Release => into_response(self.release().await),
-            Command::Churn { process, name, ttl } => {
-                let recorder = recorder(process);
-                into_response(self.churn(&recorder, &name, ttl).await)
-            }
+            Command::Churn { process, name, ttl } => into_response(self.churn(&recorder(process), &name, ttl).await),
             Command::RunStress { process, workload } => self.run_stress(&recorder(process), &workload).await,
             Command::CyclePermits(cycles) => into_response(
                 cycles.run(&self.client, |line| write_output(&Output::History(line))).await.map(|()| Response::Done),
@@ -164,7 +161,7 @@ impl Executor {
             recorder.becomes(Became::Closed);
         }
         let failure =
-            failures.into_iter().next().map(|error| AttemptFailure::from(error.into_panic()).failure.to_string());
+            failures.into_iter().next().map(|task| AttemptFailure::from(task.into_panic()).failure.to_string());
         Response::StressEnded { failure }
     }
 

@@ -6,7 +6,6 @@ pub(crate) mod pending_request;
 pub(crate) mod protocol;
 pub(crate) mod workloads;
 
-use std::fmt;
 use std::io::Write;
 use std::panic::{Location, resume_unwind};
 use std::process::{Child, ChildStdin, Stdio};
@@ -25,7 +24,6 @@ use crate::process::child::ADDRESS;
 use crate::process::inbox::{Inbox, lock, read_output};
 use crate::process::pending_request::PendingRequest;
 use crate::process::protocol::{Command, Request, Response};
-use crate::suite::failure::CallSite;
 
 /// A child process with its own client. It runs this test binary, and executes the commands that it is sent.
 ///
@@ -86,9 +84,7 @@ impl Process {
     /// Acquires the lock and keeps holding it.
     #[track_caller]
     pub(crate) fn acquires(&mut self) -> impl Future<Output = FencingToken> {
-        let at = Location::caller();
-        let request = self.starts_acquiring();
-        async move { request.wait_for_grant_at(at).await }
+        self.starts_acquiring().wait_for_grant()
     }
 
     /// Starts to acquire the lock, and returns without waiting for the grant.
@@ -101,7 +97,7 @@ impl Process {
     #[track_caller]
     pub(crate) fn is_refused(&mut self) -> impl Future<Output = ()> {
         let command = Command::TryAcquire { name: self.name.clone(), ttl: self.ttl };
-        self.expect_response(Location::caller(), "try_acquire", command, Response::Refused)
+        self.send("try_acquire", command).expect(Location::caller(), Response::Refused)
     }
 
     /// Extends the lease, and expects a `Lost` error.
@@ -120,13 +116,13 @@ impl Process {
     /// Releases the lock, and expects `Released`.
     #[track_caller]
     pub(crate) fn releases(&mut self) -> impl Future<Output = ()> {
-        self.expect_response(Location::caller(), "release", Command::Release, Response::Released { was_held: true })
+        self.send("release", Command::Release).expect(Location::caller(), Response::Released { was_held: true })
     }
 
     /// Releases the lock, and expects `NotHeld`.
     #[track_caller]
     pub(crate) fn release_reports_not_held(&mut self) -> impl Future<Output = ()> {
-        self.expect_response(Location::caller(), "release", Command::Release, Response::Released { was_held: false })
+        self.send("release", Command::Release).expect(Location::caller(), Response::Released { was_held: false })
     }
 
     /// Requests the state of the lease. The process responds before it does anything else, or as soon as it is resumed.
@@ -140,31 +136,14 @@ impl Process {
         self.send("churn", command)
     }
 
-    fn expect_response(
-        &mut self,
-        at: CallSite,
-        operation: &'static str,
-        command: Command,
-        expected: Response,
-    ) -> impl Future<Output = ()> + use<> {
-        let mut request = self.send(operation, command);
-        async move {
-            let response = request.response(at).await;
-            if response != expected {
-                request.fail(at, &format!("{expected:?}"), &response);
-            }
-        }
-    }
-
     /// Sends a command. `operation` names it in the call log.
     pub(crate) fn send(&mut self, operation: &'static str, command: Command) -> PendingRequest {
         self.last_request += 1;
         let (sender, responses) = mpsc::unbounded_channel();
         let sent = self.trial.clock().now();
         lock(&self.inbox).pending.insert(self.last_request, sender);
-        let line = serde_json::to_string(&Request { number: self.last_request, command })
-            .expect("a request is plain data")
-            + "\n";
+        let request = Request { number: self.last_request, command };
+        let line = serde_json::to_string(&request).expect("a request is plain data") + "\n";
         if self.stdin.write_all(line.as_bytes()).is_err() {
             // The process has exited, so there will be no response.
             lock(&self.inbox).pending.remove(&self.last_request);
@@ -193,8 +172,7 @@ impl Process {
         self.log_action("SIGCONT");
     }
 
-    /// Kills the process with SIGKILL and forwards the rest of its output. Returns a time at which it was certainly
-    /// dead.
+    /// Kills the process with SIGKILL and forwards the rest of its output. Returns a time at which it was dead.
     pub(crate) fn kill(&mut self) -> BootTime {
         self.child.kill().expect("it is our own child");
         self.child.wait().expect("it is our own child");
@@ -236,13 +214,8 @@ impl Process {
     }
 
     fn log_action(&self, operation: &str) {
-        self.trial.call_log().record(
-            self.trial.clock().now(),
-            &self.label,
-            operation,
-            &format_args!("done"),
-            Duration::ZERO,
-        );
+        let now = self.trial.clock().now();
+        self.trial.call_log().record(now, &self.label, operation, &format_args!("done"), Duration::ZERO);
     }
 }
 
@@ -251,11 +224,5 @@ impl Drop for Process {
         // This also kills a paused process. If the process is already reaped, both calls do nothing.
         let _ = self.child.kill();
         let _ = self.child.wait();
-    }
-}
-
-impl fmt::Debug for Process {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Process").field("who", &self.label).field("id", &self.child.id()).finish_non_exhaustive()
     }
 }

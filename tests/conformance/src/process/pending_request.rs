@@ -46,19 +46,26 @@ impl PendingRequest {
 
     /// Waits until the process is granted the lock.
     #[track_caller]
-    pub(crate) fn wait_for_grant(self) -> impl Future<Output = FencingToken> {
-        self.wait_for_grant_at(Location::caller())
+    pub(crate) fn wait_for_grant(mut self) -> impl Future<Output = FencingToken> {
+        let at = Location::caller();
+        async move {
+            loop {
+                match self.response(at).await {
+                    Response::Waiting => {}
+                    Response::Granted { token } => return token,
+                    // The lease expired before the process received the guard.
+                    Response::Failed { kind, message } if is_expiry(kind, &message) => too_slow(message),
+                    other => self.fail(at, "to be granted the lock", &other),
+                }
+            }
+        }
     }
 
-    pub(crate) async fn wait_for_grant_at(mut self, at: CallSite) -> FencingToken {
-        loop {
-            match self.response(at).await {
-                Response::Waiting => {}
-                Response::Granted { token } => return token,
-                // The lease expired before the process received the guard.
-                Response::Failed { kind, message } if is_expiry(kind, &message) => too_slow(message),
-                other => self.fail(at, "to be granted the lock", &other),
-            }
+    /// Fails the case unless the next response is `expected`.
+    pub(super) async fn expect(mut self, at: CallSite, expected: Response) {
+        let response = self.response(at).await;
+        if response != expected {
+            self.fail(at, &format!("{expected:?}"), &response);
         }
     }
 

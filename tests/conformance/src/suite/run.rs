@@ -48,13 +48,11 @@ impl Suite {
     }
 
     fn serve(&self, address: &str) -> ExitCode {
-        match &self.connect {
-            Some(connect) => serve(connect(address)),
-            None => {
-                eprintln!("error: {ADDRESS} is set, but this suite does not use Suite::with_processes");
-                ExitCode::from(2)
-            }
-        }
+        let Some(connect) = &self.connect else {
+            eprintln!("error: {ADDRESS} is set, but this suite does not use Suite::with_processes");
+            return ExitCode::from(2);
+        };
+        serve(connect(address))
     }
 }
 
@@ -163,11 +161,10 @@ fn print_summary(runs: &[(&Suite, &Results)], arguments: &Arguments, matches_not
 fn completion(outcome: Outcome, in_ci: bool) -> Result<Completion, Failed> {
     match outcome {
         Outcome::Passed => Ok(Completion::Completed),
-        Outcome::Skipped(reason) => Ok(Completion::ignored_with(reason)),
         Outcome::Unavailable(reason) if in_ci => {
             Err(format!("{reason}; a missing service fails the run when CI is set").into())
         }
-        Outcome::Unavailable(reason) => Ok(Completion::ignored_with(reason)),
+        Outcome::Skipped(reason) | Outcome::Unavailable(reason) => Ok(Completion::ignored_with(reason)),
         Outcome::Failed(failure) => Err(failure.into()),
     }
 }

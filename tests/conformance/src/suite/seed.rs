@@ -19,12 +19,10 @@ impl Seed {
     ///
     /// Panics if the variable is not an unsigned integer.
     pub(crate) fn from_environment(case: &str) -> Self {
-        let seed = match std::env::var(VARIABLE) {
-            Ok(text) => Self(
-                text.parse().unwrap_or_else(|_| panic!("invalid {VARIABLE} {text:?}: expected an unsigned integer")),
-            ),
-            Err(_) => Self(fastrand::u64(..)),
+        let parse = |text: String| {
+            text.parse().unwrap_or_else(|_| panic!("invalid {VARIABLE} {text:?}: expected an unsigned integer"))
         };
+        let seed = Self(std::env::var(VARIABLE).map_or_else(|_| fastrand::u64(..), parse));
         // In one write, since other threads print too. Standard error may be closed.
         let _ = std::io::stderr().write_all(format!("{case}: {seed}\n").as_bytes());
         seed

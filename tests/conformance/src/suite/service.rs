@@ -191,9 +191,3 @@ impl fmt::Debug for Service {
         f.debug_struct("Service").field("address", &self.address).finish_non_exhaustive()
     }
 }
-
-impl fmt::Debug for Link {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Link").finish_non_exhaustive()
-    }
-}

@@ -29,13 +29,9 @@ impl TimeScale {
     ///
     /// Panics if the variable is not a positive number.
     pub(crate) fn from_environment() -> Self {
-        match std::env::var(VARIABLE) {
-            Ok(text) => {
-                let scale = text.parse().ok().and_then(|factor| Self { scale: 1.0 }.try_scaled(factor));
-                scale.unwrap_or_else(|| panic!("invalid {VARIABLE} {text:?}: expected a positive number, such as 2.5"))
-            }
-            Err(_) => Self { scale: 1.0 },
-        }
+        let Ok(text) = std::env::var(VARIABLE) else { return Self { scale: 1.0 } };
+        let scale = text.parse().ok().and_then(|factor| Self { scale: 1.0 }.try_scaled(factor));
+        scale.unwrap_or_else(|| panic!("invalid {VARIABLE} {text:?}: expected a positive number, such as 2.5"))
     }
 
     pub(crate) fn scaled(self, factor: f64) -> Self {

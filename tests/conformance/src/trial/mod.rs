@@ -201,10 +201,8 @@ impl Trial {
     pub(crate) fn wait_for<T>(&self, event: impl Future<Output = T>, what: &str) -> impl Future<Output = T> {
         let (at, limit) = (Location::caller(), self.wait_limit());
         async move {
-            match timeout(limit, event).await {
-                Ok(value) => value,
-                Err(_) => fail(at, Evidence::Silence, format!("timed out after {limit:?} waiting for {what}")),
-            }
+            let message = || format!("timed out after {limit:?} waiting for {what}");
+            timeout(limit, event).await.unwrap_or_else(|_| fail(at, Evidence::Silence, message()))
         }
     }
 
@@ -218,19 +216,12 @@ impl Trial {
     ) -> impl Future<Output = T> {
         let (at, limit) = (Location::caller(), within + self.wait_limit() / 2);
         async move {
-            match timeout(limit, call).await {
-                Ok(value) => value,
-                Err(_) => fail(
-                    at,
-                    Evidence::Silence,
-                    format!("{what} should return within {within:?}, but was still pending after {limit:?}"),
-                ),
-            }
+            let message = || format!("{what} should return within {within:?}, but was still pending after {limit:?}");
+            timeout(limit, call).await.unwrap_or_else(|_| fail(at, Evidence::Silence, message()))
         }
     }
 
-    /// Retries `call` while it returns `Unavailable`. After an outage, the first calls may still use a broken
-    /// connection.
+    /// Retries `call` while it returns `Unavailable`. After an outage, the first calls may use a broken connection.
     #[track_caller]
     pub(crate) fn retry_while_unavailable<T: fmt::Debug, F>(
         &self,
