@@ -5,10 +5,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use lock_core::internal::{DurationError, excerpt, parse_duration};
-use lock_core::{CredentialsProvider, Error, ErrorKind, FencingToken, LockClient, LockClientBuilder, LockUrl, Result};
+use lock_core::{CredentialsProvider, Error, ErrorKind, FencingToken, LockClientBuilder, LockUrl, Result};
 use serde_core::{Deserialize, Deserializer};
 
-use crate::Schemes;
 use crate::requirement::Requirement;
 use crate::url::parse_url;
 use crate::value::Value;
@@ -66,38 +65,6 @@ pub(crate) struct Fields {
 }
 
 impl LockConfig {
-    /// Connects to the service, runs the preflight checks and returns a client. This calls [`Schemes::connect`] with
-    /// the built-in schemes.
-    ///
-    /// # Errors
-    ///
-    /// See [`Schemes::connect`].
-    ///
-    /// # Cancel safety
-    ///
-    /// See [`Schemes::connect`].
-    pub async fn connect(&self) -> Result<LockClient> {
-        Schemes::builtin().connect(self).await
-    }
-
-    /// Blocks until [`connect`](Self::connect) completes.
-    ///
-    /// # Errors
-    ///
-    /// See [`Schemes::connect_blocking`].
-    pub fn connect_blocking(&self) -> Result<LockClient> {
-        Schemes::builtin().connect_blocking(self)
-    }
-
-    /// Validates the configuration and returns a client builder for further options. It does not connect.
-    ///
-    /// # Errors
-    ///
-    /// See [`Schemes::builder`].
-    pub fn builder(&self) -> Result<LockClientBuilder> {
-        Schemes::builtin().builder(self)
-    }
-
     /// Returns the URL of the service. Its `Display` output masks secrets.
     ///
     /// # Errors

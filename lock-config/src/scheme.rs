@@ -1,9 +1,8 @@
 use std::fmt;
 use std::sync::Arc;
+use std::time::Duration;
 
 use lock_core::{Backend, Capabilities, LockClient, LockClientBuilder, LockUrl, Result};
-
-use crate::url::timeout_option;
 
 /// A URL scheme, such as `redis`, and the function that creates its backend.
 #[derive(Clone)]
@@ -116,6 +115,16 @@ impl Scheme {
 
     pub(crate) fn builder(&self, url: &LockUrl) -> Result<LockClientBuilder> {
         (self.build)(url)
+    }
+}
+
+fn timeout_option(url: &LockUrl, name: &'static str) -> Result<Option<Duration>> {
+    let mut settings = url.settings();
+    match settings.duration(name)? {
+        // In libpq it disables the timeout, so applications' URLs have it. The default applies instead.
+        Some(Duration::ZERO) if name == "connect_timeout" && url.scheme().starts_with("postgres") => Ok(None),
+        Some(Duration::ZERO) => Err(settings.invalid(format!("invalid {name} 0: expected a positive duration"))),
+        timeout => Ok(timeout),
     }
 }
 

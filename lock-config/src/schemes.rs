@@ -264,3 +264,37 @@ pub async fn connect(url: &str) -> Result<LockClient> {
 pub fn connect_blocking(url: &str) -> Result<LockClient> {
     Schemes::builtin().connect_blocking(url)
 }
+
+impl LockConfig {
+    /// Connects to the service, runs the preflight checks and returns a client. This calls [`Schemes::connect`] with
+    /// the built-in schemes.
+    ///
+    /// # Errors
+    ///
+    /// See [`Schemes::connect`].
+    ///
+    /// # Cancel safety
+    ///
+    /// See [`Schemes::connect`].
+    pub async fn connect(&self) -> Result<LockClient> {
+        Schemes::builtin().connect(self).await
+    }
+
+    /// Blocks until [`connect`](Self::connect) completes.
+    ///
+    /// # Errors
+    ///
+    /// See [`Schemes::connect_blocking`].
+    pub fn connect_blocking(&self) -> Result<LockClient> {
+        Schemes::builtin().connect_blocking(self)
+    }
+
+    /// Validates the configuration and returns a client builder for further options. It does not connect.
+    ///
+    /// # Errors
+    ///
+    /// See [`Schemes::builder`].
+    pub fn builder(&self) -> Result<LockClientBuilder> {
+        Schemes::builtin().builder(self)
+    }
+}

@@ -1,6 +1,4 @@
 //! Parses a URL with knowledge of the built-in backends.
-use std::time::Duration;
-
 use lock_core::{Error, LockUrl, Result};
 
 use crate::builtin::PathKind;
@@ -11,16 +9,6 @@ pub(crate) fn parse_url(text: &str) -> Result<LockUrl> {
         let trimmed = text.trim_end().parse().ok().filter(ignores_trailing_space);
         trimmed.ok_or_else(|| with_equivalent(invalid_database(text).unwrap_or(error), text))
     })
-}
-
-pub(crate) fn timeout_option(url: &LockUrl, name: &'static str) -> Result<Option<Duration>> {
-    let mut settings = url.settings();
-    match settings.duration(name)? {
-        // In libpq it disables the timeout, so applications' URLs have it. The default applies instead.
-        Some(Duration::ZERO) if name == "connect_timeout" && url.scheme().starts_with("postgres") => Ok(None),
-        Some(Duration::ZERO) => Err(settings.invalid(format!("invalid {name} 0: expected a positive duration"))),
-        timeout => Ok(timeout),
-    }
 }
 
 /// Returns whether the URL ends in a part such as a database number, where no release reads a trailing space as a part

@@ -5,8 +5,8 @@ use std::time::Duration;
 use lock_conformance::Hold;
 use lock_core::LockName;
 
+use crate::rule::{Finding, Rule};
 use crate::trial_log::{Deed, Effect, Fence, Line};
-use crate::verdict::{Finding, Rule, rank};
 
 /// Every broken rule, from what the resources reported, in the order in which they handled it.
 pub(crate) fn findings(lines: &[Line], holds: &HashMap<&LockName, Vec<Hold>>) -> Vec<Finding> {
@@ -63,4 +63,9 @@ fn overwritten<'a>(write: &Effect, before: &[&'a Effect]) -> Option<&'a Effect> 
 fn has_the_lock(effect: &Effect, holds: &[Hold]) -> bool {
     let last = holds.iter().rfind(|hold| hold.granted <= effect.at);
     last.is_some_and(|hold| hold.op == effect.op && effect.at < hold.end)
+}
+
+/// Returns the position of a grant in the order in which the clients reported them.
+fn rank(holds: &[Hold], op: u64) -> Option<usize> {
+    holds.iter().position(|hold| hold.op == op)
 }

@@ -3,7 +3,7 @@ use std::ops::Range;
 
 use lock_lab::{Direction, Flow, Relay};
 
-use crate::stage::called;
+use crate::servers::called;
 use crate::trial_log::{Fault, TrialLog};
 use crate::trouble::{Played, Trouble};
 

@@ -5,8 +5,8 @@ use std::time::Duration;
 use lock_conformance::{Became, History, Hold, What};
 use lock_core::{BootTime, LockName};
 
+use crate::rule::{Finding, Rule};
 use crate::trial_log::Line;
-use crate::verdict::{Finding, Rule};
 
 /// On a busy machine a thread may have to wait this long before it can report what it knows.
 const LATE: Duration = Duration::from_millis(250);

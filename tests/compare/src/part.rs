@@ -1,5 +1,4 @@
 //! The other processes of a trial: this program, started again, which does what the directing process says.
-use std::io::Write;
 use std::net::SocketAddr;
 use std::process::ExitCode;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -14,6 +13,7 @@ use tokio::io::{AsyncBufReadExt, BufReader};
 use tokio::runtime::Builder;
 use tokio::time::sleep;
 
+use crate::output::{Said, say};
 use crate::resource::{self, Resource};
 use crate::trial_log::{Deed, Fence, Line};
 
@@ -48,17 +48,6 @@ pub enum Order {
     Close,
     /// Block the worker's only runtime thread for this long, simulating CPU-bound work.
     Compute(Duration),
-}
-
-/// What a process says, in a line on its standard output.
-#[derive(Debug, Serialize, Deserialize)]
-pub(crate) enum Said {
-    /// Where the resource is.
-    Listens(SocketAddr),
-    /// Something happened.
-    Told(Line),
-    /// The order with this number is done, or could not be.
-    Done(u64, Option<String>),
 }
 
 /// How long a worker may take to give everything back.
@@ -99,16 +88,6 @@ pub fn plays_a_part(client: impl Fn(&str) -> Result<LockClient>) -> Option<ExitC
         },
         |()| ExitCode::SUCCESS,
     ))
-}
-
-/// It has to be in the pipe, where it outlives this process, before anything else happens.
-pub(crate) fn say(said: &Said) {
-    let line = serde_json::to_string(said).expect("what is said is plain data") + "\n";
-    let mut output = std::io::stdout().lock();
-    if output.write_all(line.as_bytes()).and_then(|()| output.flush()).is_err() {
-        // Nobody listens any more.
-        std::process::exit(1);
-    }
 }
 
 struct Working {

@@ -9,7 +9,7 @@ use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::Mutex;
 
-use crate::part::{Said, say};
+use crate::output::{Said, say};
 use crate::trial_log::{Deed, Effect, Fence, Line};
 
 /// What somebody wants to do.

@@ -95,3 +95,8 @@ pub trait Servers: Debug + Send + Sync {
         Ok(())
     }
 }
+
+/// The name of the server with this number, for people, who count from 1.
+pub(crate) fn called(server: usize) -> String {
+    format!("server {}", server + 1)
+}

@@ -11,13 +11,14 @@ use tokio::process::Child;
 use tokio::task::AbortHandle;
 use tokio::time::{sleep, timeout};
 
+use crate::TTL;
 use crate::network::Network;
-use crate::part::{Order, Part, Said};
-use crate::servers::Servers;
+use crate::output::Said;
+use crate::part::{Order, Part};
+use crate::servers::{Servers, called};
 use crate::trial_log::{Fault, Line, Setting, TrialLog};
 use crate::trouble::Played;
 use crate::worker::{Worker, start};
-use crate::{TTL, Trial};
 
 /// How often the service is asked who holds the lock.
 const LOOKS_EVERY: Duration = Duration::from_millis(50);
@@ -43,7 +44,13 @@ pub struct Stage {
 }
 
 impl Stage {
-    pub(crate) async fn new(servers: Box<dyn Servers>, trial: &Trial) -> Played<Self> {
+    /// Completes `setting` with what depends on the backend, and logs it.
+    pub(crate) async fn new(
+        servers: Box<dyn Servers>,
+        mut setting: Setting,
+        lock_count: usize,
+        client: fn(&str) -> lock_core::Result<LockClient>,
+    ) -> Played<Self> {
         let (resource, mut says) = start(&Part::Resource)?;
         let listens = says.next_line().await?.and_then(|line| serde_json::from_str(&line).ok());
         let Some(Said::Listens(address)) = listens else {
@@ -58,22 +65,17 @@ impl Stage {
                 }
             }
         });
-        let names: Vec<LockName> = (0..trial.scenario.locks)
-            .map(|number| format!("account/{number}").parse().expect("it is short and plain"))
-            .collect();
+        let names: Vec<LockName> =
+            (0..lock_count).map(|number| format!("account/{number}").parse().expect("it is short and plain")).collect();
         let observer = Network::new("the observer's network".to_owned(), &servers.addresses(), &log).await?;
-        let locks = (trial.client)(&servers.url(&observer.addresses())).map_err(std::io::Error::other)?;
-        let ttl = servers.recovery_ttl().filter(|_| RECOVERIES.contains(&trial.scenario.id)).unwrap_or(TTL);
-        log.tell(Line::Trial(Setting {
-            scenario: trial.scenario.id.to_owned(),
-            backend: trial.deployment.name.to_owned(),
-            seed: trial.seed,
-            longest_life_ms: locks.capabilities().longest_life(ttl).as_millis().try_into().unwrap_or(u64::MAX),
-        }));
+        let locks = client(&servers.url(&observer.addresses())).map_err(std::io::Error::other)?;
+        let ttl = servers.recovery_ttl().filter(|_| RECOVERIES.contains(&setting.scenario.as_str())).unwrap_or(TTL);
+        let rng = Mutex::new(Rng::with_seed(setting.seed));
+        setting.longest_life_ms = locks.capabilities().longest_life(ttl).as_millis().try_into().unwrap_or(u64::MAX);
+        log.tell(Line::Trial(setting));
         let observing = tokio::spawn(observe(locks, names[0].clone(), log.clone())).abort_handle();
-        let (rng, workers) = (Mutex::new(Rng::with_seed(trial.seed)), Mutex::default());
         let resource = (resource, address);
-        Ok(Self { servers, names, ttl, log, rng, resource, workers, observer, observing })
+        Ok(Self { servers, names, ttl, log, rng, resource, workers: Mutex::default(), observer, observing })
     }
 
     /// Starts `COUNT` worker processes and waits until they are ready to acquire locks.
@@ -203,11 +205,6 @@ impl Drop for Stage {
     fn drop(&mut self) {
         self.observing.abort();
     }
-}
-
-/// The name of the server with this number, for people, who count from 1.
-pub(crate) fn called(server: usize) -> String {
-    format!("server {}", server + 1)
 }
 
 /// Notes whom the service shows as the lock's holder.

@@ -4,7 +4,7 @@ use lock_core::{LockClient, Result};
 use tokio::time::timeout;
 
 use crate::stage::Stage;
-use crate::trial_log::Line;
+use crate::trial_log::{Line, Setting};
 use crate::trouble::{Played, Trouble};
 use crate::{Deployment, Scenario, Verdict, schemes};
 
@@ -41,7 +41,9 @@ impl Trial {
 
     async fn play_on(&self) -> Played<(Verdict, Vec<Line>)> {
         let servers = (self.deployment.start)().await?;
-        let stage = Stage::new(servers, self).await?;
+        let (scenario, backend) = (self.scenario.id.to_owned(), self.deployment.name.to_owned());
+        let setting = Setting { scenario, backend, seed: self.seed, longest_life_ms: 0 };
+        let stage = Stage::new(servers, setting, self.scenario.locks, self.client).await?;
         (self.scenario.play)(&stage).await?;
         let lines = stage.ends().await;
         Ok((Verdict::of(&lines), lines))

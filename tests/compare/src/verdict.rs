@@ -1,11 +1,10 @@
 use std::collections::HashMap;
-use std::fmt;
 use std::time::Duration;
 
-use lock_conformance::{History, Hold, Limits, Oracle};
-use serde::{Deserialize, Serialize};
+use lock_conformance::{History, Limits, Oracle};
 
-use crate::trial_log::{Fence, Line, history};
+use crate::rule::{Finding, Rule};
+use crate::trial_log::{Line, history};
 use crate::{availability, effects, notice};
 
 /// The result of checking a trial's event log against every [`Rule`]. It does not depend on the scenario.
@@ -19,38 +18,6 @@ pub struct Verdict {
     /// The shortest time in milliseconds from a holder being notified of a lost lease to the next grant. Negative if
     /// the notification came after the grant.
     pub notice_ms: Option<i64>,
-}
-
-/// A violation of a [`Rule`].
-#[derive(Clone, Debug)]
-pub struct Finding {
-    /// The violated rule.
-    pub rule: Rule,
-    /// How long the violation lasted, or zero if it has no duration.
-    pub duration: Duration,
-    /// The log lines that prove the violation, ending with the one at which it occurred.
-    pub evidence: Vec<Line>,
-}
-
-/// An invariant of a lock or of the resource that it protects.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
-pub enum Rule {
-    /// Mutual exclusion: no two clients consider themselves the holder at the same time, and the lock is not granted
-    /// while another client still considers itself the holder.
-    OneHolder,
-    /// Fencing tokens increase strictly.
-    RisingTokens,
-    /// The service keeps no orphaned lock, that is, a lock that no client holds.
-    NoGhost,
-    /// A holder that loses the lock is notified before the next grant.
-    Notice,
-    /// The resource accepts no write from an earlier holder after a later holder has accessed it.
-    NoStaleWrite(Fence),
-    /// No write overwrites a value that the writer has not seen.
-    NoLostUpdate(Fence),
-    /// The resource never rejects the current holder.
-    HolderServed(Fence),
 }
 
 impl Verdict {
@@ -110,44 +77,13 @@ impl Verdict {
 /// On a busy machine, a client's last request to the service may come this much later than it says.
 const LAST_CALL: Duration = Duration::from_secs(1);
 
-/// Which of these grants came later. They are in the order in which they were told.
-pub(crate) fn rank(holds: &[Hold], op: u64) -> Option<usize> {
-    holds.iter().position(|hold| hold.op == op)
-}
-
-impl fmt::Display for Finding {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}", self.rule)?;
-        if !self.duration.is_zero() {
-            write!(f, ", for {:?}", self.duration)?;
-        }
-        self.evidence
-            .iter()
-            .try_for_each(|line| write!(f, "\n    {}", serde_json::to_string(line).map_err(|_| fmt::Error)?))
-    }
-}
-
-impl fmt::Display for Rule {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::OneHolder => write!(f, "two clients held the lock concurrently"),
-            Self::RisingTokens => write!(f, "a fencing token was repeated or went backwards"),
-            Self::NoGhost => write!(f, "the service kept a lock that no client held"),
-            Self::Notice => write!(f, "a holder was notified of its lost lease only after the next grant"),
-            Self::NoStaleWrite(fence) => write!(f, "a stale write was accepted ({fence})"),
-            Self::NoLostUpdate(fence) => write!(f, "an update was lost ({fence})"),
-            Self::HolderServed(fence) => write!(f, "the current holder was rejected ({fence})"),
-        }
-    }
-}
-
 #[cfg(test)]
 pub(crate) mod tests {
     use lock_conformance::{Became, Event, ProcessEvent, What};
     use lock_core::{BootTime, FencingToken, LockName};
 
     use super::*;
-    use crate::trial_log::{Deed, Effect, read, write};
+    use crate::trial_log::{Deed, Effect, Fence, read, write};
 
     fn at(millis: u64) -> BootTime {
         BootTime::from_boot(Duration::from_millis(millis))

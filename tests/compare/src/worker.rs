@@ -14,7 +14,8 @@ use tokio::sync::oneshot;
 use tokio::time::timeout;
 
 use crate::network::Network;
-use crate::part::{Order, PART, Part, Said};
+use crate::output::Said;
+use crate::part::{Order, PART, Part};
 use crate::trial_log::{Fault, TrialLog};
 use crate::trouble::{Played, Trouble};
 

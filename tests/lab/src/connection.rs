@@ -1,16 +1,19 @@
 use std::future::pending;
 use std::io;
+use std::os::fd::AsFd;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::Duration;
 
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
+use rustix::net::sockopt::set_socket_linger;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::net::tcp::{ReadHalf, WriteHalf};
 use tokio::sync::{mpsc, watch};
 use tokio::time::{Instant, sleep_until};
 
-use crate::relay::{Network, reset_on_close};
+use crate::network::Network;
 use crate::{Direction, Flow, Settings, Traffic};
 
 /// How much is read at once.
@@ -261,4 +264,11 @@ impl Drop for Open {
     fn drop(&mut self) {
         self.0.counts.send_modify(|counts| counts.open -= 1);
     }
+}
+
+/// Makes a connection end in a reset when it's closed, so that the other side gets an error instead of the end of the
+/// stream.
+pub(crate) fn reset_on_close(socket: &impl AsFd) {
+    // It can't fail on an open socket.
+    let _ = set_socket_linger(socket, Some(Duration::ZERO));
 }

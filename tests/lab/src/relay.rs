@@ -1,18 +1,15 @@
-use std::future::poll_fn;
 use std::io;
 use std::net::SocketAddr;
-use std::os::fd::AsFd;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::task::Poll;
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use rustix::net::sockopt::set_socket_linger;
 use rustix::net::{Shutdown, shutdown};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
 use tokio::task::{AbortHandle, JoinSet};
 
-use crate::connection::connection;
+use crate::connection::{connection, reset_on_close};
+use crate::network::Network;
 use crate::{Counts, Direction, Flow, Port, Settings};
 
 /// A TCP proxy that injects network faults. Clients connect to [`address`](Self::address), and the relay forwards their
@@ -39,17 +36,6 @@ use crate::{Counts, Direction, Flow, Port, Settings};
 pub struct Relay {
     network: Arc<Network>,
     accepting: AbortHandle,
-}
-
-/// What the relay and its connections share.
-#[derive(Debug)]
-pub(crate) struct Network {
-    port: Port,
-    /// Absent while connections are refused. It is locked for accepting, so that a connection is either among those that a
-    /// reset finds waiting to be accepted, or has been told of it.
-    listener: Mutex<Option<TcpListener>>,
-    pub(crate) settings: watch::Sender<Settings>,
-    pub(crate) counts: watch::Sender<Counts>,
 }
 
 impl Relay {
@@ -182,21 +168,6 @@ impl Drop for Relay {
     }
 }
 
-impl Network {
-    fn listener(&self) -> MutexGuard<'_, Option<TcpListener>> {
-        self.listener.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    /// The next connection, with its age. It is pending while there's no listener.
-    async fn next(&self) -> io::Result<(TcpStream, u64)> {
-        poll_fn(|context| match &*self.listener() {
-            None => Poll::Pending,
-            Some(listener) => listener.poll_accept(context).map_ok(|(client, _)| (client, self.settings.borrow().age)),
-        })
-        .await
-    }
-}
-
 /// Accepts connections until it is aborted, and ends them then.
 async fn accept(network: Arc<Network>) {
     let mut connections = JoinSet::new();
@@ -217,15 +188,10 @@ async fn accept(network: Arc<Network>) {
     }
 }
 
-/// Makes a connection end in a reset when it's closed, so that the other side gets an error instead of the end of the
-/// stream.
-pub(crate) fn reset_on_close(socket: &impl AsFd) {
-    // It can't fail on an open socket.
-    let _ = set_socket_linger(socket, Some(Duration::ZERO));
-}
-
 #[cfg(test)]
 mod tests {
+    use std::os::fd::AsFd;
+
     use super::*;
 
     #[tokio::test]

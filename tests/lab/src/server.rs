@@ -10,7 +10,7 @@ use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, kill_process, waitid};
 use tokio::net::TcpStream;
 use tokio::time::{sleep, timeout};
 
-use crate::server_directory::ServerDirectory;
+use crate::server_directory::{Data, ServerDirectory};
 use crate::{Port, ServerError, Setup, lifeline, listener, workers};
 
 /// How often a server is started again because somebody took its port. Its ports are reserved, so even once is rare.
@@ -41,15 +41,6 @@ pub struct Server {
     setup: Setup,
     directory: ServerDirectory,
     child: Mutex<Child>,
-}
-
-/// What happens to a server's directory on restart.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Data {
-    /// All files are kept.
-    Kept,
-    /// The directory is cleared, and only the files from the [`Setup`] are written again.
-    Lost,
 }
 
 impl Server {

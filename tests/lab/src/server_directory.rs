@@ -6,7 +6,16 @@ use std::path::{Path, PathBuf};
 use rustix::fs::statvfs;
 use tempfile::TempDir;
 
-use crate::{Data, Said};
+use crate::Said;
+
+/// What happens to a server's directory on restart.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Data {
+    /// All files are kept.
+    Kept,
+    /// The directory is cleared, and only the files from the [`Setup`](crate::Setup) are written again.
+    Lost,
+}
 
 /// How much of a server's output an error shows.
 const LINES: usize = 20;

@@ -6,8 +6,7 @@ use lock_core::{
 };
 use redis::Script;
 
-use crate::baselines::instance::Instance;
-use crate::baselines::{delete_own, extend_own, millis};
+use crate::baselines::instance::{Instance, delete_own, extend_own, millis};
 
 /// `SET NX PX`, and a counter beside the lock for the token.
 #[derive(Debug)]

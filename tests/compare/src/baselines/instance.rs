@@ -2,7 +2,7 @@ use std::time::Duration;
 
 use lock_core::{Error, ErrorKind, Result};
 use redis::aio::MultiplexedConnection;
-use redis::{AsyncConnectionConfig, Client, FromRedisValue, RedisError, ScriptInvocation};
+use redis::{AsyncConnectionConfig, Client, FromRedisValue, RedisError, Script, ScriptInvocation};
 use tokio::sync::Mutex;
 
 /// One Redis server, with a connection that is replaced when it breaks.
@@ -44,4 +44,19 @@ impl Instance {
 
 fn unavailable(error: RedisError) -> Error {
     Error::new(ErrorKind::Unavailable, error.to_string())
+}
+
+/// Extends the life of a key that has this value.
+pub(super) fn extend_own() -> Script {
+    Script::new("return redis.call('GET', KEYS[1]) == ARGV[1] and redis.call('PEXPIRE', KEYS[1], ARGV[2]) or 0")
+}
+
+/// Deletes a key that has this value.
+pub(super) fn delete_own() -> Script {
+    Script::new("return redis.call('GET', KEYS[1]) == ARGV[1] and redis.call('DEL', KEYS[1]) or 0")
+}
+
+/// A ttl as Redis takes it.
+pub(super) fn millis(ttl: Duration) -> u64 {
+    u64::try_from(ttl.as_millis()).unwrap_or(u64::MAX)
 }

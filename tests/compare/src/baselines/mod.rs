@@ -1,10 +1,7 @@
 //! What is compared with the backends: locks on Redis as most write them. They go through the same core, so that what differs is the
 //! protocol alone.
-use std::time::Duration;
-
 use lock_config::Schemes;
 use lock_core::{Error, ErrorKind, LockUrl, Result};
-use redis::Script;
 
 use crate::LONGEST_LEASE;
 use crate::baselines::counter::CounterBackend;
@@ -48,19 +45,4 @@ fn instances(url: &LockUrl) -> Result<Vec<Instance>> {
     } else {
         Ok(instances)
     }
-}
-
-/// Extends the life of a key that has this value.
-fn extend_own() -> Script {
-    Script::new("return redis.call('GET', KEYS[1]) == ARGV[1] and redis.call('PEXPIRE', KEYS[1], ARGV[2]) or 0")
-}
-
-/// Deletes a key that has this value.
-fn delete_own() -> Script {
-    Script::new("return redis.call('GET', KEYS[1]) == ARGV[1] and redis.call('DEL', KEYS[1]) or 0")
-}
-
-/// A ttl as Redis takes it.
-fn millis(ttl: Duration) -> u64 {
-    u64::try_from(ttl.as_millis()).unwrap_or(u64::MAX)
 }

@@ -7,8 +7,7 @@ use lock_core::{
 };
 use redis::{Script, ScriptInvocation};
 
-use crate::baselines::instance::Instance;
-use crate::baselines::{delete_own, extend_own, millis};
+use crate::baselines::instance::{Instance, delete_own, extend_own, millis};
 
 /// Redlock as it was published: the same random value on a majority of servers. It has no tokens, so the time serves as
 /// one.

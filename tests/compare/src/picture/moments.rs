@@ -8,7 +8,7 @@ use lock_core::{BootTime, FencingToken};
 use super::bars::Lane;
 use super::{Scene, worker};
 use crate::trial_log::{Deed, Effect, Fault, Fence, Line};
-use crate::verdict::Rule;
+use crate::rule::Rule;
 
 /// A shorter wait does not count as one.
 const AT_ONCE: Duration = Duration::from_millis(100);

@@ -10,7 +10,9 @@ use tokio::time::timeout;
 
 use crate::Service;
 use crate::trial::instance::Instance;
-use crate::trial::timing::MANY;
+
+/// A number of locks or waiters that is large, but that a real service still handles quickly.
+pub(super) const MANY: usize = 300;
 
 /// What has to be closed or deleted when a case ends. Errors are ignored, since they say nothing about the case.
 #[derive(Default)]

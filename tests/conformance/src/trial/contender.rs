@@ -54,6 +54,18 @@ pub(crate) struct Timed<T> {
     pub(crate) received: BootTime,
 }
 
+impl Trial {
+    /// Returns a contender for the case's lock, with a TTL that outlasts the case.
+    pub(crate) fn contender(&self) -> Contender {
+        self.contender_for(self.name())
+    }
+
+    /// Returns a contender for the lock `name`, with a TTL that outlasts the case.
+    pub(crate) fn contender_for(&self, name: &LockName) -> Contender {
+        Contender::new(self, self.next_contender_label(), self.open(), name.clone())
+    }
+}
+
 impl Contender {
     pub(crate) fn new(trial: &Trial, label: String, backend: Instance, name: LockName) -> Self {
         let claim = Claim::new(name, trial.long_ttl());

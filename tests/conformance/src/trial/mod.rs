@@ -9,6 +9,7 @@ mod dead_connections;
 pub(crate) mod hooks;
 pub(crate) mod instance;
 pub(crate) mod no_response;
+mod observer;
 mod timing;
 pub(crate) mod watch;
 pub(crate) mod watermarks;
@@ -21,8 +22,8 @@ use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
 use lock_core::{
-    Backend, BootTime, Capabilities, Claim, Clock, ErrorKind, ExpiryClock, FencingToken, Holder, Lock, LockClient,
-    LockClientBuilder, LockName, Release, Result, Scope,
+    Backend, BootTime, Capabilities, Claim, Clock, ErrorKind, ExpiryClock, Lock, LockClient, LockClientBuilder,
+    LockName, Result, Scope,
 };
 use tokio::runtime::Handle;
 use tokio::task::{JoinHandle, spawn_blocking};
@@ -33,7 +34,7 @@ use crate::trial::call_log::CallLog;
 use crate::trial::cleanup::{Cleanup, force_release_all};
 use crate::trial::client_checks::LockChecks;
 use crate::trial::instance::Instance;
-use crate::{Contender, Service, TimeScale};
+use crate::{Service, TimeScale};
 
 /// The clock skew between simulated hosts. A few seconds are common, and a backend may refuse a client with much more.
 const CLOCK_SKEW: Duration = Duration::from_secs(4);
@@ -108,16 +109,6 @@ impl Trial {
 
     pub(crate) fn call_log(&self) -> &CallLog {
         &self.call_log
-    }
-
-    /// Returns a contender for the case's lock, with a TTL that outlasts the case.
-    pub(crate) fn contender(&self) -> Contender {
-        self.contender_for(self.name())
-    }
-
-    /// Returns a contender for the lock `name`, with a TTL that outlasts the case.
-    pub(crate) fn contender_for(&self, name: &LockName) -> Contender {
-        Contender::new(self, self.next_contender_label(), self.open(), name.clone())
     }
 
     /// Opens a backend instance, which is closed when the case ends.
@@ -285,45 +276,16 @@ impl Trial {
         values
     }
 
-    /// Returns the holder of the case's lock, as the observer's `inspect` reports it.
-    #[track_caller]
-    pub(crate) fn holder(&self) -> impl Future<Output = Option<Holder>> {
-        let at = Location::caller();
-        async move {
-            let call = |backend: Instance, claim: Claim| async move { backend.inspect(&claim.name).await };
-            self.observer().call(at, "inspect", call).await.response
-        }
-    }
-
     /// Returns whether the service reports `claim` as a holder or a waiter. A failed request reports none.
     pub(crate) async fn stores(&self, claim: &Claim) -> bool {
-        let backend = self.observer().backend();
+        let backend = self.observer_backend();
         let both = async { [backend.holders(&claim.name).await, backend.queued_claims(&claim.name).await] };
         let results = self.wait_for(both, "the holders and the queue").await;
         results.into_iter().flatten().flatten().any(|stored| stored.owner == claim.owner.to_string())
     }
 
-    /// Waits until the case's lock is held.
-    pub(crate) async fn wait_until_held(&self) {
-        while self.holder().await.is_none() {
-            sleep(self.ttl() / 20).await;
-        }
-    }
-
-    /// Force-releases the case's lock. If `only` is set, the holder must have that token.
-    #[track_caller]
-    pub(crate) fn force_releases(&self, only: Option<FencingToken>) -> impl Future<Output = Release> {
-        let at = Location::caller();
-        async move {
-            let call = |backend: Instance, claim: Claim| async move { backend.force_release(&claim.name, only).await };
-            self.observer().call(at, "force_release", call).await.response
-        }
-    }
-
-    /// Returns a client that inspects and force-releases locks, but never acquires one.
-    fn observer(&self) -> Contender {
-        let backend = self.observer.get_or_init(|| self.open()).clone();
-        Contender::new(self, "observer".to_owned(), backend, self.name.clone())
+    fn observer_backend(&self) -> Instance {
+        self.observer.get_or_init(|| self.open()).clone()
     }
 
     /// Closes the case's clients and backends, and removes its locks and watermarks. The outcome is already decided.

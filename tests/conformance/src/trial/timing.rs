@@ -5,9 +5,7 @@ use std::time::Duration;
 use lock_core::{BootTime, LockName};
 
 use crate::Trial;
-
-/// A number of locks or waiters that is large, but that a real service still handles quickly.
-pub(super) const MANY: usize = 300;
+use crate::trial::cleanup::MANY;
 
 /// Backends are assumed not to resend a request sooner than this.
 pub(super) const EARLIEST_RETRY: Duration = Duration::from_millis(100);
