@@ -9,8 +9,8 @@ use tokio::sync::Semaphore;
 use tokio::time::timeout;
 
 use crate::connection::CLOSE_TIMEOUT;
-use crate::containers::Containers;
-use crate::sessions::Sessions;
+use crate::protocol::empty_znodes::Containers;
+use crate::session::pool::Sessions;
 use crate::{ZooKeeperConfig, inspect, preflight, protocol, watch, watermark};
 
 /// How many claims of one client ask for their locks at once. The requests of a session are answered one after the

@@ -4,7 +4,7 @@ use lock_core::internal::excerpt;
 use lock_core::{Address, LockUrl, Password, Result, Tls};
 use lock_net::tls_settings;
 
-use crate::tls::check_supported;
+use crate::connection::tls::check_supported;
 
 /// Configuration for a [`ZooKeeperBackend`](crate::ZooKeeperBackend): servers, TLS, authentication, ACL and root znode.
 ///

@@ -6,7 +6,7 @@ use lock_core::{FencingToken, Holder, LockName, Mode, Page, Release, Result, rep
 use tokio::time::Instant;
 
 use crate::ZooKeeperBackend;
-use crate::nodes::{Standing, lock_name, mode, owner};
+use crate::protocol::znode_names::{Standing, lock_name, mode, owner};
 use crate::session::Session;
 
 /// How many requests are sent together.

@@ -28,24 +28,13 @@
 #![cfg_attr(not(doctest), doc = include_str!("../manual.md"))]
 
 mod backend;
-mod budget;
 mod config;
 mod connection;
-mod containers;
-mod dial;
-mod ensemble;
 mod error;
-mod failover;
 mod inspect;
-mod nodes;
 mod preflight;
 mod protocol;
-mod requests;
 mod session;
-mod session_timeout;
-mod sessions;
-mod tls;
-mod tunnel;
 mod watch;
 mod watermark;
 

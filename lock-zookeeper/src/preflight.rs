@@ -8,10 +8,10 @@ use tokio::time::Instant;
 
 use crate::ZooKeeperBackend;
 use crate::connection::Connection;
-use crate::ensemble::gather;
-use crate::nodes::Standing;
+use crate::connection::server_selection::gather;
+use crate::protocol::znode_names::Standing;
 use crate::session::Session;
-use crate::session_timeout::SessionTimeout;
+use crate::session::lease_ttl::SessionTimeout;
 
 pub(crate) async fn preflight(zookeeper: &ZooKeeperBackend, ttl: Duration) -> Vec<Finding> {
     let end = Instant::now() + zookeeper.sessions.ensemble.timeouts.request();

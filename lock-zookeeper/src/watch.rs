@@ -3,7 +3,7 @@ use std::future::pending;
 use lock_core::{Claim, Holder, LockName, Result, Watching};
 
 use crate::ZooKeeperBackend;
-use crate::nodes::{Standing, conflicting, may_downgrade, owner};
+use crate::protocol::znode_names::{Standing, conflicting, may_downgrade, owner};
 use crate::session::Session;
 
 /// Returns when the event has come, and never if it can't be watched.

@@ -4,7 +4,7 @@ use lock_core::{LockName, Page, Result};
 use zookeeper_client::{CreateMode, Error, Stat};
 
 use crate::ZooKeeperBackend;
-use crate::nodes::{directory, lock_name};
+use crate::protocol::znode_names::{directory, lock_name};
 use crate::session::{Retry, Session};
 
 const PREFIX: &str = "%watermark-";

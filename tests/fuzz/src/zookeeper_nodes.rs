@@ -1,1 +1,1 @@
-../../../lock-zookeeper/src/nodes.rs
+../../../lock-zookeeper/src/protocol/znode_names.rs

@@ -3,6 +3,12 @@
 //! Left alone, zookeeper-client reconnects to any server and does not report the session timeout that it negotiates
 //! there. So this module runs the crate's I/O task itself, through the crate's executor hook, and stops polling it at
 //! the first disconnect.
+
+pub(crate) mod dial;
+pub(crate) mod server_selection;
+pub(crate) mod tls;
+mod tls_tunnel;
+
 use std::cell::Cell;
 use std::future::{pending, poll_fn};
 use std::net::SocketAddr;
@@ -39,7 +45,7 @@ pub(crate) struct Route {
 pub(crate) enum Endpoint {
     /// The client crate's connect string.
     Direct(String),
-    /// An address to reach through a [`tunnel`](crate::tunnel).
+    /// An address to reach through a [tunnel](crate::connection::tls_tunnel).
     Tunnel(SocketAddr, Arc<TlsClient>),
 }
 

@@ -1,4 +1,4 @@
-//! TLS. With `tls-aws-lc-rs` zookeeper-client runs it, and otherwise a [`tunnel`](crate::tunnel) does. Neither reports
+//! TLS. With `tls-aws-lc-rs` zookeeper-client runs it, and otherwise a [tunnel](crate::connection::tls_tunnel) does. Neither reports
 //! why it failed.
 use std::net::SocketAddr;
 

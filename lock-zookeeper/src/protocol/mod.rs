@@ -1,13 +1,17 @@
+pub(crate) mod empty_znodes;
+mod queue;
+pub(crate) mod znode_names;
+
 use std::sync::Arc;
 use std::time::Duration;
 
 use lock_core::{Attempt, Claim, Contention, Error, ErrorKind, Extension, Grant, LockName, Release, Result};
 
 use crate::ZooKeeperBackend;
-use crate::nodes::{Standing, beginning, conflicting, directory};
-use crate::requests::Written;
+use crate::protocol::queue::Written;
+use crate::protocol::znode_names::{Standing, beginning, conflicting, directory};
 use crate::session::Session;
-use crate::sessions::Reservation;
+use crate::session::pool::Reservation;
 
 /// How often to start over when a node is deleted while its claim looks at the queue.
 const TRIES: usize = 10;

@@ -10,10 +10,10 @@ use tokio::time::{Instant, sleep, timeout};
 use zookeeper_client::{Acls, Client, Connector, SaslOptions, SessionInfo};
 
 use crate::config::{Access, Acl};
+use crate::connection::tls;
+use crate::connection::tls_tunnel::{self, Tunnel};
 use crate::connection::{Connection, Endpoint, Route};
 use crate::error::{classify, is_retryable};
-use crate::tls;
-use crate::tunnel::{self, Tunnel};
 
 /// The bounds on how long a server may be unresponsive before its connection is replaced. Between them it is a sixth of
 /// the session timeout, which leaves time to try several servers. A busy server can stall for 500 ms. The upper bound
@@ -105,11 +105,11 @@ impl Dialer {
         };
         let server = timeout(route.timeout, Stream::connect(address, Some(&tls))).await;
         let Ok(Ok(server)) = server else { return Err(zookeeper_client::Error::ConnectionLoss) };
-        let tunnel = Arc::new(Tunnel::open(server, wanted).await.map_err(tunnel::failure)?);
+        let tunnel = Arc::new(Tunnel::open(server, wanted).await.map_err(tls_tunnel::failure)?);
         let endpoint = format!("tcp://{}", tunnel.address);
         let connect = Box::pin(connector.with_session_timeout(tunnel.secret_timeout).connect(&endpoint));
         match Connection::establish(connect, Arc::clone(&tunnel), route, self.clock.now()).await {
-            Err(_) if !tunnel.has_client() => Err(tunnel::failure("the client crate could not connect to it")),
+            Err(_) if !tunnel.has_client() => Err(tls_tunnel::failure("the client crate could not connect to it")),
             result => result,
         }
     }
@@ -177,7 +177,7 @@ impl Dialer {
         let deadline = Instant::now() + route.timeout;
         match self.connect(route, wanted).await {
             Ok(connection) => Ok(Some(connection)),
-            Err(zookeeper_client::Error::UnexpectedError(cause)) if cause.starts_with(tunnel::FAILURE) => {
+            Err(zookeeper_client::Error::UnexpectedError(cause)) if cause.starts_with(tls_tunnel::FAILURE) => {
                 Err(Failure::Unreachable(cause))
             }
             Err(error) if !is_retryable(&error) => {

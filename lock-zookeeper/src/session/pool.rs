@@ -12,10 +12,10 @@ use lock_core::{Error, ErrorKind, Result};
 use tokio::time::sleep;
 
 use crate::ZooKeeperConfig;
-use crate::budget::Budget;
-use crate::ensemble::Ensemble;
+use crate::connection::server_selection::Ensemble;
 use crate::session::Session;
-use crate::session_timeout::SessionTimeout;
+use crate::session::lease_ttl::SessionTimeout;
+use crate::session::size_limit::Budget;
 
 /// The default ttl of a lock.
 const USUAL: Duration = Duration::from_secs(30);

@@ -13,7 +13,7 @@ use tokio::time::{Instant, sleep, timeout_at};
 
 use crate::config::Access;
 use crate::connection::Connection;
-use crate::dial::{Dialer, Failure};
+use crate::connection::dial::{Dialer, Failure};
 
 /// How long one server may take to respond before the client goes on with the others.
 const HEDGE_DELAY: Duration = Duration::from_millis(500);

@@ -1,4 +1,10 @@
 //! A ZooKeeper session: how requests are sent on it, and how long a lease on it may be.
+
+pub(crate) mod lease_ttl;
+pub(crate) mod pool;
+pub(crate) mod reconnect;
+mod size_limit;
+
 use std::collections::HashSet;
 use std::fmt;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -10,12 +16,12 @@ use tokio::time::{sleep, timeout};
 use tokio_util::task::AbortOnDropHandle;
 use zookeeper_client::Acls;
 
+use crate::connection::dial::Dialer;
+use crate::connection::server_selection::Ensemble;
 use crate::connection::{CLOSE_TIMEOUT, Connection};
-use crate::dial::Dialer;
-use crate::ensemble::Ensemble;
 use crate::error::{classify, is_retryable};
-use crate::failover::Failover;
-use crate::nodes::Standing;
+use crate::protocol::znode_names::Standing;
+use crate::session::reconnect::Failover;
 
 /// The backoff before a request is retried.
 const BACKOFF: Duration = Duration::from_millis(50);

@@ -4,7 +4,7 @@ use futures_util::future::try_join_all;
 use lock_core::{About, BootTime, Result};
 use zookeeper_client::{CreateMode, Error, EventType, Stat};
 
-use crate::nodes::{Standing, by_sequence};
+use crate::protocol::znode_names::{Standing, by_sequence};
 use crate::session::{Retry, Session};
 
 /// The result of a write to a claim's znode.

@@ -13,10 +13,10 @@ use zookeeper_client::Error::SessionExpired;
 use zookeeper_client::SessionInfo;
 
 use crate::connection::Connection;
-use crate::dial::Dialer;
-use crate::ensemble::Ensemble;
+use crate::connection::dial::Dialer;
+use crate::connection::server_selection::Ensemble;
 use crate::error::classify;
-use crate::session_timeout::SessionTimeout;
+use crate::session::lease_ttl::SessionTimeout;
 
 /// The first and the longest backoff between rounds of reconnect attempts.
 const BACKOFF: (Duration, Duration) = (Duration::from_millis(20), Duration::from_millis(500));
