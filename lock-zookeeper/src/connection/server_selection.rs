@@ -5,7 +5,7 @@ use std::time::Duration;
 use futures_util::StreamExt;
 use futures_util::future::join_all;
 use futures_util::stream::FuturesUnordered;
-use lock_core::internal::ConnectionLog;
+use lock_core::internal::{Backoff, ConnectionLog};
 use lock_core::{Address, BootTime, Clock, Error, ErrorKind, Result, Secret};
 use lock_net::{Authenticator, RemoteHost, SharedTimeouts};
 use tokio::sync::watch;
@@ -19,7 +19,7 @@ use crate::connection::dial::{Dialer, Failure};
 const HEDGE_DELAY: Duration = Duration::from_millis(500);
 
 /// The first backoff after a failed connection attempt. It doubles up to [`HEDGE_DELAY`].
-const BACKOFF: Duration = Duration::from_millis(50);
+const MIN_BACKOFF: Duration = Duration::from_millis(50);
 
 /// The longest timeout that is requested from a server before it has responded, and in a survey unless the TTL needs
 /// more. A session that the client cannot close, such as one that a paused server opens on resuming, lasts that long.
@@ -144,26 +144,27 @@ impl Ensemble {
         wanted: Duration,
         at_least: Duration,
     ) -> Result<Connection> {
-        let attempt = |position: usize, backoff: Duration| {
+        let attempt = |position: usize, delay: Duration| {
             let server = order[position];
             async move {
-                if !backoff.is_zero() {
-                    sleep(backoff).await;
+                if !delay.is_zero() {
+                    sleep(delay).await;
                 }
                 self.suspect(server);
-                (position, backoff, self.open_on(server, dialer, wanted).await)
+                (position, self.open_on(server, dialer, wanted).await)
             }
         };
         let timeouts = self.timeouts.get();
         let started = Instant::now();
         let mut deadline = started + timeouts.connect_timeout;
         let mut failures = vec![Failure::Unresponsive; order.len()];
+        let mut backoffs = vec![Backoff::new(MIN_BACKOFF, HEDGE_DELAY); order.len()];
         let mut untried = 0..order.len();
         let mut attempts = FuturesUnordered::new();
         while Instant::now() < deadline && failures.iter().any(Failure::may_clear_soon) {
             attempts.extend(untried.next().map(|position| attempt(position, Duration::ZERO)));
             let next = timeout_at(deadline.min(Instant::now() + HEDGE_DELAY), attempts.next()).await;
-            let Ok(Some((position, backoff, result))) = next else { continue };
+            let Ok(Some((position, result))) = next else { continue };
             failures[position] = match result {
                 Ok(connection) if connection.timeout() >= at_least => {
                     self.observed().suspect[connection.route.server] = false;
@@ -181,11 +182,13 @@ impl Ensemble {
             if !is_slow && started.elapsed() + HEDGE_DELAY >= timeouts.request_timeout() {
                 break;
             }
-            let backoff = match failures[position] {
-                Failure::TimeoutTooShort | Failure::Rejected(_) => timeouts.request_timeout(),
-                _ => (backoff * 2).clamp(BACKOFF, HEDGE_DELAY),
-            };
-            attempts.push(attempt(position, backoff));
+            let mut delay = backoffs[position].advance();
+            if matches!(failures[position], Failure::TimeoutTooShort | Failure::Rejected(_)) {
+                // A prompt retry would fail too. The backoff continues from this longer delay.
+                delay = timeouts.request_timeout();
+                backoffs[position] = Backoff::new((delay * 2).clamp(MIN_BACKOFF, HEDGE_DELAY), HEDGE_DELAY);
+            }
+            attempts.push(attempt(position, delay));
         }
         for (server, failure) in order.iter().zip(&failures) {
             if let Failure::Rejected(error) = failure {

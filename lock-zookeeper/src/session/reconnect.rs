@@ -6,6 +6,7 @@
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use lock_core::internal::{Backoff, jitter};
 use lock_core::{Error, ErrorKind, Result};
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
@@ -18,8 +19,8 @@ use crate::connection::server_selection::Ensemble;
 use crate::error::classify;
 use crate::session::lease_ttl::SessionTimeout;
 
-/// The first and the longest backoff between rounds of reconnect attempts.
-const BACKOFF: (Duration, Duration) = (Duration::from_millis(20), Duration::from_millis(500));
+/// The backoff between rounds of reconnect attempts.
+const BACKOFF: Backoff = Backoff::new(Duration::from_millis(20), Duration::from_millis(500));
 
 /// The current connection of a session, and the session's timeout.
 pub(crate) struct Failover {
@@ -93,13 +94,14 @@ impl Failover {
     }
 
     async fn reconnect(&self, session: &SessionInfo) -> Result<Connection> {
-        let mut backoff = BACKOFF.0;
+        let mut backoff = BACKOFF;
+        let mut is_first = true;
         loop {
-            if let Some(connection) = self.try_reconnect(session, backoff == BACKOFF.0).await? {
+            if let Some(connection) = self.try_reconnect(session, is_first).await? {
                 return Ok(connection);
             }
-            sleep(backoff.mul_f32(0.5 + fastrand::f32() / 2.0)).await;
-            backoff = BACKOFF.1.min(backoff * 2);
+            sleep(jitter(backoff.advance(), fastrand::f32())).await;
+            is_first = false;
         }
     }
 
