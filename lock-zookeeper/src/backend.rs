@@ -1,42 +1,30 @@
-use std::future::pending;
 use std::time::Duration;
 
 use lock_core::{
     Attempt, Backend, Capabilities, Claim, ExpiryClock, Extension, Fencing, FencingToken, Finding, Holder, LockName,
     Notice, Order, Page, Release, Restart, Result, Scope, Timeouts, TtlChange, TtlPer, Watching, async_trait,
 };
-use tokio::sync::Semaphore;
 use tokio::time::timeout;
 
 use crate::connection::CLOSE_TIMEOUT;
-use crate::protocol::empty_znodes::Containers;
-use crate::session::pool::Sessions;
-use crate::{ZooKeeperConfig, inspect, preflight, protocol, watch, watermark};
-
-/// How many claims of one client ask for their locks at once. The requests of a session are answered one after the
-/// other, and extensions must not have to wait for a crowd.
-const AT_ONCE: usize = 64;
+use crate::protocol::acquire::Acquirer;
+use crate::protocol::extend_release::{extend, release};
+use crate::session::pool::SessionPool;
+use crate::{ZooKeeperConfig, inspect, preflight, watch, watermark};
 
 /// A lock backend that stores locks as znodes in a ZooKeeper ensemble.
 #[derive(Debug)]
 pub struct ZooKeeperBackend {
-    pub(crate) sessions: Sessions,
-    pub(crate) containers: Containers,
-    /// The node under which the locks are.
-    pub(crate) root: String,
-    /// Whose turn it is to ask for a lock.
-    pub(crate) concurrency_limit: Semaphore,
+    sessions: SessionPool,
+    acquirer: Acquirer,
+    /// The parent znode of all locks.
+    root: String,
 }
 
 impl ZooKeeperBackend {
     /// Creates a backend from `config`. It connects on first use.
     pub fn new(config: ZooKeeperConfig) -> Self {
-        Self {
-            sessions: Sessions::new(&config),
-            containers: Containers::default(),
-            root: config.root,
-            concurrency_limit: Semaphore::new(AT_ONCE),
-        }
+        Self { sessions: SessionPool::new(&config), acquirer: Acquirer::new(), root: config.root }
     }
 }
 
@@ -69,70 +57,68 @@ impl Backend for ZooKeeperBackend {
     }
 
     async fn try_acquire(&self, claim: &Claim) -> Result<Attempt> {
-        protocol::acquire(self, claim).await
+        self.acquirer.acquire(&self.sessions, &self.root, claim).await
     }
 
     async fn try_acquire_shared(&self, claim: &Claim) -> Result<Attempt> {
-        protocol::acquire(self, claim).await
+        self.acquirer.acquire(&self.sessions, &self.root, claim).await
     }
 
     async fn extend(&self, claim: &Claim) -> Result<Extension> {
-        protocol::extend(self, claim).await
+        extend(&self.sessions, &self.root, claim).await
     }
 
     async fn release(&self, claim: &Claim) -> Result<Release> {
-        protocol::release(self, claim).await
+        release(&self.sessions, &self.root, claim).await
     }
 
     async fn inspect(&self, name: &LockName) -> Result<Option<Holder>> {
-        inspect::inspect(self, name).await
+        Ok(inspect::holders(&self.sessions, &self.root, name, 1).await?.pop())
     }
 
     async fn holders(&self, name: &LockName) -> Result<Vec<Holder>> {
-        inspect::holders(self, name).await
+        inspect::holders(&self.sessions, &self.root, name, usize::MAX).await
     }
 
     async fn watch(&self, claim: &Claim, what: Watching) {
-        watch::watch(self, claim, what).await;
+        watch::watch(&self.sessions, &self.root, claim, what).await;
     }
 
     async fn watch_holder(&self, name: &LockName, seen: Option<&Holder>) {
-        if watch::watch_holder(self, name, seen).await.is_err() {
-            pending().await
-        }
+        watch::watch_holder(&self.sessions, &self.root, name, seen).await;
     }
 
     async fn force_release(&self, name: &LockName, only: Option<FencingToken>) -> Result<Release> {
-        inspect::force_release(self, name, only).await
+        inspect::force_release(&self.sessions, &self.root, name, only).await
     }
 
     async fn list(&self, prefix: &str, after: Option<&LockName>) -> Result<Page<Holder>> {
-        inspect::list(self, prefix, after).await
+        inspect::list(&self.sessions, &self.root, prefix, after).await
     }
 
     async fn queued_claims(&self, name: &LockName) -> Result<Vec<Holder>> {
-        inspect::queued_claims(self, name).await
+        inspect::queued_claims(&self.sessions, &self.root, name).await
     }
 
     async fn raise_watermark(&self, name: &LockName, to: u64) -> Result<u64> {
-        watermark::raise(self, name, to).await
+        watermark::raise(&self.sessions, &self.root, name, to).await
     }
 
     async fn clear_watermark(&self, name: &LockName) -> Result<()> {
-        watermark::clear(self, name).await
+        watermark::clear(&self.sessions, &self.root, name).await
     }
 
     async fn list_watermarks(&self, after: Option<&LockName>) -> Result<Page<LockName>> {
-        watermark::list(self, after).await
+        watermark::list(&self.sessions, &self.root, after).await
     }
 
     async fn preflight(&self, ttl: Duration) -> Vec<Finding> {
-        preflight::preflight(self, ttl).await
+        preflight::preflight(&self.sessions, &self.acquirer, &self.root, ttl).await
     }
 
     async fn close(&self) {
         if let Some(session) = self.sessions.connected() {
-            let _ = timeout(CLOSE_TIMEOUT, self.containers.sweep(&session, usize::MAX)).await;
+            let _ = timeout(CLOSE_TIMEOUT, self.acquirer.containers.sweep(&session, usize::MAX)).await;
         }
         self.sessions.close().await;
     }

@@ -6,93 +6,89 @@ use lock_core::internal::tolerated_outage;
 use lock_core::{Address, Attempt, Claim, Error, ErrorKind, Finding, Result, report_progress};
 use tokio::time::Instant;
 
-use crate::ZooKeeperBackend;
 use crate::connection::Connection;
-use crate::connection::server_selection::gather;
-use crate::protocol::znode_names::Standing;
+use crate::protocol::acquire::Acquirer;
+use crate::protocol::queue::Queue;
+use crate::protocol::znode_names::ClaimZnode;
 use crate::session::Session;
 use crate::session::lease_ttl::SessionTimeout;
+use crate::session::pool::SessionPool;
+use crate::session::timeout_negotiation::gather;
 
-pub(crate) async fn preflight(zookeeper: &ZooKeeperBackend, ttl: Duration) -> Vec<Finding> {
-    let end = Instant::now() + zookeeper.sessions.ensemble.timeouts.request();
+pub(crate) async fn preflight(pool: &SessionPool, acquirer: &Acquirer, root: &str, ttl: Duration) -> Vec<Finding> {
+    let deadline = Instant::now() + pool.ensemble.timeouts.request();
     loop {
-        let findings =
-            zookeeper.look(ttl).await.unwrap_or_else(|error| vec![Finding::refused("connection", error, "")]);
-        // If a server has just died, or an election is going on, it will soon be over.
-        let is_changing = |finding: &Finding| {
+        let findings = run_checks(pool, acquirer, root, ttl).await;
+        let findings = findings.unwrap_or_else(|error| vec![Finding::refused("connection", error, "")]);
+        // The test lock fails briefly after a server has crashed, and during a leader election.
+        let is_transient = |finding: &Finding| {
             let error = finding.error.as_ref().filter(|_| finding.check == "rights");
             error.is_some_and(|error| error.kind() == ErrorKind::Unavailable)
         };
-        if Instant::now() >= end || !findings.iter().any(is_changing) {
+        if Instant::now() >= deadline || !findings.iter().any(is_transient) {
             return findings;
         }
     }
 }
 
-/// Checks whether the ensemble is fit for locks.
-impl ZooKeeperBackend {
-    /// Runs the checks with at most one connection to each server at a time. Fails if it cannot connect.
-    async fn look(&self, ttl: Duration) -> Result<Vec<Finding>> {
-        let ensemble = &self.sessions.ensemble;
-        let wanted = SessionTimeout::needed_for(ttl);
-        let survey = |dialer| async move { ensemble.survey(&dialer, wanted).await };
-        let (dialer, probes) = ensemble.with_dialer(wanted, survey).await?;
-        report_progress();
-        let mut findings = connections(&ensemble.servers, &probes);
-        let limits = session_limits(&ensemble.servers, &probes, ttl);
+/// Runs the checks with at most one connection to each server at a time. Fails if it cannot connect.
+async fn run_checks(pool: &SessionPool, acquirer: &Acquirer, root: &str, ttl: Duration) -> Result<Vec<Finding>> {
+    let ensemble = &pool.ensemble;
+    let wanted = SessionTimeout::needed_for(ttl);
+    let survey = |dialer| async move { pool.negotiator.survey(&dialer, wanted).await };
+    let (dialer, probes) = ensemble.with_dialer(wanted, survey).await?;
+    report_progress();
+    let mut findings = connections(&ensemble.servers, &probes);
+    let limits = session_limits(&ensemble.servers, &probes, ttl);
 
-        let writable = probes.into_iter().flatten().filter(|probe| !probe.is_read_only());
-        let mut sessions =
-            Vec::from_iter(writable.map(|probe| {
-                (&ensemble.servers[probe.route.server], Arc::new(Session::new(probe, ensemble, &dialer)))
-            }));
-        // Spreads clients over the servers, since the first session may be kept.
-        fastrand::shuffle(&mut sessions);
-        findings.push(match self.try_out(&sessions).await {
-            Ok(()) => {
-                join_all(sessions.into_iter().map(|(_, session)| self.sessions.adopt_or_close(session, wanted))).await;
-                report_progress();
-                // The next lock will need this session.
-                self.sessions.any_or_open(wanted).await?;
-                Finding::good("rights", "a lock was acquired, extended and released")
-            }
-            Err(error) => Finding::refused("rights", error, ""),
-        });
-        findings.extend(limits);
-        Ok(findings)
-    }
+    let writable = probes.into_iter().flatten().filter(|probe| !probe.is_read_only());
+    let mut sessions = Vec::from_iter(
+        writable.map(|probe| (&ensemble.servers[probe.route.server], Arc::new(Session::new(probe, ensemble, &dialer)))),
+    );
+    // Spreads clients over the servers, since the first session may be kept.
+    fastrand::shuffle(&mut sessions);
+    findings.push(match test_lock(acquirer, root, &sessions).await {
+        Ok(()) => {
+            join_all(sessions.into_iter().map(|(_, session)| pool.adopt_or_close(session, wanted))).await;
+            report_progress();
+            // The next lock will need this session.
+            pool.any_or_open(wanted).await?;
+            Finding::good("rights", "a lock was acquired, extended and released")
+        }
+        Err(error) => Finding::refused("rights", error, ""),
+    });
+    findings.extend(limits);
+    Ok(findings)
+}
 
-    /// Does everything that is done with a lock, and checks that each server knows of it.
-    async fn try_out(&self, servers: &[(&Address, Arc<Session>)]) -> Result<()> {
-        let gone = || Error::new(ErrorKind::Unavailable, "a test lock disappeared immediately after it was acquired");
-        let (_, session) = &servers[0];
-        let mut trial = Claim::on_trial();
-        // Saves a round trip.
-        trial.may_queue = true;
-        let taken = match self.enter(session, &trial).await? {
-            Attempt::Granted(grant) => grant.place.as_ref().and_then(Standing::of),
-            Attempt::Contended(_) => None,
-        };
-        let standing = taken.ok_or_else(gone)?;
-        report_progress();
-        let looks = gather(servers.iter().map(|(_, session)| self.find(session, &trial)).collect(), |_| true).await;
-        let mut looks = servers.iter().zip(looks);
-        let stranger = looks.find(|(_, found)| found.as_ref().is_ok_and(Vec::is_empty));
-        let extended = self.renew(session, &trial, &standing).await;
-        report_progress();
-        // Even if it could not be extended. Its directory would be there for a minute, and many clients may connect.
-        let was_there = self.delete(session, &trial, &standing).await?;
-        session.delete(&self.directory(&trial.name)).await?;
-        if let Some(((stranger, _), _)) = stranger {
-            let message =
-                format!("{stranger} and {} belong to different ensembles, which breaks mutual exclusion", servers[0].0);
-            return Err(Error::new(ErrorKind::InvalidConfig, message));
-        }
-        if extended?.is_none() || !was_there {
-            return Err(gone());
-        }
-        Ok(())
+/// Acquires, extends and releases a lock on the first server, and checks that the others see it.
+async fn test_lock(acquirer: &Acquirer, root: &str, servers: &[(&Address, Arc<Session>)]) -> Result<()> {
+    let lost = || Error::new(ErrorKind::Unavailable, "a test lock disappeared immediately after it was acquired");
+    let mut claim = Claim::on_trial();
+    // Saves a round trip.
+    claim.may_queue = true;
+    let queues = Vec::from_iter(servers.iter().map(|(_, session)| Queue::new(session, root, &claim.name)));
+    let queue = &queues[0];
+    let Attempt::Granted(grant) = acquirer.join(queue, &claim).await? else { return Err(lost()) };
+    let own = grant.place.as_ref().and_then(ClaimZnode::from_place).ok_or_else(lost)?;
+    report_progress();
+    let found = gather(queues.iter().map(|queue| queue.find(&claim)).collect(), |_| true).await;
+    let foreign = servers.iter().zip(found).find(|(_, found)| found.as_ref().is_ok_and(Vec::is_empty));
+    let extended = queue.extend(&claim, &own).await;
+    report_progress();
+    // Cleans up even if the extension failed. The server would keep the lock's znode for a minute, and many clients may
+    // connect in that time.
+    let existed = queue.remove(&own).await?;
+    queue.session.delete(&queue.path).await?;
+    if let Some(((foreign, _), _)) = foreign {
+        let message =
+            format!("{foreign} and {} belong to different ensembles, which breaks mutual exclusion", servers[0].0);
+        return Err(Error::new(ErrorKind::InvalidConfig, message));
     }
+    if extended?.is_none() || !existed {
+        return Err(lost());
+    }
+    Ok(())
 }
 
 /// What the servers' answers mean for locks.

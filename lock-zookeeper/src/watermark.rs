@@ -3,15 +3,15 @@ use lock_core::internal::{names_after, parse_watermark};
 use lock_core::{LockName, Page, Result};
 use zookeeper_client::{CreateMode, Error, Stat};
 
-use crate::ZooKeeperBackend;
-use crate::protocol::znode_names::{directory, lock_name};
+use crate::protocol::znode_names::{lock_name, lock_path, root_path};
+use crate::session::pool::SessionPool;
 use crate::session::{Retry, Session};
 
 const PREFIX: &str = "%watermark-";
 
-pub(crate) async fn raise(zookeeper: &ZooKeeperBackend, name: &LockName, to: u64) -> Result<u64> {
-    let session = &*zookeeper.sessions.any().await?;
-    let path = path(zookeeper, name);
+pub(crate) async fn raise(sessions: &SessionPool, root: &str, name: &LockName, to: u64) -> Result<u64> {
+    let session = &*sessions.any().await?;
+    let path = path(root, name);
     let data = to.to_string();
     loop {
         let stored = session.retry_until_ended(|| read(session, &path)).await?;
@@ -22,26 +22,25 @@ pub(crate) async fn raise(zookeeper: &ZooKeeperBackend, name: &LockName, to: u64
         match write(session, &path, data.as_bytes(), stored.map(|(_, stat)| stat.version)).await? {
             Some(true) => return Ok(to),
             Some(false) => {}
-            None => _ = session.create_container(&zookeeper.root).await?,
+            None => _ = session.create_container(root).await?,
         }
     }
 }
 
-pub(crate) async fn clear(zookeeper: &ZooKeeperBackend, name: &LockName) -> Result<()> {
-    zookeeper.sessions.any().await?.delete(&path(zookeeper, name)).await.map(drop)
+pub(crate) async fn clear(sessions: &SessionPool, root: &str, name: &LockName) -> Result<()> {
+    sessions.any().await?.delete(&path(root, name)).await.map(drop)
 }
 
-pub(crate) async fn list(zookeeper: &ZooKeeperBackend, after: Option<&LockName>) -> Result<Page<LockName>> {
-    let session = zookeeper.sessions.any().await?;
-    let root = if zookeeper.root.is_empty() { "/" } else { &zookeeper.root };
-    let nodes = session.retry_until_ended(|| session.list_now(root)).await?;
+pub(crate) async fn list(sessions: &SessionPool, root: &str, after: Option<&LockName>) -> Result<Page<LockName>> {
+    let session = sessions.any().await?;
+    let nodes = session.retry_until_ended(|| session.list_latest(root_path(root))).await?;
     Ok(names_after(nodes.iter().filter_map(|node| lock_name(node.strip_prefix(PREFIX)?)), after))
 }
 
 /// No lock has this znode, since a `%` in a name is escaped. It is a child of the root, because a common parent would
 /// have the ACL of its first creator, and shut out the other identities that share the root.
-fn path(zookeeper: &ZooKeeperBackend, name: &LockName) -> String {
-    format!("{}/{PREFIX}{}", zookeeper.root, &directory("", name)[1..])
+fn path(root: &str, name: &LockName) -> String {
+    format!("{root}/{PREFIX}{}", &lock_path("", name)[1..])
 }
 
 /// Reads a znode as of a time after this call began.

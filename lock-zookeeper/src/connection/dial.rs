@@ -1,18 +1,17 @@
 //! Connection settings, and how to connect to one server.
-use std::fmt;
-use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use lock_core::{Clock, Error, ErrorKind, Result, Secret, Timeouts};
-use lock_net::{Login, RemoteHost, Stream, TlsClient, first_success, is_connection_reset};
+use lock_core::{Clock, Result, Timeouts};
+use lock_net::{Login, RemoteHost, Stream, TlsClient, first_success};
 use tokio::time::{Instant, sleep, timeout};
-use zookeeper_client::{Acls, Client, Connector, SaslOptions, SessionInfo};
+use zookeeper_client::{Acls, Client, Connector, SessionInfo};
 
 use crate::config::{Access, Acl};
-use crate::connection::tls;
+use crate::connection::authentication::with_login;
+use crate::connection::failure::Failure;
 use crate::connection::tls_tunnel::{self, Tunnel};
-use crate::connection::{Connection, Endpoint, Route};
+use crate::connection::{Connection, Endpoint, Route, tls};
 use crate::error::{classify, is_retryable};
 
 /// The bounds on how long a server may be unresponsive before its connection is replaced. Between them it is a sixth of
@@ -36,16 +35,6 @@ pub(crate) struct Dialer {
     pub(crate) password_hint: Option<&'static str>,
 }
 
-/// Why a server provided no usable session.
-#[derive(Clone)]
-pub(crate) enum Failure {
-    Unreachable(String),
-    Unresponsive,
-    Closed { is_secure: bool },
-    TimeoutTooShort,
-    Rejected(Error),
-}
-
 impl Dialer {
     /// Reads the current certificates, for a session with the `wanted` timeout.
     pub(crate) async fn new(
@@ -64,13 +53,7 @@ impl Dialer {
             }
         }
         if let Some(login) = &login {
-            let user = login.required_user()?;
-            connector = if access.uses_sasl {
-                connector.with_sasl(sasl(user, login.password.expose())?)
-            } else {
-                let identity = Secret::new(format!("{user}:{}", login.password.expose()));
-                connector.with_auth("digest", identity.expose().as_bytes())
-            };
+            connector = with_login(connector, login, access.uses_sasl)?;
         }
         let longest = CONNECTION_TIMEOUT.1.max(timeouts.op_timeout * 3 / 5);
         Ok(Self {
@@ -167,7 +150,7 @@ impl Dialer {
             if !crate_runs_tls && let Some(connection) = self.try_route(route(endpoint), wanted).await? {
                 return Ok(connection);
             }
-            Err(self.diagnose(address, tls.as_deref()).await)
+            Err(Failure::diagnose(address, tls.as_deref(), self.connection_timeout).await)
         });
         first_success(attempts.collect(), RemoteHost::ATTEMPT_DELAY).await.map_err(Failure::most_informative)
     }
@@ -187,54 +170,4 @@ impl Dialer {
             Err(_) => Ok(None),
         }
     }
-
-    async fn diagnose(&self, address: SocketAddr, tls: Option<&TlsClient>) -> Failure {
-        match timeout(self.connection_timeout, tls::diagnose(address, tls)).await {
-            Ok(Err(error)) if error.kind() != ErrorKind::Unavailable => Failure::Rejected(error),
-            Ok(Err(error)) if !is_connection_reset(&error) => Failure::Unreachable(error.to_string()),
-            Ok(_) => Failure::Closed { is_secure: tls.is_some() },
-            Err(_) => Failure::Unresponsive,
-        }
-    }
-}
-
-impl Failure {
-    /// Chooses among the failures of a server's addresses.
-    fn most_informative(failures: Vec<Self>) -> Self {
-        let rank = |failure: &Self| (!matches!(failure, Self::Rejected(_)), !failure.may_clear_soon());
-        failures.into_iter().min_by_key(rank).expect("a host has an address")
-    }
-
-    /// Returns whether waiting can help, as it does when the server is paused or electing a leader.
-    pub(crate) fn may_clear_soon(&self) -> bool {
-        matches!(self, Self::Unresponsive | Self::Closed { .. } | Self::TimeoutTooShort)
-    }
-}
-
-impl fmt::Display for Failure {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Unreachable(cause) => f.write_str(cause),
-            Self::Unresponsive => f.write_str("no response"),
-            Self::Closed { is_secure } => write!(
-                f,
-                "connection closed (this host has reached the server's maxClientCnxns, 60 by default, or the server \
-                 has no quorum, or {})",
-                if *is_secure { "it does not use TLS, or rejects the client certificate" } else { "it requires TLS" },
-            ),
-            Self::TimeoutTooShort => f.write_str("its maxSessionTimeout is too low"),
-            Self::Rejected(error) => error.fmt(f),
-        }
-    }
-}
-
-/// Rejects the credentials that the client crate encodes incorrectly, which would look like a wrong password. It does
-/// not escape the user, and hashes UTF-8 where the server expects Latin-1.
-fn sasl(user: &str, password: &str) -> Result<SaslOptions> {
-    let is_latin1 = |text: &str| !text.is_ascii() && text.chars().all(|character| character <= '\u{ff}');
-    if user.contains(['"', '\\']) || is_latin1(user) || is_latin1(password) {
-        let message = "invalid SASL credentials: expected ASCII, and no double quote or backslash in the user";
-        return Err(Error::new(ErrorKind::InvalidConfig, message));
-    }
-    Ok(SaslOptions::digest_md5(user.to_owned(), password.to_owned()).into())
 }

@@ -4,7 +4,9 @@
 //! there. So this module runs the crate's I/O task itself, through the crate's executor hook, and stops polling it at
 //! the first disconnect.
 
+mod authentication;
 pub(crate) mod dial;
+mod failure;
 pub(crate) mod server_selection;
 pub(crate) mod tls;
 mod tls_tunnel;

@@ -1,11 +1,6 @@
 //! TLS. With `tls-aws-lc-rs` zookeeper-client runs it, and otherwise a [tunnel](crate::connection::tls_tunnel) does. Neither reports
 //! why it failed.
-use std::net::SocketAddr;
-
 use lock_core::{Error, ErrorKind, Result, Tls};
-use lock_net::{Stream, TlsClient};
-use tokio::io::AsyncReadExt;
-use tokio::time::{Instant, timeout};
 
 pub(crate) fn check_supported(tls: &Tls) -> Result<()> {
     let (option, remedy) = if tls.server_name().is_some() {
@@ -49,15 +44,4 @@ fn read_options(tls: &Tls) -> Result<zookeeper_client::TlsOptions> {
             options.with_pem_identity(&read_pem(certificate)?, &read_pem(key)?).map_err(|_| invalid("cert or key"))
         }
     }
-}
-
-/// Opens a connection as the client crate does, to find out why that failed.
-pub(crate) async fn diagnose(address: SocketAddr, tls: Option<&TlsClient>) -> Result<()> {
-    let started = Instant::now();
-    let mut stream = Stream::connect(address, tls).await?;
-    if tls.is_some() {
-        // With TLS 1.3, the server rejects a client certificate one round trip after the handshake.
-        let _ = timeout(started.elapsed() * 2, stream.read_u8()).await;
-    }
-    stream.status().failure().map_or(Ok(()), Err)
 }

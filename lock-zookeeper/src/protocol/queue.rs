@@ -1,165 +1,122 @@
-//! The znode operations of the lock protocol. The client crate sends a request when its future is created, so two
-//! requests that are created before the first is awaited share a round trip, and the server handles them in order.
-use futures_util::future::try_join_all;
-use lock_core::{About, BootTime, Result};
-use zookeeper_client::{CreateMode, Error, EventType, Stat};
+//! The requests that read and change the queue of one lock.
+//!
+//! The client crate sends a request when its future is created, so two requests that are created before the first is
+//! awaited share a round trip, and the server handles them in order.
+use std::time::Duration;
 
-use crate::protocol::znode_names::{Standing, by_sequence};
+use futures_util::future::try_join_all;
+use lock_core::{BootTime, Claim, LockName, Result};
+use zookeeper_client::CreateMode;
+
+use crate::protocol::znode_names::{ClaimZnode, by_sequence, claim_prefix, lock_path};
 use crate::session::{Retry, Session};
 
-/// The result of a write to a claim's znode.
-pub(crate) struct Written {
-    pub(crate) standing: Standing,
-    pub(crate) sent: BootTime,
-    /// The children of the lock's znode after the write. `None` if the listing failed.
-    pub(crate) children: Option<Vec<String>>,
+/// The children of a lock's znode, accessed through one session.
+pub(crate) struct Queue<'a> {
+    pub(crate) session: &'a Session,
+    /// The path of the lock's znode.
+    pub(crate) path: String,
 }
 
-impl Session {
-    /// Creates a znode at the end of a queue, and lists the queue. Returns `None` if the lock has no znode.
-    pub(crate) async fn enqueue(&self, directory: &str, prefix: &str, about: &About) -> Result<Option<Written>> {
-        let path = &format!("{directory}/{prefix}");
-        let options = &CreateMode::EphemeralSequential.with_acls(self.acls);
-        self.request(Retry::No, |connection| async move {
-            let sent = self.clock.now();
-            let data = about.to_string();
-            let created = connection.client.create(path, data.as_bytes(), options);
-            let children = connection.client.list_children(directory);
-            let (stat, number) = created.await?;
-            self.acknowledged(sent);
-            let standing = Standing { session: self.id(), created: stat.czxid, node: format!("{prefix}{number}") };
-            Ok(Written { standing, sent, children: children.await.ok() })
-        })
-        .await
+/// The result of a write to a claim's znode.
+pub(super) struct Written {
+    pub(super) znode: ClaimZnode,
+    pub(super) sent: BootTime,
+    /// The children of the lock's znode after the write. `None` if the listing failed.
+    pub(super) children: Option<Vec<String>>,
+}
+
+impl<'a> Queue<'a> {
+    pub(crate) fn new(session: &'a Session, root: &str, name: &LockName) -> Self {
+        Self { session, path: lock_path(root, name) }
     }
 
-    /// Rewrites a claim's znode, and lists the queue if `list` is set. Returns `None` if the znode is gone.
-    pub(crate) async fn renew(
-        &self,
-        directory: &str,
-        own: &Standing,
-        about: &About,
-        list: bool,
-    ) -> Result<Option<Written>> {
-        let path = &format!("{directory}/{}", own.node);
-        let written = self.request(Retry::Yes, |connection| async move {
-            let sent = self.clock.now();
-            let data = about.to_string();
+    pub(crate) fn child_path(&self, name: &str) -> String {
+        format!("{}/{name}", self.path)
+    }
+
+    /// Creates a znode at the end of the queue, and lists the queue. Returns `None` if the lock has no znode.
+    pub(super) async fn enqueue(&self, claim: &Claim) -> Result<Option<Written>> {
+        let prefix = &claim_prefix(claim.owner, claim.mode);
+        let path = &self.child_path(prefix);
+        let options = &CreateMode::EphemeralSequential.with_acls(self.session.acls);
+        let written = self.session.request(Retry::No, |connection| async move {
+            let sent = self.session.clock.now();
+            let data = claim.about.to_string();
+            let created = connection.client.create(path, data.as_bytes(), options);
+            let children = connection.client.list_children(&self.path);
+            let (stat, number) = created.await?;
+            self.session.record_write(sent);
+            let znode =
+                ClaimZnode { session_id: self.session.id, czxid: stat.czxid, name: format!("{prefix}{number}") };
+            Ok(Written { znode, sent, children: children.await.ok() })
+        });
+        written.await
+    }
+
+    /// Rewrites a claim's znode, and lists the queue if `list` is set. Returns `None` if the znode no longer exists.
+    pub(super) async fn rewrite(&self, claim: &Claim, own: &ClaimZnode, list: bool) -> Result<Option<Written>> {
+        let path = &self.child_path(&own.name);
+        let written = self.session.request(Retry::Yes, |connection| async move {
+            let sent = self.session.clock.now();
+            let data = claim.about.to_string();
             let stat = connection.client.set_data(path, data.as_bytes(), None);
-            let children = list.then(|| connection.client.list_children(directory));
-            let is_same = stat.await?.czxid == own.created;
-            self.acknowledged(sent);
+            let children = list.then(|| connection.client.list_children(&self.path));
+            let is_same = stat.await?.czxid == own.czxid;
+            self.session.record_write(sent);
             let children = match children {
                 Some(children) => children.await.ok(),
                 None => None,
             };
-            Ok(is_same.then(|| Written { standing: own.clone(), sent, children }))
+            Ok(is_same.then(|| Written { znode: own.clone(), sent, children }))
         });
         Ok(written.await?.flatten())
     }
 
-    /// Creates a container znode and its ancestors. Returns its `czxid` if this call created it.
-    pub(crate) async fn create_container(&self, path: &str) -> Result<Option<i64>> {
-        let options = &CreateMode::Container.with_acls(self.acls);
-        let created = self.request(Retry::Yes, |connection| async move {
-            let mut created = connection.client.create(path, &[], options).await;
-            if let (Err(Error::NoNode), Some((parent, _))) = (&created, path.rsplit_once('/')) {
-                connection.client.mkdir(parent, options).await?;
-                created = connection.client.create(path, &[], options).await;
-            }
-            match created {
-                Err(Error::NodeExists) => Ok(None),
-                created => created.map(|(stat, _)| Some(stat.czxid)),
-            }
-        });
-        Ok(created.await?.flatten())
+    /// Rewrites a holder's znode, and returns the TTL of its new lease. Returns `None` if the znode no longer exists.
+    pub(crate) async fn extend(&self, claim: &Claim, own: &ClaimZnode) -> Result<Option<Duration>> {
+        Ok(self.rewrite(claim, own, false).await?.map(|written| self.session.lease(written.sent)))
     }
 
-    /// Lists a znode's children. The server may lag behind the others, but not behind this session's earlier requests.
-    pub(crate) async fn list(&self, path: &str) -> Result<Vec<String>> {
-        let children =
-            self.request(Retry::Yes, |connection| async move { connection.client.list_children(path).await });
-        Ok(children.await?.unwrap_or_default())
+    /// Deletes a znode that belongs to this session, and returns whether it existed.
+    pub(crate) async fn remove(&self, own: &ClaimZnode) -> Result<bool> {
+        debug_assert_eq!(own.session_id, self.session.id);
+        // Discards a handoff that the claim has not used.
+        self.session.handoff.take_first(own.czxid);
+        self.session.delete(&self.child_path(&own.name)).await
     }
 
-    /// Lists a znode's children as of a time after this call began. This costs a write.
-    pub(crate) async fn list_now(&self, path: &str) -> Result<Vec<String>> {
-        let children = self.request(Retry::Yes, |connection| async move {
-            let barrier = connection.barrier();
-            let children = connection.client.list_children(path);
-            barrier.await?;
-            children.await
-        });
-        Ok(children.await?.unwrap_or_default())
-    }
-
-    /// Returns the claims among the `children` of a lock's znode, oldest first.
-    pub(crate) async fn queue(&self, directory: &str, children: Vec<String>) -> Result<Vec<String>> {
-        let (mut queue, overflowed) = by_sequence(children);
-        let claims = try_join_all(overflowed.into_iter().map(|node| self.look(directory, node))).await?;
-        let mut claims = Vec::from_iter(claims.into_iter().flatten().map(|(standing, _)| standing));
-        claims.sort_unstable_by_key(|claim| claim.created);
-        queue.extend(claims.into_iter().map(|claim| claim.node));
-        Ok(queue)
-    }
-
-    /// Reads a claim's znode.
-    pub(crate) async fn look(&self, directory: &str, node: String) -> Result<Option<(Standing, Vec<u8>)>> {
-        let found = self.get(&format!("{directory}/{node}")).await?;
-        Ok(found.map(|(data, stat)| (Standing { session: stat.ephemeral_owner, created: stat.czxid, node }, data)))
-    }
-
-    pub(crate) async fn get(&self, path: &str) -> Result<Option<(Vec<u8>, Stat)>> {
-        self.request(Retry::Yes, |connection| async move { connection.client.get_data(path).await }).await
-    }
-
-    /// Deletes a znode, and returns whether it existed.
-    pub(crate) async fn delete(&self, path: &str) -> Result<bool> {
-        let deleted = self.request(Retry::No, |connection| async move { connection.client.delete(path, None).await });
-        Ok(deleted.await?.is_some())
-    }
-
-    /// Waits until a znode may be gone. Returns `true` if it is gone and no reconnect can have hidden other changes.
-    pub(crate) async fn until_gone(&self, path: &str) -> Result<bool> {
-        if self.watch_deletion(path).await? {
-            return Ok(true);
+    /// Returns all znodes of the claim, whichever request and session created them.
+    pub(crate) async fn find(&self, claim: &Claim) -> Result<Vec<ClaimZnode>> {
+        let prefix = claim_prefix(claim.owner, claim.mode);
+        let mut found = Vec::new();
+        for name in self.list_latest().await?.into_iter().filter(|name| name.starts_with(&prefix)) {
+            found.extend(self.read(name).await?.map(|(znode, _)| znode));
         }
-        while self.failover.connection().await.is_ok() && matches!(self.watch_deletion(path).await, Ok(false)) {}
-        Ok(false)
+        Ok(found)
     }
 
-    /// Waits until a lock's znode may have a claim, or the connection fails.
-    pub(crate) async fn until_claimed(&self, directory: &str) -> Result<()> {
-        let armed = self.request(Retry::Yes, |connection| async move {
-            let (has_changed, watcher) = match connection.client.list_and_watch_children(directory).await {
-                Ok((children, watcher)) => (by_sequence(children) != Default::default(), watcher),
-                // The server removes an empty container.
-                Err(Error::NoNode) => {
-                    let (stat, watcher) = connection.client.check_and_watch_stat(directory).await?;
-                    (stat.is_some(), watcher)
-                }
-                Err(error) => return Err(error),
-            };
-            Ok((!has_changed).then_some((connection, watcher)))
-        });
-        if let Some((connection, watcher)) = armed.await?.flatten() {
-            let _ = connection.response(async { Ok(watcher.changed().await) }).await;
-        }
-        Ok(())
+    pub(crate) async fn list(&self) -> Result<Vec<String>> {
+        self.session.list(&self.path).await
     }
 
-    /// Returns `true` when the znode is gone, and `false` when the connection fails.
-    ///
-    /// It watches the znode's children, since a watch on the znode itself would also fire on every extension.
-    async fn watch_deletion(&self, path: &str) -> Result<bool> {
-        let permit = self.watch_permits.acquire().await;
-        let armed = self.request(Retry::Yes, |connection| async move {
-            let (_, watcher) = connection.client.list_and_watch_children(path).await?;
-            Ok((connection, watcher))
-        });
-        let Some((connection, watcher)) = armed.await? else { return Ok(true) };
-        drop(permit);
-        let event = connection.response(async { Ok(watcher.changed().await) }).await;
-        Ok(event.is_ok_and(|event| event.event_type == EventType::NodeDeleted))
+    pub(crate) async fn list_latest(&self) -> Result<Vec<String>> {
+        self.session.list_latest(&self.path).await
+    }
+
+    /// Returns the claims among the `children` of the lock's znode, oldest first.
+    pub(crate) async fn order(&self, children: Vec<String>) -> Result<Vec<String>> {
+        let (mut ordered, overflowed) = by_sequence(children);
+        let overflowed = try_join_all(overflowed.into_iter().map(|name| self.read(name))).await?;
+        let mut overflowed = Vec::from_iter(overflowed.into_iter().flatten().map(|(znode, _)| znode));
+        overflowed.sort_unstable_by_key(|znode| znode.czxid);
+        ordered.extend(overflowed.into_iter().map(|znode| znode.name));
+        Ok(ordered)
+    }
+
+    /// Reads a claim's znode and its data.
+    pub(crate) async fn read(&self, name: String) -> Result<Option<(ClaimZnode, Vec<u8>)>> {
+        let found = self.session.get(&self.child_path(&name)).await?;
+        Ok(found.map(|(data, stat)| (ClaimZnode { session_id: stat.ephemeral_owner, czxid: stat.czxid, name }, data)))
     }
 }

@@ -1,6 +1,4 @@
-use std::fmt;
-
-use lock_core::{FencingToken, LockName, Mode, OwnerId, Place, Result};
+use lock_core::{Claim, FencingToken, LockName, Mode, OwnerId, Place, Result};
 use percent_encoding::{AsciiSet, CONTROLS, percent_decode_str, utf8_percent_encode};
 
 /// The characters that are not allowed in the name of a node, or mean something else there. Everything beyond ASCII is
@@ -26,8 +24,13 @@ const CURATOR_WRITER: &str = "__WRIT__";
 /// What comes between a reader's owner and its mark. Clients that do not know it treat the reader as a writer.
 const READ: &str = "-read";
 
+/// Returns the path with which to list the root. The configuration stores `/` as an empty string.
+pub(crate) fn root_path(root: &str) -> &str {
+    if root.is_empty() { "/" } else { root }
+}
+
 /// The node of a lock. Whoever wants the lock makes one below it.
-pub(crate) fn directory(root: &str, name: &LockName) -> String {
+pub(crate) fn lock_path(root: &str, name: &LockName) -> String {
     let escaped = utf8_percent_encode(name.as_str(), ESCAPED).to_string();
     // In a path, these two mean other nodes.
     let escaped = if matches!(&*escaped, "." | "..") { escaped.replace('.', "%2E") } else { escaped };
@@ -38,14 +41,19 @@ pub(crate) fn directory(root: &str, name: &LockName) -> String {
 pub(crate) fn lock_name(node: &str) -> Option<LockName> {
     let name = LockName::new(percent_decode_str(node).decode_utf8().ok()?).ok()?;
     // A node that is escaped differently belongs to no lock.
-    (directory("", &name)[1..] == *node).then_some(name)
+    (lock_path("", &name)[1..] == *node).then_some(name)
 }
 
 /// The beginning of the names of an owner's nodes. The server adds the number.
-pub(crate) fn beginning(owner: OwnerId, mode: Mode) -> String {
+pub(crate) fn claim_prefix(owner: OwnerId, mode: Mode) -> String {
     let id = owner.to_string();
     let read = if mode == Mode::Shared { READ } else { "" };
     format!("_c_{}-{}-{}-{}-{}{read}{MARK}", &id[..8], &id[8..12], &id[12..16], &id[16..20], &id[20..])
+}
+
+/// Returns the path of a claim's znode, without the sequence number.
+pub(crate) fn claim_path(root: &str, claim: &Claim) -> String {
+    format!("{}/{}", lock_path(root, &claim.name), claim_prefix(claim.owner, claim.mode))
 }
 
 /// The owner's id, as in our nodes and Curator's, or else whatever comes before the number.
@@ -106,36 +114,31 @@ pub(crate) fn by_sequence(children: Vec<String>) -> (Vec<String>, Vec<String>) {
     (ordered.into_iter().map(|(_, node)| node).collect(), overflowed)
 }
 
-/// Where a claim stands in the queue of a lock.
+/// Identifies the znode of a claim. The core keeps it between calls, as the claim's [`Place`].
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Standing {
-    /// The session with which the node ends.
-    pub(crate) session: i64,
-    /// The transaction that created it. If the lock's own node was recreated, another node may have the same name.
-    pub(crate) created: i64,
-    pub(crate) node: String,
+pub(crate) struct ClaimZnode {
+    /// The session that owns the znode. The server deletes the znode when that session ends.
+    pub(crate) session_id: i64,
+    /// The transaction that created it. If the lock's znode was recreated, another claim's may have the same name.
+    pub(crate) czxid: i64,
+    pub(crate) name: String,
 }
 
-impl Standing {
-    pub(crate) fn of(place: &Place) -> Option<Self> {
+impl ClaimZnode {
+    pub(crate) fn from_place(place: &Place) -> Option<Self> {
         let mut parts = std::str::from_utf8(place.as_bytes()).ok()?.splitn(3, ' ');
-        let (session, created) = (parts.next()?.parse().ok()?, parts.next()?.parse().ok()?);
-        Some(Self { session, created, node: parts.next()?.to_owned() })
-    }
-
-    /// The token of its grant, once it has one.
-    pub(crate) fn token(&self) -> Result<FencingToken> {
-        FencingToken::new(self.created.unsigned_abs())
+        let session_id = parts.next()?.parse().ok()?;
+        let czxid = parts.next()?.parse().ok()?;
+        Some(Self { session_id, czxid, name: parts.next()?.to_owned() })
     }
 
     pub(crate) fn place(&self) -> Place {
-        Place::new(self.to_string())
+        Place::new(format!("{} {} {}", self.session_id, self.czxid, self.name))
     }
-}
 
-impl fmt::Display for Standing {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} {} {}", self.session, self.created, self.node)
+    /// Returns the fencing token that the claim has when it holds the lock.
+    pub(crate) fn token(&self) -> Result<FencingToken> {
+        FencingToken::new(self.czxid.unsigned_abs())
     }
 }
 
@@ -155,7 +158,7 @@ mod tests {
             ("für 🔒", "f%C3%BCr %F0%9F%94%92"),
         ] {
             let name = LockName::new(name).unwrap();
-            assert_eq!(directory("/lock", &name), format!("/lock/{node}"));
+            assert_eq!(lock_path("/lock", &name), format!("/lock/{node}"));
             assert_eq!(lock_name(node), Some(name));
         }
         for node in ["a%2fb", "%61", "a%", "%FF"] {
@@ -166,7 +169,7 @@ mod tests {
     #[test]
     fn curators_nodes_and_kazoos_stand_in_the_queue_and_nothing_else_does() {
         let own = OwnerId::random();
-        let (ours, id) = (beginning(own, Mode::Exclusive) + "0000000002", own.to_string());
+        let (ours, id) = (claim_prefix(own, Mode::Exclusive) + "0000000002", own.to_string());
         assert_eq!(ours.len(), "_c_b9bdd4a9-1cd3-4f2a-a52f-5b0ac0ea7a8b-lock-0000000002".len());
         let kazoos = format!("{id}__lock__0000000001");
         let children = [&ours, "config", "_c_x-lock-", "_c_x-lock-7", &kazoos, "x-lock-000000000x"].map(str::to_owned);
@@ -179,10 +182,10 @@ mod tests {
     fn a_name_that_only_resembles_our_readers_is_a_writer() {
         let own = OwnerId::random();
         for number in ["0000000007", "-2147483648"] {
-            let node = beginning(own, Mode::Shared) + number;
+            let node = claim_prefix(own, Mode::Shared) + number;
             assert_eq!((mode(&node), owner(&node)), (Mode::Shared, own.to_string()));
         }
-        let writers = [beginning(own, Mode::Exclusive), "cache-read-lock-".into(), "_c_cache-read-lock-".into()];
+        let writers = [claim_prefix(own, Mode::Exclusive), "cache-read-lock-".into(), "_c_cache-read-lock-".into()];
         assert_eq!(conflicting(&writers.map(|node| node + "0000000007"), Mode::Shared).count(), 3);
     }
 

@@ -1,11 +1,13 @@
 //! A ZooKeeper session: how requests are sent on it, and how long a lease on it may be.
 
+mod handoff;
+mod heartbeat;
 pub(crate) mod lease_ttl;
 pub(crate) mod pool;
 pub(crate) mod reconnect;
 mod size_limit;
+pub(crate) mod timeout_negotiation;
 
-use std::collections::HashSet;
 use std::fmt;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -14,14 +16,14 @@ use lock_core::{BootTime, Clock, Error, ErrorKind, Result};
 use tokio::sync::Semaphore;
 use tokio::time::{sleep, timeout};
 use tokio_util::task::AbortOnDropHandle;
-use zookeeper_client::Acls;
+use zookeeper_client::{Acls, CreateMode, Error as ClientError, Stat};
 
 use crate::connection::dial::Dialer;
 use crate::connection::server_selection::Ensemble;
 use crate::connection::{CLOSE_TIMEOUT, Connection};
 use crate::error::{classify, is_retryable};
-use crate::protocol::znode_names::Standing;
-use crate::session::reconnect::Failover;
+use crate::session::handoff::Handoff;
+use crate::session::reconnect::Reconnector;
 
 /// The backoff before a request is retried.
 const BACKOFF: Duration = Duration::from_millis(50);
@@ -31,26 +33,17 @@ const CONCURRENT_WATCHES: usize = 64;
 
 /// A session with the ensemble. Dropping it closes it, which deletes its ephemeral znodes.
 pub(crate) struct Session {
-    id: i64,
+    pub(crate) id: i64,
     pub(crate) acls: Acls<'static>,
     /// The `digest` scheme accepts any password, so a wrong one shows only when a request is denied.
     password_hint: Option<&'static str>,
     pub(crate) clock: Clock,
-    pub(crate) failover: Arc<Failover>,
+    pub(crate) reconnector: Arc<Reconnector>,
     pub(crate) watch_permits: Semaphore,
-    progress: Mutex<Progress>,
-    /// Each claim that is next in its queue keeps a clone of this, so that they can be counted.
-    next: Arc<()>,
+    pub(crate) handoff: Handoff,
+    /// When a request last began or ended.
+    last_used: Mutex<BootTime>,
     reconnecting: AbortOnDropHandle<()>,
-}
-
-/// What changes while a session lasts.
-struct Progress {
-    /// When there was last a request or an answer.
-    used: BootTime,
-    /// The nodes that have become first in their queues since their claims last asked, by the transactions that created
-    /// them.
-    first: HashSet<i64>,
 }
 
 /// Whether a request is sent again after a connection loss or throttling.
@@ -63,98 +56,67 @@ pub(crate) enum Retry {
 impl Session {
     pub(crate) fn new(connection: Connection, ensemble: &Arc<Ensemble>, dialer: &Dialer) -> Self {
         let id = connection.client.session_id().0;
-        let failover = Arc::new(Failover::new(connection, Arc::clone(ensemble), dialer.clone()));
+        let reconnector = Arc::new(Reconnector::new(connection, Arc::clone(ensemble), dialer.clone()));
         Self {
             id,
             acls: dialer.acls,
             password_hint: dialer.password_hint,
             clock: ensemble.clock.clone(),
             watch_permits: Semaphore::new(CONCURRENT_WATCHES),
-            progress: Mutex::new(Progress { used: ensemble.clock.now(), first: HashSet::new() }),
-            next: Arc::default(),
-            reconnecting: AbortOnDropHandle::new(tokio::spawn(Arc::clone(&failover).run())),
-            failover,
+            handoff: Handoff::default(),
+            last_used: Mutex::new(ensemble.clock.now()),
+            reconnecting: AbortOnDropHandle::new(tokio::spawn(Arc::clone(&reconnector).run())),
+            reconnector,
         }
     }
 
-    pub(crate) fn id(&self) -> i64 {
-        self.id
-    }
-
     pub(crate) fn is_connected(&self) -> bool {
-        matches!(self.failover.current(), Some(Ok(_)))
+        matches!(self.reconnector.current(), Some(Ok(_)))
     }
 
     /// Whether it is over, with all its nodes.
     pub(crate) fn has_ended(&self) -> bool {
-        matches!(self.failover.current(), Some(Err(_))) || self.reconnecting.is_finished()
+        matches!(self.reconnector.current(), Some(Err(_))) || self.reconnecting.is_finished()
     }
 
     pub(crate) fn timeout(&self) -> Duration {
-        self.failover.timeout().duration()
+        self.reconnector.timeout().duration()
     }
 
     /// The longest ttl that a grant can have.
     pub(crate) fn ttl(&self) -> Duration {
-        self.failover.timeout().ttl()
+        self.reconnector.timeout().ttl()
     }
 
     /// Notes that a request is about to be sent.
     pub(crate) fn touch(&self) {
-        self.progress().used = self.clock.now();
+        *self.last_used() = self.clock.now();
     }
 
     /// Whether there has been no request for so long that no grant is left. While the connection is being restored,
     /// requests may still be waiting.
     pub(crate) fn is_idle(&self) -> bool {
         let now = self.clock.now();
-        let unused = now.since(self.progress().used);
+        let unused = now.since(*self.last_used());
         // A lease can be longer than the TTL if the session was shortened after it was granted.
-        self.is_connected() && unused >= self.ttl() && self.failover.timeout().leased(now).is_zero()
-    }
-
-    /// Lets the leader know that the session is alive, if it is time for that.
-    pub(crate) async fn keep_young(&self) {
-        let is_next = Arc::strong_count(&self.next) > 1;
-        let sent = self.clock.now();
-        if self.failover.timeout().is_due(sent, is_next)
-            && let Some(Ok(connection)) = self.failover.current()
-            && let Ok(Ok(())) = timeout(self.request_timeout(), connection.response(connection.barrier())).await
-        {
-            self.acknowledged(sent);
-        }
+        self.is_connected() && unused >= self.ttl() && self.reconnector.timeout().leased(now).is_zero()
     }
 
     /// Whether a grant with this much time left can be extended before it ends.
     pub(crate) fn can_extend(&self, left: Duration) -> bool {
-        self.failover.timeout().can_be_extended(self.clock.now(), left)
+        self.reconnector.timeout().can_be_extended(self.clock.now(), left)
     }
 
     /// The time that a new grant would have, if that is known without a write and worth anything.
-    pub(crate) fn left(&self) -> Option<Duration> {
-        let mut timeout = self.failover.timeout();
+    pub(crate) fn lease_without_write(&self) -> Option<Duration> {
+        let mut timeout = self.reconnector.timeout();
         let now = self.clock.now();
         (timeout.is_young(now) && timeout.can_be_extended(now, timeout.left(now))).then(|| timeout.lease(now))
     }
 
-    /// As long as somebody keeps this, the session writes often enough for [`left`](Self::left).
-    pub(crate) fn stay_young(&self) -> Arc<()> {
-        Arc::clone(&self.next)
-    }
-
-    /// Notes that a node has become the first in its queue.
-    pub(crate) fn becomes_first(&self, standing: &Standing) {
-        self.progress().first.insert(standing.created);
-    }
-
-    /// Whether that was noted. It is forgotten then.
-    pub(crate) fn has_become_first(&self, standing: &Standing) -> bool {
-        self.progress().first.remove(&standing.created)
-    }
-
     /// Drops this reference, and waits briefly for the session to close.
     pub(crate) async fn close(self: Arc<Self>) {
-        let closed = self.failover.current().and_then(Result::ok).map(|connection| connection.disconnected());
+        let closed = self.reconnector.current().and_then(Result::ok).map(|connection| connection.disconnected());
         drop(self);
         if let Some(closed) = closed {
             let _ = timeout(CLOSE_TIMEOUT, closed).await;
@@ -162,27 +124,27 @@ impl Session {
     }
 
     /// Records that a write has just been acknowledged.
-    pub(crate) fn acknowledged(&self, sent: BootTime) {
-        self.failover.timeout().acknowledged(sent, self.clock.now());
+    pub(crate) fn record_write(&self, sent: BootTime) {
+        self.reconnector.timeout().acknowledged(sent, self.clock.now());
     }
 
     /// Returns the TTL of a lease that is based on the write at `sent`. No reconnect will shorten that lease.
     pub(crate) fn lease(&self, sent: BootTime) -> Duration {
-        self.failover.timeout().lease(sent)
+        self.reconnector.timeout().lease(sent)
     }
 
     /// Sends a request once the session is connected. Returns `None` if the znode does not exist.
     pub(crate) async fn request<T, F>(&self, retry: Retry, send: impl Fn(Arc<Connection>) -> F) -> Result<Option<T>>
     where
-        F: Future<Output = Result<T, zookeeper_client::Error>>,
+        F: Future<Output = Result<T, ClientError>>,
     {
         let mut last_error = String::new();
         let response = async {
             loop {
-                let connection = self.failover.connection().await?;
+                let connection = self.reconnector.connection().await?;
                 match connection.response(send(Arc::clone(&connection))).await {
                     Ok(response) => return Ok(Some(response)),
-                    Err(zookeeper_client::Error::NoNode) => return Ok(None),
+                    Err(ClientError::NoNode) => return Ok(None),
                     Err(error) if retry == Retry::Yes && is_retryable(&error) => last_error = format!(": {error}"),
                     Err(error) => return Err(classify(error).with_rejection_hint(self.password_hint)),
                 }
@@ -210,12 +172,57 @@ impl Session {
         }
     }
 
-    fn request_timeout(&self) -> Duration {
-        self.failover.ensemble.timeouts.request()
+    /// Creates a container znode and its ancestors. Returns its `czxid` if this call created it.
+    pub(crate) async fn create_container(&self, path: &str) -> Result<Option<i64>> {
+        let options = &CreateMode::Container.with_acls(self.acls);
+        let created = self.request(Retry::Yes, |connection| async move {
+            let mut created = connection.client.create(path, &[], options).await;
+            if let (Err(ClientError::NoNode), Some((parent, _))) = (&created, path.rsplit_once('/')) {
+                connection.client.mkdir(parent, options).await?;
+                created = connection.client.create(path, &[], options).await;
+            }
+            match created {
+                Err(ClientError::NodeExists) => Ok(None),
+                created => created.map(|(stat, _)| Some(stat.czxid)),
+            }
+        });
+        Ok(created.await?.flatten())
     }
 
-    fn progress(&self) -> MutexGuard<'_, Progress> {
-        self.progress.lock().unwrap_or_else(PoisonError::into_inner)
+    /// Lists a znode's children. The server may lag behind the others, but not behind this session's earlier requests.
+    pub(crate) async fn list(&self, path: &str) -> Result<Vec<String>> {
+        let children =
+            self.request(Retry::Yes, |connection| async move { connection.client.list_children(path).await });
+        Ok(children.await?.unwrap_or_default())
+    }
+
+    /// Lists a znode's children as of a time after this call began. This costs a write.
+    pub(crate) async fn list_latest(&self, path: &str) -> Result<Vec<String>> {
+        let children = self.request(Retry::Yes, |connection| async move {
+            let barrier = connection.barrier();
+            let children = connection.client.list_children(path);
+            barrier.await?;
+            children.await
+        });
+        Ok(children.await?.unwrap_or_default())
+    }
+
+    pub(crate) async fn get(&self, path: &str) -> Result<Option<(Vec<u8>, Stat)>> {
+        self.request(Retry::Yes, |connection| async move { connection.client.get_data(path).await }).await
+    }
+
+    /// Deletes a znode, and returns whether it existed.
+    pub(crate) async fn delete(&self, path: &str) -> Result<bool> {
+        let deleted = self.request(Retry::No, |connection| async move { connection.client.delete(path, None).await });
+        Ok(deleted.await?.is_some())
+    }
+
+    fn request_timeout(&self) -> Duration {
+        self.reconnector.ensemble.timeouts.request()
+    }
+
+    fn last_used(&self) -> MutexGuard<'_, BootTime> {
+        self.last_used.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

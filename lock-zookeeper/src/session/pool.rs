@@ -3,31 +3,32 @@
 //! Claims whose TTLs lead to the same session timeout share a session until its budget is full. They are lost together
 //! with it. In return a thousand locks need one connection; few servers would allow one for each.
 use std::cmp::Ordering;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use futures_util::FutureExt;
 use futures_util::future::{BoxFuture, Shared, join_all};
 use lock_core::{Error, ErrorKind, Result};
-use tokio::time::sleep;
 
 use crate::ZooKeeperConfig;
 use crate::connection::server_selection::Ensemble;
-use crate::session::Session;
 use crate::session::lease_ttl::SessionTimeout;
 use crate::session::size_limit::Budget;
+use crate::session::timeout_negotiation::Negotiator;
+use crate::session::{Session, heartbeat};
 
 /// The default ttl of a lock.
 const USUAL: Duration = Duration::from_secs(30);
 
 #[derive(Clone, Debug)]
-pub(crate) struct Sessions {
+pub(crate) struct SessionPool {
     pub(crate) ensemble: Arc<Ensemble>,
-    pool: Arc<Mutex<Pool>>,
+    pub(crate) negotiator: Arc<Negotiator>,
+    state: Arc<Mutex<State>>,
 }
 
 #[derive(Debug, Default)]
-struct Pool {
+struct State {
     entries: Vec<Entry>,
     opening: Option<Opening>,
 }
@@ -68,19 +69,19 @@ impl Entry {
     }
 }
 
-impl Sessions {
+impl SessionPool {
     pub(crate) fn new(config: &ZooKeeperConfig) -> Self {
         let ensemble = Arc::new(Ensemble::new(config.servers.clone(), Arc::clone(&config.access)));
-        Self { ensemble, pool: Arc::default() }
+        Self { negotiator: Arc::new(Negotiator::new(Arc::clone(&ensemble))), ensemble, state: Arc::default() }
     }
 
     pub(crate) fn is_empty(&self) -> bool {
-        lock(&self.pool).entries.iter().all(|entry| entry.session.has_ended())
+        lock(&self.state).entries.iter().all(|entry| entry.session.has_ended())
     }
 
     /// The session with this id, if it has not ended.
     pub(crate) fn find(&self, id: i64) -> Option<Arc<Session>> {
-        self.select(|entry| entry.session.id() == id)
+        self.select(|entry| entry.session.id == id)
     }
 
     /// Returns the session in which the claim with this path may have a znode.
@@ -101,11 +102,11 @@ impl Sessions {
     pub(crate) async fn any_or_open(&self, wanted: Duration) -> Result<Arc<Session>> {
         loop {
             let opening = {
-                let mut pool = self.live();
-                if let Some(entry) = pool.entries.iter().min_by_key(|entry| !entry.session.is_connected()) {
+                let mut state = self.live();
+                if let Some(entry) = state.entries.iter().min_by_key(|entry| !entry.session.is_connected()) {
                     return Ok(entry.session());
                 }
-                self.open(&mut pool, wanted, true)
+                self.open(&mut state, wanted, true)
             };
             opening.await?;
         }
@@ -116,18 +117,18 @@ impl Sessions {
         let wanted = SessionTimeout::needed_for(ttl);
         loop {
             let opening = {
-                let mut pool = self.live();
-                if let Some(entry) = pool.entries.iter().find(|entry| entry.budget.contains(path)) {
+                let mut state = self.live();
+                if let Some(entry) = state.entries.iter().find(|entry| entry.budget.contains(path)) {
                     return Ok(Reservation { session: entry.session(), is_new: false });
                 }
-                Budget::check(pool.entries.iter().map(|entry| &entry.budget), path)?;
+                Budget::check(state.entries.iter().map(|entry| &entry.budget), path)?;
                 let fits = |entry: &&mut Entry| entry.budget.has_room(path) && entry.serves(wanted);
-                if let Some(entry) = pool.entries.iter_mut().find(fits) {
+                if let Some(entry) = state.entries.iter_mut().find(fits) {
                     entry.budget.insert(path);
                     entry.is_spare = false;
                     return Ok(Reservation { session: entry.session(), is_new: true });
                 }
-                self.open(&mut pool, wanted, false)
+                self.open(&mut state, wanted, false)
             };
             opening.await?;
         }
@@ -135,10 +136,10 @@ impl Sessions {
 
     /// Frees the budget of a claim that certainly has no znode.
     pub(crate) fn unreserve(&self, path: &str) {
-        for entry in &mut lock(&self.pool).entries {
+        for entry in &mut lock(&self.state).entries {
             entry.budget.remove(path);
             if entry.budget.is_empty() {
-                entry.session.failover.timeout().clear_leases();
+                entry.session.reconnector.timeout().clear_leases();
             }
         }
     }
@@ -146,11 +147,11 @@ impl Sessions {
     /// Keeps a session of the preflight checks if the pool is empty and would open the same one for `wanted`.
     /// Otherwise closes it.
     pub(crate) async fn adopt_or_close(&self, session: Arc<Session>, wanted: Duration) {
-        if session.is_connected() && Some(session.timeout()) == self.ensemble.capped(wanted) {
-            let mut pool = self.live();
-            if pool.entries.is_empty() && pool.opening.is_none() {
-                session.failover.timeout().clear_leases();
-                return self.insert(&mut pool, session, wanted, true);
+        if session.is_connected() && Some(session.timeout()) == self.negotiator.capped(wanted) {
+            let mut state = self.live();
+            if state.entries.is_empty() && state.opening.is_none() {
+                session.reconnector.timeout().clear_leases();
+                return self.insert(&mut state, session, wanted, true);
             }
         }
         session.close().await;
@@ -158,25 +159,25 @@ impl Sessions {
 
     /// Ends all sessions, and what they hold.
     pub(crate) async fn close(&self) {
-        let pool = std::mem::take(&mut *lock(&self.pool));
-        join_all(pool.entries.into_iter().map(|entry| entry.session.close())).await;
+        let state = std::mem::take(&mut *lock(&self.state));
+        join_all(state.entries.into_iter().map(|entry| entry.session.close())).await;
     }
 
-    fn open(&self, pool: &mut Pool, wanted: Duration, is_spare: bool) -> Opening {
-        if let Some(opening) = pool.opening.as_ref().filter(|opening| opening.peek().is_none()) {
+    fn open(&self, state: &mut State, wanted: Duration, is_spare: bool) -> Opening {
+        if let Some(opening) = state.opening.as_ref().filter(|opening| opening.peek().is_none()) {
             return opening.clone();
         }
-        let spares = pool.entries.extract_if(.., |entry| entry.is_spare);
+        let spares = state.entries.extract_if(.., |entry| entry.is_spare);
         let close_spares = join_all(spares.map(|entry| entry.session.close()));
         let sessions = self.clone();
         let task = tokio::spawn(async move {
             close_spares.await;
             let session = sessions.connect(wanted).await;
-            let mut pool = lock(&sessions.pool);
-            if pool.opening.take().is_none() {
+            let mut state = lock(&sessions.state);
+            if state.opening.take().is_none() {
                 return Err(Error::new(ErrorKind::Unavailable, "the backend was closed"));
             }
-            sessions.insert(&mut pool, Arc::new(session?), wanted, is_spare);
+            sessions.insert(&mut state, Arc::new(session?), wanted, is_spare);
             Ok(())
         });
         let opening = task.map(|opened| {
@@ -184,49 +185,39 @@ impl Sessions {
             // Every call gets its session before it changes a lock.
             opened.map_err(Error::without_effect)
         });
-        pool.opening.insert(opening.boxed().shared()).clone()
+        state.opening.insert(opening.boxed().shared()).clone()
     }
 
     async fn connect(&self, wanted: Duration) -> Result<Session> {
-        let open = |dialer| async move { self.ensemble.open(&dialer, wanted).await };
+        let open = |dialer| async move { self.negotiator.open(&dialer, wanted).await };
         let opened = self.ensemble.with_dialer(wanted, open).await;
         let (dialer, connection) = opened.inspect_err(|error| self.ensemble.log.failed(error))?;
         Ok(Session::new(connection, &self.ensemble, &dialer))
     }
 
-    fn insert(&self, pool: &mut Pool, session: Arc<Session>, wanted: Duration, is_spare: bool) {
-        tokio::spawn(look_after(Arc::downgrade(&session), Arc::downgrade(&self.pool)));
-        pool.entries.push(Entry { session, wanted, budget: Budget::default(), is_spare });
+    fn insert(&self, state: &mut State, session: Arc<Session>, wanted: Duration, is_spare: bool) {
+        let weak_state = Arc::downgrade(&self.state);
+        tokio::spawn(heartbeat::run(Arc::downgrade(&session), move |session| {
+            let Some(state) = weak_state.upgrade() else { return };
+            // The pool and the heartbeat hold two references. A third belongs to a caller that awaits a response.
+            let is_idle = || session.is_idle() && Arc::strong_count(session) == 2;
+            lock(&state).entries.retain(|entry| !Arc::ptr_eq(&entry.session, session) || !is_idle());
+        }));
+        state.entries.push(Entry { session, wanted, budget: Budget::default(), is_spare });
     }
 
     fn select(&self, matches: impl Fn(&Entry) -> bool) -> Option<Arc<Session>> {
-        lock(&self.pool).entries.iter().find(|entry| matches(entry) && !entry.session.has_ended()).map(Entry::session)
+        lock(&self.state).entries.iter().find(|entry| matches(entry) && !entry.session.has_ended()).map(Entry::session)
     }
 
     /// Locks the pool, and removes the sessions that have ended.
-    fn live(&self) -> MutexGuard<'_, Pool> {
-        let mut pool = lock(&self.pool);
-        pool.entries.retain(|entry| !entry.session.has_ended());
-        pool
+    fn live(&self) -> MutexGuard<'_, State> {
+        let mut state = lock(&self.state);
+        state.entries.retain(|entry| !entry.session.has_ended());
+        state
     }
 }
 
-/// Keeps a session alive while it is used, and ends it when it no longer is. Otherwise it would last as long as this
-/// process.
-async fn look_after(session: Weak<Session>, pool: Weak<Mutex<Pool>>) {
-    while let Some(looked_after) = session.upgrade().filter(|session| !session.has_ended()) {
-        if let Some(pool) = pool.upgrade() {
-            // A caller that still waits for an answer also keeps it.
-            let is_idle = |session: &Arc<Session>| session.is_idle() && Arc::strong_count(session) == 2;
-            lock(&pool).entries.retain(|entry| !Arc::ptr_eq(&entry.session, &looked_after) || !is_idle(&entry.session));
-        }
-        looked_after.keep_young().await;
-        let pause = looked_after.ttl() / 10;
-        drop(looked_after);
-        sleep(pause).await;
-    }
-}
-
-fn lock(pool: &Mutex<Pool>) -> MutexGuard<'_, Pool> {
-    pool.lock().unwrap_or_else(PoisonError::into_inner)
+fn lock(state: &Mutex<State>) -> MutexGuard<'_, State> {
+    state.lock().unwrap_or_else(PoisonError::into_inner)
 }

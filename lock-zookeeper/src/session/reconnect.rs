@@ -23,7 +23,7 @@ use crate::session::lease_ttl::SessionTimeout;
 const BACKOFF: Backoff = Backoff::new(Duration::from_millis(20), Duration::from_millis(500));
 
 /// The current connection of a session, and the session's timeout.
-pub(crate) struct Failover {
+pub(crate) struct Reconnector {
     state: watch::Sender<State>,
     timeout: Mutex<SessionTimeout>,
     pub(crate) ensemble: Arc<Ensemble>,
@@ -36,7 +36,7 @@ enum State {
     Ended(Error),
 }
 
-impl Failover {
+impl Reconnector {
     pub(crate) fn new(connection: Connection, ensemble: Arc<Ensemble>, dialer: Dialer) -> Self {
         let timeout = Mutex::new(SessionTimeout::new(connection.timeout(), connection.requested_at));
         Self { state: watch::Sender::new(State::Connected(Arc::new(connection))), timeout, ensemble, dialer }

@@ -37,7 +37,7 @@ pub(crate) fn check_server_record(input: &[u8]) {
         assert_eq!(keys.queue(&name) + owner, text);
     }
     if let Some(name) = nodes::lock_name(&text) {
-        assert_eq!(nodes::directory("", &name), format!("/{text}"));
+        assert_eq!(nodes::lock_path("", &name), format!("/{text}"));
     }
     let children: Vec<String> = text.split(' ').map(str::to_owned).collect();
     let (ordered, overflowed) = nodes::by_sequence(children.clone());

@@ -1,0 +1,69 @@
+//! Finds and describes the cause of a failed connection attempt, which the client crate does not report.
+use std::fmt;
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use lock_core::{Error, ErrorKind, Result};
+use lock_net::{Stream, TlsClient, is_connection_reset};
+use tokio::io::AsyncReadExt;
+use tokio::time::{Instant, timeout};
+
+/// Why a server provided no usable session.
+#[derive(Clone)]
+pub(crate) enum Failure {
+    Unreachable(String),
+    Unresponsive,
+    Closed { is_secure: bool },
+    TimeoutTooShort,
+    Rejected(Error),
+}
+
+impl Failure {
+    pub(crate) async fn diagnose(address: SocketAddr, tls: Option<&TlsClient>, limit: Duration) -> Self {
+        match timeout(limit, probe(address, tls)).await {
+            Ok(Err(error)) if error.kind() != ErrorKind::Unavailable => Self::Rejected(error),
+            Ok(Err(error)) if !is_connection_reset(&error) => Self::Unreachable(error.to_string()),
+            Ok(_) => Self::Closed { is_secure: tls.is_some() },
+            Err(_) => Self::Unresponsive,
+        }
+    }
+
+    /// Chooses among the failures of a server's addresses.
+    pub(crate) fn most_informative(failures: Vec<Self>) -> Self {
+        let rank = |failure: &Self| (!matches!(failure, Self::Rejected(_)), !failure.may_clear_soon());
+        failures.into_iter().min_by_key(rank).expect("a host has an address")
+    }
+
+    /// Returns whether waiting can help, as it does when the server is paused or electing a leader.
+    pub(crate) fn may_clear_soon(&self) -> bool {
+        matches!(self, Self::Unresponsive | Self::Closed { .. } | Self::TimeoutTooShort)
+    }
+}
+
+impl fmt::Display for Failure {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Unreachable(cause) => f.write_str(cause),
+            Self::Unresponsive => f.write_str("no response"),
+            Self::Closed { is_secure } => write!(
+                f,
+                "connection closed (this host has reached the server's maxClientCnxns, 60 by default, or the server \
+                 has no quorum, or {})",
+                if *is_secure { "it does not use TLS, or rejects the client certificate" } else { "it requires TLS" },
+            ),
+            Self::TimeoutTooShort => f.write_str("its maxSessionTimeout is too low"),
+            Self::Rejected(error) => error.fmt(f),
+        }
+    }
+}
+
+/// Opens a connection as the client crate does, to find out why that failed.
+async fn probe(address: SocketAddr, tls: Option<&TlsClient>) -> Result<()> {
+    let started = Instant::now();
+    let mut stream = Stream::connect(address, tls).await?;
+    if tls.is_some() {
+        // With TLS 1.3, the server rejects a client certificate one round trip after the handshake.
+        let _ = timeout(started.elapsed() * 2, stream.read_u8()).await;
+    }
+    stream.status().failure().map_or(Ok(()), Err)
+}

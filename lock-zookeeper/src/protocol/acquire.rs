@@ -1,0 +1,146 @@
+//! Adds a claim to a lock's queue, and grants the lock once no conflicting claim is ahead of it.
+use std::time::Duration;
+
+use lock_core::{Attempt, Claim, Contention, Error, ErrorKind, Grant, Result};
+use tokio::sync::Semaphore;
+
+use crate::protocol::empty_znodes::Containers;
+use crate::protocol::queue::{Queue, Written};
+use crate::protocol::znode_names::{ClaimZnode, claim_path, conflicting};
+use crate::session::pool::{Reservation, SessionPool};
+
+/// How many acquires one client runs concurrently. The server handles a session's requests in order, and extensions
+/// must not queue behind a large number of acquires.
+const CONCURRENT_ACQUIRES: usize = 64;
+
+/// How often an acquire starts over because a znode was deleted between two of its steps.
+const MAX_ATTEMPTS: usize = 10;
+
+/// The state that one client's acquires share.
+#[derive(Debug)]
+pub(crate) struct Acquirer {
+    pub(crate) containers: Containers,
+    permits: Semaphore,
+}
+
+impl Acquirer {
+    pub(crate) fn new() -> Self {
+        Self { containers: Containers::default(), permits: Semaphore::new(CONCURRENT_ACQUIRES) }
+    }
+
+    pub(crate) async fn acquire(&self, sessions: &SessionPool, root: &str, claim: &Claim) -> Result<Attempt> {
+        let _permit = self.permits.acquire().await;
+        let path = claim_path(root, claim);
+        let Reservation { session, is_new } = sessions.reserve(&path, claim.ttl).await?;
+        let attempt = self.resume_or_join(&Queue::new(&session, root, &claim.name), claim, is_new).await;
+        let has_no_znode = match &attempt {
+            Ok(Attempt::Granted(_)) => false,
+            Ok(Attempt::Contended(contention)) => contention.place.is_none(),
+            Err(error) => is_new && error.had_no_effect(),
+        };
+        if has_no_znode {
+            sessions.unreserve(&path);
+        }
+        attempt
+    }
+
+    /// Continues with the claim's znode in this session, or creates one. A znode of an older session expires with it.
+    async fn resume_or_join(&self, queue: &Queue<'_>, claim: &Claim, is_new: bool) -> Result<Attempt> {
+        if !is_new {
+            let is_in_session = |own: &ClaimZnode| own.session_id == queue.session.id;
+            if let Some(own) = claim.place.as_ref().and_then(ClaimZnode::from_place).filter(is_in_session)
+                && let Some(attempt) = resume(queue, claim, &own).await?
+            {
+                return Ok(attempt);
+            }
+            // An earlier call may have created a znode without reporting it.
+            if let Some(own) = queue.find(claim).await?.into_iter().find(is_in_session)
+                && let Some(attempt) = resume(queue, claim, &own).await?
+            {
+                return Ok(attempt);
+            }
+        }
+        self.join(queue, claim).await
+    }
+
+    /// Tries to acquire the lock for a claim that has no znode yet.
+    pub(crate) async fn join(&self, queue: &Queue<'_>, claim: &Claim) -> Result<Attempt> {
+        for _ in 0..MAX_ATTEMPTS {
+            if let Some(attempt) = self.try_join(queue, claim).await? {
+                return Ok(attempt);
+            }
+        }
+        Err(Error::new(ErrorKind::Unavailable, "the lock's znode was deleted during every attempt to acquire it"))
+    }
+
+    /// Creates the claim's znode. Returns `None` if the lock's znode was missing, or the new one was deleted meanwhile.
+    /// A claim that may not queue gets a znode only if a listing shows no conflicting claim.
+    async fn try_join(&self, queue: &Queue<'_>, claim: &Claim) -> Result<Option<Attempt>> {
+        // This server may lag. The client pays for bringing it up to date only to confirm a conflict.
+        let has_conflict = |children: Vec<String>| conflicting(&children, claim.mode).next().is_some();
+        if !claim.may_queue && has_conflict(queue.list().await?) && has_conflict(queue.list_latest().await?) {
+            return Ok(Some(Attempt::Contended(Contention::new())));
+        }
+        let Some(written) = queue.enqueue(claim).await? else {
+            self.containers.create(queue.session, &queue.path).await?;
+            return Ok(None);
+        };
+        let own = written.znode.clone();
+        match grant_if_first(queue, claim, written).await {
+            // Undo the create here: without the permission to list the queue, a release could not find the znode.
+            Err(error) if error.had_no_effect() => match queue.remove(&own).await {
+                Ok(_) => Err(error),
+                Err(_) => Err(error.with_possible_effect()),
+            },
+            attempt => attempt,
+        }
+    }
+}
+
+/// Tries to acquire the lock for a claim that already has a znode. Returns `None` if the znode no longer exists.
+async fn resume(queue: &Queue<'_>, claim: &Claim, own: &ClaimZnode) -> Result<Option<Attempt>> {
+    // A claim that is first stays first: a deleted znode does not return, and a new one is behind it. But after a lost
+    // response, the claim may have another znode with the same name.
+    if queue.session.handoff.take_first(own.czxid)
+        && !claim.unsure
+        && let Some(ttl) = queue.session.lease_without_write()
+    {
+        return grant(claim, own, ttl).map(Some);
+    }
+    let Some(written) = queue.rewrite(claim, own, true).await? else { return Ok(None) };
+    grant_if_first(queue, claim, written).await
+}
+
+/// Grants the lock if no conflicting claim is ahead of this one. Returns `None` if the claim is no longer in the queue.
+async fn grant_if_first(queue: &Queue<'_>, claim: &Claim, written: Written) -> Result<Option<Attempt>> {
+    let Written { znode: own, sent, children } = written;
+    let children = match children {
+        Some(children) => children,
+        None => queue.list().await?,
+    };
+    let claims = queue.order(children).await?;
+    let Some(position) = claims.iter().position(|name| *name == own.name) else { return Ok(None) };
+    if conflicting(&claims[..position], claim.mode).next().is_some() {
+        if claim.may_queue {
+            return Ok(Some(Attempt::Contended(Contention::new().with_place(own.place()))));
+        }
+        queue.remove(&own).await?;
+        return Ok(Some(Attempt::Contended(Contention::new())));
+    }
+    let ttl = queue.session.lease(sent);
+    if !queue.session.can_extend(ttl) {
+        // A holder that began to work now would soon lose the lock.
+        let message = format!(
+            "after a long disconnection, the session allows a lease of only {ttl:?}, which is too short to extend; \
+             retry shortly"
+        );
+        return Err(Error::new(ErrorKind::Unavailable, message));
+    }
+    grant(claim, &own, ttl).map(Some)
+}
+
+fn grant(claim: &Claim, own: &ClaimZnode, ttl: Duration) -> Result<Attempt> {
+    let token = own.token()?;
+    token.check_rise(claim.above)?;
+    Ok(Attempt::Granted(Grant::new(token, ttl).with_place(own.place())))
+}

@@ -1,0 +1,28 @@
+//! Writes periodically, to show the leader that a session is alive, and closes the session once it is idle.
+use std::sync::{Arc, Weak};
+
+use tokio::time::{sleep, timeout};
+
+use crate::session::Session;
+
+/// Runs until the session ends. Without `close_if_idle`, an unused session would last as long as the process.
+pub(super) async fn run(session: Weak<Session>, close_if_idle: impl Fn(&Arc<Session>)) {
+    while let Some(session) = session.upgrade().filter(|session| !session.has_ended()) {
+        close_if_idle(&session);
+        write_if_due(&session).await;
+        let interval = session.ttl() / 10;
+        drop(session);
+        sleep(interval).await;
+    }
+}
+
+async fn write_if_due(session: &Session) {
+    let expects_handoff = session.handoff.is_expected();
+    let sent = session.clock.now();
+    if session.reconnector.timeout().is_due(sent, expects_handoff)
+        && let Some(Ok(connection)) = session.reconnector.current()
+        && let Ok(Ok(())) = timeout(session.request_timeout(), connection.response(connection.barrier())).await
+    {
+        session.record_write(sent);
+    }
+}

@@ -1,0 +1,110 @@
+//! Surveys the servers' `maxSessionTimeout`, so that a new session gets a timeout that all of them grant.
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use lock_core::{BootTime, Error, ErrorKind, Result};
+use tokio::sync::watch;
+use tokio::time::sleep;
+
+use crate::connection::Connection;
+use crate::connection::dial::Dialer;
+use crate::connection::server_selection::{Ensemble, HEDGE_DELAY, PROBE_TIMEOUT};
+
+/// How long new sessions use the result of a survey.
+const SURVEY_VALIDITY: Duration = Duration::from_secs(60);
+
+#[derive(Debug)]
+pub(crate) struct Negotiator {
+    ensemble: Arc<Ensemble>,
+    last_survey: Mutex<Option<Survey>>,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct Survey {
+    requested: Duration,
+    /// The shortest timeout that a server granted.
+    lowest: Duration,
+    at: BootTime,
+}
+
+impl Negotiator {
+    pub(crate) fn new(ensemble: Arc<Ensemble>) -> Self {
+        Self { ensemble, last_survey: Mutex::default() }
+    }
+
+    /// Opens a session with the `wanted` timeout, or with the longest one that every reachable server grants.
+    pub(crate) async fn open(&self, dialer: &Dialer, wanted: Duration) -> Result<Connection> {
+        if self.ensemble.servers.len() > 1 && self.capped(wanted).is_none() {
+            let probes = self.survey(dialer, wanted).await?;
+            join_all(probes.into_iter().flatten().map(Connection::close)).await;
+        }
+        self.ensemble.connect(dialer, self.capped(wanted).unwrap_or(wanted), Duration::ZERO).await
+    }
+
+    /// Returns how much of the `wanted` timeout every reachable server grants, if a recent survey shows that.
+    pub(crate) fn capped(&self, wanted: Duration) -> Option<Duration> {
+        let Survey { requested, lowest, at } = (*self.last_survey())?;
+        let is_known = wanted <= lowest || lowest < requested;
+        (is_known && self.ensemble.clock.now().since(at) < SURVEY_VALIDITY).then_some(lowest.min(wanted))
+    }
+
+    /// Requests at least the `wanted` timeout from each server, and records the lowest that one grants. Fails if no
+    /// server accepts writes.
+    pub(crate) async fn survey(&self, dialer: &Dialer, wanted: Duration) -> Result<Vec<Result<Connection>>> {
+        let dialer = &dialer.allowing_read_only();
+        let requested = wanted.max(PROBE_TIMEOUT);
+        let connect = |server| self.ensemble.connect_to(vec![server], dialer, requested, Duration::ZERO);
+        let probes =
+            gather((0..self.ensemble.servers.len()).map(connect).collect(), |probe| !probe.is_read_only()).await;
+        if let Some(lowest) = probes.iter().flatten().map(Connection::timeout).min() {
+            *self.last_survey() = Some(Survey { requested, lowest, at: self.ensemble.clock.now() });
+        }
+        survey_error(&probes).map_or(Ok(probes), Err)
+    }
+
+    fn last_survey(&self) -> MutexGuard<'_, Option<Survey>> {
+        self.last_survey.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// Returns the cause if a survey found no server that accepts writes.
+fn survey_error(probes: &[Result<Connection>]) -> Option<Error> {
+    if probes.iter().flatten().any(|probe| !probe.is_read_only()) {
+        return None;
+    }
+    let errors = Vec::from_iter(probes.iter().filter_map(|probe| probe.as_ref().err()));
+    if let Some(&fatal) = errors.iter().find(|error| error.kind() != ErrorKind::Unavailable) {
+        return Some(fatal.clone());
+    }
+    let read_only = (errors.len() < probes.len()).then(|| "the reachable servers are read-only: no quorum".to_owned());
+    let causes = Vec::from_iter(read_only.into_iter().chain(errors.iter().map(ToString::to_string)));
+    Some(Error::new(ErrorKind::Unavailable, causes.join("; ")))
+}
+
+/// Runs one request per server concurrently, and gives up on the slow ones soon after the first usable response. That
+/// response already proves a quorum, and the configuration may list only a part of the ensemble.
+pub(crate) async fn gather<T>(
+    requests: Vec<impl Future<Output = Result<T>>>,
+    is_usable: impl Fn(&T) -> bool,
+) -> Vec<Result<T>> {
+    let majority = requests.len() / 2 + 1;
+    let usable = &watch::Sender::new(0);
+    let is_usable = &is_usable;
+    let after = |responses: usize, delay: Duration| async move {
+        let _ = usable.subscribe().wait_for(|usable| *usable >= responses).await;
+        sleep(delay).await;
+        Err(Error::new(ErrorKind::Unavailable, "no response, although other servers responded"))
+    };
+    let responses = requests.into_iter().map(|request| async move {
+        let response = tokio::select! {
+            biased;
+            response = request => response,
+            late = after(majority, HEDGE_DELAY) => late,
+            late = after(1, HEDGE_DELAY * 2) => late,
+        };
+        usable.send_modify(|usable| *usable += usize::from(response.as_ref().is_ok_and(is_usable)));
+        response
+    });
+    join_all(responses).await
+}
