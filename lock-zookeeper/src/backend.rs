@@ -9,6 +9,7 @@ use tokio::time::timeout;
 use crate::connection::CLOSE_TIMEOUT;
 use crate::protocol::acquire::Acquirer;
 use crate::protocol::extend_release::{extend, release};
+use crate::protocol::queue::Queue;
 use crate::session::pool::SessionPool;
 use crate::{ZooKeeperConfig, inspect, preflight, watch, watermark};
 
@@ -73,11 +74,13 @@ impl Backend for ZooKeeperBackend {
     }
 
     async fn inspect(&self, name: &LockName) -> Result<Option<Holder>> {
-        Ok(inspect::holders(&self.sessions, &self.root, name, 1).await?.pop())
+        let session = self.sessions.any().await?;
+        Ok(inspect::holders(&Queue::new(&session, &self.root, name), 1).await?.pop())
     }
 
     async fn holders(&self, name: &LockName) -> Result<Vec<Holder>> {
-        inspect::holders(&self.sessions, &self.root, name, usize::MAX).await
+        let session = self.sessions.any().await?;
+        inspect::holders(&Queue::new(&session, &self.root, name), usize::MAX).await
     }
 
     async fn watch(&self, claim: &Claim, what: Watching) {
@@ -89,15 +92,18 @@ impl Backend for ZooKeeperBackend {
     }
 
     async fn force_release(&self, name: &LockName, only: Option<FencingToken>) -> Result<Release> {
-        inspect::force_release(&self.sessions, &self.root, name, only).await
+        let session = self.sessions.any().await?;
+        inspect::force_release(&Queue::new(&session, &self.root, name), only).await
     }
 
     async fn list(&self, prefix: &str, after: Option<&LockName>) -> Result<Page<Holder>> {
-        inspect::list(&self.sessions, &self.root, prefix, after).await
+        let session = self.sessions.any().await?;
+        session.retry_until_ended(|| inspect::page(&session, &self.root, prefix, after)).await
     }
 
     async fn queued_claims(&self, name: &LockName) -> Result<Vec<Holder>> {
-        inspect::queued_claims(&self.sessions, &self.root, name).await
+        let session = self.sessions.any().await?;
+        inspect::queued_claims(&Queue::new(&session, &self.root, name)).await
     }
 
     async fn raise_watermark(&self, name: &LockName, to: u64) -> Result<u64> {

@@ -5,10 +5,9 @@ use futures_util::future::try_join_all;
 use lock_core::{FencingToken, Holder, LockName, Mode, Page, Release, Result, report_progress};
 use tokio::time::Instant;
 
-use crate::protocol::queue::Queue;
-use crate::protocol::znode_names::{ClaimZnode, lock_name, mode, owner, root_path};
+use crate::protocol::queue::{Queue, StoredClaim};
+use crate::protocol::znode_names::{lock_name, mode, owner, root_path};
 use crate::session::Session;
-use crate::session::pool::SessionPool;
 
 /// How many requests are sent together.
 const BATCH_SIZE: usize = 128;
@@ -20,35 +19,24 @@ const PAGE_NAMES: usize = 1000;
 const PAGE_TIME: Duration = Duration::from_millis(500);
 
 /// Returns the first `limit` holders of a lock.
-pub(crate) async fn holders(sessions: &SessionPool, root: &str, name: &LockName, limit: usize) -> Result<Vec<Holder>> {
-    let session = sessions.any().await?;
-    let queue = Queue::new(&session, root, name);
-    let znodes = session.retry_until_ended(|| async { read_holders(&queue, queue.list_latest().await?, limit).await });
-    znodes.await?.iter().map(|znode| holder(name, znode)).collect()
+pub(crate) async fn holders(queue: &Queue<'_>, limit: usize) -> Result<Vec<Holder>> {
+    let read = || async { read_holders(queue, queue.list_latest().await?, limit).await };
+    queue.session.retry_until_ended(read).await?.iter().map(|claim| holder(queue.name, claim)).collect()
 }
 
-pub(crate) async fn queued_claims(sessions: &SessionPool, root: &str, name: &LockName) -> Result<Vec<Holder>> {
-    let session = sessions.any().await?;
-    let queue = Queue::new(&session, root, name);
-    let read = || async { read_claims(&queue, &queue.order(queue.list_latest().await?).await?).await };
-    session.retry_until_ended(read).await?.iter().map(|znode| holder(name, znode)).collect()
+pub(crate) async fn queued_claims(queue: &Queue<'_>) -> Result<Vec<Holder>> {
+    let read = || async { read_claims(queue, &queue.order(queue.list_latest().await?).await?).await };
+    queue.session.retry_until_ended(read).await?.iter().map(|claim| holder(queue.name, claim)).collect()
 }
 
 /// Ends the current grants, or only the one with this token.
-pub(crate) async fn force_release(
-    sessions: &SessionPool,
-    root: &str,
-    name: &LockName,
-    only: Option<FencingToken>,
-) -> Result<Release> {
-    let session = sessions.any().await?;
-    let queue = Queue::new(&session, root, name);
-    let mut holders = read_holders(&queue, queue.list_latest().await?, usize::MAX).await?;
+pub(crate) async fn force_release(queue: &Queue<'_>, only: Option<FencingToken>) -> Result<Release> {
+    let mut holders = read_holders(queue, queue.list_latest().await?, usize::MAX).await?;
     holders.retain(|(holder, _)| only.is_none_or(|only| holder.token().ok() == Some(only)));
     let mut release = Release::NotHeld;
     for batch in holders.chunks(BATCH_SIZE) {
         let paths = Vec::from_iter(batch.iter().map(|(holder, _)| queue.child_path(&holder.name)));
-        if try_join_all(paths.iter().map(|path| session.delete(path))).await?.contains(&true) {
+        if try_join_all(paths.iter().map(|path| queue.session.delete(path))).await?.contains(&true) {
             release = Release::Released;
         }
         report_progress();
@@ -57,17 +45,12 @@ pub(crate) async fn force_release(
 }
 
 /// Returns a page of the locks whose names begin with `prefix`, in the order of their names.
-pub(crate) async fn list(
-    sessions: &SessionPool,
+pub(crate) async fn page(
+    session: &Session,
     root: &str,
     prefix: &str,
     after: Option<&LockName>,
 ) -> Result<Page<Holder>> {
-    let session = sessions.any().await?;
-    session.retry_until_ended(|| read_page(&session, root, prefix, after)).await
-}
-
-async fn read_page(session: &Session, root: &str, prefix: &str, after: Option<&LockName>) -> Result<Page<Holder>> {
     // This also brings the server up to date for the reads below.
     let children = session.list_latest(root_path(root)).await?;
     let is_requested = |name: &LockName| name.as_str().starts_with(prefix) && after.is_none_or(|after| name > after);
@@ -93,11 +76,7 @@ async fn read_page(session: &Session, root: &str, prefix: &str, after: Option<&L
 
 /// Returns up to `limit` holders and their data, starting from a listing of the lock's znode. The holders are the first
 /// claim in the queue, and if that is a reader, the readers that follow it.
-async fn read_holders(
-    queue: &Queue<'_>,
-    mut children: Vec<String>,
-    limit: usize,
-) -> Result<Vec<(ClaimZnode, Vec<u8>)>> {
+async fn read_holders(queue: &Queue<'_>, mut children: Vec<String>, limit: usize) -> Result<Vec<StoredClaim>> {
     loop {
         let mut claims = queue.order(children).await?;
         claims.truncate(claims.iter().take_while(|name| mode(name) == Mode::Shared).count().clamp(1, limit));
@@ -111,7 +90,7 @@ async fn read_holders(
 }
 
 /// Returns the claims that still exist, with their data.
-async fn read_claims(queue: &Queue<'_>, names: &[String]) -> Result<Vec<(ClaimZnode, Vec<u8>)>> {
+async fn read_claims(queue: &Queue<'_>, names: &[String]) -> Result<Vec<StoredClaim>> {
     let mut found = Vec::new();
     for (index, batch) in names.chunks(BATCH_SIZE).enumerate() {
         if index > 0 {
@@ -122,7 +101,7 @@ async fn read_claims(queue: &Queue<'_>, names: &[String]) -> Result<Vec<(ClaimZn
     Ok(found)
 }
 
-fn holder(name: &LockName, (znode, data): &(ClaimZnode, Vec<u8>)) -> Result<Holder> {
+fn holder(name: &LockName, (znode, data): &StoredClaim) -> Result<Holder> {
     let holder = Holder::new(name.clone(), owner(&znode.name)).with_token(znode.token()?).with_mode(mode(&znode.name));
     Ok(match String::from_utf8_lossy(data).parse() {
         Ok(about) => holder.with_about(&about),

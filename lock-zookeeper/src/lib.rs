@@ -32,6 +32,7 @@ mod config;
 mod connection;
 mod error;
 mod inspect;
+mod mutex;
 mod preflight;
 mod protocol;
 mod session;

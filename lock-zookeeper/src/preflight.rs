@@ -91,36 +91,27 @@ async fn test_lock(acquirer: &Acquirer, root: &str, servers: &[(&Address, Arc<Se
     Ok(())
 }
 
-/// What the servers' answers mean for locks.
-fn connections(servers: &[Address], looks: &[Result<Connection>]) -> Vec<Finding> {
-    let trouble = servers.iter().zip(looks).filter_map(|(server, look)| {
-        let found = match look {
-            Ok(session) if session.is_read_only() => format!("{server} is read-only: it has no quorum"),
+/// Warns of each server that cannot serve locks.
+fn connections(servers: &[Address], probes: &[Result<Connection>]) -> Vec<Finding> {
+    let warnings = Vec::from_iter(servers.iter().zip(probes).filter_map(|(server, probe)| {
+        let found = match probe {
+            Ok(connection) if connection.is_read_only() => format!("{server} is read-only: it has no quorum"),
             Ok(_) => return None,
             Err(error) if error.kind() == ErrorKind::Denied => {
+                let consequence = "this client cannot fail over to it";
                 let remedy = "configure the same users on every server";
-                return Some(Finding::warning(
-                    "connection",
-                    error.to_string(),
-                    "this client cannot fail over to it",
-                    remedy,
-                ));
+                return Some(Finding::warning("connection", error.to_string(), consequence, remedy));
             }
             Err(error) => format!("{server} is unavailable: {error}"),
         };
         let consequence = "locks are available only while the ensemble has a quorum";
         Some(Finding::warning("connection", found, consequence, "restore the server, or the connection to it"))
-    });
-    let trouble = trouble.collect::<Vec<_>>();
-    if trouble.is_empty() {
-        let found = if looks.len() == 1 {
-            "the server is reachable".to_owned()
-        } else {
-            format!("all {} servers are reachable", looks.len())
-        };
-        return vec![Finding::good("connection", found)];
+    }));
+    match probes.len() {
+        _ if !warnings.is_empty() => warnings,
+        1 => vec![Finding::good("connection", "the server is reachable")],
+        count => vec![Finding::good("connection", format!("all {count} servers are reachable"))],
     }
-    trouble
 }
 
 /// Checks the `maxSessionTimeout` of every server that responded.
@@ -153,12 +144,8 @@ fn longest(allowed: Duration, ttl: Duration) -> Finding {
     );
     // A session lasts 5/3 of the TTL. Rounding down would suggest a limit that is still too low.
     let session = (ttl * 5 / 3).as_nanos().div_ceil(1_000_000);
-    Finding::warning(
-        "ttl",
-        found,
-        consequence,
-        format!("start the servers with maxSessionTimeout={session}, or use a shorter TTL"),
-    )
+    let remedy = format!("start the servers with maxSessionTimeout={session}, or use a shorter TTL");
+    Finding::warning("ttl", found, consequence, remedy)
 }
 
 #[cfg(test)]

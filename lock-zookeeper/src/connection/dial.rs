@@ -49,7 +49,9 @@ impl Dialer {
             tls::check_supported(tls)?;
             #[cfg(feature = "tls-aws-lc-rs")]
             {
-                connector = connector.with_tls(tls::options(tls.clone()).await?);
+                lock_net::ensure_default_provider();
+                let tls = tls.clone();
+                connector = connector.with_tls(lock_core::read_files(move || tls::read_options(&tls)).await?);
             }
         }
         if let Some(login) = &login {

@@ -15,7 +15,7 @@ use std::cell::Cell;
 use std::future::{pending, poll_fn};
 use std::net::SocketAddr;
 use std::pin::pin;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use lock_core::BootTime;
@@ -24,6 +24,8 @@ use spawns_core::{Spawn, Task};
 use tokio::time::{Instant, sleep_until, timeout};
 use tokio_util::sync::{CancellationToken, DropGuard};
 use zookeeper_client::{Client, Error, SessionState};
+
+use crate::mutex::lock;
 
 /// How long to wait for a server to confirm that a session is closed. An unconfirmed session expires.
 pub(crate) const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
@@ -124,7 +126,7 @@ impl Connection {
         tokio::select! {
             biased;
             response = request => {
-                *self.last_response() = Instant::now();
+                *lock(&self.last_response) = Instant::now();
                 response
             }
             () = self.disconnected.cancelled() => Err(Error::ConnectionLoss),
@@ -141,12 +143,8 @@ impl Connection {
         let mut since = Instant::now();
         while since.elapsed() < limit {
             sleep_until(since + limit).await;
-            since = since.max(*self.last_response());
+            since = since.max(*lock(&self.last_response));
         }
-    }
-
-    fn last_response(&self) -> MutexGuard<'_, Instant> {
-        self.last_response.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Immediately sends a write that changes nothing. If it succeeds, later reads see every write that completed

@@ -1,5 +1,5 @@
 //! Chooses which of the configured servers to connect to, and moves on from those that fail or are slow.
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use futures_util::StreamExt;
@@ -13,6 +13,7 @@ use crate::config::Access;
 use crate::connection::Connection;
 use crate::connection::dial::Dialer;
 use crate::connection::failure::Failure;
+use crate::mutex::lock;
 
 /// How long one server may take to respond before the client goes on with the others.
 pub(crate) const HEDGE_DELAY: Duration = Duration::from_millis(500);
@@ -74,13 +75,13 @@ impl Ensemble {
     pub(crate) async fn connect(&self, dialer: &Dialer, wanted: Duration, at_least: Duration) -> Result<Connection> {
         let mut order = Vec::from_iter(0..self.servers.len());
         fastrand::shuffle(&mut order);
-        let suspect = self.suspects().clone();
+        let suspect = lock(&self.suspects).clone();
         order.sort_by_key(|server| suspect[*server]);
         self.connect_to(order, dialer, wanted, at_least).await
     }
 
     pub(crate) fn suspect(&self, server: usize) {
-        self.suspects()[server] = true;
+        lock(&self.suspects)[server] = true;
     }
 
     /// Starts on the next server whenever an attempt fails or is slow. Retries while a server may be electing a leader.
@@ -114,7 +115,7 @@ impl Ensemble {
             let Ok(Some((position, result))) = next else { continue };
             failures[position] = match result {
                 Ok(connection) if connection.timeout() >= at_least => {
-                    self.suspects()[connection.route.server] = false;
+                    lock(&self.suspects)[connection.route.server] = false;
                     return Ok(connection);
                 }
                 Ok(connection) => {
@@ -156,9 +157,5 @@ impl Ensemble {
         let route = short.route.clone();
         short.close().await;
         dialer.connect(route, wanted).await.map_err(|_| Failure::Unresponsive)
-    }
-
-    fn suspects(&self) -> MutexGuard<'_, Vec<bool>> {
-        self.suspects.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

@@ -14,15 +14,9 @@ pub(crate) fn check_supported(tls: &Tls) -> Result<()> {
     Err(Error::new(ErrorKind::InvalidConfig, message))
 }
 
-/// Reads the certificates into the client crate's settings.
+/// Reads the certificates into the client crate's settings. It blocks on file I/O.
 #[cfg(feature = "tls-aws-lc-rs")]
-pub(crate) async fn options(tls: Tls) -> Result<zookeeper_client::TlsOptions> {
-    lock_net::ensure_default_provider();
-    lock_core::read_files(move || read_options(&tls)).await
-}
-
-#[cfg(feature = "tls-aws-lc-rs")]
-fn read_options(tls: &Tls) -> Result<zookeeper_client::TlsOptions> {
+pub(super) fn read_options(tls: &Tls) -> Result<zookeeper_client::TlsOptions> {
     use lock_core::internal::read_pem;
 
     let trusted = match tls.ca() {

@@ -7,7 +7,7 @@ use tokio::sync::Semaphore;
 use crate::protocol::empty_znodes::Containers;
 use crate::protocol::queue::{Queue, Written};
 use crate::protocol::znode_names::{ClaimZnode, claim_path, conflicting};
-use crate::session::pool::{Reservation, SessionPool};
+use crate::session::pool::SessionPool;
 
 /// How many acquires one client runs concurrently. The server handles a session's requests in order, and extensions
 /// must not queue behind a large number of acquires.
@@ -31,7 +31,7 @@ impl Acquirer {
     pub(crate) async fn acquire(&self, sessions: &SessionPool, root: &str, claim: &Claim) -> Result<Attempt> {
         let _permit = self.permits.acquire().await;
         let path = claim_path(root, claim);
-        let Reservation { session, is_new } = sessions.reserve(&path, claim.ttl).await?;
+        let (session, is_new) = sessions.reserve(&path, claim.ttl).await?;
         let attempt = self.resume_or_join(&Queue::new(&session, root, &claim.name), claim, is_new).await;
         let has_no_znode = match &attempt {
             Ok(Attempt::Granted(_)) => false,
@@ -127,8 +127,8 @@ async fn grant_if_first(queue: &Queue<'_>, claim: &Claim, written: Written) -> R
         queue.remove(&own).await?;
         return Ok(Some(Attempt::Contended(Contention::new())));
     }
-    let ttl = queue.session.lease(sent);
-    if !queue.session.can_extend(ttl) {
+    let ttl = queue.session.timeout().lease(sent);
+    if !queue.session.timeout().can_be_extended(queue.session.clock.now(), ttl) {
         // A holder that began to work now would soon lose the lock.
         let message = format!(
             "after a long disconnection, the session allows a lease of only {ttl:?}, which is too short to extend; \

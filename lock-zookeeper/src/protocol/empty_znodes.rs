@@ -4,11 +4,12 @@
 //! znode that an operator or kazoo relies on.
 use std::collections::VecDeque;
 use std::fmt;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::Mutex;
 
 use futures_util::{StreamExt, stream};
 use lock_core::Result;
 
+use crate::mutex::lock;
 use crate::session::Session;
 
 /// How many znodes are kept for reuse. Acquiring a lock that has no znode takes two more round trips.
@@ -27,10 +28,10 @@ pub(crate) struct Containers(Mutex<VecDeque<(String, i64)>>);
 impl Containers {
     /// Creates the znode of a lock, unless it exists.
     pub(crate) async fn create(&self, session: &Session, path: &str) -> Result<()> {
-        let checks = if self.created().len() > KEPT { SWEEP_RATIO } else { 0 };
+        let checks = if lock(&self.0).len() > KEPT { SWEEP_RATIO } else { 0 };
         let create = async {
             let czxid = session.create_container(path).await?;
-            self.created().extend(czxid.map(|czxid| (path.to_owned(), czxid)));
+            lock(&self.0).extend(czxid.map(|czxid| (path.to_owned(), czxid)));
             Ok(())
         };
         let (created, ()) = tokio::join!(create, self.sweep(session, checks));
@@ -40,27 +41,23 @@ impl Containers {
     /// Checks up to `count` znodes, and deletes the empty ones. After an error, a znode is left to the server.
     pub(crate) async fn sweep(&self, session: &Session, count: usize) {
         let check = |_| async move {
-            let Some((path, czxid)) = self.created().pop_front() else { return };
+            let Some((path, czxid)) = lock(&self.0).pop_front() else { return };
             match session.get(&path).await {
                 Ok(Some((_, stat))) if stat.czxid == czxid && stat.num_children > 0 => {
-                    self.created().push_back((path, czxid));
+                    lock(&self.0).push_back((path, czxid));
                 }
                 // The server refuses this if a claim has arrived meanwhile.
                 Ok(Some((_, stat))) if stat.czxid == czxid => _ = session.delete(&path).await,
                 _ => {}
             }
         };
-        let count = count.min(self.created().len());
+        let count = count.min(lock(&self.0).len());
         stream::iter(0..count).for_each_concurrent(CONCURRENT_SWEEPS, check).await;
-    }
-
-    fn created(&self) -> MutexGuard<'_, VecDeque<(String, i64)>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
 impl fmt::Debug for Containers {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "Containers({})", self.created().len())
+        write!(f, "Containers({})", lock(&self.0).len())
     }
 }

@@ -14,9 +14,13 @@ use crate::session::{Retry, Session};
 /// The children of a lock's znode, accessed through one session.
 pub(crate) struct Queue<'a> {
     pub(crate) session: &'a Session,
+    pub(crate) name: &'a LockName,
     /// The path of the lock's znode.
     pub(crate) path: String,
 }
+
+/// A claim's znode and its data.
+pub(crate) type StoredClaim = (ClaimZnode, Vec<u8>);
 
 /// The result of a write to a claim's znode.
 pub(super) struct Written {
@@ -27,8 +31,8 @@ pub(super) struct Written {
 }
 
 impl<'a> Queue<'a> {
-    pub(crate) fn new(session: &'a Session, root: &str, name: &LockName) -> Self {
-        Self { session, path: lock_path(root, name) }
+    pub(crate) fn new(session: &'a Session, root: &str, name: &'a LockName) -> Self {
+        Self { session, name, path: lock_path(root, name) }
     }
 
     pub(crate) fn child_path(&self, name: &str) -> String {
@@ -75,7 +79,7 @@ impl<'a> Queue<'a> {
 
     /// Rewrites a holder's znode, and returns the TTL of its new lease. Returns `None` if the znode no longer exists.
     pub(crate) async fn extend(&self, claim: &Claim, own: &ClaimZnode) -> Result<Option<Duration>> {
-        Ok(self.rewrite(claim, own, false).await?.map(|written| self.session.lease(written.sent)))
+        Ok(self.rewrite(claim, own, false).await?.map(|written| self.session.timeout().lease(written.sent)))
     }
 
     /// Deletes a znode that belongs to this session, and returns whether it existed.
@@ -114,8 +118,7 @@ impl<'a> Queue<'a> {
         Ok(ordered)
     }
 
-    /// Reads a claim's znode and its data.
-    pub(crate) async fn read(&self, name: String) -> Result<Option<(ClaimZnode, Vec<u8>)>> {
+    pub(crate) async fn read(&self, name: String) -> Result<Option<StoredClaim>> {
         let found = self.session.get(&self.child_path(&name)).await?;
         Ok(found.map(|(data, stat)| (ClaimZnode { session_id: stat.ephemeral_owner, czxid: stat.czxid, name }, data)))
     }

@@ -1,6 +1,8 @@
 //! Lets the next waiter in a queue acquire the lock without a request, once its watch has shown that it is first.
 use std::collections::HashSet;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
+
+use crate::mutex::lock;
 
 /// The claims of one session that are next in their queues, or have just become first.
 #[derive(Default)]
@@ -22,11 +24,11 @@ impl Handoff {
     }
 
     pub(crate) fn mark_first(&self, czxid: i64) {
-        self.first.lock().unwrap_or_else(PoisonError::into_inner).insert(czxid);
+        lock(&self.first).insert(czxid);
     }
 
     /// Returns whether the znode was marked as first, and removes the mark.
     pub(crate) fn take_first(&self, czxid: i64) -> bool {
-        self.first.lock().unwrap_or_else(PoisonError::into_inner).remove(&czxid)
+        lock(&self.first).remove(&czxid)
     }
 }

@@ -10,7 +10,7 @@ pub(super) async fn run(session: Weak<Session>, close_if_idle: impl Fn(&Arc<Sess
     while let Some(session) = session.upgrade().filter(|session| !session.has_ended()) {
         close_if_idle(&session);
         write_if_due(&session).await;
-        let interval = session.ttl() / 10;
+        let interval = session.timeout().ttl() / 10;
         drop(session);
         sleep(interval).await;
     }
@@ -19,7 +19,7 @@ pub(super) async fn run(session: Weak<Session>, close_if_idle: impl Fn(&Arc<Sess
 async fn write_if_due(session: &Session) {
     let expects_handoff = session.handoff.is_expected();
     let sent = session.clock.now();
-    if session.reconnector.timeout().is_due(sent, expects_handoff)
+    if session.timeout().is_due(sent, expects_handoff)
         && let Some(Ok(connection)) = session.reconnector.current()
         && let Ok(Ok(())) = timeout(session.request_timeout(), connection.response(connection.barrier())).await
     {

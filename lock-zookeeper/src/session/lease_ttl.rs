@@ -41,7 +41,7 @@ impl SessionTimeout {
         self.timeout
     }
 
-    /// Returns the TTL of a lease that starts at `sent`, and records that the session must outlast it.
+    /// Returns the TTL of a lease that starts at `sent`, and records it, so that no reconnect shortens it.
     pub(crate) fn lease(&mut self, sent: BootTime) -> Duration {
         let ttl = self.left(sent);
         self.leased_until = self.leased_until.max(sent + ttl);

@@ -4,12 +4,12 @@ mod handoff;
 mod heartbeat;
 pub(crate) mod lease_ttl;
 pub(crate) mod pool;
-pub(crate) mod reconnect;
+mod reconnect;
 mod size_limit;
 pub(crate) mod timeout_negotiation;
 
 use std::fmt;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use lock_core::{BootTime, Clock, Error, ErrorKind, Result};
@@ -22,7 +22,9 @@ use crate::connection::dial::Dialer;
 use crate::connection::server_selection::Ensemble;
 use crate::connection::{CLOSE_TIMEOUT, Connection};
 use crate::error::{classify, is_retryable};
+use crate::mutex::lock;
 use crate::session::handoff::Handoff;
+use crate::session::lease_ttl::SessionTimeout;
 use crate::session::reconnect::Reconnector;
 
 /// The backoff before a request is retried.
@@ -79,37 +81,28 @@ impl Session {
         matches!(self.reconnector.current(), Some(Err(_))) || self.reconnecting.is_finished()
     }
 
-    pub(crate) fn timeout(&self) -> Duration {
-        self.reconnector.timeout().duration()
-    }
-
-    /// The longest ttl that a grant can have.
-    pub(crate) fn ttl(&self) -> Duration {
-        self.reconnector.timeout().ttl()
+    /// Locks the session's timeout, from which the TTL of each lease is computed.
+    pub(crate) fn timeout(&self) -> MutexGuard<'_, SessionTimeout> {
+        self.reconnector.timeout()
     }
 
     /// Notes that a request is about to be sent.
     pub(crate) fn touch(&self) {
-        *self.last_used() = self.clock.now();
+        *lock(&self.last_used) = self.clock.now();
     }
 
     /// Whether there has been no request for so long that no grant is left. While the connection is being restored,
     /// requests may still be waiting.
     pub(crate) fn is_idle(&self) -> bool {
         let now = self.clock.now();
-        let unused = now.since(*self.last_used());
+        let unused = now.since(*lock(&self.last_used));
         // A lease can be longer than the TTL if the session was shortened after it was granted.
-        self.is_connected() && unused >= self.ttl() && self.reconnector.timeout().leased(now).is_zero()
-    }
-
-    /// Whether a grant with this much time left can be extended before it ends.
-    pub(crate) fn can_extend(&self, left: Duration) -> bool {
-        self.reconnector.timeout().can_be_extended(self.clock.now(), left)
+        self.is_connected() && unused >= self.timeout().ttl() && self.timeout().leased(now).is_zero()
     }
 
     /// The time that a new grant would have, if that is known without a write and worth anything.
     pub(crate) fn lease_without_write(&self) -> Option<Duration> {
-        let mut timeout = self.reconnector.timeout();
+        let mut timeout = self.timeout();
         let now = self.clock.now();
         (timeout.is_young(now) && timeout.can_be_extended(now, timeout.left(now))).then(|| timeout.lease(now))
     }
@@ -125,12 +118,7 @@ impl Session {
 
     /// Records that a write has just been acknowledged.
     pub(crate) fn record_write(&self, sent: BootTime) {
-        self.reconnector.timeout().acknowledged(sent, self.clock.now());
-    }
-
-    /// Returns the TTL of a lease that is based on the write at `sent`. No reconnect will shorten that lease.
-    pub(crate) fn lease(&self, sent: BootTime) -> Duration {
-        self.reconnector.timeout().lease(sent)
+        self.timeout().acknowledged(sent, self.clock.now());
     }
 
     /// Sends a request once the session is connected. Returns `None` if the znode does not exist.
@@ -191,9 +179,8 @@ impl Session {
 
     /// Lists a znode's children. The server may lag behind the others, but not behind this session's earlier requests.
     pub(crate) async fn list(&self, path: &str) -> Result<Vec<String>> {
-        let children =
-            self.request(Retry::Yes, |connection| async move { connection.client.list_children(path).await });
-        Ok(children.await?.unwrap_or_default())
+        let listed = self.request(Retry::Yes, |connection| async move { connection.client.list_children(path).await });
+        Ok(listed.await?.unwrap_or_default())
     }
 
     /// Lists a znode's children as of a time after this call began. This costs a write.
@@ -219,10 +206,6 @@ impl Session {
 
     fn request_timeout(&self) -> Duration {
         self.reconnector.ensemble.timeouts.request()
-    }
-
-    fn last_used(&self) -> MutexGuard<'_, BootTime> {
-        self.last_used.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

@@ -3,7 +3,7 @@
 //! Claims whose TTLs lead to the same session timeout share a session until its budget is full. They are lost together
 //! with it. In return a thousand locks need one connection; few servers would allow one for each.
 use std::cmp::Ordering;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use futures_util::FutureExt;
@@ -12,6 +12,7 @@ use lock_core::{Error, ErrorKind, Result};
 
 use crate::ZooKeeperConfig;
 use crate::connection::server_selection::Ensemble;
+use crate::mutex::lock;
 use crate::session::lease_ttl::SessionTimeout;
 use crate::session::size_limit::Budget;
 use crate::session::timeout_negotiation::Negotiator;
@@ -47,17 +48,10 @@ struct Entry {
     is_spare: bool,
 }
 
-/// The session in which a claim may create its znode.
-pub(crate) struct Reservation {
-    pub(crate) session: Arc<Session>,
-    /// If not, the claim may have a znode there already.
-    pub(crate) is_new: bool,
-}
-
 impl Entry {
     /// Returns whether a new session with the `wanted` timeout would be granted the same timeout as this one.
     fn serves(&self, wanted: Duration) -> bool {
-        let granted = self.session.timeout();
+        let granted = self.session.timeout().duration();
         // A server clamps the timeout to its minimum and maximum.
         [Ordering::Equal, self.wanted.cmp(&granted)].contains(&wanted.cmp(&granted))
     }
@@ -113,20 +107,21 @@ impl SessionPool {
     }
 
     /// Assigns the claim with this path to a session, until [`unreserve`](Self::unreserve) or the session's end.
-    pub(crate) async fn reserve(&self, path: &str, ttl: Duration) -> Result<Reservation> {
+    /// Also returns whether the assignment is new. If not, the claim may already have a znode in that session.
+    pub(crate) async fn reserve(&self, path: &str, ttl: Duration) -> Result<(Arc<Session>, bool)> {
         let wanted = SessionTimeout::needed_for(ttl);
         loop {
             let opening = {
                 let mut state = self.live();
                 if let Some(entry) = state.entries.iter().find(|entry| entry.budget.contains(path)) {
-                    return Ok(Reservation { session: entry.session(), is_new: false });
+                    return Ok((entry.session(), false));
                 }
                 Budget::check(state.entries.iter().map(|entry| &entry.budget), path)?;
                 let fits = |entry: &&mut Entry| entry.budget.has_room(path) && entry.serves(wanted);
                 if let Some(entry) = state.entries.iter_mut().find(fits) {
                     entry.budget.insert(path);
                     entry.is_spare = false;
-                    return Ok(Reservation { session: entry.session(), is_new: true });
+                    return Ok((entry.session(), true));
                 }
                 self.open(&mut state, wanted, false)
             };
@@ -139,7 +134,7 @@ impl SessionPool {
         for entry in &mut lock(&self.state).entries {
             entry.budget.remove(path);
             if entry.budget.is_empty() {
-                entry.session.reconnector.timeout().clear_leases();
+                entry.session.timeout().clear_leases();
             }
         }
     }
@@ -147,10 +142,11 @@ impl SessionPool {
     /// Keeps a session of the preflight checks if the pool is empty and would open the same one for `wanted`.
     /// Otherwise closes it.
     pub(crate) async fn adopt_or_close(&self, session: Arc<Session>, wanted: Duration) {
-        if session.is_connected() && Some(session.timeout()) == self.negotiator.capped(wanted) {
+        let granted = session.timeout().duration();
+        if session.is_connected() && Some(granted) == self.negotiator.capped(wanted) {
             let mut state = self.live();
             if state.entries.is_empty() && state.opening.is_none() {
-                session.reconnector.timeout().clear_leases();
+                session.timeout().clear_leases();
                 return self.insert(&mut state, session, wanted, true);
             }
         }
@@ -216,8 +212,4 @@ impl SessionPool {
         state.entries.retain(|entry| !entry.session.has_ended());
         state
     }
-}
-
-fn lock(state: &Mutex<State>) -> MutexGuard<'_, State> {
-    state.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -3,7 +3,7 @@
 //! A server applies its own `maxSessionTimeout` when it receives a reconnect request, even if the response is lost. So
 //! the client first opens a throwaway session to learn what the server grants, and moves the real session only if that
 //! covers every lease. Otherwise it tries the other servers until the leases have run down far enough.
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use lock_core::internal::{Backoff, jitter};
@@ -17,6 +17,7 @@ use crate::connection::Connection;
 use crate::connection::dial::Dialer;
 use crate::connection::server_selection::Ensemble;
 use crate::error::classify;
+use crate::mutex::lock;
 use crate::session::lease_ttl::SessionTimeout;
 
 /// The backoff between rounds of reconnect attempts.
@@ -43,7 +44,7 @@ impl Reconnector {
     }
 
     pub(crate) fn timeout(&self) -> MutexGuard<'_, SessionTimeout> {
-        self.timeout.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.timeout)
     }
 
     /// Returns the connection, or why the session has ended. Returns `None` while reconnecting.

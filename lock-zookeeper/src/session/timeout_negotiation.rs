@@ -1,5 +1,5 @@
 //! Surveys the servers' `maxSessionTimeout`, so that a new session gets a timeout that all of them grant.
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use futures_util::future::join_all;
@@ -10,6 +10,7 @@ use tokio::time::sleep;
 use crate::connection::Connection;
 use crate::connection::dial::Dialer;
 use crate::connection::server_selection::{Ensemble, HEDGE_DELAY, PROBE_TIMEOUT};
+use crate::mutex::lock;
 
 /// How long new sessions use the result of a survey.
 const SURVEY_VALIDITY: Duration = Duration::from_secs(60);
@@ -44,7 +45,7 @@ impl Negotiator {
 
     /// Returns how much of the `wanted` timeout every reachable server grants, if a recent survey shows that.
     pub(crate) fn capped(&self, wanted: Duration) -> Option<Duration> {
-        let Survey { requested, lowest, at } = (*self.last_survey())?;
+        let Survey { requested, lowest, at } = (*lock(&self.last_survey))?;
         let is_known = wanted <= lowest || lowest < requested;
         (is_known && self.ensemble.clock.now().since(at) < SURVEY_VALIDITY).then_some(lowest.min(wanted))
     }
@@ -55,16 +56,12 @@ impl Negotiator {
         let dialer = &dialer.allowing_read_only();
         let requested = wanted.max(PROBE_TIMEOUT);
         let connect = |server| self.ensemble.connect_to(vec![server], dialer, requested, Duration::ZERO);
-        let probes =
-            gather((0..self.ensemble.servers.len()).map(connect).collect(), |probe| !probe.is_read_only()).await;
+        let servers = 0..self.ensemble.servers.len();
+        let probes = gather(servers.map(connect).collect(), |probe| !probe.is_read_only()).await;
         if let Some(lowest) = probes.iter().flatten().map(Connection::timeout).min() {
-            *self.last_survey() = Some(Survey { requested, lowest, at: self.ensemble.clock.now() });
+            *lock(&self.last_survey) = Some(Survey { requested, lowest, at: self.ensemble.clock.now() });
         }
         survey_error(&probes).map_or(Ok(probes), Err)
-    }
-
-    fn last_survey(&self) -> MutexGuard<'_, Option<Survey>> {
-        self.last_survey.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
