@@ -1,3 +1,4 @@
+//! The `Backend` implementation and its capabilities.
 use std::time::Duration;
 
 use lock_core::{
@@ -38,9 +39,9 @@ impl Backend for ZooKeeperBackend {
              the client's, and servers behind one address have the same maxSessionTimeout",
         );
         capabilities.expiry_clock = ExpiryClock::ServerMonotonic;
-        // The leader ends sessions once per tick, and hears just as late which ones are alive.
+        // The leader expires sessions once per tick, and learns with the same delay which ones are alive.
         capabilities.expiry_slack = Duration::from_secs(4);
-        // A session lasts two thirds longer than the ttl, and a new leader starts its time again.
+        // The session timeout is 5/3 of the TTL, and a new leader restarts it.
         capabilities.expiry_slack_percent = 234;
         capabilities.ttl_per = TtlPer::Session;
         capabilities.ttl_min = Duration::from_secs(2);

@@ -1,3 +1,4 @@
+//! The typed configuration, and URL parsing.
 use std::sync::Arc;
 
 use lock_core::internal::excerpt;
@@ -16,7 +17,7 @@ pub struct ZooKeeperConfig {
     pub(crate) root: String,
 }
 
-/// The access to all servers.
+/// The TLS, authentication and ACL settings, which apply to all servers.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Access {
     pub(crate) tls: Option<Tls>,
@@ -27,7 +28,7 @@ pub(crate) struct Access {
 }
 
 impl Access {
-    /// Who may use the nodes that are made.
+    /// Returns the ACL for new znodes.
     pub(crate) fn acl(&self) -> Acl {
         self.acl.unwrap_or(if self.login.is_some() { Acl::Digest } else { Acl::Open })
     }
@@ -177,7 +178,7 @@ mod tests {
     }
 
     #[test]
-    fn every_part_is_read_and_no_secret_is_shown() {
+    fn every_url_part_is_parsed_and_debug_output_hides_the_password() {
         let config = read("zookeepers://ann:s3cret@a,b:7,[::1]/billing/locks?ca=/ca&cert=/cert&key=/key").unwrap();
         let servers = config.servers.iter().map(ToString::to_string).collect::<Vec<_>>();
         assert_eq!(servers, ["a:2181", "b:7", "[::1]:2181"]);
@@ -189,7 +190,7 @@ mod tests {
     }
 
     #[test]
-    fn a_path_is_where_the_locks_are() {
+    fn the_url_path_is_the_root_znode() {
         for (url, root) in [
             ("zookeeper://a", "/lock"),
             ("zookeeper://a/", "/lock"),
@@ -201,7 +202,7 @@ mod tests {
     }
 
     #[test]
-    fn nodes_made_after_a_login_are_for_clients_with_the_same_login() {
+    fn credentials_make_digest_the_default_acl() {
         for (url, acl) in [
             ("zookeeper://a", Acl::Open),
             ("zookeeper://me:s3cret@a", Acl::Digest),
@@ -213,7 +214,7 @@ mod tests {
     }
 
     #[test]
-    fn what_can_not_be_meant_is_an_error_that_says_so() {
+    fn an_invalid_url_is_rejected_with_the_reason() {
         for (url, part) in [
             ("zookeeper://a?acl=digest", "needs a user"),
             ("zookeeper://a?sasl=digest-md5", "needs a user"),

@@ -1,3 +1,4 @@
+//! Classifies the errors of the client crate.
 use lock_core::{Error, ErrorKind};
 use zookeeper_client::Error as Cause;
 

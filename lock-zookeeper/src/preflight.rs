@@ -1,3 +1,4 @@
+//! Checks that the servers are reachable, form one ensemble, permit locking, and allow the TTL.
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -118,7 +119,7 @@ fn connections(servers: &[Address], probes: &[Result<Connection>]) -> Vec<Findin
 fn session_limits(servers: &[Address], probes: &[Result<Connection>], ttl: Duration) -> Vec<Finding> {
     let probes = || probes.iter().flatten();
     let Some(lowest) = probes().map(Connection::timeout).min() else { return Vec::new() };
-    let mut findings = vec![longest(SessionTimeout::ttl_for(lowest), ttl)];
+    let mut findings = vec![ttl_limit(SessionTimeout::ttl_for(lowest), ttl)];
     if probes().any(|probe| probe.timeout() != lowest) {
         let limits =
             probes().map(|probe| format!("{} ms on {}", probe.timeout().as_millis(), servers[probe.route.server]));
@@ -132,8 +133,8 @@ fn session_limits(servers: &[Address], probes: &[Result<Connection>], ttl: Durat
     findings
 }
 
-/// What the longest possible session means for locks with this ttl.
-fn longest(allowed: Duration, ttl: Duration) -> Finding {
+/// Warns if the longest session that the servers grant is too short for this TTL.
+fn ttl_limit(allowed: Duration, ttl: Duration) -> Finding {
     if allowed >= ttl {
         return Finding::good("ttl", format!("the servers' maxSessionTimeout allows a TTL of {ttl:?}"));
     }
@@ -157,10 +158,10 @@ mod tests {
     #[test]
     fn the_suggested_session_timeout_clears_the_warning() {
         for ttl in [10, 20, 30].map(Duration::from_secs) {
-            let remedy = longest(Duration::from_secs(1), ttl).remedy;
+            let remedy = ttl_limit(Duration::from_secs(1), ttl).remedy;
             let suggested = remedy.split(['=', ',']).nth(1).unwrap().parse().unwrap();
             let allowed = SessionTimeout::ttl_for(Duration::from_millis(suggested));
-            assert_eq!(longest(allowed, ttl).level, Level::Good, "{remedy}");
+            assert_eq!(ttl_limit(allowed, ttl).level, Level::Good, "{remedy}");
         }
     }
 }

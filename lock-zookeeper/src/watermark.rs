@@ -33,8 +33,8 @@ pub(crate) async fn clear(sessions: &SessionPool, root: &str, name: &LockName) -
 
 pub(crate) async fn list(sessions: &SessionPool, root: &str, after: Option<&LockName>) -> Result<Page<LockName>> {
     let session = sessions.any().await?;
-    let nodes = session.retry_until_ended(|| session.list_latest(root_path(root))).await?;
-    Ok(names_after(nodes.iter().filter_map(|node| lock_name(node.strip_prefix(PREFIX)?)), after))
+    let children = session.retry_until_ended(|| session.list_latest(root_path(root))).await?;
+    Ok(names_after(children.iter().filter_map(|child| lock_name(child.strip_prefix(PREFIX)?)), after))
 }
 
 /// No lock has this znode, since a `%` in a name is escaped. It is a child of the root, because a common parent would

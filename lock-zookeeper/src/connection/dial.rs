@@ -1,4 +1,4 @@
-//! Connection settings, and how to connect to one server.
+//! Connects to one server: tries its addresses, directly or through the TLS tunnel, within the connect timeouts.
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -19,7 +19,7 @@ use crate::error::{classify, is_retryable};
 /// grows with `op_timeout`.
 const CONNECTION_TIMEOUT: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(3));
 
-/// When a pending connect is joined by one that may take the whole `connect_timeout`.
+/// How long a connect is pending before a second attempt starts, which may take the whole `connect_timeout`.
 const LONG_ATTEMPT_DELAY: Duration = Duration::from_secs(1);
 
 /// The settings of one session's connections. Not `Debug`: the connector would print the SASL password.

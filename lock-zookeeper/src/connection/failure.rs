@@ -1,4 +1,4 @@
-//! Finds and describes the cause of a failed connection attempt, which the client crate does not report.
+//! Diagnoses the cause of a failed connection attempt, which neither the client crate nor the tunnel reports.
 use std::fmt;
 use std::net::SocketAddr;
 use std::time::Duration;

@@ -1,6 +1,6 @@
 //! One TCP connection to one server, which never reconnects.
 //!
-//! Left alone, zookeeper-client reconnects to any server and does not report the session timeout that it negotiates
+//! By default, zookeeper-client reconnects to any server and does not report the session timeout that it negotiates
 //! there. So this module runs the crate's I/O task itself, through the crate's executor hook, and stops polling it at
 //! the first disconnect.
 
@@ -31,7 +31,7 @@ use crate::mutex::lock;
 pub(crate) const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// No znode has this path, and no lock name maps to it.
-const NOWHERE: &str = "/nothing\u{a0}/here";
+const MISSING_PATH: &str = "/nothing\u{a0}/here";
 
 /// How to reach a server.
 #[derive(Clone, Debug)]
@@ -150,7 +150,7 @@ impl Connection {
     /// Immediately sends a write that changes nothing. If it succeeds, later reads see every write that completed
     /// before it. ZooKeeper's `sync` does not guarantee that, since it does not go through the quorum.
     pub(crate) fn barrier(&self) -> impl Future<Output = Result<(), Error>> {
-        let deleted = self.client.delete(NOWHERE, None);
+        let deleted = self.client.delete(MISSING_PATH, None);
         async move { deleted.await.or_else(|error| if error == Error::NoNode { Ok(()) } else { Err(error) }) }
     }
 
@@ -172,7 +172,7 @@ async fn drive(
     let mut task = Box::into_pin(task.future);
     let stopped = disconnected.clone().drop_guard();
     let mut states = client.state_watcher();
-    // The task closes the session when it sees that the last client is gone.
+    // The task closes the session when it sees that the last client is dropped.
     let close = async {
         dropped.cancelled().await;
         if !disconnected.is_cancelled() {

@@ -15,7 +15,7 @@ use crate::connection::dial::Dialer;
 use crate::connection::failure::Failure;
 use crate::mutex::lock;
 
-/// How long one server may take to respond before the client goes on with the others.
+/// How long one server may take to respond before the client also tries the next one.
 pub(crate) const HEDGE_DELAY: Duration = Duration::from_millis(500);
 
 /// The first backoff after a failed connection attempt. It doubles up to [`HEDGE_DELAY`].
@@ -80,7 +80,7 @@ impl Ensemble {
         self.connect_to(order, dialer, wanted, at_least).await
     }
 
-    pub(crate) fn suspect(&self, server: usize) {
+    pub(crate) fn mark_suspect(&self, server: usize) {
         lock(&self.suspects)[server] = true;
     }
 
@@ -98,7 +98,7 @@ impl Ensemble {
                 if !delay.is_zero() {
                     sleep(delay).await;
                 }
-                self.suspect(server);
+                self.mark_suspect(server);
                 (position, self.open_on(server, dialer, wanted).await)
             }
         };

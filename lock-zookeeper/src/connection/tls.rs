@@ -1,5 +1,4 @@
-//! TLS. With `tls-aws-lc-rs` zookeeper-client runs it, and otherwise a [tunnel](crate::connection::tls_tunnel) does. Neither reports
-//! why it failed.
+//! TLS settings. With `tls-aws-lc-rs` zookeeper-client runs TLS, and otherwise a [tunnel](super::tls_tunnel) does.
 use lock_core::{Error, ErrorKind, Result, Tls};
 
 pub(crate) fn check_supported(tls: &Tls) -> Result<()> {

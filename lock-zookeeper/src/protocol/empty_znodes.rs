@@ -34,8 +34,7 @@ impl Containers {
             lock(&self.0).extend(czxid.map(|czxid| (path.to_owned(), czxid)));
             Ok(())
         };
-        let (created, ()) = tokio::join!(create, self.sweep(session, checks));
-        created
+        tokio::join!(create, self.sweep(session, checks)).0
     }
 
     /// Checks up to `count` znodes, and deletes the empty ones. After an error, a znode is left to the server.
@@ -46,7 +45,7 @@ impl Containers {
                 Ok(Some((_, stat))) if stat.czxid == czxid && stat.num_children > 0 => {
                     lock(&self.0).push_back((path, czxid));
                 }
-                // The server refuses this if a claim has arrived meanwhile.
+                // The server rejects this if a claim has arrived meanwhile.
                 Ok(Some((_, stat))) if stat.czxid == czxid => _ = session.delete(&path).await,
                 _ => {}
             }

@@ -1,30 +1,31 @@
+//! Computes the TTL of a lease from the session timeout, and the session timeout that a TTL needs.
 use std::collections::VecDeque;
 use std::time::Duration;
 
 use lock_core::BootTime;
 use lock_core::internal::pop_front_if;
 
-/// The largest part of the session's timeout that a grant is said to have. The session is made longer than the ttl by
-/// the same ratio, so that an extension after a third of the ttl can give the whole ttl again.
-const SHARE: (u32, u32) = (3, 5);
+/// The largest fraction of the session timeout that a lease may have. The client requests a timeout that exceeds the
+/// TTL by the same ratio, so that an extension after a third of the TTL can grant the whole TTL again.
+const TTL_RATIO: (u32, u32) = (3, 5);
 
-/// The shortest session. Servers rarely allow a shorter one, and with it a late extension would leave less than the
-/// shortest ttl.
-const SHORTEST: Duration = Duration::from_secs(4);
+/// The shortest timeout that the client requests. Servers rarely allow less, and with less, a late extension would
+/// grant less than the minimum TTL.
+const MIN_TIMEOUT: Duration = Duration::from_secs(4);
 
 /// The longest timeout that the protocol can express.
-const LONGEST: Duration = Duration::from_millis(i32::MAX as u64);
+const MAX_TIMEOUT: Duration = Duration::from_millis(i32::MAX as u64);
 
-/// When the session's timeout started, as the ensemble's leader counts it.
+/// A session's timeout, and the earliest time from which the ensemble's leader may be counting it.
 ///
-/// The leader learns only through the client's server that a session is alive, and with a delay: a write moves the end
-/// of the session only once that server has answered the leader's next request. Another write some time later proves
-/// that it has. So the timeout counts from the latest write that had been acknowledged for a quarter of the timeout
-/// when this one was sent. The leader asks twice in a tick, and no session is shorter than two ticks.
+/// The leader learns that a session is alive only through the client's server, and with a delay: a write postpones the
+/// session's expiry only once that server has responded to the leader's next ping. A second write, some time later,
+/// proves that it has. So the timeout counts from the latest write that was acknowledged at least a quarter of the
+/// timeout before another one was sent. The leader pings twice per tick, and no session is shorter than two ticks.
 #[derive(Debug)]
 pub(crate) struct SessionTimeout {
     timeout: Duration,
-    /// At first, when the session was made: that is the leader's own doing.
+    /// When the timeout started. A new session needs no proof, since the leader itself creates it.
     since: BootTime,
     /// When later writes were sent, and when they were acknowledged.
     writes: VecDeque<(BootTime, BootTime)>,
@@ -43,7 +44,7 @@ impl SessionTimeout {
 
     /// Returns the TTL of a lease that starts at `sent`, and records it, so that no reconnect shortens it.
     pub(crate) fn lease(&mut self, sent: BootTime) -> Duration {
-        let ttl = self.left(sent);
+        let ttl = self.ttl_at(sent);
         self.leased_until = self.leased_until.max(sent + ttl);
         ttl
     }
@@ -73,59 +74,59 @@ impl SessionTimeout {
         self.writes.clear();
     }
 
-    /// The longest ttl that a grant can have.
+    /// Returns the longest TTL that a lease on this session can have.
     pub(crate) fn ttl(&self) -> Duration {
         Self::ttl_for(self.timeout)
     }
 
     /// Returns the longest TTL that a session timeout allows.
     pub(crate) fn ttl_for(timeout: Duration) -> Duration {
-        Duration::from_millis((timeout * SHARE.0 / SHARE.1).as_millis() as u64)
+        Duration::from_millis((timeout * TTL_RATIO.0 / TTL_RATIO.1).as_millis() as u64)
     }
 
-    /// The session timeout that a ttl needs.
+    /// Returns the session timeout that a TTL needs.
     pub(crate) fn needed_for(ttl: Duration) -> Duration {
         // The server counts whole milliseconds.
-        Duration::from_millis((ttl * SHARE.1 / SHARE.0).as_millis() as u64 + 1).clamp(SHORTEST, LONGEST)
+        Duration::from_millis((ttl * TTL_RATIO.1 / TTL_RATIO.0).as_millis() as u64 + 1).clamp(MIN_TIMEOUT, MAX_TIMEOUT)
     }
 
-    /// Notes a write that has just been acknowledged.
-    pub(crate) fn acknowledged(&mut self, sent: BootTime, now: BootTime) {
+    /// Records a write that has just been acknowledged.
+    pub(crate) fn record_write(&mut self, sent: BootTime, now: BootTime) {
         let is_proof = |(_, acknowledged): &(BootTime, BootTime)| sent.since(*acknowledged) >= self.timeout / 4;
         while let Some((write, _)) = pop_front_if(&mut self.writes, is_proof) {
             self.since = self.since.max(write);
         }
-        // However many writes there are, this many are enough.
+        // A sample of the writes is precise enough, and keeps the list short at any write rate.
         if self.writes.back().is_none_or(|(last, _)| sent.since(*last) >= self.timeout / 50) {
             self.writes.push_back((sent, now));
         }
     }
 
-    /// The time that a grant of `asked` has.
-    pub(crate) fn left(&self, asked: BootTime) -> Duration {
-        self.timeout.saturating_sub(asked.since(self.since)).min(self.ttl())
+    /// Returns the TTL of a lease that begins at `start`.
+    pub(crate) fn ttl_at(&self, start: BootTime) -> Duration {
+        self.timeout.saturating_sub(start.since(self.since)).min(self.ttl())
     }
 
-    /// Whether a grant that has this left now can be extended before it ends: that takes a write a quarter of the timeout after an earlier one.
-    pub(crate) fn can_be_extended(&self, now: BootTime, left: Duration) -> bool {
+    /// Returns whether a lease with `remaining` time can be extended before it expires. That requires a write at least
+    /// a quarter of the timeout after an earlier one.
+    pub(crate) fn can_be_extended(&self, now: BootTime, remaining: Duration) -> bool {
         let written = self.writes.front().map_or(now, |(_, acknowledged)| *acknowledged);
-        written + self.timeout / 3 <= now + left
+        written + self.timeout / 3 <= now + remaining
     }
 
-    /// Whether the last write is so recent that another one would hardly change anything.
-    pub(crate) fn is_young(&self, now: BootTime) -> bool {
-        self.silence(now) < self.timeout / 10
+    /// Returns whether the last write is so recent that another one would hardly lengthen a lease.
+    pub(crate) fn has_recent_write(&self, now: BootTime) -> bool {
+        self.since_last_write(now) < self.timeout / 10
     }
 
-    /// Whether it is time for a write, so that the next grant has a whole ttl: sooner if a claim is next in a queue,
-    /// since it will not write before it takes the lock, or if a holder depends on the whole TTL to survive an outage.
-    pub(crate) fn is_due(&self, now: BootTime, is_next: bool) -> bool {
-        let is_urgent = is_next || !self.leased(now).is_zero();
-        self.silence(now) >= self.timeout / if is_urgent { 20 } else { 5 }
+    /// Returns whether the next lease needs a heartbeat now to get the whole TTL. That is sooner before a handoff, in
+    /// which a waiter acquires without a write, and while a holder depends on the whole TTL to survive an outage.
+    pub(crate) fn is_due(&self, now: BootTime, expects_handoff: bool) -> bool {
+        let is_urgent = expects_handoff || !self.leased(now).is_zero();
+        self.since_last_write(now) >= self.timeout / if is_urgent { 20 } else { 5 }
     }
 
-    /// How long ago the last write was.
-    fn silence(&self, now: BootTime) -> Duration {
+    fn since_last_write(&self, now: BootTime) -> Duration {
         now.since(self.writes.back().map_or(self.since, |(sent, _)| *sent))
     }
 }
@@ -142,42 +143,42 @@ mod tests {
         SessionTimeout::new(Duration::from_secs(50), at(0))
     }
 
-    /// What a grant has that came with a write.
-    fn written(timeout: &mut SessionTimeout, sent: BootTime, now: BootTime) -> Duration {
-        timeout.acknowledged(sent, now);
-        timeout.left(sent)
+    /// Records a write, and returns the TTL of a lease that is based on it.
+    fn ttl_after_write(timeout: &mut SessionTimeout, sent: BootTime, now: BootTime) -> Duration {
+        timeout.record_write(sent, now);
+        timeout.ttl_at(sent)
     }
 
     #[test]
-    fn the_time_counts_from_a_write_that_others_have_followed() {
+    fn the_timeout_counts_from_a_write_that_a_later_one_confirms() {
         let mut timeout = timeout();
-        // In a new session from its beginning.
-        assert_eq!(written(&mut timeout, at(1), at(1)), Duration::from_secs(30));
-        assert_eq!(written(&mut timeout, at(23), at(23)), Duration::from_secs(28));
-        // The write before is too young to count, and the one at 1 s does.
-        assert_eq!(written(&mut timeout, at(30), at(30)), Duration::from_secs(21));
-        assert_eq!(written(&mut timeout, at(36), at(36)), Duration::from_secs(30));
+        // At first, it counts from the session's creation.
+        assert_eq!(ttl_after_write(&mut timeout, at(1), at(1)), Duration::from_secs(30));
+        assert_eq!(ttl_after_write(&mut timeout, at(23), at(23)), Duration::from_secs(28));
+        // The previous write is too recent to count, so it counts from the one at 1 s.
+        assert_eq!(ttl_after_write(&mut timeout, at(30), at(30)), Duration::from_secs(21));
+        assert_eq!(ttl_after_write(&mut timeout, at(36), at(36)), Duration::from_secs(30));
     }
 
-    /// It may have come to the server just before this one.
+    /// A write with a late acknowledgement may have reached the server just before the next one.
     #[test]
     fn a_write_counts_only_when_it_was_acknowledged_in_time() {
         let mut timeout = timeout();
-        timeout.acknowledged(at(10), at(25));
-        assert_eq!(written(&mut timeout, at(30), at(30)), Duration::from_secs(20));
-        assert_eq!(written(&mut timeout, at(38), at(38)), Duration::from_secs(22));
+        timeout.record_write(at(10), at(25));
+        assert_eq!(ttl_after_write(&mut timeout, at(30), at(30)), Duration::from_secs(20));
+        assert_eq!(ttl_after_write(&mut timeout, at(38), at(38)), Duration::from_secs(22));
     }
 
     #[test]
-    fn a_grant_that_can_be_extended_has_more_time_then() {
-        for (silence, since_then) in (0..50).flat_map(|silence| (0..20).map(move |since_then| (silence, since_then))) {
-            let (mut timeout, now) = (timeout(), at(silence + since_then));
-            timeout.acknowledged(at(silence), at(silence));
-            let left = written(&mut timeout, now, now);
-            let late = now + left.saturating_sub(Duration::from_secs(4));
-            let can_be_extended = timeout.can_be_extended(now, left);
-            let more = late + written(&mut timeout, late, late) > now + left + Duration::from_secs(10);
-            assert_eq!(can_be_extended, more, "{left:?} left after {silence} s and {since_then} s");
+    fn can_be_extended_predicts_whether_a_late_extension_adds_time() {
+        for (idle, delay) in (0..50).flat_map(|idle| (0..20).map(move |delay| (idle, delay))) {
+            let (mut timeout, now) = (timeout(), at(idle + delay));
+            timeout.record_write(at(idle), at(idle));
+            let remaining = ttl_after_write(&mut timeout, now, now);
+            let late = now + remaining.saturating_sub(Duration::from_secs(4));
+            let can_be_extended = timeout.can_be_extended(now, remaining);
+            let gains = late + ttl_after_write(&mut timeout, late, late) > now + remaining + Duration::from_secs(10);
+            assert_eq!(can_be_extended, gains, "{remaining:?} remaining after {idle} s and {delay} s");
         }
     }
 
@@ -197,8 +198,8 @@ mod tests {
     fn a_session_is_long_enough_for_the_ttl() {
         for millis in [2000, 2500, 7001, 30_000] {
             let ttl = Duration::from_millis(millis);
-            let given = SessionTimeout::new(SessionTimeout::needed_for(ttl), at(0)).ttl();
-            assert!(given >= ttl && given <= ttl + Duration::from_millis(400), "{ttl:?} became {given:?}");
+            let granted = SessionTimeout::new(SessionTimeout::needed_for(ttl), at(0)).ttl();
+            assert!(granted >= ttl && granted <= ttl + Duration::from_millis(400), "{ttl:?} became {granted:?}");
         }
     }
 
@@ -209,42 +210,42 @@ mod tests {
             for second in 0..200 {
                 let now = at(second);
                 if second % interval == 0 {
-                    timeout.acknowledged(now, now);
+                    timeout.record_write(now, now);
                     assert_eq!(timeout.lease(now), Duration::from_secs(30), "at {second} s, every {interval} s");
                 } else if second % 3 == 0 && timeout.is_due(now, false) {
-                    timeout.acknowledged(now, now);
+                    timeout.record_write(now, now);
                 }
             }
         }
     }
 
     #[test]
-    fn no_more_is_kept_than_what_can_still_count() {
+    fn the_list_of_writes_is_bounded() {
         let mut timeout = timeout();
         for write in 0..100_000 {
             let now = BootTime::from_boot(Duration::from_millis(write));
-            timeout.acknowledged(now, now);
+            timeout.record_write(now, now);
         }
         assert!(timeout.writes.len() < 20, "{}", timeout.writes.len());
     }
 
     #[test]
-    fn a_session_that_was_silent_for_a_fifth_writes_something() {
+    fn a_heartbeat_is_due_after_a_fifth_of_the_timeout_without_a_write() {
         let mut timeout = timeout();
         assert!(!timeout.is_due(at(9), false) && timeout.is_due(at(10), false));
-        timeout.acknowledged(at(10), at(10));
+        timeout.record_write(at(10), at(10));
         assert!(!timeout.is_due(at(19), false) && timeout.is_due(at(20), false));
     }
 
-    /// Those who look after a session do it every tenth of the ttl.
+    /// The heartbeat task runs every tenth of the TTL.
     #[test]
-    fn the_next_in_the_queue_needs_no_write_for_a_whole_ttl() {
+    fn the_next_waiter_gets_the_whole_ttl_without_a_write() {
         let mut timeout = timeout();
         for now in (0..300).map(at) {
-            assert!(timeout.is_young(now));
-            assert_eq!(timeout.left(now), Duration::from_secs(30));
+            assert!(timeout.has_recent_write(now));
+            assert_eq!(timeout.ttl_at(now), Duration::from_secs(30));
             if now.since(at(0)).as_secs() % 3 == 0 && timeout.is_due(now, true) {
-                timeout.acknowledged(now, now);
+                timeout.record_write(now, now);
             }
         }
     }

@@ -1,4 +1,4 @@
-//! A ZooKeeper session: how requests are sent on it, and how long a lease on it may be.
+//! A ZooKeeper session, and the retries and timeout of the requests that are sent on it.
 
 mod handoff;
 mod heartbeat;
@@ -76,7 +76,7 @@ impl Session {
         matches!(self.reconnector.current(), Some(Ok(_)))
     }
 
-    /// Whether it is over, with all its nodes.
+    /// Returns whether the session has expired or was abandoned. Its claims are then lost.
     pub(crate) fn has_ended(&self) -> bool {
         matches!(self.reconnector.current(), Some(Err(_))) || self.reconnecting.is_finished()
     }
@@ -86,13 +86,13 @@ impl Session {
         self.reconnector.timeout()
     }
 
-    /// Notes that a request is about to be sent.
+    /// Records that the session is in use, so that it is not closed as idle.
     pub(crate) fn touch(&self) {
         *lock(&self.last_used) = self.clock.now();
     }
 
-    /// Whether there has been no request for so long that no grant is left. While the connection is being restored,
-    /// requests may still be waiting.
+    /// Returns whether the session has been unused for so long that every lease has expired. A session that is
+    /// reconnecting is not idle, since requests may be waiting for it.
     pub(crate) fn is_idle(&self) -> bool {
         let now = self.clock.now();
         let unused = now.since(*lock(&self.last_used));
@@ -100,11 +100,11 @@ impl Session {
         self.is_connected() && unused >= self.timeout().ttl() && self.timeout().leased(now).is_zero()
     }
 
-    /// The time that a new grant would have, if that is known without a write and worth anything.
+    /// Starts a lease and returns its TTL, if the last write is recent and the lease is long enough to be extended.
     pub(crate) fn lease_without_write(&self) -> Option<Duration> {
         let mut timeout = self.timeout();
         let now = self.clock.now();
-        (timeout.is_young(now) && timeout.can_be_extended(now, timeout.left(now))).then(|| timeout.lease(now))
+        (timeout.has_recent_write(now) && timeout.can_be_extended(now, timeout.ttl_at(now))).then(|| timeout.lease(now))
     }
 
     /// Drops this reference, and waits briefly for the session to close.
@@ -118,7 +118,7 @@ impl Session {
 
     /// Records that a write has just been acknowledged.
     pub(crate) fn record_write(&self, sent: BootTime) {
-        self.timeout().acknowledged(sent, self.clock.now());
+        self.timeout().record_write(sent, self.clock.now());
     }
 
     /// Sends a request once the session is connected. Returns `None` if the znode does not exist.

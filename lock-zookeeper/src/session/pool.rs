@@ -1,4 +1,4 @@
-//! The sessions of one client, and which claim uses which.
+//! Opens and closes the sessions of one client, and assigns each claim to one of them.
 //!
 //! Claims whose TTLs lead to the same session timeout share a session until its budget is full. They are lost together
 //! with it. In return a thousand locks need one connection; few servers would allow one for each.
@@ -18,8 +18,8 @@ use crate::session::size_limit::Budget;
 use crate::session::timeout_negotiation::Negotiator;
 use crate::session::{Session, heartbeat};
 
-/// The default ttl of a lock.
-const USUAL: Duration = Duration::from_secs(30);
+/// The default TTL of a lock.
+const DEFAULT_TTL: Duration = Duration::from_secs(30);
 
 #[derive(Clone, Debug)]
 pub(crate) struct SessionPool {
@@ -73,7 +73,7 @@ impl SessionPool {
         lock(&self.state).entries.iter().all(|entry| entry.session.has_ended())
     }
 
-    /// The session with this id, if it has not ended.
+    /// Returns the session with this ID, unless it has ended.
     pub(crate) fn find(&self, id: i64) -> Option<Arc<Session>> {
         self.select(|entry| entry.session.id == id)
     }
@@ -87,16 +87,16 @@ impl SessionPool {
         self.select(|entry| entry.session.is_connected())
     }
 
-    /// Any session, for requests that are not about a claim.
+    /// Returns any session, for requests that do not belong to a claim.
     pub(crate) async fn any(&self) -> Result<Arc<Session>> {
-        self.any_or_open(SessionTimeout::needed_for(USUAL)).await
+        self.any_or_open(SessionTimeout::needed_for(DEFAULT_TTL)).await
     }
 
     /// Returns any session. If there is none, opens one with the `wanted` timeout.
     pub(crate) async fn any_or_open(&self, wanted: Duration) -> Result<Arc<Session>> {
         loop {
             let opening = {
-                let mut state = self.live();
+                let mut state = self.lock_and_prune();
                 if let Some(entry) = state.entries.iter().min_by_key(|entry| !entry.session.is_connected()) {
                     return Ok(entry.session());
                 }
@@ -112,7 +112,7 @@ impl SessionPool {
         let wanted = SessionTimeout::needed_for(ttl);
         loop {
             let opening = {
-                let mut state = self.live();
+                let mut state = self.lock_and_prune();
                 if let Some(entry) = state.entries.iter().find(|entry| entry.budget.contains(path)) {
                     return Ok((entry.session(), false));
                 }
@@ -144,7 +144,7 @@ impl SessionPool {
     pub(crate) async fn adopt_or_close(&self, session: Arc<Session>, wanted: Duration) {
         let granted = session.timeout().duration();
         if session.is_connected() && Some(granted) == self.negotiator.capped(wanted) {
-            let mut state = self.live();
+            let mut state = self.lock_and_prune();
             if state.entries.is_empty() && state.opening.is_none() {
                 session.timeout().clear_leases();
                 return self.insert(&mut state, session, wanted, true);
@@ -153,7 +153,7 @@ impl SessionPool {
         session.close().await;
     }
 
-    /// Ends all sessions, and what they hold.
+    /// Closes all sessions, which releases their locks.
     pub(crate) async fn close(&self) {
         let state = std::mem::take(&mut *lock(&self.state));
         join_all(state.entries.into_iter().map(|entry| entry.session.close())).await;
@@ -207,7 +207,7 @@ impl SessionPool {
     }
 
     /// Locks the pool, and removes the sessions that have ended.
-    fn live(&self) -> MutexGuard<'_, State> {
+    fn lock_and_prune(&self) -> MutexGuard<'_, State> {
         let mut state = lock(&self.state);
         state.entries.retain(|entry| !entry.session.has_ended());
         state

@@ -1,8 +1,8 @@
-//! Keeps a session connected, without letting a server shorten it below the leases that depend on it.
+//! Reconnects a session or fails it over, without letting a server shorten it below the leases that depend on it.
 //!
 //! A server applies its own `maxSessionTimeout` when it receives a reconnect request, even if the response is lost. So
 //! the client first opens a throwaway session to learn what the server grants, and moves the real session only if that
-//! covers every lease. Otherwise it tries the other servers until the leases have run down far enough.
+//! covers every lease. Otherwise it tries the other servers until the leases are close enough to expiry.
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
@@ -77,7 +77,7 @@ impl Reconnector {
             };
             connection.disconnected().await;
             self.state.send_replace(State::Reconnecting);
-            self.ensemble.suspect(connection.route.server);
+            self.ensemble.mark_suspect(connection.route.server);
             let previous = self.ensemble.servers[connection.route.server].to_string();
             let session = connection.client.session().clone();
             drop(connection);
@@ -135,7 +135,7 @@ impl Reconnector {
         }
         let connection = match dialer.resume(session).connect(route, granted).await {
             Err(error) if error != SessionExpired => {
-                self.ensemble.suspect(server);
+                self.ensemble.mark_suspect(server);
                 return Ok(None);
             }
             connection => connection.map_err(classify)?,
