@@ -7,6 +7,7 @@ mod limits;
 mod neighbours;
 mod outages;
 mod overflow;
+mod preflight;
 mod probes;
 mod rejections;
 mod support;
@@ -53,8 +54,8 @@ fn main() -> ExitCode {
         access::with_tls_a_revoked_server_certificate_is_rejected,
         access::with_tls_an_authenticated_session_survives_reconnects,
         access::with_tls_both_sides_know_each_other,
-        access::a_look_at_the_ensemble_finds_what_is_wrong_with_it,
-        access::a_ttl_that_is_too_long_for_the_servers_is_shortened_and_the_holder_told,
+        preflight::a_look_at_the_ensemble_finds_what_is_wrong_with_it,
+        preflight::a_ttl_that_is_too_long_for_the_servers_is_shortened_and_the_holder_told,
     ];
     let slow = Extra::SLOW.tests(tests![
         limits::a_server_restarts_after_a_client_with_3_mb_of_paths_has_gone,
