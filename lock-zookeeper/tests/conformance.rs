@@ -11,7 +11,7 @@ use lock_zookeeper::{ZooKeeperBackend, ZooKeeperConfig};
 use tokio::runtime::Runtime;
 use zookeeper_client::{Client, Error};
 
-/// A session's timeout can't change.
+/// These cases change the TTL of a held lock, and a session's timeout is fixed.
 const EXPECTED_SKIPS: [&str; 4] = [
     "4_idempotence::an_ask_for_less_shortens_nothing",
     "4_idempotence::an_extension_by_less_shortens_nothing",
@@ -21,14 +21,14 @@ const EXPECTED_SKIPS: [&str; 4] = [
 
 fn main() -> ExitCode {
     let one = || {
-        Runtime::new().expect("the system gives threads").block_on(async {
+        Runtime::new().expect("cannot start a runtime").block_on(async {
             Server::start_together(|[client, peer, election]| zookeeper([client], [peer], [election]))
                 .await
                 .map(Vec::from)
         })
     };
     let three = || {
-        Runtime::new().expect("the system gives threads").block_on(async {
+        Runtime::new().expect("cannot start a runtime").block_on(async {
             let ensemble =
                 Server::start_together(|[a, b, c, u, v, w, x, y, z]| zookeeper([a, b, c], [u, v, w], [x, y, z]));
             ensemble.await.map(Vec::from)
@@ -47,7 +47,9 @@ fn suite(name: &str, start: impl Fn() -> Result<Vec<Server>, ServerError> + Send
         None => start().map(service).map_err(|error| error.to_string()),
     };
     Suite::starting(name, start)
-        .with_processes(|addresses| backend(addresses.split(' ').map(|address| address.parse().expect("it is one"))))
+        .with_processes(|addresses| {
+            backend(addresses.split(' ').map(|address| address.parse().expect("invalid address")))
+        })
         .with_expected_skips(EXPECTED_SKIPS)
         .with_version(Suite::VERSION)
 }
@@ -57,22 +59,24 @@ fn backend(addresses: impl IntoIterator<Item = SocketAddr>) -> ZooKeeperBackend 
     ZooKeeperBackend::new(ZooKeeperConfig::new(addresses))
 }
 
-/// Servers of their own, with what an operator can do to them.
+/// Gives the suite dedicated servers, and the hooks to inspect, partition and restart them.
 fn service(servers: Vec<Server>) -> Service {
     let addresses = servers.iter().map(Server::address).collect::<Vec<_>>();
     let text = addresses.iter().map(ToString::to_string).collect::<Vec<_>>().join(" ");
-    let (evicted, looked, linked, servers) = (addresses[0], addresses[0], addresses.clone(), Arc::new(servers));
+    let address = addresses[0];
+    let linked = addresses.clone();
+    let servers = Arc::new(servers);
     Service::new(move || backend(addresses.clone()))
         .with_address(text)
         .with_evict(move |name| async move {
-            let first = queue(evicted, &name).await.into_iter().next().expect("somebody has the lock");
+            let first = queue(address, &name).await.into_iter().next().expect("the lock has no holder");
             let delete = |client: Client| {
                 let first = first.clone();
                 async move { client.delete(&first, None).await }
             };
-            ask(evicted, delete).await;
+            request(address, delete).await;
         })
-        .with_look(move |name| async move { queue(looked, &name).await.into_iter().map(|_| Entry::new()).collect() })
+        .with_look(move |name| async move { queue(address, &name).await.into_iter().map(|_| Entry::new()).collect() })
         .with_link(move || {
             let (addresses, networks): (Vec<_>, Vec<_>) = linked.iter().copied().map(link).unzip();
             (backend(addresses), move |network| networks.iter().for_each(|set| set(network)))
@@ -80,41 +84,44 @@ fn service(servers: Vec<Server>) -> Service {
         .with_restart(move || {
             let servers = Arc::clone(&servers);
             async move {
-                servers.iter().for_each(|server| server.kill().expect("it can be killed"));
+                servers.iter().for_each(|server| server.kill().expect("cannot kill a server"));
                 for restarted in join_all(servers.iter().map(|server| server.restart(Data::Kept))).await {
-                    restarted.expect("it starts again");
+                    restarted.expect("cannot restart a server");
                 }
             }
         })
 }
 
-/// What the server itself keeps of a lock, in its order.
+/// Returns the paths of a lock's claims in queue order, read directly from the server.
 async fn queue(address: SocketAddr, name: &LockName) -> Vec<String> {
-    let directory = format!("/lock/{}", name.as_str().replace('%', "%25").replace('/', "%2F"));
-    let look = |client: Client| {
-        let directory = directory.clone();
+    let path = format!("/lock/{}", name.as_str().replace('%', "%25").replace('/', "%2F"));
+    let list = |client: Client| {
+        let path = path.clone();
         async move {
-            client.sync(&directory).await?;
-            client.list_children(&directory).await
+            client.sync(&path).await?;
+            client.list_children(&path).await
         }
     };
-    let mut nodes = ask(address, look).await.unwrap_or_default();
-    nodes.sort_unstable_by_key(|node| node[node.len() - 10..].to_owned());
-    nodes.into_iter().map(|node| format!("{directory}/{node}")).collect()
+    let mut znodes = request(address, list).await.unwrap_or_default();
+    znodes.sort_unstable_by_key(|znode| znode[znode.len() - 10..].to_owned());
+    znodes.into_iter().map(|znode| format!("{path}/{znode}")).collect()
 }
 
-/// Asks the server with a plain client, until it answers. An overloaded server may refuse at first. `None` if the node
-/// isn't there.
-async fn ask<T, A: Future<Output = Result<T, Error>>>(address: SocketAddr, ask: impl Fn(Client) -> A) -> Option<T> {
+/// Retries a request with a plain client until it succeeds, since an overloaded server may reject it at first. Returns
+/// `None` if the znode does not exist.
+async fn request<T, A: Future<Output = Result<T, Error>>>(
+    address: SocketAddr,
+    send: impl Fn(Client) -> A,
+) -> Option<T> {
     loop {
-        let answer = match Client::connect(&address.to_string()).await {
-            Ok(client) => ask(client).await,
+        let response = match Client::connect(&address.to_string()).await {
+            Ok(client) => send(client).await,
             Err(error) => Err(error),
         };
-        match answer {
-            Ok(answer) => return Some(answer),
+        match response {
+            Ok(response) => return Some(response),
             Err(Error::NoNode) => return None,
-            Err(error) => eprintln!("asking {address} again: {error}"),
+            Err(error) => eprintln!("retrying a request to {address}: {error}"),
         }
     }
 }

@@ -7,20 +7,21 @@ use lock_lab::{
     Port, Relay, Server, USUAL_TTL, acquires, is_refused, refusal, wait_for_tls, write_certificates, zookeeper,
 };
 
-use crate::support::{Ensemble, at, backend, claim};
+use crate::support::{Ensemble, backend, claim, from_url};
 
 /// Field case A15.
-pub(crate) async fn clients_with_the_same_login_share_locks() {
+pub(crate) async fn clients_with_the_same_credentials_share_locks() {
     let ensemble = Ensemble::start().await;
     let address = ensemble.servers[0].address();
-    let (ours, mut held) = (at(&format!("zookeeper://app:s3cret%2F%40@{address}/ours")), claim("a"));
+    let (ours, mut held) = (from_url(&format!("zookeeper://app:s3cret%2F%40@{address}/ours")), claim("a"));
     assert!(refusal(ours.preflight(USUAL_TTL).await).is_none());
     acquires(&ours, &mut held).await;
     let file = ensemble.servers[0].directory().join("password");
     std::fs::write(&file, "s3cret/@\n").unwrap();
-    is_refused(&at(&format!("zookeeper://app@{address}/ours?password_file={}", file.display())), &mut claim("a")).await;
+    is_refused(&from_url(&format!("zookeeper://app@{address}/ours?password_file={}", file.display())), &mut claim("a"))
+        .await;
     for login in ["", "nobody:hunter3@", "app:hunter3@"] {
-        let theirs = at(&format!("zookeeper://{login}{address}/ours"));
+        let theirs = from_url(&format!("zookeeper://{login}{address}/ours"));
         for error in
             [theirs.try_acquire(&claim("a")).await.unwrap_err(), refusal(theirs.preflight(USUAL_TTL).await).unwrap()]
         {
@@ -34,7 +35,7 @@ pub(crate) async fn clients_with_the_same_login_share_locks() {
     // Identities that share an open root have their own watermarks, whichever comes first.
     for login in ["", "one:hunter3@", "two:hunter3@"] {
         let name = claim(&format!("job of {login}")).name;
-        assert_eq!(at(&format!("zookeeper://{login}{address}/open")).raise_watermark(&name, 7).await.unwrap(), 7);
+        assert_eq!(from_url(&format!("zookeeper://{login}{address}/open")).raise_watermark(&name, 7).await.unwrap(), 7);
     }
 }
 
@@ -63,7 +64,8 @@ pub(crate) async fn a_holder_survives_a_rotation_of_its_sasl_password() {
     let relay = Relay::to(old.address()).await.unwrap();
     let file = old.directory().join("password");
     std::fs::write(&file, "old").unwrap();
-    let backend = at(&format!("zookeeper://app@{}?sasl=digest-md5&password_file={}", relay.address(), file.display()));
+    let backend =
+        from_url(&format!("zookeeper://app@{}?sasl=digest-md5&password_file={}", relay.address(), file.display()));
     let mut held = claim("a");
     acquires(&backend, &mut held).await;
     old.kill().unwrap();
@@ -78,7 +80,7 @@ pub(crate) async fn a_holder_survives_a_rotation_of_its_sasl_password() {
 pub(crate) async fn sasl_digest_md5_authenticates_on_every_connection() {
     let server = sasl_server("s3cret/@", "data").await;
     let relay = Relay::to(server.address()).await.unwrap();
-    let connect = |login: &str, options: &str| at(&format!("zookeeper://{login}@{}{options}", relay.address()));
+    let connect = |login: &str, options: &str| from_url(&format!("zookeeper://{login}@{}{options}", relay.address()));
     let ours = connect("app:s3cret%2F%40", "?sasl=digest-md5");
     assert!(refusal(ours.preflight(USUAL_TTL).await).is_none());
     let mut held = claim("a");
@@ -138,7 +140,7 @@ pub(crate) async fn with_tls_an_authenticated_session_survives_reconnects() {
     let relay = Relay::to(address).await.unwrap();
     let tls = format!("ca={0}/ca.pem&cert={0}/cert.pem&key={0}/key.pem", files.path().display());
     for options in ["/digest?", "/sasl?sasl=digest-md5&"] {
-        let connect = |login: &str| at(&format!("zookeepers://{login}@{}{options}{tls}", relay.address()));
+        let connect = |login: &str| from_url(&format!("zookeepers://{login}@{}{options}{tls}", relay.address()));
         let ours = connect("app:s3cret");
         let mut held = claim("a");
         acquires(&ours, &mut held).await;
@@ -149,7 +151,7 @@ pub(crate) async fn with_tls_an_authenticated_session_survives_reconnects() {
         is_refused(&connect("app:s3cret"), &mut claim("a")).await;
     }
     // Only SASL rejects a password. In the digest scheme, the client certificate alone satisfies the ACL.
-    let wrong = at(&format!("zookeepers://app:wrong@{}?sasl=digest-md5&{tls}", relay.address()));
+    let wrong = from_url(&format!("zookeepers://app:wrong@{}?sasl=digest-md5&{tls}", relay.address()));
     assert_eq!(wrong.try_acquire(&claim("a")).await.unwrap_err().kind(), ErrorKind::Denied);
 }
 
@@ -191,22 +193,25 @@ pub(crate) async fn with_tls_a_revoked_server_certificate_is_rejected() {
     }
     let (_server, address) = tls_server(files.path()).await;
     let trusting = |ca: &str| {
-        at(&format!("zookeepers://{address}?ca={0}/{ca}&cert={0}/cert.pem&key={0}/key.pem", files.path().display()))
+        from_url(&format!(
+            "zookeepers://{address}?ca={0}/{ca}&cert={0}/cert.pem&key={0}/key.pem",
+            files.path().display()
+        ))
     };
     acquires(&trusting("other.pem"), &mut claim("a")).await;
     let error = trusting("revoked.pem").try_acquire(&claim("b")).await.unwrap_err();
     assert!(error.kind() == ErrorKind::Denied && error.to_string().contains("is revoked"), "{error}");
 }
 
-pub(crate) async fn with_tls_both_sides_know_each_other() {
+pub(crate) async fn with_tls_client_and_server_verify_each_other() {
     let files = tempfile::TempDir::new().unwrap();
     write_certificates(files.path()).unwrap();
     let (server, address) = tls_server(files.path()).await;
     let [ca, certificate, key] =
         ["ca.pem", "cert.pem", "key.pem"].map(|file| files.path().join(file).display().to_string());
     let (plain, mut ours) = (backend([server.address()]), claim("a"));
-    let secret = at(&format!("zookeepers://{address}?ca={ca}&cert={certificate}&key={key}"));
-    acquires(&secret, &mut ours).await;
+    let secure = from_url(&format!("zookeepers://{address}?ca={ca}&cert={certificate}&key={key}"));
+    acquires(&secure, &mut ours).await;
     is_refused(&plain, &mut claim("a")).await;
     // A server without a trusted certificate, a client without one, and files that contain none.
     for (options, kind) in [
@@ -214,7 +219,7 @@ pub(crate) async fn with_tls_both_sides_know_each_other() {
         (format!("ca={ca}"), ErrorKind::Denied),
         ("ca=/no/such".to_owned(), ErrorKind::InvalidConfig),
     ] {
-        let error = at(&format!("zookeepers://{address}?{options}")).inspect(&ours.name).await.unwrap_err();
+        let error = from_url(&format!("zookeepers://{address}?{options}")).inspect(&ours.name).await.unwrap_err();
         assert_eq!(error.kind(), kind, "{options}: {error}");
     }
 }

@@ -1,8 +1,8 @@
-//! Why the ttl of a grant can be relied upon: the leader ends a session by what it has heard, and hears of it through
-//! the server that the client talks to.
+//! A lease must not outlast its session, although the leader learns that the session is alive only through the
+//! client's server.
 //!
-//! That server is a follower here, and the only one that the clients know. Each holder has to know of its loss before
-//! the other servers delete its node.
+//! That server is a follower here, and the only one that the clients know. Each holder's lease must expire before the
+//! other servers delete its znode.
 use std::sync::Mutex;
 use std::time::Duration;
 
@@ -15,10 +15,10 @@ use zookeeper_client::{Client, EventType};
 
 use crate::support::{backend, claim, plain};
 
-/// The sessions last five seconds, which is how long a follower goes on after it has lost its leader.
+/// The sessions last five seconds, which is how long a follower keeps serving after losing its leader.
 const TTL: Duration = Duration::from_secs(3);
 
-/// The leader asks twice per tick. So the longer a tick is, the later it hears of a session.
+/// The leader pings twice per tick. So the longer a tick is, the later it learns that a session is alive.
 const TICKS: &str = "tickTime=1000\nsyncLimit=5\ninitLimit=20\n";
 
 /// How often the fault is repeated, and for how many holders.
@@ -27,35 +27,35 @@ const HOLDERS: usize = 5;
 
 struct Follower {
     servers: [Server; 3],
-    /// The connections to the other two, one of which leads.
-    ways: Vec<Box<dyn Fn(Network) + Send + Sync>>,
+    /// Controls the follower's links to the other two servers, one of which is the leader.
+    links: Vec<Box<dyn Fn(Network) + Send + Sync>>,
     /// A client of another server.
     plain: Client,
 }
 
 impl Follower {
     async fn start() -> Self {
-        let ways = Mutex::new(Vec::new());
+        let links = Mutex::new(Vec::new());
         let servers = Server::start_together(|[a, b, c, u, v, w, x, y, z]| {
             let mut lines = TICKS.to_owned();
-            ways.lock().unwrap().clear();
+            links.lock().unwrap().clear();
             for (id, peer, election) in [(2, &v, &y), (3, &w, &z)] {
-                let (address, way) = link(peer.address());
+                let (address, set_link) = link(peer.address());
                 lines += &format!("server.{id}=127.0.0.1:{}:{}\n", address.port(), election.number());
-                ways.lock().unwrap().push(Box::new(way) as Box<dyn Fn(Network) + Send + Sync>);
+                links.lock().unwrap().push(Box::new(set_link) as Box<dyn Fn(Network) + Send + Sync>);
             }
             let [first, second, third] = zookeeper([a, b, c], [u, v, w], [x, y, z]);
             [first.with_file("zoo.cfg", lines), second.with_file("zoo.cfg", TICKS), third.with_file("zoo.cfg", TICKS)]
         });
         let servers = servers.await.unwrap();
         let plain = plain(servers[1].address()).await;
-        Self { servers, ways: ways.into_inner().unwrap(), plain }
+        Self { servers, links: links.into_inner().unwrap(), plain }
     }
 
     async fn holders(&self, round: usize) -> Vec<(LockClient, LockGuard)> {
         let address = self.servers[0].address();
         let holder = async |number| {
-            // A follower that was cut off or stopped has to find its leader again.
+            // A follower that was partitioned or paused has to rejoin its leader.
             soon(async {
                 loop {
                     let client = LockClient::new(backend([address]));
@@ -69,14 +69,14 @@ impl Follower {
         join_all((0..HOLDERS).map(holder)).await
     }
 
-    /// When the others delete the node of a lock.
-    async fn deletes(&self, guard: &LockGuard, clock: &Clock) -> BootTime {
-        let directory = format!("/lock/{}", guard.name());
+    /// Waits until the other servers delete the holder's znode, and returns the time.
+    async fn deletion_time(&self, guard: &LockGuard, clock: &Clock) -> BootTime {
+        let path = format!("/lock/{}", guard.name());
         soon(async {
             loop {
-                let nodes = self.plain.list_children(&directory).await.unwrap_or_default();
-                if let Some(node) = nodes.first() {
-                    let (stat, end) = self.plain.check_and_watch_stat(&format!("{directory}/{node}")).await.unwrap();
+                let znodes = self.plain.list_children(&path).await.unwrap_or_default();
+                if let Some(znode) = znodes.first() {
+                    let (stat, end) = self.plain.check_and_watch_stat(&format!("{path}/{znode}")).await.unwrap();
                     if stat.is_none() || end.changed().await.event_type == EventType::NodeDeleted {
                         return clock.now();
                     }
@@ -86,53 +86,56 @@ impl Follower {
         .await
     }
 
-    async fn loses_nobody_too_late(&self, trouble: impl Fn(bool)) {
+    async fn assert_leases_expire_first(&self, set_fault: impl Fn(bool)) {
         let clock = Clock::system();
         for round in 0..ROUNDS {
             let holders = self.holders(round).await;
-            // The leader's requests come at any moment.
+            // Varies the time of the fault relative to the leader's pings.
             sleep(TTL.mul_f64(0.5 + round as f64 / 7.0)).await;
-            let watching = join_all(holders.iter().map(async |(_, guard)| self.deletes(guard, &clock).await));
-            let hurting = async {
+            let watching = join_all(holders.iter().map(async |(_, guard)| self.deletion_time(guard, &clock).await));
+            let inject_fault = async {
                 join_all(holders.iter().map(|(_, guard)| guard.extend(TTL))).await;
-                trouble(true);
+                set_fault(true);
                 join_all(holders.iter().map(|(_, guard)| soon(guard.lost()))).await;
             };
-            let (deleted, ()) = tokio::join!(watching, hurting);
+            let (deleted, ()) = tokio::join!(watching, inject_fault);
             for ((_, guard), deleted) in holders.iter().zip(deleted) {
                 let deadline = guard.lease().deadline();
                 assert!(deadline < deleted, "round {round}: {guard:?} ended {:?} late", deadline.since(deleted));
             }
-            trouble(false);
+            set_fault(false);
         }
     }
 }
 
-pub(crate) async fn a_follower_that_is_behind_tells_what_is_true_now() {
+pub(crate) async fn an_acquire_through_a_lagging_follower_sees_the_latest_release() {
     let follower = Follower::start().await;
     let [ahead, behind] = [1, 0].map(|server| backend([follower.servers[server].address()]));
     let (mut first, mut next) = (claim("a"), claim("a"));
     next.may_queue = true;
     acquires(&ahead, &mut first).await;
     is_refused(&behind, &mut next).await;
-    follower.ways.iter().for_each(|way| way(Network::Slow(Duration::from_millis(300))));
+    follower.links.iter().for_each(|set_link| set_link(Network::Slow(Duration::from_millis(300))));
     assert_eq!(ahead.release(&first).await.unwrap(), Release::Released);
     acquires(&behind, &mut next).await;
 }
 
-pub(crate) async fn a_holder_whose_follower_is_cut_off_knows_of_the_loss_in_time() {
+pub(crate) async fn a_lease_expires_in_time_when_its_follower_is_partitioned() {
     let follower = Follower::start().await;
-    let cut = |is_cut| {
-        follower.ways.iter().for_each(|way| way(if is_cut { Network::Silent } else { Network::Healthy }));
+    let partition = |is_partitioned| {
+        follower
+            .links
+            .iter()
+            .for_each(|set_link| set_link(if is_partitioned { Network::Silent } else { Network::Healthy }));
     };
-    follower.loses_nobody_too_late(cut).await;
+    follower.assert_leases_expire_first(partition).await;
 }
 
-pub(crate) async fn a_holder_whose_follower_stops_after_an_answer_knows_of_the_loss_in_time() {
+pub(crate) async fn a_lease_expires_in_time_when_its_follower_pauses_after_a_response() {
     let follower = Follower::start().await;
-    let stop = |stops: bool| {
+    let pause = |is_paused: bool| {
         let server = &follower.servers[0];
-        if stops { server.stop().unwrap() } else { server.continue_().unwrap() }
+        if is_paused { server.stop().unwrap() } else { server.continue_().unwrap() }
     };
-    follower.loses_nobody_too_late(stop).await;
+    follower.assert_leases_expire_first(pause).await;
 }

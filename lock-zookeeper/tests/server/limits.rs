@@ -10,7 +10,7 @@ use lock_zookeeper::ZooKeeperBackend;
 use tokio::time::sleep;
 use zookeeper_client::{Acls, CreateMode};
 
-use crate::support::{Ensemble, at, backend, four_letter_word};
+use crate::support::{Ensemble, backend, four_letter_word, from_url};
 
 const LONG_SESSIONS: &str = "maxSessionTimeout=600000\n";
 
@@ -21,7 +21,7 @@ fn claim(name: &str) -> Claim {
 
 /// Returns a backend whose paths are about 16 kB long, so that few locks reach the limits.
 fn with_long_paths(address: SocketAddr) -> ZooKeeperBackend {
-    let backend = at(&format!("zookeeper://{address}/{}", "r".repeat(16_000)));
+    let backend = from_url(&format!("zookeeper://{address}/{}", "r".repeat(16_000)));
     // The server needs milliseconds of CPU time for each request, so on a busy machine they queue for seconds.
     let mut timeouts = Timeouts::default();
     timeouts.op_timeout = PATIENCE;
@@ -44,7 +44,7 @@ async fn until_metric(ensemble: &Ensemble, metric: &str, value: usize) {
     }
 }
 
-pub(crate) async fn a_server_restarts_after_a_client_with_3_mb_of_paths_has_gone() {
+pub(crate) async fn a_server_restarts_after_a_client_with_3_mb_of_paths_has_closed() {
     let ensemble = Ensemble::start_with(LONG_SESSIONS).await;
     let backend = with_long_paths(ensemble.servers[0].address());
     acquire_many(&backend, 200).await;
@@ -131,9 +131,9 @@ pub(crate) async fn empty_znodes_are_bounded_and_foreign_ones_are_kept() {
         backend.release(&claim).await.unwrap();
     };
     stream::iter(0..1200).for_each_concurrent(32, cycle).await;
-    let left = ensemble.plain.list_children("/lock").await.unwrap();
-    assert!(left.len() < 600, "{} znodes", left.len());
-    assert!(left.iter().any(|node| node == "0"));
+    let remaining = ensemble.plain.list_children("/lock").await.unwrap();
+    assert!(remaining.len() < 600, "{} znodes", remaining.len());
+    assert!(remaining.iter().any(|znode| znode == "0"));
     assert_eq!(backend.release(&held).await.unwrap(), Release::Released);
 }
 

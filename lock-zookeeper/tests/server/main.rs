@@ -1,4 +1,4 @@
-//! The backend on real ensembles: servers that die or hang, other clients beside it, logins and TLS.
+//! The backend on real ensembles: server crashes and pauses, other lock clients, authentication and TLS.
 #![allow(clippy::unwrap_used, reason = "a test that fails")]
 
 mod access;
@@ -40,25 +40,25 @@ fn main() -> ExitCode {
         neighbours::curators_mutex_excludes_and_is_excluded,
         neighbours::the_read_and_write_claims_of_other_clients_count,
         neighbours::a_writer_keeps_waiting_when_curator_downgrades,
-        neighbours::other_data_beside_a_lock_is_in_nobodys_way,
-        neighbours::a_locks_node_may_be_deleted_whenever_it_is_empty,
-        outages::a_short_disconnection_is_no_loss_and_a_long_one_ends_the_lock_in_time,
-        outages::a_lock_taken_after_a_long_disconnection_is_kept,
-        outages::a_lost_answer_leaves_one_node,
-        outages::a_lost_answer_is_not_taken_for_an_older_one_with_a_node_of_the_same_name,
-        outages::the_next_in_the_queue_takes_the_lock_without_a_request,
-        outages::a_waiter_goes_on_whatever_happened_to_its_watch,
-        access::clients_with_the_same_login_share_locks,
+        neighbours::unrelated_znodes_do_not_affect_a_lock,
+        neighbours::a_locks_znode_may_be_deleted_whenever_it_is_empty,
+        outages::a_lease_survives_a_short_disconnection_and_expires_in_time_in_a_long_one,
+        outages::a_lock_acquired_after_a_long_disconnection_is_kept,
+        outages::a_lost_response_leaves_one_znode,
+        outages::after_a_lost_response_a_new_znode_is_not_mistaken_for_an_old_one_of_its_name,
+        outages::the_next_waiter_acquires_the_lock_without_a_request,
+        outages::a_waiter_acquires_the_lock_after_its_watch_was_disrupted,
+        access::clients_with_the_same_credentials_share_locks,
         access::sasl_digest_md5_authenticates_on_every_connection,
         access::a_holder_survives_a_rotation_of_its_sasl_password,
         access::with_tls_a_revoked_server_certificate_is_rejected,
         access::with_tls_an_authenticated_session_survives_reconnects,
-        access::with_tls_both_sides_know_each_other,
-        preflight::a_look_at_the_ensemble_finds_what_is_wrong_with_it,
-        preflight::a_ttl_that_is_too_long_for_the_servers_is_shortened_and_the_holder_told,
+        access::with_tls_client_and_server_verify_each_other,
+        preflight::preflight_reports_a_low_limit_a_foreign_server_and_a_failed_server,
+        preflight::a_ttl_above_the_servers_limit_is_shortened_and_the_guard_reports_it,
     ];
     let slow = Extra::SLOW.tests(tests![
-        limits::a_server_restarts_after_a_client_with_3_mb_of_paths_has_gone,
+        limits::a_server_restarts_after_a_client_with_3_mb_of_paths_has_closed,
         limits::locks_and_watches_with_2_mb_of_paths_survive_a_reconnect,
         limits::a_client_is_refused_past_8_mib_of_paths_until_it_releases,
     ]);
@@ -68,12 +68,12 @@ fn main() -> ExitCode {
         neighbours::curators_read_write_lock_excludes_but_is_not_excluded,
     ]);
     let topologies = Extra::TOPOLOGIES.tests(tests![
-        outages::the_death_of_any_one_server_costs_a_holder_nothing,
-        outages::a_standstill_of_any_one_server_costs_a_holder_nothing,
-        outages::a_server_that_dies_does_not_hold_up_new_clients,
-        followers::a_follower_that_is_behind_tells_what_is_true_now,
-        followers::a_holder_whose_follower_is_cut_off_knows_of_the_loss_in_time,
-        followers::a_holder_whose_follower_stops_after_an_answer_knows_of_the_loss_in_time,
+        outages::a_holder_survives_the_crash_of_any_one_server,
+        outages::a_holder_survives_a_pause_of_any_one_server,
+        outages::a_server_that_crashes_does_not_delay_new_clients,
+        followers::an_acquire_through_a_lagging_follower_sees_the_latest_release,
+        followers::a_lease_expires_in_time_when_its_follower_is_partitioned,
+        followers::a_lease_expires_in_time_when_its_follower_pauses_after_a_response,
     ]);
     run_tests(ZOOKEEPER, tests.into_iter().chain(slow).chain(interop).chain(topologies))
 }

@@ -1,4 +1,4 @@
-//! Others on the same ensemble: clients with other kinds of locks, and other people's data.
+//! Sharing an ensemble with kazoo, Curator, and unrelated data.
 use std::process::Stdio;
 use std::time::Duration;
 
@@ -51,7 +51,7 @@ const JARS: &str =
 /// A process that holds the lock "a" or waits for it.
 struct Neighbour {
     process: Child,
-    said: Lines<BufReader<ChildStdout>>,
+    output: Lines<BufReader<ChildStdout>>,
 }
 
 impl Neighbour {
@@ -70,12 +70,12 @@ impl Neighbour {
     fn start(command: &mut Command, ensemble: &Ensemble, kind: &str) -> Self {
         command.args([&ensemble.servers[0].address().to_string(), "/lock/a", kind]);
         let mut process = command.stdin(Stdio::piped()).stdout(Stdio::piped()).kill_on_drop(true).spawn().unwrap();
-        let said = BufReader::new(process.stdout.take().unwrap()).lines();
-        Self { process, said }
+        let output = BufReader::new(process.stdout.take().unwrap()).lines();
+        Self { process, output }
     }
 
-    async fn has_it(&mut self) {
-        assert_eq!(soon(self.said.next_line()).await.unwrap().as_deref(), Some("mine"));
+    async fn wait_until_holding(&mut self) {
+        assert_eq!(soon(self.output.next_line()).await.unwrap().as_deref(), Some("mine"));
     }
 
     async fn release(mut self) {
@@ -88,32 +88,32 @@ pub(crate) async fn kazoo_excludes_and_is_excluded_in_one_order() {
     let ensemble = Ensemble::start().await;
     let (backend, client) = (ensemble.backend(), ensemble.client());
     let mut first = Neighbour::kazoo(&ensemble, "Lock");
-    first.has_it().await;
+    first.wait_until_holding().await;
     is_refused(&backend, &mut claim("a")).await;
     let second = tokio::spawn({
         let lock = client.lock("a");
         async move { lock.acquire().await }
     });
-    soon(async { while ensemble.nodes("a").await.len() < 2 {} }).await;
+    soon(async { while ensemble.znodes("a").await.len() < 2 {} }).await;
     let mut third = Neighbour::kazoo(&ensemble, "Lock");
-    soon(async { while ensemble.nodes("a").await.len() < 3 {} }).await;
+    soon(async { while ensemble.znodes("a").await.len() < 3 {} }).await;
     let holder = client.lock("a").inspect().await.unwrap().unwrap();
     assert!(holder.token.is_some() && holder.host.is_none(), "{holder:?}");
     first.release().await;
     let guard = soon(second).await.unwrap().unwrap();
     assert!(guard.token() > holder.token.unwrap());
-    // Each extension writes to the node that it watches.
+    // Each extension writes to the znode that kazoo watches.
     guard.extend(guard.ttl()).await.unwrap();
-    assert!(timeout(Duration::from_millis(500), third.said.next_line()).await.is_err());
+    assert!(timeout(Duration::from_millis(500), third.output.next_line()).await.is_err());
     guard.release().await.unwrap();
-    third.has_it().await;
+    third.wait_until_holding().await;
     assert_eq!(client.lock("a").force_release(None).await.unwrap(), Release::Released);
     soon(client.lock("a").acquire()).await.unwrap().release().await.unwrap();
 }
 
 /// Asserts that a writer acquires the lock only after `holder` has released it, and returns the writer's guard.
 async fn wait_behind(ensemble: &Ensemble, mut holder: Neighbour, mode: Mode) -> LockGuard {
-    holder.has_it().await;
+    holder.wait_until_holding().await;
     let lock = ensemble.client().lock("a");
     assert_eq!(lock.inspect().await.unwrap().map(|holder| holder.mode), Some(mode));
     assert!(lock.try_acquire().await.unwrap().is_none());
@@ -127,10 +127,10 @@ pub(crate) async fn a_writer_waits_for_kazoos_reader() {
     let ensemble = Ensemble::start().await;
     let guard = wait_behind(&ensemble, Neighbour::kazoo(&ensemble, "ReadLock"), Mode::Shared).await;
     let mut reader = Neighbour::kazoo(&ensemble, "ReadLock");
-    soon(async { while ensemble.nodes("a").await.len() < 2 {} }).await;
-    assert!(timeout(Duration::from_millis(500), reader.said.next_line()).await.is_err());
+    soon(async { while ensemble.znodes("a").await.len() < 2 {} }).await;
+    assert!(timeout(Duration::from_millis(500), reader.output.next_line()).await.is_err());
     guard.release().await.unwrap();
-    reader.has_it().await;
+    reader.wait_until_holding().await;
 }
 
 pub(crate) async fn curators_read_write_lock_excludes_but_is_not_excluded() {
@@ -139,7 +139,7 @@ pub(crate) async fn curators_read_write_lock_excludes_but_is_not_excluded() {
         let guard = wait_behind(&ensemble, Neighbour::curator(&ensemble, kind), mode).await;
         // The manual warns of this.
         let mut intruder = Neighbour::curator(&ensemble, kind);
-        intruder.has_it().await;
+        intruder.wait_until_holding().await;
         intruder.release().await;
         guard.finish().await.unwrap();
     }
@@ -175,7 +175,7 @@ pub(crate) async fn a_writer_keeps_waiting_when_curator_downgrades() {
     ensemble.plain.create(&write, b"", &options).await.unwrap();
     let lock = ensemble.client().lock("a");
     let mut writer = tokio::spawn(async move { lock.acquire().await });
-    soon(async { while ensemble.nodes("a").await.len() < 2 {} }).await;
+    soon(async { while ensemble.znodes("a").await.len() < 2 {} }).await;
     sleep(Duration::from_millis(500)).await;
     ensemble.plain.create(&read, b"", &options).await.unwrap();
     ensemble.plain.delete(&write, None).await.unwrap();
@@ -192,7 +192,7 @@ pub(crate) async fn curators_mutex_excludes_and_is_excluded() {
     let prefix = || LockPrefix::new_curator("/lock/a", "lock-").unwrap();
     let waiting = ensemble.plain.lock(prefix(), b"", Acls::anyone_all());
     let release = async {
-        soon(async { while ensemble.nodes("a").await.len() < 2 {} }).await;
+        soon(async { while ensemble.znodes("a").await.len() < 2 {} }).await;
         sleep(Duration::from_millis(200)).await;
         backend.release(&ours).await.unwrap()
     };
@@ -205,23 +205,23 @@ pub(crate) async fn curators_mutex_excludes_and_is_excluded() {
 }
 
 /// Field case A27.
-pub(crate) async fn other_data_beside_a_lock_is_in_nobodys_way() {
+pub(crate) async fn unrelated_znodes_do_not_affect_a_lock() {
     let ensemble = Ensemble::start().await;
     let (backend, mut ours) = (ensemble.backend(), claim("a"));
     let persistent = CreateMode::Persistent.with_acls(Acls::anyone_all());
-    for node in ["/lock", "/lock/a", "/lock/a/config", "/lock/a/config-lock-", "/lock/%data", "/lock/%data/x"] {
-        ensemble.plain.create(node, b"data", &persistent).await.unwrap();
+    for znode in ["/lock", "/lock/a", "/lock/a/config", "/lock/a/config-lock-", "/lock/%data", "/lock/%data/x"] {
+        ensemble.plain.create(znode, b"data", &persistent).await.unwrap();
     }
     acquires(&backend, &mut ours).await;
     let found = backend.list("", None).await.unwrap().items;
     assert_eq!(found.iter().map(|holder| holder.name.as_str()).collect::<Vec<_>>(), ["a"]);
     backend.release(&ours).await.unwrap();
     assert_eq!(backend.inspect(&ours.name).await.unwrap(), None);
-    assert_eq!(ensemble.nodes("a").await.len(), 2);
+    assert_eq!(ensemble.znodes("a").await.len(), 2);
 }
 
-/// Field case A34: the server removes a lock's node when it is empty, here as fast as it can.
-pub(crate) async fn a_locks_node_may_be_deleted_whenever_it_is_empty() {
+/// Field case A34: the server removes a lock's znode when it is empty. This test does so as fast as it can.
+pub(crate) async fn a_locks_znode_may_be_deleted_whenever_it_is_empty() {
     let ensemble = Ensemble::start().await;
     let (first, second) = (ensemble.client(), ensemble.client());
     let deleting = async {
@@ -230,7 +230,7 @@ pub(crate) async fn a_locks_node_may_be_deleted_whenever_it_is_empty() {
             let _ = ensemble.plain.delete("/lock", None).await;
         }
     };
-    let using = async |client: &LockClient| {
+    let lock_repeatedly = async |client: &LockClient| {
         let mut last = None;
         for _ in 0..200 {
             let guard = client.lock("a").acquire().await.unwrap();
@@ -241,6 +241,6 @@ pub(crate) async fn a_locks_node_may_be_deleted_whenever_it_is_empty() {
     };
     tokio::select! {
         () = deleting => {}
-        _ = soon(async { tokio::join!(using(&first), using(&second)) }) => {}
+        _ = soon(async { tokio::join!(lock_repeatedly(&first), lock_repeatedly(&second)) }) => {}
     }
 }

@@ -41,8 +41,8 @@ pub(crate) async fn there_is_one_holder_when_the_sequence_number_repeats() {
     }
     // Overlapping creates can get negative numbers.
     join_all(claims[8..].iter_mut().map(|claim| is_refused(&backend, claim))).await;
-    let nodes = ensemble.nodes("a").await;
-    assert!(nodes.iter().filter(|node| node.ends_with("lock-2147483647")).count() >= 7, "{nodes:?}");
+    let znodes = ensemble.znodes("a").await;
+    assert!(znodes.iter().filter(|znode| znode.ends_with("lock-2147483647")).count() >= 7, "{znodes:?}");
 
     for next in 1..claims.len() {
         let (released, ()) =

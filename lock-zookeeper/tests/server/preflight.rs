@@ -6,26 +6,26 @@ use lock_lab::{Server, USUAL_TTL, refusal, soon};
 
 use crate::support::{Ensemble, backend};
 
-pub(crate) async fn a_look_at_the_ensemble_finds_what_is_wrong_with_it() {
+pub(crate) async fn preflight_reports_a_low_limit_a_foreign_server_and_a_failed_server() {
     let (ensemble, other) = tokio::join!(Ensemble::start_three(), Ensemble::start_with("maxSessionTimeout=60000\n"));
     let found = other.backend().preflight(USUAL_TTL).await;
     assert!(found.iter().all(|finding| finding.level == Level::Good), "{found:?}");
     assert_eq!(other.plain.list_children("/lock").await.unwrap(), [""; 0]);
-    // By default the servers allow less than a lock asks for.
-    for (asked, level) in [(USUAL_TTL, Level::Warning), (Duration::from_secs(24), Level::Good)] {
-        let found = ensemble.backend().preflight(asked).await;
+    // The servers' default limit is below the default TTL.
+    for (requested, level) in [(USUAL_TTL, Level::Warning), (Duration::from_secs(24), Level::Good)] {
+        let found = ensemble.backend().preflight(requested).await;
         let ttl = found.iter().find(|finding| finding.check == "ttl").unwrap();
         assert!(ttl.level == level && ttl.found.contains("24s"), "{found:?}");
         assert_eq!(ttl.remedy.contains("maxSessionTimeout=50000"), level == Level::Warning, "{found:?}");
     }
 
-    let strangers = [&ensemble.servers[0], &other.servers[0]].map(Server::address);
-    let error = refusal(backend(strangers).preflight(USUAL_TTL).await).unwrap();
+    let mixed = [&ensemble.servers[0], &other.servers[0]].map(Server::address);
+    let error = refusal(backend(mixed).preflight(USUAL_TTL).await).unwrap();
     assert!(error.to_string().contains("different ensembles"), "{error}");
 
-    // One dead server of three is no reason to refuse. If it was the leader, the others elect a new one first, which
+    // The checks pass with one failed server of three. If it was the leader, the others first elect a new one, which
     // takes a while on a busy machine.
-    let look = async || loop {
+    let preflight = async || loop {
         let found = ensemble.backend().preflight(USUAL_TTL).await;
         match found.iter().find_map(|finding| finding.error.as_ref()) {
             Some(error) => assert_eq!(error.kind(), ErrorKind::Unavailable, "{error}"),
@@ -33,9 +33,9 @@ pub(crate) async fn a_look_at_the_ensemble_finds_what_is_wrong_with_it() {
         }
     };
     ensemble.servers[1].stop().unwrap();
-    soon(look()).await;
+    soon(preflight()).await;
     ensemble.servers[1].kill().unwrap();
-    let found = soon(look()).await;
+    let found = soon(preflight()).await;
     let missing = found.iter().find(|finding| finding.check == "connection").unwrap();
     let address = ensemble.servers[1].address().to_string();
     assert!(missing.level == Level::Warning && missing.found.contains(&address), "{found:?}");
@@ -43,14 +43,14 @@ pub(crate) async fn a_look_at_the_ensemble_finds_what_is_wrong_with_it() {
     assert_eq!(refusal(other.backend().preflight(USUAL_TTL).await).unwrap().kind(), ErrorKind::Unavailable);
 }
 
-/// Field case A11. By default the servers end a session after 40 s at most.
-pub(crate) async fn a_ttl_that_is_too_long_for_the_servers_is_shortened_and_the_holder_told() {
+/// Field case A11. By default the servers limit the session timeout to 40 s.
+pub(crate) async fn a_ttl_above_the_servers_limit_is_shortened_and_the_guard_reports_it() {
     let ensemble = Ensemble::start().await;
     let client = ensemble.client();
-    for (asked, granted) in [(20, 20), (30, 24), (600, 24)] {
-        let guard = client.lock("a").ttl(Duration::from_secs(asked)).acquire().await.unwrap();
+    for (requested, granted) in [(20, 20), (30, 24), (600, 24)] {
+        let guard = client.lock("a").ttl(Duration::from_secs(requested)).acquire().await.unwrap();
         assert_eq!(guard.ttl(), Duration::from_secs(granted));
-        guard.extend(Duration::from_secs(asked)).await.unwrap();
+        guard.extend(Duration::from_secs(requested)).await.unwrap();
         guard.release().await.unwrap();
     }
 }

@@ -74,7 +74,7 @@ pub(crate) async fn a_throttled_listing_is_retried_or_reports_a_possible_effect(
         remaining.store(2, Ordering::SeqCst);
         acquires(&backend, &mut claim).await;
         assert_eq!(remaining.load(Ordering::SeqCst), 0);
-        assert_eq!(ensemble.nodes(claim.name.as_str()).await.len(), 1);
+        assert_eq!(ensemble.znodes(claim.name.as_str()).await.len(), 1);
     }
 }
 

@@ -1,4 +1,4 @@
-//! An ensemble, and a plain client of it for the other side of every test.
+//! Starts an ensemble, with a plain ZooKeeper client that lets tests read and change its znodes.
 use std::net::SocketAddr;
 use std::time::Duration;
 
@@ -48,13 +48,13 @@ impl Ensemble {
         LockClient::new(self.backend())
     }
 
-    /// What is in the queue of a lock.
-    pub(crate) async fn nodes(&self, name: &str) -> Vec<String> {
-        let directory = format!("/lock/{name}");
-        self.plain.sync(&directory).await.unwrap();
-        match self.plain.list_children(&directory).await {
+    /// Returns the children of a lock's znode.
+    pub(crate) async fn znodes(&self, name: &str) -> Vec<String> {
+        let path = format!("/lock/{name}");
+        self.plain.sync(&path).await.unwrap();
+        match self.plain.list_children(&path).await {
             Err(Error::NoNode) => Vec::new(),
-            nodes => nodes.unwrap(),
+            znodes => znodes.unwrap(),
         }
     }
 }
@@ -69,7 +69,7 @@ pub(crate) fn backend(addresses: impl IntoIterator<Item = SocketAddr>) -> ZooKee
     ZooKeeperBackend::new(ZooKeeperConfig::new(addresses))
 }
 
-pub(crate) fn at(url: &str) -> ZooKeeperBackend {
+pub(crate) fn from_url(url: &str) -> ZooKeeperBackend {
     ZooKeeperBackend::new(ZooKeeperConfig::from_url(&url.parse::<LockUrl>().unwrap()).unwrap())
 }
 

@@ -112,7 +112,7 @@ pub(crate) async fn a_session_without_leases_accepts_a_lower_limit_immediately()
     is_refused(&backend, &mut waiting).await;
     let restarted = restart_with(&ensemble, &relay, LOW_LIMIT).await;
     is_refused(&backend, &mut waiting).await;
-    assert_eq!(restarted.nodes("a").await.len(), 2);
+    assert_eq!(restarted.znodes("a").await.len(), 2);
 }
 
 /// The address leads to another server between the client's check and its reconnect, as a load balancer's can.
@@ -130,7 +130,7 @@ pub(crate) async fn an_unexpected_renegotiation_ends_the_lease() {
     // The session ends before this watch can be armed.
     tokio::join!(soon(backend.watch(&held, Watching::Grant)), async { relay.heal() });
     assert_eq!(backend.extend(&held).await.unwrap(), Extension::Lost);
-    assert_eq!(ensemble.nodes("a").await.len(), 1, "the znode was deleted before its holder knew");
+    assert_eq!(ensemble.znodes("a").await.len(), 1, "the znode was deleted before its holder was notified");
 }
 
 pub(crate) async fn reads_are_retried_until_the_callers_timeout() {
