@@ -1,11 +1,12 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use async_trait::async_trait;
 use tokio::runtime::Handle;
 use tokio::sync::Notify;
 
+use crate::internal::lock;
 use crate::{
     Attempt, Backend, Capabilities, Claim, Clock, Error, ErrorKind, Extension, FencingToken, Finding, Holder,
     LockClient, LockName, MemoryBackend, Page, Permit, Release, Result, Semaphore, Timeouts, Watching,
@@ -198,12 +199,12 @@ impl TestLocks {
 
     /// Makes all calls of `op` hang until [`heal`](Self::heal) is called.
     pub fn hang(&self, op: Op) {
-        self.faults.state().hanging.insert(op);
+        lock(&self.faults.state).hanging.insert(op);
     }
 
     /// Clears all pending faults and resumes hanging calls.
     pub fn heal(&self) {
-        let mut state = self.faults.state();
+        let mut state = lock(&self.faults.state);
         (state.planned, state.hanging) = Default::default();
         drop(state);
         self.faults.healed.notify_waiters();
@@ -211,7 +212,7 @@ impl TestLocks {
 
     /// Returns the number of calls of `op` so far.
     pub fn calls(&self, op: Op) -> u64 {
-        self.faults.state().calls.get(&op).copied().unwrap_or_default()
+        lock(&self.faults.state).calls.get(&op).copied().unwrap_or_default()
     }
 
     fn elsewhere(&self) -> LockClient {
@@ -220,13 +221,13 @@ impl TestLocks {
     }
 
     fn plan(&self, op: Op, fault: Fault) {
-        self.faults.state().planned.entry(op).or_default().push_back(fault);
+        lock(&self.faults.state).planned.entry(op).or_default().push_back(fault);
     }
 
     /// Counts a call, and lets happen to it what was ordered.
     async fn through<T>(&self, op: Op, call: impl Future<Output = Result<T>>) -> Result<T> {
         let fault = {
-            let mut state = self.faults.state();
+            let mut state = lock(&self.faults.state);
             *state.calls.entry(op).or_default() += 1;
             state.planned.get_mut(&op).and_then(VecDeque::pop_front)
         };
@@ -250,7 +251,7 @@ impl TestLocks {
         loop {
             let mut healed = std::pin::pin!(self.faults.healed.notified());
             healed.as_mut().enable();
-            if !self.faults.state().hanging.contains(&op) {
+            if !lock(&self.faults.state).hanging.contains(&op) {
                 return;
             }
             healed.await;
@@ -258,11 +259,7 @@ impl TestLocks {
     }
 }
 
-impl Faults {
-    fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-}
+impl Faults {}
 
 impl Default for TestLocks {
     fn default() -> Self {

@@ -36,7 +36,6 @@ mod inspect;
 mod keys;
 mod lease;
 mod list;
-mod mutex;
 mod preflight;
 mod protocol;
 mod queue;

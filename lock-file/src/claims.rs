@@ -1,9 +1,9 @@
 use std::collections::hash_map::Entry;
 use std::collections::{HashMap, VecDeque};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
-use lock_core::internal::{PerProcess, pop_front_if};
+use lock_core::internal::{PerProcess, lock, pop_front_if};
 use lock_core::{BootTime, Clock, OwnerId};
 use tokio::sync::OwnedMutexGuard;
 
@@ -26,7 +26,7 @@ struct Claims {
 static CLAIMS: PerProcess<Mutex<Claims>> = PerProcess::new(|_| Mutex::default());
 
 fn claims() -> MutexGuard<'static, Claims> {
-    CLAIMS.get().lock().unwrap_or_else(PoisonError::into_inner)
+    lock(CLAIMS.get())
 }
 
 /// The turn of one call among those of its claim. When it is dropped, the next call gets its turn.

@@ -1,8 +1,8 @@
 //! Authentication that survives a rotation of the credentials.
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::Mutex;
 use std::time::Duration;
 
-use lock_core::internal::scrub;
+use lock_core::internal::{lock, scrub};
 use lock_core::{Error, ErrorKind, Password, Result, Secret, read_files};
 use tokio::time::Instant;
 
@@ -65,7 +65,7 @@ impl Authenticator {
         for login in current.into_iter().chain(previous) {
             match connect(Some(login.clone())).await {
                 Ok(connection) => {
-                    *self.state() = State { accepted: Some(login), failing_since: None };
+                    *lock(&self.state) = State { accepted: Some(login), failing_since: None };
                     return Ok(connection);
                 }
                 Err(error) if error.kind() != ErrorKind::Denied || is_tls_failure(&error) => return Err(error),
@@ -73,7 +73,7 @@ impl Authenticator {
             }
         }
         let error = failure.expect("the source or the server has failed");
-        let mut state = self.state();
+        let mut state = lock(&self.state);
         let may_rotate = state.accepted.is_some() && !matches!(password, Password::Given(_));
         if may_rotate && state.failing_since.get_or_insert_with(Instant::now).elapsed() < ROTATION_GRACE {
             return Err(Error::new(ErrorKind::Unavailable, format!("{error}; a rotation may be in progress")));
@@ -83,7 +83,7 @@ impl Authenticator {
 
     /// Returns the credentials that the server has last accepted.
     pub fn accepted(&self) -> Option<Login> {
-        self.state().accepted.clone()
+        lock(&self.state).accepted.clone()
     }
 
     /// Prepares the error of an attempt to connect with `login`: masks the password, and adds the hint. Without a
@@ -109,10 +109,6 @@ impl Authenticator {
         let source = password.clone();
         let (password, hint) = read_files(move || source.read_with_hint()).await?;
         Ok(Login { user, password, hint })
-    }
-
-    fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

@@ -1,9 +1,10 @@
 //! Finds an address of a host that works.
 use std::net::SocketAddr;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::Mutex;
 use std::time::Duration;
 
 use futures_util::FutureExt;
+use lock_core::internal::lock;
 use lock_core::{Address, Error, ErrorKind, Result};
 use tokio::time::{Instant, sleep_until, timeout};
 
@@ -121,10 +122,6 @@ impl RemoteHost {
         let rank = |error: &Error| (error.kind() == ErrorKind::Unavailable, is_connection_refused(error));
         Err(lock(errors).drain(..).min_by_key(rank).expect("an attempt has failed or timed out"))
     }
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 #[cfg(test)]

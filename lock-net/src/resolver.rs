@@ -1,10 +1,11 @@
 //! DNS lookups through the system's resolver.
 use std::net::{IpAddr, SocketAddr};
-use std::sync::{Mutex, PoisonError};
+use std::sync::Mutex;
 use std::time::Duration;
 
 use futures_util::FutureExt;
 use futures_util::future::{BoxFuture, Shared, select_all};
+use lock_core::internal::lock;
 use lock_core::{Address, Error, ErrorKind, Result};
 use tokio::net::lookup_host;
 use tokio::time::{Instant, sleep};
@@ -39,7 +40,7 @@ impl Resolver {
     }
 
     fn lookup(&self, address: &Address) -> Lookup {
-        let mut current = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut current = lock(&self.0);
         let is_fresh = |resolved: &Resolved| resolved.addresses.is_ok() && Instant::now() < resolved.expires_at;
         if let Some(lookup) = current.as_ref().filter(|lookup| lookup.peek().is_none_or(is_fresh)) {
             return lookup.clone();

@@ -1,6 +1,7 @@
 //! Hands requests to a [`Worker`], and returns their results.
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Mutex, Weak};
 
+use lock_core::internal::lock;
 use lock_core::{Error, ErrorKind, Result};
 use tokio::sync::oneshot;
 use tokio::time::sleep;
@@ -109,8 +110,4 @@ async fn submit<T>(queue: Arc<Queue>, job: impl FnOnce(Reply<T>) -> Job) -> Resu
     let _ = queue.send(job(reply));
     let stopped = |_| Error::new(ErrorKind::Unavailable, "the runtime of the connection was shut down");
     response.await.map_err(stopped)?.map_err(with_permission_hint)
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -1,7 +1,8 @@
 //! Keeps the retries of a slow connect from multiplying its login.
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::Mutex;
 use std::time::Duration;
 
+use lock_core::internal::lock;
 use lock_net::StreamStatus;
 use tokio::time::Instant;
 
@@ -20,18 +21,14 @@ impl<T: PartialEq> Handshakes<T> {
     }
 
     pub(crate) fn add(&self, target: T, stream: StreamStatus) {
-        self.streams().push((target, stream, Instant::now()));
+        lock(&self.0).push((target, stream, Instant::now()));
     }
 
     /// Returns whether another stream may be opened to `target`.
     pub(crate) fn allows(&self, target: &T) -> bool {
-        let streams = self.streams();
+        let streams = lock(&self.0);
         let logins = streams.iter().filter(|(other, stream, _)| other == target && stream.has_received());
         let mut from_pending = logins.skip_while(|(_, stream, _)| stream.is_closed());
         from_pending.next().is_none_or(|(_, _, opened_at)| opened_at.elapsed() >= SLOW && from_pending.count() == 0)
-    }
-
-    fn streams(&self) -> MutexGuard<'_, Vec<(T, StreamStatus, Instant)>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

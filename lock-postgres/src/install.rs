@@ -1,7 +1,8 @@
 //! Creates the schema, or its missing parts, for the first operation that writes.
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Mutex, MutexGuard};
 use std::time::Duration;
 
+use lock_core::internal::lock;
 use lock_core::{Error, ErrorKind, Result};
 use tokio::time::Instant;
 use tokio_postgres::Row;
@@ -37,7 +38,7 @@ impl Installer {
     }
 
     pub(crate) fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.state)
     }
 
     /// Calls the newest procedure with the parameters of `call`. Returns `None` if the schema does not exist and the

@@ -1,8 +1,9 @@
 //! Receives notifications on a second connection, for as long as there are watches.
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use lock_core::internal::lock;
 use lock_core::{Error, ErrorKind, OwnerId, Result};
 use tokio::sync::{mpsc, watch};
 use tokio::task::AbortHandle;
@@ -63,7 +64,7 @@ impl Listener {
     }
 
     pub(crate) fn subscribe(self: &Arc<Self>, topic: String) -> Subscription<'_> {
-        let mut state = self.state();
+        let mut state = lock(&self.state);
         if self.dialer.config.listens && state.task.as_ref().is_none_or(AbortHandle::is_finished) {
             self.is_listening.send_replace(false);
             state.task = Some(tokio::spawn(Arc::clone(self).run()).abort_handle());
@@ -74,7 +75,7 @@ impl Listener {
 
     /// Closes the connection. A later subscription opens another one.
     pub(crate) fn close(&self) {
-        if let Some(task) = self.state().task.take() {
+        if let Some(task) = lock(&self.state).task.take() {
             task.abort();
         }
         self.set_listening(false);
@@ -115,7 +116,7 @@ impl Listener {
                 self.set_listening(false);
                 sleep(backoff).await;
             }
-            let mut state = self.state();
+            let mut state = lock(&self.state);
             if state.topics.is_empty() {
                 state.task = None;
                 return;
@@ -143,12 +144,12 @@ impl Listener {
             let next_ping = Instant::now() + PING_INTERVAL;
             while let Ok(notification) = timeout_at(next_ping, receiver.notifications.recv()).await {
                 let Some(notification) = notification else { return };
-                if let Some(topic) = self.state().topics.get(notification.payload()) {
+                if let Some(topic) = lock(&self.state).topics.get(notification.payload()) {
                     topic.send_replace(());
                 }
             }
             let has_moved = self.dispatcher.server().is_some_and(|server| Some(server) != first_server);
-            let is_obsolete = has_moved || self.state().topics.is_empty();
+            let is_obsolete = has_moved || lock(&self.state).topics.is_empty();
             if is_obsolete || self.run_script(&mut receiver, "SELECT".to_owned()).await.is_err() {
                 return;
             }
@@ -163,10 +164,6 @@ impl Listener {
 
     fn set_listening(&self, is_listening: bool) {
         self.is_listening.send_if_modified(|current| std::mem::replace(current, is_listening) != is_listening);
-    }
-
-    fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -201,7 +198,7 @@ impl Subscription<'_> {
 
 impl Drop for Subscription<'_> {
     fn drop(&mut self) {
-        let mut state = self.listener.state();
+        let mut state = lock(&self.listener.state);
         // The receiver has to be dropped under the lock, or two concurrent drops could both keep the topic.
         self.notified = watch::channel(()).1;
         if state.topics.get(&self.topic).is_some_and(watch::Sender::is_closed) {

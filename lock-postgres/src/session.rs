@@ -1,7 +1,8 @@
 //! Executes statements on one connection, and replaces it when it fails or stalls.
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 
+use lock_core::internal::lock;
 use lock_core::{Error, ErrorKind, Result};
 use lock_net::{StreamStatus, first_success};
 use tokio::time::timeout;
@@ -37,13 +38,13 @@ impl SessionStatus {
 
     /// Returns the server, if the connection is open.
     pub(crate) fn server(&self) -> Option<Arc<str>> {
-        let connection = self.connection.lock().unwrap_or_else(PoisonError::into_inner);
+        let connection = lock(&self.connection);
         connection.as_ref().filter(|(_, stream)| !stream.is_closed()).map(|(server, _)| Arc::clone(server))
     }
 
     fn set(&self, connection: Option<&Connection>) {
         let peer = connection.map(|it| (Arc::clone(&it.server), it.status.clone()));
-        *self.connection.lock().unwrap_or_else(PoisonError::into_inner) = peer;
+        *lock(&self.connection) = peer;
     }
 }
 

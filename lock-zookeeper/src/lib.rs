@@ -32,7 +32,6 @@ mod config;
 mod connection;
 mod error;
 mod inspect;
-mod mutex;
 mod preflight;
 mod protocol;
 mod session;

@@ -1,13 +1,13 @@
 use std::collections::{BTreeMap, HashSet, VecDeque};
 use std::fmt;
 use std::ops::Bound;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use async_trait::async_trait;
 use tokio::sync::Notify;
 
-use crate::internal::{names_after, pop_front_if};
+use crate::internal::{lock, names_after, pop_front_if};
 use crate::{
     About, Attempt, Backend, BootTime, Capabilities, Claim, Clock, Contention, Error, ErrorKind, ExpiryClock,
     Extension, Fencing, FencingToken, Grant, Holder, LockName, Mode, Notice, Order, OwnerId, Page, Place, Release,
@@ -78,7 +78,7 @@ impl MemoryBackend {
 
     /// The locks as they are now, without those that have expired.
     fn locks(&self) -> (MutexGuard<'_, Locks>, BootTime) {
-        let mut locks = self.locks.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut locks = lock(&self.locks);
         let now = self.clock.now();
         while let Some((_, owner)) = pop_front_if(&mut locks.dead_until, |(until, _)| *until <= now) {
             locks.dead.remove(&owner);

@@ -1,6 +1,6 @@
 use std::fmt;
 use std::future::Future;
-use std::sync::{Arc, Mutex, PoisonError, mpsc};
+use std::sync::{Arc, Mutex, mpsc};
 use std::time::Duration;
 
 use tokio::runtime::{Builder, Handle};
@@ -9,6 +9,7 @@ use tokio::sync::oneshot;
 use super::context::ClientContext;
 use super::observable::Observable;
 use super::{busy_poll, exit};
+use crate::internal::lock;
 use crate::{Error, ErrorKind, Result};
 
 /// Where the keepers of a client and the connections of its backend run.
@@ -49,7 +50,7 @@ impl Background {
 
     /// Runs a task on the client's runtime.
     pub(crate) fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) -> Result<()> {
-        let mut runtime = self.runtime.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut runtime = lock(&self.runtime);
         let handle = match &*runtime {
             Runtime::Running(handle) => handle.clone(),
             Runtime::External(handle) => {
@@ -159,7 +160,7 @@ impl Background {
             let _ = tokio::time::timeout(deadline, stopped.wait_until_set()).await;
             let _ = reply.send(());
         };
-        let runtime = self.runtime.lock().unwrap_or_else(PoisonError::into_inner);
+        let runtime = lock(&self.runtime);
         match &*runtime {
             Runtime::NotStarted | Runtime::External(_) => None,
             Runtime::Running(handle) => {

@@ -2,7 +2,7 @@
 //!
 //! Waking a thread takes about as long as a request to a local server, and a cycle wakes this one four times. So once
 //! the thread has been woken many times in a row right after it went to sleep, it polls for a moment instead.
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::thread::available_parallelism;
 use std::time::Duration;
 
@@ -10,6 +10,7 @@ use tokio::runtime::Builder;
 use tokio::sync::Notify;
 use tokio::task::yield_now;
 
+use crate::internal::lock;
 use crate::{BootTime, Clock};
 
 /// The longest sleep that counts as short.
@@ -38,9 +39,9 @@ pub(super) fn install(runtime: &mut Builder) -> impl Future<Output = ()> + Send 
     let poll = Arc::new(BusyPoll { clock: Clock::system(), sleeps: Mutex::default(), is_worthwhile: Notify::new() });
     let before = Arc::clone(&poll);
     let after = Arc::clone(&poll);
-    runtime.on_thread_park(move || before.sleeps().started = Some(before.clock.now()));
+    runtime.on_thread_park(move || lock(&before.sleeps).started = Some(before.clock.now()));
     runtime.on_thread_unpark(move || {
-        if after.sleeps().end(after.clock.now()) {
+        if lock(&after.sleeps).end(after.clock.now()) {
             after.is_worthwhile.notify_one();
         }
     });
@@ -48,10 +49,6 @@ pub(super) fn install(runtime: &mut Builder) -> impl Future<Output = ()> + Send 
 }
 
 impl BusyPoll {
-    fn sleeps(&self) -> MutexGuard<'_, Sleeps> {
-        self.sleeps.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     async fn run(&self) {
         self.is_worthwhile.notified().await;
         // With one CPU, or a quota of less than two, polling would only delay the threads that this one waits for.

@@ -1,4 +1,4 @@
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 
 use tokio::sync::oneshot;
 
@@ -7,6 +7,7 @@ use super::local_queue::LocalQueues;
 use super::registry::Registry;
 use super::replies::Replies;
 use super::service::Service;
+use crate::internal::lock;
 use crate::lifecycle::Settings;
 use crate::telemetry::{ClientMetrics, FailureLog};
 use crate::{Backend, Clock, Error, ErrorKind, OwnerId, Result, Timeouts};
@@ -83,7 +84,7 @@ impl ClientContext {
 
     /// It must not be called in a fork, which would return the same IDs as its parent.
     pub(crate) fn new_owner(&self) -> OwnerId {
-        let mut owners = self.unused_owners.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut owners = lock(&self.unused_owners);
         owners.pop().unwrap_or_else(|| {
             let [new, others @ ..] = OwnerId::random_many();
             owners.extend(others);

@@ -5,7 +5,7 @@
 //! other threads still run. So waiting there blocks no runtime. Held locks are not released, since other threads may
 //! still be working under them.
 use std::cell::Cell;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::thread;
 use std::time::Duration;
 
@@ -15,6 +15,7 @@ use tokio::time::sleep;
 
 use super::context::ClientContext;
 use crate::Clock;
+use crate::internal::lock;
 use crate::statics::PerProcess;
 
 /// The longest delay of an exit, which is reached when a service is unavailable.
@@ -54,7 +55,7 @@ pub(super) fn register(context: Arc<ClientContext>, runtime: Handle) -> Registra
 }
 
 fn clients() -> MutexGuard<'static, Clients> {
-    CLIENTS.get().lock().unwrap_or_else(PoisonError::into_inner)
+    lock(CLIENTS.get())
 }
 
 async fn flush(context: Arc<ClientContext>) {

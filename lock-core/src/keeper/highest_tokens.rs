@@ -1,8 +1,9 @@
 use std::num::NonZeroUsize;
-use std::sync::{Mutex, PoisonError};
+use std::sync::Mutex;
 
 use lru::LruCache;
 
+use crate::internal::lock;
 use crate::{Attempt, Contention, FencingToken, Grant, LockName};
 
 /// For how many names a client remembers the highest token: enough for any program's working set, a megabyte at most.
@@ -25,7 +26,7 @@ impl Default for HighestTokens {
 
 impl HighestTokens {
     pub(crate) fn get(&self, name: &LockName) -> Option<FencingToken> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).get(name).copied()
+        lock(&self.0).get(name).copied()
     }
 
     pub(super) fn record_attempt(&self, name: &LockName, attempt: &Attempt) {
@@ -38,7 +39,7 @@ impl HighestTokens {
     }
 
     pub(crate) fn record(&self, name: &LockName, token: FencingToken) {
-        let mut highest = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut highest = lock(&self.0);
         match highest.get_mut(name) {
             Some(known) => *known = token.max(*known),
             None => {

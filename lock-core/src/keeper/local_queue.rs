@@ -2,10 +2,11 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::future::poll_fn;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 
 use hashbrown::HashMap;
 
+use crate::internal::lock;
 use crate::lease::{Command, Signal};
 use crate::{Error, Lease, LeaseState, LockName, Mode};
 
@@ -101,13 +102,9 @@ pub(crate) struct Ticket {
 }
 
 impl LocalQueues {
-    fn by_name(&self) -> MutexGuard<'_, HashMap<LockName, Queue>> {
-        self.by_name.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Returns a ticket at the end of the queue.
     pub(crate) fn join(self: &Arc<Self>, name: &LockName, mode: Mode) -> Ticket {
-        let mut names = self.by_name();
+        let mut names = lock(&self.by_name);
         // Under the mutex, so that a later waiter cannot get ahead of one that is already at the front.
         let mut ticket = self.bypass(name, mode);
         ticket.is_in_queue = true;
@@ -131,24 +128,24 @@ impl LocalQueues {
 
     /// Returns whether this client certainly holds the lock in a mode that conflicts with `mode`.
     pub(crate) fn is_held_against(&self, name: &LockName, mode: Mode) -> bool {
-        self.by_name().get(name).is_some_and(|queue| queue.conflicting(mode).any(|lease| lease.is_held()))
+        lock(&self.by_name).get(name).is_some_and(|queue| queue.conflicting(mode).any(|lease| lease.is_held()))
     }
 
     /// Returns the error of the last request from the queue's front, if that failed.
     pub(crate) fn outage(&self, name: &LockName) -> Option<Error> {
-        self.by_name().get(name).and_then(|queue| queue.outage.clone())
+        lock(&self.by_name).get(name).and_then(|queue| queue.outage.clone())
     }
 
     /// Records whether the service responds, for the tasks that wait for `name`.
     pub(crate) fn report_outage(&self, name: &LockName, outage: Option<Error>) {
-        if let Some(queue) = self.by_name().get_mut(name) {
+        if let Some(queue) = lock(&self.by_name).get_mut(name) {
             queue.outage = outage;
         }
     }
 
     /// Explains why a lock could not be acquired in this mode.
     pub(crate) fn describe_holder(&self, name: &LockName, mode: Mode) -> &'static str {
-        let names = self.by_name();
+        let names = lock(&self.by_name);
         let leases = names.get(name).into_iter().flat_map(|queue| queue.conflicting(mode));
         let mut leases = leases.map(|lease| (lease.state(), lease.mode()));
         match (leases.find(|(state, _)| *state != LeaseState::Lost), mode) {
@@ -162,7 +159,7 @@ impl LocalQueues {
 
     /// Makes this client's holders of a name check with the service that they still hold it.
     pub(crate) fn verify(&self, name: &LockName) {
-        for lease in self.by_name().get(name).into_iter().flat_map(|queue| queue.conflicting(Mode::Exclusive)) {
+        for lease in lock(&self.by_name).get(name).into_iter().flat_map(|queue| queue.conflicting(Mode::Exclusive)) {
             // A keeper that has ended has nothing to check.
             let _ = lease.commands.send(Command::Verify);
         }
@@ -177,7 +174,7 @@ impl Ticket {
 
     /// Returns [`is_at_front`](Self::is_at_front), and the outage that the front has reported.
     pub(super) fn position(&self) -> (bool, Option<Error>) {
-        let names = self.queues.by_name();
+        let names = lock(&self.queues.by_name);
         let Some(queue) = names.get(&self.name) else { return (false, None) };
         (queue.front().any(|waiter| waiter.ticket == self.number), queue.outage.clone())
     }
@@ -192,7 +189,7 @@ impl Ticket {
     /// Makes this ticket's claim a holder.
     pub(crate) fn hold(&mut self, lease: Arc<Lease>) {
         self.is_in_queue = true;
-        let mut names = self.queues.by_name();
+        let mut names = lock(&self.queues.by_name);
         let queue = names.entry(self.name.clone()).or_default();
         queue.waiting.remove(self.number);
         queue.outage = None;
@@ -207,7 +204,7 @@ impl Ticket {
 
     /// Returns the lease of this ticket's claim, while that is a holder.
     pub(crate) fn lease(&self) -> Option<Arc<Lease>> {
-        let names = self.queues.by_name();
+        let names = lock(&self.queues.by_name);
         let queue = names.get(&self.name)?;
         let writer = queue.writer.as_ref().filter(|(ticket, _)| *ticket == self.number);
         writer.map(|(_, lease)| lease).or_else(|| queue.readers.get(&self.number)).cloned()
@@ -218,7 +215,7 @@ impl Ticket {
         if !std::mem::take(&mut self.is_in_queue) {
             return;
         }
-        let mut names = self.queues.by_name();
+        let mut names = lock(&self.queues.by_name);
         let Some(queue) = names.get_mut(&self.name) else { return };
         queue.waiting.remove(self.number);
         let was_writer = queue.writer.take_if(|(ticket, _)| *ticket == self.number).is_some();
@@ -242,7 +239,7 @@ impl Drop for Ticket {
 
 impl fmt::Debug for LocalQueues {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_map().entries(self.by_name().iter().map(|(name, queue)| (name, queue.waiting.len()))).finish()
+        f.debug_map().entries(lock(&self.by_name).iter().map(|(name, queue)| (name, queue.waiting.len()))).finish()
     }
 }
 
@@ -260,7 +257,7 @@ mod tests {
         drop(first);
         assert!(third.is_at_front());
         drop(third);
-        assert!(queues.by_name().is_empty());
+        assert!(lock(&queues.by_name).is_empty());
     }
 
     #[test]

@@ -1,8 +1,10 @@
 //! A value whose changes tasks can wait for.
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::Mutex;
 
 use tokio::sync::Notify;
 use tokio::task::coop::cooperative;
+
+use crate::internal::lock;
 
 /// Like tokio's `watch`, which wakes its receivers in a random order that the simulation cannot seed.
 #[derive(Debug, Default)]
@@ -13,7 +15,7 @@ pub(crate) struct Observable<T> {
 
 impl<T> Observable<T> {
     pub(crate) fn update(&self, change: impl FnOnce(&mut T)) {
-        change(&mut self.value());
+        change(&mut lock(&self.value));
         self.changed.notify_waiters();
     }
 
@@ -22,7 +24,7 @@ impl<T> Observable<T> {
             loop {
                 // It receives each notification from its creation, so a change after the check is not missed.
                 let changed = self.changed.notified();
-                if condition(&self.value()) {
+                if condition(&lock(&self.value)) {
                     return;
                 }
                 changed.await;
@@ -30,10 +32,6 @@ impl<T> Observable<T> {
         };
         // A loop in which the condition always holds must still yield to other tasks.
         cooperative(wait).await;
-    }
-
-    fn value(&self) -> MutexGuard<'_, T> {
-        self.value.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

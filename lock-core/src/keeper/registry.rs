@@ -1,12 +1,13 @@
 //! The running keepers of a client, and the claims that they could not release.
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 
 use hashbrown::HashMap;
 use tokio::sync::Notify;
 
 use super::local_queue::Ticket;
+use crate::internal::lock;
 use crate::lease::Signal;
 use crate::{BootTime, LockName};
 
@@ -39,7 +40,7 @@ pub(super) struct HoldCount(Arc<Registry>);
 
 impl Registry {
     pub(super) fn register(self: &Arc<Self>, ticket: &Ticket) -> Registration {
-        self.running().insert(ticket.number, (ticket.name.clone(), Arc::clone(&ticket.signal)));
+        lock(&self.running).insert(ticket.number, (ticket.name.clone(), Arc::clone(&ticket.signal)));
         if self.is_closing() {
             // The client may have been closed before the signal was registered.
             ticket.signal.notify();
@@ -59,12 +60,13 @@ impl Registry {
 
     pub(super) fn wake_all(&self) {
         // In the order of their tickets, since that of the map is random and cannot be seeded.
-        let signals = BTreeMap::from_iter(self.running().iter().map(|(ticket, (_, signal))| (*ticket, signal.clone())));
+        let signals =
+            BTreeMap::from_iter(lock(&self.running).iter().map(|(ticket, (_, signal))| (*ticket, signal.clone())));
         signals.values().for_each(|signal| signal.notify());
     }
 
     pub(super) fn len(&self) -> usize {
-        self.running().len()
+        lock(&self.running).len()
     }
 
     pub(crate) async fn wait_until_empty(&self) {
@@ -96,21 +98,17 @@ impl Registry {
 
     /// Returns the names that the service may still store for this client.
     pub(crate) fn unreleased(&self, now: BootTime) -> Vec<LockName> {
-        let running = self.running();
-        let unreleased = self.unreleased.lock().unwrap_or_else(PoisonError::into_inner);
+        let running = lock(&self.running);
+        let unreleased = lock(&self.unreleased);
         let unexpired = unreleased.iter().filter(|(_, until)| **until > now).map(|(name, _)| name);
         running.values().map(|(name, _)| name).chain(unexpired).cloned().collect::<BTreeSet<_>>().into_iter().collect()
     }
 
     pub(super) fn record_unreleased(&self, name: &LockName, until: BootTime, now: BootTime) {
-        let mut unreleased = self.unreleased.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut unreleased = lock(&self.unreleased);
         unreleased.retain(|_, until| *until > now);
         let latest = unreleased.entry(name.clone()).or_insert(until);
         *latest = until.max(*latest);
-    }
-
-    fn running(&self) -> MutexGuard<'_, Keepers> {
-        self.running.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -127,7 +125,7 @@ impl Drop for Registration {
         if self.is_cleaning_up {
             self.registry.cleanups.fetch_sub(1, Ordering::Relaxed);
         }
-        let mut running = self.registry.running();
+        let mut running = lock(&self.registry.running);
         running.remove(&self.ticket);
         if running.is_empty() {
             self.registry.emptied.notify_one();

@@ -5,6 +5,8 @@ use std::sync::{Arc, Mutex, PoisonError, Weak};
 
 use tokio::sync::oneshot;
 
+use crate::internal::lock;
+
 /// The results that the client's thread has not sent yet.
 #[derive(Default)]
 pub(crate) struct Replies(Mutex<Weak<Batch>>);
@@ -16,7 +18,7 @@ struct Batch(Mutex<Vec<Box<dyn FnOnce() + Send>>>);
 impl Replies {
     /// Sends `value` once the tasks that are ready now have run. It is dropped if the receiver has gone by then.
     pub(crate) fn send_later<T: Send + 'static>(&self, sender: oneshot::Sender<T>, value: T) {
-        let mut current = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut current = lock(&self.0);
         let batch = current.upgrade().unwrap_or_else(|| {
             let batch = Arc::new(Batch::default());
             *current = Arc::downgrade(&batch);
@@ -24,7 +26,7 @@ impl Replies {
             tokio::spawn(async move { drop(owned) });
             batch
         });
-        batch.0.lock().unwrap_or_else(PoisonError::into_inner).push(Box::new(|| drop(sender.send(value))));
+        lock(&batch.0).push(Box::new(|| drop(sender.send(value))));
     }
 }
 

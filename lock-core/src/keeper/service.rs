@@ -1,11 +1,12 @@
 //! The backend, with timeouts for its calls. A call is slow after a tenth of its timeout. No watch runs meanwhile,
 //! since a watch may hold what the call waits for, such as the last connection of a pool or a mutex.
 use std::pin::pin;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use super::observable::Observable;
 use super::timer::Timer;
+use crate::internal::lock;
 use crate::{Backend, BootTime, Clock, Error, ErrorKind, Result, Timeouts};
 
 /// Long enough for every watch task to be polled, and so to drop its watch.
@@ -88,7 +89,7 @@ impl Service {
     /// Keeps many concurrent calls from adding up to one long interruption.
     fn may_interrupt_watches(&self) -> bool {
         let now = self.clock.now();
-        let mut next = self.next_interruption.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut next = lock(&self.next_interruption);
         let is_due = now >= *next;
         if is_due {
             *next = now + self.overdue() / 2;

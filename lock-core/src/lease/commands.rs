@@ -1,11 +1,12 @@
 use std::collections::VecDeque;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use tokio::sync::oneshot;
 
 use super::lifecycle_input::CommandKind;
 use super::signal::Signal;
+use crate::internal::lock;
 use crate::{Release, Result};
 
 /// A request to a keeper. If it is dropped, its sender learns that there will be no reply.
@@ -36,7 +37,7 @@ impl Commands {
 
     /// Returns `false` if the keeper has ended.
     pub(crate) fn send(&self, command: Command) -> bool {
-        match &mut *self.queue() {
+        match &mut *lock(&self.queue) {
             Some(queue) => queue.push_back(command),
             None => return false,
         }
@@ -46,7 +47,7 @@ impl Commands {
 
     /// Returns the oldest command. It first drops extensions that were cancelled.
     pub(crate) fn peek(&self) -> Option<CommandKind> {
-        let mut queue = self.queue();
+        let mut queue = lock(&self.queue);
         loop {
             match queue.as_ref()?.front()? {
                 Command::Extend { ttl, reply } if !reply.is_closed() => return Some(CommandKind::Extend(*ttl)),
@@ -59,7 +60,7 @@ impl Commands {
 
     /// Removes the oldest command, and returns its sender if it is an extension.
     pub(crate) fn take_next(&self) -> Option<oneshot::Sender<Result<()>>> {
-        match self.queue().as_mut()?.pop_front()? {
+        match lock(&self.queue).as_mut()?.pop_front()? {
             Command::Extend { reply, .. } => Some(reply),
             _ => None,
         }
@@ -67,7 +68,7 @@ impl Commands {
 
     /// Removes all commands, and returns the senders of those that wait for the release.
     pub(crate) fn take_releases(&self) -> impl Iterator<Item = oneshot::Sender<Result<Release>>> + use<> {
-        let commands = self.queue().as_mut().map(std::mem::take);
+        let commands = lock(&self.queue).as_mut().map(std::mem::take);
         commands.into_iter().flatten().filter_map(|command| match command {
             Command::Release { reply } => Some(reply),
             _ => None,
@@ -76,12 +77,8 @@ impl Commands {
 
     /// Drops all commands, and refuses new ones.
     pub(crate) fn close(&self) {
-        let commands = self.queue().take();
+        let commands = lock(&self.queue).take();
         // After the mutex is unlocked, since their senders may continue immediately.
         drop(commands);
-    }
-
-    fn queue(&self) -> MutexGuard<'_, Option<VecDeque<Command>>> {
-        self.queue.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

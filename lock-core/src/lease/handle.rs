@@ -1,6 +1,6 @@
 use std::fmt;
 use std::pin::pin;
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
 use tokio::sync::Notify;
@@ -10,6 +10,7 @@ use super::lifecycle_input::LeaseStatus;
 use super::signal::Signal;
 use super::state::{End, LeaseState, Progress};
 use super::validity::Validity;
+use crate::internal::lock;
 use crate::telemetry::{Metrics, log_event};
 use crate::{
     BootTime, Claim, Clock, Error, ErrorKind, FencingToken, LockName, LossReason, Mode, OwnerId, Release, Result,
@@ -65,7 +66,7 @@ impl Lease {
 
     /// Returns the TTL that the service granted most recently. It may differ from the requested TTL.
     pub fn ttl(&self) -> Duration {
-        self.progress().ttl
+        lock(&self.progress).ttl
     }
 
     /// Returns the time until the [deadline](Self::deadline), or zero if the lock is not held.
@@ -76,7 +77,7 @@ impl Lease {
     /// Returns the time at which the lease expires unless it is extended. Until then, it is valid without any further
     /// response from the service.
     pub fn deadline(&self) -> BootTime {
-        self.progress().deadline
+        lock(&self.progress).deadline
     }
 
     /// Returns whether the lock is held, by the local clock. This sends no request.
@@ -89,7 +90,7 @@ impl Lease {
 
     /// Returns the state of the lease, by the local clock. This sends no request.
     pub fn state(&self) -> LeaseState {
-        if self.is_same_process() { self.progress().state(self.clock.now()) } else { LeaseState::Lost }
+        if self.is_same_process() { lock(&self.progress).state(self.clock.now()) } else { LeaseState::Lost }
     }
 
     /// Waits until the [deadline](Self::deadline) differs from `known`, or the lease has ended.
@@ -101,7 +102,7 @@ impl Lease {
     /// Dropping the future has no effect.
     pub async fn deadline_moved(&self, known: BootTime) {
         self.wait_for(|| {
-            let progress = self.progress();
+            let progress = lock(&self.progress);
             (progress.deadline != known || progress.end.is_some()).then_some(())
         })
         .await;
@@ -109,7 +110,7 @@ impl Lease {
 
     /// Why the lease was lost, if it was.
     pub(crate) fn loss(&self) -> Option<LossReason> {
-        if self.is_same_process() { self.progress().loss(self.clock.now()) } else { Some(LossReason::Abandoned) }
+        if self.is_same_process() { lock(&self.progress).loss(self.clock.now()) } else { Some(LossReason::Abandoned) }
     }
 
     /// Waits until `check` returns a value.
@@ -127,10 +128,6 @@ impl Lease {
 
     fn is_same_process(&self) -> bool {
         self.process == std::process::id()
-    }
-
-    fn progress(&self) -> MutexGuard<'_, Progress> {
-        self.progress.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -162,13 +159,13 @@ impl Lease {
 
     /// Returns the longest TTL that an extension may request, if the backend fixes the TTL at acquisition.
     pub(crate) fn longest_ttl(&self) -> Duration {
-        self.progress().longest_ttl
+        lock(&self.progress).longest_ttl
     }
 
     /// Moves the deadline, unless it has passed. This reads the clock under the same mutex as
     /// [`is_held`](Self::is_held), so a lease that any thread has seen as lost cannot become valid again.
     pub(crate) fn extend(&self, validity: Validity) {
-        let mut progress = self.progress();
+        let mut progress = lock(&self.progress);
         if self.clock.now() >= progress.deadline || matches!(progress.end, Some(End::Lost(_))) {
             drop(progress);
             self.end(End::Lost(LossReason::Expired));
@@ -184,7 +181,7 @@ impl Lease {
 
     /// Returns whether this failure is the first that puts the lease at risk.
     pub(crate) fn record_failed_extension(&self) -> bool {
-        let mut progress = self.progress();
+        let mut progress = lock(&self.progress);
         progress.extension_failed = true;
         progress.state(self.clock.now()) == LeaseState::AtRisk
             && !std::mem::replace(&mut progress.was_risk_logged, true)
@@ -192,14 +189,14 @@ impl Lease {
 
     /// Records that the application has the guard. Returns `false` if the lease was lost before that.
     pub(crate) fn record_received(&self) -> bool {
-        let mut progress = self.progress();
+        let mut progress = lock(&self.progress);
         progress.was_received = progress.loss(self.clock.now()).is_none();
         progress.hold = progress.was_received.then(|| self.metrics.begin_hold());
         progress.was_received
     }
 
     pub(crate) fn status(&self) -> LeaseStatus {
-        let progress = self.progress();
+        let progress = lock(&self.progress);
         match progress.end {
             None => LeaseStatus::Active,
             Some(End::Released) if progress.was_received => LeaseStatus::Released,
@@ -211,7 +208,7 @@ impl Lease {
     /// Ends the lease, if nothing has ended it before. Returns the reason if it is lost.
     pub(crate) fn end(&self, end: End) -> Option<LossReason> {
         let loss = {
-            let mut progress = self.progress();
+            let mut progress = lock(&self.progress);
             if let Some(end) = progress.end {
                 return end.loss();
             }
@@ -232,7 +229,7 @@ impl Lease {
     }
 
     pub(crate) fn was_gone_at_release(&self) -> bool {
-        self.progress().was_gone
+        lock(&self.progress).was_gone
     }
 
     fn log_loss(&self, reason: LossReason) {
@@ -249,7 +246,7 @@ impl Lease {
 
     /// Records the response to a release request.
     pub(crate) fn record_release(&self, release: &Result<Release>) {
-        let mut progress = self.progress();
+        let mut progress = lock(&self.progress);
         let is_first = progress.release.replace(release.clone()).is_none();
         if !(is_first && progress.was_received && progress.end == Some(End::Released)) {
             return;
@@ -266,7 +263,7 @@ impl Lease {
 
     /// Returns the result of the release, for a call after the keeper has ended.
     pub(crate) fn release(&self) -> Result<Release> {
-        match &self.progress().release {
+        match &lock(&self.progress).release {
             Some(Ok(_)) => Ok(Release::NotHeld),
             Some(Err(error)) => Err(error.clone()),
             None => {
@@ -343,7 +340,7 @@ mod tests {
         let client = crate::LockClient::new(crate::MemoryBackend::new());
         let guard = client.lock("a").acquire_blocking().unwrap();
         let lease = guard.lease();
-        crate::in_a_fork::check("whose_lease_was_in_use", || lease.progress(), || drop((guard, client)));
+        crate::in_a_fork::check("whose_lease_was_in_use", || lock(&lease.progress), || drop((guard, client)));
     }
 
     #[test]

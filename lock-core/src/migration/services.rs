@@ -1,10 +1,11 @@
 //! The two services of a migration, and the watermarks that both store.
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 
 use futures_util::future::{join, try_join};
 use tokio::time::Instant;
 
 use super::record::{Id, Record};
+use crate::internal::lock;
 use crate::keeper::HighestTokens;
 use crate::{Backend, Error, ErrorKind, LockName, Result};
 
@@ -24,20 +25,16 @@ impl Service {
     where
         F: Future<Output = Result<T>>,
     {
-        self.awaited_since().get_or_insert_with(Instant::now);
+        lock(&self.awaited_since).get_or_insert_with(Instant::now);
         let response = request(&*self.backend).await;
         if !response.as_ref().is_err_and(|error| error.kind() == ErrorKind::Unavailable) {
-            *self.awaited_since() = None;
+            *lock(&self.awaited_since) = None;
         }
         response.map_err(|error| error.in_context(self.role))
     }
 
     pub(super) async fn raise_watermark(&self, name: &LockName, to: u64) -> Result<u64> {
         self.call(|backend| backend.raise_watermark(name, to)).await
-    }
-
-    fn awaited_since(&self) -> MutexGuard<'_, Option<Instant>> {
-        self.awaited_since.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -67,7 +64,8 @@ impl Services {
 
     /// Returns the service whose response has been awaited the longest.
     pub(super) fn unresponsive(&self) -> Option<&'static str> {
-        let awaited = self.both().into_iter().filter_map(|service| Some(((*service.awaited_since())?, service.role)));
+        let awaited =
+            self.both().into_iter().filter_map(|service| Some(((*lock(&service.awaited_since))?, service.role)));
         awaited.min().map(|(_, role)| role)
     }
 

@@ -1,9 +1,10 @@
 use std::slice;
-use std::sync::{Arc, Mutex, PoisonError, Weak};
+use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
 
 use super::Observer;
 use crate::client::run_under;
+use crate::internal::lock;
 use crate::keeper::Observable;
 use crate::telemetry::Role;
 use crate::{ErrorKind, Lease, Lock, LockClient, Result};
@@ -95,7 +96,7 @@ impl Election {
 
     /// Returns whether this candidate is the leader, by the local clock. See [`Lease::is_held`].
     pub fn is_leader(&self) -> bool {
-        self.term.lock().unwrap_or_else(PoisonError::into_inner).upgrade().is_some_and(|lease| lease.is_held())
+        lock(&self.term).upgrade().is_some_and(|lease| lease.is_held())
     }
 
     /// Returns a stream of the leaders. See [`Lock::observe`].
@@ -105,7 +106,7 @@ impl Election {
 
     async fn serve_term<B: Future>(&self, work: impl FnOnce(Arc<Lease>) -> B) -> Result<Option<B::Output>> {
         let Some(guard) = self.unless_resigned(|| self.lock.acquire()).await.transpose()? else { return Ok(None) };
-        *self.term.lock().unwrap_or_else(PoisonError::into_inner) = Arc::downgrade(&guard.lease());
+        *lock(&self.term) = Arc::downgrade(&guard.lease());
         run_under(slice::from_ref(&guard), false, || self.unless_resigned(|| work(guard.lease()))).await
     }
 

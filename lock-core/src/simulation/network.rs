@@ -9,7 +9,8 @@ use tokio::sync::oneshot;
 
 use super::faults::Fault;
 use super::scenario::{chance, skewed, up_to};
-use super::world::{World, locked};
+use super::world::World;
+use crate::internal::lock;
 use crate::{Error, ErrorKind, Result};
 
 pub(super) struct Network {
@@ -35,7 +36,7 @@ impl Network {
 
     /// Draws one of the active faults for which `applies` is true.
     fn draw(&self, applies: impl Fn(Fault) -> bool) -> Fate {
-        let rng = &mut *locked(&self.rng);
+        let rng = &mut *lock(&self.rng);
         let mut active = self.world.scenario.faults.active(self.host, self.service, self.world.now());
         let episode = active.find(|episode| applies(episode.fault) && chance(rng, episode.percent));
         let delay = episode.map_or(Duration::ZERO, |episode| up_to(rng, episode.delay));
@@ -101,7 +102,7 @@ impl Network {
         let breaks = |fault| matches!(fault, Fault::LostRequest | Fault::Refusal | Fault::Panic);
         match self.draw(|fault| breaks(fault) || fault == Fault::SpuriousNotification).fault {
             Some(Fault::SpuriousNotification) => {
-                let delay = skewed(&mut locked(&self.rng), self.world.scenario.ttl / 8);
+                let delay = skewed(&mut lock(&self.rng), self.world.scenario.ttl / 8);
                 return self.transmit(delay).await;
             }
             Some(Fault::Panic) => inject_panic(),
@@ -118,7 +119,7 @@ impl Network {
 
     /// Waits until a message has arrived.
     async fn transmit(&self, delay: Duration) {
-        let latency = up_to(&mut locked(&self.rng), self.world.scenario.latency);
+        let latency = up_to(&mut lock(&self.rng), self.world.scenario.latency);
         self.wait(delay + latency).await;
         while let Some(end) = self.end_of_partition() {
             self.world.sleep_until(end).await;

@@ -1,6 +1,6 @@
 //! The state that all parts of a run share.
 use std::fmt;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Mutex, MutexGuard};
 use std::time::Duration;
 
 use fastrand::Rng;
@@ -11,6 +11,7 @@ use super::ledger::Ledger;
 use super::scenario::Scenario;
 use super::trace::{Trace, Violation};
 use crate::Clock;
+use crate::internal::lock;
 
 /// Everything runs on one thread. The mutexes exist because a backend has to be `Sync`.
 pub(super) struct World {
@@ -58,15 +59,15 @@ impl World {
 
     /// Returns a generator for one task or link, so that its choices do not depend on those of the others.
     pub(super) fn fork_rng(&self) -> Rng {
-        locked(&self.rng).fork()
+        lock(&self.rng).fork()
     }
 
     pub(super) fn ledger(&self) -> MutexGuard<'_, Ledger> {
-        locked(&self.ledger)
+        lock(&self.ledger)
     }
 
     pub(super) fn trace(&self) -> MutexGuard<'_, Trace> {
-        locked(&self.trace)
+        lock(&self.trace)
     }
 
     pub(super) fn log(&self, locks: &[&str], text: fmt::Arguments<'_>) {
@@ -91,10 +92,6 @@ impl World {
         let from = since.saturating_sub(self.scenario.settling_time());
         self.scenario.faults.between(from, self.now()).next().is_none()
     }
-}
-
-pub(super) fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// Fails the run unless the condition holds.

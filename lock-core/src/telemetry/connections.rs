@@ -1,9 +1,10 @@
 //! The connection events of the network backends.
 use std::fmt::Display;
-use std::sync::{Mutex, PoisonError};
+use std::sync::Mutex;
 
 use super::log_event;
 use super::rate_limit::RateLimit;
+use crate::internal::lock;
 use crate::{Clock, Error};
 
 /// The rate-limited events of a backend's connections to one server or cluster.
@@ -28,7 +29,7 @@ impl ConnectionLog {
     /// Logs a new connection. Any but the first is a reconnect or a failover.
     pub fn connected(&self, server: impl Display) {
         let server = server.to_string();
-        let previous = self.last_server.lock().unwrap_or_else(PoisonError::into_inner).replace(server.clone());
+        let previous = lock(&self.last_server).replace(server.clone());
         match previous {
             Some(previous) => self.reconnected(&previous, &server),
             None => log_event!(DEBUG, "lock.connected", server, "connected to the lock service"),

@@ -3,10 +3,11 @@
 //! All clients of a process record to the same series. Counts add up by themselves, but a maximum needs a common list.
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 
 use metrics::{Gauge, Recorder};
 
+use crate::internal::lock;
 use crate::statics::PerProcess;
 use crate::{BootTime, Clock, LockName};
 
@@ -54,7 +55,7 @@ impl AgeGauge {
     pub(super) fn insert(&self, started: BootTime) -> Entry {
         static NEXT_NUMBER: AtomicU64 = AtomicU64::new(0);
         let number = NEXT_NUMBER.fetch_add(1, Ordering::Relaxed);
-        locked(self.0.all).entry(self.0.series.clone()).or_default().insert(number, (started, self.clone()));
+        lock(self.0.all).entry(self.0.series.clone()).or_default().insert(number, (started, self.clone()));
         Entry { gauge: self.clone(), number }
     }
 
@@ -65,7 +66,7 @@ impl AgeGauge {
 
 /// Updates the series whose oldest hold belongs to `client`.
 pub(super) fn refresh_ages(client: u64) {
-    for (started, gauge) in locked(HOLDS.get()).values().filter_map(|holds| holds.values().next()) {
+    for (started, gauge) in lock(HOLDS.get()).values().filter_map(|holds| holds.values().next()) {
         if gauge.0.client == client {
             gauge.set_since(*started);
         }
@@ -75,7 +76,7 @@ pub(super) fn refresh_ages(client: u64) {
 impl Drop for Entry {
     fn drop(&mut self) {
         let Inner { gauge, series, .. } = &*self.gauge.0;
-        let mut all = locked(self.gauge.0.all);
+        let mut all = lock(self.gauge.0.all);
         let Some(holds) = all.get_mut(series) else { return };
         holds.remove(&self.number);
         match holds.values().next() {
@@ -88,10 +89,6 @@ impl Drop for Entry {
     }
 }
 
-fn locked(all: &AllHolds) -> MutexGuard<'_, BTreeMap<SeriesId, Holds>> {
-    all.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
 #[cfg(test)]
 #[cfg(unix)]
 mod tests {
@@ -101,7 +98,7 @@ mod tests {
     fn a_fork_can_lock_although_the_list_of_holds_was_in_use() {
         in_a_fork::check(
             "the_list_of_holds_was_in_use",
-            || super::locked(super::HOLDS.get()),
+            || super::lock(super::HOLDS.get()),
             || {
                 let guard = LockClient::new(MemoryBackend::new()).lock("a").acquire_blocking().unwrap();
                 guard.finish_blocking().unwrap();

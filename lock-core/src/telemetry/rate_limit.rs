@@ -1,7 +1,8 @@
 //! Keeps a lasting failure from flooding the log.
-use std::sync::{Mutex, PoisonError};
+use std::sync::Mutex;
 use std::time::Duration;
 
+use crate::internal::lock;
 use crate::{BootTime, Clock};
 
 /// How many events may be logged in quick succession.
@@ -33,7 +34,7 @@ impl RateLimit {
     /// If an event may be logged now, returns how many were suppressed since the last one.
     pub(super) fn admit(&self) -> Option<u64> {
         let now = self.clock.now();
-        let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut state = lock(&self.state);
         if state.full_at > now + INTERVAL * (BURST - 1) {
             state.suppressed += 1;
             return None;

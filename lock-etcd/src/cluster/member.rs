@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use futures_util::FutureExt;
 use futures_util::future::{BoxFuture, Shared};
+use lock_core::internal::lock;
 use lock_core::{Address, Error, ErrorKind, Result, Tls};
 use lock_net::RemoteHost;
 use tokio::task::JoinError;
@@ -12,7 +13,6 @@ use tokio::time::{Instant, sleep};
 use crate::connection::Connection;
 use crate::connection::handshake::Dialer;
 use crate::error::{ClientResult, is_unusable_member, lacks_user};
-use crate::mutex::lock;
 
 /// A connection that is open or being opened, or the reason why there is none. A dedicated task opens it, since the
 /// first caller may be cancelled while others wait for it.

@@ -6,6 +6,7 @@
 use std::sync::{Arc, Mutex, OnceLock};
 
 use etcd_client::{Client, ConnectOptions};
+use lock_core::internal::lock;
 use lock_core::{Error, ErrorKind, Result, Secret};
 use lock_net::{Authenticator, Login, SharedTimeouts};
 use tokio::sync::watch::Sender;
@@ -18,7 +19,6 @@ use tower::{BoxError, ServiceExt};
 use crate::config::Access;
 use crate::connection::single_flight::SingleFlight;
 use crate::error::{ClientResult, classify, classify_authentication, is_auth_disabled, needs_auth_token};
-use crate::mutex::lock;
 
 /// An auth token. It is marked as sensitive, so `Debug` hides it.
 pub(crate) type Token = HeaderValue;

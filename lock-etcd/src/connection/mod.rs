@@ -7,6 +7,7 @@ pub(crate) mod watch_multiplexer;
 use std::sync::{Arc, Once};
 
 use etcd_client::{Client, KvClient};
+use lock_core::internal::lock;
 use lock_core::{Error, ErrorKind, Result};
 use lock_net::{Login, StreamStatus};
 use tokio::time::Instant;
@@ -15,7 +16,6 @@ use tonic::transport::Channel;
 use crate::connection::authentication::{AuthTokens, TokenSlot, client};
 use crate::connection::watch_multiplexer::WatchMultiplexer;
 use crate::error::{ClientResult, classify, is_out_of_service, is_permission_denied, needs_auth_token};
-use crate::mutex::lock;
 
 pub(crate) struct Connection {
     pub(crate) client: Client,

@@ -6,12 +6,12 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 
 use etcd_client::{WatchClient, WatchFilterType, WatchOptions, WatchResponse};
+use lock_core::internal::lock;
 use lock_core::{Error, ErrorKind, Result};
 use tokio::sync::{mpsc, watch};
 use tokio_util::sync::CancellationToken;
 
 use crate::error::message;
-use crate::mutex::lock;
 
 pub(crate) struct WatchMultiplexer {
     client: WatchClient,

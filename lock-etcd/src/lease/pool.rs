@@ -3,10 +3,10 @@ use std::collections::{HashMap, VecDeque};
 use std::sync::Mutex;
 use std::time::Duration;
 
+use lock_core::internal::lock;
 use lock_core::{BootTime, Clock, OwnerId};
 
 use crate::cluster::hedge_delay;
-use crate::mutex::lock;
 
 /// After keep-alives for a lease have had no response for this long, the next response proves nothing. When grpc-proxy
 /// cannot renew a lease for 6 s, it responds to all pending keep-alives with the remaining TTL, and etcd-client reports

@@ -2,10 +2,11 @@ mod conditional_store;
 mod error;
 
 use std::fmt;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 
 use bytes::Bytes;
 use lock_core::Lease;
+use lock_core::internal::lock;
 use object_store::path::Path;
 use object_store::{Attribute, Attributes, ObjectStoreExt, PutMode, PutOptions, PutPayload, UpdateVersion};
 
@@ -115,7 +116,7 @@ impl ObjectFence {
     pub async fn write(&self, data: impl Into<Bytes>) -> Result<()> {
         self.holder.check_may_write()?;
         let data = data.into();
-        let mut version = self.last_seen().clone();
+        let mut version = lock(&self.last_seen).clone();
         for _ in 0..MAX_ATTEMPTS {
             if self.try_put(version, &data).await? {
                 return Ok(());
@@ -140,7 +141,7 @@ impl ObjectFence {
         }
         let (record, data) = self.split(found.bytes().await.map_err(failed)?)?;
         let version = Version { id: Some(id), record, attributes };
-        self.last_seen().clone_from(&version);
+        lock(&self.last_seen).clone_from(&version);
         Ok((version, data))
     }
 
@@ -151,7 +152,7 @@ impl ObjectFence {
         let mode = old.id.map_or(PutMode::Create, PutMode::Update);
         let options = PutOptions { mode, attributes: old.attributes.clone(), ..PutOptions::default() };
         match self.store.0.put_opts(&self.path, payload, options).await {
-            Ok(new) => *self.last_seen() = Version { id: Some(new.into()), record, attributes: old.attributes },
+            Ok(new) => *lock(&self.last_seen) = Version { id: Some(new.into()), record, attributes: old.attributes },
             Err(error) if is_conflict(&error) => return Ok(false),
             Err(error) => return Err(failed(error)),
         }
@@ -174,10 +175,6 @@ impl ObjectFence {
             )));
         }
         Ok((Record::default(), content))
-    }
-
-    fn last_seen(&self) -> MutexGuard<'_, Version> {
-        self.last_seen.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn too_many_conflicts(&self) -> Error {

@@ -6,10 +6,10 @@ use std::io;
 use std::os::fd::{AsFd, OwnedFd};
 use std::path::{Path, PathBuf};
 use std::str::FromStr;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Mutex, MutexGuard};
 use std::time::Duration;
 
-use lock_core::internal::PerProcess;
+use lock_core::internal::{PerProcess, lock};
 use lock_core::{BootTime, OwnerId, Result};
 use nix::fcntl::{FcntlArg, fcntl};
 use nix::libc::{self, c_int, flock};
@@ -103,7 +103,7 @@ static LIFE_FILES: PerProcess<Mutex<Vec<LifeFile>>> = PerProcess::new(|inherited
 });
 
 fn known() -> MutexGuard<'static, Vec<LifeFile>> {
-    LIFE_FILES.get().lock().unwrap_or_else(PoisonError::into_inner)
+    lock(LIFE_FILES.get())
 }
 
 /// Lets the kernel know that `subject` has a grant until `deadline`, or for as long as this process and its children

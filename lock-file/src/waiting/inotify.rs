@@ -1,10 +1,11 @@
 use std::collections::HashMap;
 use std::io;
 use std::path::Path;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 
 use futures_util::StreamExt;
 use inotify::{EventMask, EventStream, Inotify, WatchDescriptor, WatchMask, Watches};
+use lock_core::internal::lock;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
@@ -140,10 +141,6 @@ impl Drop for Armed {
             let _ = self.stream.watches.clone().remove(self.descriptor.clone());
         }
     }
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 #[cfg(test)]

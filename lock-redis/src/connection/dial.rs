@@ -3,12 +3,12 @@ use std::collections::BTreeMap;
 use std::future::pending;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use futures_util::TryFutureExt;
 use futures_util::future::{BoxFuture, join_all};
-use lock_core::internal::ConnectionLog;
+use lock_core::internal::{ConnectionLog, lock};
 use lock_core::{Address, Error, ErrorKind, Result, Secret, Tls};
 use lock_net::{Authenticator, Login, RemoteHost, SharedTimeouts, Stream, TlsClient};
 use redis::aio::PubSub;
@@ -178,13 +178,13 @@ impl Dialer {
             let mut wire = self.connect(address, tls.as_ref(), login).await?;
             let cannot_grant = |info: Info| info.get("role") == Some("slave") || info.get("loading") == Some("1");
             if has_others && !self.config.is_proxied && wire.info().await.is_some_and(cannot_grant) {
-                last_resort.lock().unwrap_or_else(PoisonError::into_inner).replace(wire);
+                lock(last_resort).replace(wire);
                 return Err(Error::new(ErrorKind::Unavailable, "the server is a replica, or is loading its data"));
             }
             Ok(wire)
         };
         let wire = host.connect(deadline, attempt).await;
-        wire.or_else(|error| last_resort.lock().unwrap_or_else(PoisonError::into_inner).take().ok_or(error))
+        wire.or_else(|error| lock(last_resort).take().ok_or(error))
     }
 
     async fn connect(&self, address: SocketAddr, tls: Option<&TlsClient>, login: Option<&Login>) -> Result<Wire> {

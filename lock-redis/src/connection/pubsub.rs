@@ -1,8 +1,9 @@
 //! Delivers the Pub/Sub messages of one connection to their listeners.
 use std::collections::HashMap;
 use std::sync::atomic::AtomicBool;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 
+use lock_core::internal::lock;
 use redis::{PushInfo, PushKind, Value};
 use tokio::sync::watch;
 
@@ -33,28 +34,24 @@ impl Channels {
         Self(Mutex::new(Some(HashMap::new())))
     }
 
-    fn channels(&self) -> MutexGuard<'_, Option<HashMap<String, Arc<Channel>>>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Wakes all listeners, and accepts no new ones.
     pub(super) fn close(&self) {
-        self.channels().take();
+        lock(&self.0).take();
     }
 
     pub(super) fn is_closed(&self) -> bool {
-        self.channels().is_none()
+        lock(&self.0).is_none()
     }
 
     /// Adds a listener, which receives all messages from now on. Returns `None` if the connection has ended.
     pub(super) fn listen(&self, name: &str) -> Option<(Arc<Channel>, watch::Receiver<Received>)> {
-        let mut channels = self.channels();
+        let mut channels = lock(&self.0);
         let channel = channels.as_mut()?.entry(name.to_owned()).or_default();
         Some((Arc::clone(channel), channel.messages.subscribe()))
     }
 
     pub(super) fn get(&self, name: &str) -> Option<Arc<Channel>> {
-        self.channels().as_ref()?.get(name).cloned()
+        lock(&self.0).as_ref()?.get(name).cloned()
     }
 
     /// Returns the messages so far, or `None` unless the server has confirmed the subscription.
@@ -65,7 +62,7 @@ impl Channels {
     }
 
     pub(super) fn remove_if_unused(&self, name: &str) {
-        if let Some(channels) = self.channels().as_mut()
+        if let Some(channels) = lock(&self.0).as_mut()
             && channels.get(name).is_some_and(|channel| channel.listeners() == 0)
         {
             channels.remove(name);

@@ -1,9 +1,10 @@
 //! Keeps one connection to a server for all requests, and replaces it when it fails or stalls.
 use std::pin::pin;
 use std::sync::atomic::Ordering;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 
 use futures_util::future::{BoxFuture, OptionFuture, join_all};
+use lock_core::internal::lock;
 use lock_core::{Error, ErrorKind, Result};
 use tokio::sync::watch;
 
@@ -41,7 +42,7 @@ impl Connector {
 
     /// Returns the current connection, even if it has stalled or ended.
     pub(crate) fn current(&self) -> Option<Arc<Connection>> {
-        self.latest().as_ref()?.borrow().as_ref()?.as_ref().ok().cloned()
+        lock(&self.latest).as_ref()?.borrow().as_ref()?.as_ref().ok().cloned()
     }
 
     /// Returns the current connection, if it is healthy.
@@ -51,7 +52,7 @@ impl Connector {
 
     /// Closes the connection once its in-flight requests have completed.
     pub(crate) fn close(&self) {
-        self.latest().take();
+        lock(&self.latest).take();
     }
 
     async fn reconnect(&self) -> Result<Arc<Connection>> {
@@ -69,7 +70,7 @@ impl Connector {
     }
 
     fn join_or_start_attempt(&self) -> Attempt {
-        let mut latest = self.latest();
+        let mut latest = lock(&self.latest);
         let is_usable = |attempt: &&Attempt| match &*attempt.borrow() {
             None => attempt.has_changed().is_ok(),
             Some(result) => result.as_ref().is_ok_and(|connection| connection.is_healthy()),
@@ -90,10 +91,6 @@ impl Connector {
             sender.send_replace(Some(connection))
         });
         latest.insert(attempt).clone()
-    }
-
-    fn latest(&self) -> MutexGuard<'_, Option<Attempt>> {
-        self.latest.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

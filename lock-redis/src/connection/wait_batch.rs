@@ -1,7 +1,8 @@
 //! Lets one `WAIT` confirm all scripts that have completed before it on a connection.
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 
 use lock_core::Result;
+use lock_core::internal::lock;
 use tokio::sync::{RwLock, oneshot};
 
 use crate::error::runtime_shut_down;
@@ -37,7 +38,7 @@ impl WaitBatch {
         wait: impl Future<Output = Result<()>> + Send + 'static,
     ) -> oneshot::Receiver<Result<()>> {
         let (sender, confirmation) = oneshot::channel();
-        let mut unconfirmed = self.unconfirmed.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut unconfirmed = lock(&self.unconfirmed);
         if unconfirmed.is_empty() {
             // In a task, since others depend on it even if this caller is cancelled.
             tokio::spawn(Arc::clone(self).confirm(wait));
@@ -48,7 +49,7 @@ impl WaitBatch {
 
     async fn confirm(self: Arc<Self>, wait: impl Future<Output = Result<()>>) {
         let _access = self.access.write().await;
-        let batch = std::mem::take(&mut *self.unconfirmed.lock().unwrap_or_else(PoisonError::into_inner));
+        let batch = std::mem::take(&mut *lock(&self.unconfirmed));
         let result = wait.await;
         for sender in batch {
             let _ = sender.send(result.clone());

@@ -5,10 +5,10 @@
 pub(crate) mod advisory;
 
 use std::fmt::Display;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use lock_core::internal::display_fn;
+use lock_core::internal::{display_fn, lock};
 use lock_core::{Claim, ErrorKind, LockName, OwnerId, Place, Result};
 use redis::Value;
 use tokio::time::{Instant, timeout};
@@ -47,7 +47,7 @@ impl Queues {
 
     /// Returns whether scripts should use the queue's keys.
     pub(crate) fn are_enabled(&self) -> bool {
-        let suspended_until = *self.suspended_until.lock().unwrap_or_else(PoisonError::into_inner);
+        let suspended_until = *lock(&self.suspended_until);
         !self.is_proxied && suspended_until.is_none_or(|until| Instant::now() >= until)
     }
 
@@ -81,7 +81,7 @@ impl Queues {
 
     /// Stops using the queues for a while, so that a missing permission is not logged by the server for each request.
     pub(crate) fn suspend(&self) {
-        *self.suspended_until.lock().unwrap_or_else(PoisonError::into_inner) = Some(Instant::now() + SUSPENSION);
+        *lock(&self.suspended_until) = Some(Instant::now() + SUSPENSION);
     }
 }
 

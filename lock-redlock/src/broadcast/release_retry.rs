@@ -1,8 +1,9 @@
 //! Retries the releases and withdrawals that one server has missed.
 use std::collections::VecDeque;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use lock_core::internal::lock;
 use lock_core::{Mode, Result};
 use tokio::time::{Instant, sleep};
 
@@ -40,7 +41,7 @@ impl<I: Instance> ReleaseSender<I> {
     pub(super) async fn send(self: Arc<Self>, mode: Mode, request: Arc<Request>, proposed: u64) -> Result<Vote> {
         let result = self.send_once(mode, Arc::clone(&request), proposed).await;
         if result.is_err() && request.action != Action::TakeAway(None) {
-            let mut pending = self.pending();
+            let mut pending = lock(&self.pending);
             if pending.len() < MAX_PENDING {
                 let deadline = Instant::now() + request.ttl.max(FENCE_AHEAD);
                 pending.push_back(PendingRelease { mode, request, proposed, deadline });
@@ -63,20 +64,16 @@ impl<I: Instance> ReleaseSender<I> {
     async fn retry_pending(self: Arc<Self>) {
         sleep(RETRY_DELAY).await;
         loop {
-            let Some(next) = self.pending().front().cloned() else { return };
+            let Some(next) = lock(&self.pending).front().cloned() else { return };
             if Instant::now() < next.deadline && self.send_once(next.mode, next.request, next.proposed).await.is_err() {
                 sleep(RETRY_DELAY).await;
                 continue;
             }
-            let mut pending = self.pending();
+            let mut pending = lock(&self.pending);
             pending.pop_front();
             if pending.is_empty() {
                 return;
             }
         }
-    }
-
-    fn pending(&self) -> MutexGuard<'_, VecDeque<PendingRelease>> {
-        self.pending.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

@@ -1,8 +1,9 @@
 //! Copies a grant to the servers that lack it, so that its holder does not depend on a bare majority.
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 
 use futures_util::future::Either;
+use lock_core::internal::lock;
 use lock_core::{Claim, Mode, OwnerId};
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout};
@@ -74,7 +75,7 @@ impl Restores {
     /// Starts the restores of a grant that a majority has confirmed, and stops the owner's earlier ones.
     pub(super) fn start(&self, owner: OwnerId, gate: RestoreGate) {
         gate.0.send_replace(true);
-        let mut gates = self.open_gates();
+        let mut gates = lock(&self.open_gates);
         // A claim that has lost its lock may never be released.
         if gates.len() == gates.capacity() {
             gates.retain(|_, gate| !gate.0.is_closed());
@@ -83,15 +84,11 @@ impl Restores {
     }
 
     pub(super) fn stop(&self, owner: OwnerId) {
-        self.open_gates().remove(&owner);
+        lock(&self.open_gates).remove(&owner);
     }
 
     pub(crate) fn stop_all(&self) {
-        self.open_gates().clear();
-    }
-
-    fn open_gates(&self) -> MutexGuard<'_, HashMap<OwnerId, RestoreGate>> {
-        self.open_gates.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.open_gates).clear();
     }
 }
 

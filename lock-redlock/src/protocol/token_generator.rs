@@ -1,10 +1,11 @@
 //! Derives the fencing tokens that a client proposes from its wall clock, and corrects that clock if it is wrong.
 use std::collections::BTreeSet;
+use std::sync::Mutex;
 use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use lock_core::OwnerId;
+use lock_core::internal::lock;
 
 use crate::micros::{micros, wall_micros};
 use crate::rules::{FENCE_AHEAD, Grant, TOKEN_WINDOW};
@@ -22,7 +23,7 @@ pub(crate) struct TokenGenerator {
 impl TokenGenerator {
     /// Returns a token to propose, which exceeds `above` and the owner's withdrawn proposals.
     pub(super) fn next(&self, owner: OwnerId, above: u64) -> u64 {
-        let withdrawn = self.withdrawn();
+        let withdrawn = lock(&self.withdrawn);
         let mut token = self.time().max(above + 1);
         // Servers reject a proposal that is even further ahead.
         let within_reach = |token: u64| (owner, token)..=(owner, token.saturating_add(micros(FENCE_AHEAD)));
@@ -71,7 +72,7 @@ impl TokenGenerator {
     /// Keeps the owner's next tokens above a withdrawn proposal, whose delayed requests could delete a grant.
     pub(super) fn record_withdrawal(&self, proposal: Grant) {
         let time = self.time();
-        let mut withdrawn = self.withdrawn();
+        let mut withdrawn = lock(&self.withdrawn);
         withdrawn.insert((proposal.owner, proposal.token));
         // Pruning at every call would take quadratic time.
         if withdrawn.len().is_power_of_two() {
@@ -81,9 +82,5 @@ impl TokenGenerator {
 
     fn time(&self) -> u64 {
         wall_micros().saturating_add_signed(self.clock_offset.load(Ordering::Relaxed))
-    }
-
-    fn withdrawn(&self) -> MutexGuard<'_, BTreeSet<(OwnerId, u64)>> {
-        self.withdrawn.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

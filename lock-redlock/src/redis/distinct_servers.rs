@@ -1,6 +1,7 @@
 //! Detects a server that is listed under two addresses. It would vote twice, so neither address gets a vote.
-use std::sync::{Mutex, PoisonError};
+use std::sync::Mutex;
 
+use lock_core::internal::lock;
 use lock_core::{Error, ErrorKind, Result};
 
 /// The run ID of the server that each address leads to.
@@ -17,7 +18,7 @@ impl DistinctServers {
 
     /// Records the run ID at the address `index`. Fails with `InvalidConfig` if another address has the same one.
     pub(super) fn check(&self, index: usize, id: &str) -> Result<()> {
-        let mut ids = self.ids.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut ids = lock(&self.ids);
         if ids[index].as_deref() != Some(id) {
             ids[index] = Some(id.to_owned());
         }

@@ -1,7 +1,8 @@
 //! The uptime that counts for a vote. It restarts when another server takes over the address, without its grants.
-use std::sync::{Mutex, PoisonError};
+use std::sync::Mutex;
 use std::time::Duration;
 
+use lock_core::internal::lock;
 use lock_core::{BootTime, Clock};
 use lock_redis::parts::ServerRun;
 
@@ -22,7 +23,7 @@ impl Uptime {
     pub(super) fn observe(&self, run: &ServerRun) -> Duration {
         let uptime = run.age();
         let now = Clock::system().now();
-        let mut known = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut known = lock(&self.0);
         let observed = match known.as_mut() {
             Some(observed) if observed.run_id == run.id => observed,
             previous => {

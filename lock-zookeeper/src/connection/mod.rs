@@ -19,13 +19,12 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use lock_core::BootTime;
+use lock_core::internal::lock;
 use lock_net::TlsClient;
 use spawns_core::{Spawn, Task};
 use tokio::time::{Instant, sleep_until, timeout};
 use tokio_util::sync::{CancellationToken, DropGuard};
 use zookeeper_client::{Client, Error, SessionState};
-
-use crate::mutex::lock;
 
 /// How long to wait for a server to confirm that a session is closed. An unconfirmed session expires.
 pub(crate) const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
-use lock_core::internal::{Backoff, ConnectionLog};
+use lock_core::internal::{Backoff, ConnectionLog, lock};
 use lock_core::{Address, Clock, Error, ErrorKind, Result, Secret};
 use lock_net::{Authenticator, RemoteHost, SharedTimeouts};
 use tokio::time::{Instant, sleep, timeout_at};
@@ -13,7 +13,6 @@ use crate::config::Access;
 use crate::connection::Connection;
 use crate::connection::dial::Dialer;
 use crate::connection::failure::Failure;
-use crate::mutex::lock;
 
 /// How long one server may take to respond before the client also tries the next one.
 pub(crate) const HEDGE_DELAY: Duration = Duration::from_millis(500);

@@ -8,8 +8,8 @@ use std::sync::Mutex;
 
 use futures_util::{StreamExt, stream};
 use lock_core::Result;
+use lock_core::internal::lock;
 
-use crate::mutex::lock;
 use crate::session::Session;
 
 /// How many znodes are kept for reuse. Acquiring a lock that has no znode takes two more round trips.

@@ -2,7 +2,7 @@
 use std::collections::HashSet;
 use std::sync::{Arc, Mutex};
 
-use crate::mutex::lock;
+use lock_core::internal::lock;
 
 /// The claims of one session that are next in their queues, or have just become first.
 #[derive(Default)]

@@ -12,6 +12,7 @@ use std::fmt;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
+use lock_core::internal::lock;
 use lock_core::{BootTime, Clock, Error, ErrorKind, Result};
 use tokio::sync::Semaphore;
 use tokio::time::{sleep, timeout};
@@ -22,7 +23,6 @@ use crate::connection::dial::Dialer;
 use crate::connection::server_selection::Ensemble;
 use crate::connection::{CLOSE_TIMEOUT, Connection};
 use crate::error::{classify, is_retryable};
-use crate::mutex::lock;
 use crate::session::handoff::Handoff;
 use crate::session::lease_ttl::SessionTimeout;
 use crate::session::reconnect::Reconnector;

@@ -8,11 +8,11 @@ use std::time::Duration;
 
 use futures_util::FutureExt;
 use futures_util::future::{BoxFuture, Shared, join_all};
+use lock_core::internal::lock;
 use lock_core::{Error, ErrorKind, Result};
 
 use crate::ZooKeeperConfig;
 use crate::connection::server_selection::Ensemble;
-use crate::mutex::lock;
 use crate::session::lease_ttl::SessionTimeout;
 use crate::session::size_limit::Budget;
 use crate::session::timeout_negotiation::Negotiator;

@@ -6,7 +6,7 @@
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
-use lock_core::internal::{Backoff, jitter};
+use lock_core::internal::{Backoff, jitter, lock};
 use lock_core::{Error, ErrorKind, Result};
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
@@ -17,7 +17,6 @@ use crate::connection::Connection;
 use crate::connection::dial::Dialer;
 use crate::connection::server_selection::Ensemble;
 use crate::error::classify;
-use crate::mutex::lock;
 use crate::session::lease_ttl::SessionTimeout;
 
 /// The backoff between rounds of reconnect attempts.

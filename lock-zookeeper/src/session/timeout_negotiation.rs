@@ -3,6 +3,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use futures_util::future::join_all;
+use lock_core::internal::lock;
 use lock_core::{BootTime, Error, ErrorKind, Result};
 use tokio::sync::watch;
 use tokio::time::sleep;
@@ -10,7 +11,6 @@ use tokio::time::sleep;
 use crate::connection::Connection;
 use crate::connection::dial::Dialer;
 use crate::connection::server_selection::{Ensemble, HEDGE_DELAY, PROBE_TIMEOUT};
-use crate::mutex::lock;
 
 /// How long new sessions use the result of a survey.
 const SURVEY_VALIDITY: Duration = Duration::from_secs(60);

@@ -1,11 +1,12 @@
 //! The other processes of a trial: this program, started again, which does what the directing process says.
 use std::net::SocketAddr;
 use std::process::ExitCode;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use futures_util::future::join_all;
 use lock_conformance::{Acquisition, Became, Recorder, What};
+use lock_core::internal::lock;
 use lock_core::{Clock, ErrorKind, LeaseState, LockClient, LockGuard, LockName, Release, Result};
 use rustix::process::{Signal, set_parent_process_death_signal};
 use serde::{Deserialize, Serialize};
@@ -189,16 +190,16 @@ impl Working {
                 }
             }
         });
-        self.held().push(Arc::new(Held { acquisition, guard, read: Mutex::default() }));
+        lock(&self.held).push(Arc::new(Held { acquisition, guard, read: Mutex::default() }));
     }
 
     /// Reads what the locks protect, or writes one more than it has read. A worker that is refused has nothing to write.
     async fn works(&self, writes: bool) -> std::io::Result<()> {
-        let all = self.held().clone();
+        let all = lock(&self.held).clone();
         for held in all {
             let who = (held.guard.name(), held.acquisition.number(), held.guard.token());
             for (place, fence) in Fence::ALL.into_iter().enumerate() {
-                let read = held.read.lock().unwrap_or_else(PoisonError::into_inner)[place];
+                let read = lock(&held.read)[place];
                 if writes && read.is_none() {
                     continue;
                 }
@@ -207,14 +208,14 @@ impl Working {
                     Deed::Read(value) | Deed::Written(value) => Some(value),
                     Deed::ReadRefused | Deed::WriteRefused => None,
                 };
-                held.read.lock().unwrap_or_else(PoisonError::into_inner)[place] = now;
+                lock(&held.read)[place] = now;
             }
         }
         Ok(())
     }
 
     async fn releases(&self) {
-        let all = std::mem::take(&mut *self.held());
+        let all = std::mem::take(&mut *lock(&self.held));
         join_all(all.iter().map(|held| async {
             if held.guard.is_held() {
                 held.acquisition.record(What::Releases);
@@ -227,9 +228,5 @@ impl Working {
             }
         }))
         .await;
-    }
-
-    fn held(&self) -> MutexGuard<'_, Vec<Arc<Held>>> {
-        self.held.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

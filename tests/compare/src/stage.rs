@@ -1,10 +1,11 @@
 use std::net::SocketAddr;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use fastrand::Rng;
 use futures_util::future::{join_all, try_join_all};
 use lock_conformance::Probe;
+use lock_core::internal::lock;
 use lock_core::{Clock, LockClient, LockName};
 use lock_lab::Relay;
 use tokio::process::Child;
@@ -81,7 +82,7 @@ impl Stage {
     /// Starts `COUNT` worker processes and waits until they are ready to acquire locks.
     pub async fn workers<const COUNT: usize>(&self) -> Played<[Arc<Worker>; COUNT]> {
         let mut workers = Vec::with_capacity(COUNT);
-        let first = self.all_workers().len() + 1;
+        let first = lock(&self.workers).len() + 1;
         for number in (first..).take(COUNT) {
             let number = u32::try_from(number).expect("the worker count fits in a u32");
             let of = format!("worker {number}'s network");
@@ -93,7 +94,7 @@ impl Stage {
             workers.push(Arc::new(worker));
         }
         try_join_all(workers.iter().map(|worker| worker.does(Order::WarmUp))).await?;
-        self.all_workers().extend(workers.iter().cloned());
+        lock(&self.workers).extend(workers.iter().cloned());
         Ok(workers.try_into().expect("COUNT workers were started"))
     }
 
@@ -114,7 +115,7 @@ impl Stage {
 
     /// Sleeps for a random duration of at most `longest`.
     pub async fn passes_up_to(&self, longest: Duration) {
-        let part = self.rng.lock().unwrap_or_else(PoisonError::into_inner).f64();
+        let part = lock(&self.rng).f64();
         sleep(longest.mul_f64(part)).await;
     }
 
@@ -160,7 +161,7 @@ impl Stage {
     pub async fn fails_over(&self) -> Played {
         self.log.fault("the leader", "is killed");
         if let Some(elsewhere) = self.servers.fail_over().await? {
-            let workers = self.all_workers();
+            let workers = lock(&self.workers);
             let networks = workers.iter().map(|worker| worker.network()).chain([&self.observer]);
             networks.for_each(|network| network.leads_to(&elsewhere));
         }
@@ -185,7 +186,7 @@ impl Stage {
 
     /// Lets everybody give back what they have, and returns everything that has happened.
     pub(crate) async fn ends(self) -> Vec<Line> {
-        let workers = std::mem::take(&mut *self.all_workers());
+        let workers = std::mem::take(&mut *lock(&self.workers));
         let closing = workers.iter().map(|worker| async {
             worker.network().heals();
             // Some are dead, and others may have nobody to give anything back to.
@@ -194,10 +195,6 @@ impl Stage {
         join_all(closing).await;
         sleep(2 * LOOKS_EVERY).await;
         self.log.lines()
-    }
-
-    fn all_workers(&self) -> MutexGuard<'_, Vec<Arc<Worker>>> {
-        self.workers.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

@@ -1,8 +1,9 @@
 use std::fmt;
 use std::io::{self, BufRead, Write};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 
 use lock_conformance::{History, Probe};
+use lock_core::internal::lock;
 use lock_core::{BootTime, Clock, LockName};
 use serde::{Deserialize, Serialize};
 
@@ -122,7 +123,7 @@ impl Fault {
 
 impl TrialLog {
     pub(crate) fn tell(&self, line: impl Into<Line>) {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).push(line.into());
+        lock(&self.0).push(line.into());
     }
 
     /// Something is in another state from now on.
@@ -131,7 +132,7 @@ impl TrialLog {
     }
 
     pub(crate) fn lines(&self) -> Vec<Line> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        lock(&self.0).clone()
     }
 }
 

@@ -1,10 +1,11 @@
 use std::collections::HashMap;
 use std::process::Stdio;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use lock_conformance::{Became, ProcessEvent};
+use lock_core::internal::lock;
 use lock_core::{Clock, LockName};
 use lock_lab::{Direction, Flow, Relay};
 use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, kill_process, waitid};
@@ -214,8 +215,4 @@ impl Pending {
     fn fails(&self, message: String) -> Trouble {
         Trouble::Worker { worker: self.worker, order: self.order.clone(), message }
     }
-}
-
-fn lock<T>(value: &Mutex<T>) -> MutexGuard<'_, T> {
-    value.lock().unwrap_or_else(PoisonError::into_inner)
 }

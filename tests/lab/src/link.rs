@@ -1,7 +1,8 @@
 use std::net::SocketAddr;
-use std::sync::{Mutex, PoisonError, mpsc};
+use std::sync::{Mutex, mpsc};
 
 use lock_conformance::Network;
+use lock_core::internal::lock;
 
 use crate::{Direction, Flow, Relay, Settings, background};
 
@@ -20,7 +21,7 @@ pub fn link(target: SocketAddr) -> (SocketAddr, impl Fn(Network) + Send + Sync +
     let relay = made.recv().expect("the relay task panicked").expect("failed to start the relay");
     let (address, before) = (relay.address(), Mutex::new(Network::Healthy));
     let set = move |network| {
-        let before = std::mem::replace(&mut *before.lock().unwrap_or_else(PoisonError::into_inner), network);
+        let before = std::mem::replace(&mut *lock(&before), network);
         if before == Network::RepliesLost {
             relay.reset();
         }

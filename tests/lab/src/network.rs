@@ -1,9 +1,10 @@
 //! The state of a relay.
 use std::future::poll_fn;
 use std::io;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Mutex, MutexGuard};
 use std::task::Poll;
 
+use lock_core::internal::lock;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
 
@@ -22,7 +23,7 @@ pub(crate) struct Network {
 
 impl Network {
     pub(crate) fn listener(&self) -> MutexGuard<'_, Option<TcpListener>> {
-        self.listener.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.listener)
     }
 
     /// The next connection, with its age. It is pending while there's no listener.

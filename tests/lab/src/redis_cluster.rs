@@ -1,9 +1,10 @@
 use std::fmt::Write;
 use std::io;
 use std::net::SocketAddr;
-use std::sync::{Mutex, PoisonError};
+use std::sync::Mutex;
 
 use futures_util::future::try_join_all;
+use lock_core::internal::lock;
 use tokio::task::JoinSet;
 
 use crate::redis::{self, redis};
@@ -77,7 +78,7 @@ impl RedisCluster {
         let targets = Vec::from_iter(self.servers.iter().map(|_| Port::reserve().expect("failed to reserve a port")));
         let relays = Vec::from_iter(targets.iter().map(Port::address).map(relay));
         let ports = self.servers.iter().zip(&relays).map(|(server, relay)| (server.address().port(), relay.port()));
-        let mut translators = self.translators.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut translators = lock(&self.translators);
         let _runtime = background::runtime().enter();
         for (server, target) in self.servers.iter().zip(targets) {
             let listener = target.listen().expect("failed to listen on a reserved port");

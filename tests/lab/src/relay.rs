@@ -4,7 +4,6 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use rustix::net::{Shutdown, shutdown};
-use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
 use tokio::task::{AbortHandle, JoinSet};
 
@@ -191,6 +190,8 @@ async fn accept(network: Arc<Network>) {
 #[cfg(test)]
 mod tests {
     use std::os::fd::AsFd;
+
+    use tokio::net::TcpStream;
 
     use super::*;
 

@@ -1,8 +1,9 @@
 use std::io;
 use std::net::SocketAddr;
-use std::sync::{Mutex, PoisonError};
+use std::sync::Mutex;
 use std::time::Duration;
 
+use lock_core::internal::lock;
 use tokio::task::JoinSet;
 use tokio::time::sleep;
 
@@ -93,7 +94,7 @@ impl SentinelGroup {
     pub fn url_via(&self, addresses: &[SocketAddr]) -> String {
         let ports: Vec<_> =
             (0..3).map(|index| (self.servers[index].address().port(), addresses[index].port())).collect();
-        let mut translators = self.translators.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut translators = lock(&self.translators);
         let _runtime = background::runtime().enter();
         url(addresses[3..6].iter().map(|sentinel| {
             let port = Port::reserve().expect("failed to reserve a port");

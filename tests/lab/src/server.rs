@@ -2,10 +2,11 @@ use std::io;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::process::{Child, ExitStatus};
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::Mutex;
 use std::time::Duration;
 
 use futures_util::future::try_join_all;
+use lock_core::internal::lock;
 use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, kill_process, waitid};
 use tokio::net::TcpStream;
 use tokio::time::{sleep, timeout};
@@ -122,7 +123,7 @@ impl Server {
 
     /// Returns the server's process ID, even after it has exited.
     pub fn process_id(&self) -> u32 {
-        self.child().id()
+        lock(&self.child).id()
     }
 
     /// Returns everything that the server has written to stdout and stderr, across restarts.
@@ -144,7 +145,7 @@ impl Server {
     /// - [`ServerError::System`] if a system call fails.
     pub fn stop(&self) -> Result<(), ServerError> {
         // Kept locked: if another thread continued it in between, it would never be seen to stop.
-        self.stop_and_signal_workers(&mut self.child(), Signal::STOP)
+        self.stop_and_signal_workers(&mut lock(&self.child), Signal::STOP)
     }
 
     fn stop_and_signal_workers(&self, child: &mut Child, signal: Signal) -> Result<(), ServerError> {
@@ -168,7 +169,7 @@ impl Server {
     /// - [`ServerError::NotRunning`] if the server has exited.
     /// - [`ServerError::System`] if a system call fails.
     pub fn continue_(&self) -> Result<(), ServerError> {
-        let mut child = self.child();
+        let mut child = lock(&self.child);
         if self.setup.has_workers {
             self.stop_and_signal_workers(&mut child, Signal::CONT)?;
         }
@@ -182,7 +183,7 @@ impl Server {
     ///
     /// Returns [`ServerError::System`] if a system call fails.
     pub fn kill(&self) -> Result<(), ServerError> {
-        self.end(&mut self.child()).map_err(|source| self.error("kill", source))
+        self.end(&mut lock(&self.child)).map_err(|source| self.error("kill", source))
     }
 
     /// Restarts the server on the same ports and waits until it is ready. A running server is killed first.
@@ -197,7 +198,7 @@ impl Server {
     /// Dropping the future leaves the server running, but possibly not yet ready.
     pub async fn restart(&self, data: Data) -> Result<(), ServerError> {
         {
-            let mut child = self.child();
+            let mut child = lock(&self.child);
             self.end(&mut child).map_err(|source| self.error("kill", source))?;
             *child = launch(&self.setup, &self.directory, data)?;
         }
@@ -230,7 +231,7 @@ impl Server {
         let somebody = TcpStream::connect(self.address()).await.is_ok();
         let itself = somebody && listener::is(self.process_id(), self.address().port());
         // Checked last, since a server that has ended does not listen any more.
-        if let Some(status) = self.status(&mut self.child())? {
+        if let Some(status) = self.status(&mut lock(&self.child))? {
             let taken = self.setup.ports.iter().find(|port| port.is_taken());
             return Err(match taken {
                 Some(port) => ServerError::PortTaken { program, port: port.number() },
@@ -279,10 +280,6 @@ impl Server {
         ServerError::NotRunning { program: self.setup.program.name }
     }
 
-    fn child(&self) -> MutexGuard<'_, Child> {
-        self.child.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     fn error(&self, task: &'static str, source: io::Error) -> ServerError {
         system(&self.setup, task, source)
     }
@@ -291,7 +288,7 @@ impl Server {
 impl Drop for Server {
     fn drop(&mut self) {
         // There is nobody to report an error to, and the kernel ends it with this process at the latest.
-        let _ = self.end(&mut self.child());
+        let _ = self.end(&mut lock(&self.child));
     }
 }
 

@@ -5,8 +5,9 @@
 mod scripts;
 
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex, PoisonError, Weak};
+use std::sync::{Arc, Mutex, Weak};
 
+use lock_core::internal::lock;
 use lock_core::{Claim, Result};
 use tokio::sync::oneshot;
 use tokio::task::yield_now;
@@ -48,7 +49,7 @@ impl Batches {
 
     /// Returns `None` if the connection is idle, so that a lone request is not delayed.
     fn join(&self, connection: &Arc<Connection>, group: Group, claim: &Claim) -> Option<oneshot::Receiver<Outcome>> {
-        let mut open = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut open = lock(&self.0);
         let batch = match open.get(&group).and_then(Weak::upgrade) {
             // `WAIT` confirms only what was sent on the caller's own connection.
             Some(batch) if Arc::ptr_eq(&batch.connection, connection) => batch,
@@ -62,7 +63,7 @@ impl Batches {
             }
         };
         let (sender, outcome) = oneshot::channel();
-        let mut members = batch.members.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut members = lock(&batch.members);
         members.push((claim.clone(), sender));
         if members.len() == MAX_SIZE {
             open.remove(&group);
@@ -77,7 +78,7 @@ impl Batches {
         while size > previous && size < MAX_SIZE {
             yield_now().await;
             previous = size;
-            size = batch.members.lock().unwrap_or_else(PoisonError::into_inner).len();
+            size = lock(&batch.members).len();
         }
         let (claims, senders): (Vec<_>, Vec<_>) = self.close(&batch, group).into_iter().unzip();
         let results = match claims.len() {
@@ -95,10 +96,10 @@ impl Batches {
 
     /// Returns the members of `batch`, which accepts no more.
     fn close(&self, batch: &Arc<Batch>, group: Group) -> Vec<(Claim, oneshot::Sender<Outcome>)> {
-        let mut open = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut open = lock(&self.0);
         if open.get(&group).is_some_and(|open| open.as_ptr() == Arc::as_ptr(batch)) {
             open.remove(&group);
         }
-        std::mem::take(&mut batch.members.lock().unwrap_or_else(PoisonError::into_inner))
+        std::mem::take(&mut lock(&batch.members))
     }
 }

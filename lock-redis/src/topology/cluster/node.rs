@@ -1,8 +1,9 @@
 //! The requests to one node about the cluster.
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use lock_core::internal::lock;
 use lock_core::{Address, BootTime, Clock, Error, ErrorKind, Result};
 use redis::FromRedisValue;
 use tokio::time::sleep;
@@ -80,17 +81,17 @@ impl Node {
     }
 
     fn is_idle(&self, now: BootTime) -> bool {
-        now.since(*self.last_served.lock().unwrap_or_else(PoisonError::into_inner)) > IDLE_TIME
+        now.since(*lock(&self.last_served)) > IDLE_TIME
     }
 
     fn record_service(&self, sent: BootTime) {
-        let mut last = self.last_served.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut last = lock(&self.last_served);
         *last = sent.max(*last);
     }
 
     /// From now on, the node is used only if it is in this cluster.
     pub(super) fn set_cluster(&self, members: &Members) {
-        self.cluster.lock().unwrap_or_else(PoisonError::into_inner).clone_from(members);
+        lock(&self.cluster).clone_from(members);
     }
 
     /// Ends the watches and the overdue requests of a former primary. Holders then verify their locks on its successor,
@@ -125,7 +126,7 @@ impl Node {
 }
 
 fn current(cluster: &Mutex<Members>) -> Members {
-    cluster.lock().unwrap_or_else(PoisonError::into_inner).clone()
+    lock(cluster).clone()
 }
 
 fn identity_check(cluster: Arc<Mutex<Members>>, address: Address) -> IdentityCheck {

@@ -1,11 +1,12 @@
 //! Keeps track of which primary serves each slot.
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
+use lock_core::internal::lock;
 use lock_core::{Address, Error, ErrorKind, Result};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, sleep_until};
@@ -72,15 +73,15 @@ impl SlotMap {
     }
 
     pub(super) fn owner(&self, slot: u16) -> Option<Arc<Node>> {
-        self.state().owner(slot).cloned()
+        lock(&self.state).owner(slot).cloned()
     }
 
     pub(super) fn set_owner(&self, slot: u16, node: &Arc<Node>) {
-        self.state().moved.insert(slot, Arc::clone(node));
+        lock(&self.state).moved.insert(slot, Arc::clone(node));
     }
 
     pub(super) fn node(self: &Arc<Self>, address: &Address) -> Arc<Node> {
-        self.state().node(address, self)
+        lock(&self.state).node(address, self)
     }
 
     fn new_node(self: &Arc<Self>, address: &Address) -> Arc<Node> {
@@ -120,12 +121,12 @@ impl SlotMap {
     }
 
     pub(super) fn needs_connection(&self) -> bool {
-        let state = self.state();
+        let state = lock(&self.state);
         state.ranges.is_empty() || state.nodes.iter().any(|node| node.server.needs_connection())
     }
 
     pub(super) fn close(&self) {
-        std::mem::take(&mut *self.state()).nodes.iter().for_each(|node| node.close());
+        std::mem::take(&mut *lock(&self.state)).nodes.iter().for_each(|node| node.close());
     }
 
     /// Reads the slots from a node, and returns them.
@@ -137,7 +138,7 @@ impl SlotMap {
 
     /// Starts a refresh in a task, unless one is in progress.
     pub(super) fn begin_refresh(self: &Arc<Self>) -> Refresh {
-        let mut state = self.state();
+        let mut state = lock(&self.state);
         let start = match &state.refresh {
             Some((_, refresh)) if refresh.borrow().is_none() && refresh.has_changed().is_ok() => {
                 return refresh.clone();
@@ -160,7 +161,7 @@ impl SlotMap {
 
     /// Reads the slots from a node of the known cluster. If only others respond, starts over from the seeds.
     async fn update(self: &Arc<Self>) -> Result<Arc<[SlotRange]>> {
-        let members = self.state().members.clone();
+        let members = lock(&self.state).members.clone();
         if !members.is_empty() {
             match self.query_nodes().await {
                 Ok(ranges) => return Ok(self.apply(ranges)),
@@ -171,7 +172,7 @@ impl SlotMap {
         let new_node = |address: &Address| self.new_node(address);
         let Agreement { nodes, ranges } =
             seeds::discover(&self.seeds, &members, new_node, self.dialer.majority_timeout()).await?;
-        let previous = std::mem::replace(&mut self.state().nodes, nodes);
+        let previous = std::mem::replace(&mut lock(&self.state).nodes, nodes);
         previous.iter().for_each(|node| node.mark_replaced());
         Ok(self.apply(ranges))
     }
@@ -197,7 +198,7 @@ impl SlotMap {
     /// Returns the primaries, their replicas and the seeds. Another primary comes first each time, because a
     /// partitioned one keeps responding with stale slots.
     fn candidates(&self) -> Vec<Address> {
-        let mut state = self.state();
+        let mut state = lock(&self.state);
         state.refreshes = state.refreshes.wrapping_add(1);
         let mut candidates = distinct(state.ranges.iter().map(|(range, _)| &range.primary));
         let first = state.refreshes.checked_rem(candidates.len()).unwrap_or(0);
@@ -206,7 +207,7 @@ impl SlotMap {
     }
 
     fn apply(self: &Arc<Self>, reported: Vec<SlotRange>) -> Arc<[SlotRange]> {
-        let state = &mut *self.state();
+        let state = &mut *lock(&self.state);
         state.members = Members::of(&reported);
         state.nodes.iter().for_each(|node| node.set_cluster(&state.members));
         let mut ranges = Vec::from_iter(reported.iter().map(|it| (it.clone(), state.node(&it.primary, self))));
@@ -222,10 +223,6 @@ impl SlotMap {
             }
         }
         reported.into()
-    }
-
-    fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

@@ -7,10 +7,11 @@ mod identity;
 mod preflight;
 mod primary_choice;
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use futures_util::future::join_all;
+use lock_core::internal::lock;
 use lock_core::{Address, Error, ErrorKind, Finding, Result};
 use tokio::sync::watch;
 use tokio::time::timeout;
@@ -61,18 +62,18 @@ impl Sentinels {
     }
 
     pub(crate) fn needs_connection(&self) -> bool {
-        let primary = self.discovery().as_ref().and_then(|discovery| discovery.borrow().clone()?.ok());
+        let primary = lock(&self.discovery).as_ref().and_then(|discovery| discovery.borrow().clone()?.ok());
         primary.is_none_or(|primary| primary.needs_connection())
     }
 
     pub(crate) fn close(&self) {
-        self.discovery().take();
+        lock(&self.discovery).take();
         self.sentinels.iter().for_each(Sentinel::close);
     }
 
     /// Starts the task that follows the sentinels, unless it is running.
     fn discover(&self) -> watch::Receiver<Discovery> {
-        let mut current = self.discovery();
+        let mut current = lock(&self.discovery);
         let is_running = |it: &&watch::Receiver<Discovery>| it.has_changed().is_ok();
         if let Some(discovery) = current.as_ref().filter(is_running) {
             return discovery.clone();
@@ -80,10 +81,6 @@ impl Sentinels {
         let (sender, discovery) = watch::channel(None);
         tokio::spawn(follow(Arc::clone(&self.sentinels), Arc::clone(&self.dialer), sender));
         current.insert(discovery).clone()
-    }
-
-    fn discovery(&self) -> MutexGuard<'_, Option<watch::Receiver<Discovery>>> {
-        self.discovery.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

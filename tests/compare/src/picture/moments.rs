@@ -7,8 +7,8 @@ use lock_core::{BootTime, FencingToken};
 
 use super::bars::Lane;
 use super::{Scene, worker};
-use crate::trial_log::{Deed, Effect, Fault, Fence, Line};
 use crate::rule::Rule;
+use crate::trial_log::{Deed, Effect, Fault, Fence, Line};
 
 /// A shorter wait does not count as one.
 const AT_ONCE: Duration = Duration::from_millis(100);

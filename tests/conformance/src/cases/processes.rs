@@ -1,7 +1,8 @@
 //! Child processes are paused and killed. Their locks expire on time, and their late requests have no effect.
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use lock_core::internal::lock;
 use lock_core::{Attempt, BootTime, FencingToken};
 use tokio::time::sleep;
 
@@ -90,13 +91,13 @@ async fn a_process_killed_at_any_moment_of_an_acquire_blocks_nobody(t: &Trial) {
                 if let Line::Event(event) = line
                     && let What::Granted { token, .. } = event.what
                 {
-                    *recorded.lock().unwrap_or_else(PoisonError::into_inner) = Some(token);
+                    *lock(&recorded) = Some(token);
                 }
             };
             let mut process = t.recorded_process(record).with_name(name.clone()).with_ttl(t.ttl());
             let churning = process.churns();
             let has_begun = async {
-                while last.lock().unwrap_or_else(PoisonError::into_inner).is_none() {
+                while lock(&last).is_none() {
                     sleep(Duration::from_millis(1)).await;
                 }
             };
@@ -104,7 +105,7 @@ async fn a_process_killed_at_any_moment_of_an_acquire_blocks_nobody(t: &Trial) {
             sleep(Duration::from_micros(rng.u64(0..20_000))).await;
             let died_at = process.kill();
             let token = acquire_after_expiry(&t, died_at, &mut t.contender_for(&name)).await;
-            let last = *last.lock().unwrap_or_else(PoisonError::into_inner);
+            let last = *lock(&last);
             let is_higher = last < Some(token);
             ensure!(is_higher, "token {token} is not higher than token {last:?} of the killed process; {seed}");
         })

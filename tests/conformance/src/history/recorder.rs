@@ -1,7 +1,8 @@
 //! Records the lock events of one process.
 use std::fmt;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 
+use lock_core::internal::lock;
 use lock_core::{Clock, LockName};
 
 use crate::history::{Became, Event, History, Line, ProcessEvent, What};
@@ -56,7 +57,7 @@ impl Recorder {
 
     fn begin(&self, name: &LockName, request: What) -> Acquisition {
         let number = {
-            let mut log = self.log();
+            let mut log = lock(&self.log);
             log.ops += 1;
             (u64::from(self.process) << u32::BITS) + u64::from(log.ops)
         };
@@ -72,7 +73,7 @@ impl Recorder {
 
     /// Returns the entries that this process has recorded so far.
     pub fn lines(&self) -> Vec<Line> {
-        self.log().lines.clone()
+        lock(&self.log).lines.clone()
     }
 
     /// Returns the entries recorded so far as a [`History`].
@@ -81,13 +82,9 @@ impl Recorder {
     }
 
     fn write(&self, line: Line) {
-        let mut log = self.log();
+        let mut log = lock(&self.log);
         (log.on_line)(&line);
         log.lines.push(line);
-    }
-
-    fn log(&self) -> MutexGuard<'_, Log> {
-        self.log.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

@@ -1,9 +1,10 @@
 //! The main loop of a [`Process`](crate::process::Process): this test binary, restarted to execute a case's commands.
 use std::io::{self, BufRead, Write};
 use std::process::ExitCode;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use lock_core::internal::lock;
 use lock_core::{Clock, Error, ErrorKind, LeaseState, Lock, LockClient, LockGuard, LockName, Release, Result};
 use rustix::process::{Signal, getpid, kill_process};
 use tokio::runtime::Builder;
@@ -120,7 +121,7 @@ impl Executor {
 
     fn keep_guard(&self, guard: LockGuard) -> Response {
         let token = guard.token();
-        *self.guard.lock().unwrap_or_else(PoisonError::into_inner) = Some(Arc::new(guard));
+        *lock(&self.guard) = Some(Arc::new(guard));
         Response::Granted { token }
     }
 
@@ -170,7 +171,7 @@ impl Executor {
     }
 
     fn guard(&self) -> Result<Arc<LockGuard>> {
-        let guard = self.guard.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        let guard = lock(&self.guard).clone();
         guard.ok_or_else(|| Error::new(ErrorKind::Unexpected, "this process was never granted a lock"))
     }
 }

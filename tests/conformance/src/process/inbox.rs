@@ -2,8 +2,9 @@
 use std::collections::HashMap;
 use std::io::{BufRead, BufReader};
 use std::process::ChildStdout;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::Mutex;
 
+use lock_core::internal::lock;
 use rustix::process::{Pid, WaitId, WaitIdOptions, waitid};
 use tokio::sync::mpsc::UnboundedSender;
 
@@ -55,10 +56,6 @@ fn describe_exit(pid: Pid) -> String {
         Some((_, Some(signal))) => format!("the process was killed by signal {signal}"),
         _ => "the process exited".to_owned(),
     }
-}
-
-pub(super) fn lock(inbox: &Mutex<Inbox>) -> MutexGuard<'_, Inbox> {
-    inbox.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 #[cfg(test)]

@@ -13,6 +13,7 @@ use std::sync::{Arc, Mutex};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
+use lock_core::internal::lock;
 use lock_core::{BootTime, ErrorKind, FencingToken, LockName};
 use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, kill_process, waitid};
 use tokio::sync::mpsc;
@@ -21,7 +22,7 @@ use tokio::time::sleep;
 use crate::Trial;
 use crate::history::Line;
 use crate::process::child::ADDRESS;
-use crate::process::inbox::{Inbox, lock, read_output};
+use crate::process::inbox::{Inbox, read_output};
 use crate::process::pending_request::PendingRequest;
 use crate::process::protocol::{Command, Request, Response};
 

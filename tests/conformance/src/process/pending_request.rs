@@ -3,12 +3,13 @@ use std::panic::Location;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use lock_core::internal::lock;
 use lock_core::{BootTime, FencingToken};
 use tokio::sync::mpsc;
 use tokio::time::timeout;
 
 use crate::Trial;
-use crate::process::inbox::{Inbox, lock};
+use crate::process::inbox::Inbox;
 use crate::process::protocol::Response;
 use crate::suite::failure::{CallSite, Evidence, fail, fail_with_error, is_expiry, too_slow};
 

@@ -1,8 +1,9 @@
 //! The results of a run, from which the summary and the reports are made.
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Mutex, MutexGuard};
 use std::time::Duration;
 
 use lock_core::Clock;
+use lock_core::internal::lock;
 
 use crate::suite::failure::{Failure, Outcome};
 
@@ -35,7 +36,7 @@ impl Results {
     }
 
     pub(super) fn cases(&self) -> MutexGuard<'_, Vec<CaseResult>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.0)
     }
 }
 

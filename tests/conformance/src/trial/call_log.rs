@@ -1,8 +1,9 @@
 //! The log of a case's calls.
 use std::fmt;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use lock_core::internal::lock;
 use lock_core::{BootTime, Clock};
 
 /// Every call that a case made, with its response. A failure report includes it.
@@ -29,12 +30,12 @@ impl CallLog {
     pub(crate) fn record(&self, sent: BootTime, label: &str, call: &str, response: &dyn fmt::Debug, elapsed: Duration) {
         let at = sent.since(self.start).as_secs_f64();
         let line = format!("{at:8.3} s  {label}: {call} -> {response:?}, after {elapsed:.1?}");
-        self.lines.lock().unwrap_or_else(PoisonError::into_inner).push(line);
+        lock(&self.lines).push(line);
     }
 
     /// Returns the most recent calls.
     pub(crate) fn lines(&self) -> Vec<String> {
-        let lines = self.lines.lock().unwrap_or_else(PoisonError::into_inner);
+        let lines = lock(&self.lines);
         lines[lines.len().saturating_sub(MAX_LINES)..].to_vec()
     }
 }

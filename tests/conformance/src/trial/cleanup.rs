@@ -1,9 +1,10 @@
 //! Closes a case's clients, and removes what the case has left in the service.
 use std::collections::BTreeSet;
 use std::mem::take;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::Mutex;
 use std::time::Duration;
 
+use lock_core::internal::lock;
 use lock_core::{Backend, LockClient, LockName, Release};
 use tokio::task::JoinSet;
 use tokio::time::timeout;
@@ -81,8 +82,4 @@ pub(super) async fn force_release_all(service: &Service, prefix: &LockName, limi
     // A lock that cannot be force-released will expire.
     let _ = timeout(limit, release).await;
     let _ = timeout(limit, backend.close()).await;
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -1,7 +1,7 @@
 //! A case's TTLs and timeouts, and the bounds on when a grant expires.
-use std::sync::PoisonError;
 use std::time::Duration;
 
+use lock_core::internal::lock;
 use lock_core::{BootTime, LockName};
 
 use crate::Trial;
@@ -58,13 +58,13 @@ impl Trial {
     /// Records that the lock `name` was granted or extended.
     pub(crate) fn record_deadline(&self, name: &LockName, sent: BootTime, ttl: Duration) {
         let until = self.valid_until(sent, ttl);
-        let mut deadlines = self.deadlines.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut deadlines = lock(&self.deadlines);
         deadlines.entry(name.clone()).and_modify(|last| *last = until.max(*last)).or_insert(until);
     }
 
     /// Returns the time until which the latest grant of `name` is guaranteed to be valid, unless it is released.
     pub(crate) fn latest_deadline(&self, name: &LockName) -> Option<BootTime> {
-        self.deadlines.lock().unwrap_or_else(PoisonError::into_inner).get(name).copied()
+        lock(&self.deadlines).get(name).copied()
     }
 
     /// Returns the time by which a grant must have expired, if its response arrived at `received`.

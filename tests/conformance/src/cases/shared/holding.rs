@@ -1,6 +1,7 @@
 //! Readers exclude writers and not each other, and each reader has its own grant.
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 
+use lock_core::internal::lock;
 use lock_core::{Attempt, FencingToken, Mode};
 use tokio::time::sleep;
 
@@ -67,7 +68,7 @@ async fn of_concurrent_claims_no_conflicting_two_are_granted(t: &Trial) {
             let mut claim = if number % 4 == round { claim } else { claim.shared() };
             t.spawn_parallel(async move {
                 if matches!(claim.tries_to_acquire().await.response, Attempt::Granted(_)) {
-                    let mut modes = grants.lock().unwrap_or_else(PoisonError::into_inner);
+                    let mut modes = lock(&grants);
                     modes.push(claim.claim().mode);
                     ensure!(modes.len() == 1 || !modes.contains(&Mode::Exclusive), "concurrent grants: {modes:?}");
                 }
