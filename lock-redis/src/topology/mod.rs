@@ -94,7 +94,7 @@ impl Router {
         match self {
             Self::Single(server) => list(server).await,
             Self::Sentinel(sentinels) => sentinels.on_primary(list).await,
-            Self::Cluster(cluster) => cluster.on_primaries(list).await,
+            Self::Cluster(cluster) => cluster::list::on_primaries(&cluster.map, list).await,
         }
     }
 
@@ -120,7 +120,7 @@ impl Router {
                 };
                 [topology, primary.unwrap_or_else(refusal)].concat()
             }
-            Self::Cluster(cluster) => cluster.preflight(ttl, is_quick, run_trial).await,
+            Self::Cluster(cluster) => cluster::preflight::findings(&cluster.map, ttl, is_quick, run_trial).await,
         }
     }
 
@@ -132,7 +132,7 @@ impl Router {
         match self {
             Self::Single(server) => server.needs_connection(),
             Self::Sentinel(sentinels) => sentinels.needs_connection(),
-            Self::Cluster(cluster) => cluster.needs_connection(),
+            Self::Cluster(cluster) => cluster.map.needs_connection(),
         }
     }
 
@@ -140,7 +140,7 @@ impl Router {
         match self {
             Self::Single(server) => server.close(),
             Self::Sentinel(sentinels) => sentinels.close(),
-            Self::Cluster(cluster) => cluster.close(),
+            Self::Cluster(cluster) => cluster.map.close(),
         }
     }
 
@@ -148,7 +148,7 @@ impl Router {
         match self {
             Self::Single(server) => &server.connector.dialer,
             Self::Sentinel(sentinels) => &sentinels.dialer,
-            Self::Cluster(cluster) => cluster.dialer(),
+            Self::Cluster(cluster) => &cluster.map.dialer,
         }
     }
 }

@@ -14,7 +14,7 @@ use crate::hash_slot::common;
 use crate::server::Server;
 
 /// Returns what `list` finds on each primary, in any order and possibly repeated.
-pub(super) async fn on_primaries<T>(
+pub(crate) async fn on_primaries<T>(
     map: &Arc<SlotMap>,
     list: impl AsyncFnOnce(&Server) -> Result<Vec<T>> + Copy,
 ) -> Result<Vec<T>> {

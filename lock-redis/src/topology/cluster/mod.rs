@@ -1,10 +1,10 @@
 //! Sends each request to the primary of its slot in a Redis Cluster.
 //!
 //! The cluster client of the `redis` crate is not used, because it resends requests whose response was lost.
-mod list;
+pub(super) mod list;
 mod membership;
 mod node;
-mod preflight;
+pub(super) mod preflight;
 mod responses;
 mod seeds;
 mod slot_map;
@@ -13,7 +13,7 @@ use std::future::pending;
 use std::sync::Arc;
 use std::time::Duration;
 
-use lock_core::{Address, Claim, Error, ErrorKind, Finding, LockName, Release, Result, Watching};
+use lock_core::{Address, Claim, Error, ErrorKind, LockName, Release, Result, Watching};
 use tokio::time::timeout;
 
 use self::node::Node;
@@ -32,16 +32,12 @@ const REFRESH_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// The nodes of one cluster.
 pub(crate) struct Cluster {
-    map: Arc<SlotMap>,
+    pub(super) map: Arc<SlotMap>,
 }
 
 impl Cluster {
     pub(crate) fn new(seeds: Vec<Address>, dialer: Dialer) -> Self {
         Self { map: Arc::new(SlotMap::new(seeds, dialer)) }
-    }
-
-    pub(crate) fn dialer(&self) -> &Dialer {
-        &self.map.dialer
     }
 
     /// Runs `request` on the primary that has the keys of `name`.
@@ -53,7 +49,7 @@ impl Cluster {
         name: &LockName,
         request: impl AsyncFnOnce(&Server) -> Result<T> + Copy,
     ) -> Result<T> {
-        let slot = slot_of(&self.dialer().config.prefix, name.as_str());
+        let slot = slot_of(&self.map.dialer.config.prefix, name.as_str());
         let mut node = match self.map.owner(slot) {
             Some(owner) => owner,
             None => Box::pin(self.discover(slot)).await?,
@@ -103,30 +99,6 @@ impl Cluster {
         if self.on_server_of(&claim.name, async |server| server.try_watch(claim, what).await).await.is_err() {
             pending().await
         }
-    }
-
-    pub(crate) async fn on_primaries<T>(
-        &self,
-        list: impl AsyncFnOnce(&Server) -> Result<Vec<T>> + Copy,
-    ) -> Result<Vec<T>> {
-        list::on_primaries(&self.map, list).await
-    }
-
-    pub(crate) async fn preflight(
-        &self,
-        ttl: Duration,
-        is_quick: bool,
-        run_trial: impl AsyncFnOnce(&Claim) -> Result<()> + Copy,
-    ) -> Vec<Finding> {
-        preflight::findings(&self.map, ttl, is_quick, run_trial).await
-    }
-
-    pub(crate) fn needs_connection(&self) -> bool {
-        self.map.needs_connection()
-    }
-
-    pub(crate) fn close(&self) {
-        self.map.close();
     }
 
     async fn discover(&self, slot: u16) -> Result<Arc<Node>> {

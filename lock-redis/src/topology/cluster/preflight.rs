@@ -28,7 +28,7 @@ const ELECTION: Duration = Duration::from_secs(3);
 const NODE_TIMEOUT: &str = "cluster-node-timeout";
 
 /// A quick preflight only warns about unavailable primaries if another one passes, so that its locks remain usable.
-pub(super) async fn findings(
+pub(crate) async fn findings(
     map: &Arc<SlotMap>,
     ttl: Duration,
     is_quick: bool,

@@ -29,9 +29,9 @@ const NODE_DELAY: Duration = Duration::from_millis(250);
 type Refresh = watch::Receiver<Option<Result<Arc<[SlotRange]>>>>;
 
 /// A cache: a node rejects a request for a slot that it does not serve, so a stale entry only causes a redirect.
-pub(super) struct SlotMap {
+pub(crate) struct SlotMap {
     /// Has the settings for each node.
-    pub(super) dialer: Dialer,
+    pub(crate) dialer: Dialer,
     pub(super) seeds: Vec<Address>,
     state: Mutex<State>,
 }
@@ -120,12 +120,12 @@ impl SlotMap {
         error.without_effect().in_context(&self.dialer.config.endpoint)
     }
 
-    pub(super) fn needs_connection(&self) -> bool {
+    pub(crate) fn needs_connection(&self) -> bool {
         let state = lock(&self.state);
         state.ranges.is_empty() || state.nodes.iter().any(|node| node.server.needs_connection())
     }
 
-    pub(super) fn close(&self) {
+    pub(crate) fn close(&self) {
         std::mem::take(&mut *lock(&self.state)).nodes.iter().for_each(|node| node.close());
     }
 
