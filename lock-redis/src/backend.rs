@@ -78,7 +78,7 @@ impl Backend for RedisBackend {
     }
 
     async fn try_acquire(&self, claim: &Claim) -> Result<Attempt> {
-        self.router.on_server_of(&claim.name, async |server| server.acquire(claim).await).await
+        self.router.on_server_of(&claim.name, async |server| server.requests().await?.acquire(claim).await).await
     }
 
     async fn try_acquire_shared(&self, claim: &Claim) -> Result<Attempt> {
@@ -86,7 +86,7 @@ impl Backend for RedisBackend {
     }
 
     async fn extend(&self, claim: &Claim) -> Result<Extension> {
-        self.router.on_server_of(&claim.name, async |server| server.extend(claim).await).await
+        self.router.on_server_of(&claim.name, async |server| server.requests().await?.extend(claim).await).await
     }
 
     async fn release(&self, claim: &Claim) -> Result<Release> {
@@ -186,7 +186,7 @@ impl Backend for RedisBackend {
     }
 
     fn set_timeouts(&self, timeouts: Timeouts) {
-        self.router.set_timeouts(timeouts);
+        self.router.dialer().timeouts.set(timeouts);
     }
 
     fn needs_connection(&self) -> bool {

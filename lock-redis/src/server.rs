@@ -2,7 +2,7 @@
 use std::fmt;
 use std::sync::Arc;
 
-use lock_core::{Attempt, Claim, Extension, Finding, Holder, LockName, Release, Result, Timeouts, Watching};
+use lock_core::{Claim, Finding, Holder, LockName, Result, Timeouts, Watching};
 
 use crate::config::RedisConfig;
 use crate::connection::Connection;
@@ -10,7 +10,7 @@ use crate::connection::dial::Dialer;
 use crate::connection::reconnect::{Connector, IdentityCheck};
 use crate::keys::Keys;
 use crate::protocol::shared::intent;
-use crate::protocol::{GrantFilter, Protocol};
+use crate::protocol::{Protocol, Requests};
 use crate::queue::advisory::{self, QueueEntry};
 use crate::stored_grant::StoredGrant;
 use crate::{inspect, preflight, watch, watermark};
@@ -67,24 +67,9 @@ impl Server {
         self.connector.close();
     }
 
-    pub(crate) async fn acquire(&self, claim: &Claim) -> Result<Attempt> {
-        self.protocol.acquire(&self.connector.get().await?, claim).await
-    }
-
-    pub(crate) async fn extend(&self, claim: &Claim) -> Result<Extension> {
-        self.protocol.extend(&self.connector.get().await?, claim).await
-    }
-
-    pub(crate) async fn release(&self, claim: &Claim) -> Result<Release> {
-        self.protocol.release(&self.connector.get().await?, claim).await
-    }
-
-    pub(crate) async fn force_release(&self, name: &LockName, filter: GrantFilter) -> Result<Release> {
-        self.protocol.force_release(&self.connector.get().await?, name, filter).await
-    }
-
-    pub(crate) async fn delete_grant(&self, name: &LockName, filter: GrantFilter) -> Result<Release> {
-        self.protocol.delete_grant(&self.connector.get().await?, name, filter).await
+    /// Connects, to acquire, extend or release a lock.
+    pub(crate) async fn requests(&self) -> Result<Requests<'_>> {
+        Ok(self.protocol.on(self.connector.get().await?))
     }
 
     /// Waits until the event `what` may have occurred, as [`Backend::watch`](lock_core::Backend::watch) does.

@@ -117,6 +117,11 @@ impl Connection {
         self.both().any(|connection| connection.channels().is_closed())
     }
 
+    /// Returns the connection on which grants and extensions have to be sent.
+    pub(crate) fn for_grants(self: &Arc<Self>) -> &Arc<Self> {
+        self.for_grants.as_ref().unwrap_or(self)
+    }
+
     /// Returns this connection, and the one for grants if there is one.
     fn both(&self) -> impl Iterator<Item = &Self> {
         [self].into_iter().chain(self.for_grants.as_deref())

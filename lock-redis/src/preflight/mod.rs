@@ -79,7 +79,7 @@ pub(crate) async fn check_server(
         Ok(()) => Finding::good("rights", "a lock was acquired, extended and released"),
         Err(error) if error.source().is_some_and(<dyn std::error::Error>::is::<Unconfirmed>) => {
             // Otherwise the test lock stays until it expires.
-            let _ = async { protocol.release(&connector.get().await?, &claim).await }.await;
+            let _ = async { protocol.on(connector.get().await?).release(&claim).await }.await;
             let is_transient = error.kind() == ErrorKind::Unavailable;
             let remedy = if is_transient { "check the replicas, or lower replicas=" } else { "replicas= needs WAIT" };
             Finding::refused("replicas", error, remedy)

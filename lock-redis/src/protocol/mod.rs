@@ -31,6 +31,13 @@ pub(crate) struct Protocol {
     batches: Batches,
 }
 
+/// Sends the requests for locks over one connection.
+pub(crate) struct Requests<'a> {
+    connection: Arc<Connection>,
+    queues: &'a Queues,
+    batches: &'a Batches,
+}
+
 /// The result of one acquire request.
 struct Response {
     attempt: Attempt,
@@ -44,57 +51,53 @@ impl Protocol {
         Self { queues: Queues::new(config.is_proxied), batches: Batches::default() }
     }
 
-    pub(crate) async fn acquire(&self, connection: &Arc<Connection>, claim: &Claim) -> Result<Attempt> {
-        let response = self.request_grant(connection, claim).await?;
+    pub(crate) fn on(&self, connection: Arc<Connection>) -> Requests<'_> {
+        Requests { connection, queues: &self.queues, batches: &self.batches }
+    }
+}
+
+impl Requests<'_> {
+    pub(crate) async fn acquire(&self, claim: &Claim) -> Result<Attempt> {
+        let response = self.request_grant(claim).await?;
         if !claim.may_queue || (matches!(response.attempt, Attempt::Granted(_)) && !has_intent(claim)) {
             return Ok(response.attempt);
         }
         // Boxed to keep the future of an uncontended request small.
-        Box::pin(self.update_waiter(connection, claim, response)).await
+        Box::pin(self.update_waiter(claim, response)).await
     }
 
     /// Gives a refused claim a queue entry or else an intent, and deletes an intent that it no longer needs.
-    async fn update_waiter(
-        &self,
-        connection: &Arc<Connection>,
-        claim: &Claim,
-        mut response: Response,
-    ) -> Result<Attempt> {
+    async fn update_waiter(&self, claim: &Claim, mut response: Response) -> Result<Attempt> {
         if matches!(response.attempt, Attempt::Contended(_)) && !response.was_subscribed && self.queues.are_enabled() {
-            let channels = self.queues.channels(connection, &claim.name);
-            if let Some(_subscriptions) = self.queues.within_turn(channels.subscribe(connection)).await {
-                response = self.request_grant(connection, claim).await?;
+            let channels = self.queues.channels(&self.connection, &claim.name);
+            if let Some(_subscriptions) = self.queues.within_turn(channels.subscribe(&self.connection)).await {
+                response = self.request_grant(claim).await?;
             }
         }
         let is_outside = matches!(&response.attempt, Attempt::Contended(contention) if contention.place.is_none());
         let needs_intent = claim.mode == Mode::Exclusive && response.has_readers && is_outside;
         if needs_intent || has_intent(claim) {
-            return intent::update(connection, claim, response.attempt, needs_intent).await;
+            return intent::update(&self.connection, claim, response.attempt, needs_intent).await;
         }
         Ok(response.attempt)
     }
 
-    async fn request_grant(&self, main: &Arc<Connection>, claim: &Claim) -> Result<Response> {
-        let connection = main.for_grants.as_ref().unwrap_or(main);
+    async fn request_grant(&self, claim: &Claim) -> Result<Response> {
         let request = async {
-            if let Some(token) = self.send_in_batch(connection, Operation::Acquire, claim).await? {
+            if let Some(token) = self.send_in_batch(Operation::Acquire, claim).await? {
                 return Ok(Response::granted(FencingToken::new(token)?, claim.ttl));
             }
-            let channels = claim.may_queue.then(|| self.queues.channels(connection, &claim.name));
-            let received = channels.and_then(|channels| channels.received(main));
-            Box::pin(self.acquire_alone(connection, claim, received)).await
+            let channels = claim.may_queue.then(|| self.queues.channels(&self.connection, &claim.name));
+            let received = channels.and_then(|channels| channels.received(&self.connection));
+            Box::pin(self.acquire_alone(claim, received)).await
         };
         let is_grant = |response: &Response| matches!(response.attempt, Attempt::Granted(_));
-        confirmed(main, stall_timeout_for(claim.ttl), request, is_grant).await
+        confirmed(&self.connection, stall_timeout_for(claim.ttl), request, is_grant).await
     }
 
     /// The claim queues only with `received`, the messages on its channels so far.
-    async fn acquire_alone(
-        &self,
-        connection: &Arc<Connection>,
-        claim: &Claim,
-        received: Option<MessageCounts>,
-    ) -> Result<Response> {
+    async fn acquire_alone(&self, claim: &Claim, received: Option<MessageCounts>) -> Result<Response> {
+        let connection = self.connection.for_grants();
         let (name, keys) = (&claim.name, &connection.keys);
         let previous = Position::of(claim);
         let above = claim.above.map_or(0, FencingToken::as_u64).max(previous.map_or(0, |position| position.above));
@@ -108,7 +111,7 @@ impl Protocol {
         ];
         let args: [Word<'_>; 6] = [&claim.owner, &millis(claim.ttl), &above, &claim.about, &ticket_of(claim), client];
         let response = match claim.mode {
-            Mode::Shared => Box::pin(shared::acquire(&self.queues, connection, claim, &args)).await,
+            Mode::Shared => Box::pin(shared::acquire(self.queues, connection, claim, &args)).await,
             _ => self.queues.run(connection, &ACQUIRE, [&keys, &keys[..3]], &args, stall_timeout_for(claim.ttl)).await,
         };
         let response = values(response?)?;
@@ -147,13 +150,13 @@ impl Protocol {
         Ok(Response { attempt: Attempt::Contended(contention), was_subscribed: received.is_some(), has_readers })
     }
 
-    pub(crate) async fn extend(&self, main: &Arc<Connection>, claim: &Claim) -> Result<Extension> {
-        let connection = main.for_grants.as_ref().unwrap_or(main);
+    pub(crate) async fn extend(&self, claim: &Claim) -> Result<Extension> {
+        let connection = self.connection.for_grants();
         let stall_timeout = stall_timeout_for(claim.ttl);
         let request = async {
             let response = if claim.mode == Mode::Shared {
                 Box::pin(shared::extend(connection, claim)).await?
-            } else if let Some(left) = self.send_in_batch(connection, Operation::Extend, claim).await? {
+            } else if let Some(left) = self.send_in_batch(Operation::Extend, claim).await? {
                 return Ok(Some(Duration::from_millis(left)));
             } else {
                 let keys: [Word<'_>; 1] = [&connection.keys.lock(&claim.name)];
@@ -162,22 +165,24 @@ impl Protocol {
             let stored = StoredGrant::from_response(response)?;
             Ok(stored.filter(|stored| stored.belongs_to(claim.owner)).and_then(|stored| stored.left))
         };
-        Ok(confirmed(main, stall_timeout, request, Option::is_some).await?.map_or(Extension::Lost, Extension::extended))
+        let left = confirmed(&self.connection, stall_timeout, request, Option::is_some).await?;
+        Ok(left.map_or(Extension::Lost, Extension::extended))
     }
 
-    pub(crate) async fn release(&self, connection: &Arc<Connection>, claim: &Claim) -> Result<Release> {
-        if self.send_in_batch(connection, Operation::Release, claim).await?.is_some() {
+    pub(crate) async fn release(&self, claim: &Claim) -> Result<Release> {
+        if self.send_in_batch(Operation::Release, claim).await?.is_some() {
             return Ok(Release::Released);
         }
-        Box::pin(self.release_alone(connection, claim)).await
+        Box::pin(self.release_alone(claim)).await
     }
 
-    async fn release_alone(&self, connection: &Arc<Connection>, claim: &Claim) -> Result<Release> {
+    async fn release_alone(&self, claim: &Claim) -> Result<Release> {
+        let connection = &self.connection;
         let (name, keys) = (&claim.name, &connection.keys);
         // A delayed first request may have created a second entry.
         let ticket: Word<'_> = if claim.unsure { &ANY_TICKET } else { &ticket_of(claim) };
         if claim.mode == Mode::Shared {
-            return released(Box::pin(shared::release(&self.queues, connection, claim, ticket)).await?);
+            return released(Box::pin(shared::release(self.queues, connection, claim, ticket)).await?);
         }
         let all: [Word<'_>; 4] =
             [&keys.lock(name), &keys.turn(name), &keys.queue(name), &keys.tombstone(name, claim.owner)];
@@ -192,41 +197,27 @@ impl Protocol {
     }
 
     /// Ends the current grant if it matches `filter`, and calls the next waiter.
-    pub(crate) async fn force_release(
-        &self,
-        connection: &Arc<Connection>,
-        name: &LockName,
-        filter: GrantFilter,
-    ) -> Result<Release> {
+    pub(crate) async fn force_release(&self, name: &LockName, filter: GrantFilter) -> Result<Release> {
         if let GrantFilter::OfReader(owner) = filter {
-            return released(shared::force_release(&self.queues, connection, name, owner, true).await?);
+            return released(shared::force_release(self.queues, &self.connection, name, owner, true).await?);
         }
-        let keys = &connection.keys;
+        let keys = &self.connection.keys;
         let keys: [Word<'_>; 3] = [&keys.lock(name), &keys.turn(name), &keys.queue(name)];
         let args: [Word<'_>; 4] = [&filter, &0, &"", &""];
-        released(self.queues.run(connection, &RELEASE, [&keys, &keys[..1]], &args, STALL_TIMEOUT).await?)
+        released(self.queues.run(&self.connection, &RELEASE, [&keys, &keys[..1]], &args, STALL_TIMEOUT).await?)
     }
 
     /// Like a force-release, but uses only the keys of the grant, which works while its slot migrates.
-    pub(crate) async fn delete_grant(
-        &self,
-        connection: &Arc<Connection>,
-        name: &LockName,
-        filter: GrantFilter,
-    ) -> Result<Release> {
-        released(match filter {
-            GrantFilter::OfReader(owner) => shared::force_release(&self.queues, connection, name, owner, false).await?,
-            _ => connection.run(&RELEASE, &[&connection.keys.lock(name)], &[&filter], STALL_TIMEOUT).await?,
-        })
+    pub(crate) async fn delete_grant(&self, name: &LockName, filter: GrantFilter) -> Result<Release> {
+        if let GrantFilter::OfReader(owner) = filter {
+            return released(shared::force_release(self.queues, &self.connection, name, owner, false).await?);
+        }
+        released(self.connection.run(&RELEASE, &[&self.connection.keys.lock(name)], &[&filter], STALL_TIMEOUT).await?)
     }
 
     /// Returns the batch's result for `claim`, or `None` if it has to be sent alone.
-    async fn send_in_batch(
-        &self,
-        connection: &Arc<Connection>,
-        operation: Operation,
-        claim: &Claim,
-    ) -> Result<Option<u64>> {
+    async fn send_in_batch(&self, operation: Operation, claim: &Claim) -> Result<Option<u64>> {
+        let connection = if operation == Operation::Release { &self.connection } else { self.connection.for_grants() };
         let is_plain = claim.mode == Mode::Exclusive
             && (operation == Operation::Extend || (!claim.unsure && claim.place.is_none()));
         // A proxy sends a script to the server of its first key.

@@ -1,7 +1,7 @@
 //! Confirms grants and extensions with `WAIT`.
 //!
 //! `WAIT` covers only the writes of its own connection, and blocks that connection. So these scripts have a dedicated
-//! one, [`Connection::for_grants`].
+//! one, [`Connection::for_grants()`].
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -16,7 +16,7 @@ use crate::error::RequestError;
 #[error("the write was not confirmed by the replicas")]
 pub(crate) struct Unconfirmed;
 
-/// Runs `script`. With `replicas`, it must use `main.for_grants`, and a result that `is_grant` is returned only once
+/// Runs `script`. With `replicas`, it must use `main.for_grants()`, and a result that `is_grant` is returned only once
 /// they have confirmed it.
 ///
 /// The script must write whenever it grants. Otherwise `WAIT` can succeed although the grant is not replicated.

@@ -7,7 +7,7 @@ mod survey;
 use std::future::pending;
 use std::time::Duration;
 
-use lock_core::{Claim, Error, ErrorKind, Finding, LockName, Release, Result, Timeouts, Watching};
+use lock_core::{Claim, Finding, LockName, Release, Result, Watching};
 
 use self::cluster::Cluster;
 use self::sentinel::Sentinels;
@@ -58,14 +58,16 @@ impl Router {
     pub(crate) async fn release(&self, claim: &Claim) -> Result<Release> {
         match self {
             Self::Cluster(cluster) => cluster.release(claim).await,
-            _ => self.on_server_of(&claim.name, async |server| server.release(claim).await).await,
+            _ => self.on_server_of(&claim.name, async |server| server.requests().await?.release(claim).await).await,
         }
     }
 
     pub(crate) async fn force_release(&self, name: &LockName, filter: GrantFilter) -> Result<Release> {
         match self {
             Self::Cluster(cluster) => cluster.force_release(name, filter).await,
-            _ => self.on_server_of(name, async |server| server.force_release(name, filter).await).await,
+            _ => {
+                self.on_server_of(name, async |server| server.requests().await?.force_release(name, filter).await).await
+            }
         }
     }
 
@@ -107,25 +109,9 @@ impl Router {
     ) -> Vec<Finding> {
         match self {
             Self::Single(server) => server.run_preflight(is_quick, run_trial).await,
-            Self::Sentinel(sentinels) => {
-                let (topology, primary) = tokio::join!(
-                    async { if is_quick { Vec::new() } else { sentinels.check(ttl).await } },
-                    sentinels.on_primary(async |server| Ok(server.run_preflight(is_quick, run_trial).await)),
-                );
-                let refusal = |error: Error| {
-                    let is_outage = error.kind() == ErrorKind::Unavailable;
-                    let remedy =
-                        if is_outage { "check that the listed sentinels are reachable, and agree" } else { "" };
-                    vec![Finding::refused("connection", error, remedy)]
-                };
-                [topology, primary.unwrap_or_else(refusal)].concat()
-            }
+            Self::Sentinel(sentinels) => sentinels.preflight(ttl, is_quick, run_trial).await,
             Self::Cluster(cluster) => cluster::preflight::findings(&cluster.map, ttl, is_quick, run_trial).await,
         }
-    }
-
-    pub(crate) fn set_timeouts(&self, timeouts: Timeouts) {
-        self.dialer().timeouts.set(timeouts);
     }
 
     pub(crate) fn needs_connection(&self) -> bool {
@@ -144,7 +130,7 @@ impl Router {
         }
     }
 
-    fn dialer(&self) -> &Dialer {
+    pub(crate) fn dialer(&self) -> &Dialer {
         match self {
             Self::Single(server) => &server.connector.dialer,
             Self::Sentinel(sentinels) => &sentinels.dialer,

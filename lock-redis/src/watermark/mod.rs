@@ -38,7 +38,8 @@ pub(crate) async fn list(connection: &Arc<Connection>) -> Result<Vec<LockName>> 
 /// returns only once they have confirmed it.
 async fn run(main: &Arc<Connection>, name: &LockName, args: &[Word<'_>], is_write: bool) -> Result<Value> {
     let keys: [Word<'_>; 1] = [&main.keys.watermark(name)];
-    let connection = main.for_grants.as_ref().filter(|_| is_write).unwrap_or(main);
-    let script = connection.run(&WATERMARK, &keys, args, STALL_TIMEOUT);
-    if is_write { confirmed(main, STALL_TIMEOUT, script, |_| true).await } else { script.await }
+    if !is_write {
+        return main.run(&WATERMARK, &keys, args, STALL_TIMEOUT).await;
+    }
+    confirmed(main, STALL_TIMEOUT, main.for_grants().run(&WATERMARK, &keys, args, STALL_TIMEOUT), |_| true).await
 }

@@ -75,7 +75,7 @@ impl Cluster {
     /// Releases a claim. While its slot migrates, only the grant's keys can be used. If the claim needs a tombstone or
     /// has a place, the error then makes the client retry.
     pub(crate) async fn release(&self, claim: &Claim) -> Result<Release> {
-        match self.on_server_of(&claim.name, async |server| server.release(claim).await).await {
+        match self.on_server_of(&claim.name, async |server| server.requests().await?.release(claim).await).await {
             Err(error) if responses::is_try_again(&error) => {
                 let result = Box::pin(self.delete_grant(&claim.name, GrantFilter::of(claim))).await;
                 if claim.unsure || claim.place.is_some() { Err(error.with_possible_effect()) } else { result }
@@ -85,14 +85,14 @@ impl Cluster {
     }
 
     pub(crate) async fn force_release(&self, name: &LockName, filter: GrantFilter) -> Result<Release> {
-        match self.on_server_of(name, async |server| server.force_release(name, filter).await).await {
+        match self.on_server_of(name, async |server| server.requests().await?.force_release(name, filter).await).await {
             Err(error) if responses::is_try_again(&error) => self.delete_grant(name, filter).await,
             result => result,
         }
     }
 
     async fn delete_grant(&self, name: &LockName, filter: GrantFilter) -> Result<Release> {
-        self.on_server_of(name, async |server| server.delete_grant(name, filter).await).await
+        self.on_server_of(name, async |server| server.requests().await?.delete_grant(name, filter).await).await
     }
 
     pub(crate) async fn watch(&self, claim: &Claim, what: Watching) {

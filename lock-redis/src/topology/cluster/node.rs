@@ -109,7 +109,8 @@ impl Node {
     /// Returns the slots of all primaries, as far as this node knows them.
     pub(super) async fn slot_ranges(&self) -> Result<Vec<SlotRange>> {
         let connection = self.server.connection().await?;
-        let ranges = current(&self.cluster).read_slots(&connection, &self.address).await;
+        let members = lock(&self.cluster).clone();
+        let ranges = members.read_slots(&connection, &self.address).await;
         ranges.map_err(|error| error.in_context(self.server.address()))
     }
 
@@ -125,13 +126,9 @@ impl Node {
     }
 }
 
-fn current(cluster: &Mutex<Members>) -> Members {
-    lock(cluster).clone()
-}
-
 fn identity_check(cluster: Arc<Mutex<Members>>, address: Address) -> IdentityCheck {
     Arc::new(move |connection| {
-        let members = current(&cluster);
+        let members = lock(&cluster).clone();
         let address = address.clone();
         Box::pin(async move {
             if members.is_empty() { Ok(()) } else { members.read_slots(&connection, &address).await.map(drop) }

@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use lock_core::internal::lock;
-use lock_core::{Address, Error, ErrorKind, Finding, Result};
+use lock_core::{Address, Claim, Error, ErrorKind, Finding, Result};
 use tokio::sync::watch;
 use tokio::time::timeout;
 
@@ -56,9 +56,24 @@ impl Sentinels {
         }
     }
 
-    pub(crate) async fn check(&self, ttl: Duration) -> Vec<Finding> {
-        let mut discovery = self.discover();
-        preflight::findings(&self.sentinels, &self.dialer, discovered(&mut discovery), ttl).await
+    pub(crate) async fn preflight(
+        &self,
+        ttl: Duration,
+        is_quick: bool,
+        run_trial: impl AsyncFnOnce(&Claim) -> Result<()>,
+    ) -> Vec<Finding> {
+        let check_topology =
+            async { preflight::findings(&self.sentinels, &self.dialer, discovered(&mut self.discover()), ttl).await };
+        let (topology, primary) = tokio::join!(
+            async { if is_quick { Vec::new() } else { check_topology.await } },
+            self.on_primary(async |server| Ok(server.run_preflight(is_quick, run_trial).await)),
+        );
+        let refusal = |error: Error| {
+            let is_outage = error.kind() == ErrorKind::Unavailable;
+            let remedy = if is_outage { "check that the listed sentinels are reachable, and agree" } else { "" };
+            vec![Finding::refused("connection", error, remedy)]
+        };
+        [topology, primary.unwrap_or_else(refusal)].concat()
     }
 
     pub(crate) fn needs_connection(&self) -> bool {
