@@ -52,14 +52,14 @@ impl RedisBackend {
 
 impl fmt::Debug for RedisBackend {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("RedisBackend").field("server", self.router.config()).finish()
+        f.debug_struct("RedisBackend").field("server", &self.router.dialer().config).finish()
     }
 }
 
 #[async_trait]
 impl Backend for RedisBackend {
     fn capabilities(&self) -> Capabilities {
-        let config = self.router.config();
+        let config = &self.router.dialer().config;
         let notice = if config.is_proxied { Notice::Poll } else { Notice::Push };
         let mut capabilities = Capabilities::new(Scope::Network, assumption(config));
         capabilities.extension_may_block = config.replicas > 0;
@@ -105,7 +105,7 @@ impl Backend for RedisBackend {
     }
 
     async fn watch(&self, claim: &Claim, what: Watching) {
-        if self.router.config().is_proxied {
+        if self.router.dialer().config.is_proxied {
             return pending().await;
         }
         self.router.watch(claim, what).await;
@@ -134,7 +134,7 @@ impl Backend for RedisBackend {
     }
 
     async fn list(&self, prefix: &str, after: Option<&LockName>) -> Result<Page<Holder>> {
-        if self.router.config().is_proxied {
+        if self.router.dialer().config.is_proxied {
             let message = "listing locks is not supported with proxy=true; list them on each server behind the proxy";
             return Err(Error::new(ErrorKind::Unsupported, message).without_effect());
         }
@@ -162,7 +162,7 @@ impl Backend for RedisBackend {
     }
 
     async fn list_watermarks(&self, after: Option<&LockName>) -> Result<Page<LockName>> {
-        if self.router.config().is_proxied {
+        if self.router.dialer().config.is_proxied {
             return Err(Error::new(ErrorKind::Unsupported, "listing watermarks is not supported with proxy=true"));
         }
         Ok(names_after(self.router.on_primaries(async |server| server.list_watermarks().await).await?, after))

@@ -51,7 +51,7 @@ pub use lock_core::Tls;
 
 /// Building blocks for backends that use several Redis servers: connections, scripts, key names and stored values.
 pub mod parts {
-    pub use crate::connection::server_run::ServerRun;
+    pub use crate::connection::info::ServerRun;
     pub use crate::connection::{Connection, stall_timeout_for as patience};
     pub use crate::error::unexpected;
     pub use crate::keys::Keys;

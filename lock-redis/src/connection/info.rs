@@ -1,4 +1,7 @@
-//! The response to `INFO`.
+//! Parses the response to `INFO`, including the identity and the uptime of the server process.
+use std::time::Duration;
+
+use lock_core::{BootTime, Clock, Error, ErrorKind, Result};
 
 /// Lines of the form `field:value`. Hosted services omit some of the fields.
 #[derive(Debug)]
@@ -7,5 +10,60 @@ pub(crate) struct Info(pub(crate) String);
 impl Info {
     pub(crate) fn get(&self, field: &str) -> Option<&str> {
         self.0.lines().find_map(|line| line.trim_end().strip_prefix(field)?.strip_prefix(':'))
+    }
+}
+
+/// One run of a server process, from startup to shutdown. A restart begins a new run.
+#[derive(Clone, Debug)]
+pub struct ServerRun {
+    /// The `run_id` that `INFO` reports, which is unique to each run of each server.
+    pub id: String,
+    /// A lower bound on the uptime at `read_at`.
+    uptime: Duration,
+    read_at: BootTime,
+    has_negative_uptime: bool,
+}
+
+/// By how much a server may overstate its uptime, since it counts whole seconds of its wall clock.
+const ROUNDING: Duration = Duration::from_secs(1);
+
+impl ServerRun {
+    /// Returns a lower bound on the server's current uptime.
+    pub fn age(&self) -> Duration {
+        self.uptime + Clock::system().now().since(self.read_at)
+    }
+
+    /// Returns whether the server's clock was set back past its start. The age then counts from the connect.
+    #[doc(hidden)]
+    pub fn has_negative_uptime(&self) -> bool {
+        self.has_negative_uptime
+    }
+
+    /// Parses a response that has just arrived.
+    pub(crate) fn read(info: &Info) -> Result<Self> {
+        let uptime = info.get("uptime_in_seconds").and_then(|uptime| uptime.parse::<i64>().ok());
+        let has_negative_uptime = uptime.is_some_and(i64::is_negative);
+        let uptime = uptime.map(|uptime| Duration::from_secs(uptime.try_into().unwrap_or(0)));
+        let (Some(id), Some(uptime)) = (info.get("run_id"), uptime) else {
+            let message = "INFO omits run_id or uptime_in_seconds; use Valkey, or Redis 6.0 or later";
+            return Err(Error::new(ErrorKind::Unsupported, message));
+        };
+        let uptime = uptime.saturating_sub(ROUNDING);
+        Ok(Self { id: id.to_owned(), uptime, read_at: Clock::system().now(), has_negative_uptime })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_uptime_is_never_overestimated() {
+        let read = |info: &str| ServerRun::read(&Info(info.to_owned()));
+        let run = read("# Server\r\nrun_id:abc\r\nuptime_in_seconds:61\r\n").unwrap();
+        assert_eq!(run.id, "abc");
+        assert!((60..70).contains(&run.age().as_secs()), "{:?}", run.age());
+        assert!(read("run_id:abc\r\nuptime_in_seconds:0\r\n").unwrap().age() < Duration::from_secs(10));
+        assert_eq!(read("run_id:abc\r\n").unwrap_err().kind(), ErrorKind::Unsupported);
     }
 }

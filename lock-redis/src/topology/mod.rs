@@ -37,10 +37,6 @@ impl Router {
         }
     }
 
-    pub(crate) fn config(&self) -> &RedisConfig {
-        &self.dialer().config
-    }
-
     /// Runs `request` on the server that has the keys of the lock `name`.
     pub(crate) async fn on_server_of<T>(
         &self,

@@ -1,20 +1,43 @@
-use std::future::pending;
+use std::future::{pending, poll_fn};
 use std::io;
 use std::os::fd::AsFd;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, Mutex};
+use std::task::Poll;
 use std::time::Duration;
 
+use lock_core::internal::lock;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::net::sockopt::set_socket_linger;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::TcpStream;
 use tokio::net::tcp::{ReadHalf, WriteHalf};
+use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{mpsc, watch};
 use tokio::time::{Instant, sleep_until};
 
-use crate::network::Network;
-use crate::{Direction, Flow, Settings, Traffic};
+use crate::{Counts, Direction, Flow, Port, Settings, Traffic};
+
+/// What the relay and its connections share.
+#[derive(Debug)]
+pub(crate) struct Network {
+    pub(crate) port: Port,
+    /// Absent while connections are refused. It is locked while accepting, so that a reset either finds a connection in
+    /// the backlog, or notifies it.
+    pub(crate) listener: Mutex<Option<TcpListener>>,
+    pub(crate) settings: watch::Sender<Settings>,
+    pub(crate) counts: watch::Sender<Counts>,
+}
+
+impl Network {
+    /// The next connection, with its age. It is pending while there's no listener.
+    pub(crate) async fn next(&self) -> io::Result<(TcpStream, u64)> {
+        poll_fn(|context| match &*lock(&self.listener) {
+            None => Poll::Pending,
+            Some(listener) => listener.poll_accept(context).map_ok(|(client, _)| (client, self.settings.borrow().age)),
+        })
+        .await
+    }
+}
 
 /// How much is read at once.
 const CHUNK: usize = 16 * 1024;

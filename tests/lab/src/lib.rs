@@ -24,7 +24,6 @@ mod flow;
 mod lifeline;
 mod link;
 mod listener;
-mod network;
 mod port;
 mod port_translator;
 mod postgres;

@@ -3,12 +3,12 @@ use std::net::SocketAddr;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use lock_core::internal::lock;
 use rustix::net::{Shutdown, shutdown};
 use tokio::sync::watch;
 use tokio::task::{AbortHandle, JoinSet};
 
-use crate::connection::{connection, reset_on_close};
-use crate::network::Network;
+use crate::connection::{Network, connection, reset_on_close};
 use crate::{Counts, Direction, Flow, Port, Settings};
 
 /// A TCP proxy that injects network faults. Clients connect to [`address`](Self::address), and the relay forwards their
@@ -84,7 +84,7 @@ impl Relay {
 
     /// Resets all existing connections on both sides, even during a black hole. New connections are unaffected.
     pub fn reset(&self) {
-        let listener = self.network.listener();
+        let listener = lock(&self.network.listener);
         if let Some(listener) = &*listener {
             // The system has accepted these connections, and the relay has not taken them yet.
             while let Ok(waiting) = rustix::net::accept(listener) {
@@ -103,7 +103,7 @@ impl Relay {
 
     /// Refuses new connections, as if no server were running. Existing connections are unaffected.
     pub fn refuse(&self) {
-        let mut slot = self.network.listener();
+        let mut slot = lock(&self.network.listener);
         if let Some(listener) = slot.take() {
             // A child process has a copy of the socket until it calls exec, so closing it may not stop the listening.
             let _ = shutdown(&listener, Shutdown::Read);
@@ -129,7 +129,7 @@ impl Relay {
 
     /// Heals the relay and applies `change` atomically, so that no held traffic passes in between.
     pub(crate) fn heal_and(&self, change: impl FnOnce(&mut Settings)) {
-        let mut listener = self.network.listener();
+        let mut listener = lock(&self.network.listener);
         if listener.is_none() {
             *listener = Some(self.network.port.listen().expect("failed to listen on the relay's reserved port"));
         }
@@ -199,7 +199,7 @@ mod tests {
     async fn a_copy_of_the_listening_socket_prevents_neither_refusing_nor_healing() {
         let target = Port::reserve().unwrap();
         let relay = Relay::to(target.address()).await.unwrap();
-        let _copy = relay.network.listener().as_ref().unwrap().as_fd().try_clone_to_owned().unwrap();
+        let _copy = lock(&relay.network.listener).as_ref().unwrap().as_fd().try_clone_to_owned().unwrap();
         relay.refuse();
         let error = TcpStream::connect(relay.address()).await.unwrap_err();
         assert_eq!(error.kind(), io::ErrorKind::ConnectionRefused);
