@@ -36,7 +36,6 @@ mod matrix;
 mod network;
 mod notice;
 mod outcome;
-mod output;
 mod page;
 mod part;
 mod picture;

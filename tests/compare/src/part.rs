@@ -14,9 +14,8 @@ use tokio::io::{AsyncBufReadExt, BufReader};
 use tokio::runtime::Builder;
 use tokio::time::sleep;
 
-use crate::output::{Said, say};
 use crate::resource::{self, Resource};
-use crate::trial_log::{Deed, Fence, Line};
+use crate::trial_log::{Deed, Fence, Line, Said, say};
 
 /// The environment variable that says which part a process plays.
 pub(crate) const PART: &str = "LOCK_COMPARE_PART";

@@ -9,8 +9,7 @@ use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::Mutex;
 
-use crate::output::{Said, say};
-use crate::trial_log::{Deed, Effect, Fence, Line};
+use crate::trial_log::{Deed, Effect, Fence, Line, Said, say};
 
 /// What somebody wants to do.
 #[derive(Debug, Serialize, Deserialize)]

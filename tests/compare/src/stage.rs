@@ -14,10 +14,9 @@ use tokio::time::{sleep, timeout};
 
 use crate::TTL;
 use crate::network::Network;
-use crate::output::Said;
 use crate::part::{Order, Part};
 use crate::servers::{Servers, called};
-use crate::trial_log::{Fault, Line, Setting, TrialLog};
+use crate::trial_log::{Fault, Line, Said, Setting, TrialLog};
 use crate::trouble::Played;
 use crate::worker::{Worker, start};
 

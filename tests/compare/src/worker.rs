@@ -15,9 +15,8 @@ use tokio::sync::oneshot;
 use tokio::time::timeout;
 
 use crate::network::Network;
-use crate::output::Said;
 use crate::part::{Order, PART, Part};
-use crate::trial_log::{Fault, TrialLog};
+use crate::trial_log::{Fault, Said, TrialLog};
 use crate::trouble::{Played, Trouble};
 
 /// Longer than anything takes in a trial.

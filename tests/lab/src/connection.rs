@@ -42,7 +42,7 @@ impl Network {
 /// How much is read at once.
 const CHUNK: usize = 16 * 1024;
 
-/// How many chunks the relay keeps in one direction of a connection. It is enough to delay 1000 messages a second by a second.
+/// How many chunks the relay buffers per direction: enough to delay 1,000 messages per second by 1 s.
 const CHUNKS: usize = 1024;
 
 /// How a connection ended.
