@@ -37,11 +37,10 @@ impl Recorder {
 
     /// Creates a recorder for one of several processes. `process` must be unique within the run.
     ///
-    /// `tell` is called synchronously with each entry as it is recorded, which for a request is before it is sent. If
-    /// `tell` writes the entry to a pipe or a file, the record therefore includes every request, even if the process is
-    /// killed.
-    pub fn of_process(clock: Clock, process: u32, tell: impl FnMut(&Line) + Send + 'static) -> Self {
-        let log = Log { lines: Vec::new(), ops: 0, on_line: Box::new(tell) };
+    /// `on_line` is called synchronously with each entry as it is recorded, which for a request is before it is sent.
+    /// If it writes the entry to a pipe or a file, the record includes every request, even if the process is killed.
+    pub fn of_process(clock: Clock, process: u32, on_line: impl FnMut(&Line) + Send + 'static) -> Self {
+        let log = Log { lines: Vec::new(), ops: 0, on_line: Box::new(on_line) };
         Self { clock, process, log: Arc::new(Mutex::new(log)) }
     }
 
