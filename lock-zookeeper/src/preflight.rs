@@ -12,9 +12,9 @@ use crate::protocol::acquire::Acquirer;
 use crate::protocol::queue::Queue;
 use crate::protocol::znode_names::ClaimZnode;
 use crate::session::Session;
-use crate::session::lease_ttl::SessionTimeout;
+use crate::session::max_timeout_survey::gather;
 use crate::session::pool::SessionPool;
-use crate::session::timeout_negotiation::gather;
+use crate::session::timeout_and_ttl::SessionTimeout;
 
 pub(crate) async fn preflight(pool: &SessionPool, acquirer: &Acquirer, root: &str, ttl: Duration) -> Vec<Finding> {
     let deadline = Instant::now() + pool.ensemble.timeouts.request();

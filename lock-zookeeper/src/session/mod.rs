@@ -2,11 +2,11 @@
 
 mod handoff;
 mod heartbeat;
-pub(crate) mod lease_ttl;
+pub(crate) mod max_timeout_survey;
 pub(crate) mod pool;
 mod reconnect;
 mod size_limit;
-pub(crate) mod timeout_negotiation;
+pub(crate) mod timeout_and_ttl;
 
 use std::fmt;
 use std::sync::{Arc, Mutex, MutexGuard};
@@ -24,8 +24,8 @@ use crate::connection::server_selection::Ensemble;
 use crate::connection::{CLOSE_TIMEOUT, Connection};
 use crate::error::{classify, is_retryable};
 use crate::session::handoff::Handoff;
-use crate::session::lease_ttl::SessionTimeout;
 use crate::session::reconnect::Reconnector;
+use crate::session::timeout_and_ttl::SessionTimeout;
 
 /// The backoff before a request is retried.
 const BACKOFF: Duration = Duration::from_millis(50);

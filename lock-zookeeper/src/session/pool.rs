@@ -13,9 +13,9 @@ use lock_core::{Error, ErrorKind, Result};
 
 use crate::ZooKeeperConfig;
 use crate::connection::server_selection::Ensemble;
-use crate::session::lease_ttl::SessionTimeout;
+use crate::session::max_timeout_survey::Negotiator;
 use crate::session::size_limit::Budget;
-use crate::session::timeout_negotiation::Negotiator;
+use crate::session::timeout_and_ttl::SessionTimeout;
 use crate::session::{Session, heartbeat};
 
 /// The default TTL of a lock.

@@ -17,7 +17,7 @@ use crate::connection::Connection;
 use crate::connection::dial::Dialer;
 use crate::connection::server_selection::Ensemble;
 use crate::error::classify;
-use crate::session::lease_ttl::SessionTimeout;
+use crate::session::timeout_and_ttl::SessionTimeout;
 
 /// The backoff between rounds of reconnect attempts.
 const BACKOFF: Backoff = Backoff::new(Duration::from_millis(20), Duration::from_millis(500));
