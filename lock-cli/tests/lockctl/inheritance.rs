@@ -79,7 +79,8 @@ async fn a_low_hard_limit_is_enough_or_is_reported_immediately() {
         // A reader that has to wait needs the most files.
         let (holder, _) = locks.holder("a", &[]).await;
         let command = ["run", "-s", "a", "sh", "-c", "sleep 0.05 & exit 3"];
-        let reader = locks.lockctl_after(&format!("ulimit -n {limit}"), &command).spawn().unwrap();
+        // Under flock(1) or make, the tests inherit descriptor 3, which the dynamic loader needs at the lowest limit.
+        let reader = locks.lockctl_after(&format!("exec 3>&-; ulimit -n {limit}"), &command).spawn().unwrap();
         tokio::time::sleep(Duration::from_millis(50)).await;
         send(Signal::TERM, pid(&holder));
         finished(holder).await;
