@@ -1,4 +1,5 @@
 //! The `Backend` implementation and its capabilities.
+use std::fmt;
 use std::future::pending;
 use std::sync::Arc;
 use std::time::Duration;
@@ -23,7 +24,6 @@ use crate::{inspect, preflight, watch, watermark};
 /// A backend that stores each lock on a quorum (a majority) of independent Redis or Valkey servers.
 ///
 /// See `docs/redlock.md` for its guarantees and limits.
-#[derive(Debug)]
 pub struct RedlockBackend<I = Redis> {
     servers: Arc<Servers<I>>,
     acquirer: Acquirer<I>,
@@ -54,6 +54,12 @@ impl<I: Instance> RedlockBackend<I> {
         let restores = Arc::new(Restores::new(Arc::clone(&tokens)));
         let acquirer = Acquirer::new(Arc::clone(&servers), Arc::clone(&restores), Arc::clone(&tokens));
         Self { servers, acquirer, restores, tokens }
+    }
+}
+
+impl<I: fmt::Debug> fmt::Debug for RedlockBackend<I> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("RedlockBackend").field("servers", &self.servers.instances).finish_non_exhaustive()
     }
 }
 

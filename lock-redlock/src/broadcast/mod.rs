@@ -23,7 +23,6 @@ use crate::rules::Action;
 const CLOSE_TIMEOUT: Duration = Duration::from_millis(100);
 
 /// All servers of a backend. Its lists and the responses to a broadcast have one entry per server, in the same order.
-#[derive(Debug)]
 pub(crate) struct Servers<I> {
     pub(crate) instances: Vec<Arc<I>>,
     /// Whether a server has missed a deadline, and has not responded since.

@@ -16,7 +16,6 @@ const RETRY_DELAY: Duration = Duration::from_millis(500);
 const MAX_PENDING: usize = 1000;
 
 /// Sends the requests that end a grant to one server.
-#[derive(Debug)]
 pub(super) struct ReleaseSender<I> {
     server: Arc<I>,
     pending: Mutex<VecDeque<PendingRelease>>,

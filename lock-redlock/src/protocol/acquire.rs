@@ -27,7 +27,6 @@ const MAX_READER_ROUNDS: u32 = 16;
 /// The upper bound of the random delay after a split vote. It starts at a few round trips within a data centre.
 const SPLIT_BACKOFF: Backoff = Backoff::new(Duration::from_millis(2), Duration::from_millis(32));
 
-#[derive(Debug)]
 pub(crate) struct Acquirer<I> {
     servers: Arc<Servers<I>>,
     restores: Arc<Restores>,

@@ -22,11 +22,9 @@ const BACKOFFS_PER_TTL: u32 = 30;
 const MAX_STAMPS: usize = 6;
 
 /// Allows the restores that follow one acquire or extension. Dropping it stops their retries.
-#[derive(Debug)]
 pub(super) struct RestoreGate(watch::Sender<bool>);
 
 /// The restores of all holders of one client.
-#[derive(Debug)]
 pub(crate) struct Restores {
     open_gates: Mutex<HashMap<OwnerId, RestoreGate>>,
     stamps: Arc<TokenGenerator>,
