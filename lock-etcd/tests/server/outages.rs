@@ -210,7 +210,10 @@ pub(crate) async fn an_acquire_that_arrives_after_it_reported_contention_has_no_
     join_all(theirs.iter().map(|theirs| direct.release(theirs))).await;
     relay.heal();
     sleep(Duration::from_secs(2)).await;
-    assert_eq!(etcd.keys("lock/").await, [""; 0]);
+    let mut keys = etcd.keys("lock/").await;
+    // On a busy machine, a grant's request is resent, and its release then writes a tombstone.
+    keys.retain(|key| !key.starts_with("lock/\nreleased/"));
+    assert_eq!(keys, [""; 0]);
 }
 
 pub(crate) async fn a_lease_is_reused_by_the_next_claim_and_revoked_on_close() {

@@ -142,7 +142,13 @@ pub(crate) async fn unresponsive_waiters_cost_one_turn_in_total_and_keep_their_o
 
         for resumed in paused.iter_mut().rev() {
             resumed.is_notified().await;
-            until(async || resumed.request().await.unwrap().place.is_some()).await;
+            // Its subscription may have lapsed. If a new one takes longer than a turn, the response has no place.
+            let place = resumed.claim.place.clone();
+            until(async || {
+                resumed.claim.place.clone_from(&place);
+                resumed.request().await.unwrap().place.is_some()
+            })
+            .await;
         }
         waiter.release().await;
         assert_eq!(turn_owner(&redis).await, paused[0].claim.owner.to_string());
