@@ -150,8 +150,9 @@ pub(crate) async fn unresponsive_waiters_cost_one_turn_in_total_and_keep_their_o
             })
             .await;
         }
-        waiter.release().await;
-        assert_eq!(turn_owner(&redis).await, paused[0].claim.owner.to_string());
+        let entries: Vec<String> = redis.query(&["ZRANGE", QUEUE, "0", "-1"]).await;
+        let owners = Vec::from_iter(paused.iter().map(|resumed| resumed.claim.owner.to_string()));
+        assert_eq!(Vec::from_iter(entries.iter().map(|entry| &entry[..32])), owners);
     }
 }
 
