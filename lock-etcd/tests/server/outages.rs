@@ -195,8 +195,9 @@ pub(crate) async fn an_acquire_that_arrives_after_it_reported_contention_has_no_
         acquires(&backend, &mut before).await;
         before
     });
-    for before in join_all(earlier_claims).await {
-        backend.release(&before).await.unwrap();
+    let earlier_claims = join_all(earlier_claims).await;
+    for before in &earlier_claims {
+        backend.release(before).await.unwrap();
     }
     let mut theirs = names.iter().map(|name| claim(name)).collect::<Vec<_>>();
     join_all(theirs.iter_mut().map(|theirs| acquires(&direct, theirs))).await;
@@ -212,7 +213,9 @@ pub(crate) async fn an_acquire_that_arrives_after_it_reported_contention_has_no_
     sleep(Duration::from_secs(2)).await;
     let mut keys = etcd.keys("lock/").await;
     // On a busy machine, a grant's request is resent, and its release then writes a tombstone.
-    keys.retain(|key| !key.starts_with("lock/\nreleased/"));
+    for released in earlier_claims.iter().chain(&theirs) {
+        keys.retain(|key| *key != format!("lock/\nreleased/{}", released.owner));
+    }
     assert_eq!(keys, [""; 0]);
 }
 
