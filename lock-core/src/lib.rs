@@ -82,6 +82,7 @@ mod error;
 #[cfg(test)]
 #[cfg(unix)]
 mod in_a_fork;
+mod inbox;
 #[doc(hidden)]
 pub mod internal;
 mod keeper;

@@ -363,4 +363,8 @@ impl Backend for TestLocks {
     fn unresponsive_service(&self) -> Option<&'static str> {
         self.memory.unresponsive_service()
     }
+
+    fn has_independent_watches(&self) -> bool {
+        self.memory.has_independent_watches()
+    }
 }

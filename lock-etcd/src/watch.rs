@@ -1,4 +1,6 @@
 //! Notifies waiters, holders and observers of a change in a lock's queue.
+//!
+//! Each held lock has a watch. So whatever a holder does not need while it waits is boxed, to keep its future small.
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -19,7 +21,7 @@ pub(crate) async fn watch(store: &Store, claim: &Claim, what: Watching) {
     retry(store, &store.keys.claim(claim), |connection| async move {
         match what {
             Watching::Grant => watch_grant(store, &connection, claim).await,
-            _ => watch_turn(store, &connection, claim).await,
+            _ => Box::pin(watch_turn(store, &connection, claim)).await,
         }
     })
     .await;
@@ -46,22 +48,25 @@ pub(crate) async fn watch_holder(store: &Store, name: &LockName, seen: Option<&H
 async fn retry<F: Future<Output = Result<()>>>(store: &Store, key: &str, watch: impl Fn(Arc<Connection>) -> F) {
     let mut backoff = Backoff::after_immediate_retry(MIN_BACKOFF, MAX_BACKOFF);
     loop {
-        if let Ok(connection) = store.cluster.connection().await
+        if let Ok(connection) = Box::pin(store.cluster.connection()).await
             && (watch(Arc::clone(&connection)).await.is_ok() || connection.watches.has_ended())
         {
             return;
         }
         sleep(backoff.advance()).await;
         // A read refreshes the auth token, and moves on to a member that works.
-        let _ = store.get_one(key).await;
+        let _ = Box::pin(store.get_one(key)).await;
     }
 }
 
 async fn watch_grant(store: &Store, connection: &Connection, claim: &Claim) -> Result<()> {
     let key = store.keys.claim(claim);
+    let permit = connection.watches.setups.acquire().await;
     let mut own = connection.watches.watch(&key).await?;
     // This read detects any change from before the watch was created.
-    if store.get_one(&key).await?.is_some_and(|kv| claim.token.is_some_and(|it| it.as_i64() == kv.create_revision())) {
+    let revision = Box::pin(store.get_one(&key)).await?.map(|kv| kv.create_revision());
+    drop(permit);
+    if claim.token.is_some_and(|token| revision == Some(token.as_i64())) {
         own.has_occurred().await;
     }
     Ok(())

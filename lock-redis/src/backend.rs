@@ -192,6 +192,10 @@ impl Backend for RedisBackend {
     fn needs_connection(&self) -> bool {
         self.router.needs_connection()
     }
+
+    fn has_independent_watches(&self) -> bool {
+        true
+    }
 }
 
 /// Returns the condition for mutual exclusion.

@@ -1,11 +1,15 @@
 //! Waits for a release, a waiter's turn or the loss of a grant, with Pub/Sub.
+//!
+//! Each held lock has a watch. So whatever a holder does not need while it waits is boxed, to keep its future small.
 use std::error::Error as _;
+use std::future::pending;
 use std::sync::Arc;
 use std::time::Duration;
 
-use lock_core::{Claim, Error, Holder, LockName, Mode, Result, Watching};
+use lock_core::internal::Backoff;
+use lock_core::{Claim, Error, ErrorKind, Holder, LockName, Mode, Result, Watching};
 use redis::{RedisError, Value};
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
 
 use crate::connection::reconnect::Connector;
 use crate::connection::subscription::Subscription;
@@ -14,16 +18,36 @@ use crate::protocol::shared;
 use crate::queue::{ALARM, Position, Queues, TURN};
 use crate::stored_grant::has_owner;
 
+/// The range of the backoff between a holder's attempts to subscribe.
+const MIN_BACKOFF: Duration = Duration::from_secs(1);
+const MAX_BACKOFF: Duration = Duration::from_secs(10);
+
+/// Returns when `watch` succeeds, and so never if it cannot subscribe. A holder's watch is retried during an outage.
+/// The core restarts a waiter's, but a holder's only if the outage has also affected one of its extensions.
+pub(crate) async fn retry<F: Future<Output = Result<()>>>(what: Watching, watch: impl Fn() -> F) {
+    let mut backoff = Backoff::new(MIN_BACKOFF, MAX_BACKOFF);
+    while let Err(kind) = watch().await.map_err(|error| error.kind()) {
+        if what != Watching::Grant || kind != ErrorKind::Unavailable {
+            return pending().await;
+        }
+        sleep(backoff.advance()).await;
+    }
+}
+
 /// Waits until `what` may have occurred. Fails if it cannot subscribe, or is redirected within a cluster.
 pub(crate) async fn wait(connector: &Connector, queues: &Queues, claim: &Claim, what: Watching) -> Result<()> {
     match Position::of(claim).filter(|_| what == Watching::Turn) {
         None => watch_lock(connector, queues, claim, what).await,
-        Some(position) => tokio::select! {
-            biased;
-            result = watch_turn(connector, queues, claim, position) => result,
-            // If this fails, the claim is still called by a holder that uses the queue.
-            Ok(()) = watch_lock(connector, queues, claim, what), if position.watches_lock => Ok(()),
-        },
+        Some(position) => Box::pin(watch_queued(connector, queues, claim, position)).await,
+    }
+}
+
+async fn watch_queued(connector: &Connector, queues: &Queues, claim: &Claim, position: Position) -> Result<()> {
+    tokio::select! {
+        biased;
+        result = watch_turn(connector, queues, claim, position) => result,
+        // If this fails, the claim is still called by a holder that uses the queue.
+        Ok(()) = watch_lock(connector, queues, claim, Watching::Turn), if position.watches_lock => Ok(()),
     }
 }
 
@@ -49,7 +73,7 @@ async fn watch_turn(connector: &Connector, queues: &Queues, claim: &Claim, posit
 async fn watch_lock(connector: &Connector, queues: &Queues, claim: &Claim, what: Watching) -> Result<()> {
     let connection = connector.get().await?;
     let key = connection.keys.lock(&claim.name).to_string();
-    let mut subscription = match Subscription::new(&connection, &key).await {
+    let mut subscription = match Box::pin(Subscription::new(&connection, &key)).await {
         Ok(subscription) => subscription,
         // The connection has failed meanwhile, which ends every watch on it.
         Err(_) if connection.has_ended() => return Ok(()),
@@ -57,7 +81,7 @@ async fn watch_lock(connector: &Connector, queues: &Queues, claim: &Claim, what:
     };
     loop {
         // Messages from before the subscription are lost, so the key is read.
-        let is_due = match has_occurred(queues, &connection, claim, what).await {
+        let is_due = match Box::pin(has_occurred(queues, &connection, claim, what)).await {
             Err(error) if is_redirect(&error) && connection.config().role().is_in_cluster() => return Err(error),
             // If the key cannot be read, a message may still arrive.
             result => result.unwrap_or(false),

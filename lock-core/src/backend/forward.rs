@@ -95,4 +95,8 @@ impl<B: Backend + ?Sized> Backend for Arc<B> {
     fn unresponsive_service(&self) -> Option<&'static str> {
         (**self).unresponsive_service()
     }
+
+    fn has_independent_watches(&self) -> bool {
+        (**self).has_independent_watches()
+    }
 }

@@ -236,6 +236,13 @@ pub trait Backend: fmt::Debug + Send + Sync + 'static {
     fn unresponsive_service(&self) -> Option<&'static str> {
         None
     }
+
+    /// Returns whether a holder's watch can never delay a call, and returns by itself if its connection is replaced.
+    /// It then continues while a call is slow. This is no capability, since a wrapper that adds a limit forwards those.
+    #[doc(hidden)]
+    fn has_independent_watches(&self) -> bool {
+        false
+    }
 }
 
 /// The result of [`Backend::try_acquire`]. This enum is exhaustive, because another variant would change the contract.

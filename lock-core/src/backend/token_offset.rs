@@ -163,6 +163,10 @@ impl Backend for OffsetTokens {
     fn unresponsive_service(&self) -> Option<&'static str> {
         self.backend.unresponsive_service()
     }
+
+    fn has_independent_watches(&self) -> bool {
+        self.backend.has_independent_watches()
+    }
 }
 
 #[cfg(test)]

@@ -199,10 +199,10 @@ impl LockGuard {
     }
 
     async fn request_extension(&self, ttl: Duration) -> Result<()> {
-        match self.send(|reply| Command::Extend { ttl, reply }) {
-            Some(answer) => answer.await.unwrap_or_else(|_| Err(self.lease.ended_error())),
-            None => Err(self.lease.ended_error()),
-        }
+        let (reply, response) = oneshot::channel();
+        // If the keeper has ended, this drops `reply`.
+        self.lease.commands.send(Command::Extend { ttl, reply });
+        response.await.unwrap_or_else(|_| Err(self.lease.ended_error()))
     }
 
     /// Releases the lock, and checks that the lease lasted until then. Use it at the end of the protected work.
@@ -314,9 +314,9 @@ impl LockGuard {
     /// Ends the lease and asks the keeper to give the grant back; `None` when it was lost.
     fn begin_release(&self) -> Result<Option<oneshot::Receiver<Result<Release>>>> {
         self.context.check_process()?;
-        // Before the lease ends: the keeper sees that at once, and must know by then that somebody waits for its
-        // answer.
-        let answer = self.send(|reply| Command::Release { reply });
+        // Before the lease ends, which wakes the keeper: it must know by then that a caller waits for the response.
+        let (reply, answer) = oneshot::channel();
+        let answer = self.lease.commands.push(Command::Release { reply }).then_some(answer);
         self.was_released.store(true, Ordering::Relaxed);
         if self.lease.end(End::Released).is_some() {
             return Ok(None);
@@ -326,12 +326,6 @@ impl LockGuard {
             // The keeper has come to its end.
             None => self.lease.release().map(|_| None),
         }
-    }
-
-    /// Sends a command to the keeper, if it still is there.
-    fn send<T>(&self, command: impl FnOnce(oneshot::Sender<T>) -> Command) -> Option<oneshot::Receiver<T>> {
-        let (reply, answer) = oneshot::channel();
-        self.lease.commands.send(command(reply)).then_some(answer)
     }
 }
 

@@ -270,7 +270,7 @@ impl LockClient {
         let (reply, answer) = oneshot::channel();
         let call = call(Arc::clone(&self.context().service.backend));
         let client = self.clone();
-        self.inner.background.spawn(async move {
+        self.inner.background.spawn(Box::pin(async move {
             let context = client.context();
             let progress = Arc::new(Notify::new());
             let mut call = pin!(PROGRESS.scope(Arc::clone(&progress), call));
@@ -287,7 +287,7 @@ impl LockClient {
             };
             // The caller may have been cancelled.
             let _ = reply.send(result);
-        })?;
+        }))?;
         answer.await.unwrap_or_else(|_| Err(gone()))
     }
 }

@@ -14,7 +14,7 @@ impl LockClient {
         let (mut sender, result) = oneshot::channel();
         let client = self.clone();
         let task = Box::pin(task);
-        self.inner.background.spawn(async move {
+        self.inner.background.spawn(Box::pin(async move {
             let result = tokio::select! {
                 biased;
                 () = sender.closed() => return,
@@ -22,7 +22,7 @@ impl LockClient {
                 result = task => result,
             };
             let _ = sender.send(result);
-        })?;
+        }))?;
         result.await.unwrap_or_else(|_| self.context().check_open().and(Err(gone())))
     }
 }

@@ -7,8 +7,9 @@ use tokio::runtime::{Builder, Handle};
 use tokio::sync::oneshot;
 
 use super::context::ClientContext;
+use super::exit;
 use super::observable::Observable;
-use super::{busy_poll, exit};
+use crate::inbox::Task;
 use crate::internal::lock;
 use crate::{Error, ErrorKind, Result};
 
@@ -49,25 +50,27 @@ impl Background {
     }
 
     /// Runs a task on the client's runtime.
-    pub(crate) fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) -> Result<()> {
+    pub(crate) fn spawn(&self, task: Task) -> Result<()> {
+        let Err(task) = self.context.inbox.spawn(task) else { return Ok(()) };
+        let runtime = self.runtime()?;
+        // That may have opened the inbox, and the next task must not overtake this one.
+        self.context.inbox.spawn(task).unwrap_or_else(|task| drop(runtime.spawn(task)));
+        Ok(())
+    }
+
+    /// Returns the client's runtime, and starts it or its supervisor if necessary.
+    fn runtime(&self) -> Result<Handle> {
         let mut runtime = lock(&self.runtime);
         let handle = match &*runtime {
-            Runtime::Running(handle) => handle.clone(),
+            Runtime::Running(handle) => return Ok(handle.clone()),
             Runtime::External(handle) => {
-                let handle = handle.clone();
                 handle.spawn(self.supervisor());
-                *runtime = Runtime::Running(handle.clone());
-                handle
+                handle.clone()
             }
-            Runtime::NotStarted => {
-                let handle = self.start()?;
-                *runtime = Runtime::Running(handle.clone());
-                handle
-            }
+            Runtime::NotStarted => self.start()?,
         };
-        drop(runtime);
-        handle.spawn(task);
-        Ok(())
+        *runtime = Runtime::Running(handle.clone());
+        Ok(handle)
     }
 
     fn start(&self) -> Result<Handle> {
@@ -78,13 +81,8 @@ impl Background {
         let context = Arc::clone(&self.context);
         let thread = std::thread::Builder::new().name("lock-client".to_owned());
         let thread = thread.spawn(move || {
-            let mut runtime = Builder::new_current_thread();
-            // Tasks from other threads take turns with those that run here already. By default they would get one turn
-            // in 31, and the backend's connection would send each command separately although more are about to come.
-            runtime.global_queue_interval(2);
-            let busy_poll = busy_poll::install(&mut runtime);
             // Made on this thread: a runtime that turns out not to be needed cannot be dropped inside another one.
-            let runtime = match runtime.enable_all().build() {
+            let runtime = match Builder::new_current_thread().enable_all().build() {
                 Ok(runtime) => runtime,
                 Err(error) => {
                     // The receiver is still there: it waits for this.
@@ -92,9 +90,9 @@ impl Background {
                     return;
                 }
             };
+            runtime.spawn(context.inbox.open());
             let registration = exit::register(context, runtime.handle().clone());
             let _ = started.send(Ok(runtime.handle().clone()));
-            runtime.spawn(busy_poll);
             runtime.block_on(supervisor);
             drop(registration);
             // A blocking call that hangs in a backend must not keep this thread.

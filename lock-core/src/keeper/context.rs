@@ -4,9 +4,11 @@ use tokio::sync::oneshot;
 
 use super::highest_tokens::HighestTokens;
 use super::local_queue::LocalQueues;
+use super::pacing::Pacer;
 use super::registry::Registry;
 use super::replies::Replies;
 use super::service::Service;
+use crate::inbox::Inbox;
 use crate::internal::lock;
 use crate::lifecycle::Settings;
 use crate::telemetry::{ClientMetrics, FailureLog};
@@ -22,7 +24,9 @@ pub(crate) struct ClientContext {
     pub(crate) service: Service,
     pub(crate) keepers: Arc<Registry>,
     pub(crate) queues: Arc<LocalQueues>,
+    pub(super) inbox: Arc<Inbox>,
     pub(super) highest_tokens: HighestTokens,
+    pub(super) pacer: Pacer,
     pub(crate) metrics: ClientMetrics,
     pub(super) log: FailureLog,
     /// The process that created the client. A fork has a copy of the client, but no keepers.
@@ -37,6 +41,7 @@ impl ClientContext {
     pub(crate) fn new(backend: Arc<dyn Backend>, clock: Clock, timeouts: Timeouts, has_name_labels: bool) -> Self {
         let capabilities = backend.capabilities().normalized();
         let service = Service::new(backend, &clock, timeouts);
+        let inbox = Arc::default();
         Self {
             settings: Settings {
                 has_partial_grants: capabilities.has_partial_grants,
@@ -48,8 +53,10 @@ impl ClientContext {
             },
             service,
             keepers: Arc::default(),
-            queues: Arc::default(),
+            queues: Arc::new(LocalQueues::new(&inbox)),
+            inbox,
             highest_tokens: HighestTokens::default(),
+            pacer: Pacer::new(&clock),
             metrics: ClientMetrics::new(&clock, has_name_labels),
             log: FailureLog::new(&clock),
             clock,

@@ -1,13 +1,14 @@
 use std::future::poll_fn;
+use std::mem::replace;
 use std::panic::{AssertUnwindSafe, resume_unwind};
 use std::pin::pin;
 use std::sync::Arc;
-use std::task::{Context, Poll, Poll::Ready};
+use std::task::{Context, Poll, Poll::Ready, ready};
 use std::time::Duration;
 
 use futures_util::FutureExt;
 use futures_util::future::{Fuse, FusedFuture};
-use tokio::sync::oneshot;
+use tokio::sync::{OwnedSemaphorePermit, oneshot};
 use tokio::task::{JoinHandle, JoinSet};
 
 use super::context::ClientContext;
@@ -18,10 +19,11 @@ use super::service::CallTimeout;
 use super::timer::Timer;
 use super::watch::{Target, Watches};
 use crate::clock::NEVER;
+use crate::inbox::Task;
 use crate::lease::{End, LeaseStatus, PendingLease, Validity};
 use crate::lifecycle::{Action, Conditions, Event, ExtendRequest, Lifecycle};
 use crate::telemetry::{Metrics, Operation, log_event};
-use crate::{BootTime, Claim, Clock, FencingToken, Lease};
+use crate::{BootTime, Claim, Clock, FencingToken, Lease, Watching};
 
 /// The task of one claim. It outlives its caller, so a dropped future or guard leaves no lock behind.
 pub(crate) struct Keeper {
@@ -45,7 +47,9 @@ struct Io {
     /// The pending acquire or release request. [`Keeper::run`] starts and polls its call.
     request: Option<(Operation, CallTimeout)>,
     extensions: Option<JoinSet<Event>>,
-    watch: Watches<()>,
+    watch: Watches<Option<OwnedSemaphorePermit>>,
+    /// Held from a holder's hint until the next event, which is the response to its check or a timeout.
+    check: Option<OwnedSemaphorePermit>,
     old_claim: Option<JoinHandle<()>>,
     held: Option<HeldLease>,
     caller: Option<oneshot::Sender<Outcome>>,
@@ -58,9 +62,8 @@ impl Keeper {
         Self { lifecycle, driver: Driver { context, metrics, timer, io: Io::default(), ticket, registration } }
     }
 
-    pub(crate) fn keep(mut self, caller: oneshot::Sender<Outcome>) -> impl Future<Output = ()> {
+    pub(crate) fn keep(mut self, caller: oneshot::Sender<Outcome>) -> Task {
         self.driver.io.caller = Some(caller);
-        // Boxed, since tokio moves a task several times.
         Box::pin(async move {
             if AssertUnwindSafe(self.run(false)).catch_unwind().await.is_err() {
                 self.driver.io = Io::default();
@@ -75,9 +78,17 @@ impl Keeper {
         let lease_deadline = || driver.ticket.lease().map(|lease| lease.deadline());
         let mut event = if has_panicked { Event::Panicked(lease_deadline()) } else { Event::Wakeup };
         let mut call = pin!(Fuse::terminated());
+        let mut release_permit = None;
+        let mut has_released = false;
         loop {
             let Some(deadline) = driver.deliver(lifecycle, &context, event) else { return };
-            if let (Some((operation, _)), true) = (&driver.io.request, call.is_terminated()) {
+            if let (Some((operation, timeout)), true) = (&mut driver.io.request, call.is_terminated()) {
+                let is_first_release = matches!(operation, Operation::Release) && !replace(&mut has_released, true);
+                // No caller waits for this one, or can start to. That is not so for a retry.
+                if is_first_release && driver.io.held.as_ref().is_some_and(|held| !held.lease.commands.has_release()) {
+                    release_permit = Some(context.pacer.wait_to_release().await);
+                    timeout.restart(context.clock.now());
+                }
                 call.set(send(&context, &metrics, *operation, lifecycle.remote.claim.clone()).fuse());
             }
             event = poll_fn(|cx| match call.poll_unpin(cx) {
@@ -88,6 +99,7 @@ impl Keeper {
             if matches!(event, Event::AcquireResponse(_) | Event::ReleaseResponse(_)) {
                 call.set(Fuse::terminated());
                 driver.io.request = None;
+                drop(release_permit.take());
             }
         }
     }
@@ -118,6 +130,7 @@ impl Driver {
         let is_between_attempts = self.io.caller.is_some() && !matches!(event, Event::AcquireResponse(_));
         let (is_at_front, queue_outage) = if is_between_attempts { self.ticket.position() } else { (false, None) };
         self.io.caller.take_if(|caller| caller.is_closed());
+        self.io.check.take_if(|_| !matches!(event, Event::Hint));
         let lease = self.io.held.as_ref().map(|held| &held.lease);
         let at = Conditions {
             settings: &context.settings,
@@ -135,7 +148,7 @@ impl Driver {
     }
 
     fn poll_event(&mut self, cx: &mut Context<'_>, deadline: BootTime) -> Poll<Event> {
-        let Io { request, extensions, watch, old_claim, caller, .. } = &mut self.io;
+        let Io { request, extensions, watch, check, old_claim, caller, .. } = &mut self.io;
         match extensions.as_mut().map(|extensions| extensions.poll_join_next(cx)) {
             Some(Ready(Some(Ok(response)))) => return Ready(response),
             Some(Ready(Some(Err(error)))) if error.is_panic() => resume_unwind(error.into_panic()),
@@ -147,7 +160,8 @@ impl Driver {
         let deadline = deadline.min(request.as_ref().map_or(NEVER, |(_, timeout)| timeout.next_check()));
         let is_caller_gone = caller.as_mut().is_some_and(|caller| caller.poll_closed(cx).is_ready());
         if !is_caller_gone && self.timer.poll_with_signal(cx, deadline, &self.ticket.signal).is_pending() {
-            return watch.poll_hint(cx).map(|()| Event::Hint);
+            *check = ready!(watch.poll_hint(cx));
+            return Ready(Event::Hint);
         }
         Ready(match request.as_mut().map(|(operation, timeout)| (operation, timeout.check(&self.context.service))) {
             None | Some((_, Ok(false))) => Event::Wakeup,
@@ -176,8 +190,10 @@ impl Driver {
             (Action::CancelExtensions, _) => io.extensions = None,
             (Action::Watch(what), _) => {
                 io.watch = Watches::default();
-                if let Some(what) = what {
-                    io.watch.start(context, Target::Claim(claim.clone(), what), Duration::ZERO, ());
+                match what {
+                    Some(Watching::Grant) => io.watch.start_for_grant(context, claim.clone()),
+                    Some(what) => io.watch.start(context, Target::Claim(claim.clone(), what), Duration::ZERO, None),
+                    None => {}
                 }
             }
             (Action::ReplaceClaim(old), _) => {

@@ -59,7 +59,8 @@ fn clients() -> MutexGuard<'static, Clients> {
 }
 
 async fn flush(context: Arc<ClientContext>) {
-    // The keepers of dropped guards and futures are already scheduled. This lets them start their cleanup.
+    // The keepers of dropped guards and futures have already been woken. This lets them start their cleanup.
+    context.inbox.flush().await;
     yield_now().await;
     while context.keepers.has_pending_cleanups() {
         sleep(POLL_INTERVAL).await;

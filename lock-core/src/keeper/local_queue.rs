@@ -6,6 +6,7 @@ use std::sync::{Arc, Mutex};
 
 use hashbrown::HashMap;
 
+use crate::inbox::Inbox;
 use crate::internal::lock;
 use crate::lease::{Command, Signal};
 use crate::{Error, Lease, LeaseState, LockName, Mode};
@@ -23,6 +24,7 @@ const FRONT_READERS: usize = 16;
 pub(crate) struct LocalQueues {
     by_name: Mutex<HashMap<LockName, Queue>>,
     last_ticket: AtomicU64,
+    inbox: Arc<Inbox>,
 }
 
 #[derive(Default)]
@@ -102,6 +104,10 @@ pub(crate) struct Ticket {
 }
 
 impl LocalQueues {
+    pub(super) fn new(inbox: &Arc<Inbox>) -> Self {
+        Self { inbox: Arc::clone(inbox), ..Self::default() }
+    }
+
     /// Returns a ticket at the end of the queue.
     pub(crate) fn join(self: &Arc<Self>, name: &LockName, mode: Mode) -> Ticket {
         let mut names = lock(&self.by_name);
@@ -122,7 +128,7 @@ impl LocalQueues {
             number,
             mode,
             is_in_queue: false,
-            signal: Arc::default(),
+            signal: Arc::new(Signal::new(&self.inbox)),
         }
     }
 
@@ -160,8 +166,7 @@ impl LocalQueues {
     /// Makes this client's holders of a name check with the service that they still hold it.
     pub(crate) fn verify(&self, name: &LockName) {
         for lease in lock(&self.by_name).get(name).into_iter().flat_map(|queue| queue.conflicting(Mode::Exclusive)) {
-            // A keeper that has ended has nothing to check.
-            let _ = lease.commands.send(Command::Verify);
+            lease.commands.send(Command::Verify);
         }
     }
 }

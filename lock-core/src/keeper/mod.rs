@@ -2,7 +2,6 @@
 //! [lifecycle](crate::lifecycle). A client's keepers run in its [`Background`], and share its [`ClientContext`].
 
 mod background;
-mod busy_poll;
 mod context;
 mod driver;
 mod exit;
@@ -10,6 +9,7 @@ mod highest_tokens;
 mod local_queue;
 mod observable;
 mod outcome;
+mod pacing;
 mod registry;
 mod replies;
 mod service;

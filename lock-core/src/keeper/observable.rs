@@ -14,9 +14,11 @@ pub(crate) struct Observable<T> {
 }
 
 impl<T> Observable<T> {
-    pub(crate) fn update(&self, change: impl FnOnce(&mut T)) {
-        change(&mut lock(&self.value));
-        self.changed.notify_waiters();
+    /// Changes the value, and wakes the waiting tasks if `change` returns `true`.
+    pub(crate) fn update(&self, change: impl FnOnce(&mut T) -> bool) {
+        if change(&mut lock(&self.value)) {
+            self.changed.notify_waiters();
+        }
     }
 
     pub(crate) async fn wait_for(&self, condition: impl Fn(&T) -> bool) {
@@ -37,7 +39,7 @@ impl<T> Observable<T> {
 
 impl Observable<bool> {
     pub(crate) fn set(&self) {
-        self.update(|is_set| *is_set = true);
+        self.update(|is_set| !std::mem::replace(is_set, true));
     }
 
     pub(crate) async fn wait_until_set(&self) {

@@ -24,8 +24,15 @@ pub(crate) struct Registry {
     /// How many keepers have a lease.
     holds: AtomicUsize,
     first_hold: Notify,
-    /// When the grants that could not be released will have expired.
-    unreleased: Mutex<BTreeMap<LockName, BootTime>>,
+    unreleased: Mutex<Unreleased>,
+}
+
+/// The grants that could not be released.
+#[derive(Default)]
+struct Unreleased {
+    expires_by: BTreeMap<LockName, BootTime>,
+    /// The number of names at which the expired ones are removed. Doing so for each new one would be quadratic.
+    prune_at: usize,
 }
 
 /// Keeps a keeper in the registry until it is dropped.
@@ -100,14 +107,17 @@ impl Registry {
     pub(crate) fn unreleased(&self, now: BootTime) -> Vec<LockName> {
         let running = lock(&self.running);
         let unreleased = lock(&self.unreleased);
-        let unexpired = unreleased.iter().filter(|(_, until)| **until > now).map(|(name, _)| name);
+        let unexpired = unreleased.expires_by.iter().filter(|(_, until)| **until > now).map(|(name, _)| name);
         running.values().map(|(name, _)| name).chain(unexpired).cloned().collect::<BTreeSet<_>>().into_iter().collect()
     }
 
     pub(super) fn record_unreleased(&self, name: &LockName, until: BootTime, now: BootTime) {
-        let mut unreleased = lock(&self.unreleased);
-        unreleased.retain(|_, until| *until > now);
-        let latest = unreleased.entry(name.clone()).or_insert(until);
+        let Unreleased { expires_by, prune_at } = &mut *lock(&self.unreleased);
+        if expires_by.len() >= *prune_at {
+            expires_by.retain(|_, until| *until > now);
+            *prune_at = expires_by.len() * 2;
+        }
+        let latest = expires_by.entry(name.clone()).or_insert(until);
         *latest = until.max(*latest);
     }
 }
@@ -136,5 +146,22 @@ impl Drop for Registration {
 impl Drop for HoldCount {
     fn drop(&mut self) {
         self.0.holds.fetch_sub(1, Ordering::SeqCst);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use super::*;
+
+    #[test]
+    fn expired_grants_are_forgotten_and_others_are_reported() {
+        let registry = Registry::default();
+        let at = |seconds| BootTime::from_boot(Duration::from_secs(seconds));
+        let name = |second: u64| LockName::new(second.to_string()).unwrap();
+        (0..1000).for_each(|second| registry.record_unreleased(&name(second), at(second + 10), at(second)));
+        assert_eq!(registry.unreleased(at(999)), Vec::from_iter((990..1000).map(name)));
+        assert!(lock(&registry.unreleased).expires_by.len() <= 20);
     }
 }

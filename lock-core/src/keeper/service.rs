@@ -1,4 +1,4 @@
-//! The backend, with timeouts for its calls. A call is slow after a tenth of its timeout. No watch runs meanwhile,
+//! The backend, with timeouts for its calls. A call is slow after a tenth of its timeout. Watches stop meanwhile,
 //! since a watch may hold what the call waits for, such as the last connection of a pool or a mutex.
 use std::pin::pin;
 use std::sync::{Arc, Mutex};
@@ -16,6 +16,7 @@ pub(crate) struct Service {
     pub(crate) backend: Arc<dyn Backend>,
     clock: Clock,
     timeouts: Timeouts,
+    /// Only the first and the last one wake the watches.
     slow_calls: Arc<Observable<usize>>,
     /// The earliest time at which [`admin_call`](Self::admin_call) may interrupt the watches again.
     next_interruption: Mutex<BootTime>,
@@ -98,19 +99,19 @@ impl Service {
     }
 
     fn slow_call(&self) -> SlowCall {
-        self.slow_calls.update(|calls| *calls += 1);
+        self.slow_calls.update(|calls| {
+            *calls += 1;
+            *calls == 1
+        });
         SlowCall(Arc::clone(&self.slow_calls))
     }
 
-    /// Runs a watch until it returns. It is dropped while a call is slow, and started again afterwards.
-    pub(super) async fn watch<F: Future<Output = ()>>(&self, start: impl Fn() -> F) {
-        loop {
-            self.wait_for_no_slow_calls().await;
-            tokio::select! {
-                biased;
-                () = self.slow_calls.wait_for(|calls| *calls > 0) => {}
-                () = start() => return,
-            }
+    /// Runs a watch, and returns `true` if it has returned. It is dropped as soon as a call is slow.
+    pub(super) async fn watch(&self, watch: impl Future<Output = ()>) -> bool {
+        tokio::select! {
+            biased;
+            () = self.slow_calls.wait_for(|calls| *calls > 0) => false,
+            () = watch => true,
         }
     }
 
@@ -130,6 +131,10 @@ pub(super) struct CallTimeout {
 impl CallTimeout {
     pub(super) fn new(now: BootTime, slow_after: Duration, limit: Duration) -> Self {
         Self { started_at: now, slow_after, limit, slow: None }
+    }
+
+    pub(super) fn restart(&mut self, now: BootTime) {
+        self.started_at = now;
     }
 
     pub(super) fn next_check(&self) -> BootTime {
@@ -159,6 +164,41 @@ struct SlowCall(Arc<Observable<usize>>);
 
 impl Drop for SlowCall {
     fn drop(&mut self) {
-        self.0.update(|calls| *calls -= 1);
+        self.0.update(|calls| {
+            *calls -= 1;
+            *calls == 0
+        });
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::cell::Cell;
+    use std::future::poll_fn;
+
+    use futures_util::stream::FuturesUnordered;
+    use futures_util::{FutureExt, StreamExt};
+
+    use super::*;
+    use crate::MemoryBackend;
+
+    #[test]
+    fn only_the_last_slow_call_wakes_a_waiting_watch() {
+        let service = Service::new(Arc::new(MemoryBackend::new()), &Clock::system(), Timeouts::default());
+        let first = service.slow_call();
+        let polls = Cell::new(0);
+        let mut wait = pin!(service.wait_for_no_slow_calls());
+        // It polls its future only after a wake-up.
+        let mut watch = FuturesUnordered::from_iter([poll_fn(|cx| {
+            polls.set(polls.get() + 1);
+            wait.as_mut().poll(cx)
+        })]);
+        for _ in 0..10 {
+            assert!(watch.next().now_or_never().is_none());
+            drop(service.slow_call());
+        }
+        drop(first);
+        assert!(watch.next().now_or_never().is_some());
+        assert_eq!(polls.get(), 2);
     }
 }

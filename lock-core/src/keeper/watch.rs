@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::task::{Context, Poll, Poll::Ready};
 use std::time::Duration;
 
+use tokio::sync::OwnedSemaphorePermit;
 use tokio::task::JoinSet;
 
 use super::context::ClientContext;
@@ -26,6 +27,26 @@ impl<H> Default for Watches<H> {
     }
 }
 
+impl Watches<Option<OwnedSemaphorePermit>> {
+    /// Starts a holder's watch, which is [paced](super::pacing). Its hint is the permit to check the grant.
+    pub(super) fn start_for_grant(&mut self, context: &Arc<ClientContext>, claim: Claim) {
+        let context = Arc::clone(context);
+        self.0.get_or_insert_default().spawn(async move {
+            let ClientContext { pacer, service, .. } = &*context;
+            loop {
+                pacer.wait_to_watch(service).await;
+                let watch = service.backend.watch(&claim, Watching::Grant);
+                if service.backend.has_independent_watches() {
+                    break watch.await;
+                } else if service.watch(watch).await {
+                    break;
+                }
+            }
+            Some(pacer.wait_to_check().await)
+        });
+    }
+}
+
 impl<H: Send + 'static> Watches<H> {
     /// Starts a watch after `delay`, which yields `hint` when it returns.
     pub(crate) fn start(&mut self, context: &Arc<ClientContext>, target: Target, delay: Duration, hint: H) {
@@ -33,12 +54,16 @@ impl<H: Send + 'static> Watches<H> {
         self.0.get_or_insert_default().spawn(async move {
             let ClientContext { clock, service, .. } = &*context;
             clock.sleep_until(clock.now() + delay).await;
-            let watch = || match &target {
-                Target::Claim(claim, what) => service.backend.watch(claim, *what),
-                Target::Holder(name, seen) => service.backend.watch_holder(name, seen.as_ref()),
-            };
-            service.watch(watch).await;
-            hint
+            loop {
+                service.wait_for_no_slow_calls().await;
+                let watch = match &target {
+                    Target::Claim(claim, what) => service.backend.watch(claim, *what),
+                    Target::Holder(name, seen) => service.backend.watch_holder(name, seen.as_ref()),
+                };
+                if service.watch(watch).await {
+                    return hint;
+                }
+            }
         });
     }
 

@@ -35,14 +35,15 @@ impl Commands {
         Self { signal: Arc::clone(signal), queue: Mutex::new(Some(VecDeque::new())) }
     }
 
-    /// Returns `false` if the keeper has ended.
-    pub(crate) fn send(&self, command: Command) -> bool {
-        match &mut *lock(&self.queue) {
-            Some(queue) => queue.push_back(command),
-            None => return false,
-        }
+    /// Adds a command and wakes the keeper. If that has ended, the command is dropped.
+    pub(crate) fn send(&self, command: Command) {
+        self.push(command);
         self.signal.notify();
-        true
+    }
+
+    /// Adds a command without waking the keeper. Returns `false` if that has ended.
+    pub(crate) fn push(&self, command: Command) -> bool {
+        lock(&self.queue).as_mut().map(|queue| queue.push_back(command)).is_some()
     }
 
     /// Returns the oldest command. It first drops extensions that were cancelled.
@@ -56,6 +57,11 @@ impl Commands {
                 Command::Verify => return Some(CommandKind::Verify),
             }
         }
+    }
+
+    /// Returns whether a caller has requested the release.
+    pub(crate) fn has_release(&self) -> bool {
+        lock(&self.queue).iter().flatten().any(|command| matches!(command, Command::Release { .. }))
     }
 
     /// Removes the oldest command, and returns its sender if it is an extension.

@@ -205,11 +205,13 @@ impl Lease {
         }
     }
 
-    /// Ends the lease, if nothing has ended it before. Returns the reason if it is lost.
+    /// Ends the lease, if nothing has ended it before, and wakes the keeper. Returns the reason if it is lost.
     pub(crate) fn end(&self, end: End) -> Option<LossReason> {
         let loss = {
             let mut progress = lock(&self.progress);
             if let Some(end) = progress.end {
+                drop(progress);
+                self.commands.signal.notify();
                 return end.loss();
             }
             // After the deadline the lease is lost, whatever ends it now: another thread may have seen that.

@@ -15,6 +15,9 @@ use crate::{BootTime, Error, Extension, LossReason, Result};
 const FIRST_EXTENSION: Range<f32> = 0.2..1.0;
 const NEXT_EXTENSION: Range<f32> = 0.9..1.1;
 
+/// The most by which an extension is advanced to coincide with others.
+const MAX_ALIGNMENT: Duration = Duration::from_millis(256);
+
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct HoldOptions {
     pub(crate) auto_extend: bool,
@@ -217,7 +220,8 @@ impl Hold {
         if self.auto_extend {
             let share = share.start + (share.end - share.start) * (step.at.settings.random)();
             let delay = (self.validity.ttl / 3).saturating_sub(self.stop_margin(step)).mul_f32(share);
-            self.extend_at = (self.validity.confirmed_at + delay).max(step.at.now + min_interval(step));
+            let due = align(self.validity.confirmed_at + delay, self.validity.ttl);
+            self.extend_at = due.max(step.at.now + min_interval(step));
         }
     }
 
@@ -249,6 +253,14 @@ impl Hold {
             State::Draining { until } => until,
         }
     }
+}
+
+/// Rounds the time of an extension down by at most 1 % of the TTL, so that those of many locks share a wake-up and a
+/// batch. The unit is a power of two, which also aligns locks with different TTLs.
+fn align(due: BootTime, ttl: Duration) -> BootTime {
+    let Some(exponent) = (ttl / 100).min(MAX_ALIGNMENT).as_millis().checked_ilog2() else { return due };
+    let excess = due.since_boot().as_nanos() % (1_000_000 << exponent);
+    due - Duration::from_nanos(excess.try_into().expect("it is less than the unit"))
 }
 
 /// Returns the shortest time for one extension, and between two, which is less for a very short TTL.

@@ -128,4 +128,8 @@ impl Backend for MigrationBackend {
     fn unresponsive_service(&self) -> Option<&'static str> {
         self.0.unresponsive()
     }
+
+    fn has_independent_watches(&self) -> bool {
+        self.0.both().iter().all(|service| service.backend.has_independent_watches())
+    }
 }

@@ -9,6 +9,7 @@ mod extending;
 mod finishing;
 mod futures;
 mod holding;
+mod many_locks;
 mod memory;
 mod migration;
 mod odd_services;

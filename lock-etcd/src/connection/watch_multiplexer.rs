@@ -8,15 +8,20 @@ use std::sync::{Arc, Mutex};
 use etcd_client::{WatchClient, WatchFilterType, WatchOptions, WatchResponse};
 use lock_core::internal::lock;
 use lock_core::{Error, ErrorKind, Result};
-use tokio::sync::{mpsc, watch};
+use tokio::sync::{Semaphore, mpsc, watch};
 use tokio_util::sync::CancellationToken;
 
 use crate::error::message;
+
+/// How many holders set up their watches concurrently. On a busy cluster, extensions would queue behind more of them.
+const CONCURRENT_SETUPS: usize = 16;
 
 pub(crate) struct WatchMultiplexer {
     client: WatchClient,
     current: Mutex<Option<Stream>>,
     ended: CancellationToken,
+    /// A holder has a permit until its watch is set up.
+    pub(crate) setups: Semaphore,
 }
 
 /// A handle of a stream, which closes when all handles are dropped.
@@ -68,7 +73,12 @@ pub(crate) struct WatchedKey {
 
 impl WatchMultiplexer {
     pub(crate) fn new(client: WatchClient) -> Self {
-        Self { client, current: Mutex::new(None), ended: CancellationToken::new() }
+        Self {
+            client,
+            current: Mutex::new(None),
+            ended: CancellationToken::new(),
+            setups: Semaphore::new(CONCURRENT_SETUPS),
+        }
     }
 
     pub(crate) fn has_ended(&self) -> bool {

@@ -61,7 +61,14 @@ impl Leases {
     /// Does nothing if the claim has already returned the lease, since another claim may have it by now.
     pub(crate) fn recycle(&self, claim: &Claim, lease: Lease, in_doubt: bool) {
         if self.pool.unassign(lease.id, claim.owner) {
-            if in_doubt { self.revoke_in_background(lease.id) } else { self.pool.put(lease) }
+            if in_doubt { self.revoke_in_background(lease.id) } else { self.keep(lease) }
+        }
+    }
+
+    /// Keeps a lease for the next claim. It must have no keys, and no request in flight may attach one.
+    pub(crate) fn keep(&self, lease: Lease) {
+        if let Some(surplus) = self.pool.put(lease) {
+            self.revoke_in_background(surplus.id);
         }
     }
 

@@ -13,6 +13,10 @@ use crate::cluster::hedge_delay;
 /// that as a success without exposing the TTL.
 const STALE_KEEP_ALIVE: Duration = Duration::from_secs(5);
 
+/// The most unused leases. etcd revokes only 1,000 expired leases per second, so many more would delay the expiry of
+/// other clients' leases.
+const MAX_IDLE: usize = 1024;
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Lease {
     pub(crate) id: i64,
@@ -69,9 +73,12 @@ impl LeasePool {
         table.idle.remove(position)
     }
 
-    /// Keeps a lease for the next claim. It must have no keys, and no request in flight may attach one.
-    pub(crate) fn put(&self, lease: Lease) {
-        lock(&self.table).idle.push_back(lease);
+    /// Adds an idle lease. If the pool is full, this removes the oldest lease, and returns it unless it has expired.
+    pub(super) fn put(&self, lease: Lease) -> Option<Lease> {
+        let mut table = lock(&self.table);
+        table.idle.push_back(lease);
+        let oldest = if table.idle.len() > MAX_IDLE { table.idle.pop_front() } else { None };
+        oldest.filter(|it| table.records.remove(&it.id).is_some_and(|record| record.valid_until > self.clock.now()))
     }
 
     pub(crate) fn assign(&self, lease: Lease, owner: OwnerId) {
@@ -167,6 +174,18 @@ mod tests {
         assert!(lock(&pool.table).idle.len() < 100);
         assert_eq!(pool.take(valid.ttl), Some(valid));
         assert_eq!(pool.take_all(), []);
+    }
+
+    #[test]
+    fn a_full_pool_returns_its_oldest_lease_for_revocation() {
+        let pool = LeasePool::new();
+        let lease = |id: usize| Lease { id: id.try_into().unwrap(), ttl: Duration::from_secs(3600) };
+        let surplus = (0..MAX_IDLE + 2).filter_map(|id| {
+            pool.record_renewal(lease(id), pool.clock.now());
+            pool.put(lease(id))
+        });
+        assert_eq!(Vec::from_iter(surplus), [lease(0), lease(1)]);
+        assert_eq!(pool.take_all().len(), MAX_IDLE);
     }
 
     #[test]

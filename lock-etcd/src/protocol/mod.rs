@@ -63,7 +63,7 @@ impl ClaimState {
             leases.recycle(claim, self.lease, true);
             return Ok(Some(Self { lease, ..self }));
         }
-        leases.pool.put(lease);
+        leases.keep(lease);
         Ok(None)
     }
 }

@@ -23,7 +23,7 @@ use lock_core::{Error, Result};
 use redis::aio::MultiplexedConnection;
 use redis::{Cmd, FromRedisValue, RedisResult, Value};
 use tokio::runtime::Handle;
-use tokio::sync::OnceCell;
+use tokio::sync::{OnceCell, mpsc};
 use tokio::time::{Instant, timeout_at};
 
 use self::dial::Dialer;
@@ -42,6 +42,8 @@ use crate::error::{RequestError, classify, needs_new_connection, unexpected_clus
 use crate::keys::Keys;
 use crate::script::{CommandWriter, Script, Word};
 
+type Lingering = mpsc::UnboundedSender<(Instant, String)>;
+
 /// A multiplexed connection to one server, and its Pub/Sub subscriptions.
 pub struct Connection {
     dialer: Arc<Dialer>,
@@ -50,6 +52,8 @@ pub struct Connection {
     liveness: Liveness,
     scripts: ScriptCache,
     subscriber: Subscriber,
+    /// The channels that a listener has left, and when.
+    lingering: Lingering,
     pub(crate) settings: SettingsCache,
     pub(crate) wait_batch: Arc<WaitBatch>,
     server_run: OnceCell<ServerRun>,
@@ -61,7 +65,7 @@ pub struct Connection {
 }
 
 impl Connection {
-    fn new(dialer: Arc<Dialer>, wire: Wire, for_grants: Option<Arc<Self>>) -> Arc<Self> {
+    fn new(dialer: Arc<Dialer>, wire: Wire, lingering: Lingering, for_grants: Option<Arc<Self>>) -> Arc<Self> {
         Arc::new(Self {
             keys: Keys::of(&dialer.config),
             liveness: Liveness::new(),
@@ -73,6 +77,7 @@ impl Connection {
             is_replica: AtomicBool::new(false),
             dialer,
             wire,
+            lingering,
             for_grants,
         })
     }

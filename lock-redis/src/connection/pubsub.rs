@@ -16,7 +16,7 @@ pub(super) struct Channel {
     messages: watch::Sender<Received>,
     /// Whether the server has confirmed the subscription. It is locked during `SUBSCRIBE` and `UNSUBSCRIBE`.
     pub(super) is_subscribed: tokio::sync::Mutex<bool>,
-    /// Whether a task is already waiting to unsubscribe.
+    /// Whether it is already among those that the connection will unsubscribe from.
     pub(super) is_lingering: AtomicBool,
 }
 

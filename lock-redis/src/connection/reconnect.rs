@@ -6,10 +6,10 @@ use std::sync::{Arc, Mutex};
 use futures_util::future::{BoxFuture, OptionFuture, join_all};
 use lock_core::internal::lock;
 use lock_core::{Error, ErrorKind, Result};
-use tokio::sync::watch;
+use tokio::sync::{mpsc, watch};
 
 use super::dial::Dialer;
-use super::{Connection, role};
+use super::{Connection, role, subscription};
 use crate::config::Role;
 use crate::error::{RequestError, runtime_shut_down};
 
@@ -114,7 +114,9 @@ async fn recover_or_replace(previous: Arc<Connection>, check: Option<IdentityChe
 /// Connects, and fails unless the server passes `check`.
 pub(crate) async fn open(dialer: Arc<Dialer>, check: Option<IdentityCheck>) -> Result<Arc<Connection>> {
     let open_one = async |for_grants| {
-        let connection = Connection::new(Arc::clone(&dialer), dialer.dial().await?, for_grants);
+        let (lingering, to_sweep) = mpsc::unbounded_channel();
+        let connection = Connection::new(Arc::clone(&dialer), dialer.dial().await?, lingering, for_grants);
+        tokio::spawn(subscription::sweep(Arc::downgrade(&connection), to_sweep));
         let identity = OptionFuture::from(check.as_ref().map(|check| check(Arc::clone(&connection))));
         let (role, identity) = tokio::join!(check_role(&connection), identity);
         let result = role.and(identity.unwrap_or(Ok(())));

@@ -3,10 +3,10 @@ use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
+use futures_util::future::join_all;
 use lock_core::Result;
-use tokio::runtime::Handle;
-use tokio::sync::watch;
-use tokio::time::sleep;
+use tokio::sync::{mpsc, watch};
+use tokio::time::{Instant, sleep_until};
 
 use super::Connection;
 use super::pubsub::Received;
@@ -14,6 +14,9 @@ use crate::error::RequestError;
 
 /// How long a channel stays subscribed without listeners. A waiter for a busy lock soon listens again.
 const LINGER: Duration = Duration::from_secs(1);
+
+/// The most `UNSUBSCRIBE` requests in flight. Other requests on the connection wait behind them.
+const SWEEP_SIZE: usize = 256;
 
 /// A listener on a channel.
 pub(crate) struct Subscription {
@@ -58,20 +61,27 @@ impl Drop for UnsubscribeOnDrop {
     fn drop(&mut self) {
         if let Some(connection) = self.connection.upgrade()
             && let Some(channel) = connection.channels().get(&self.channel)
-            && let Ok(runtime) = Handle::try_current()
             && !channel.is_lingering.swap(true, Ordering::SeqCst)
         {
-            runtime.spawn(linger(self.connection.clone(), self.channel.clone()));
+            // This fails only if the connection's runtime has shut down.
+            let _ = connection.lingering.send((Instant::now(), std::mem::take(&mut self.channel)));
         }
     }
 }
 
-/// Unsubscribes after [`LINGER`], unless the channel has listeners again.
-async fn linger(connection: Weak<Connection>, name: String) {
-    sleep(LINGER).await;
-    let Some(connection) = connection.upgrade() else { return };
+/// Unsubscribes from each channel at least [`LINGER`] after a listener has left it. Returns with the connection.
+pub(super) async fn sweep(connection: Weak<Connection>, mut lingering: mpsc::UnboundedReceiver<(Instant, String)>) {
+    let mut batch = Vec::new();
+    while lingering.recv_many(&mut batch, SWEEP_SIZE).await > 0 {
+        sleep_until(batch[batch.len() - 1].0 + LINGER).await;
+        let Some(connection) = connection.upgrade() else { return };
+        join_all(batch.drain(..).map(|(_, name)| unsubscribe_if_unused(&connection, name))).await;
+    }
+}
+
+async fn unsubscribe_if_unused(connection: &Arc<Connection>, name: String) {
     let Some(channel) = connection.channels().get(&name) else { return };
-    // Reset before the listeners are counted, so that one that is dropped later starts a new task.
+    // Reset before the listeners are counted, so that one that is dropped later adds the channel again.
     channel.is_lingering.store(false, Ordering::SeqCst);
     let mut is_subscribed = channel.is_subscribed.lock().await;
     if channel.listeners() > 0 {

@@ -4,7 +4,6 @@ mod failover_time;
 mod sentinel;
 mod survey;
 
-use std::future::pending;
 use std::time::Duration;
 
 use lock_core::{Claim, Finding, LockName, Release, Result, Watching};
@@ -15,6 +14,7 @@ use crate::config::{Endpoint, RedisConfig};
 use crate::connection::dial::Dialer;
 use crate::protocol::GrantFilter;
 use crate::server::Server;
+use crate::watch::retry;
 
 /// The servers of one deployment.
 ///
@@ -69,18 +69,9 @@ impl Router {
 
     pub(crate) async fn watch(&self, claim: &Claim, what: Watching) {
         match self {
-            Self::Single(server) => server.watch(claim, what).await,
-            Self::Sentinel(sentinels) => {
-                let watched = sentinels.on_primary(async |server| {
-                    server.watch(claim, what).await;
-                    Ok(())
-                });
-                // An error without effect means that no server was found. Any other is a failover.
-                if Box::pin(watched).await.is_err_and(|error| error.had_no_effect()) {
-                    pending().await
-                }
-            }
-            Self::Cluster(cluster) => cluster.watch(claim, what).await,
+            Self::Single(server) => retry(what, || server.try_watch(claim, what)).await,
+            Self::Sentinel(sentinels) => retry(what, || Box::pin(sentinels.watch(claim, what))).await,
+            Self::Cluster(cluster) => retry(what, || Box::pin(cluster.watch(claim, what))).await,
         }
     }
 

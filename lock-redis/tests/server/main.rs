@@ -48,6 +48,8 @@ fn main() -> ExitCode {
         notifications::without_permission_to_subscribe_a_waiter_polls,
         notifications::a_client_resubscribes_after_its_connection_is_killed,
         notifications::a_client_unsubscribes_when_its_last_waiter_leaves,
+        notifications::a_watch_that_starts_in_an_outage_reports_a_later_loss,
+        notifications::many_holders_are_notified_after_a_reconnect_and_unsubscribe_afterwards,
         batches::concurrent_requests_share_calls_of_bounded_size,
         batches::a_claim_that_fails_does_not_affect_the_others_in_its_batch,
         batches::a_batch_outlives_its_first_caller_and_a_lost_response_fails_each_claim,

@@ -1,12 +1,14 @@
 //! Pub/Sub notifications of a release, and polling where they do not arrive.
 use std::time::Duration;
 
-use lock_core::{Clock, LockClient, LockGuard, Result};
+use futures_util::future::try_join_all;
+use lock_core::{Backend, Clock, LockClient, LockGuard, Result, Watching};
+use lock_lab::{Port, Relay};
 use lock_redis::RedisBackend;
 use tokio::task::JoinHandle;
 use tokio::time::{sleep, timeout};
 
-use crate::support::{LONG, Redis, until};
+use crate::support::{LONG, Redis, acquires, claim, config, until};
 
 /// Much longer than the polling interval, and much shorter than the TTL.
 const SOON: Duration = Duration::from_secs(20);
@@ -93,4 +95,38 @@ pub(crate) async fn a_client_unsubscribes_when_its_last_waiter_leaves() {
     until(async || redis.command::<(String, u64)>("PUBSUB NUMSUB lock:a").await.1 == 2).await;
     guard.release().await.unwrap();
     acquired_soon(waiter).await.release().await.unwrap();
+}
+
+pub(crate) async fn many_holders_are_notified_after_a_reconnect_and_unsubscribe_afterwards() {
+    let redis = Redis::start().await;
+    let client = redis.client();
+    let acquires = (0..600).map(|number| client.lock(number.to_string()).ttl(LONG).acquire());
+    let mut guards = try_join_all(acquires).await.unwrap();
+    let subscribed = async || redis.command::<Vec<String>>("PUBSUB CHANNELS").await.len();
+    until(async || subscribed().await == 600).await;
+    assert_eq!(redis.command::<u64>("CLIENT KILL TYPE pubsub").await, 1);
+    until(async || subscribed().await == 600).await;
+    assert!(guards.iter().all(LockGuard::is_held));
+
+    guards.truncate(1);
+    until(async || subscribed().await == 1).await;
+    redis.client().lock("0").force_release(None).await.unwrap();
+    timeout(SOON, guards[0].lost()).await.expect("the remaining holder was not notified");
+}
+
+pub(crate) async fn a_watch_that_starts_in_an_outage_reports_a_later_loss() {
+    let redis = Redis::start().await;
+    let claim = claim("a");
+    acquires(&redis.backend(), &claim).await;
+    let relay = Relay::to(redis.server.address()).await.unwrap();
+    let closed = Port::reserve().unwrap();
+    relay.point_to(closed.address());
+    let backend = RedisBackend::new(config(relay.address()));
+    let watch = tokio::spawn(async move { backend.watch(&claim, Watching::Grant).await });
+    timeout(SOON, relay.until(|counts| counts.connections > 0 && counts.open == 0)).await.unwrap();
+    relay.point_to(redis.server.address());
+    until(async || redis.command::<(String, u64)>("PUBSUB NUMSUB lock:a").await.1 == 1).await;
+    assert!(!watch.is_finished());
+    redis.client().lock("a").force_release(None).await.unwrap();
+    timeout(SOON, watch).await.expect("the holder was not notified").unwrap();
 }

@@ -9,7 +9,6 @@ mod responses;
 mod seeds;
 mod slot_map;
 
-use std::future::pending;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -95,10 +94,8 @@ impl Cluster {
         self.on_server_of(name, async |server| server.requests().await?.delete_grant(name, filter).await).await
     }
 
-    pub(crate) async fn watch(&self, claim: &Claim, what: Watching) {
-        if self.on_server_of(&claim.name, async |server| server.try_watch(claim, what).await).await.is_err() {
-            pending().await
-        }
+    pub(crate) async fn watch(&self, claim: &Claim, what: Watching) -> Result<()> {
+        self.on_server_of(&claim.name, async |server| server.try_watch(claim, what).await).await
     }
 
     async fn discover(&self, slot: u16) -> Result<Arc<Node>> {

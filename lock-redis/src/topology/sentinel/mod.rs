@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use lock_core::internal::lock;
-use lock_core::{Address, Claim, Error, ErrorKind, Finding, Result};
+use lock_core::{Address, Claim, Error, ErrorKind, Finding, Result, Watching};
 use tokio::sync::watch;
 use tokio::time::timeout;
 
@@ -23,6 +23,7 @@ use crate::config::sentinel::SentinelConfig;
 use crate::connection::dial::Dialer;
 use crate::error::runtime_shut_down;
 use crate::server::Server;
+use crate::watch::retry;
 
 /// The current primary, or why none was found. It is `None` while the first search is in progress.
 type Discovery = Option<Result<Arc<Server>>>;
@@ -54,6 +55,15 @@ impl Sentinels {
             }
             result = request(&primary) => result,
         }
+    }
+
+    /// Watches on the primary, until a failover at the latest. Fails if no primary is found.
+    pub(crate) async fn watch(&self, claim: &Claim, what: Watching) -> Result<()> {
+        let watched = self.on_primary(async |server| {
+            retry(what, || server.try_watch(claim, what)).await;
+            Ok(())
+        });
+        watched.await.or_else(|error| if error.had_no_effect() { Err(error) } else { Ok(()) })
     }
 
     pub(crate) async fn preflight(

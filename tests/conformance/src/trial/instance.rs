@@ -154,4 +154,8 @@ impl Backend for Instance {
     fn unresponsive_service(&self) -> Option<&'static str> {
         self.backend.unresponsive_service()
     }
+
+    fn has_independent_watches(&self) -> bool {
+        self.backend.has_independent_watches()
+    }
 }

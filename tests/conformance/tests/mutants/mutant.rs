@@ -291,6 +291,10 @@ impl Backend for Flawed {
     fn unresponsive_service(&self) -> Option<&'static str> {
         None
     }
+
+    fn has_independent_watches(&self) -> bool {
+        false
+    }
 }
 
 impl fmt::Debug for Flawed {

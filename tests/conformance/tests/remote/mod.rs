@@ -341,6 +341,10 @@ impl Backend for Remote {
     fn unresponsive_service(&self) -> Option<&'static str> {
         None
     }
+
+    fn has_independent_watches(&self) -> bool {
+        false
+    }
 }
 
 impl fmt::Debug for Remote {

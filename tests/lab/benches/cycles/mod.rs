@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use futures_util::future::LocalBoxFuture;
 use lock_core::{Attempt, Backend, Claim, Clock, LockClient};
+use rustix::time::{ClockId, clock_gettime};
 use tokio::task::JoinSet;
 use tokio::time::sleep;
 
@@ -73,36 +74,79 @@ impl Contestant {
     }
 }
 
-/// Prints a table of how often a second each contestant does it, and what share that is of what the one with the number
-/// `reference` does.
+/// What a contestant did in one turn.
+#[derive(Clone, Copy, Default)]
+struct Turn {
+    cycles_per_second: f64,
+    /// The CPU time of this process, in microseconds.
+    cpu_per_cycle: f64,
+}
+
+/// The turns of all contestants.
+pub(crate) struct Comparison<'a> {
+    contestants: &'a [Contestant],
+    reference: usize,
+    /// By the number of tasks, the round, and the contestant.
+    turns: Vec<Vec<Vec<Turn>>>,
+}
+
+/// Prints the throughput of each contestant, and its ratio to that of the one with the index `reference`.
 ///
 /// They take turns, this many times and for this long. Each round begins with another one, and reverses the order.
 /// Otherwise the state that one leaves the machine in would always affect the same next one.
-pub(crate) async fn compare(contestants: &[Contestant], reference: usize, (turns, turn): (usize, Duration)) {
-    let mut rows = contestants.iter().map(|contestant| format!("| {} |", contestant.name)).collect::<Vec<_>>();
+pub(crate) async fn compare(
+    contestants: &[Contestant],
+    reference: usize,
+    (turns, length): (usize, Duration),
+) -> Comparison<'_> {
+    let mut comparison = Comparison { contestants, reference, turns: Vec::new() };
     for tasks in TASKS {
-        let mut rates = Vec::new();
+        let mut rounds = Vec::new();
         for first in 0..=turns {
-            let mut rate = vec![0.0; contestants.len()];
+            let mut round = vec![Turn::default(); contestants.len()];
             for next in 0..contestants.len() {
                 let next = if first % 2 == 0 { next } else { contestants.len() - next };
                 let contestant = (first + next) % contestants.len();
-                rate[contestant] = (contestants[contestant].run)(tasks, turn).await as f64 / turn.as_secs_f64();
+                let before = cpu_time();
+                let cycles = (contestants[contestant].run)(tasks, length).await as f64;
+                let cpu_per_cycle = cpu_time().saturating_sub(before).as_secs_f64() * 1e6 / cycles;
+                round[contestant] = Turn { cycles_per_second: cycles / length.as_secs_f64(), cpu_per_cycle };
             }
-            rates.push(rate);
+            rounds.push(round);
         }
-        // The first turn was a warm-up.
-        let rates = &rates[1..];
-        for (contestant, row) in rows.iter_mut().enumerate() {
-            let rate = median(rates.iter().map(|rate| rate[contestant]));
-            // Within one turn, since what else the machine does changes from turn to turn.
-            let share = median(rates.iter().map(|rate| rate[contestant] / rate[reference]));
-            *row += &format!(" {rate:.0} ({share:.2}) |");
+        // The first round was a warm-up.
+        comparison.turns.push(rounds.split_off(1));
+    }
+    comparison.print("cycles per second", |turn| turn.cycles_per_second);
+    comparison
+}
+
+impl Comparison<'_> {
+    /// This is meaningful only for contestants that run in this process.
+    #[allow(dead_code, reason = "not every benchmark prints it")]
+    pub(crate) fn print_cpu(&self) {
+        println!();
+        self.print("client CPU per cycle in µs", |turn| turn.cpu_per_cycle);
+    }
+
+    fn print(&self, what: &str, value: fn(&Turn) -> f64) {
+        let title = format!("{what}, and the ratio to \"{}\"", self.contestants[self.reference].name);
+        println!("{}", heads_of(&title, TASKS.map(|tasks| format!("{tasks} tasks"))));
+        for (index, contestant) in self.contestants.iter().enumerate() {
+            print!("| {} |", contestant.name);
+            for rounds in &self.turns {
+                // Within one round, since the machine's other load changes from round to round.
+                let ratio = median(rounds.iter().map(|round| value(&round[index]) / value(&round[self.reference])));
+                print!(" {:.0} ({ratio:.2}) |", median(rounds.iter().map(|round| value(&round[index]))));
+            }
+            println!();
         }
     }
-    let what = format!("cycles a second, and their share of those of \"{}\"", contestants[reference].name);
-    println!("{}", heads_of(&what, TASKS.map(|tasks| format!("{tasks} tasks"))));
-    println!("{}", rows.join("\n"));
+}
+
+/// Returns the CPU time of all threads of this process, including that in the kernel.
+pub(crate) fn cpu_time() -> Duration {
+    clock_gettime(ClockId::ProcessCPUTime).try_into().unwrap()
 }
 
 pub(crate) fn median(values: impl Iterator<Item = f64>) -> f64 {
