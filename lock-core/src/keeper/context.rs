@@ -4,10 +4,11 @@ use tokio::sync::oneshot;
 
 use super::highest_tokens::HighestTokens;
 use super::local_queue::LocalQueues;
-use super::pacing::Pacer;
 use super::registry::Registry;
+use super::release_limit::ReleaseLimit;
 use super::replies::Replies;
 use super::service::Service;
+use super::watch_pacer::WatchPacer;
 use crate::inbox::Inbox;
 use crate::internal::lock;
 use crate::lifecycle::Settings;
@@ -26,7 +27,8 @@ pub(crate) struct ClientContext {
     pub(crate) queues: Arc<LocalQueues>,
     pub(super) inbox: Arc<Inbox>,
     pub(super) highest_tokens: HighestTokens,
-    pub(super) pacer: Pacer,
+    pub(super) pacer: WatchPacer,
+    pub(super) release_limit: ReleaseLimit,
     pub(crate) metrics: ClientMetrics,
     pub(super) log: FailureLog,
     /// The process that created the client. A fork has a copy of the client, but no keepers.
@@ -56,7 +58,8 @@ impl ClientContext {
             queues: Arc::new(LocalQueues::new(&inbox)),
             inbox,
             highest_tokens: HighestTokens::default(),
-            pacer: Pacer::new(&clock),
+            pacer: WatchPacer::new(&clock),
+            release_limit: ReleaseLimit::default(),
             metrics: ClientMetrics::new(&clock, has_name_labels),
             log: FailureLog::new(&clock),
             clock,

@@ -84,9 +84,9 @@ impl Keeper {
             let Some(deadline) = driver.deliver(lifecycle, &context, event) else { return };
             if let (Some((operation, timeout)), true) = (&mut driver.io.request, call.is_terminated()) {
                 let is_first_release = matches!(operation, Operation::Release) && !replace(&mut has_released, true);
-                // No caller waits for this one, or can start to. That is not so for a retry.
+                // No caller waits for this release. One could start to wait for a retry, so that is never delayed.
                 if is_first_release && driver.io.held.as_ref().is_some_and(|held| !held.lease.commands.has_release()) {
-                    release_permit = Some(context.pacer.wait_to_release().await);
+                    release_permit = Some(context.release_limit.acquire().await);
                     timeout.restart(context.clock.now());
                 }
                 call.set(send(&context, &metrics, *operation, lifecycle.remote.claim.clone()).fuse());

@@ -9,12 +9,13 @@ mod highest_tokens;
 mod local_queue;
 mod observable;
 mod outcome;
-mod pacing;
 mod registry;
+mod release_limit;
 mod replies;
 mod service;
 mod timer;
 mod watch;
+mod watch_pacer;
 
 pub(crate) use self::background::Background;
 pub(crate) use self::context::ClientContext;

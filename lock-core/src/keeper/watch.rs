@@ -28,7 +28,7 @@ impl<H> Default for Watches<H> {
 }
 
 impl Watches<Option<OwnedSemaphorePermit>> {
-    /// Starts a holder's watch, which is [paced](super::pacing). Its hint is the permit to check the grant.
+    /// Starts a holder's watch, which is [paced](super::watch_pacer). Its hint is the permit to check the grant.
     pub(super) fn start_for_grant(&mut self, context: &Arc<ClientContext>, claim: Claim) {
         let context = Arc::clone(context);
         self.0.get_or_insert_default().spawn(async move {

@@ -1,6 +1,7 @@
 //! A client with thousands of locks does not overload its service. The clock is paused.
 
 use std::collections::BTreeMap;
+use std::future::pending;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -19,7 +20,8 @@ const TTL: Duration = Duration::from_secs(30);
 /// So long that no extension is due during a test.
 const LONG_TTL: Duration = Duration::from_secs(3600);
 
-/// A service that takes 1 ms for each extension and release, one at a time.
+/// A service that takes 1 ms for each extension and release, one at a time. It never responds to those for names that
+/// start with `frozen`.
 #[derive(Clone, Debug)]
 struct Service(Arc<State>);
 
@@ -58,6 +60,9 @@ impl Service {
 
     async fn serve(&self, kind: &'static str, claim: &Claim) {
         self.record(kind, claim);
+        if claim.name.as_str().starts_with("frozen") {
+            return pending().await;
+        }
         let _worker = self.0.worker.write().await;
         sleep(Duration::from_millis(1)).await;
     }
@@ -190,4 +195,18 @@ async fn an_awaited_release_overtakes_those_of_dropped_guards() {
     drop(guards);
     sleep(Duration::from_millis(10)).await;
     assert_eq!(timeout(Duration::from_millis(1030), last.release()).await.unwrap().unwrap(), Release::Released);
+}
+
+#[tokio::test(start_paused = true)]
+async fn releases_without_a_response_delay_another_only_briefly() {
+    let (service, client) = Service::start();
+    let frozen =
+        join_all((0..5000).map(|number| client.lock(format!("frozen {number}")).ttl(LONG_TTL).acquire())).await;
+    let healthy = client.lock("healthy").ttl(LONG_TTL).acquire().await.unwrap();
+    drop(frozen);
+    sleep(Duration::from_millis(10)).await;
+    drop(healthy);
+    sleep(Duration::from_millis(310)).await;
+    assert_eq!(bursts(&service.take("release")), [1024, 1024, 2048, 905]);
+    assert!(client.lock("healthy").inspect().await.unwrap().is_none());
 }

@@ -17,6 +17,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, ChildStdout, Command, Stdio};
 use std::time::Duration;
 
+use futures_util::future::join_all;
 use lock_core::Clock;
 use tokio::runtime::Runtime;
 
@@ -26,8 +27,10 @@ use crate::services::{Service, selected};
 const TURN: Duration = Duration::from_millis(150);
 
 /// Each pair of workers runs `TURNS` turns. There are several, since a process can be slower for its whole life.
-const PAIRS: usize = 30;
-const TURNS: usize = 10;
+const PAIRS: usize = 10;
+const TURNS: usize = 6;
+
+const TASKS: [usize; 2] = [1, 256];
 
 fn main() {
     entry::run(benchmark);
@@ -42,25 +45,28 @@ fn benchmark() {
     }
     let own = env::current_exe().unwrap();
     let baseline = env::var_os("BASELINE").map_or_else(|| own.clone(), PathBuf::from);
-    for (index, backend) in selected(&["memory", "file", "redis", "redlock", "etcd", "zookeeper"]).iter().enumerate() {
+    let heads = TASKS.map(|tasks| format!("{tasks} tasks"));
+    println!("{}", heads_of("the baseline's cycles per second, and this build's ratio to them", heads));
+    for backend in selected(&["memory", "file", "redis", "redlock", "etcd", "zookeeper", "postgres"]) {
         let (service, _servers) = runtime.block_on(Service::start(backend));
-        let turns = Vec::from_iter((0..PAIRS).flat_map(|_| alternate([&baseline, &own], &service)));
-        if index == 0 {
-            println!("{}", heads_of("backend", ["baseline, cycles/s", "this build, as a ratio"].map(str::to_owned)));
+        print!("| {backend} |");
+        for tasks in TASKS {
+            let turns = Vec::from_iter((0..PAIRS).flat_map(|_| alternate([&baseline, &own], &service, tasks)));
+            let ratio = median(turns.iter().map(|[baseline, own]| own / baseline));
+            print!(" {:.0} ({ratio:.2}) |", median(turns.iter().map(|[baseline, _]| *baseline)));
         }
-        let ratio = median(turns.iter().map(|[baseline, own]| own / baseline));
-        println!("| {backend} | {:.0} | {ratio:.2} |", median(turns.iter().map(|[baseline, _]| *baseline)));
+        println!();
     }
 }
 
 /// Returns the rates of the two programs in each turn.
-fn alternate(programs: [&Path; 2], service: &Service) -> Vec<[f64; 2]> {
+fn alternate(programs: [&Path; 2], service: &Service, tasks: usize) -> Vec<[f64; 2]> {
     let mut workers = programs.map(|program| Worker::start(program, service));
     // The first turn is a warm-up.
     let turns = (0..=TURNS).map(|turn| {
         let mut rates = [0.0; 2];
         for side in [turn % 2, 1 - turn % 2] {
-            rates[side] = workers[side].run_turn();
+            rates[side] = workers[side].run_turn(tasks);
         }
         rates
     });
@@ -84,26 +90,30 @@ impl Worker {
         Self { output: BufReader::new(process.stdout.take().unwrap()), process }
     }
 
-    fn run_turn(&mut self) -> f64 {
-        writeln!(self.process.stdin.as_mut().unwrap()).unwrap();
+    fn run_turn(&mut self, tasks: usize) -> f64 {
+        writeln!(self.process.stdin.as_mut().unwrap(), "{tasks}").unwrap();
         let mut rate = String::new();
         self.output.read_line(&mut rate).unwrap();
         rate.trim().parse().unwrap()
     }
 }
 
-/// Runs one turn for each line of its input, and prints the cycles per second.
+/// Runs one turn for each line of its input, which is the number of tasks, and prints the cycles per second.
 async fn work(service: &Service) {
     let clock = Clock::system();
     let client = service.client();
-    let lock = client.lock(format!("cycle {}", std::process::id()));
-    for _ in io::stdin().lines() {
+    for tasks in io::stdin().lines() {
         let started = clock.now();
-        let mut cycles = 0.0;
-        while clock.now() < started + TURN {
-            lock.acquire().await.unwrap().finish().await.unwrap();
-            cycles += 1.0;
-        }
+        let run_task = async |task: usize| {
+            let lock = client.lock(format!("cycle {} {task}", std::process::id()));
+            let mut cycles = 0.0;
+            while clock.now() < started + TURN {
+                lock.acquire().await.unwrap().finish().await.unwrap();
+                cycles += 1.0;
+            }
+            cycles
+        };
+        let cycles: f64 = join_all((0..tasks.unwrap().parse().unwrap()).map(run_task)).await.iter().sum();
         println!("{}", cycles / clock.now().since(started).as_secs_f64());
     }
     client.close(TURN).await;

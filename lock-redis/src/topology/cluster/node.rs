@@ -98,7 +98,9 @@ impl Node {
     /// and waiters subscribe there.
     pub(super) fn mark_replaced(&self) {
         self.is_replaced.store(true, Ordering::Relaxed);
-        self.server.connector.current().inspect(|connection| connection.end());
+        for server in [&self.server, &self.importer] {
+            server.connector.current().inspect(|connection| connection.end());
+        }
     }
 
     pub(super) fn close(&self) {

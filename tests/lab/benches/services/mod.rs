@@ -5,7 +5,8 @@ use std::time::Duration;
 use lock_core::{LockClient, MemoryBackend};
 use lock_etcd::{EtcdBackend, EtcdConfig};
 use lock_file::{FileBackend, FileConfig};
-use lock_lab::{Server, redis};
+use lock_lab::{Server, postgres, redis};
+use lock_postgres::{PostgresBackend, PostgresConfig};
 use lock_redis::{RedisBackend, RedisConfig};
 use lock_redlock::{Redis, RedlockBackend};
 use lock_zookeeper::{ZooKeeperBackend, ZooKeeperConfig};
@@ -35,6 +36,7 @@ impl Service {
             "memory" | "file" => Vec::new(),
             "redis" => vec![Server::start(redis).await.unwrap()],
             "redlock" => Server::start_together(|ports: [_; 3]| ports.map(redis)).await.unwrap().into(),
+            "postgres" => vec![Server::start(postgres).await.unwrap()],
             "etcd" => start_etcd().await.into(),
             _ => start_zookeeper().await.into(),
         };
@@ -58,6 +60,9 @@ impl Service {
             "file" => LockClient::builder(FileBackend::new(FileConfig::new(&self.location))),
             "redis" => LockClient::builder(RedisBackend::new(redis.next().unwrap())),
             "redlock" => LockClient::builder(RedlockBackend::over(redis.map(Redis::new), TTL)),
+            "postgres" => LockClient::builder(PostgresBackend::new(
+                PostgresConfig::new(servers, "postgres").with_user("postgres"),
+            )),
             "etcd" => LockClient::builder(EtcdBackend::new(EtcdConfig::new(servers))),
             _ => LockClient::builder(ZooKeeperBackend::new(ZooKeeperConfig::new(servers))),
         };

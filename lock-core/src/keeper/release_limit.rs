@@ -1,0 +1,48 @@
+//! Limits the concurrent releases that no caller waits for, such as those of `close`.
+//!
+//! Otherwise most of them would time out in the service's queue, and their retries would add to its load. The limit
+//! applies only while responses arrive, since one unresponsive server must not delay the releases on the others.
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::Duration;
+
+use tokio::sync::{Mutex, Notify};
+use tokio::time::timeout;
+
+const LIMIT: usize = 1024;
+
+/// After this time without a response, the number of releases in flight may double.
+const STALL: Duration = Duration::from_millis(100);
+
+#[derive(Default)]
+pub(super) struct ReleaseLimit {
+    /// How many more may exceed the limit. The mutex is fair, and the next release holds it while it waits.
+    allowance: Mutex<usize>,
+    in_flight: AtomicUsize,
+    completed: Notify,
+}
+
+/// Counts a release as in flight until it is dropped.
+pub(super) struct ReleasePermit<'a>(&'a ReleaseLimit);
+
+impl ReleaseLimit {
+    pub(super) async fn acquire(&self) -> ReleasePermit<'_> {
+        let mut allowance = self.allowance.lock().await;
+        while let in_flight @ LIMIT.. = self.in_flight.load(Ordering::Relaxed)
+            && *allowance == 0
+        {
+            if timeout(STALL, self.completed.notified()).await.is_err() {
+                *allowance = in_flight;
+            }
+        }
+        let is_over_limit = self.in_flight.fetch_add(1, Ordering::Relaxed) >= LIMIT;
+        *allowance = if is_over_limit { *allowance - 1 } else { 0 };
+        ReleasePermit(self)
+    }
+}
+
+impl Drop for ReleasePermit<'_> {
+    fn drop(&mut self) {
+        self.0.in_flight.fetch_sub(1, Ordering::Relaxed);
+        self.0.completed.notify_one();
+    }
+}
