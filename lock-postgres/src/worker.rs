@@ -100,10 +100,15 @@ impl Worker {
                 continue;
             }
             has_extended = self.others.is_empty() || !(has_extended || self.extensions.is_empty());
-            self.is_busy.send_replace(!has_extended);
+            self.set_busy(!has_extended);
             self.send_next(has_extended).await;
-            self.is_busy.send_replace(false);
+            self.set_busy(false);
         }
+    }
+
+    /// Only a change wakes the overdue extensions, of which there can be thousands.
+    fn set_busy(&self, is_busy: bool) {
+        self.is_busy.send_if_modified(|current| std::mem::replace(current, is_busy) != is_busy);
     }
 
     fn push(&mut self, job: Job) {

@@ -15,6 +15,9 @@ use crate::error::RequestError;
 /// How long a channel stays subscribed without listeners. A waiter for a busy lock soon listens again.
 const LINGER: Duration = Duration::from_secs(1);
 
+/// The same if many channels are left together. Their locks are released first, and the connection may close by then.
+const BULK_LINGER: Duration = Duration::from_secs(5);
+
 /// The most `UNSUBSCRIBE` requests in flight. Other requests on the connection wait behind them.
 const SWEEP_SIZE: usize = 256;
 
@@ -73,7 +76,8 @@ impl Drop for UnsubscribeOnDrop {
 pub(super) async fn sweep(connection: Weak<Connection>, mut lingering: mpsc::UnboundedReceiver<(Instant, String)>) {
     let mut batch = Vec::new();
     while lingering.recv_many(&mut batch, SWEEP_SIZE).await > 0 {
-        sleep_until(batch[batch.len() - 1].0 + LINGER).await;
+        let linger = if batch.len() == SWEEP_SIZE { BULK_LINGER } else { LINGER };
+        sleep_until(batch[batch.len() - 1].0 + linger).await;
         let Some(connection) = connection.upgrade() else { return };
         join_all(batch.drain(..).map(|(_, name)| unsubscribe_if_unused(&connection, name))).await;
     }

@@ -13,7 +13,7 @@ use lock_core::Clock;
 use crate::entry;
 
 /// How long each request is delayed. The relay's own work and the loopback add to that.
-const DELAY: Duration = Duration::from_micros(400);
+const DELAY: Duration = Duration::from_micros(270);
 
 pub(crate) struct DelayingRelay {
     pub(crate) address: SocketAddr,
