@@ -74,6 +74,7 @@ fn main() -> ExitCode {
         outages::a_crashed_member_costs_no_lock_and_delays_acquires_by_one_election,
         outages::a_paused_member_costs_no_lock_and_delays_acquires_by_one_election,
         listing::fifty_thousand_locks_are_listed_with_the_default_timeout,
+        neighbours::a_client_keeps_at_most_1024_unused_leases,
     ]);
     run_tests(ETCD, tests.into_iter().chain(topologies))
 }

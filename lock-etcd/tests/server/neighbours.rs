@@ -3,15 +3,16 @@ use std::process::Stdio;
 use std::time::Duration;
 
 use etcd_client::PutOptions;
+use futures_util::{StreamExt, stream};
 use lock_core::{Backend, Release};
 use rustix::process::{Pid, Signal, kill_process};
 use tokio::io::{AsyncBufReadExt, BufReader, Lines};
 use tokio::process::{Child, ChildStdout, Command};
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
 
 use lock_lab::{acquires, is_refused, soon};
 
-use crate::support::{Etcd, claim};
+use crate::support::{Etcd, claim, hold};
 
 /// An `etcdctl lock` process, which holds a lock or waits for it until it is terminated.
 struct Etcdctl {
@@ -119,4 +120,21 @@ pub(crate) async fn unrelated_keys_with_the_same_prefix_do_not_block_a_lock() {
     }
     assert_eq!(backend.list("", None).await.unwrap().items, []);
     assert_eq!(etcd.keys("lock/a").await.len(), 5);
+}
+
+/// Unused leases would expire together, and delay the expiry of other clients' leases.
+pub(crate) async fn a_client_keeps_at_most_1024_unused_leases() {
+    let etcd = Etcd::start().await;
+    let client = etcd.client();
+    let acquire = async |number: u32| hold(&client, &number.to_string()).await;
+    let guards: Vec<_> = stream::iter(0..1100).map(acquire).buffered(32).collect().await;
+    let leases = async || etcd.plain.lease_client().leases().await.unwrap().leases().len();
+    assert!(leases().await >= guards.len());
+    stream::iter(guards).for_each_concurrent(32, async |guard| guard.finish().await.unwrap()).await;
+    soon(async {
+        while leases().await > 1024 {
+            sleep(Duration::from_millis(50)).await;
+        }
+    })
+    .await;
 }

@@ -1,11 +1,13 @@
 //! What waits for what: holders, waiters, commits and old snapshots.
+use std::future::poll_fn;
 use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::join_all;
 use lock_core::{Attempt, Backend, Extension, Level, Release, Result, Timeouts};
-use lock_lab::{Server, acquires, is_refused, soon};
+use lock_lab::{Direction, Flow, Relay, Server, acquires, is_refused, soon};
 use tokio::task::JoinSet;
+use tokio::time::sleep;
 
 use crate::support::{PROCESSES, assert_finds, claim, open, session, set, sql, start, try_lock, until, url};
 
@@ -52,6 +54,40 @@ pub(crate) async fn an_extension_waits_for_no_waiter() {
     let (attempt, ()) = tokio::join!(backend.try_acquire(&waiter), extend);
     assert!(matches!(attempt, Ok(Attempt::Contended(_))), "{attempt:?}");
     until(&server, &format!("SELECT ({PROCESSES}) = 1")).await;
+}
+
+/// Otherwise the work after a pause of the server would be quadratic in the number of held locks.
+pub(crate) async fn an_overdue_extension_is_not_woken_by_each_batch_ahead_of_it() {
+    let server = start(&[]).await;
+    let relay = Relay::to(server.address()).await.unwrap();
+    let backend = Arc::new(open(&url(relay.address(), "")));
+    let mut timeouts = Timeouts::default();
+    timeouts.op_timeout = Duration::from_secs(3600);
+    backend.set_timeouts(timeouts);
+    acquires(&*backend, &mut claim("creates the schema")).await;
+    relay.set(Direction::ToClient, Flow::Hold);
+    let mut extensions = JoinSet::new();
+    // These fill 12 batches, and are overdue after a fifth of their TTL.
+    for number in 0..12 * 256 {
+        let backend = Arc::clone(&backend);
+        let mut claim = claim(&number.to_string());
+        claim.ttl = Duration::from_millis(500);
+        extensions.spawn(async move {
+            let mut extension = backend.extend(&claim);
+            let mut polls = 0;
+            let result = poll_fn(|cx| {
+                polls += 1;
+                extension.as_mut().poll(cx)
+            });
+            assert_eq!(result.await.unwrap(), Extension::Lost);
+            polls
+        });
+    }
+    sleep(Duration::from_millis(300)).await;
+    relay.set(Direction::ToClient, Flow::Pass);
+    // Each is polled to send it, when it is overdue, and for its response.
+    let polls = soon(extensions.join_all()).await.into_iter().max().unwrap();
+    assert!(polls <= 3, "{polls} polls");
 }
 
 /// Without its synchronous standby, the server never finishes a durable commit.

@@ -42,6 +42,7 @@ fn main() -> ExitCode {
         contention::a_batch_of_extensions_holds_no_row_while_it_waits,
         contention::an_acquire_cannot_overtake_an_extension,
         contention::an_extension_waits_for_no_waiter,
+        contention::an_overdue_extension_is_not_woken_by_each_batch_ahead_of_it,
         contention::an_old_snapshot_is_reported_and_costs_no_page_per_dead_row,
         contention::only_what_a_crash_must_not_undo_waits_for_its_commit,
         doctor::lock_tables_in_another_schema_are_reported,

@@ -1,8 +1,9 @@
 //! Redis Cluster during migrations and failovers.
 use std::time::Duration;
 
+use futures_util::future::try_join_all;
 use lock_conformance::Network;
-use lock_core::{Backend, Error, ErrorKind, Extension, Level, LockClient, Release};
+use lock_core::{Backend, Error, ErrorKind, Extension, Level, LockClient, Release, Watching};
 use lock_lab::{link, refusal, soon};
 use tokio::time::sleep;
 
@@ -65,6 +66,39 @@ pub(crate) async fn a_watch_follows_its_lock_to_another_primary() {
     // The next extension is minutes away.
     soon(guard.lost()).await;
     assert!(!guard.is_held());
+}
+
+pub(crate) async fn a_watch_on_an_importing_primary_ends_with_its_failover() {
+    let cluster = cluster(3, 1).await;
+    let backend = backend_at(&cluster.url());
+    let held = claim("{b}");
+    acquires(&backend, &held).await;
+    soon(cluster.begin_migration(SLOT, 0, 1)).await;
+    soon(cluster.move_keys(SLOT, 0, 1)).await;
+    let mut watch = backend.watch(&held, Watching::Grant);
+    // The watch reads the key after it has subscribed.
+    tokio::select! {
+        () = &mut watch => panic!("the watch returned although the lock is held"),
+        _ = soon(cluster.wait_until(1, "CLIENT LIST TYPE pubsub", |clients| clients.contains(" cmd=get "))) => {}
+    }
+    cluster.servers()[1].stop().unwrap();
+    cluster.command(4, "CLUSTER FAILOVER TAKEOVER").await.unwrap();
+    // This request makes the client notice the failover.
+    let _ = backend.inspect(&NAMES[1].parse().unwrap()).await;
+    soon(watch).await;
+}
+
+/// A client limits its concurrent releases of dropped guards, and these are more than that limit.
+pub(crate) async fn releases_on_an_unresponsive_primary_do_not_block_the_others() {
+    let cluster = cluster(3, 0).await;
+    let client = LockClient::builder(backend_at(&cluster.url())).op_timeout(LONG).build();
+    let acquire = |name: String| client.lock(name).ttl(LONG).acquire();
+    let stuck = try_join_all((0..1500).map(|number| acquire(format!("{}{number}", NAMES[0])))).await.unwrap();
+    let healthy = acquire(NAMES[1].to_owned()).await.unwrap();
+    cluster.servers()[0].stop().unwrap();
+    drop(stuck);
+    drop(healthy);
+    soon(cluster.wait_until(1, &format!("EXISTS lock:{}", NAMES[1]), |exists| exists == ":0\r\n")).await;
 }
 
 pub(crate) async fn a_request_that_may_have_run_is_not_resent() {

@@ -132,6 +132,8 @@ fn main() -> ExitCode {
         cluster::a_node_in_a_plain_url_gets_the_correct_url,
         cluster_changes::a_lock_stays_usable_while_its_slot_migrates,
         cluster_changes::a_watch_follows_its_lock_to_another_primary,
+        cluster_changes::a_watch_on_an_importing_primary_ends_with_its_failover,
+        cluster_changes::releases_on_an_unresponsive_primary_do_not_block_the_others,
         cluster_changes::a_request_that_may_have_run_is_not_resent,
         cluster_changes::a_replicated_lock_survives_a_planned_failover,
         cluster_changes::clients_leave_a_primary_that_is_unresponsive_or_dead,
