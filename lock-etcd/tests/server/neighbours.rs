@@ -12,7 +12,7 @@ use tokio::time::{sleep, timeout};
 
 use lock_lab::{acquires, is_refused, soon};
 
-use crate::support::{Etcd, claim, hold};
+use crate::support::{Etcd, LONG, claim};
 
 /// An `etcdctl lock` process, which holds a lock or waits for it until it is terminated.
 struct Etcdctl {
@@ -126,7 +126,7 @@ pub(crate) async fn unrelated_keys_with_the_same_prefix_do_not_block_a_lock() {
 pub(crate) async fn a_client_keeps_at_most_1024_unused_leases() {
     let etcd = Etcd::start().await;
     let client = etcd.client();
-    let acquire = async |number: u32| hold(&client, &number.to_string()).await;
+    let acquire = async |number: u32| soon(client.lock(number.to_string()).ttl(LONG).acquire()).await.unwrap();
     let guards: Vec<_> = stream::iter(0..1100).map(acquire).buffered(32).collect().await;
     let leases = async || etcd.plain.lease_client().leases().await.unwrap().leases().len();
     assert!(leases().await >= guards.len());
