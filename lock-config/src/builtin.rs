@@ -1,4 +1,7 @@
-use lock_core::internal::PerProcess;
+use std::collections::BTreeMap;
+use std::sync::Mutex;
+
+use lock_core::internal::{PerProcess, lock};
 use lock_core::{LockUrl, MemoryBackend, Result};
 
 use crate::Scheme;
@@ -138,10 +141,18 @@ fn postgres(url: &LockUrl) -> Result<lock_postgres::PostgresBackend> {
 }
 
 fn memory(url: &LockUrl) -> Result<MemoryBackend> {
-    /// One for the whole process: the URL has to mean the same locks wherever it is used, and the promised scope is the
-    /// process.
-    static LOCKS: PerProcess<MemoryBackend> = PerProcess::new(|_| MemoryBackend::new());
+    /// By path. A store outlives its clients, so that its tokens keep increasing and its records are kept.
+    static STORES: PerProcess<Mutex<BTreeMap<String, MemoryBackend>>> = PerProcess::new(|_| Mutex::default());
 
-    url.settings().finish()?;
-    Ok(LOCKS.get().clone())
+    let mut settings = url.settings();
+    let name = settings.path();
+    let is_private = settings.flag("private")?.unwrap_or(false);
+    if !settings.hosts().is_empty() || (is_private && !name.is_empty()) {
+        return Err(settings.invalid("expected memory:, memory:/NAME or memory:?private=true"));
+    }
+    settings.finish()?;
+    if is_private {
+        return Ok(MemoryBackend::new());
+    }
+    Ok(lock(STORES.get()).entry(name.to_owned()).or_default().clone())
 }

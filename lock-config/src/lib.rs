@@ -25,7 +25,8 @@
 //! | `etcd:`, `etcds:` | an etcd cluster | all its clients |
 //! | `zookeeper:`, `zookeepers:`, `zk:` | a ZooKeeper ensemble | all its clients |
 //! | `postgres:`, `postgresql:` | a PostgreSQL database | all its clients |
-//! | `memory:` | process memory, for tests; always enabled | tasks in one process |
+//! | `memory:`, `memory:/NAME` | process memory, for tests; always enabled | tasks in one process with the same URL |
+//! | `memory:?private=true` | a new store in process memory | tasks that use this client |
 //!
 //! All backends are enabled by default except `etcd`, which requires `protoc` to build. See `docs/configuration.md` for
 //! the URL syntax and the cargo features, including the choice of TLS provider.

@@ -3,6 +3,8 @@ use std::ops::Deref;
 use std::sync::Arc;
 use std::time::Duration;
 
+use crate::causes::with_causes;
+
 /// A result with this crate's [`Error`].
 pub type Result<T, E = Error> = std::result::Result<T, E>;
 
@@ -212,16 +214,10 @@ impl Error {
     }
 }
 
+/// Prints the message, any causes that it does not contain, and the kind. That is what `main` and `unwrap` show.
 impl fmt::Debug for Error {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Error")
-            .field("kind", &self.0.kind)
-            .field("message", &self.0.message)
-            .field("retry_after", &self.0.retry_after)
-            .field("may_recover_earlier", &self.0.may_recover_earlier)
-            .field("without_effect", &self.0.without_effect)
-            .field("source", &self.0.source)
-            .finish()
+        write!(f, "{} [{:?}]", with_causes(self), self.0.kind)
     }
 }
 
@@ -254,6 +250,15 @@ mod tests {
         assert_eq!(error.to_string(), "lock \"a\": no way");
         assert_eq!(error.source().unwrap().to_string(), "because");
         assert_eq!(error.kind(), ErrorKind::Denied);
+    }
+
+    #[test]
+    fn debug_shows_the_message_its_other_causes_and_the_kind() {
+        let error = Error::new(ErrorKind::Unavailable, "cannot connect: refused");
+        assert_eq!(format!("{error:?}"), "cannot connect: refused [Unavailable]");
+        let cause = Error::new(ErrorKind::Unexpected, "refused").with_source("no\nroute");
+        let error = error.with_retry_within(Duration::from_secs(1)).with_source(cause);
+        assert_eq!(format!("{error:?}"), "cannot connect: refused: no route [Unavailable]");
     }
 
     #[test]

@@ -43,8 +43,8 @@
 //! ```
 //!
 //! [`Semaphore`], [`MultiLock`] and [`Election`] are built on these locks, and work on every backend.
-//! [`Lock::shared`] requests a lock as one of several readers, and [`Lock::run_once_per`] runs a scheduled job on one
-//! of several hosts.
+//! [`Lock::shared`] requests a lock as one of several readers, and [`Lock::every`] runs a periodic job on one of
+//! several hosts.
 //!
 //! # Logs and metrics
 //!
@@ -76,6 +76,7 @@
 // Beside them is what all of these speak of.
 mod backend;
 mod backoff;
+mod causes;
 mod client;
 mod clock;
 mod error;
@@ -120,7 +121,7 @@ pub use name::LockName;
 pub use owner::OwnerId;
 #[doc(hidden)]
 pub use primitives::PeriodicRun;
-pub use primitives::{Election, Leader, LeaseSet, LockSet, MultiLock, Observer, Permit, Semaphore};
+pub use primitives::{Election, Leader, LeaseSet, LockSet, MultiLock, Observer, PeriodicJob, Permit, Semaphore};
 #[cfg(feature = "test-util")]
 pub use test_locks::{Op, TestLocks};
 pub use token::FencingToken;

@@ -22,6 +22,32 @@ async fn clients_of_one_memory_url_exclude_each_other() {
 }
 
 #[tokio::test]
+async fn named_and_private_memory_stores_are_separate() {
+    let urls = ["memory:", "memory:/a", "memory:/A", "memory:?private=true", "memory:?private=true"];
+    let mut guards = Vec::new();
+    for url in urls {
+        guards.push(connect(url).await.unwrap().lock("separate").try_acquire().await.unwrap().expect(url));
+    }
+    for url in ["memory:?private=false", "memory:/a", "memory:///A"] {
+        assert!(connect(url).await.unwrap().lock("separate").try_acquire().await.unwrap().is_none(), "{url}");
+    }
+}
+
+#[tokio::test]
+async fn a_named_memory_store_outlives_its_clients() {
+    let token = async || connect("memory:/tokens").await?.lock("a").run(async |lease| lease.token().as_u64()).await;
+    assert_eq!([token().await.unwrap(), token().await.unwrap()], [1, 2]);
+}
+
+#[test]
+fn an_invalid_memory_url_is_refused_with_the_valid_forms() {
+    for url in ["memory://name", "memory:/name?private=true"] {
+        let error = Schemes::builtin().builder(url).unwrap_err().to_string();
+        assert_eq!(error, "invalid memory URL: expected memory:, memory:/NAME or memory:?private=true");
+    }
+}
+
+#[tokio::test]
 async fn connecting_may_be_spawned() {
     tokio::spawn(connect("memory:")).await.unwrap().unwrap();
 }
@@ -88,8 +114,8 @@ fn the_promises_of_a_scheme_are_those_of_its_example() {
 
 #[test]
 fn what_a_backend_does_not_take_is_refused() {
-    let error = Schemes::builtin().builder("memory:/path").unwrap_err();
-    assert_eq!(error.to_string(), "invalid memory URL: this backend does not accept a path (got \"/path\")");
+    let error = Schemes::empty().with("isolated", isolated).builder("isolated:/path").unwrap_err();
+    assert_eq!(error.to_string(), "invalid isolated URL: this backend does not accept a path (got \"/path\")");
 }
 
 #[cfg(not(any(feature = "file", feature = "redis-base", feature = "redlock-base")))]

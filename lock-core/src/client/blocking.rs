@@ -7,7 +7,24 @@ use std::time::Duration;
 use tokio::runtime::Handle;
 
 use crate::internal::block_on;
-use crate::{Error, ErrorKind, Lease, Lock, LockClient, LockGuard, LockName, Release, Result};
+use crate::{
+    Error, ErrorKind, FencingToken, Finding, Holder, Lease, Lock, LockClient, LockGuard, LockName, Release, Result,
+};
+
+/// Defines the blocking forms of async methods that return a `Result`.
+macro_rules! blocking_forms {
+    ($($name:ident => $method:ident($($argument:ident: $type:ty),*) -> $output:ty;)+) => {$(
+        #[doc = concat!("Blocks until [`", stringify!($method), "`](Self::", stringify!($method), ") completes.")]
+        ///
+        /// # Errors
+        ///
+        /// As for the async method, and [`Unsupported`](crate::ErrorKind::Unsupported) in async code.
+        pub fn $name(&self, $($argument: $type),*) -> $crate::Result<$output> {
+            $crate::internal::block_on(self.$method($($argument),*))?
+        }
+    )+};
+}
+pub(crate) use blocking_forms;
 
 /// These methods block the thread. They work outside a tokio runtime, in `spawn_blocking` and in `block_in_place`.
 impl Lock {
@@ -36,23 +53,13 @@ impl Lock {
         block_on(self.acquire())?
     }
 
-    /// Blocks until [`try_acquire`](Self::try_acquire) completes.
-    ///
-    /// # Errors
-    ///
-    /// As for [`try_acquire`](Self::try_acquire), and [`Unsupported`](ErrorKind::Unsupported) in async code.
-    pub fn try_acquire_blocking(&self) -> Result<Option<LockGuard>> {
-        block_on(self.try_acquire())?
-    }
-
-    /// Blocks until [`try_acquire_for`](Self::try_acquire_for) completes.
-    ///
-    /// # Errors
-    ///
-    /// As for [`try_acquire_for`](Self::try_acquire_for), and [`Unsupported`](ErrorKind::Unsupported) in
-    /// async code.
-    pub fn try_acquire_for_blocking(&self, wait: Duration) -> Result<Option<LockGuard>> {
-        block_on(self.try_acquire_for(wait))?
+    blocking_forms! {
+        try_acquire_blocking => try_acquire() -> Option<LockGuard>;
+        try_acquire_for_blocking => try_acquire_for(wait: Duration) -> Option<LockGuard>;
+        inspect_blocking => inspect() -> Option<Holder>;
+        holders_blocking => holders() -> Vec<Holder>;
+        waiters_blocking => waiters() -> Vec<Holder>;
+        force_release_blocking => force_release(only: Option<FencingToken>) -> Release;
     }
 
     /// Acquires the lock, calls `body`, and releases the lock, as [`run`](Self::run) does.
@@ -101,6 +108,16 @@ impl LockGuard {
         block_on(self.release())?
     }
 
+    /// Blocks until [`extend`](Self::extend) completes.
+    ///
+    /// # Errors
+    ///
+    /// As for [`extend`](Self::extend), and [`Unsupported`](ErrorKind::Unsupported) in async code.
+    pub fn extend_blocking(&self, ttl: Duration) -> Result<()> {
+        self.check_runtime()?;
+        block_on(self.extend(ttl))?
+    }
+
     /// A worker that drops its tasks at shutdown does not look like async code. But if a task's destructor blocked on
     /// a keeper in the same runtime, the worker would never get to cancel that keeper.
     pub(crate) fn check_runtime(&self) -> Result<()> {
@@ -115,6 +132,11 @@ impl LockGuard {
 }
 
 impl LockClient {
+    blocking_forms! {
+        list_blocking => list(prefix: &str) -> Vec<Holder>;
+        preflight_blocking => preflight() -> Vec<Finding>;
+    }
+
     /// Blocks until [`close`](Self::close) completes. It works outside a tokio runtime, in `spawn_blocking` and in
     /// `block_in_place`.
     ///

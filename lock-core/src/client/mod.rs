@@ -23,6 +23,7 @@ use crate::keeper::{Background, ClientContext};
 use crate::{Backend, Capabilities, Error, ErrorKind, Finding, Holder, LockName, Page, Result};
 
 pub(crate) use self::acquire::Attempts;
+pub(crate) use self::blocking::blocking_forms;
 pub use self::builder::LockClientBuilder;
 pub use self::guard::LockGuard;
 pub use self::lock::Lock;

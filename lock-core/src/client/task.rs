@@ -1,3 +1,5 @@
+use std::time::Duration;
+
 use tokio::sync::oneshot;
 
 use super::gone;
@@ -24,5 +26,14 @@ impl LockClient {
             let _ = sender.send(result);
         }))?;
         result.await.unwrap_or_else(|_| self.context().check_open().and(Err(gone())))
+    }
+
+    /// Sleeps on the client's runtime. It fails when the client is closed.
+    pub(crate) async fn sleep(&self, duration: Duration) -> Result<()> {
+        let sleep = async move {
+            tokio::time::sleep(duration).await;
+            Ok(())
+        };
+        self.in_background(sleep).await
     }
 }

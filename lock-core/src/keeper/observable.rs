@@ -45,4 +45,17 @@ impl Observable<bool> {
     pub(crate) async fn wait_until_set(&self) {
         self.wait_for(|is_set| *is_set).await;
     }
+
+    pub(crate) fn is_set(&self) -> bool {
+        *lock(&self.value)
+    }
+
+    /// Runs the future that `start` returns, unless the value is set before it completes.
+    pub(crate) async fn unless_set<B: Future>(&self, start: impl FnOnce() -> B) -> Option<B::Output> {
+        tokio::select! {
+            biased;
+            () = self.wait_until_set() => None,
+            output = async { start().await } => Some(output),
+        }
+    }
 }

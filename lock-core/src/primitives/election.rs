@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use super::Observer;
 use crate::client::run_under;
-use crate::internal::lock;
+use crate::internal::{block_on, lock};
 use crate::keeper::Observable;
 use crate::telemetry::Role;
 use crate::{ErrorKind, Lease, Lock, LockClient, Result};
@@ -22,7 +22,7 @@ use crate::{ErrorKind, Lease, Lock, LockClient, Result};
 /// # async fn main() -> lock_core::Result<()> {
 /// # let locks = lock_core::LockClient::new(lock_core::MemoryBackend::new());
 /// let election = locks.election("scheduler").label("10.0.0.7:8080");
-/// election.campaign(|lease| async move { println!("leading in term {}", lease.token()) }).await?;
+/// election.campaign_with(async move |lease| println!("leading in term {}", lease.token())).await?;
 /// # Ok(())
 /// # }
 /// ```
@@ -62,6 +62,9 @@ impl Election {
     /// It releases the lock and returns `Some` when `work` completes under a valid lease, and `None` after
     /// [`resign`](Self::resign). A loss does not stop tasks that `work` has spawned.
     ///
+    /// `work` returns a future that does not borrow from it, as `|lease| async move { .. }` does. For an async closure
+    /// that captures state, use [`campaign_with`](Self::campaign_with).
+    ///
     /// # Errors
     ///
     /// The errors of [`Lock::acquire`] that a retry cannot fix, such as [`Denied`](ErrorKind::Denied) and
@@ -86,12 +89,87 @@ impl Election {
         }
     }
 
+    /// Like [`campaign`](Self::campaign), for an async closure. Its captured state is kept from one term to the next.
+    ///
+    /// To spawn the campaign, write `async move |lease|` and capture owned values. With a captured reference, the
+    /// compiler cannot prove that the future is `Send`.
+    ///
+    /// # Errors
+    ///
+    /// As for [`campaign`](Self::campaign).
+    ///
+    /// # Cancel safety
+    ///
+    /// As for [`campaign`](Self::campaign).
+    ///
+    /// # Examples
+    ///
+    /// ```
+    /// # #[tokio::main(flavor = "current_thread")]
+    /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+    /// # let locks = lock_core::LockClient::new(lock_core::MemoryBackend::new());
+    /// let mut terms = Vec::new();
+    /// let task = tokio::spawn(locks.election("scheduler").campaign_with(async move |lease| {
+    ///     terms.push(lease.token());
+    ///     println!("this candidate has led in the terms {terms:?}");
+    /// }));
+    /// task.await??;
+    /// # Ok(())
+    /// # }
+    /// ```
+    pub fn campaign_with<F, T>(&self, mut work: F) -> impl Future<Output = Result<Option<T>>> + use<F, T>
+    where
+        F: AsyncFnMut(Arc<Lease>) -> T,
+    {
+        let election = self.clone();
+        async move {
+            loop {
+                let work = &mut work;
+                match election.serve_term(move |lease| work(lease)).await {
+                    Err(error) if error.kind() == ErrorKind::Lost => {}
+                    result => return result,
+                }
+            }
+        }
+    }
+
+    /// Blocks until [`campaign`](Self::campaign) completes, as [`Lock::run_blocking`] does.
+    ///
+    /// Nothing can interrupt blocking work, so it has to return once [`Lease::is_held`] is `false` or
+    /// [`has_resigned`](Self::has_resigned) is `true`. After a loss, its value is discarded and the campaign continues.
+    ///
+    /// # Errors
+    ///
+    /// As for [`campaign`](Self::campaign), and [`Unsupported`](ErrorKind::Unsupported) in async code.
+    ///
+    /// # Examples
+    ///
+    /// ```
+    /// # let locks = lock_core::LockClient::new(lock_core::MemoryBackend::new());
+    /// let election = locks.election("scheduler");
+    /// # let schedule_one_task = |_| election.resign();
+    /// election.campaign_blocking(|lease| {
+    ///     while lease.is_held() && !election.has_resigned() {
+    ///         schedule_one_task(lease.token());
+    ///     }
+    /// })?;
+    /// # Ok::<(), lock_core::Error>(())
+    /// ```
+    pub fn campaign_blocking<T>(&self, mut work: impl FnMut(Arc<Lease>) -> T) -> Result<Option<T>> {
+        block_on(self.campaign_with(async |lease| work(lease)))?
+    }
+
     /// Withdraws this candidate: its [`campaign`](Self::campaign) drops the work, releases the lock and returns `None`.
     /// Await the campaign to know that it has done so.
     ///
     /// This is permanent, so it also ends a campaign that starts later. To run again, create a new candidate.
     pub fn resign(&self) {
         self.has_resigned.set();
+    }
+
+    /// Returns whether [`resign`](Self::resign) has been called.
+    pub fn has_resigned(&self) -> bool {
+        self.has_resigned.is_set()
     }
 
     /// Returns whether this candidate is the leader, by the local clock. See [`Lease::is_held`].
@@ -105,16 +183,10 @@ impl Election {
     }
 
     async fn serve_term<B: Future>(&self, work: impl FnOnce(Arc<Lease>) -> B) -> Result<Option<B::Output>> {
-        let Some(guard) = self.unless_resigned(|| self.lock.acquire()).await.transpose()? else { return Ok(None) };
+        let Some(guard) = self.has_resigned.unless_set(|| self.lock.acquire()).await.transpose()? else {
+            return Ok(None);
+        };
         *lock(&self.term) = Arc::downgrade(&guard.lease());
-        run_under(slice::from_ref(&guard), false, || self.unless_resigned(|| work(guard.lease()))).await
-    }
-
-    async fn unless_resigned<B: Future>(&self, start: impl FnOnce() -> B) -> Option<B::Output> {
-        tokio::select! {
-            biased;
-            () = self.has_resigned.wait_until_set() => None,
-            output = async { start().await } => Some(output),
-        }
+        run_under(slice::from_ref(&guard), false, || self.has_resigned.unless_set(|| work(guard.lease()))).await
     }
 }

@@ -100,6 +100,16 @@ impl LockSet {
         self.guards[0].check_runtime()?;
         block_on(self.release())?
     }
+
+    /// Blocks until [`extend`](Self::extend) completes.
+    ///
+    /// # Errors
+    ///
+    /// As for [`LockGuard::extend_blocking`].
+    pub fn extend_blocking(&self, ttl: Duration) -> Result<()> {
+        self.guards[0].check_runtime()?;
+        block_on(self.extend(ttl))?
+    }
 }
 
 impl Deref for LockSet {

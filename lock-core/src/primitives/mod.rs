@@ -15,7 +15,9 @@ mod observer;
 mod once_per;
 mod options;
 mod period;
+mod periodic_job;
 mod periodic_run;
+mod schedule;
 mod semaphore;
 mod set_acquisition;
 
@@ -24,5 +26,6 @@ pub use self::lease_set::LeaseSet;
 pub use self::lock_set::LockSet;
 pub use self::multi_lock::MultiLock;
 pub use self::observer::{Leader, Observer};
+pub use self::periodic_job::PeriodicJob;
 pub use self::periodic_run::PeriodicRun;
 pub use self::semaphore::{Permit, Semaphore};

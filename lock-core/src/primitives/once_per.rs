@@ -1,12 +1,11 @@
 //! The methods of [`Lock`] for jobs that run once per period.
-use std::slice;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use super::PeriodicRun;
 use super::job_record::JobRecord;
 use super::period::{NO_PERIOD, start_time};
-use crate::client::run_under;
+use crate::client::blocking_forms;
 use crate::internal::block_on;
 use crate::{Lease, Lock, Result};
 
@@ -14,8 +13,8 @@ impl Lock {
     /// Names one of several periodic jobs that share this lock. They never overlap, and each has its own record of the
     /// last period. Without a name, **all jobs of a lock share one record**, so each makes the others skip.
     ///
-    /// The name must not be empty or contain a slash. It applies to [`run_once_per`](Self::run_once_per) and the other
-    /// methods for periods. A new name starts without a record, so change it on all hosts between two runs.
+    /// The name must not be empty or contain a slash. It applies to [`every`](Self::every) and the other methods for
+    /// periods. A new name starts without a record, so change it on all hosts between two runs.
     ///
     /// # Examples
     ///
@@ -38,6 +37,9 @@ impl Lock {
 
     /// Runs `body` under the lock, unless a client has already started it in the current period. Returns `None` if the
     /// run is skipped.
+    ///
+    /// **If `body` returns a `Result`, use [`every`](Self::every)**: `run_once_per(..).await?;` discards that result
+    /// without a warning.
     ///
     /// The period is recorded before `body` starts, so the job runs **at most once** per period: a run that fails,
     /// panics or crashes counts too. To let another client retry, use [`succeed_once_per`](Self::succeed_once_per). The
@@ -91,13 +93,14 @@ impl Lock {
         async move {
             let run = PeriodicRun::new(lock, period)?;
             let Some(guard) = run.acquire(|_| ()).await? else { return Ok(None) };
-            run.record_start(&guard).await?;
-            let delays_release = run.lock().options.delays_release();
-            run_under(slice::from_ref(&guard), delays_release, || body(guard.lease())).await.map(Some)
+            run.record_then_run(guard, body).await.map(Some)
         }
     }
 
     /// Like [`run_once_per`](Self::run_once_per), but records the period only after `body` has returned `Ok`.
+    ///
+    /// **Prefer [`every`](Self::every) with [`record_on_success`](crate::PeriodicJob::record_on_success)**:
+    /// `succeed_once_per(..).await?;` discards the error of `body` without a warning.
     ///
     /// Other clients wait for the outcome. After a failure, a crash or a loss of the lock, the next one runs the job
     /// again. It also does so if this client crashes between the success and the record, so the job must be idempotent.
@@ -140,15 +143,7 @@ impl Lock {
         async move {
             let run = PeriodicRun::new(lock, period)?;
             let Some(guard) = run.acquire(|_| ()).await? else { return Ok(None) };
-            run.check_writable(&guard).await?;
-            let run_and_record = || async {
-                let result = body(guard.lease()).await;
-                if result.is_ok() {
-                    run.record_success(&guard).await?;
-                }
-                Ok(Some(result))
-            };
-            run_under(slice::from_ref(&guard), run.lock().options.delays_release(), run_and_record).await?
+            run.run_then_record(guard, body).await.map(Some)
         }
     }
 
@@ -212,5 +207,10 @@ impl Lock {
     pub fn reset_period(&self) -> impl Future<Output = Result<()>> + Send + use<> {
         let record = JobRecord::of(self);
         async move { record?.clear().await }
+    }
+
+    blocking_forms! {
+        last_period_blocking => last_period() -> Option<SystemTime>;
+        reset_period_blocking => reset_period() -> ();
     }
 }

@@ -67,33 +67,10 @@ macro_rules! acquire_forms {
                 }
             }
 
-            /// Blocks until [`acquire`](Self::acquire) completes.
-            ///
-            /// # Errors
-            ///
-            /// As for [`acquire`](Self::acquire), and [`Unsupported`](crate::ErrorKind::Unsupported) in async code.
-            pub fn acquire_blocking(&self) -> Result<$guard> {
-                $crate::internal::block_on(self.acquire())?
-            }
-
-            /// Blocks until [`try_acquire`](Self::try_acquire) completes.
-            ///
-            /// # Errors
-            ///
-            /// As for [`try_acquire`](Self::try_acquire), and [`Unsupported`](crate::ErrorKind::Unsupported) in async
-            /// code.
-            pub fn try_acquire_blocking(&self) -> Result<Option<$guard>> {
-                $crate::internal::block_on(self.try_acquire())?
-            }
-
-            /// Blocks until [`try_acquire_for`](Self::try_acquire_for) completes.
-            ///
-            /// # Errors
-            ///
-            /// As for [`try_acquire_for`](Self::try_acquire_for), and [`Unsupported`](crate::ErrorKind::Unsupported)
-            /// in async code.
-            pub fn try_acquire_for_blocking(&self, wait: Duration) -> Result<Option<$guard>> {
-                $crate::internal::block_on(self.try_acquire_for(wait))?
+            $crate::client::blocking_forms! {
+                acquire_blocking => acquire() -> $guard;
+                try_acquire_blocking => try_acquire() -> Option<$guard>;
+                try_acquire_for_blocking => try_acquire_for(wait: Duration) -> Option<$guard>;
             }
         }
 

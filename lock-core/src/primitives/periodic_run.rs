@@ -3,13 +3,16 @@
 //! The job's watermark is the start of the last recorded period. A client that finds its period unrecorded while it
 //! holds the lock raises the watermark, and then confirms its grant. So no other client has held the lock between that
 //! read and the write, and every later holder finds the period recorded.
+use std::slice;
+use std::sync::Arc;
 use std::time::Duration;
 
 use super::job_record::JobRecord;
 use super::period::{NO_PERIOD, Period};
 use crate::backoff::Backoff;
+use crate::client::run_under;
 use crate::telemetry::{Skip, log_event};
-use crate::{Clock, Error, ErrorKind, Lock, LockGuard, Mode, Result};
+use crate::{Clock, Error, ErrorKind, Lease, Lock, LockGuard, Mode, Result};
 
 /// The interval between two requests for the watermark.
 const BACKOFF: Backoff = Backoff::new(Duration::from_millis(50), Duration::from_secs(2));
@@ -150,6 +153,33 @@ impl PeriodicRun {
         recorded.map_err(|error| error.in_context("the job succeeded, but its period may not be recorded"))
     }
 
+    /// Records the period, runs `body`, and releases the lock.
+    pub(super) async fn record_then_run<B: Future>(
+        &self,
+        guard: LockGuard,
+        body: impl FnOnce(Arc<Lease>) -> B,
+    ) -> Result<B::Output> {
+        self.record_start(&guard).await?;
+        run_under(slice::from_ref(&guard), self.lock.options.delays_release(), || body(guard.lease())).await
+    }
+
+    /// Runs `body`, records the period if it has succeeded, and releases the lock.
+    pub(super) async fn run_then_record<B: Future<Output = Result<T, E>>, T, E>(
+        &self,
+        guard: LockGuard,
+        body: impl FnOnce(Arc<Lease>) -> B,
+    ) -> Result<Result<T, E>> {
+        self.check_writable(&guard).await?;
+        let run_and_record = || async {
+            let result = body(guard.lease()).await;
+            if result.is_ok() {
+                self.record_success(&guard).await?;
+            }
+            Ok(result)
+        };
+        run_under(slice::from_ref(&guard), self.lock.options.delays_release(), run_and_record).await?
+    }
+
     async fn acquire_unless_recorded(&self) -> Result<Outcome> {
         let wait = self.lock.options.wait.unwrap_or(Duration::MAX);
         let deadline = self.clock().now() + wait.min(self.remaining());
@@ -172,7 +202,7 @@ impl PeriodicRun {
     async fn until_recorded(&self) -> Result<u64> {
         let mut backoff = BACKOFF;
         loop {
-            self.back_off(&mut backoff).await?;
+            self.lock.client.sleep(backoff.advance()).await?;
             match self.recorded().await {
                 Ok(Some(watermark)) => return Ok(watermark),
                 Err(error) if !error.is_retryable() => return Err(error),
@@ -201,17 +231,8 @@ impl PeriodicRun {
                 Err(error) if error.is_retryable() && guard.is_held() && self.clock().now() < deadline => {}
                 result => return result,
             }
-            self.back_off(&mut backoff).await?;
+            self.lock.client.sleep(backoff.advance()).await?;
         }
-    }
-
-    async fn back_off(&self, backoff: &mut Backoff) -> Result<()> {
-        let delay = backoff.advance();
-        let sleep = async move {
-            tokio::time::sleep(delay).await;
-            Ok(())
-        };
-        self.lock.client.in_background(sleep).await
     }
 
     fn clock(&self) -> &Clock {

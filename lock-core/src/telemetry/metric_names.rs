@@ -16,6 +16,7 @@ pub(super) const PERMITS_HELD: &str = "lock_permits_held";
 pub(super) const LEADING: &str = "lock_leading";
 pub(super) const SET_ACQUISITIONS: &str = "lock_set_acquisitions_total";
 pub(super) const SKIPS: &str = "lock_periods_skipped_total";
+pub(super) const JOB_FAILURES: &str = "lock_job_failures_total";
 
 pub(super) fn describe(recorder: &dyn Recorder) {
     for (metric, help) in [
@@ -26,6 +27,7 @@ pub(super) fn describe(recorder: &dyn Recorder) {
         (BACKEND_ERRORS, "Requests to the lock service that failed or timed out."),
         (SET_ACQUISITIONS, "Calls that acquire a set of locks, by outcome."),
         (SKIPS, "Runs of periodic jobs that were skipped, by reason."),
+        (JOB_FAILURES, "Failed attempts in the loops of periodic jobs, by cause."),
     ] {
         recorder.describe_counter(metric.into(), None, help.into());
     }

@@ -5,11 +5,11 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use metrics::{Counter, Gauge, Histogram, Label, Level, Metadata, NoopRecorder, Recorder, with_recorder};
 
 use super::metric_names::{
-    ACQUISITIONS, BACKEND_DURATION, BACKEND_ERRORS, EXTENSIONS, HELD, HOLD_DURATION, LEADING, LOSSES, OLDEST_AGE,
-    PERMITS_HELD, RELEASES, SET_ACQUISITIONS, SKIPS, WAIT_DURATION, WAITERS, describe,
+    ACQUISITIONS, BACKEND_DURATION, BACKEND_ERRORS, EXTENSIONS, HELD, HOLD_DURATION, JOB_FAILURES, LEADING, LOSSES,
+    OLDEST_AGE, PERMITS_HELD, RELEASES, SET_ACQUISITIONS, SKIPS, WAIT_DURATION, WAITERS, describe,
 };
 use super::oldest_hold::{AgeGauge, Entry, refresh_ages};
-use super::{Operation, Role, Skip};
+use super::{JobFailure, Operation, Role, Skip};
 use crate::{BootTime, Clock, ErrorKind, LockName, LossReason, Release, Result};
 
 /// In the order of [`Operation`].
@@ -45,6 +45,7 @@ struct Series {
     releases: Releases,
     losses: Losses,
     skips: [Counter; 3],
+    job_failures: [Counter; 2],
     backend_errors: [Counter; 3],
     backend_duration: [Histogram; 3],
     wait_duration: Histogram,
@@ -163,6 +164,7 @@ impl ClientMetrics {
             releases: Releases::new(|outcome| counter(RELEASES, "outcome", outcome)),
             losses: Losses::new(|reason| counter(LOSSES, "reason", reason)),
             skips: Skip::ALL.map(|skip| counter(SKIPS, "reason", skip.as_str())),
+            job_failures: JobFailure::ALL.map(|failure| counter(JOB_FAILURES, "cause", failure.as_str())),
             backend_errors: OPERATIONS.map(|operation| counter(BACKEND_ERRORS, "operation", operation)),
             backend_duration: OPERATIONS.map(|operation| histogram(BACKEND_DURATION, Some(("operation", operation)))),
             wait_duration: histogram(WAIT_DURATION, None),
@@ -222,6 +224,10 @@ impl Metrics {
 
     pub(crate) fn count_skip(&self, skip: Skip) {
         self.series.skips[skip as usize].increment(1);
+    }
+
+    pub(crate) fn count_job_failure(&self, failure: JobFailure) {
+        self.series.job_failures[failure as usize].increment(1);
     }
 
     pub(crate) fn count_loss(&self, reason: LossReason) {

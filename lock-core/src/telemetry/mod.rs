@@ -53,6 +53,26 @@ impl Skip {
     }
 }
 
+/// What has failed in the loop of a periodic job.
+#[derive(Clone, Copy)]
+pub(crate) enum JobFailure {
+    Job,
+    /// The lock or the record of the period.
+    Lock,
+}
+
+impl JobFailure {
+    #[cfg(feature = "metrics")]
+    const ALL: [Self; 2] = [Self::Job, Self::Lock];
+
+    pub(crate) fn as_str(self) -> &'static str {
+        match self {
+            Self::Job => "job",
+            Self::Lock => "lock",
+        }
+    }
+}
+
 /// Logs a named event. The name is also a field, since subscribers do not print the name in the metadata.
 macro_rules! log_event {
     ($level:ident, $name:literal, $($fields:tt)+) => {

@@ -1,5 +1,5 @@
 //! The interface of `metrics.rs` for builds without the feature. It compiles to nothing.
-use super::{Operation, Role, Skip};
+use super::{JobFailure, Operation, Role, Skip};
 use crate::{Clock, LockName, LossReason, Release, Result};
 
 pub(crate) struct ClientMetrics;
@@ -59,6 +59,8 @@ impl Metrics {
     pub(crate) fn count_release(&self, _: &Result<Release>) {}
 
     pub(crate) fn count_skip(&self, _: Skip) {}
+
+    pub(crate) fn count_job_failure(&self, _: JobFailure) {}
 
     pub(crate) fn count_loss(&self, _: LossReason) {}
 }

@@ -4,7 +4,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use lock_core::{
-    Election, Lease, LeaseSet, Lock, LockClient, LockGuard, LockSet, Lost, MultiLock, Observer, Permit, Semaphore,
+    Election, Lease, LeaseSet, Lock, LockClient, LockGuard, LockSet, Lost, MultiLock, Observer, PeriodicJob, Permit,
+    Semaphore,
 };
 use static_assertions::{assert_impl_all, assert_not_impl_any};
 
@@ -16,6 +17,7 @@ assert_impl_all!(Lost: Clone, Send, Sync, Future);
 assert_impl_all!(Semaphore: Clone, Send, Sync);
 assert_impl_all!(MultiLock: Clone, Send, Sync);
 assert_impl_all!(Election: Clone, Send, Sync);
+assert_impl_all!(PeriodicJob: Clone, Send, Sync);
 assert_impl_all!(LeaseSet: Clone, Send, Sync);
 assert_impl_all!(Permit: Send, Sync);
 assert_impl_all!(LockSet: Send, Sync);
@@ -48,6 +50,7 @@ fn every_future_of_a_primitive_is_send(client: &LockClient, set: LockSet, permit
     spawnable(client.election("a").campaign(|lease| async move { lease.token() }));
     spawnable(client.lock("a").run_once_per(Duration::ZERO, async |lease| lease.token()));
     spawnable(client.lock("a").succeed_once_per(Duration::ZERO, async |lease| Ok::<_, ()>(lease.token())));
+    spawnable(client.lock("a").every(Duration::ZERO).run_once(async |lease| Ok::<_, ()>(lease.token())));
     spawnable(observer.next());
     spawnable(permit.finish());
     spawnable(set.extend(Duration::ZERO));

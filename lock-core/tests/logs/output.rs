@@ -95,3 +95,14 @@ async fn only_a_skip_that_another_period_causes_is_a_warning() {
         "{other}"
     );
 }
+
+#[tokio::test(start_paused = true)]
+async fn the_loop_of_a_job_logs_its_error() {
+    let log = CapturedLog::default();
+    let _logging = tracing::subscriber::set_default(log.subscriber());
+    let job = TestLocks::new().client().lock("a").every(Duration::from_secs(60));
+    tokio::spawn(job.run_until_stopped(async |_| Err("no mail server")));
+    sleep(Duration::from_secs(30)).await;
+    let [line] = &log.events("lock.job_failed", "name=a")[..] else { panic!("{:#?}", log.lines()) };
+    assert!(line.contains("WARN") && line.contains("cause=job error=no mail server"), "{line}");
+}

@@ -27,7 +27,7 @@ async fn every_series_starts_at_zero_and_is_documented() {
     let page = include_str!("../../../docs/operations.md");
     let text = recorder.handle().render();
     let names = Vec::from_iter(text.lines().filter_map(|line| line.strip_prefix("# HELP ")?.split(' ').next()));
-    assert_eq!(names.len(), 12, "{text}");
+    assert_eq!(names.len(), 13, "{text}");
     for name in names {
         let row = page.lines().find(|line| line.starts_with(&format!("| `{name}` |"))).expect(name);
         for series in text.lines().filter(|line| line.starts_with(&format!("{name}{{")) && !line.contains("quantile")) {

@@ -96,3 +96,15 @@ async fn skipped_periods_are_counted_by_reason() {
     let _other = service.hold_elsewhere("job").await;
     assert_eq!((run(60).await, skips()), (None, [1.0, 1.0, 1.0]));
 }
+
+#[tokio::test(start_paused = true)]
+async fn failures_in_the_loop_of_a_job_are_counted_by_cause() {
+    let service = TestLocks::new();
+    let recorder = PrometheusBuilder::new().build_recorder();
+    let _recording = set_default_local_recorder(&recorder);
+    service.fail_next(lock_core::Op::ReadWatermark, lock_core::ErrorKind::Denied);
+    tokio::spawn(service.client().lock("job").every(SECOND * 60).run_until_stopped(async |_| Err("failed")));
+    sleep(SECOND * 90).await;
+    let scrape = Scrape::parse(&recorder.handle().render());
+    assert_eq!(["lock", "job"].map(|cause| scrape.get("lock_job_failures_total", cause)), [1.0, 2.0]);
+}

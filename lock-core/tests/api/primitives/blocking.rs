@@ -27,6 +27,8 @@ fn sets_and_observers_work_without_a_runtime() {
     assert!(multi.try_acquire_for_blocking(SHORT).unwrap().is_none());
     let mut observer = client.lock("b").observe();
     assert!(matches!(observer.next_blocking(), Ok(Some(Leader::Is(_)))));
+    set.extend_blocking(Duration::from_secs(3600)).unwrap();
+    assert!(set.remaining() > Duration::from_secs(60));
     assert_eq!(set.release_blocking().unwrap(), Release::Released);
     assert!(matches!(observer.next_blocking(), Ok(Some(Leader::Nobody))));
     set.finish_blocking().unwrap();
@@ -46,6 +48,59 @@ fn periodic_jobs_work_without_a_runtime() {
     assert_eq!([(); 2].map(|()| lock.run_once_per_blocking(period, drop).unwrap()), [Some(()), None]);
 }
 
+#[test]
+fn the_loop_of_a_periodic_job_works_without_a_runtime() {
+    let client = LockClient::builder(MemoryBackend::new()).clock(Clock::tokio()).build();
+    let lock = client.lock("a");
+    let job = lock.clone().every(Duration::from_secs(3600));
+    assert_eq!(job.run_once_blocking(|_| Err::<(), _>("failed")).unwrap(), Err("failed"));
+    assert!(lock.last_period_blocking().unwrap().is_some());
+    lock.reset_period_blocking().unwrap();
+    assert_eq!(lock.last_period_blocking().unwrap(), None);
+
+    let job = job.record_on_success();
+    let mut results = vec![Ok(()), Err("failed")];
+    let work = |_| results.pop().unwrap().inspect(|()| job.stop());
+    job.run_until_stopped_blocking(work).unwrap();
+    assert!(results.is_empty() && lock.last_period_blocking().unwrap().is_some());
+}
+
+#[test]
+fn locks_are_inspected_and_force_released_without_a_runtime() {
+    let client = LockClient::new(MemoryBackend::new());
+    let lock = client.lock("a");
+    let guard = lock.acquire_blocking().unwrap();
+    guard.extend_blocking(Duration::from_secs(3600)).unwrap();
+    assert!(guard.remaining() > Duration::from_secs(60));
+    let inspected = Vec::from_iter(lock.inspect_blocking().unwrap());
+    for holders in [inspected, lock.holders_blocking().unwrap(), client.list_blocking("").unwrap()] {
+        assert_eq!(Vec::from_iter(holders.iter().map(|holder| holder.token)), [Some(guard.token())]);
+    }
+    assert_eq!(lock.waiters_blocking().unwrap(), []);
+    assert!(client.preflight_blocking().unwrap().is_empty());
+    assert_eq!(lock.force_release_blocking(Some(guard.token())).unwrap(), Release::Released);
+    assert_eq!(guard.finish_blocking().unwrap_err().kind(), ErrorKind::Lost);
+}
+
+#[test]
+fn a_blocking_leader_campaigns_again_after_a_loss_and_sees_a_resignation() {
+    let client = LockClient::new(MemoryBackend::new());
+    let election = client.election("leader");
+    let last_term = election.campaign_blocking(|lease| {
+        match lease.token().as_u64() {
+            1 => _ = client.lock("leader").force_release_blocking(None).unwrap(),
+            _ => election.resign(),
+        }
+        while lease.is_held() && !election.has_resigned() {
+            thread::yield_now();
+        }
+        lease.token().as_u64()
+    });
+    assert_eq!(last_term.unwrap(), Some(2));
+    assert_eq!(client.list_blocking("").unwrap(), []);
+    assert_eq!(election.campaign_blocking(drop).unwrap(), None);
+}
+
 #[tokio::test]
 async fn blocking_is_refused_in_async_code() {
     let client = LockClient::new(MemoryBackend::new());
@@ -53,6 +108,9 @@ async fn blocking_is_refused_in_async_code() {
         client.semaphore("gpu", 1).acquire_blocking().unwrap_err(),
         client.all([client.lock("a")]).run_blocking(drop).unwrap_err(),
         client.lock("a").observe().next_blocking().unwrap_err(),
+        client.election("a").campaign_blocking(drop).unwrap_err(),
+        client.lock("a").every(SHORT).run_until_stopped_blocking(|_| Ok::<(), &str>(())).unwrap_err(),
+        client.list_blocking("").unwrap_err(),
     ];
-    assert_eq!(errors.map(|error| error.kind()), [ErrorKind::Unsupported; 3]);
+    assert_eq!(errors.map(|error| error.kind()), [ErrorKind::Unsupported; 6]);
 }

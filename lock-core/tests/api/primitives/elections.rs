@@ -28,6 +28,20 @@ async fn the_work_runs_once_for_each_term_until_it_completes() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn an_async_closure_keeps_its_state_between_terms_and_can_be_spawned() {
+    let locks = TestLocks::new();
+    let mut terms = Vec::new();
+    let campaign = tokio::spawn(locks.client().election("leader").campaign_with(async move |lease| {
+        terms.push(lease.token().as_u64());
+        sleep(SECOND * 10).await;
+        terms.clone()
+    }));
+    sleep(SECOND).await;
+    locks.evict("leader").await;
+    assert_eq!(campaign.await.unwrap().unwrap(), Some(vec![1, 2]));
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_candidate_outlasts_an_outage_and_the_clients_default_wait() {
     let locks = TestLocks::new();
     let client = LockClient::builder(locks.clone()).clock(locks.clock().clone()).wait(Duration::ZERO);

@@ -4,6 +4,7 @@ mod blocking;
 mod elections;
 mod observers;
 mod periodic;
+mod periodic_jobs;
 mod semaphores;
 mod sets;
 

@@ -1,0 +1,13 @@
+use std::iter;
+
+/// Returns the message of `error` on one line, followed by each cause that it does not contain yet.
+pub fn with_causes(error: &dyn std::error::Error) -> String {
+    let one_line = |error: &dyn std::error::Error| error.to_string().replace(char::is_control, " ");
+    let mut text = one_line(error);
+    for cause in iter::successors(error.source(), |cause| cause.source()).map(one_line) {
+        if !text.contains(&cause) {
+            text = format!("{text}: {cause}");
+        }
+    }
+    text
+}

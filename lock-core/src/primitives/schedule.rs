@@ -1,0 +1,95 @@
+//! When the loop of a periodic job makes its next attempt.
+use std::fmt::Display;
+use std::time::Duration;
+
+use super::PeriodicRun;
+use crate::backoff::Backoff;
+use crate::telemetry::{JobFailure, log_event};
+use crate::{BootTime, Error, ErrorKind, Lock, LockGuard, Result};
+
+/// The interval between two attempts in one period. An outage rarely needs it, since an acquisition retries by itself.
+const BACKOFF: Backoff = Backoff::new(Duration::from_secs(1), Duration::from_secs(5 * 60));
+
+/// The longest sleep between two reads of the wall clock. Timers follow neither its steps nor a suspend.
+const CLOCK_CHECK: Duration = Duration::from_secs(10);
+
+pub(super) struct Schedule {
+    lock: Lock,
+    length: Duration,
+    /// The start of the period of the last attempt, and what that period still needs.
+    last: Option<(u64, Remainder)>,
+}
+
+#[derive(Clone, Copy)]
+enum Remainder {
+    Nothing,
+    Retry { at: BootTime, backoff: Backoff },
+}
+
+impl Schedule {
+    pub(super) fn new(lock: Lock, length: Duration) -> Self {
+        Self { lock: lock.wait(Duration::MAX), length, last: None }
+    }
+
+    /// Waits until this client holds the lock in a period that is not recorded.
+    pub(super) async fn acquire_next(&mut self) -> Result<(PeriodicRun, LockGuard)> {
+        loop {
+            let run = PeriodicRun::new(self.lock.clone(), self.length)?;
+            let delay = self.delay(&run);
+            if !delay.is_zero() {
+                self.lock.client.sleep(delay.min(CLOCK_CHECK)).await?;
+                continue;
+            }
+            match run.acquire(|_| ()).await {
+                Ok(Some(guard)) => return Ok((run, guard)),
+                Ok(None) => self.finish(&run),
+                Err(error) => self.fail_unless_permanent(&run, error)?,
+            }
+        }
+    }
+
+    /// Makes no further attempt in the period of `run`.
+    pub(super) fn finish(&mut self, run: &PeriodicRun) {
+        self.last = Some((run.start(), Remainder::Nothing));
+    }
+
+    /// Reports a failed attempt, and plans a retry.
+    pub(super) fn fail(&mut self, run: &PeriodicRun, failure: JobFailure, error: &dyn Display) {
+        self.lock.metrics.count_job_failure(failure);
+        let name = self.lock.name();
+        let job = self.lock.options.job.as_deref();
+        let cause = failure.as_str();
+        log_event!(WARN, "lock.job_failed", %name, job, period = run.start(), %cause, %error, "periodic job failed");
+        let mut backoff =
+            if let Some(Remainder::Retry { backoff, .. }) = self.remainder(run) { backoff } else { BACKOFF };
+        let at = self.lock.client.context().clock.now() + backoff.advance();
+        self.last = Some((run.start(), Remainder::Retry { at, backoff }));
+    }
+
+    /// Returns `error` if only a change of the program can fix it. An operator can fix the others while the loop runs,
+    /// such as a missing permission or a record that another host's wrong clock has put into the future.
+    pub(super) fn fail_unless_permanent(&mut self, run: &PeriodicRun, error: Error) -> Result<()> {
+        if matches!(error.kind(), ErrorKind::Closed | ErrorKind::InvalidName | ErrorKind::Unsupported) {
+            return Err(error);
+        }
+        self.fail(run, JobFailure::Lock, &error);
+        Ok(())
+    }
+
+    /// Returns the time until the next attempt or the next period.
+    fn delay(&self, run: &PeriodicRun) -> Duration {
+        let clock = &self.lock.client.context().clock;
+        // The tolerance for early starts is for external schedulers. A job may rely on its period having begun.
+        let until = |start: Duration| start.saturating_sub(clock.unix_time());
+        let start = Duration::from_secs(run.start());
+        match self.remainder(run) {
+            None => until(start),
+            Some(Remainder::Nothing) => until(start + self.length),
+            Some(Remainder::Retry { at, .. }) => at.since(clock.now()).min(until(start + self.length)),
+        }
+    }
+
+    fn remainder(&self, run: &PeriodicRun) -> Option<Remainder> {
+        self.last.filter(|(start, _)| *start == run.start()).map(|(_, remainder)| remainder)
+    }
+}
