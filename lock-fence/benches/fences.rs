@@ -5,6 +5,7 @@
 
 #[path = "../../tests/lab/benches/entry/mod.rs"]
 mod entry;
+#[expect(dead_code, reason = "shared with the tests")]
 #[path = "../tests/stores/resource.rs"]
 mod resource;
 #[path = "../tests/stores/store.rs"]

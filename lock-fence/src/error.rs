@@ -1,20 +1,26 @@
+use std::fmt;
+
 use lock_core::FencingToken;
+use lock_core::internal::with_causes;
 
 /// The result of an operation on a fence.
 pub type Result<T, E = Error> = std::result::Result<T, E>;
 
 /// The reason why an operation on a fence failed.
-#[derive(Debug, thiserror::Error)]
+#[derive(thiserror::Error)]
 #[non_exhaustive]
 pub enum Error {
     /// A later holder has entered the fence. Discard what was read, and acquire the lock again.
-    #[error("stale fencing token {token}: the resource has seen token {newer}")]
+    #[error("stale fencing token {token}: the resource has seen token {newer}{}", hint(*may_be_other_lock))]
     #[non_exhaustive]
     Stale {
         /// The token that was rejected.
         token: FencingToken,
         /// The token of the later holder.
         newer: FencingToken,
+        /// Whether the fence is not named after the lock, so that `newer` may belong to a different lock. The tokens of
+        /// two locks are not comparable: if they share a fence, it rejects valid holders.
+        may_be_other_lock: bool,
     },
     /// The holder of a shared lock tried to write. Other readers may hold the lock too.
     #[error("a shared lock does not permit writes: acquire the lock exclusively")]
@@ -43,7 +49,22 @@ impl Error {
     }
 
     /// The message omits the stored value: something that is called "token" may be a credential.
-    pub(crate) fn not_a_token(place: impl std::fmt::Display) -> Self {
+    pub(crate) fn not_a_token(place: impl fmt::Display) -> Self {
         Self::InvalidRecord(format!("{place} does not contain a fencing token, and was left unchanged"))
+    }
+}
+
+/// Prints the message, and any causes that it does not contain. That is what `main` and `unwrap` show.
+impl fmt::Debug for Error {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&with_causes(self))
+    }
+}
+
+fn hint(may_be_other_lock: bool) -> &'static str {
+    if may_be_other_lock {
+        "; if different locks share this fence, their tokens are not comparable: give each its own with enter_for_lock"
+    } else {
+        ""
     }
 }

@@ -11,8 +11,9 @@ use crate::record::Record;
 ///
 /// ```no_run
 /// # use etcd_client::TxnOp;
-/// # async fn example(etcd: etcd_client::Client, guard: lock_core::LockGuard) -> lock_fence::Result<()> {
-/// let fence = lock_fence::EtcdFence::enter(&etcd, "orders/token", &guard).await?;
+/// # async fn example(etcd: etcd_client::Client, locks: lock_core::LockClient) -> lock_fence::Result<()> {
+/// let guard = locks.lock("orders/4711").acquire().await?;
+/// let fence = lock_fence::EtcdFence::enter_for_lock(&etcd, "fences/", &guard).await?;
 /// if fence.read("orders/4711", None).await?.kvs().is_empty() {
 ///     fence.write([TxnOp::put("orders/4711", "new", None)]).await?;
 /// }
@@ -28,7 +29,23 @@ pub struct EtcdFence {
 }
 
 impl EtcdFence {
+    /// Enters the fence of the lease's lock: the key that is `prefix` followed by the lock's name. Choose a prefix that
+    /// is used for nothing else.
+    ///
+    /// # Errors
+    ///
+    /// As for [`enter`](Self::enter).
+    ///
+    /// # Cancel safety
+    ///
+    /// As for [`enter`](Self::enter).
+    pub async fn enter_for_lock(client: &Client, prefix: &str, lease: &Lease) -> Result<Self> {
+        Self::enter_as(client, format!("{prefix}{}", lease.name()), Holder::for_lock(lease)).await
+    }
+
     /// Records the lease's token in `token_key`, so that earlier holders are rejected from now on.
+    ///
+    /// **All holders must use the same lock.** For a fence per lock, use [`enter_for_lock`](Self::enter_for_lock).
     ///
     /// # Errors
     ///
@@ -40,7 +57,11 @@ impl EtcdFence {
     ///
     /// The token may or may not have been recorded. Entering again is safe.
     pub async fn enter(client: &Client, token_key: impl Into<String>, lease: &Lease) -> Result<Self> {
-        let (key, holder) = Holder::of(lease).in_own_record(token_key);
+        let (key, holder) = Holder::in_record(lease, token_key);
+        Self::enter_as(client, key, holder).await
+    }
+
+    async fn enter_as(client: &Client, key: String, holder: Holder) -> Result<Self> {
         let fence = Self { client: client.kv_client(), key, holder };
         let mut client = fence.client.clone();
         loop {

@@ -8,18 +8,28 @@ pub(crate) struct Holder {
     pub(crate) token: FencingToken,
     pub(crate) is_reader: bool,
     pub(crate) slot: Option<usize>,
+    /// Whether the record is named after the lock.
+    has_own_record: bool,
 }
 
 impl Holder {
+    /// Returns the holder of `lease`, for a record that the application has chosen.
     pub(crate) fn of(lease: &Lease) -> Self {
-        Self { token: lease.token(), is_reader: lease.mode() != Mode::Exclusive, slot: lease.slot() }
+        Self { slot: lease.slot(), has_own_record: false, ..Self::for_lock(lease) }
     }
 
-    /// For a store with a separate record for each slot: returns the name of this holder's record, and the holder as
+    /// Returns the holder of `lease`, for a record that is named after its lock. The name of a permit's lock includes
+    /// its slot.
+    pub(crate) fn for_lock(lease: &Lease) -> Self {
+        Self { token: lease.token(), is_reader: lease.mode() != Mode::Exclusive, slot: None, has_own_record: true }
+    }
+
+    /// For a store with a separate record for each slot: returns the name of the record of `lease`, and its holder as
     /// that record sees it.
-    pub(crate) fn in_own_record(self, name: impl Into<String>) -> (String, Self) {
-        let suffix = self.slot.map(|slot| format!("/permit/{slot}")).unwrap_or_default();
-        (name.into() + &suffix, Self { slot: None, ..self })
+    pub(crate) fn in_record(lease: &Lease, name: impl Into<String>) -> (String, Self) {
+        let name = name.into() + &lease.slot().map(|slot| format!("/permit/{slot}")).unwrap_or_default();
+        let has_own_record = name == lease.name().as_str();
+        (name, Self { has_own_record, ..Self::for_lock(lease) })
     }
 
     pub(crate) fn check_may_write(self) -> Result<()> {
@@ -35,6 +45,6 @@ impl Holder {
     }
 
     pub(crate) fn stale(self, newer: FencingToken) -> Error {
-        Error::Stale { token: self.token, newer }
+        Error::Stale { token: self.token, newer, may_be_other_lock: !self.has_own_record }
     }
 }

@@ -8,6 +8,8 @@ mod error;
 mod etcd;
 #[cfg(feature = "file")]
 mod file;
+#[cfg(any(feature = "file", feature = "object-store"))]
+mod file_name;
 mod holder;
 #[cfg(feature = "object-store")]
 mod object;

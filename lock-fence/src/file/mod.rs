@@ -13,6 +13,7 @@ use tokio::time::sleep;
 use self::disk::{failed, if_exists, replace, resolve, with_suffix};
 use self::token_file::TokenFile;
 use crate::error::{Error, Result};
+use crate::file_name::file_name;
 use crate::holder::Holder;
 
 /// The OS lock is polled, because a thread that waits for it cannot be cancelled.
@@ -25,11 +26,12 @@ const POLL_INTERVAL: Duration = Duration::from_millis(5);
 /// network file system if its locks do. It needs a tokio runtime with timers.
 ///
 /// ```no_run
-/// # async fn example(guard: lock_core::LockGuard) -> lock_fence::Result<()> {
-/// let fence = lock_fence::FileFence::enter("orders.csv", &guard).await?;
-/// let mut orders = fence.read().await?.unwrap_or_default();
-/// orders.extend(b"4711,new\n");
-/// fence.write(orders).await?;
+/// # async fn example(locks: lock_core::LockClient) -> lock_fence::Result<()> {
+/// let guard = locks.lock("orders/4711").acquire().await?;
+/// let fence = lock_fence::FileFence::enter_for_lock("data", &guard).await?;
+/// let mut order = fence.read().await?.unwrap_or_default();
+/// order.extend(b"paid\n");
+/// fence.write(order).await?;
 /// # Ok(())
 /// # }
 /// ```
@@ -41,7 +43,25 @@ pub struct FileFence {
 }
 
 impl FileFence {
+    /// Enters the fence of the lease's lock: the file in `directory` that has the lock's name.
+    ///
+    /// In that name, each byte except `a` to `z`, digits, `-` and `_` is percent-encoded, so the file of `orders/4711`
+    /// is `orders%2F4711`. With its suffixes, it has to fit the file system's limit.
+    ///
+    /// # Errors
+    ///
+    /// As for [`enter`](Self::enter).
+    ///
+    /// # Cancel safety
+    ///
+    /// As for [`enter`](Self::enter).
+    pub async fn enter_for_lock(directory: impl AsRef<Path>, lease: &Lease) -> Result<Self> {
+        Self::enter_as(directory.as_ref().join(file_name(lease)), Holder::for_lock(lease)).await
+    }
+
     /// Records the lease's token beside the file at `path`, so that earlier holders are rejected from now on.
+    ///
+    /// **All holders must use the same lock.** For a fence per lock, use [`enter_for_lock`](Self::enter_for_lock).
     ///
     /// The file need not exist, but its directory must. If `path` is a symbolic link, its target is fenced.
     /// Every holder needs permission to write `PATH.token`, which is created with the default permissions.
@@ -57,8 +77,11 @@ impl FileFence {
     ///
     /// The token may or may not have been recorded. Entering again is safe.
     pub async fn enter(path: impl AsRef<Path>, lease: &Lease) -> Result<Self> {
-        let path = path.as_ref().to_owned();
-        let fence = Self { path: unblock(move || resolve(&path)).await?, holder: Holder::of(lease) };
+        Self::enter_as(path.as_ref().to_owned(), Holder::of(lease)).await
+    }
+
+    async fn enter_as(path: PathBuf, holder: Holder) -> Result<Self> {
+        let fence = Self { path: unblock(move || resolve(&path)).await?, holder };
         fence.run(|_, tokens| tokens.sync()).await?;
         Ok(fence)
     }

@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex};
 use bytes::Bytes;
 use lock_core::Lease;
 use lock_core::internal::lock;
-use object_store::path::Path;
+use object_store::path::{Path, PathPart};
 use object_store::{Attribute, Attributes, ObjectStoreExt, PutMode, PutOptions, PutPayload, UpdateVersion};
 
 pub use self::conditional_store::ConditionalStore;
@@ -15,6 +15,7 @@ use self::conditional_store::is_conflict;
 pub use self::error::ObjectError;
 use self::error::failed;
 use crate::error::{Error, Result};
+use crate::file_name::file_name;
 use crate::holder::Holder;
 use crate::record::{DIGITS, Record};
 
@@ -31,12 +32,13 @@ const MAX_ATTEMPTS: usize = 300;
 ///
 /// ```
 /// # use lock_fence::{ConditionalStore, ObjectFence};
-/// # async fn example(s3: impl object_store::ObjectStore, guard: lock_core::LockGuard) -> lock_fence::Result<()> {
+/// # async fn example(s3: impl object_store::ObjectStore, locks: lock_core::LockClient) -> lock_fence::Result<()> {
 /// let store = ConditionalStore::new(s3).await?;
-/// let fence = ObjectFence::enter(&store, "orders.csv", &guard).await?;
-/// let mut orders = fence.read().await?.to_vec();
-/// orders.extend(b"4711,new\n");
-/// fence.write(orders).await?;
+/// let guard = locks.lock("orders/4711").acquire().await?;
+/// let fence = ObjectFence::enter_for_lock(&store, "data", &guard).await?;
+/// let mut order = fence.read().await?.to_vec();
+/// order.extend(b"paid\n");
+/// fence.write(order).await?;
 /// # Ok(())
 /// # }
 /// ```
@@ -60,7 +62,28 @@ struct Version {
 }
 
 impl ObjectFence {
+    /// Enters the fence of the lease's lock: the object in `directory` that has the lock's name.
+    ///
+    /// In that name, each byte except `a` to `z`, digits, `-` and `_` is percent-encoded, so the object of
+    /// `orders/4711` is `orders%2F4711`. The whole path has to fit the store's limit.
+    ///
+    /// # Errors
+    ///
+    /// As for [`enter`](Self::enter).
+    ///
+    /// # Cancel safety
+    ///
+    /// As for [`enter`](Self::enter).
+    pub async fn enter_for_lock(store: &ConditionalStore, directory: impl Into<Path>, lease: &Lease) -> Result<Self> {
+        let name = file_name(lease);
+        // Unlike `From`, `parse` does not encode the percent signs again.
+        let path = directory.into().join(PathPart::parse(&name).map_err(Error::store)?);
+        Self::enter_as(store, path, Holder::for_lock(lease)).await
+    }
+
     /// Records the lease's token in the object at `path`, so that earlier holders are rejected from now on.
+    ///
+    /// **All holders must use the same lock.** For a fence per lock, use [`enter_for_lock`](Self::enter_for_lock).
     ///
     /// A missing object is created without data. In an object without a token line, all content is data. **A first line
     /// of 20 digits is taken for a token**, so insert a line of 20 zeros before data that can start with one.
@@ -76,8 +99,11 @@ impl ObjectFence {
     ///
     /// The token may or may not have been recorded. Entering again is safe.
     pub async fn enter(store: &ConditionalStore, path: impl Into<Path>, lease: &Lease) -> Result<Self> {
-        let holder = Holder::of(lease);
-        let fence = Self { store: store.clone(), path: path.into(), holder, last_seen: Arc::default() };
+        Self::enter_as(store, path.into(), Holder::of(lease)).await
+    }
+
+    async fn enter_as(store: &ConditionalStore, path: Path, holder: Holder) -> Result<Self> {
+        let fence = Self { store: store.clone(), path, holder, last_seen: Arc::default() };
         fence.read().await?;
         Ok(fence)
     }

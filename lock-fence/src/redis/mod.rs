@@ -23,8 +23,9 @@ const MAX_WORDS: usize = 7900;
 ///
 /// ```no_run
 /// # use redis::aio::MultiplexedConnection;
-/// # async fn example(connection: MultiplexedConnection, guard: lock_core::LockGuard) -> lock_fence::Result<()> {
-/// let fence = lock_fence::RedisFence::enter(&connection, "order/4711", &guard).await?;
+/// # async fn example(connection: MultiplexedConnection, locks: lock_core::LockClient) -> lock_fence::Result<()> {
+/// let guard = locks.lock("order/4711").acquire().await?;
+/// let fence = lock_fence::RedisFence::enter_for_lock(&connection, "fence:", &guard).await?;
 /// let (status,): (Option<String>,) = fence.read(redis::pipe().hget("order/4711", "status")).await?;
 /// if status.is_none() {
 ///     fence.write::<()>(redis::pipe().hset("order/4711", "status", "new").rpush("unpaid", 4711)).await?;
@@ -41,7 +42,23 @@ pub struct RedisFence<C> {
 }
 
 impl<C: ConnectionLike + Clone> RedisFence<C> {
+    /// Enters the fence of the lease's lock: the hash whose key is `prefix` followed by the lock's name. If the server
+    /// also stores the locks, choose a prefix that differs from theirs. In a cluster, put a hash tag into the lock's name.
+    ///
+    /// # Errors
+    ///
+    /// As for [`enter`](Self::enter).
+    ///
+    /// # Cancel safety
+    ///
+    /// As for [`enter`](Self::enter).
+    pub async fn enter_for_lock(connection: &C, prefix: &str, lease: &Lease) -> Result<Self> {
+        Self::enter_as(connection, format!("{prefix}{}", lease.name()), Holder::for_lock(lease)).await
+    }
+
     /// Records the lease's token in the hash `key`, so that earlier holders are rejected from now on.
+    ///
+    /// **All holders must use the same lock.** For a fence per lock, use [`enter_for_lock`](Self::enter_for_lock).
     ///
     /// The fence lasts only as long as the hash, which must not expire or be evicted. It survives a crash of the server
     /// only with `appendonly yes` and `appendfsync always`, and a failover only if the replica has received it.
@@ -56,7 +73,11 @@ impl<C: ConnectionLike + Clone> RedisFence<C> {
     ///
     /// The token may or may not have been recorded. Entering again is safe.
     pub async fn enter(connection: &C, key: impl Into<String>, lease: &Lease) -> Result<Self> {
-        let (key, holder) = Holder::of(lease).in_own_record(key);
+        let (key, holder) = Holder::in_record(lease, key);
+        Self::enter_as(connection, key, holder).await
+    }
+
+    async fn enter_as(connection: &C, key: String, holder: Holder) -> Result<Self> {
         let fence = Self { connection: connection.clone(), key, holder };
         fence.run(&Pipeline::new()).await?;
         Ok(fence)

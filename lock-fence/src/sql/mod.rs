@@ -21,17 +21,18 @@ const SERIALIZATION_FAILURE: &str = "40001";
 /// The value of `written` in [`SqlFence::select_or_insert`] if the table has no such column.
 const NO_COLUMN: i64 = -1;
 
-/// A fence around SQL tables, which checks the token inside your own transactions. A [`TokenRow`] stores the token.
+/// A fence around SQL tables, which checks the token inside your own transactions. A row stores the token.
 ///
 /// A write transaction locks that row, so the next holder waits to enter until it has ended, and then sees its changes.
 /// A holder that is paused in one blocks the next holder. On PostgreSQL, `idle_in_transaction_session_timeout` limits
 /// that wait. On SQLite, the wait fails after the connection's `busy_timeout`.
 ///
 /// ```no_run
-/// # use lock_fence::{SqlFence, TokenRow};
+/// # use lock_fence::SqlFence;
 /// # #[cfg(feature = "postgres")]
-/// # async fn example(pool: sqlx::PgPool, guard: lock_core::LockGuard) -> Result<(), Box<dyn std::error::Error>> {
-/// let fence = SqlFence::enter(&pool, TokenRow::in_fence_table("fences", "orders"), &guard).await?;
+/// # async fn example(pool: sqlx::PgPool, locks: lock_core::LockClient) -> Result<(), Box<dyn std::error::Error>> {
+/// let guard = locks.lock("orders/4711").acquire().await?;
+/// let fence = SqlFence::enter_for_lock(&pool, "fences", &guard).await?;
 /// let mut transaction = fence.write(pool.begin().await?).await?;
 /// sqlx::query("UPDATE orders SET status = 'paid' WHERE id = 4711").execute(&mut *transaction).await?;
 /// transaction.commit().await?;
@@ -47,7 +48,28 @@ pub struct SqlFence<DB: SqlDatabase> {
 }
 
 impl<DB: SqlDatabase> SqlFence<DB> {
+    /// Enters the fence of the lease's lock: the row of `table` that has the lock's name. The row is inserted if it is
+    /// missing. Create the table with your other migrations:
+    ///
+    /// ```sql
+    /// CREATE TABLE fences (name TEXT PRIMARY KEY, token BIGINT NOT NULL DEFAULT 0, written BIGINT)
+    /// ```
+    ///
+    /// # Errors
+    ///
+    /// As for [`enter`](Self::enter).
+    ///
+    /// # Cancel safety
+    ///
+    /// As for [`enter`](Self::enter).
+    pub async fn enter_for_lock(pool: &Pool<DB>, table: &'static str, lease: &Lease) -> Result<Self> {
+        let row = TokenRow::in_fence_table(table, lease.name().as_str());
+        Self { pool: pool.clone(), row, holder: Holder::for_lock(lease) }.entered().await
+    }
+
     /// Records the lease's token in `row`, so that earlier holders are rejected from now on.
+    ///
+    /// **All holders must use the same lock.** For a fence per lock, use [`enter_for_lock`](Self::enter_for_lock).
     ///
     /// It takes a pool and not a transaction, because a rollback would admit them again. For the same reason, its
     /// commit waits for the disk and for the synchronous standbys, whatever `synchronous_commit` or SQLite's
@@ -66,20 +88,13 @@ impl<DB: SqlDatabase> SqlFence<DB> {
     pub async fn enter(pool: &Pool<DB>, mut row: TokenRow<DB>, lease: &Lease) -> Result<Self> {
         let mut holder = Holder::of(lease);
         match &mut row.key {
-            Key::Name(name) => (*name, holder) = holder.in_own_record(name.as_str()),
+            Key::Name(name) => (*name, holder) = Holder::in_record(lease, name.as_str()),
             Key::Column(..) if holder.slot.is_some() => {
                 return Err(Error::Unsupported("a semaphore needs a token for each slot: use a fence table".into()));
             }
             Key::Column(..) => {}
         }
-        let mut fence = Self { pool: pool.clone(), row, holder };
-        let mut connection = pool.acquire().await.map_err(Error::store)?;
-        loop {
-            match fence.try_enter(&mut connection).await {
-                Err(error) if is_serialization_failure(&error) => {}
-                result => return result.map(|()| fence),
-            }
-        }
+        Self { pool: pool.clone(), row, holder }.entered().await
     }
 
     /// Begins a transaction for queries, and checks the token in it.
@@ -122,6 +137,16 @@ impl<DB: SqlDatabase> SqlFence<DB> {
             return Err(error);
         }
         Ok(transaction)
+    }
+
+    async fn entered(mut self) -> Result<Self> {
+        let mut connection = self.pool.acquire().await.map_err(Error::store)?;
+        loop {
+            match self.try_enter(&mut connection).await {
+                Err(error) if is_serialization_failure(&error) => {}
+                result => return result.map(|()| self),
+            }
+        }
     }
 
     /// Reads the row before it changes it, so that a column with other data is not overwritten.

@@ -30,8 +30,8 @@ pub(super) enum Key<DB: SqlDatabase> {
 }
 
 impl<DB: SqlDatabase> TokenRow<DB> {
-    /// Selects the row `name` of a fence table, which is inserted if it is missing. One row can protect any number of
-    /// tables, and they need no new column. Create the table with your other migrations:
+    /// Selects the row `name` of a fence table, which is inserted if it is missing. One row serves one lock, which
+    /// can protect any number of tables. Create the table with your other migrations:
     ///
     /// ```sql
     /// CREATE TABLE fences (name TEXT PRIMARY KEY, token BIGINT NOT NULL DEFAULT 0, written BIGINT)

@@ -4,6 +4,8 @@ use std::fs;
 use std::sync::Arc;
 
 use etcd_client::GetOptions;
+use futures_util::TryStreamExt;
+use lock_core::{LockClient, MemoryBackend};
 use object_store::memory::InMemory;
 use object_store::{ObjectStore, ObjectStoreExt};
 use redis::AsyncCommands;
@@ -41,6 +43,21 @@ async fn check(
         loaded.enter(&*writer(10).await).await.unwrap();
     }
     assert_eq!(stale(open("second").await.enter(&*permit(2).await).await), [2, 3]);
+
+    // The name of a lock's own record is a part of the format.
+    let before = dump().await;
+    let locks = LockClient::builder(MemoryBackend::new()).token_offset(7).build();
+    written.enter_for_lock(&locks.lock("Order/é-1_a.b").acquire().await.unwrap()).await.unwrap();
+    let name = match format {
+        "sql" => "Order/é-1_a.b",
+        "redis" => "fence:Order/é-1_a.b",
+        "etcd" => "fences/Order/é-1_a.b",
+        "object" => "locks/%4Frder%2F%C3%A9-1_a%2Eb",
+        _ => "%4Frder%2F%C3%A9-1_a%2Eb",
+    };
+    let template = if format == "etcd" { "order/token" } else { "order" };
+    let added = after_writer.iter().map(|(key, value)| (key.replace(template, name), value.clone()));
+    assert_eq!(dump().await, Entries::from_iter(before.into_iter().chain(added)));
 }
 
 async fn check_store(store: &Store, format: &str, load: impl AsyncFn(&str, &str), dump: impl AsyncFn() -> Entries) {
@@ -106,7 +123,7 @@ pub(crate) async fn are_kept_in_objects() {
     let load = async |path: &str, data: &str| _ = objects.put(&path.into(), data.to_owned().into()).await.unwrap();
     let dump = async || {
         let mut entries = Entries::new();
-        for object in objects.list_with_delimiter(None).await.unwrap().objects {
+        for object in objects.list(None).try_collect::<Vec<_>>().await.unwrap() {
             let data = objects.get(&object.location).await.unwrap().bytes().await.unwrap();
             entries.insert(object.location.to_string(), String::from_utf8(data.into()).unwrap());
         }

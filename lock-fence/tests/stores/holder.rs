@@ -93,7 +93,9 @@ pub(crate) async fn run(arguments: &[String]) -> ExitCode {
 
     if tokio::task::spawn_blocking(|| std::io::stdin().lines().next()).await.unwrap().is_some() {
         let result = counter.write(&(value + 1).to_string()).await;
-        println!("{}", result.map_or_else(|error| error.to_string(), |()| "written".to_owned()));
+        // What follows a semicolon is advice, which depends on the name of the record.
+        let outcome = |error: lock_fence::Error| error.to_string().split(';').next().unwrap().to_owned();
+        println!("{}", result.map_or_else(outcome, |()| "written".to_owned()));
     }
     ExitCode::SUCCESS
 }

@@ -25,6 +25,8 @@ pub(crate) trait Access: Send + Sync {
 #[async_trait]
 pub(crate) trait Resource: Access {
     async fn enter(&self, lease: &Lease) -> Result<Box<dyn Access>>;
+    /// Enters the fence of the lock. A file or an object is then that of the lock too.
+    async fn enter_for_lock(&self, lease: &Lease) -> Result<Box<dyn Access>>;
 }
 
 /// Connects to the resource `name` of a store of this `kind`. `location` is an address or a directory.
@@ -126,6 +128,11 @@ macro_rules! sql_resource {
                 let fence = Some(SqlFence::enter(&self.pool, row, lease).await?);
                 Ok(Box::new(Self { pool: self.pool.clone(), name: self.name.clone(), fence, ..*self }))
             }
+
+            async fn enter_for_lock(&self, lease: &Lease) -> Result<Box<dyn Access>> {
+                let fence = Some(SqlFence::enter_for_lock(&self.pool, "fences", lease).await?);
+                Ok(Box::new(Self { pool: self.pool.clone(), name: self.name.clone(), fence, ..*self }))
+            }
         }
     };
 }
@@ -163,6 +170,11 @@ impl Resource for Redis {
         let fence = Some(RedisFence::enter(&self.connection, &self.name, lease).await?);
         Ok(Box::new(Self { fence, ..self.clone() }))
     }
+
+    async fn enter_for_lock(&self, lease: &Lease) -> Result<Box<dyn Access>> {
+        let fence = Some(RedisFence::enter_for_lock(&self.connection, "fence:", lease).await?);
+        Ok(Box::new(Self { fence, ..self.clone() }))
+    }
 }
 
 #[derive(Clone)]
@@ -194,6 +206,11 @@ impl Access for Etcd {
 impl Resource for Etcd {
     async fn enter(&self, lease: &Lease) -> Result<Box<dyn Access>> {
         let fence = Some(EtcdFence::enter(&self.client, format!("{}/token", self.name), lease).await?);
+        Ok(Box::new(Self { fence, ..self.clone() }))
+    }
+
+    async fn enter_for_lock(&self, lease: &Lease) -> Result<Box<dyn Access>> {
+        let fence = Some(EtcdFence::enter_for_lock(&self.client, "fences/", lease).await?);
         Ok(Box::new(Self { fence, ..self.clone() }))
     }
 }
@@ -236,6 +253,11 @@ impl Resource for Object {
         let fence = Some(ObjectFence::enter(&self.conditional, self.name.as_str(), lease).await?);
         Ok(Box::new(Self { fence, ..self.clone() }))
     }
+
+    async fn enter_for_lock(&self, lease: &Lease) -> Result<Box<dyn Access>> {
+        let fence = Some(ObjectFence::enter_for_lock(&self.conditional, "locks", lease).await?);
+        Ok(Box::new(Self { fence, ..self.clone() }))
+    }
 }
 
 struct File {
@@ -272,5 +294,10 @@ impl Access for File {
 impl Resource for File {
     async fn enter(&self, lease: &Lease) -> Result<Box<dyn Access>> {
         Ok(Box::new(Self { path: self.path.clone(), fence: Some(FileFence::enter(&self.path, lease).await?) }))
+    }
+
+    async fn enter_for_lock(&self, lease: &Lease) -> Result<Box<dyn Access>> {
+        let fence = Some(FileFence::enter_for_lock(self.path.parent().unwrap(), lease).await?);
+        Ok(Box::new(Self { path: self.path.clone(), fence }))
     }
 }

@@ -14,6 +14,8 @@ pub(crate) async fn check_all(create: impl AsyncFn(&str) -> Box<dyn Resource>, h
     readers_are_stale_only_after_a_later_writer(&*create("readers").await).await;
     a_reader_can_be_the_first_holder(&*create("first").await).await;
     concurrent_holders_lose_no_update(&*create("crowd").await).await;
+    each_lock_has_its_own_fence(&*create("orders").await).await;
+    a_fence_that_two_locks_share_says_so(&*create("shared").await).await;
     if has_slots {
         permits_are_compared_only_within_a_slot(&*create("permits").await).await;
     }
@@ -89,6 +91,44 @@ async fn concurrent_holders_lose_no_update(resource: &dyn Resource) {
     }
     assert!(expected.ends_with("20,"), "{expected}");
     assert_eq!(resource.enter(&*writer(21).await).await.unwrap().read().await.unwrap(), expected);
+}
+
+async fn each_lock_has_its_own_fence(resource: &dyn Resource) {
+    let locks = LockClient::new(MemoryBackend::new());
+    let names = ["order/1", "order/2", "Order/1", "order%2F1", "order//1", "order/1/", "order/1.token", "..", "é {x}"];
+    let mut leases = Vec::new();
+    for name in names {
+        leases.push(locks.lock(name).acquire().await.unwrap().lease());
+    }
+    let semaphore = locks.semaphore("order/1", 2);
+    let permits = [semaphore.acquire().await.unwrap(), semaphore.acquire().await.unwrap()];
+    leases.extend(permits.iter().map(|permit| permit.lease()));
+    let mut fences = Vec::new();
+    for lease in &leases {
+        fences.push(resource.enter_for_lock(lease).await.unwrap());
+    }
+
+    // The tokens come from one counter, so each holder but the last would be stale at a shared fence.
+    let next = locks.lock(names[0]).shared().acquire().await.unwrap();
+    let reader = resource.enter_for_lock(&next).await.unwrap();
+    assert!(matches!(reader.write("shared").await, Err(Error::ReadOnly)));
+    for (fence, lease) in fences.iter().zip(&leases).skip(1) {
+        fence.write("valid").await.unwrap_or_else(|error| panic!("{}: {error}", lease.name()));
+    }
+    let error = fences[0].write("stale").await.unwrap_err();
+    let expected = format!("stale fencing token {}: the resource has seen token {}", leases[0].token(), next.token());
+    assert_eq!([error.to_string(), format!("{error:?}")], [&*expected; 2]);
+}
+
+async fn a_fence_that_two_locks_share_says_so(resource: &dyn Resource) {
+    let locks = LockClient::new(MemoryBackend::new());
+    let first = locks.lock("shared/1").acquire().await.unwrap();
+    let fence = resource.enter(&first).await.unwrap();
+    resource.enter(&locks.lock("shared/2").acquire().await.unwrap()).await.unwrap();
+    for error in [fence.write("valid").await.unwrap_err(), resource.enter(&first).await.err().unwrap()] {
+        assert!(matches!(error, Error::Stale { may_be_other_lock: true, .. }), "{error}");
+        assert!(format!("{error:?}").contains("if different locks share this fence"), "{error:?}");
+    }
 }
 
 async fn permits_are_compared_only_within_a_slot(resource: &dyn Resource) {
