@@ -1,4 +1,4 @@
-//! Turns each page into a documented module, with `"file:"` redirected away from the user's real lock directory.
+//! Turns each page into a documented module, whose programs use neither the user's lock directory nor their Redis.
 use std::error::Error;
 use std::fmt::Write;
 use std::path::PathBuf;
@@ -23,6 +23,7 @@ fn main() -> Result<(), Box<dyn Error>> {
         };
         // `tests/pages/quotes.rs` checks the blocks that are not whole programs.
         let text = fs::read_to_string(page.path())?.replace(r#""file:""#, &expression).replace("rust,ignore", "text");
+        let text = text.replace(r#"("redis://localhost""#, r#"("memory:?private=true""#);
         let copy = out.join(page.file_name());
         fs::write(&copy, text)?;
         writeln!(modules, "#[doc = include_str!({copy:?})] mod {} {{}}", name.replace('-', "_"))?;

@@ -10,6 +10,7 @@ mod links;
 mod markdown;
 mod network_backend;
 mod other_tools;
+mod programs;
 mod quotes;
 mod reference;
 mod scripts;
@@ -43,6 +44,7 @@ fn main() -> ExitCode {
         fencing::sql::the_statement_and_the_crate_reject_each_others_stale_holders,
         other_tools::contention_exits_with_75_where_flock_exits_with_1,
         other_tools::flock_and_lockctl_do_not_exclude_each_other_unless_both_are_taken,
+        programs::recipes_use_a_real_client_outside_the_testing_section,
         quotes::what_is_quoted_is_in_a_file_of_this_project,
         quotes::the_backend_for_sqlite_has_at_most_150_lines,
         reference::every_scheme_and_url_option_is_on_its_backends_page,
@@ -85,12 +87,14 @@ fn main() -> ExitCode {
         other_tools::kazoo_excludes_and_is_excluded,
         other_tools::redis_py_excludes_and_is_excluded,
     ]);
+    let slow = Extra::SLOW.tests(tests![programs::each_program_works_with_the_dependencies_that_it_names]);
     run_tests_with(
         needing(None, of_no_service.into())
             .chain(needing(Some(REDIS), of_redis.into()))
             .chain(needing(Some(ETCD), of_etcd.into()))
             .chain(needing(Some(ZOOKEEPER), of_zookeeper.into()))
             .chain(needing(Some(POSTGRES), of_postgres.into()))
+            .chain(needing(Some(REDIS), slow.collect()))
             .chain(needing(None, interop.collect())),
     )
 }

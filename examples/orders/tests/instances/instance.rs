@@ -1,0 +1,70 @@
+//! One process of the service.
+use std::net::SocketAddr;
+
+use lock_lab::{Probe, Program, Server, Setup};
+use rustix::process::{Pid, Signal, kill_process};
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::TcpStream;
+
+pub struct Instance {
+    pub server: Server,
+    metrics: SocketAddr,
+}
+
+impl Instance {
+    /// Starts the service with the example's own configuration file, on other addresses and with other timing.
+    pub async fn start(database: &str, locks: &str) -> Self {
+        let program = Program { name: env!("CARGO_BIN_EXE_order-service"), package: "order-service" };
+        let metrics = std::cell::Cell::new(None);
+        let [server] = Server::start_together(|[api, other]| {
+            metrics.set(Some(other.address()));
+            let config = include_str!("../../orders.toml")
+                .replace("127.0.0.1:8080", &api.address().to_string())
+                .replace("127.0.0.1:9090", &other.address().to_string())
+                .replace("postgres://postgres@localhost/postgres", database)
+                .replace("redis://localhost", locks)
+                .replace("report_seconds = 3600", "report_seconds = 1")
+                .replace(r#"ttl = "10s""#, r#"ttl = "5s""#)
+                .replace(r#"wait = "2s""#, r#"wait = "60s""#);
+            let setup =
+                Setup::new(program, api).with_port(other).with_probe(Probe::new("GET / HTTP/1.0\r\n\r\n", "404"));
+            [setup.with_file("orders.toml", config).with_args(["orders.toml"])]
+        })
+        .await
+        .unwrap();
+        Self { server, metrics: metrics.get().unwrap() }
+    }
+
+    /// Returns the status and the body.
+    pub async fn add(&self, order: i64, item: &str) -> (u16, String) {
+        request(self.server.address(), &format!("POST /orders/{order}/{item}")).await
+    }
+
+    /// Returns the sum of the series whose names and labels start with `prefix`.
+    pub async fn metric(&self, prefix: &str) -> f64 {
+        let (_, text) = request(self.metrics, "GET /metrics").await;
+        let series = text.lines().filter(|line| line.starts_with(prefix));
+        series.map(|line| line.rsplit(' ').next().unwrap().parse::<f64>().unwrap()).sum()
+    }
+
+    pub fn terminate(&self) {
+        kill_process(Pid::from_raw(self.server.process_id().cast_signed()).unwrap(), Signal::TERM).unwrap();
+    }
+}
+
+impl Drop for Instance {
+    fn drop(&mut self) {
+        if std::thread::panicking() {
+            eprintln!("{}", self.server.output().unwrap_or_default());
+        }
+    }
+}
+
+async fn request(address: SocketAddr, request: &str) -> (u16, String) {
+    let mut stream = TcpStream::connect(address).await.unwrap();
+    stream.write_all(format!("{request} HTTP/1.0\r\n\r\n").as_bytes()).await.unwrap();
+    let mut response = String::new();
+    stream.read_to_string(&mut response).await.unwrap();
+    let (head, body) = response.split_once("\r\n\r\n").unwrap();
+    (head.split(' ').nth(1).unwrap().parse().unwrap(), body.trim().to_owned())
+}

@@ -1,0 +1,158 @@
+//! Runs two instances of the service on real servers.
+mod instance;
+
+use std::cell::{Cell, RefCell};
+use std::collections::BTreeSet;
+use std::process::ExitCode;
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use lock_lab::{ETCD, POSTGRES, REDIS, Server, ServerError, etcd, postgres, redis, run_tests_with, soon, tests};
+use sqlx::{PgPool, PgTransaction};
+use tokio::net::TcpStream;
+use tokio::time::{Instant, sleep};
+
+use crate::instance::Instance;
+
+/// The orders that both instances change concurrently.
+const BUSY: [i64; 3] = [1, 2, 3];
+
+/// The order of the request that is paused between its read and its write.
+const PAUSED: i64 = 4;
+
+const TEA: i64 = 3;
+
+fn main() -> ExitCode {
+    let [on_redis, on_etcd] = tests![the_service_works_with_locks_on_redis, the_service_works_with_locks_on_etcd];
+    let program = |locks| Some(if POSTGRES.reason_to_skip().is_some() { POSTGRES } else { locks });
+    run_tests_with([(program(REDIS), on_redis), (program(ETCD), on_etcd)])
+}
+
+async fn the_service_works_with_locks_on_redis() {
+    let server = Server::start(redis).await.unwrap();
+    check_service(&format!("redis://{}", server.address())).await;
+}
+
+async fn the_service_works_with_locks_on_etcd() {
+    let [server] = Server::start_together(|[client, peer]| etcd([client], [peer])).await.unwrap();
+    check_service(&format!("etcd://{}", server.address())).await;
+}
+
+async fn check_service(locks: &str) {
+    let server = Server::start(postgres).await.unwrap();
+    let url = format!("postgres://postgres@{}/postgres", server.address());
+    let database = PgPool::connect(&url).await.unwrap();
+    let started = Instant::now();
+    let a = Instance::start(&url, locks).await;
+    until(async || a.metric("lock_leading").await == 1.0).await;
+    let b = Instance::start(&url, locks).await;
+
+    a_pause_loses_no_update_and_rejects_only_stale_requests(&database, &a, &b).await;
+
+    until(async || [a.metric("lock_leading").await, b.metric("lock_leading").await] == [0.0, 1.0]).await;
+    let revenue = number(&database, "SELECT sum(total)::bigint FROM orders").await;
+    until(async || number(&database, "SELECT revenue FROM dashboard").await == revenue).await;
+    until(async || number(&database, "SELECT max(revenue) FROM reports").await == revenue).await;
+    // The first and the last period may be partial.
+    let reports = number(&database, "SELECT count(*) FROM reports").await;
+    assert!(reports <= started.elapsed().as_secs().cast_signed() + 2, "{reports} reports in {:?}", started.elapsed());
+    assert_eq!(a.add(1, "coffee").await.0, 404);
+
+    for instance in [&a, &b] {
+        a_shutdown_finishes_the_open_request(&database, instance).await;
+    }
+    assert_eq!(fencelock::connect(locks).await.unwrap().list("").await.unwrap(), []);
+}
+
+async fn a_pause_loses_no_update_and_rejects_only_stale_requests(database: &PgPool, a: &Instance, b: &Instance) {
+    // For each order, the totals in the responses.
+    let totals = RefCell::new(BTreeSet::new());
+    let unknown_outcomes = Cell::new(0);
+    let has_resumed = Cell::new(false);
+    let is_pausing = Cell::new(false);
+    let add = async |instance: &Instance, order| {
+        let began_before_resume = !has_resumed.get();
+        let (status, body) = instance.add(order, "tea").await;
+        let was_paused = std::ptr::eq(instance, a) && began_before_resume && is_pausing.get();
+        match status {
+            200 => assert!(totals.borrow_mut().insert((order, body.parse::<i64>().unwrap())), "lost update: {body}"),
+            409 | 503 if was_paused => {}
+            // PostgreSQL has ended the transaction in which the instance was paused.
+            500 if was_paused => unknown_outcomes.set(unknown_outcomes.get() + 1),
+            _ => panic!("a valid request for order {order} failed: {body}"),
+        }
+        status
+    };
+    let client = async |instance, order| {
+        let mut requests_after_resume = 0;
+        while requests_after_resume < 5 {
+            requests_after_resume += u32::from(has_resumed.get());
+            add(instance, order).await;
+            sleep(Duration::from_millis(100)).await;
+        }
+    };
+    let clients = join_all([a, a, b, b].into_iter().flat_map(|instance| BUSY.map(|order| client(instance, order))));
+    let pause = async {
+        until(async || totals.borrow().len() >= 30).await;
+        let barrier = block_requests_after_their_read(database).await;
+        let overtake = async {
+            // Each order's lock admits one request.
+            until(async || blocked_requests(database).await == BUSY.len() + 1).await;
+            is_pausing.set(true);
+            a.server.stop().unwrap();
+            barrier.commit().await.unwrap();
+            // These wait until the leases of `a` have expired.
+            join_all([PAUSED, PAUSED].into_iter().chain(BUSY).map(|order| add(b, order))).await;
+            until(async || b.metric("lock_leading").await == 1.0).await;
+            a.server.continue_().unwrap();
+            has_resumed.set(true);
+        };
+        assert_eq!(tokio::join!(add(a, PAUSED), overtake).0, 409);
+    };
+    tokio::join!(clients, pause);
+
+    let stored: Vec<(i64, i64)> = sqlx::query_as("SELECT id, total FROM orders").fetch_all(database).await.unwrap();
+    assert!(stored.contains(&(PAUSED, 2 * TEA)), "{stored:?}");
+    let items: usize = stored.iter().map(|(_, total)| usize::try_from(total / TEA).unwrap()).sum();
+    let added = totals.borrow().len();
+    assert!((added..=added + unknown_outcomes.get()).contains(&items), "{added} items were added: {stored:?}");
+    assert!(a.metric("lock_losses_total").await >= 2.0);
+    assert_eq!(b.metric("lock_losses_total").await, 0.0);
+}
+
+async fn a_shutdown_finishes_the_open_request(database: &PgPool, instance: &Instance) {
+    let barrier = block_requests_after_their_read(database).await;
+    let shut_down = async {
+        until(async || blocked_requests(database).await == 1).await;
+        instance.terminate();
+        until(async || TcpStream::connect(instance.server.address()).await.is_err()).await;
+        barrier.commit().await.unwrap();
+    };
+    assert_eq!(tokio::join!(instance.add(1, "cake"), shut_down).0.0, 200);
+    until(async || matches!(instance.server.continue_(), Err(ServerError::NotRunning { .. }))).await;
+    let output = instance.server.output().unwrap();
+    assert!(!output.contains("Error:") && !output.contains("panicked"), "{output}");
+}
+
+async fn block_requests_after_their_read(database: &PgPool) -> PgTransaction<'static> {
+    let mut barrier = database.begin().await.unwrap();
+    sqlx::query("LOCK prices").execute(&mut *barrier).await.unwrap();
+    barrier
+}
+
+async fn blocked_requests(database: &PgPool) -> usize {
+    number(database, "SELECT count(*) FROM pg_stat_activity WHERE wait_event = 'relation'").await.try_into().unwrap()
+}
+
+async fn number(database: &PgPool, query: &'static str) -> i64 {
+    sqlx::query_scalar(query).fetch_one(database).await.unwrap()
+}
+
+#[track_caller]
+fn until(condition: impl AsyncFn() -> bool) -> impl Future<Output = ()> {
+    soon(async move {
+        while !condition().await {
+            sleep(Duration::from_millis(50)).await;
+        }
+    })
+}
