@@ -11,7 +11,8 @@ use crate::record::Record;
 ///
 /// ```no_run
 /// # use etcd_client::TxnOp;
-/// # async fn example(etcd: etcd_client::Client, locks: lock_core::LockClient) -> lock_fence::Result<()> {
+/// # async fn example(etcd: etcd_client::Client, locks: lock_core::LockClient)
+/// # -> Result<(), Box<dyn std::error::Error>> {
 /// let guard = locks.lock("orders/4711").acquire().await?;
 /// let fence = lock_fence::EtcdFence::enter_for_lock(&etcd, "fences/", &guard).await?;
 /// if fence.read("orders/4711", None).await?.kvs().is_empty() {

@@ -42,7 +42,7 @@ use self::search::{SEED_VARIABLE, search};
 const KEPT_SEEDS: [u64; 6] = [
     169,                       // no release after a panic
     2736,                      // a timeout is reported as an outage
-    12_239,                    // no retry after half a TTL
+    24_236,                    // no retry after half a TTL
     41_876,                    // releases pile up in a migration
     74_517,                    // close forgets a lock
     7_869_938_259_501_926_534, // close overlooks a longer grant

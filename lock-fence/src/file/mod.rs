@@ -26,7 +26,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(5);
 /// network file system if its locks do. It needs a tokio runtime with timers.
 ///
 /// ```no_run
-/// # async fn example(locks: lock_core::LockClient) -> lock_fence::Result<()> {
+/// # async fn example(locks: lock_core::LockClient)
+/// # -> Result<(), Box<dyn std::error::Error>> {
 /// let guard = locks.lock("orders/4711").acquire().await?;
 /// let fence = lock_fence::FileFence::enter_for_lock("data", &guard).await?;
 /// let mut order = fence.read().await?.unwrap_or_default();

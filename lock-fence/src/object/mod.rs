@@ -32,7 +32,8 @@ const MAX_ATTEMPTS: usize = 300;
 ///
 /// ```
 /// # use lock_fence::{ConditionalStore, ObjectFence};
-/// # async fn example(s3: impl object_store::ObjectStore, locks: lock_core::LockClient) -> lock_fence::Result<()> {
+/// # async fn example(s3: impl object_store::ObjectStore, locks: lock_core::LockClient)
+/// # -> Result<(), Box<dyn std::error::Error>> {
 /// let store = ConditionalStore::new(s3).await?;
 /// let guard = locks.lock("orders/4711").acquire().await?;
 /// let fence = ObjectFence::enter_for_lock(&store, "data", &guard).await?;

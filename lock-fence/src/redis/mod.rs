@@ -23,7 +23,8 @@ const MAX_WORDS: usize = 7900;
 ///
 /// ```no_run
 /// # use redis::aio::MultiplexedConnection;
-/// # async fn example(connection: MultiplexedConnection, locks: lock_core::LockClient) -> lock_fence::Result<()> {
+/// # async fn example(connection: MultiplexedConnection, locks: lock_core::LockClient)
+/// # -> Result<(), Box<dyn std::error::Error>> {
 /// let guard = locks.lock("order/4711").acquire().await?;
 /// let fence = lock_fence::RedisFence::enter_for_lock(&connection, "fence:", &guard).await?;
 /// let (status,): (Option<String>,) = fence.read(redis::pipe().hget("order/4711", "status")).await?;
@@ -43,7 +44,8 @@ pub struct RedisFence<C> {
 
 impl<C: ConnectionLike + Clone> RedisFence<C> {
     /// Enters the fence of the lease's lock: the hash whose key is `prefix` followed by the lock's name. If the server
-    /// also stores the locks, choose a prefix that differs from theirs. In a cluster, put a hash tag into the lock's name.
+    /// also stores the locks, choose a prefix that differs from theirs. In a cluster, give the lock's name the hash tag
+    /// of the data.
     ///
     /// # Errors
     ///
