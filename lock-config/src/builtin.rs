@@ -147,7 +147,7 @@ fn memory(url: &LockUrl) -> Result<MemoryBackend> {
     let mut settings = url.settings();
     let name = settings.path();
     let is_private = settings.flag("private")?.unwrap_or(false);
-    if !settings.hosts().is_empty() || (is_private && !name.is_empty()) {
+    if !settings.hosts().is_empty() || name == "/" || (is_private && !name.is_empty()) {
         return Err(settings.invalid("expected memory:, memory:/NAME or memory:?private=true"));
     }
     settings.finish()?;

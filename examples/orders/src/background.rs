@@ -1,5 +1,4 @@
 //! The work that only one instance does.
-use std::error::Error;
 use std::time::Duration;
 
 use fencelock::Lease;
@@ -18,9 +17,9 @@ pub async fn lead(database: &PgPool, lease: &Lease) {
 }
 
 /// The fence keeps a former leader from overwriting the figure of its successor.
-async fn update_dashboard(database: &PgPool, lease: &Lease) -> Result<(), Box<dyn Error + Send + Sync>> {
+async fn update_dashboard(database: &PgPool, lease: &Lease) -> anyhow::Result<()> {
     let fence = SqlFence::enter_for_lock(database, "fences", lease).await?;
-    let mut transaction = fence.write(database.begin().await?).await?;
+    let mut transaction = fence.write(database.begin_with(crate::orders::BEGIN).await?).await?;
     let update = "UPDATE dashboard SET revenue = (SELECT coalesce(sum(total), 0) FROM orders)";
     sqlx::query(update).execute(&mut *transaction).await?;
     Ok(transaction.commit().await?)

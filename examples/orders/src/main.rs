@@ -2,18 +2,16 @@
 mod background;
 mod orders;
 
-use std::error::Error;
 use std::net::SocketAddr;
 use std::time::Duration;
 
+use anyhow::{Context, anyhow};
 use fencelock::LockConfig;
 use metrics_exporter_prometheus::PrometheusBuilder;
-use sqlx::PgPool;
-use sqlx::postgres::PgConnectOptions;
+use sqlx::postgres::PgPoolOptions;
 use tokio::net::TcpListener;
 use tokio::signal::unix::{SignalKind, signal};
 
-/// It does not derive `Debug`, because `database` may contain a password.
 #[derive(serde::Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Config {
@@ -25,44 +23,56 @@ struct Config {
 }
 
 #[tokio::main]
-async fn main() -> Result<(), Box<dyn Error>> {
+async fn main() -> anyhow::Result<()> {
+    let config = read_config(&std::env::args().nth(1).context("usage: order-service CONFIG")?)?;
+    // Parsed before logging starts, because sqlx logs the value of an unknown URL parameter, which may be a password.
+    let options = config.database.parse().context("invalid database URL")?;
     tracing_subscriber::fmt().init();
-    let path = std::env::args().nth(1).ok_or("usage: order-service CONFIG")?;
-    let text = std::fs::read_to_string(&path).map_err(|error| format!("{path}: {error}"))?;
-    // The whole error would quote the file, with its passwords.
-    let config: Config = toml::from_str(&text).map_err(|error| format!("{path}: {}", error.message()))?;
-
     // The recorder comes first, because a client registers its metrics when it connects.
-    PrometheusBuilder::new().with_http_listener(config.metrics).install()?;
+    PrometheusBuilder::new().with_http_listener(config.metrics).install().context("cannot serve the metrics")?;
     let locks = config.locks.connect().await?;
-    // Without this timeout, an instance that is paused inside a transaction would block its order until it resumes.
-    let options = config.database.parse::<PgConnectOptions>()?.options([("idle_in_transaction_session_timeout", "5s")]);
-    let database = PgPool::connect_with(options).await?;
+    let pool = PgPoolOptions::new().acquire_timeout(Duration::from_secs(5));
+    let database = pool.connect_with(options).await.context("cannot connect to the database")?;
     // Concurrent `CREATE TABLE IF NOT EXISTS` statements can fail.
     let schema = locks.lock("schema").wait(Duration::from_secs(60));
     schema.run(|_lease| sqlx::raw_sql(include_str!("schema.sql")).execute(&database)).await??;
 
+    let (mut terminate, mut interrupt) = (signal(SignalKind::terminate())?, signal(SignalKind::interrupt())?);
+    let listener = TcpListener::bind(config.listen).await.context(config.listen)?;
+    let (stop_server, stopped) = tokio::sync::oneshot::channel::<()>();
+    let server = axum::serve(listener, orders::router(locks.clone(), database.clone()));
     let election = locks.election("dashboard");
     let report = locks.lock("report").every(Duration::from_secs(config.report_seconds));
-    let mut terminate = signal(SignalKind::terminate())?;
-    let mut interrupt = signal(SignalKind::interrupt())?;
-    let server = axum::serve(TcpListener::bind(config.listen).await?, orders::router(locks.clone(), database.clone()))
-        .with_graceful_shutdown(async move {
-            tokio::select! { _ = terminate.recv() => {}, _ = interrupt.recv() => {} }
-        });
-    let serve = async {
-        let _ = server.await; // It returns when the open requests have finished, and never fails.
+    // To spawn these instead, write `async move` and give each closure its own clone of the pool.
+    let work = async {
+        tokio::try_join!(
+            async { Ok(server.with_graceful_shutdown(async { _ = stopped.await }).await) },
+            election.campaign_with(async |lease| background::lead(&database, &lease).await),
+            report.run_until_stopped(async |_lease| background::write_report(&database).await),
+        )
+    };
+    let shutdown = async {
+        tokio::select! { _ = terminate.recv() => {}, _ = interrupt.recv() => {} }
+        drop(stop_server);
         election.resign();
         report.stop();
-        Ok(())
+        tokio::time::sleep(Duration::from_secs(10)).await;
     };
-    let result = tokio::try_join!(
-        serve,
-        election.campaign_with(async |lease| background::lead(&database, &lease).await),
-        report.run_until_stopped(async |_lease| background::write_report(&database).await),
-    );
+    let result = tokio::select! {
+        result = work => result.map(drop).map_err(|error: fencelock::Error| error.into()),
+        () = shutdown => Err(anyhow!("the open requests or the report did not finish within 10 s")),
+    };
     for name in locks.close(Duration::from_secs(5)).await {
         tracing::warn!("{name} stays held until it expires");
     }
-    Ok(result.map(drop)?)
+    result
+}
+
+fn read_config(path: &str) -> anyhow::Result<Config> {
+    let text = std::fs::read_to_string(path).with_context(|| format!("cannot read {path}"))?;
+    // The whole error would quote the file, with its passwords.
+    toml::from_str(&text).map_err(|error| {
+        let line = text[..error.span().map_or(0, |span| span.start)].split('\n').count();
+        anyhow!("{path}:{line}: {}", error.message().split('"').next().unwrap_or_default())
+    })
 }

@@ -1,4 +1,6 @@
 //! The HTTP API, with a lock and a fence per order.
+use std::time::Duration;
+
 use axum::Router;
 use axum::extract::{Path, State};
 use axum::http::StatusCode;
@@ -8,18 +10,21 @@ use fencelock::{ErrorKind, LockClient};
 use lock_fence::SqlFence;
 use sqlx::PgPool;
 
+/// Without the timeout, an instance that is paused inside a transaction would block the next holder until it resumes.
+pub const BEGIN: &str = "BEGIN; SET LOCAL idle_in_transaction_session_timeout = '5s'";
+
 pub fn router(locks: LockClient, database: PgPool) -> Router {
-    Router::new().route("/orders/{id}/{item}", post(add_item)).with_state((locks, database))
+    Router::new().route("/orders/{id}/items/{item}", post(add_item)).with_state((locks, database))
 }
 
 /// Adds an item to an order, and returns the order's new total.
 async fn add_item(
     State((locks, database)): State<(LockClient, PgPool)>,
-    Path((id, item)): Path<(i64, String)>,
+    Path((id, item)): Path<(i64, i32)>,
 ) -> Result<String, Error> {
     // Dropping the guard releases the lock. `finish` or `run` could report a loss after the commit, although the fence
-    // has accepted the write, and the caller would then add the item twice.
-    let guard = locks.lock(format!("orders/{id}")).acquire().await?;
+    // has accepted the write, and the caller would then add the item twice. `max_hold` frees the order if a call hangs.
+    let guard = locks.lock(format!("orders/{id}")).max_hold(Duration::from_secs(30)).acquire().await?;
     let fence = SqlFence::enter_for_lock(&database, "fences", &guard).await?;
 
     let mut snapshot = fence.read().await?;
@@ -31,10 +36,10 @@ async fn add_item(
     let select = sqlx::query_scalar("SELECT price FROM prices WHERE item = $1").bind(item);
     let price: i64 = select.fetch_optional(&database).await?.ok_or(Error::UnknownItem)?;
 
-    let mut transaction = fence.write(database.begin().await?).await?;
+    let mut transaction = fence.write(database.begin_with(BEGIN).await?).await?;
     let upsert = "INSERT INTO orders VALUES ($1, $2) ON CONFLICT (id) DO UPDATE SET total = $2";
     sqlx::query(upsert).bind(id).bind(total + price).execute(&mut *transaction).await?;
-    transaction.commit().await?;
+    transaction.commit().await.map_err(Error::Commit)?;
     Ok(format!("{}\n", total + price))
 }
 
@@ -48,6 +53,8 @@ enum Error {
     Fence(#[from] lock_fence::Error),
     #[error(transparent)]
     Database(#[from] sqlx::Error),
+    #[error("the commit may have failed: {0}")]
+    Commit(sqlx::Error),
 }
 
 impl IntoResponse for Error {
@@ -59,8 +66,7 @@ impl IntoResponse for Error {
             Self::Lock(error) if error.kind() == ErrorKind::Lost => StatusCode::CONFLICT,
             Self::Fence(error) if error.is_stale() => StatusCode::CONFLICT,
             Self::Lock(error) if error.is_retryable() => StatusCode::SERVICE_UNAVAILABLE,
-            // Only a commit can fail with an unknown outcome, and the fence commits no change of the order.
-            Self::Fence(lock_fence::Error::Store(_)) => StatusCode::SERVICE_UNAVAILABLE,
+            Self::Fence(lock_fence::Error::Store(_)) | Self::Database(_) => StatusCode::SERVICE_UNAVAILABLE,
             _ => StatusCode::INTERNAL_SERVER_ERROR,
         };
         tracing::warn!("{status}: {self}");
@@ -70,11 +76,8 @@ impl IntoResponse for Error {
 
 #[cfg(test)]
 mod tests {
-    use std::time::Duration;
-
-    use fencelock::{Op, TestLocks};
-
     use super::*;
+    use fencelock::{Op, TestLocks};
 
     #[tokio::test(start_paused = true)]
     async fn contention_and_an_outage_have_different_statuses() {
@@ -83,7 +86,7 @@ mod tests {
         let locks = locks.on_runtime(tokio::runtime::Handle::current()).build();
         // Neither request gets far enough to connect.
         let state = State((locks, PgPool::connect_lazy("postgres://localhost:1").unwrap()));
-        let status = async |id| add_item(state.clone(), Path((id, "tea".into()))).await.into_response().status();
+        let status = async |id| add_item(state.clone(), Path((id, 1))).await.into_response().status();
 
         let _other = service.hold_elsewhere("orders/1").await;
         assert_eq!(status(1).await, StatusCode::LOCKED);

@@ -41,7 +41,7 @@ async fn a_named_memory_store_outlives_its_clients() {
 
 #[test]
 fn an_invalid_memory_url_is_refused_with_the_valid_forms() {
-    for url in ["memory://name", "memory:/name?private=true"] {
+    for url in ["memory://name", "memory:/", "memory:/name?private=true"] {
         let error = Schemes::builtin().builder(url).unwrap_err().to_string();
         assert_eq!(error, "invalid memory URL: expected memory:, memory:/NAME or memory:?private=true");
     }

@@ -158,7 +158,7 @@ impl LocalQueues {
             (None, Mode::Exclusive) => "another client holds it",
             (None, Mode::Shared) => "a writer holds it or is waiting for it",
             (Some((LeaseState::Released, _)), _) => "this client has not finished releasing it",
-            (Some((_, Mode::Exclusive)), _) => "this client already holds it, and locks are not re-entrant",
+            (Some((_, Mode::Exclusive)), _) => "this or another task of the client holds it; locks are not re-entrant",
             (Some((_, Mode::Shared)), _) => "this client holds it in shared mode, which cannot be upgraded",
         }
     }

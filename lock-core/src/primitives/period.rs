@@ -32,8 +32,16 @@ pub(super) struct Period {
 impl Period {
     /// Returns the period of this `length` for which a run at `now` counts.
     pub(super) fn at(now: Duration, length: Duration) -> Result<Self> {
+        Self::with_tolerance(now, length, TOLERANCE.min(length / 4))
+    }
+
+    /// Returns the period of this `length` that contains `now`.
+    pub(super) fn containing(now: Duration, length: Duration) -> Result<Self> {
+        Self::with_tolerance(now, length, Duration::ZERO)
+    }
+
+    fn with_tolerance(now: Duration, length: Duration, tolerance: Duration) -> Result<Self> {
         check_length(length)?;
-        let tolerance = TOLERANCE.min(length / 4);
         let time = (now + tolerance).as_secs();
         let start = time - time % length.as_secs();
         if start <= NO_PERIOD {

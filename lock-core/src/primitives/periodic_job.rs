@@ -140,9 +140,10 @@ impl PeriodicJob {
                 let (run, guard) = next?;
                 let mut has_started = false;
                 let (work, started) = (&mut work, &mut has_started);
-                let attempt = job.run_under(&run, guard, move |lease| {
+                let attempt = job.run_under(&run, guard, |lease| async move {
                     *started = true;
-                    work(lease)
+                    // The error itself need not be `Send`.
+                    work(lease).await.map_err(|error| error.to_string())
                 });
                 match attempt.await {
                     Ok(Ok(())) => schedule.finish(&run),
@@ -159,7 +160,7 @@ impl PeriodicJob {
     }
 
     /// Makes [`run_until_stopped`](Self::run_until_stopped) return: immediately if it is waiting, and otherwise when
-    /// the current run has finished. To cancel that run, drop the future.
+    /// the current run has finished and released the lock. To cancel that run, drop the future.
     ///
     /// This is permanent, so it also ends a loop that starts later.
     pub fn stop(&self) {

@@ -40,6 +40,15 @@ impl PeriodicRun {
     ///
     /// If the length or the lock's settings are invalid, or the backend has no watermarks.
     pub fn new(lock: Lock, length: Duration) -> Result<Self> {
+        Self::select(lock, |now| Period::at(now, length))
+    }
+
+    /// Like [`new`](Self::new), without the tolerance for a scheduler that starts a job early.
+    pub(super) fn without_tolerance(lock: Lock, length: Duration) -> Result<Self> {
+        Self::select(lock, |now| Period::containing(now, length))
+    }
+
+    fn select(lock: Lock, period_at: impl FnOnce(Duration) -> Result<Period>) -> Result<Self> {
         lock.check()?;
         if lock.mode() != Mode::Exclusive {
             let message = "a job that runs once per period needs an exclusive lock, not a shared one";
@@ -48,7 +57,7 @@ impl PeriodicRun {
         if !lock.client.capabilities().has_watermarks {
             return Err(Error::unsupported("watermarks, which a job needs to run once per period"));
         }
-        let period = Period::at(lock.client.context().clock.unix_time(), length)?;
+        let period = period_at(lock.client.context().clock.unix_time())?;
         Ok(Self { record: JobRecord::of(&lock)?, lock: lock.finish_first_attempt(), period })
     }
 

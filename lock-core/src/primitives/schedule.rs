@@ -34,10 +34,9 @@ impl Schedule {
     /// Waits until this client holds the lock in a period that is not recorded.
     pub(super) async fn acquire_next(&mut self) -> Result<(PeriodicRun, LockGuard)> {
         loop {
-            let run = PeriodicRun::new(self.lock.clone(), self.length)?;
-            let delay = self.delay(&run);
-            if !delay.is_zero() {
-                self.lock.client.sleep(delay.min(CLOCK_CHECK)).await?;
+            let run = PeriodicRun::without_tolerance(self.lock.clone(), self.length)?;
+            if let Some(delay) = self.delay(&run) {
+                self.lock.client.sleep(delay.min(run.remaining()).min(CLOCK_CHECK)).await?;
                 continue;
             }
             match run.acquire(|_| ()).await {
@@ -76,16 +75,13 @@ impl Schedule {
         Ok(())
     }
 
-    /// Returns the time until the next attempt or the next period.
-    fn delay(&self, run: &PeriodicRun) -> Duration {
-        let clock = &self.lock.client.context().clock;
-        // The tolerance for early starts is for external schedulers. A job may rely on its period having begun.
-        let until = |start: Duration| start.saturating_sub(clock.unix_time());
-        let start = Duration::from_secs(run.start());
-        match self.remainder(run) {
-            None => until(start),
-            Some(Remainder::Nothing) => until(start + self.length),
-            Some(Remainder::Retry { at, .. }) => at.since(clock.now()).min(until(start + self.length)),
+    /// Returns the time until the next attempt in the period of `run`, unless it is due.
+    fn delay(&self, run: &PeriodicRun) -> Option<Duration> {
+        match self.remainder(run)? {
+            Remainder::Nothing => Some(Duration::MAX),
+            Remainder::Retry { at, .. } => {
+                Some(at.since(self.lock.client.context().clock.now())).filter(|delay| !delay.is_zero())
+            }
         }
     }
 

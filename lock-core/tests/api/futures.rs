@@ -78,7 +78,10 @@ async fn a_timeout_says_whether_this_client_holds_the_lock() {
     for wait in [Duration::ZERO, WAIT] {
         let own = locks.lock("a").wait(wait).await.unwrap_err();
         assert_eq!(own.kind(), ErrorKind::Timeout);
-        assert!(own.to_string().ends_with("this client already holds it, and locks are not re-entrant"), "{own}");
+        assert!(
+            own.to_string().ends_with("this or another task of the client holds it; locks are not re-entrant"),
+            "{own}"
+        );
         let other = service.client().lock("a").wait(wait).await.unwrap_err();
         assert!(other.to_string().ends_with("another client holds it"), "{other}");
     }

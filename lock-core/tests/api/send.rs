@@ -51,6 +51,8 @@ fn every_future_of_a_primitive_is_send(client: &LockClient, set: LockSet, permit
     spawnable(client.lock("a").run_once_per(Duration::ZERO, async |lease| lease.token()));
     spawnable(client.lock("a").succeed_once_per(Duration::ZERO, async |lease| Ok::<_, ()>(lease.token())));
     spawnable(client.lock("a").every(Duration::ZERO).run_once(async |lease| Ok::<_, ()>(lease.token())));
+    let job = client.lock("a").every(Duration::ZERO);
+    spawnable(job.run_until_stopped(async |_| Err::<(), Box<dyn std::error::Error>>("not Send".into())));
     spawnable(observer.next());
     spawnable(permit.finish());
     spawnable(set.extend(Duration::ZERO));

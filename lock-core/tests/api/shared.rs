@@ -162,7 +162,7 @@ async fn a_timeout_names_its_cause() {
         assert!(error.kind() == ErrorKind::Timeout && error.to_string().ends_with(cause), "{error}");
     };
     let guard = writer.acquire().await.unwrap();
-    assert_times_out(&reader, "this client already holds it, and locks are not re-entrant").await;
+    assert_times_out(&reader, "this or another task of the client holds it; locks are not re-entrant").await;
     guard.finish().await.unwrap();
 
     let elsewhere = locks.hold_shared_elsewhere("a").await;

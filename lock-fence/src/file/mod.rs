@@ -19,6 +19,9 @@ use crate::holder::Holder;
 /// The OS lock is polled, because a thread that waits for it cannot be cancelled.
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
+/// The usual limit of a file name, less the longest suffix.
+const MAX_NAME: usize = 255 - ".token.new".len();
+
 /// A fence around a local file. The file `PATH.token` stores the token.
 ///
 /// Each operation holds the OS lock of that file from the check until it has finished. A process that is paused in an
@@ -46,18 +49,26 @@ pub struct FileFence {
 impl FileFence {
     /// Enters the fence of the lease's lock: the file in `directory` that has the lock's name.
     ///
-    /// In that name, each byte except `a` to `z`, digits, `-` and `_` is percent-encoded, so the file of `orders/4711`
-    /// is `orders%2F4711`. With its suffixes, it has to fit the file system's limit.
+    /// In that name, each byte except `a` to `z`, digits, `-` and `_` is written as `=XX`, so the file of
+    /// `orders/4711` is `orders=2F4711`.
     ///
     /// # Errors
     ///
-    /// As for [`enter`](Self::enter).
+    /// As for [`enter`](Self::enter), and [`Error::Unsupported`] if the file's name has more than 245 bytes.
     ///
     /// # Cancel safety
     ///
     /// As for [`enter`](Self::enter).
     pub async fn enter_for_lock(directory: impl AsRef<Path>, lease: &Lease) -> Result<Self> {
-        Self::enter_as(directory.as_ref().join(file_name(lease)), Holder::for_lock(lease)).await
+        let name = file_name(lease);
+        if name.len() > MAX_NAME {
+            return Err(Error::Unsupported(format!(
+                "the file name for lock {:?} has {} bytes, and the limit is {MAX_NAME}; choose a path with `enter`",
+                lease.name(),
+                name.len(),
+            )));
+        }
+        Self::enter_as(directory.as_ref().join(name), Holder::for_lock(lease)).await
     }
 
     /// Records the lease's token beside the file at `path`, so that earlier holders are rejected from now on.

@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex};
 use bytes::Bytes;
 use lock_core::Lease;
 use lock_core::internal::lock;
-use object_store::path::{Path, PathPart};
+use object_store::path::Path;
 use object_store::{Attribute, Attributes, ObjectStoreExt, PutMode, PutOptions, PutPayload, UpdateVersion};
 
 pub use self::conditional_store::ConditionalStore;
@@ -65,8 +65,8 @@ struct Version {
 impl ObjectFence {
     /// Enters the fence of the lease's lock: the object in `directory` that has the lock's name.
     ///
-    /// In that name, each byte except `a` to `z`, digits, `-` and `_` is percent-encoded, so the object of
-    /// `orders/4711` is `orders%2F4711`. The whole path has to fit the store's limit.
+    /// In that name, each byte except `a` to `z`, digits, `-` and `_` is written as `=XX`, so the object of
+    /// `orders/4711` is `orders=2F4711`. The whole path has to fit the store's limit.
     ///
     /// # Errors
     ///
@@ -76,10 +76,7 @@ impl ObjectFence {
     ///
     /// As for [`enter`](Self::enter).
     pub async fn enter_for_lock(store: &ConditionalStore, directory: impl Into<Path>, lease: &Lease) -> Result<Self> {
-        let name = file_name(lease);
-        // Unlike `From`, `parse` does not encode the percent signs again.
-        let path = directory.into().join(PathPart::parse(&name).map_err(Error::store)?);
-        Self::enter_as(store, path, Holder::for_lock(lease)).await
+        Self::enter_as(store, directory.into().join(file_name(lease)), Holder::for_lock(lease)).await
     }
 
     /// Records the lease's token in the object at `path`, so that earlier holders are rejected from now on.

@@ -87,3 +87,12 @@ pub(crate) async fn a_future_that_is_not_polled_blocks_no_holder() {
     let was_written = path.exists();
     assert_eq!(if let Some(result) = result { result } else { write.await }.is_ok(), was_written);
 }
+
+pub(crate) async fn the_name_of_a_lock_is_refused_unless_all_its_files_fit() {
+    let directory = tempfile::tempdir().unwrap();
+    let locks = lock_core::LockClient::new(lock_core::MemoryBackend::new());
+    let enter =
+        async |length| FileFence::enter_for_lock(&directory, &locks.lock("a".repeat(length)).await.unwrap()).await;
+    enter(245).await.unwrap().write("fits").await.unwrap();
+    assert!(matches!(enter(246).await, Err(Error::Unsupported(_))));
+}

@@ -52,8 +52,8 @@ async fn check(
         "sql" => "Order/é-1_a.b",
         "redis" => "fence:Order/é-1_a.b",
         "etcd" => "fences/Order/é-1_a.b",
-        "object" => "locks/%4Frder%2F%C3%A9-1_a%2Eb",
-        _ => "%4Frder%2F%C3%A9-1_a%2Eb",
+        "object" => "locks/=4Frder=2F=C3=A9-1_a=2Eb",
+        _ => "=4Frder=2F=C3=A9-1_a=2Eb",
     };
     let template = if format == "etcd" { "order/token" } else { "order" };
     let added = after_writer.iter().map(|(key, value)| (key.replace(template, name), value.clone()));

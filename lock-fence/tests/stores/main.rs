@@ -36,6 +36,7 @@ fn main() -> ExitCode {
         formats::are_kept_in_objects,
         formats::are_kept_in_sqlite,
         file::the_token_is_where_other_programs_store_it,
+        file::the_name_of_a_lock_is_refused_unless_all_its_files_fit,
         file::other_data_in_the_token_file_is_kept,
         file::a_write_keeps_permissions_and_links_and_leaves_no_temporary_file,
         file::a_write_waits_for_the_os_lock_and_can_be_cancelled,

@@ -95,7 +95,7 @@ async fn concurrent_holders_lose_no_update(resource: &dyn Resource) {
 
 async fn each_lock_has_its_own_fence(resource: &dyn Resource) {
     let locks = LockClient::new(MemoryBackend::new());
-    let names = ["order/1", "order/2", "Order/1", "order%2F1", "order//1", "order/1/", "order/1.token", "..", "é {x}"];
+    let names = ["order/1", "order/2", "Order/1", "order=2F1", "order//1", "order/1/", "order/1.token", "..", "é {x}"];
     let mut leases = Vec::new();
     for name in names {
         leases.push(locks.lock(name).acquire().await.unwrap().lease());

@@ -1,10 +1,12 @@
 //! One process of the service.
 use std::net::SocketAddr;
+use std::process::Command;
+use std::time::Duration;
 
-use lock_lab::{Probe, Program, Server, Setup};
-use rustix::process::{Pid, Signal, kill_process};
+use lock_lab::{Probe, Program, Server, ServerError, Setup, soon};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
+use tokio::time::sleep;
 
 pub struct Instance {
     pub server: Server,
@@ -36,8 +38,8 @@ impl Instance {
     }
 
     /// Returns the status and the body.
-    pub async fn add(&self, order: i64, item: &str) -> (u16, String) {
-        request(self.server.address(), &format!("POST /orders/{order}/{item}")).await
+    pub async fn add(&self, order: i64, item: i32) -> (u16, String) {
+        request(self.server.address(), &format!("POST /orders/{order}/items/{item}")).await
     }
 
     /// Returns the sum of the series whose names and labels start with `prefix`.
@@ -47,8 +49,14 @@ impl Instance {
         series.map(|line| line.rsplit(' ').next().unwrap().parse::<f64>().unwrap()).sum()
     }
 
+    pub async fn output_at_exit(&self) -> String {
+        until(async || matches!(self.server.continue_(), Err(ServerError::NotRunning { .. }))).await;
+        self.server.output().unwrap()
+    }
+
     pub fn terminate(&self) {
-        kill_process(Pid::from_raw(self.server.process_id().cast_signed()).unwrap(), Signal::TERM).unwrap();
+        let kill = format!("kill -TERM {}", self.server.process_id());
+        assert!(Command::new("sh").args(["-c", &kill]).status().unwrap().success());
     }
 }
 
@@ -58,6 +66,15 @@ impl Drop for Instance {
             eprintln!("{}", self.server.output().unwrap_or_default());
         }
     }
+}
+
+#[track_caller]
+pub fn until(condition: impl AsyncFn() -> bool) -> impl Future<Output = ()> {
+    soon(async move {
+        while !condition().await {
+            sleep(Duration::from_millis(50)).await;
+        }
+    })
 }
 
 async fn request(address: SocketAddr, request: &str) -> (u16, String) {

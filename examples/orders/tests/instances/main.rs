@@ -7,12 +7,13 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use lock_lab::{ETCD, POSTGRES, REDIS, Server, ServerError, etcd, postgres, redis, run_tests_with, soon, tests};
+use lock_lab::{ETCD, POSTGRES, REDIS, Server, etcd, postgres, redis, run_tests_with, tests};
 use sqlx::{PgPool, PgTransaction};
+use tokio::io::AsyncWriteExt;
 use tokio::net::TcpStream;
 use tokio::time::{Instant, sleep};
 
-use crate::instance::Instance;
+use crate::instance::{Instance, until};
 
 /// The orders that both instances change concurrently.
 const BUSY: [i64; 3] = [1, 2, 3];
@@ -20,12 +21,14 @@ const BUSY: [i64; 3] = [1, 2, 3];
 /// The order of the request that is paused between its read and its write.
 const PAUSED: i64 = 4;
 
-const TEA: i64 = 3;
+const ITEM: i32 = 1;
+const PRICE: i64 = 3;
 
 fn main() -> ExitCode {
     let [on_redis, on_etcd] = tests![the_service_works_with_locks_on_redis, the_service_works_with_locks_on_etcd];
     let program = |locks| Some(if POSTGRES.reason_to_skip().is_some() { POSTGRES } else { locks });
-    run_tests_with([(program(REDIS), on_redis), (program(ETCD), on_etcd)])
+    let [errors] = tests![errors_at_startup_are_readable_and_contain_no_password];
+    run_tests_with([(program(REDIS), on_redis), (program(ETCD), on_etcd), (None, errors)])
 }
 
 async fn the_service_works_with_locks_on_redis() {
@@ -36,6 +39,19 @@ async fn the_service_works_with_locks_on_redis() {
 async fn the_service_works_with_locks_on_etcd() {
     let [server] = Server::start_together(|[client, peer]| etcd([client], [peer])).await.unwrap();
     check_service(&format!("etcd://{}", server.address())).await;
+}
+
+async fn errors_at_startup_are_readable_and_contain_no_password() {
+    let config = include_str!("../../orders.toml").replace("redis://localhost", "nowhere:").replace(":9090", ":0");
+    for (old, new, expected) in [
+        ("3600", "\"hunter2\"", "Error: /dev/stdin:4: invalid type: string"),
+        ("/postgres\"", "/postgres?sslpassword=hunter2\"", "Error: invalid lock URL: unknown scheme"),
+    ] {
+        let mut shell = std::process::Command::new("sh");
+        shell.args(["-c", r#"printf %s "$1" | "$0" /dev/stdin 2>&1"#, env!("CARGO_BIN_EXE_order-service")]);
+        let output = String::from_utf8(shell.arg(config.replace(old, new)).output().unwrap().stdout).unwrap();
+        assert!(output.starts_with(expected) && !output.contains("hunter2"), "{output}");
+    }
 }
 
 async fn check_service(locks: &str) {
@@ -56,11 +72,12 @@ async fn check_service(locks: &str) {
     // The first and the last period may be partial.
     let reports = number(&database, "SELECT count(*) FROM reports").await;
     assert!(reports <= started.elapsed().as_secs().cast_signed() + 2, "{reports} reports in {:?}", started.elapsed());
-    assert_eq!(a.add(1, "coffee").await.0, 404);
+    assert_eq!(a.add(1, 99).await.0, 404);
 
-    for instance in [&a, &b] {
-        a_shutdown_finishes_the_open_request(&database, instance).await;
-    }
+    a_database_failure_before_the_commit_is_an_outage(&database, &a).await;
+
+    a_shutdown_finishes_the_open_request(&database, &a).await;
+    a_shutdown_does_not_wait_for_a_stalled_client_without_limit(&b).await;
     assert_eq!(fencelock::connect(locks).await.unwrap().list("").await.unwrap(), []);
 }
 
@@ -72,7 +89,7 @@ async fn a_pause_loses_no_update_and_rejects_only_stale_requests(database: &PgPo
     let is_pausing = Cell::new(false);
     let add = async |instance: &Instance, order| {
         let began_before_resume = !has_resumed.get();
-        let (status, body) = instance.add(order, "tea").await;
+        let (status, body) = instance.add(order, ITEM).await;
         let was_paused = std::ptr::eq(instance, a) && began_before_resume && is_pausing.get();
         match status {
             200 => assert!(totals.borrow_mut().insert((order, body.parse::<i64>().unwrap())), "lost update: {body}"),
@@ -112,8 +129,8 @@ async fn a_pause_loses_no_update_and_rejects_only_stale_requests(database: &PgPo
     tokio::join!(clients, pause);
 
     let stored: Vec<(i64, i64)> = sqlx::query_as("SELECT id, total FROM orders").fetch_all(database).await.unwrap();
-    assert!(stored.contains(&(PAUSED, 2 * TEA)), "{stored:?}");
-    let items: usize = stored.iter().map(|(_, total)| usize::try_from(total / TEA).unwrap()).sum();
+    assert!(stored.contains(&(PAUSED, 2 * PRICE)), "{stored:?}");
+    let items: usize = stored.iter().map(|(_, total)| usize::try_from(total / PRICE).unwrap()).sum();
     let added = totals.borrow().len();
     assert!((added..=added + unknown_outcomes.get()).contains(&items), "{added} items were added: {stored:?}");
     assert!(a.metric("lock_losses_total").await >= 2.0);
@@ -128,10 +145,31 @@ async fn a_shutdown_finishes_the_open_request(database: &PgPool, instance: &Inst
         until(async || TcpStream::connect(instance.server.address()).await.is_err()).await;
         barrier.commit().await.unwrap();
     };
-    assert_eq!(tokio::join!(instance.add(1, "cake"), shut_down).0.0, 200);
-    until(async || matches!(instance.server.continue_(), Err(ServerError::NotRunning { .. }))).await;
-    let output = instance.server.output().unwrap();
+    assert_eq!(tokio::join!(instance.add(1, ITEM), shut_down).0.0, 200);
+    let output = instance.output_at_exit().await;
     assert!(!output.contains("Error:") && !output.contains("panicked"), "{output}");
+}
+
+async fn a_shutdown_does_not_wait_for_a_stalled_client_without_limit(instance: &Instance) {
+    let mut stalled = TcpStream::connect(instance.server.address()).await.unwrap();
+    stalled.write_all(b"POST /orders/1/items/1 HTTP/1.1\r\n").await.unwrap();
+    // The server accepts connections in order.
+    assert_eq!(instance.add(1, ITEM).await.0, 200);
+    instance.terminate();
+    until(async || instance.metric("lock_leading").await == 0.0).await;
+    let output = instance.output_at_exit().await;
+    assert!(output.contains("did not finish within 10 s"), "{output}");
+}
+
+async fn a_database_failure_before_the_commit_is_an_outage(database: &PgPool, instance: &Instance) {
+    let barrier = block_requests_after_their_read(database).await;
+    let disconnect = async {
+        until(async || blocked_requests(database).await == 1).await;
+        let terminate = "SELECT count(pg_terminate_backend(pid)) FROM pg_stat_activity WHERE wait_event = 'relation'";
+        assert_eq!(number(database, terminate).await, 1);
+    };
+    assert_eq!(tokio::join!(instance.add(1, ITEM), disconnect).0.0, 503);
+    barrier.commit().await.unwrap();
 }
 
 async fn block_requests_after_their_read(database: &PgPool) -> PgTransaction<'static> {
@@ -146,13 +184,4 @@ async fn blocked_requests(database: &PgPool) -> usize {
 
 async fn number(database: &PgPool, query: &'static str) -> i64 {
     sqlx::query_scalar(query).fetch_one(database).await.unwrap()
-}
-
-#[track_caller]
-fn until(condition: impl AsyncFn() -> bool) -> impl Future<Output = ()> {
-    soon(async move {
-        while !condition().await {
-            sleep(Duration::from_millis(50)).await;
-        }
-    })
 }

@@ -79,11 +79,11 @@ async fn several_loops_run_the_current_period_and_then_each_at_its_start() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_loop_never_starts_a_period_early() {
+async fn a_loop_uses_the_end_of_a_period_and_never_starts_the_next_early() {
     let runs = Runs::new();
     runs.until(3590).await;
     runs.spawn(&runs.lock().every(HOUR), SECOND, 0);
-    assert_eq!(runs.until(7300).await, [3600, 7200]);
+    assert_eq!(runs.until(7300).await, [3590, 3600, 7200]);
 }
 
 #[tokio::test(start_paused = true)]
@@ -130,9 +130,9 @@ async fn a_loop_waits_for_the_lock_regardless_of_the_wait() {
     let runs = Runs::new();
     let other = runs.locks.hold_elsewhere("job").await;
     runs.spawn(&runs.lock().wait(Duration::ZERO).every(HOUR), SECOND, 0);
-    runs.until(1000).await;
+    runs.until(3595).await;
     drop(other);
-    assert_eq!(runs.until(3700).await, [1000, 3600]);
+    assert_eq!(runs.until(3700).await, [3595, 3600]);
 }
 
 #[tokio::test(start_paused = true)]
