@@ -142,8 +142,8 @@ impl PeriodicJob {
                 let (work, started) = (&mut work, &mut has_started);
                 let attempt = job.run_under(&run, guard, |lease| async move {
                     *started = true;
-                    // The error itself need not be `Send`.
-                    work(lease).await.map_err(|error| error.to_string())
+                    // The error itself need not be `Send`. In the alternate form, anyhow's errors include their causes.
+                    work(lease).await.map_err(|error| format!("{error:#}"))
                 });
                 match attempt.await {
                     Ok(Ok(())) => schedule.finish(&run),
