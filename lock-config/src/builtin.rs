@@ -150,6 +150,7 @@ fn memory(url: &LockUrl) -> Result<MemoryBackend> {
     if !settings.hosts().is_empty() || name == "/" || (is_private && !name.is_empty()) {
         return Err(settings.invalid("expected memory:, memory:/NAME or memory:?private=true"));
     }
+    settings.refuse_lock_delay("remove it: locks in memory end with the process of their holders")?;
     settings.finish()?;
     if is_private {
         return Ok(MemoryBackend::new());

@@ -144,7 +144,8 @@ impl Schemes {
             return Ok(());
         }
         let keeps = |scheme: &&Scheme| scheme.capabilities().is_ok_and(|promised| needed.is_kept_by(&promised));
-        let others = self.iter().filter(keeps).map(Scheme::name).collect::<Vec<_>>().join(", ");
+        let others = self.iter().filter(keeps).map(Scheme::name).chain(needed.provider_with_option());
+        let others = others.collect::<Vec<_>>().join(", ");
         let remedy = if others.is_empty() {
             "remove the requirement".to_owned()
         } else {

@@ -59,6 +59,7 @@ impl EtcdConfig {
             (path, None) => config.with_prefix(format!("{path}/")),
             (_, Some(_)) => return Err(settings.invalid("both the path and prefix= set the key prefix; remove one")),
         };
+        settings.refuse_lock_delay("remove it: etcd keeps its locks across a restart and a leader change")?;
         settings.finish()?;
         Ok(config)
     }

@@ -63,6 +63,9 @@ impl PostgresConfig {
         for option in IGNORED.into_iter().filter(|ignored| url.options().any(|(name, _)| name == *ignored)) {
             settings.text(option);
         }
+        settings.refuse_lock_delay(
+            "PostgreSQL keeps its locks across a restart; for a failover, use a synchronous standby",
+        )?;
         settings.finish()?;
         Ok(config)
     }

@@ -12,7 +12,7 @@ use lock_core::{
     async_trait, report_progress,
 };
 
-use crate::config::{Endpoint, RedisConfig};
+use crate::config::{Endpoint, LOCK_DELAYS, RedisConfig};
 use crate::preflight::check_shared;
 use crate::protocol::GrantFilter;
 use crate::stored_grant::{SHARED, StoredGrant};
@@ -74,6 +74,11 @@ impl Backend for RedisBackend {
         capabilities.can_force_release = true;
         capabilities.can_share = true;
         capabilities.has_watermarks = true;
+        // With an invalid delay, each request reports that, and not an invalid TTL.
+        if let Some(delay) = config.lock_delay.filter(|delay| LOCK_DELAYS.contains(delay)) {
+            capabilities.has_lock_delay = true;
+            capabilities.ttl_max = delay;
+        }
         capabilities
     }
 
@@ -204,6 +209,21 @@ fn assumption(config: &RedisConfig) -> &'static str {
         _ if config.is_proxied => {
             "every proxy always sends a key to the same server, the servers keep their data (no restart, failover, \
              flush or eviction), and no server's clock is set forward"
+        }
+        (Endpoint::Cluster { .. }, _) if config.lock_delay.is_some() => {
+            "every client has the same lock_delay, no replaced primary keeps granting or extending locks, a running \
+             primary loses keys only in a flush (no eviction or deletion), no server fails within lock_delay of a \
+             migration of the locks' slot, no server's clock is set forward or is ahead of another's, and most of the \
+             seeds that respond are in the cluster"
+        }
+        (Endpoint::Sentinel(_), _) if config.lock_delay.is_some() => {
+            "every client has the same lock_delay, no replaced primary keeps granting or extending locks, a running \
+             primary loses keys only in a flush (no eviction or deletion), and no server's clock is set forward. With \
+             Sentinel, most of the sentinels that respond must also monitor these servers"
+        }
+        _ if config.lock_delay.is_some() => {
+            "every client has the same lock_delay, no replaced primary keeps granting or extending locks, a running \
+             primary loses keys only in a flush (no eviction or deletion), and no server's clock is set forward"
         }
         (Endpoint::Cluster { .. }, 0) => {
             "the primaries keep their data (no restart, failover, flush or eviction), no server's clock is set \

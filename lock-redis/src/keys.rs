@@ -72,6 +72,11 @@ impl Keys {
         self.auxiliary(name, "watermark ", name.as_str())
     }
 
+    /// Returns the key of the lock delay's marker. In a cluster, it is in the locks' slot only if the prefix has a tag.
+    pub(crate) fn delay_marker(&self) -> impl Display + Sync + '_ {
+        display_fn(move |f| write_all(f, [&self.prefix, "\tdelay"]))
+    }
+
     /// Returns a number that is equal for locks that one script can use, or `None` if that is unlikely for any other.
     pub(crate) fn shared_slot(&self, name: &LockName) -> Option<u16> {
         match self.needs_tag {

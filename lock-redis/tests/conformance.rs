@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use lock_conformance::{Entry, Service, Suite};
+use lock_core::LockName;
 use lock_lab::{Data, Extra, REDIS, RedisCluster, SentinelGroup, Server, link, soon, twemproxy};
 use lock_redis::{RedisBackend, RedisConfig};
 use tokio::runtime::Runtime;
@@ -58,6 +59,12 @@ fn main() -> ExitCode {
         for (name, options) in [("cluster", ""), ("cluster with replicas", "?replicas=1")] {
             suites.push(topology(name, move || start_cluster(options)));
         }
+        suites.extend([
+            topology("lock_delay", || start(&[], "?lock_delay=15s")),
+            topology("lock_delay on sentinel", || start_with_sentinel("?lock_delay=15s")),
+            topology("lock_delay on sentinel with replicas", || start_with_sentinel("?lock_delay=15s&replicas=2")),
+            topology("lock_delay on cluster", || start_cluster("?lock_delay=15s&prefix={locks}:")),
+        ]);
         suites.push(topology("resp2", || start(&["--rename-command", "HELLO", ""], "?protocol=resp2")));
         suites.push(
             topology("twemproxy", start_with_proxy).with_expected_skips(EXPECTED_SKIPS.into_iter().chain(PROXY_SKIPS)),
@@ -165,6 +172,8 @@ fn service_at(address: SocketAddr, options: &'static str, server: SocketAddr) ->
 /// Returns the service at `url`, whose keys are on the server at `address`, or in its cluster.
 fn service(url: String, address: SocketAddr) -> Service {
     let opened = url.clone();
+    let prefix = if url.contains("prefix={locks}:") { "{locks}:" } else { "lock:" };
+    let key = move |name: &LockName| format!("{prefix}{name}");
     Service::new(move || backend(&opened))
         .with_address(url)
         .with_evict(move |name| async move {
@@ -174,10 +183,6 @@ fn service(url: String, address: SocketAddr) -> Service {
             let ttl: i64 = query(address, redis::cmd("PTTL").arg(key(&name))).await;
             u64::try_from(ttl).map(|ttl| Entry::new().with_remaining(Duration::from_millis(ttl))).into_iter().collect()
         })
-}
-
-fn key(name: &lock_core::LockName) -> String {
-    format!("lock:{name}")
 }
 
 /// Sends a command with a plain Redis client, and follows a cluster's redirects.

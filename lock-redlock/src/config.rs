@@ -31,7 +31,7 @@ impl RedlockConfig {
     /// # Errors
     ///
     /// Returns [`ErrorKind::InvalidConfig`] if the number of servers is even or less than 3, if an address is listed
-    /// twice, or if a configuration uses Sentinel, a cluster, replicas or a proxy.
+    /// twice, or if a configuration uses Sentinel, a cluster, replicas, a proxy or a lock delay.
     pub fn new(servers: impl IntoIterator<Item = RedisConfig>) -> Result<Self> {
         let servers = servers.into_iter().collect::<Vec<_>>();
         let count = servers.len();
@@ -58,7 +58,7 @@ impl RedlockConfig {
     /// - `redlocks://...`, for TLS
     ///
     /// The options are [`drift`](Self::with_drift) and those of [`RedisConfig`], which apply to every server, except
-    /// for Sentinel and replicas. See `docs/redlock.md`.
+    /// for Sentinel, replicas and the lock delay. See `docs/redlock.md`.
     ///
     /// # Errors
     ///
@@ -68,6 +68,7 @@ impl RedlockConfig {
         let mut settings = url.settings();
         let servers = RedisConfig::at_hosts(&mut settings, url.scheme() == "redlocks")?;
         let drift = settings.parse("drift", EXPECTED_DRIFT)?.map_or(DEFAULT_DRIFT, |Drift(drift)| drift);
+        settings.refuse_lock_delay("remove it: Redlock already denies a restarted server its vote for 60 s")?;
         settings.finish()?;
         Ok(Self::new(servers)?.with_drift(drift))
     }

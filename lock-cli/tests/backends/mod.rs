@@ -58,6 +58,7 @@ pub(crate) fn tests() -> Tests {
         redis::fencing_tokens_go_on_rising_when_locks_move_to_another_service_and_back,
         redis::the_doctor_says_what_is_wrong_with_a_server_and_what_it_means,
         redis::doctor_notes_a_missing_permission_for_watermarks,
+        redis::a_lock_delay_fails_a_job_that_cannot_wait_and_delays_one_that_can,
         redlock::new_servers_are_all_that_it_takes,
         redlock::the_suite_runs_on_an_operators_servers,
     ];

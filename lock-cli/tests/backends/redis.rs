@@ -12,6 +12,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
 use crate::support::counter::{PROCESSES, ROUNDS, count};
+use crate::support::service::{assert_failed, assert_ran};
 use crate::support::{Locks, done, finished, pid, send};
 
 async fn start() -> Server {
@@ -187,4 +188,22 @@ pub(super) async fn doctor_notes_a_missing_permission_for_watermarks() {
     let (finding, _) = locks.diagnosis("watermarks").await;
     assert_eq!(finding["level"], "note");
     assert!(finding["found"].as_str().unwrap().starts_with("this client cannot raise a watermark"), "{finding}");
+}
+
+pub(super) async fn a_lock_delay_fails_a_job_that_cannot_wait_and_delays_one_that_can() {
+    let server = start().await;
+    let with_delay = |delay| Locks::at(format!("redis://{}?lock_delay={delay}", server.address()));
+    let locks = with_delay("10m");
+    for options in [&["-n"][..], &["-n", "--once-per", "1d"], &["--wait", "1s", "--once-per", "366d"]] {
+        let refused = done(&mut locks.run("a", options, "echo ran")).await;
+        assert_failed(&refused, 69, "lock_delay blocks new grants for another");
+    }
+    let (finding, status) = locks.diagnosis("lock_delay").await;
+    assert_eq!((&finding["level"], status), (&json!("warning"), 1), "{finding}");
+
+    tell(&server, "FLUSHALL").await;
+    let locks = with_delay("3s");
+    assert_ran(&done(&mut locks.run("a", &["--once-per", "366d"], "echo ran")).await);
+    let (finding, status) = locks.diagnosis("lock_delay").await;
+    assert_eq!((&finding["level"], status), (&json!("good"), 0), "{finding}");
 }

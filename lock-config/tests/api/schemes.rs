@@ -11,6 +11,18 @@ fn names(schemes: &Schemes) -> Vec<&str> {
     schemes.iter().map(Scheme::name).collect()
 }
 
+#[test]
+fn each_other_backend_refuses_lock_delay_with_its_own_advice() {
+    let schemes = Schemes::builtin();
+    for scheme in schemes.iter().filter(|scheme| scheme.name() != "redis") {
+        let error = schemes.builder(format!("{}?lock_delay=30s", scheme.example())).unwrap_err();
+        assert_eq!(error.kind(), ErrorKind::InvalidConfig);
+        let message = error.to_string().to_lowercase();
+        let advice = message.split_once("only the redis backend has lock_delay; ").map(|(_, advice)| advice);
+        assert!(advice.is_some_and(|advice| advice.contains(scheme.name())), "{error}");
+    }
+}
+
 #[tokio::test]
 async fn clients_of_one_memory_url_exclude_each_other() {
     let (one, two) = (connect("memory:").await.unwrap(), connect("memory:").await.unwrap());

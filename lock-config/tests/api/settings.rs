@@ -194,6 +194,9 @@ fn a_requirement_takes_just_the_backends_that_promise_it() {
         ("order:fifo", &["etcd", "zookeeper", "postgres", "memory"]),
         ("mode:exclusive", &all),
         ("mode:shared", &all),
+        ("exclusion:best-effort", &all),
+        ("exclusion:restart", &["file", "etcd", "zookeeper", "postgres"]),
+        ("exclusion:data-loss", &[]),
     ] {
         let takes_it = |name: &&str| {
             let scheme = schemes.iter().find(|scheme| scheme.name() == *name).unwrap();
@@ -206,6 +209,20 @@ fn a_requirement_takes_just_the_backends_that_promise_it() {
     let error = schemes.builder(serde_json::from_value::<LockConfig>(config).unwrap()).unwrap_err().to_string();
     assert!(error.contains("redlock provides fencing:quorum"), "{error}");
     assert!(error.ends_with("use file, etcd, zookeeper, postgres, or remove the requirement"), "{error}");
+}
+
+#[cfg(feature = "redis")]
+#[test]
+fn a_lock_delay_can_be_required() {
+    for word in ["exclusion:restart", "exclusion:data-loss"] {
+        let builder =
+            |url| serde_json::from_value::<LockConfig>(json!({ "url": url, "require": word })).unwrap().builder();
+        let capabilities = builder("redis://host?lock_delay=1m").unwrap().capabilities();
+        assert_eq!((capabilities.has_lock_delay, capabilities.ttl_max.as_secs()), (true, 60));
+        let error = builder("redis://host").unwrap_err().to_string();
+        assert!(error.contains("redis provides exclusion:best-effort"), "{error}");
+        assert!(error.ends_with("redis with lock_delay, or remove the requirement"), "{error}");
+    }
 }
 
 #[tokio::test]

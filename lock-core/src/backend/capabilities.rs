@@ -53,6 +53,10 @@ pub struct Capabilities {
     /// Whether an extension can block on a service that still serves releases, such as while it waits for a replica.
     /// The client then sends a release without waiting for the claim's pending extension.
     pub extension_may_block: bool,
+    /// Whether the service grants nothing for [`ttl_max`](Self::ttl_max) after it may have lost locks. A restart then
+    /// produces no second holder, whatever [`restart`](Self::restart) is. Meanwhile, an acquire fails with
+    /// [`Unavailable`](crate::ErrorKind::Unavailable).
+    pub has_lock_delay: bool,
     /// Whether a failed or pending acquire may hold a part of the lock. The core then replaces the claim after an
     /// error, and does not wait for a slow call that no caller needs.
     pub(crate) has_partial_grants: bool,
@@ -84,6 +88,7 @@ impl Capabilities {
             can_share: false,
             has_watermarks: false,
             extension_may_block: false,
+            has_lock_delay: false,
             has_partial_grants: false,
         }
     }
@@ -116,7 +121,7 @@ impl serde::Serialize for Capabilities {
 
         let millis = |duration: Duration| u64::try_from(duration.as_millis()).unwrap_or(u64::MAX);
         let ttl_per = self.clone().normalized().ttl_per;
-        let mut fields = serializer.serialize_struct("Capabilities", 19)?;
+        let mut fields = serializer.serialize_struct("Capabilities", 20)?;
         fields.serialize_field("scope", self.scope.as_str())?;
         fields.serialize_field("assumption", self.assumption)?;
         fields.serialize_field("expiry_clock", self.expiry_clock.as_str())?;
@@ -135,6 +140,7 @@ impl serde::Serialize for Capabilities {
         fields.serialize_field("can_force_release", &self.can_force_release)?;
         fields.serialize_field("can_share", &self.can_share)?;
         fields.serialize_field("has_watermarks", &self.has_watermarks)?;
+        fields.serialize_field("has_lock_delay", &self.has_lock_delay)?;
         fields.serialize_field("ceiling", ttl_per.as_str())?;
         fields.end()
     }

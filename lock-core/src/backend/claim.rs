@@ -41,6 +41,8 @@ pub struct Claim {
     pub above: Option<FencingToken>,
     /// The claim's [`Place`], from the backend's last response.
     pub place: Option<Place>,
+    /// Not derived from the name, which an application could also choose.
+    pub(crate) is_trial: bool,
 }
 
 impl Claim {
@@ -61,15 +63,23 @@ impl Claim {
             token: None,
             above: None,
             place: None,
+            is_trial: false,
         }
     }
 
     /// Creates a claim on a test lock with a random name, which [`preflight`](Backend::preflight) can use to check that
-    /// the service permits lock operations.
+    /// the service permits lock operations. It must protect nothing, since a backend may grant it during a
+    /// [lock delay](crate::Capabilities::has_lock_delay).
     pub fn on_trial() -> Self {
         let name = LockName::new(format!("{TRIAL_PREFIX}{}", OwnerId::random())).expect("the name is valid");
         // A short ttl, in case it can't be given back.
-        Self::new(name, Duration::from_secs(10))
+        Self { is_trial: true, ..Self::new(name, Duration::from_secs(10)) }
+    }
+
+    /// Returns whether [`on_trial`](Self::on_trial) has created the claim.
+    #[doc(hidden)]
+    pub fn is_trial(&self) -> bool {
+        self.is_trial
     }
 
     /// Calls the method of `backend` that acquires a lock in this claim's mode.

@@ -69,7 +69,8 @@ impl LockClientBuilder {
         self
     }
 
-    /// Sets the default [`ttl`](crate::Lock::ttl) for this client's locks. If it is not set, the TTL is 30 s.
+    /// Sets the default [`ttl`](crate::Lock::ttl) for this client's locks. If it is not set, the TTL is 30 s, or the
+    /// backend's [maximum](Capabilities::ttl_max) if that is lower.
     #[must_use]
     pub fn ttl(mut self, ttl: Duration) -> Self {
         self.options.ttl = Some(ttl);
@@ -174,10 +175,11 @@ impl LockClientBuilder {
 
     /// Builds the client, without connecting. With the `metrics` feature, it records to the recorder that is installed
     /// now, unless it has lock names as labels.
-    pub fn build(self) -> LockClient {
+    pub fn build(mut self) -> LockClient {
         let timeouts = Timeouts::new(self.op_timeout, self.connect_timeout);
         self.backend.set_timeouts(timeouts);
         let mut context = ClientContext::new(self.backend, self.clock, timeouts, self.has_name_labels);
+        self.options.limit_default_ttl(&context.settings.capabilities);
         context.is_on_external_runtime = self.runtime.is_some();
         context.settings.has_stop_margin = self.has_stop_margin;
         let background = Background::new(Arc::new(context), self.runtime);

@@ -37,6 +37,11 @@ impl LockOptions {
         self.ttl.unwrap_or(TTL)
     }
 
+    /// Lowers the default TTL to the backend's maximum.
+    pub(crate) fn limit_default_ttl(&mut self, capabilities: &Capabilities) {
+        self.ttl = self.ttl.or((capabilities.ttl_max < TTL).then_some(capabilities.ttl_max));
+    }
+
     pub(crate) fn delays_release(&self) -> bool {
         !self.hold.min_hold.is_zero()
     }
@@ -77,6 +82,7 @@ pub(crate) fn check_ttl(ttl: Duration, capabilities: &Capabilities) -> Result<()
     if (min..=max).contains(&ttl) {
         return Ok(());
     }
-    let message = format!("invalid TTL {ttl:?}: expected {min:?} to {max:?} for this backend");
+    let remedy = if capabilities.has_lock_delay && ttl > max { "; a longer TTL needs a longer lock_delay" } else { "" };
+    let message = format!("invalid TTL {ttl:?}: expected {min:?} to {max:?} for this backend{remedy}");
     Err(Error::new(ErrorKind::InvalidConfig, message))
 }

@@ -122,6 +122,15 @@ impl<'a> Settings<'a> {
             .map_err(|why| self.invalid(format!("invalid value \"{shown}\" for option {name:?}: {why}")))
     }
 
+    /// Fails if the URL has the Redis backend's option `lock_delay`. `instead` says what replaces it on this backend.
+    #[doc(hidden)]
+    pub fn refuse_lock_delay(&self, instead: &str) -> Result<()> {
+        if self.url.options().any(|(name, _)| name == "lock_delay") {
+            return Err(self.invalid(format!("only the Redis backend has lock_delay; {instead}")));
+        }
+        Ok(())
+    }
+
     /// Checks that every part of the URL has been read.
     ///
     /// # Errors

@@ -3,6 +3,7 @@ pub(crate) mod sentinel;
 mod url;
 
 use std::fmt;
+use std::ops::RangeInclusive;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -15,8 +16,11 @@ use crate::hash_slot::hash_tag;
 pub(crate) const REDLOCK_NEEDS_SERVERS: &str = "Redlock cannot use a proxy, because it reads each server's identity \
     and uptime from INFO to detect restarts; list the servers themselves";
 
+/// The valid lock delays, which are the valid TTLs.
+pub(crate) const LOCK_DELAYS: RangeInclusive<Duration> = Duration::from_millis(100)..=Duration::from_secs(24 * 60 * 60);
+
 /// Configuration for Redis or Valkey: a server's address, its sentinels or a cluster's seeds, and the protocol, TLS,
-/// credentials, database, key prefix and replicas.
+/// credentials, database, key prefix, replicas and lock delay.
 ///
 /// See `docs/redis.md` for the URL options, the required ACL permissions and the stored format.
 #[derive(Clone, Debug)]
@@ -30,6 +34,7 @@ pub struct RedisConfig {
     pub(crate) is_eviction_allowed: bool,
     pub(crate) replicas: u32,
     pub(crate) replica_timeout: Duration,
+    pub(crate) lock_delay: Option<Duration>,
     pub(crate) is_resp2: bool,
     pub(crate) is_proxied: bool,
 }
@@ -150,6 +155,15 @@ impl RedisConfig {
             Some("invalid database with proxy=true: expected 0, because proxies do not forward SELECT")
         } else if self.is_proxied && self.replicas > 0 {
             Some("replicas cannot be combined with proxy=true, because proxies do not forward WAIT")
+        } else if self.lock_delay.is_some_and(|delay| !LOCK_DELAYS.contains(&delay)) {
+            Some("invalid lock_delay: expected 100ms to 24h, and at least the longest TTL; for no delay, omit it")
+        } else if self.lock_delay.is_some() && self.is_proxied {
+            Some("lock_delay cannot be combined with proxy=true, because each server would need its own marker")
+        } else if self.lock_delay.is_some() && is_cluster && hash_tag(&self.prefix).is_none() {
+            Some(
+                "lock_delay on a cluster needs a prefix with a hash tag, such as prefix={locks}:; clients with \
+                 different prefixes do not share locks, so change the prefix of locks in use with migrate_to",
+            )
         } else {
             None
         }
@@ -173,6 +187,8 @@ impl RedisConfig {
             Some(REDLOCK_NEEDS_SERVERS)
         } else if self.replicas > 0 || matches!(self.endpoint, Endpoint::Sentinel(_) | Endpoint::Cluster { .. }) {
             Some("Redlock needs independent servers; use the Redis backend for Sentinel, Cluster and replicas")
+        } else if self.lock_delay.is_some() {
+            Some("only the Redis backend has a lock delay; Redlock already denies a restarted server its vote for 60 s")
         } else {
             None
         }
@@ -188,6 +204,7 @@ impl RedisConfig {
             is_eviction_allowed: false,
             replicas: 0,
             replica_timeout: Duration::from_secs(1),
+            lock_delay: None,
             is_resp2: false,
             is_proxied: false,
         }
@@ -273,6 +290,22 @@ impl RedisConfig {
     #[must_use]
     pub fn with_replica_timeout(mut self, timeout: Duration) -> Self {
         self.replica_timeout = timeout;
+        self
+    }
+
+    /// Prevents a second holder after a restart, a flush or a failover. URL option: `lock_delay`.
+    ///
+    /// After the server may have lost locks, and on first use, every acquire fails with
+    /// [`Unavailable`](lock_core::ErrorKind::Unavailable) for `delay`. That is also the maximum TTL, so each lost lease
+    /// expires meanwhile. Holders whose locks survived keep them. All clients need the same delay. See
+    /// `docs/redis-lock-delay.md` for what it does not cover.
+    ///
+    /// By default there is no delay. Every operation fails with [`InvalidConfig`](lock_core::ErrorKind::InvalidConfig)
+    /// if `delay` is not between 100 ms and 24 h, with a proxy, and in a cluster unless the prefix has a hash tag.
+    /// Redlock does not accept this setting.
+    #[must_use]
+    pub fn with_lock_delay(mut self, delay: Duration) -> Self {
+        self.lock_delay = Some(delay);
         self
     }
 

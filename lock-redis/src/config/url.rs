@@ -35,7 +35,8 @@ impl RedisConfig {
             "rediss+cluster" | "valkeys+cluster" => in_cluster(&mut settings, true)?,
             scheme => at_host(&mut settings, matches!(scheme, "rediss" | "valkeys"))?,
         };
-        let config = with_replica_options(config, &mut settings)?;
+        let mut config = with_replica_options(config, &mut settings)?;
+        config.lock_delay = settings.duration("lock_delay")?;
         if let Some(conflict) = config.conflict() {
             return Err(settings.invalid(conflict));
         }
@@ -268,6 +269,12 @@ mod tests {
             ("redis://a?replicas=all", "a number of replicas"),
             ("redis://a?replicas=1&replica_timeout=0", "a positive duration"),
             ("redis://a?replica_timeout=1s", "add replicas=1"),
+            ("redis://a?lock_delay=0", "for no delay, omit it"),
+            ("redis://a?lock_delay=99ms", "expected 100ms to 24h"),
+            ("redis://a?lock_delay=25h", "expected 100ms to 24h"),
+            ("redis://a?lock_delay=true", "\"lock_delay\""),
+            ("redis://a?lock_delay=5s&proxy=true", "its own marker"),
+            ("redis+cluster://a?lock_delay=5s", "prefix={locks}:"),
             ("redis://a/x", "a database number"),
             ("redis://a/-1", "a database number"),
             ("redis://a?ca=/ca", "\"ca\""),

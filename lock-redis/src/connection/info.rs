@@ -11,6 +11,10 @@ impl Info {
     pub(crate) fn get(&self, field: &str) -> Option<&str> {
         self.0.lines().find_map(|line| line.trim_end().strip_prefix(field)?.strip_prefix(':'))
     }
+
+    pub(crate) fn connected_replicas(&self) -> Option<u32> {
+        self.get("connected_slaves")?.parse().ok()
+    }
 }
 
 /// One run of a server process, from startup to shutdown. A restart begins a new run.

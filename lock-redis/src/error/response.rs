@@ -1,5 +1,6 @@
 //! The meaning of an error response, on all supported server versions.
 use std::fmt;
+use std::time::Duration;
 
 use lock_core::{Error, ErrorKind};
 use redis::RedisError;
@@ -67,6 +68,11 @@ impl<'a> ErrorResponse<'a> {
         matches!(self.code, "DENIED" | "NOAUTH" | "NOPROTO") || self.starts_with(&["max number of clients"])
     }
 
+    /// Returns the remaining time if `lock_delay.lua` has refused the request.
+    fn lock_delay(self) -> Option<Duration> {
+        self.message.parse().ok().filter(|_| self.code == "LOCKDELAY").map(Duration::from_millis)
+    }
+
     /// Converts a response to `HELLO`, `AUTH` or `SELECT`.
     pub(crate) fn to_handshake_error(self) -> Error {
         let (kind, remedy) = match self.code {
@@ -82,6 +88,13 @@ impl<'a> ErrorResponse<'a> {
     }
 
     pub(crate) fn to_error(self) -> Error {
+        if let Some(left) = self.lock_delay() {
+            let message = format!(
+                "lock_delay blocks new grants for another {left:?}, because the server may have lost locks (first use, \
+                 or a restart, flush or failover)"
+            );
+            return Error::new(ErrorKind::Unavailable, message).without_effect().with_retry_after(left);
+        }
         let text = self.to_string();
         match self.rejection() {
             // No script fails in one of these ways after it has acquired a lock.
@@ -112,6 +125,7 @@ impl<'a> ErrorResponse<'a> {
             "NOPROTO" => (ErrorKind::Unsupported, "; the server requires another protocol version"),
             // The codes of the lock scripts.
             "RELEASED" | "NOTOKEN" => (ErrorKind::Unexpected, ""),
+            "NOREPLID" => (ErrorKind::Unsupported, "; this server cannot be used with lock_delay"),
             "TOOLONG" => (ErrorKind::InvalidConfig, ""),
             // Only the start of a message identifies it: a proxy's own error can contain the same words.
             "ERR" if self.starts_with(&["max number of clients"]) => TRANSIENT,

@@ -1,4 +1,5 @@
 //! The preflight checks of one server. Each topology adds its own.
+mod lock_delay;
 mod misplaced_sentinel;
 mod permissions;
 pub(crate) mod settings;
@@ -54,13 +55,14 @@ pub(crate) async fn check_server(
     let unused_key = connection.keys.lock(&unused_name).to_string();
     let probe_commands = || permissions::commands(&connection, &unused_key);
     let probe_queue = || permissions::queue(&connection, &protocol.queues, &unused_name);
-    let (info, trial, notification, mut commands, queue, addresses) = tokio::join!(
+    let (info, trial, notification, mut commands, queue, addresses, delay) = tokio::join!(
         async { if config.is_proxied { None } else { Some(connection.info(None).await) } },
         run_trial(&claim),
         permissions::notification(&connection, &unused_key),
         async { if is_quick { None } else { Some(probe_commands().await) } },
         async { if is_quick || config.is_proxied { None } else { Some(probe_queue().await) } },
         async { if is_quick || config.is_proxied { None } else { check_addresses(&connector.dialer).await } },
+        lock_delay::state(&connection, is_quick),
     );
     let mut findings = match &info {
         Some(Ok(info)) => settings::findings(info, config),
@@ -106,6 +108,10 @@ pub(crate) async fn check_server(
     findings.extend(queue);
     findings.extend(verification_warning(config.tls()));
     findings.extend(addresses);
+    findings.extend(delay);
+    if config.lock_delay.is_some() {
+        lock_delay::add_coverage(&mut findings, config.replicas, info.as_ref(), is_quick);
+    }
     findings
 }
 

@@ -8,8 +8,10 @@ use crate::connection::Connection;
 use crate::connection::info::Info;
 
 const EVICTION_RISK: &str = "a held lock may be evicted, which allows two concurrent holders";
-const RESTART_RISK: &str = "a restart may lose locks, which allows two concurrent holders with different tokens";
-const FAILOVER_RISK: &str = "a failover may lose locks, which allows two concurrent holders with different tokens";
+pub(super) const RESTART_RISK: &str =
+    "a restart may lose locks, which allows two concurrent holders with different tokens";
+pub(super) const FAILOVER_RISK: &str =
+    "a failover may lose locks, which allows two concurrent holders with different tokens";
 
 /// Fails if the preflight would refuse the server's current settings, such as its role or its eviction policy.
 pub(crate) async fn require_safe(connection: &Arc<Connection>) -> Result<()> {
@@ -115,8 +117,7 @@ fn persistence(info: &Info) -> Finding {
 /// `WAIT` counts replicas without naming them, and also counts those with priority 0. Only a confirmation from all of
 /// them is certain to include the one that is promoted.
 pub(super) fn replica_coverage(required: u32, info: Option<&Info>) -> Finding {
-    let connected = info.and_then(|info| info.get("connected_slaves")?.parse::<u32>().ok());
-    match connected {
+    match info.and_then(Info::connected_replicas) {
         _ if required == 0 => Finding::note("replicas", "grants are not confirmed by replicas", FAILOVER_RISK),
         None => Finding::note("replicas", "not checked: INFO does not report the replicas", FAILOVER_RISK),
         Some(connected) if required < connected => Finding::warning(

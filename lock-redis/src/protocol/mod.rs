@@ -1,5 +1,6 @@
 //! Acquires, extends and releases locks on one server.
 mod batch;
+pub(crate) mod lock_delay;
 pub(crate) mod replication;
 pub(crate) mod shared;
 
@@ -11,6 +12,7 @@ use lock_core::{Attempt, Claim, Contention, Extension, FencingToken, Grant, Lock
 use redis::Value;
 
 use self::batch::{Batches, Group, Operation};
+use self::lock_delay::{GrantScript, limit_lease};
 use self::replication::confirmed;
 use self::shared::intent::{self, has_intent};
 use crate::config::RedisConfig;
@@ -22,7 +24,10 @@ use crate::queue::{ANY_TICKET, MessageCounts, Position, Queues, ticket_of};
 use crate::script::{Script, Word, millis, script};
 use crate::stored_grant::{SHARED, StoredGrant, remaining, values};
 
-static ACQUIRE: Lazy<Script> = script!("../require_primary.lua", "token.lua", "../queue/queue.lua", "acquire.lua");
+static ACQUIRE: GrantScript = GrantScript {
+    plain: script!("../require_primary.lua", "token.lua", "../queue/queue.lua", "acquire.lua"),
+    delayed: script!("lock_delay.lua", "../require_primary.lua", "token.lua", "../queue/queue.lua", "acquire.lua"),
+};
 static RELEASE: Lazy<Script> = script!("../require_primary.lua", "../queue/queue.lua", "release.lua");
 
 /// One client's state for the locks on one server. It outlives a connection.
@@ -85,7 +90,7 @@ impl Requests<'_> {
     async fn request_grant(&self, claim: &Claim) -> Result<Response> {
         let request = async {
             if let Some(token) = self.send_in_batch(Operation::Acquire, claim).await? {
-                return Ok(Response::granted(FencingToken::new(token)?, claim.ttl));
+                return Ok(self.granted(FencingToken::new(token)?, claim.ttl));
             }
             let channels = claim.may_queue.then(|| self.queues.channels(&self.connection, &claim.name));
             let received = channels.and_then(|channels| channels.received(&self.connection));
@@ -112,7 +117,7 @@ impl Requests<'_> {
         let args: [Word<'_>; 6] = [&claim.owner, &millis(claim.ttl), &above, &claim.about, &ticket_of(claim), client];
         let response = match claim.mode {
             Mode::Shared => Box::pin(shared::acquire(self.queues, connection, claim, &args)).await,
-            _ => self.queues.run(connection, &ACQUIRE, [&keys, &keys[..3]], &args, stall_timeout_for(claim.ttl)).await,
+            _ => ACQUIRE.run(self.queues, connection, claim, [&keys, &keys[..3]], &args).await,
         };
         let response = values(response?)?;
         let [value, Value::Int(left), queued @ ..] = &response[..] else { return Err(unexpected(&response)) };
@@ -123,7 +128,7 @@ impl Requests<'_> {
             let stored = StoredGrant::new(&value[..], contention.retry_after);
             contention.token = stored.token();
             if let Some((token, left)) = contention.token.zip(stored.left).filter(|_| stored.belongs_to(claim.owner)) {
-                return Ok(Response::granted(token, left));
+                return Ok(self.granted(token, left));
             }
         }
         let above = above.max(contention.token.map_or(0, FencingToken::as_u64));
@@ -150,6 +155,11 @@ impl Requests<'_> {
         Ok(Response { attempt: Attempt::Contended(contention), was_subscribed: received.is_some(), has_readers })
     }
 
+    fn granted(&self, token: FencingToken, left: Duration) -> Response {
+        let grant = Grant::new(token, limit_lease(self.connection.config(), left));
+        Response { attempt: Attempt::Granted(grant), was_subscribed: false, has_readers: false }
+    }
+
     pub(crate) async fn extend(&self, claim: &Claim) -> Result<Extension> {
         let connection = self.connection.for_grants();
         let stall_timeout = stall_timeout_for(claim.ttl);
@@ -160,13 +170,13 @@ impl Requests<'_> {
                 return Ok(Some(Duration::from_millis(left)));
             } else {
                 let keys: [Word<'_>; 1] = [&connection.keys.lock(&claim.name)];
-                connection.run(&ACQUIRE, &keys, &[&claim.owner, &millis(claim.ttl)], stall_timeout).await?
+                connection.run(&ACQUIRE.plain, &keys, &[&claim.owner, &millis(claim.ttl)], stall_timeout).await?
             };
             let stored = StoredGrant::from_response(response)?;
             Ok(stored.filter(|stored| stored.belongs_to(claim.owner)).and_then(|stored| stored.left))
         };
         let left = confirmed(&self.connection, stall_timeout, request, Option::is_some).await?;
-        Ok(left.map_or(Extension::Lost, Extension::extended))
+        Ok(left.map_or(Extension::Lost, |left| Extension::extended(limit_lease(connection.config(), left))))
     }
 
     pub(crate) async fn release(&self, claim: &Claim) -> Result<Release> {
@@ -225,12 +235,6 @@ impl Requests<'_> {
         let Some(slot) = connection.keys.shared_slot(&claim.name).filter(|_| can_batch) else { return Ok(None) };
         let group = Group { operation, slot, has_queue: self.queues.are_enabled() };
         self.batches.send(connection, group, claim).await
-    }
-}
-
-impl Response {
-    fn granted(token: FencingToken, ttl: Duration) -> Self {
-        Self { attempt: Attempt::Granted(Grant::new(token, ttl)), was_subscribed: false, has_readers: false }
     }
 }
 

@@ -10,9 +10,11 @@ mod cluster_changes;
 mod cluster_identity;
 mod cluster_stress;
 mod confirmations;
+mod data_loss;
 mod demotion;
 mod errors;
 mod latency;
+mod lock_delay;
 mod notifications;
 mod outages;
 mod protocol;
@@ -162,6 +164,23 @@ fn main() -> ExitCode {
         clocks::the_preflight_compares_the_replicas_that_sentinel_may_promote,
         announced_addresses::an_address_from_the_sentinels_is_explained,
         announced_addresses::an_address_from_the_cluster_is_explained,
+        data_loss::an_empty_restart,
+        data_loss::a_restart_from_an_old_snapshot,
+        data_loss::a_restart_from_an_old_append_only_file,
+        data_loss::a_flush,
+        data_loss::a_promotion,
+        data_loss::a_fail_back,
+        data_loss::a_failover_by_sentinel,
+        data_loss::a_failover_in_a_cluster,
+        lock_delay::every_primitive_is_unavailable_and_no_job_is_skipped,
+        lock_delay::holders_whose_keys_survive_keep_extending,
+        lock_delay::no_lease_is_longer_than_the_delay,
+        lock_delay::a_damaged_or_future_marker_starts_one_delay,
+        lock_delay::it_adds_no_round_trip_and_nothing_without_the_option,
+        lock_delay::without_info_nothing_is_granted,
+        lock_delay::the_preflight_starts_and_shows_a_delay,
+        lock_delay::the_preflight_warns_of_an_old_primary_unless_all_replicas_confirm,
+        lock_delay::a_cluster_has_one_marker_and_a_migration_starts_a_delay,
         resp2::a_server_without_hello_names_the_option_and_works_with_it,
         resp2::a_second_connection_is_opened_only_for_subscriptions,
         resp2::both_connections_authenticate_and_no_error_shows_the_password,

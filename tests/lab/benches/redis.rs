@@ -1,5 +1,5 @@
 //! The Redis backend beside rslock, on one server in one run:
-//! `cargo bench -p lock-lab --bench redis [uncontended|delayed|contended|hand-off]`.
+//! `cargo bench -p lock-lab --bench redis [uncontended|delayed|contended|hand-off|lock-delay]`.
 #![allow(clippy::unwrap_used, reason = "a benchmark that fails")]
 
 mod crowd;
@@ -59,6 +59,9 @@ fn benchmark() {
         if runs("hand-off") {
             hand_overs(server).await;
         }
+        if runs("lock-delay") {
+            lock_delay(server).await;
+        }
     });
 }
 
@@ -72,6 +75,19 @@ async fn uncontended(server: SocketAddr) {
         Contestant::of_client("default client", LockClient::new(open(server))),
     ];
     compare(&contestants, 0, TURNS).await.print_cpu();
+}
+
+async fn lock_delay(server: SocketAddr) {
+    let config = RedisConfig::new(server.ip().to_string(), server.port());
+    let open = |config: &RedisConfig| LockClient::builder(RedisBackend::new(config.clone()));
+    let delayed = config.clone().with_lock_delay(TTL);
+    open(&delayed).build().lock("first").run(async |_| ()).await.unwrap();
+    let default = [("without", &config), ("lock_delay", &delayed)].map(|(name, it)| (name, open(it)));
+    let on_runtime = [("without, on_runtime", &config), ("lock_delay, on_runtime", &delayed)]
+        .map(|(name, it)| (name, open(it).on_runtime(Handle::current())));
+    for pair in [default, on_runtime] {
+        compare(&pair.map(|(name, builder)| Contestant::of_client(name, builder.build())), 0, TURNS).await;
+    }
 }
 
 /// Returns the median time of a `PING`, in milliseconds.

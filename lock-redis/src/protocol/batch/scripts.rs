@@ -9,6 +9,7 @@ use crate::error::unexpected;
 use crate::script::{CommandWriter, Script, millis, script};
 
 static ACQUIRE: Lazy<Script> = script!("../token.lua", "acquire.lua");
+static DELAYED_ACQUIRE: Lazy<Script> = script!("../lock_delay.lua", "../token.lua", "acquire.lua");
 static EXTEND: Lazy<Script> = script!("extend.lua");
 static RELEASE: Lazy<Script> = script!("release.lua");
 
@@ -30,17 +31,19 @@ pub(super) async fn run(
 ) -> Result<Vec<u64>> {
     let keys = &connection.keys;
     let turns = if has_queue { claims } else { &[] };
+    let delay = connection.config().lock_delay;
     let write = |command: &mut CommandWriter| match operation {
         Operation::Acquire => {
-            command.push(1 + 2 * claims.len() + turns.len());
+            command.push(1 + 2 * claims.len() + turns.len() + usize::from(delay.is_some()));
             command.extend(claims.iter().map(|claim| keys.lock(&claim.name)));
             command.extend(claims.iter().map(|claim| keys.tombstone(&claim.name, claim.owner)));
             command.extend(turns.iter().map(|claim| keys.turn(&claim.name)));
-            command.push(keys.highest_token(&claims[0].name));
+            command.push(keys.highest_token(&claims[0].name)).extend(delay.map(|_| keys.delay_marker()));
             command.push(claims.iter().filter_map(|claim| claim.above).max().map_or(0, FencingToken::as_u64));
             for claim in claims {
                 command.push(claim.owner).push(millis(claim.ttl)).push(&claim.about);
             }
+            command.extend(delay.map(millis));
         }
         Operation::Extend => {
             command.push(claims.len()).extend(claims.iter().map(|claim| keys.lock(&claim.name)));
@@ -55,6 +58,7 @@ pub(super) async fn run(
         }
     };
     let script = match operation {
+        Operation::Acquire if delay.is_some() => &DELAYED_ACQUIRE,
         Operation::Acquire => &ACQUIRE,
         Operation::Extend => &EXTEND,
         Operation::Release => &RELEASE,

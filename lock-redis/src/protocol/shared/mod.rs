@@ -7,6 +7,7 @@ use lock_core::internal::Lazy;
 use lock_core::{Claim, LockName, OwnerId, Result, Watching};
 use redis::Value;
 
+use super::lock_delay::GrantScript;
 use crate::connection::{Connection, STALL_TIMEOUT, stall_timeout_for};
 use crate::keys::TOMBSTONE_TTL;
 use crate::queue::{Queues, ticket_of};
@@ -16,7 +17,10 @@ use crate::script::{Script, Word, millis, script};
 #[doc(hidden)]
 pub const READERS_LUA: &str = include_str!("readers.lua");
 
-static ACQUIRE: Lazy<Script> = script!("../token.lua", "../../queue/queue.lua", "readers.lua", "acquire.lua");
+static ACQUIRE: GrantScript = GrantScript {
+    plain: script!("../token.lua", "../../queue/queue.lua", "readers.lua", "acquire.lua"),
+    delayed: script!("../lock_delay.lua", "../token.lua", "../../queue/queue.lua", "readers.lua", "acquire.lua"),
+};
 static EXTEND: Lazy<Script> = script!("../../require_primary.lua", "readers.lua", "extend.lua");
 static RELEASE: Lazy<Script> =
     script!("../../require_primary.lua", "../../queue/queue.lua", "readers.lua", "release.lua");
@@ -39,7 +43,7 @@ pub(super) async fn acquire(
         &keys.turn(name),
         &keys.queue(name),
     ];
-    queues.run(connection, &ACQUIRE, [&keys, &keys[..5]], args, stall_timeout_for(claim.ttl)).await
+    ACQUIRE.run(queues, connection, claim, [&keys, &keys[..5]], args).await
 }
 
 /// The response is that of an exclusive claim.

@@ -58,6 +58,8 @@ impl Cluster {
         loop {
             let server = if is_importing { &node.importer } else { &node.server };
             let error = match node.run(server, request).await {
+                // The owner of the slot is in its lock delay.
+                Err(error) if error.retry_after().is_some() => return Err(error),
                 Err(error) if error.kind() == ErrorKind::Unavailable && !responses::is_try_again(&error) => error,
                 // The server that has rejected the connection may have been given the address of a removed node.
                 Err(error) if error.had_no_effect() && server.needs_connection() => error,

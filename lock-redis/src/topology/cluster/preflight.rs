@@ -157,7 +157,7 @@ fn mixed_seeds(error: &Error) -> Finding {
 
 async fn count_replicas(primary: &Node, limit: Duration) -> Option<u32> {
     let read = async { primary.server.connection().await?.info(Some("replication")).await };
-    within(limit, primary.server.address(), read).await.ok()?.get("connected_slaves")?.parse().ok()
+    within(limit, primary.server.address(), read).await.ok()?.connected_replicas()
 }
 
 /// `counts` are the numbers of the primaries' replicas.

@@ -23,9 +23,11 @@ pub const DEPLOYMENTS: &[Deployment] = &[
     file::DEPLOYMENT,
     redis::DEPLOYMENT,
     redis_replica::DEPLOYMENT,
+    redis_replica::DELAYED,
     sentinel::UNCONFIRMED,
     sentinel::ONE_REPLICA,
     sentinel::BOTH_REPLICAS,
+    sentinel::DELAYED,
     redlock::DEPLOYMENT,
     etcd::DEPLOYMENT,
     zookeeper::DEPLOYMENT,
@@ -46,6 +48,14 @@ pub struct Deployment {
     pub program: Option<Program>,
     /// Starts the servers and waits until they can grant locks.
     pub start: fn() -> BoxFuture<'static, Played<Box<dyn Servers>>>,
+}
+
+/// Returns `servers` once their first lock delay has ended.
+async fn after_lock_delay(servers: impl Servers + 'static) -> Played<Box<dyn Servers>> {
+    let first_grant =
+        async { lock_config::connect(&servers.url(&servers.addresses())).await?.lock("first").run(async |_| ()).await };
+    first_grant.await.map_err(std::io::Error::other)?;
+    Ok(Box::new(servers))
 }
 
 pub(crate) fn deployment(name: &str) -> Option<&'static Deployment> {

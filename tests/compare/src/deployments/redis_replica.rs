@@ -4,7 +4,8 @@ use std::time::Duration;
 use lock_core::async_trait;
 use lock_lab::{Probe, REDIS, Relay, Server, WallClocks, redis};
 
-use super::Deployment;
+use super::{Deployment, after_lock_delay};
+use crate::TTL;
 use crate::servers::Servers;
 use crate::trouble::Played;
 
@@ -15,10 +16,22 @@ pub(super) const DEPLOYMENT: Deployment = Deployment {
     start: || Box::pin(async { Ok(Box::new(Replicated::start("redis").await?) as _) }),
 };
 
+pub(super) const DELAYED: Deployment = Deployment {
+    name: "redis-delay",
+    about: "redis-replica with a lock_delay of one TTL",
+    program: Some(REDIS),
+    start: || {
+        Box::pin(async {
+            after_lock_delay(Replicated { lock_delay: Some(TTL), ..Replicated::start("redis").await? }).await
+        })
+    },
+};
+
 /// A primary and its replica, for the backend with this scheme.
 #[derive(Debug)]
 pub(super) struct Replicated {
     scheme: &'static str,
+    lock_delay: Option<Duration>,
     /// The primary first.
     servers: [Server; 2],
     replication: Relay,
@@ -36,7 +49,7 @@ impl Replicated {
             clocks.for_server(redis(port).with_args(of_primary.clone()).with_probe(is_in_step.clone()), 1)
         });
         let servers = [primary, replica.await?];
-        Ok(Self { scheme, servers, replication, clocks })
+        Ok(Self { scheme, lock_delay: None, servers, replication, clocks })
     }
 }
 
@@ -51,7 +64,8 @@ impl Servers for Replicated {
     }
 
     fn url(&self, addresses: &[SocketAddr]) -> String {
-        format!("{}://{}", self.scheme, addresses[0])
+        let options = self.lock_delay.map(|delay| format!("?lock_delay={delay:?}")).unwrap_or_default();
+        format!("{}://{}{options}", self.scheme, addresses[0])
     }
 
     async fn set_clock_forward(&self, server: usize, by: Duration) -> Played {

@@ -5,7 +5,7 @@ use lock_core::async_trait;
 use lock_lab::{Data, REDIS, SentinelGroup, Server, WallClocks};
 use tokio::time::timeout;
 
-use super::Deployment;
+use super::{Deployment, after_lock_delay};
 use crate::servers::Servers;
 use crate::trouble::Played;
 
@@ -30,6 +30,15 @@ pub(super) const BOTH_REPLICAS: Deployment = Deployment {
     start: || Box::pin(start(2)),
 };
 
+pub(super) const DELAYED: Deployment = Deployment {
+    name: "sentinel-delay",
+    about: "Sentinel with replicas=2 and a lock_delay of 6 s",
+    program: Some(REDIS),
+    start: || {
+        Box::pin(async { after_lock_delay(monitor(format!("replicas=2&lock_delay={RECOVERY_TTL:?}")).await?).await })
+    },
+};
+
 const DOWN_AFTER: Duration = Duration::from_millis(500);
 
 /// Outlasts a failover after [`DOWN_AFTER`], and a resynchronization of the replicas.
@@ -38,14 +47,19 @@ const RECOVERY_TTL: Duration = Duration::from_secs(6);
 #[derive(Debug)]
 struct Monitored {
     group: SentinelGroup,
-    replicas: u32,
+    /// Those of the URL.
+    options: String,
     clocks: WallClocks,
 }
 
 async fn start(replicas: u32) -> Played<Box<dyn Servers>> {
+    Ok(Box::new(monitor(format!("replicas={replicas}")).await?))
+}
+
+async fn monitor(options: String) -> Played<Monitored> {
     let clocks = WallClocks::new(3)?;
     let group = SentinelGroup::start(DOWN_AFTER, |setup, index| clocks.for_server(setup, index)).await?;
-    Ok(Box::new(Monitored { group, replicas, clocks }))
+    Ok(Monitored { group, options, clocks })
 }
 
 #[async_trait]
@@ -55,7 +69,7 @@ impl Servers for Monitored {
     }
 
     fn url(&self, addresses: &[SocketAddr]) -> String {
-        format!("{}?replicas={}", self.group.url_via(addresses), self.replicas)
+        format!("{}?{}", self.group.url_via(addresses), self.options)
     }
 
     fn granting_servers(&self) -> usize {

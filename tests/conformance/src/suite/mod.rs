@@ -344,8 +344,11 @@ impl Suite {
             Trial::new(service, time_scale, self.paused_time, self.version)
         };
         let limit = time_scale.case_timeout(trial.capabilities());
-        let run =
-            catch_unwind(AssertUnwindSafe(|| runtime.block_on(async { timeout(limit, (case.body)(&trial)).await })));
+        let body = async {
+            trial.outlast_lock_delay().await;
+            (case.body)(&trial).await;
+        };
+        let run = catch_unwind(AssertUnwindSafe(|| runtime.block_on(async { timeout(limit, body).await })));
         let result = match run {
             Ok(Ok(())) => Ok(()),
             Ok(Err(_)) => {

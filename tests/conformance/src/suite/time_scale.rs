@@ -61,13 +61,19 @@ impl TimeScale {
     }
 
     pub(crate) fn case_timeout(self, capabilities: &Capabilities) -> Duration {
-        self.wait_limit(capabilities) * 8
+        // A case can start during one delay, and cause another.
+        self.wait_limit(capabilities) * 8 + lock_delay(capabilities) * 2
     }
 
     /// Returns the scale for a retry on a machine that was too slow.
     pub(crate) fn doubled(self) -> Self {
         self.scaled(2.0)
     }
+}
+
+/// Returns how long the service grants nothing after it may have lost locks.
+pub(crate) fn lock_delay(capabilities: &Capabilities) -> Duration {
+    if capabilities.has_lock_delay { capabilities.ttl_max } else { Duration::ZERO }
 }
 
 /// Returns a TTL that the backend accepts, and that a service with whole-second TTLs does not round up. The client

@@ -28,9 +28,10 @@ impl Trial {
         (self.service().look.as_ref().expect(UNDECLARED_HOOK))(self.name().clone()).await
     }
 
-    /// Crashes the service and restarts it.
+    /// Crashes the service, restarts it, and waits for the end of any lock delay.
     pub(crate) async fn restart_service(&self) {
         (self.service().restart.as_ref().expect(UNDECLARED_HOOK))(()).await;
+        self.outlast_lock_delay().await;
     }
 
     /// Returns a backend instance that reaches the service over a separate network. The caller has to close it.

@@ -30,6 +30,7 @@ use tokio::task::{JoinHandle, spawn_blocking};
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use crate::suite::failure::{AttemptFailure, Evidence, fail, too_slow};
+use crate::suite::time_scale::lock_delay;
 use crate::trial::call_log::CallLog;
 use crate::trial::cleanup::{Cleanup, force_release_all};
 use crate::trial::client_checks::LockChecks;
@@ -180,6 +181,14 @@ impl Trial {
     /// Like [`lock`](Self::lock), on the given client.
     pub(crate) fn lock_of(&self, client: &LockClient) -> Lock {
         client.lock(self.name().as_str()).ttl(self.long_ttl()).wait(self.wait_limit())
+    }
+
+    /// Waits until a service with a lock delay grants locks, which it does not on first use or after a restart.
+    pub(crate) async fn outlast_lock_delay(&self) {
+        if self.capabilities.has_lock_delay {
+            let lock = self.client().lock(self.name_with("/delay").as_str());
+            lock.wait(lock_delay(&self.capabilities) + self.wait_limit()).acquires_and_releases().await;
+        }
     }
 
     /// Returns the next contender's label in the call log.

@@ -5,6 +5,7 @@ use tokio::time::sleep;
 use crate::Trial;
 use crate::suite::case::cases;
 use crate::suite::failure::ensure;
+use crate::suite::time_scale::lock_delay;
 use crate::trial::client_checks::{GuardChecks, LockChecks, ResultChecks};
 
 cases! { "client_restart":
@@ -16,7 +17,7 @@ cases! { "client_restart":
 async fn a_waiter_gets_the_lock_even_after_a_restart(t: &Trial) {
     let (holder, lock) = (t.lock().acquires().await, t.lock());
     // Wait for longer than a restart takes on a busy machine.
-    let waiter = lock.clone().wait(t.wait_limit() * 4);
+    let waiter = lock.clone().wait(t.wait_limit() * 4 + lock_delay(t.capabilities()));
     let waiting = tokio::spawn(async move { waiter.acquire().await });
     lock.is_refused().await;
     t.restart_service().await;
@@ -39,11 +40,19 @@ async fn a_waiter_gets_the_lock_even_after_a_restart(t: &Trial) {
 }
 
 /// If grants survive, a restart is a short outage. Otherwise the holder may detect its loss late, but the client must
-/// keep working.
+/// keep working. With a lock delay, no other client gets the lock before the lease has expired.
 async fn a_held_lock_outlives_a_restart_as_far_as_promised(t: &Trial) {
     let (client, rival) = (t.client(), t.lock());
-    let guard = t.lock_of(&client).ttl(t.double_ttl()).acquires().await;
+    let has_lock_delay = t.capabilities().has_lock_delay;
+    let ttl = if has_lock_delay { t.long_ttl() } else { t.double_ttl() };
+    let guard = t.lock_of(&client).ttl(ttl).acquires().await;
+    let deadline = guard.lease().deadline();
     t.restart_service().await;
+    if has_lock_delay && let Some(rival_guard) = t.retry_while_unavailable(|| rival.try_acquire()).await {
+        let left = deadline.since(t.clock().now());
+        ensure!(left.is_zero(), "despite the lock delay, {rival_guard:?} was granted {left:?} before a lease expired");
+        rival_guard.releases().await;
+    }
     if t.capabilities().restart == Restart::Everything {
         for _ in 0..6 {
             sleep(guard.ttl() / 5).await;

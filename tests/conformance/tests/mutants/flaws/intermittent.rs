@@ -15,6 +15,7 @@ use crate::remote::Remote;
 
 mutants! {
     ForgetsOneGrantInARestart: "client_restart::a_held_lock_outlives_a_restart_as_far_as_promised",
+    SkipsItsLockDelay: "client_restart::a_held_lock_outlives_a_restart_as_far_as_promised",
     ReportsOneFailedExtensionAsLost: "client_outage::an_outage_shorter_than_the_lease_loses_nothing",
     LosesOneGrantAfterAnOutage: "client_outage::an_outage_shorter_than_the_lease_loses_nothing",
     ReassignsOneLockOfASet: "lock_sets::losing_one_lock_loses_the_set",
@@ -48,6 +49,29 @@ impl Flaw for ForgetsOneGrantInARestart {
             remote.release(claim).await?;
         }
         remote.extend(claim).await
+    }
+}
+
+/// After a restart, it grants the lock that it has lost, although it declares a lock delay.
+#[derive(Clone, Default)]
+struct SkipsItsLockDelay(SharedState<bool>);
+
+#[async_trait]
+impl Flaw for SkipsItsLockDelay {
+    fn capabilities(&self, mut capabilities: Capabilities) -> Capabilities {
+        capabilities.has_lock_delay = true;
+        capabilities
+    }
+
+    fn configure_service(&self, service: Service) -> Service {
+        ForgetsOneGrantInARestart(self.0.clone()).configure_service(service)
+    }
+
+    async fn try_acquire(&self, remote: &Remote, claim: &Claim) -> Result<Attempt> {
+        if *self.0.lock() {
+            remote.force_release(&claim.name, None).await?;
+        }
+        remote.try_acquire(claim).await
     }
 }
 
