@@ -139,9 +139,12 @@ pub(crate) async fn the_documented_guarantees_are_the_declared_ones() {
         ("redis+sentinel://host/main?replicas=1", "redis-sentinel"),
         ("redis+cluster://host", "redis-cluster"),
         ("redis+cluster://host?replicas=1", "redis-cluster"),
+        ("redis://host?lock_delay=30s", "redis-lock-delay"),
+        ("redis+sentinel://host/main?lock_delay=30s", "redis-lock-delay"),
+        ("redis+cluster://host?lock_delay=30s&prefix={a}", "redis-lock-delay"),
     ] {
         let assumption = Schemes::builtin().builder(url).unwrap().capabilities().assumption;
         let words = Vec::from_iter(read(&format!("docs/{page}.md")).split_whitespace().map(str::to_owned));
-        assert!(words.join(" ").contains(assumption), "{page}: {assumption}");
+        assert!(words.join(" ").replace('`', "").contains(assumption), "{page}: {assumption}");
     }
 }
