@@ -22,8 +22,8 @@ use crate::nested::{self, CONFIG, URL};
 pub(crate) const CLOSE_WITHIN: Duration = Duration::from_secs(3);
 
 /// The preflight warnings that `run` prints without `-v`. A later doctor may not see them: it can have another URL and
-/// environment, and the job repairs a migration's record.
-const PRINTED_CHECKS: [&str; 3] = ["environment", "schemas", "migration"];
+/// environment, the job repairs a migration's record, and a lock delay ends.
+const PRINTED_CHECKS: [&str; 4] = ["environment", "schemas", "migration", "lock_delay"];
 
 /// The default service.
 const DEFAULT: &str = "file:";

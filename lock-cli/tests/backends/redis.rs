@@ -196,14 +196,19 @@ pub(super) async fn a_lock_delay_fails_a_job_that_cannot_wait_and_delays_one_tha
     let locks = with_delay("10m");
     for options in [&["-n"][..], &["-n", "--once-per", "1d"], &["--wait", "1s", "--once-per", "366d"]] {
         let refused = done(&mut locks.run("a", options, "echo ran")).await;
-        assert_failed(&refused, 69, "lock_delay blocks new grants for another");
+        assert_failed(&refused, 69, "because the server may have lost locks");
     }
     let (finding, status) = locks.diagnosis("lock_delay").await;
     assert_eq!((&finding["level"], status), (&json!("warning"), 1), "{finding}");
 
     tell(&server, "FLUSHALL").await;
     let locks = with_delay("3s");
+    let waited = done(&mut locks.run("a", &["--permits", "2"], "echo ran")).await;
+    assert_ran(&waited);
+    assert!(waited.stderr.contains("lock_delay blocks new grants for another"), "{waited:?}");
     assert_ran(&done(&mut locks.run("a", &["--once-per", "366d"], "echo ran")).await);
     let (finding, status) = locks.diagnosis("lock_delay").await;
     assert_eq!((&finding["level"], status), (&json!("good"), 0), "{finding}");
+    let without = done(&mut at(server.address()).lockctl(&["doctor"])).await;
+    assert!(without.status == Some(1) && without.stdout.contains(r#"delete the key "lock:\tdelay""#), "{without:?}");
 }

@@ -15,7 +15,7 @@ fn names(schemes: &Schemes) -> Vec<&str> {
 fn each_other_backend_refuses_lock_delay_with_its_own_advice() {
     let schemes = Schemes::builtin();
     for scheme in schemes.iter().filter(|scheme| scheme.name() != "redis") {
-        let error = schemes.builder(format!("{}?lock_delay=30s", scheme.example())).unwrap_err();
+        let error = schemes.builder(&format!("{}?lock_delay=30s", scheme.example())).unwrap_err();
         assert_eq!(error.kind(), ErrorKind::InvalidConfig);
         let message = error.to_string().to_lowercase();
         let advice = message.split_once("only the redis backend has lock_delay; ").map(|(_, advice)| advice);

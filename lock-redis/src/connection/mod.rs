@@ -57,6 +57,8 @@ pub struct Connection {
     pub(crate) settings: SettingsCache,
     pub(crate) wait_batch: Arc<WaitBatch>,
     server_run: OnceCell<ServerRun>,
+    /// Whether the marker of `lock_delay` is known to be from this run of the server.
+    pub(crate) has_checked_run: AtomicBool,
     /// Whether the server was a replica when the connection was opened. It may be a writable one.
     is_replica: AtomicBool,
     /// With `replicas`, the connection for grants and extensions. Both are replaced together, so that neither stays on
@@ -74,6 +76,7 @@ impl Connection {
             settings: SettingsCache::default(),
             wait_batch: Arc::default(),
             server_run: OnceCell::new(),
+            has_checked_run: AtomicBool::new(false),
             is_replica: AtomicBool::new(false),
             dialer,
             wire,

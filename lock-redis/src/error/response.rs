@@ -125,7 +125,7 @@ impl<'a> ErrorResponse<'a> {
             "NOPROTO" => (ErrorKind::Unsupported, "; the server requires another protocol version"),
             // The codes of the lock scripts.
             "RELEASED" | "NOTOKEN" => (ErrorKind::Unexpected, ""),
-            "NOREPLID" => (ErrorKind::Unsupported, "; this server cannot be used with lock_delay"),
+            "NOID" => (ErrorKind::Unsupported, "; this server cannot be used with lock_delay"),
             "TOOLONG" => (ErrorKind::InvalidConfig, ""),
             // Only the start of a message identifies it: a proxy's own error can contain the same words.
             "ERR" if self.starts_with(&["max number of clients"]) => TRANSIENT,

@@ -2,7 +2,6 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use lock_core::internal::quoted;
 use lock_core::{ErrorKind, Finding, Level};
 
 use super::settings::{FAILOVER_RISK, RESTART_RISK};
@@ -33,12 +32,12 @@ async fn own_delay(connection: &Arc<Connection>, delay: Duration) -> Finding {
     match (error.retry_after(), error.kind()) {
         (Some(left), _) => Finding::warning(
             CHECK,
-            format!("the delay runs for another {left:?}, after first use or a restart, flush or failover"),
+            format!("lock_delay blocks new grants for another {left:?} (first use, or a restart, flush or failover)"),
             "no lock can be acquired meanwhile; holders whose locks survived keep them",
             "wait until it ends",
         ),
         (None, ErrorKind::Unavailable) => Finding::note(CHECK, format!("not checked: {error}"), ""),
-        (None, _) => Finding::refused(CHECK, error, "lock_delay needs INFO, and the key that it names"),
+        (None, _) => Finding::refused(CHECK, error, "lock_delay needs INFO, and access to its marker"),
     }
 }
 
@@ -53,7 +52,7 @@ async fn delay_of_others(connection: &Arc<Connection>) -> Option<Finding> {
         CHECK,
         "other clients have used lock_delay on these locks, and this one does not",
         "it can acquire a lock that the server has lost, while the holder is still working",
-        format!("add the same lock_delay; if no client has it any more, delete the key {}", quoted(&key)),
+        format!("add the same lock_delay; if no client has it any more, delete the key \"{key}\""),
     ))
 }
 

@@ -3,6 +3,7 @@
 //! A lease starts before the server grants it, and lasts for at most the delay. The server starts the delay after it has
 //! lost the grant. So the lease has expired when the delay ends, unless the server's clock is set forward.
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use lock_core::internal::Lazy;
@@ -37,16 +38,26 @@ impl GrantScript {
         let Some(delay) = connection.config().lock_delay.filter(|_| !claim.is_trial()) else {
             return queues.run(connection, &self.plain, keys, args, stall_timeout).await;
         };
-        let (marker, delay) = (connection.keys.delay_marker(), millis(delay));
+        let marker = connection.keys.delay_marker();
+        let [delay, is_same_run] = arguments(connection, delay);
         let [with_queue, without] = keys.map(|keys| [keys, &[&marker]].concat());
-        let args = [args, &[&delay]].concat();
-        queues.run(connection, &self.delayed, [&with_queue, &without], &args, stall_timeout).await
+        let args = [args, &[&delay, &is_same_run]].concat();
+        let response = queues.run(connection, &self.delayed, [&with_queue, &without], &args, stall_timeout).await?;
+        connection.has_checked_run.store(true, Ordering::Relaxed);
+        Ok(response)
     }
+}
+
+/// Returns the arguments of `lock_delay.lua`. Reading the run ID is slow, and a restart closes the connection, so each
+/// connection has it compared only until it has matched.
+pub(super) fn arguments(connection: &Connection, delay: Duration) -> [u128; 2] {
+    [millis(delay), connection.has_checked_run.load(Ordering::Relaxed).into()]
 }
 
 /// Starts the delay if it is due, and fails like an acquire while it runs.
 pub(crate) async fn check(connection: &Arc<Connection>, delay: Duration) -> Result<()> {
-    connection.run(&CHECK, &[&connection.keys.delay_marker()], &[&millis(delay)], STALL_TIMEOUT).await.map(drop)
+    let [delay, is_same_run] = arguments(connection, delay);
+    connection.run(&CHECK, &[&connection.keys.delay_marker()], &[&delay, &is_same_run], STALL_TIMEOUT).await.map(drop)
 }
 
 /// Returns how long a holder may rely on a grant that has `left` on the server. That can exceed the TTL, after the

@@ -3,11 +3,11 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use lock_core::{Attempt, BootTime, Claim, Clock, ErrorKind, LockClient, Mode, Result};
-use lock_lab::{Data, REDIS_DURABLE, soon};
+use lock_lab::{Data, Port, REDIS_DURABLE, Server, soon};
 use lock_redis::RedisBackend;
 use tokio::time::sleep;
 
-use crate::support::{LONG, Redis, backend_at, claim, cluster, sentinel_group, until};
+use crate::support::{LONG, Redis, backend_at, claim, cluster, plain, sentinel_group, until};
 
 const DELAY: Duration = Duration::from_secs(2);
 
@@ -228,6 +228,37 @@ pub(crate) async fn a_failover_in_a_cluster() {
         cluster.servers()[0].kill().unwrap();
         assert_eq!(cluster.command(2, "CLUSTER FAILOVER TAKEOVER").await.unwrap(), "+OK\r\n");
         clients.check_rival(&backend, deadline).await;
+    })
+    .await;
+}
+
+/// A replica that starts without its primary's address keeps the replication ID of its snapshot, also when promoted.
+pub(crate) async fn a_takeover_by_a_restarted_replica() {
+    with_and_without(async |clients| {
+        let (primary, replica, _, deadline) = lagging_replica(clients).await;
+        let () = replica.command("SAVE").await;
+        primary.server.kill().unwrap();
+        replica.server.kill().unwrap();
+        let (port, bus) = Port::reserve_pair(10_000).unwrap();
+        let [own_id, primary_id] = [1, 2].map(|id| format!("{id:040}"));
+        let nodes = format!(
+            "{own_id} {}@{} myself,slave {primary_id} 0 0 1 connected\n\
+             {primary_id} :0@0 master,noaddr - 0 0 1 disconnected 0-16383\n\
+             vars currentEpoch 1 lastVoteEpoch 0\n",
+            port.address(),
+            bus.number()
+        );
+        let directory = replica.server.directory();
+        std::fs::write(directory.join("nodes.conf"), nodes).unwrap();
+        let args = ["--cluster-enabled", "yes", "--dir", directory.to_str().unwrap()];
+        let node =
+            Server::start(|_| lock_lab::redis(port.clone()).with_port(bus.clone()).with_args(args)).await.unwrap();
+        redis::cmd("CLUSTER")
+            .arg(&["FAILOVER", "TAKEOVER"])
+            .exec_async(&mut plain(node.address()).await)
+            .await
+            .unwrap();
+        clients.check_rival(&clients.open(&format!("redis+cluster://{}", node.address())), deadline).await;
     })
     .await;
 }

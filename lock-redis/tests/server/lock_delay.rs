@@ -15,14 +15,15 @@ fn delayed(redis: &Redis, delay: Duration) -> RedisBackend {
     RedisBackend::new(redis.config().with_lock_delay(delay))
 }
 
-fn replication_id(info: &str) -> &str {
-    info.lines().find_map(|line| line.strip_prefix("master_replid:")).unwrap()
+/// Returns a marker in the stored format, for a delay that has started at `start`, in ms since the Unix epoch.
+fn marker(info: &str, start: u64) -> String {
+    let field = |name| info.lines().find_map(|line| line.strip_prefix(name)).unwrap();
+    format!("{} {} {start}", field("run_id:"), field("master_replid:"))
 }
 
-/// Writes a marker in the stored format, for a delay that has started at `start`, in ms since the Unix epoch.
 async fn set_marker(redis: &Redis, start: u64) {
-    let info: String = redis.command("INFO replication").await;
-    let () = redis.query(&["SET", MARKER, &format!("{} {start}", replication_id(&info))]).await;
+    let info: String = redis.command("INFO").await;
+    let () = redis.query(&["SET", MARKER, &marker(&info, start)]).await;
 }
 
 #[track_caller]
@@ -151,7 +152,7 @@ pub(crate) async fn the_preflight_starts_and_shows_a_delay() {
     let backend = delayed(&redis, LONG);
     for findings in [backend.quick_preflight(LONG).await, backend.preflight(LONG).await] {
         let running = finding(&findings, "lock_delay");
-        assert!(running.level == Level::Warning && running.found.starts_with("the delay runs for another"));
+        assert!(running.level == Level::Warning && running.found.starts_with("lock_delay blocks new grants"));
         assert_eq!(finding(&findings, "rights").level, Level::Good);
         assert!(findings.iter().all(|finding| finding.level != Level::Refused), "{findings:#?}");
     }
@@ -181,8 +182,8 @@ pub(crate) async fn the_preflight_warns_of_an_old_primary_unless_all_replicas_co
 pub(crate) async fn a_cluster_has_one_marker_and_a_migration_starts_a_delay() {
     let cluster = cluster(2, 0).await;
     let backend = backend_at(&format!("{}?lock_delay=10m&prefix={{b}}:", cluster.url()));
-    let info = cluster.command(0, "INFO replication").await.unwrap();
-    cluster.command(0, &format!("SET \"{{b}}:\\tdelay\" \"{} 0\"", replication_id(&info))).await.unwrap();
+    let info = cluster.command(0, "INFO").await.unwrap();
+    cluster.command(0, &format!("SET \"{{b}}:\\tdelay\" \"{}\"", marker(&info, 0))).await.unwrap();
     let held = claim("{a}");
     for claim in [&held, &claim("{c}"), &claim("d")] {
         acquires(&backend, claim).await;

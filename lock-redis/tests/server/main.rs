@@ -172,6 +172,7 @@ fn main() -> ExitCode {
         data_loss::a_fail_back,
         data_loss::a_failover_by_sentinel,
         data_loss::a_failover_in_a_cluster,
+        data_loss::a_takeover_by_a_restarted_replica,
         lock_delay::every_primitive_is_unavailable_and_no_job_is_skipped,
         lock_delay::holders_whose_keys_survive_keep_extending,
         lock_delay::no_lease_is_longer_than_the_delay,

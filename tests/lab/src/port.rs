@@ -31,7 +31,8 @@ impl Port {
     }
 
     /// Reserves two unused ports, of which the second is `distance` higher.
-    pub(crate) fn reserve_pair(distance: u16) -> io::Result<(Self, Self)> {
+    #[doc(hidden)]
+    pub fn reserve_pair(distance: u16) -> io::Result<(Self, Self)> {
         loop {
             let first = Self::reserve()?;
             let Some(number) = first.number().checked_add(distance) else { continue };

@@ -6,6 +6,7 @@ use lock_core::{Claim, FencingToken, Result};
 
 use crate::connection::{Connection, STALL_TIMEOUT, stall_timeout_for};
 use crate::error::unexpected;
+use crate::protocol::lock_delay;
 use crate::script::{CommandWriter, Script, millis, script};
 
 static ACQUIRE: Lazy<Script> = script!("../token.lua", "acquire.lua");
@@ -43,7 +44,7 @@ pub(super) async fn run(
             for claim in claims {
                 command.push(claim.owner).push(millis(claim.ttl)).push(&claim.about);
             }
-            command.extend(delay.map(millis));
+            command.extend(delay.into_iter().flat_map(|delay| lock_delay::arguments(connection, delay)));
         }
         Operation::Extend => {
             command.push(claims.len()).extend(claims.iter().map(|claim| keys.lock(&claim.name)));
