@@ -130,9 +130,9 @@ impl Acquisition {
             // The client is releasing its locks, and its own waiters must not acquire them.
             return self.reply(step, Reply::Closed);
         }
-        if has_waited && step.at.queue_outage.is_none() && matches!(self.last_response, LastResponse::None) {
-            // The wait may be almost over. If it ends during the first request, that is no sign of an outage.
-            self.last_response = LastResponse::Contended;
+        if has_waited && matches!(self.last_response, LastResponse::None) {
+            // The wait may be almost over. If it ends during the first request, the previous waiter's response counts.
+            self.last_response = step.at.queue_outage.clone().map_or(LastResponse::Contended, LastResponse::Failed);
         }
         self.state = State::Acquiring { sent_at: step.at.now, is_overdue: false };
         step.remote.on_acquire_sent(step.at.highest_token);

@@ -320,3 +320,15 @@ async fn an_extension_that_has_not_started_does_not_follow_the_release() {
     let requests = Vec::from_iter(locked(&service.asked).iter().map(|(op, _)| *op));
     assert_eq!(requests, [Op::TryAcquire, Op::Release, Op::Release]);
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_wait_that_ends_during_its_first_request_reports_the_error_of_the_previous_waiter() {
+    let (service, client) = Scripted { latency: Duration::from_millis(400), ..Scripted::default() }.client();
+    service.will_attempt(Err(Error::new(ErrorKind::Unavailable, "starting").without_effect().with_retry_after(TTL)));
+    let wait = |millis| client.lock("a").wait(Duration::from_millis(millis)).acquire();
+    let (first, second) = tokio::join!(wait(2000), wait(2200));
+    assert_eq!(service.asked(Op::TryAcquire).len(), 2);
+    for error in [first.unwrap_err(), second.unwrap_err()] {
+        assert!(error.to_string().ends_with("starting") && error.retry_after() == Some(TTL), "{error}");
+    }
+}

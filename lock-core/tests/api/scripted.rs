@@ -25,6 +25,8 @@ pub(crate) struct Scripted {
     /// Whether a watch is never armed.
     pub(crate) is_deaf: AtomicBool,
     pub(crate) hints: Notify,
+    /// How long an acquire takes.
+    pub(crate) latency: Duration,
     pub(crate) ttl_is_fixed: bool,
     pub(crate) grants_belong_to_a_session: bool,
     pub(crate) extension_may_block: bool,
@@ -75,6 +77,9 @@ impl Backend for &'static Scripted {
 
     async fn try_acquire(&self, claim: &Claim) -> Result<Attempt> {
         self.note(Op::TryAcquire, claim);
+        if !self.latency.is_zero() {
+            tokio::time::sleep(self.latency).await;
+        }
         let answer = locked(&self.attempts).pop_front();
         answer.unwrap_or_else(|| Ok(grant(claim.above.map_or(1, |above| above.as_u64() + 1), claim.ttl)))
     }
