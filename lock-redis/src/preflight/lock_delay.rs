@@ -12,8 +12,8 @@ use crate::protocol::lock_delay;
 
 const CHECK: &str = "lock_delay";
 
-const OLD_PRIMARY_RISK: &str = "an old primary can keep granting and extending locks after a failover, which allows two \
-    concurrent holders despite lock_delay";
+const OLD_PRIMARY_RISK: &str = "an old primary can keep granting and extending locks after a failover, which allows \
+    two concurrent holders despite lock_delay";
 
 /// Returns the state of the delay, which this starts if it is due. Without the option, a full check reports whether
 /// other clients have it.

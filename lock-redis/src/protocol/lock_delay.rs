@@ -1,7 +1,7 @@
 //! The client's side of `lock_delay`.
 //!
-//! A lease starts before the server grants it, and lasts for at most the delay. The server starts the delay after it has
-//! lost the grant. So the lease has expired when the delay ends, unless the server's clock is set forward.
+//! A lease starts before the server grants it, and lasts for at most the delay. The server starts the delay after it
+//! has lost the grant. So the lease has expired when the delay ends, unless the server's clock is set forward.
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
