@@ -120,6 +120,13 @@ mod tests {
     }
 
     #[test]
+    fn a_server_with_a_lock_delay_is_rejected() {
+        let delay = std::time::Duration::from_secs(30);
+        let error = RedlockConfig::new([1, 2, 3].map(|port| RedisConfig::new("a", port).with_lock_delay(delay)));
+        assert!(error.unwrap_err().to_string().contains("denies a restarted server its vote"));
+    }
+
+    #[test]
     fn an_invalid_server_list_or_option_is_rejected_with_its_reason() {
         for (url, part) in [
             ("redlock:", "invalid server count 0: expected at least 3"),
