@@ -60,25 +60,31 @@ pub(crate) async fn a_lock_is_released_after_a_proxy_reports_a_timeout() {
     let locks = LockClient::new(RedisBackend::new(config(listener.local_addr().unwrap())));
     let was_granted = Arc::new(AtomicBool::new(false));
     let granted = Arc::clone(&was_granted);
-    let (mut from_server, mut to_server) = TcpStream::connect(redis.server.address()).await.unwrap().into_split();
-    // The proxy replaces every grant with an error.
+    let server = redis.server.address();
+    // The first connection may be from a client of another test, whose server has had this port.
     tokio::spawn(async move {
-        let (mut from_client, mut to_client) = listener.accept().await.unwrap().0.into_split();
-        tokio::spawn(async move { copy(&mut from_client, &mut to_server).await });
-        let mut buffer = [0; 4096];
-        while let Ok(length @ 1..) = from_server.read(&mut buffer).await {
-            let is_grant = buffer.starts_with(b"*2");
-            granted.fetch_or(is_grant, Ordering::SeqCst);
-            to_client
-                .write_all(if is_grant { b"-ERR Connection timed out\r\n" } else { &buffer[..length] })
-                .await
-                .unwrap();
+        while let Ok((client, _)) = listener.accept().await {
+            tokio::spawn(replace_grants(client, TcpStream::connect(server).await.unwrap(), Arc::clone(&granted)));
         }
     });
     let error = locks.lock("a").ttl(LONG).try_acquire().await.unwrap_err();
     assert_eq!((error.kind(), error.had_no_effect()), (ErrorKind::Unavailable, false), "{error}");
     assert!(locks.close(USUAL_TTL).await.is_empty());
     assert!(was_granted.load(Ordering::SeqCst) && !redis.command::<bool>("EXISTS lock:a").await);
+}
+
+/// Forwards a connection, but replaces every grant with an error.
+async fn replace_grants(client: TcpStream, server: TcpStream, was_granted: Arc<AtomicBool>) -> std::io::Result<()> {
+    let (mut from_client, mut to_client) = client.into_split();
+    let (mut from_server, mut to_server) = server.into_split();
+    tokio::spawn(async move { copy(&mut from_client, &mut to_server).await });
+    let mut buffer = [0; 4096];
+    while let length @ 1.. = from_server.read(&mut buffer).await? {
+        let is_grant = buffer.starts_with(b"*2");
+        was_granted.fetch_or(is_grant, Ordering::SeqCst);
+        to_client.write_all(if is_grant { b"-ERR Connection timed out\r\n" } else { &buffer[..length] }).await?;
+    }
+    Ok(())
 }
 
 fn assert_names(findings: &[Finding], command: &str) {

@@ -95,14 +95,17 @@ pub(crate) async fn each_way_in_which_envoy_rejects_hello_names_the_option() {
     ] {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let backend = backend_at(&format!("redis://:s3cret@{}", listener.local_addr().unwrap()));
-        let respond = async {
-            let mut client = listener.accept().await.unwrap().0;
-            assert_ne!(client.read(&mut [0; 256]).await.unwrap(), 0);
-            client.write_all(response.as_bytes()).await.unwrap();
-            client
-        };
-        let claim = claim("a");
-        let error = tokio::join!(backend.try_acquire(&claim), respond).0.unwrap_err();
+        // The first connection may be from a client of another test, whose server has had this port.
+        tokio::spawn(async move {
+            while let Ok((mut client, _)) = listener.accept().await {
+                tokio::spawn(async move {
+                    while let Ok(1..) = client.read(&mut [0; 256]).await {
+                        let _ = client.write_all(response.as_bytes()).await;
+                    }
+                });
+            }
+        });
+        let error = backend.try_acquire(&claim("a")).await.unwrap_err();
         assert_eq!(error.kind(), ErrorKind::Unsupported, "{error}");
         assert!(error.to_string().contains("proxy=true") && !format!("{error:?}").contains("s3cret"), "{error:?}");
     }
