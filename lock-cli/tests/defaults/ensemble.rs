@@ -2,12 +2,11 @@
 use std::time::Duration;
 
 use etcd_client::Client;
-use lock_lab::{Port, Server, etcd, soon, zookeeper};
+use lock_lab::{PeerNetwork, Port, Server, soon};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::{sleep, timeout};
 
-use super::peer_network::PeerNetwork;
 use crate::support::deployment::Kind;
 
 /// The timing of `zoo_sample.cfg`, and the session limits that follow from it.
@@ -26,37 +25,14 @@ pub(crate) fn ports() -> [Port; 3] {
 
 impl Ensemble {
     pub(crate) async fn etcd(args: &[&str]) -> Self {
-        let peers = ports();
-        let network = PeerNetwork::new(&[&peers]).await;
-        // Go bypasses the proxy for loopback addresses. The proxy ignores the name.
-        let urls = peers.each_ref().map(|port| format!("http://peer.invalid:{}", port.number()));
-        let cluster = urls.each_ref().map(|url| format!("{url}={url}")).join(",");
-        let servers = Server::start_together(|clients| {
-            let mut members = urls.iter().zip(&network.proxies);
-            etcd(clients, peers.clone()).map(|setup| {
-                let (url, proxy) = members.next().unwrap();
-                setup
-                    .with_args(["--name", url, "--initial-advertise-peer-urls", url, "--initial-cluster", &cluster])
-                    .with_args(args)
-                    .with_env("HTTP_PROXY", format!("socks5://{proxy}"))
-                    .with_env("NO_PROXY", "localhost")
-            })
-        });
-        Self { kind: Kind::Etcd, servers: servers.await.unwrap(), network, userinfo: "" }
+        let (network, servers) = PeerNetwork::etcd(|setup, _| setup.with_args(args)).await.unwrap();
+        Self { kind: Kind::Etcd, servers, network, userinfo: "" }
     }
 
     pub(crate) async fn zookeeper() -> Self {
-        let (peers, elections) = (ports(), ports());
-        let network = PeerNetwork::new(&[&peers, &elections]).await;
-        let servers = Server::start_together(|clients| {
-            let mut proxies = network.proxies.iter();
-            zookeeper(clients, peers.clone(), elections.clone()).map(|setup| {
-                let port = proxies.next().unwrap().port();
-                let options = format!("-DsocksProxyHost=127.0.0.1 -DsocksProxyPort={port} -DsocksNonProxyHosts=");
-                setup.with_file("zoo.cfg", ZOO_SAMPLE).with_env("JAVA_TOOL_OPTIONS", options)
-            })
-        });
-        Self { kind: Kind::ZooKeeper, servers: servers.await.unwrap(), network, userinfo: "" }
+        let (network, servers) =
+            PeerNetwork::zookeeper(|setup, _| setup.with_file("zoo.cfg", ZOO_SAMPLE)).await.unwrap();
+        Self { kind: Kind::ZooKeeper, servers, network, userinfo: "" }
     }
 
     /// Enables etcd's authentication.

@@ -4,7 +4,6 @@ mod elections;
 mod ensemble;
 mod logins;
 mod paused_leader;
-mod peer_network;
 
 use lock_lab::{ETCD, Extra, POSTGRES, ZOOKEEPER, tests};
 

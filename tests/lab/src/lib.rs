@@ -5,6 +5,7 @@
 //! - [`SentinelGroup`] runs a Redis primary with two replicas and three sentinels, and [`RedisCluster`] a cluster.
 //! - [`Relay`] is a TCP proxy that delays, holds or drops traffic, resets or refuses connections, and counts bytes.
 //!   [`link()`] adapts it to the conformance suite's network hook.
+//! - [`PeerNetwork`] partitions an etcd member or a ZooKeeper server from the others.
 //! - [`WallClocks`] changes the wall clock of running servers.
 //! - [`write_certificates()`] generates certificates for TLS tests.
 //! - [`acquires`] and [`is_refused`] call a backend and assert the result. [`soon`] adds a timeout to a future.
@@ -24,6 +25,7 @@ mod flow;
 mod lifeline;
 mod link;
 mod listener;
+mod peer_network;
 mod port;
 mod port_translator;
 mod postgres;
@@ -53,6 +55,7 @@ pub use etcd::{ETCD, etcd};
 pub use extra::Extra;
 pub use flow::{Direction, Flow};
 pub use link::link;
+pub use peer_network::PeerNetwork;
 pub use port::Port;
 pub use postgres::{PGBOUNCER, PGPOOL, POSTGRES, pgbouncer, pgpool, postgres, postgres_standby, psql};
 pub use probe::Probe;

@@ -37,6 +37,12 @@ async fn translate(mut client: TcpStream, server: SocketAddr, ports: Vec<(u16, u
             let length = line.strip_prefix(['$', '=']).and_then(|length| length.trim_end().parse::<usize>().ok());
             let mut value = vec![0; length.map_or(0, |length| length + 2)];
             responses.read_exact(&mut value).await?;
+            if line.starts_with("-MOVED ") || line.starts_with("-ASK ") {
+                let start = line.rfind(':').map_or(0, |colon| colon + 1);
+                if let Some(port) = replacement(&line.as_bytes()[start..]) {
+                    line.replace_range(start.., &format!("{port}\r\n"));
+                }
+            }
             // A sentinel sends a port as a bulk string, and a node as an integer after the host.
             let integer = line.strip_prefix(':').filter(|_| follows_host);
             match (replacement(&value), integer.and_then(|integer| replacement(integer.as_bytes()))) {

@@ -18,8 +18,8 @@ const BUS_OFFSET: u16 = 10_000;
 /// A Redis Cluster whose primaries serve equal ranges of slots, in order.
 ///
 /// The primaries come first among the nodes. Node `n` belongs to the shard of the primary `n % primaries`. No failure
-/// is detected until a test lowers `cluster-node-timeout`. A restart resets a node to its initial view of the cluster.
-/// The methods that wait have no timeout.
+/// is detected until a test lowers `cluster-node-timeout`. A restart resets a node to its initial view of the cluster,
+/// unless it has [persistent files](Setup::with_persistent_files). The methods that wait have no timeout.
 #[derive(Debug)]
 #[non_exhaustive]
 pub struct RedisCluster {
@@ -68,23 +68,41 @@ impl RedisCluster {
     }
 
     /// Returns the lock URL for a client that reaches the nodes only through relays. `relay` receives the target of
-    /// each, and returns its address. The ports in `CLUSTER SLOTS` are replaced accordingly, but not those in
-    /// redirects.
+    /// each, and returns its address. The ports in `CLUSTER SLOTS` and in redirects are replaced accordingly.
     ///
     /// # Panics
     ///
     /// Panics if no port is available.
     pub fn url_via(&self, relay: impl FnMut(SocketAddr) -> SocketAddr) -> String {
-        let targets = Vec::from_iter(self.servers.iter().map(|_| Port::reserve().expect("failed to reserve a port")));
-        let relays = Vec::from_iter(targets.iter().map(Port::address).map(relay));
-        let ports = self.servers.iter().zip(&relays).map(|(server, relay)| (server.address().port(), relay.port()));
+        let proxies = self.reserve_proxies();
+        let relays = Vec::from_iter(proxies.iter().map(Port::address).map(relay));
+        self.translate(&proxies, self.servers.iter().map(Server::address), &relays)
+    }
+
+    /// Like [`url_via`](Self::url_via), for `relays` that already forward to the nodes.
+    ///
+    /// # Panics
+    ///
+    /// Panics if no port is available.
+    pub fn url_via_addresses(&self, relays: &[SocketAddr]) -> String {
+        let proxies = self.reserve_proxies();
+        self.translate(&proxies, relays.iter().copied(), &Vec::from_iter(proxies.iter().map(Port::address)))
+    }
+
+    fn reserve_proxies(&self) -> Vec<Port> {
+        self.servers.iter().map(|_| Port::reserve().expect("failed to reserve a port")).collect()
+    }
+
+    /// Forwards `proxies` to `targets`, and makes the nodes appear to be at `seeds`. Returns the URL of the seeds.
+    fn translate(&self, proxies: &[Port], targets: impl Iterator<Item = SocketAddr>, seeds: &[SocketAddr]) -> String {
+        let ports = self.servers.iter().zip(seeds).map(|(server, seed)| (server.address().port(), seed.port()));
         let mut translators = lock(&self.translators);
         let _runtime = background::runtime().enter();
-        for (server, target) in self.servers.iter().zip(targets) {
-            let listener = target.listen().expect("failed to listen on a reserved port");
-            translators.spawn(port_translator::serve(listener, server.address(), ports.clone().collect()));
+        for (proxy, target) in proxies.iter().zip(targets) {
+            let listener = proxy.listen().expect("failed to listen on a reserved port");
+            translators.spawn(port_translator::serve(listener, target, ports.clone().collect()));
         }
-        url(relays.into_iter())
+        url(seeds.iter().copied())
     }
 
     /// Sends an inline command other than `PING` to a node, and returns the raw RESP2 response.

@@ -299,7 +299,8 @@ fn launch(setup: &Setup, directory: &ServerDirectory, data: Data) -> Result<Chil
     if let Some(launcher) = &setup.launcher {
         command.args(["-c", launcher]).arg(program);
     }
-    let prepared = directory.prepare(data, &setup.files).and_then(|output| Ok((output.try_clone()?, output)));
+    let files = if setup.keeps_files && data == Data::Kept { &[] } else { setup.files.as_slice() };
+    let prepared = directory.prepare(data, files).and_then(|output| Ok((output.try_clone()?, output)));
     let (output, errors) = prepared.map_err(|source| system(setup, "prepare the directory of", source))?;
     command.args(&setup.args).envs(setup.env.iter().cloned());
     command.current_dir(directory.path()).stdout(output).stderr(errors);

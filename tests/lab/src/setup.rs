@@ -15,6 +15,8 @@ pub struct Setup {
     pub(crate) args: Vec<OsString>,
     pub(crate) env: Vec<(OsString, OsString)>,
     pub(crate) files: Vec<(PathBuf, String)>,
+    /// Whether a restart that keeps the data also keeps the server's changes to `files`.
+    pub(crate) keeps_files: bool,
     pub(crate) probe: Option<Probe>,
     pub(crate) patience: Duration,
     /// A shell script that prepares the directory, and then executes the program, `$0`, with its arguments.
@@ -34,9 +36,21 @@ impl Setup {
     /// The startup timeout is 60 s, which leaves ample margin on a busy machine. Change it with
     /// [`with_patience`](Self::with_patience).
     pub fn new(program: Program, port: Port) -> Self {
-        let (args, env, files, probe, launcher, has_workers, cleanup) = Default::default();
+        let (args, env, files, keeps_files, probe, launcher, has_workers, cleanup) = Default::default();
         let patience = Duration::from_secs(60);
-        Self { program, ports: vec![port], args, env, files, probe, patience, launcher, has_workers, cleanup }
+        Self {
+            program,
+            ports: vec![port],
+            args,
+            env,
+            files,
+            keeps_files,
+            probe,
+            patience,
+            launcher,
+            has_workers,
+            cleanup,
+        }
     }
 
     /// Appends command-line arguments.
@@ -63,6 +77,13 @@ impl Setup {
             Some((_, before)) => before.push_str(&content),
             None => self.files.push((path, content)),
         }
+        self
+    }
+
+    /// Keeps what the server has written to the [files](Self::with_file) when it restarts with its data.
+    #[must_use]
+    pub fn with_persistent_files(mut self) -> Self {
+        self.keeps_files = true;
         self
     }
 

@@ -1,0 +1,149 @@
+//! The network among three servers, from which one can be partitioned.
+//!
+//! All servers share one configuration, so a relay in front of a port cannot tell who connects. Instead, each server
+//! reaches the others through its own SOCKS5 proxy.
+use std::io;
+use std::net::SocketAddr;
+use std::pin::pin;
+
+use tokio::io::{AsyncReadExt, AsyncWriteExt, copy_bidirectional};
+use tokio::net::TcpStream;
+use tokio::sync::watch;
+use tokio::task::JoinSet;
+
+use crate::{Port, Server, ServerError, Setup, etcd, zookeeper};
+
+/// The network among three etcd members or ZooKeeper servers, from which one can be partitioned.
+///
+/// It runs as tasks on the runtime that created it. Dropping it closes its connections.
+#[derive(Debug)]
+#[non_exhaustive]
+pub struct PeerNetwork {
+    /// The proxy of each server.
+    proxies: [Port; 3],
+    partitioned: watch::Sender<Option<usize>>,
+    _accepting: JoinSet<()>,
+}
+
+impl PeerNetwork {
+    /// Starts an etcd cluster on a new network. `customize` receives the setup and the index of each member.
+    ///
+    /// # Errors
+    ///
+    /// Returns the same errors as [`Server::start`].
+    pub async fn etcd(customize: impl Fn(Setup, usize) -> Setup) -> Result<(Self, [Server; 3]), ServerError> {
+        let peers = ports()?;
+        let network = Self::new(&[&peers])?;
+        // Go bypasses the proxy for loopback addresses. The proxy ignores the name.
+        let urls = peers.each_ref().map(|port| format!("http://peer.invalid:{}", port.number()));
+        let cluster = urls.each_ref().map(|url| format!("{url}={url}")).join(",");
+        let servers = Server::start_together(|clients| {
+            let setups = etcd(clients, peers.clone());
+            [0, 1, 2].map(|index| {
+                let url = &urls[index];
+                let setup = setups[index]
+                    .clone()
+                    .with_args(["--name", url, "--initial-advertise-peer-urls", url, "--initial-cluster", &cluster])
+                    .with_env("HTTP_PROXY", format!("socks5://{}", network.proxies[index].address()))
+                    .with_env("NO_PROXY", "localhost");
+                customize(setup, index)
+            })
+        });
+        let servers = servers.await?;
+        Ok((network, servers))
+    }
+
+    /// Starts a ZooKeeper ensemble on a new network. `customize` receives the setup and the index of each server.
+    ///
+    /// # Errors
+    ///
+    /// Returns the same errors as [`Server::start`].
+    pub async fn zookeeper(customize: impl Fn(Setup, usize) -> Setup) -> Result<(Self, [Server; 3]), ServerError> {
+        let peers = ports()?;
+        let elections = ports()?;
+        let network = Self::new(&[&peers, &elections])?;
+        let servers = Server::start_together(|clients| {
+            let setups = zookeeper(clients, peers.clone(), elections.clone());
+            [0, 1, 2].map(|index| {
+                let port = network.proxies[index].number();
+                let options = format!("-DsocksProxyHost=127.0.0.1 -DsocksProxyPort={port} -DsocksNonProxyHosts=");
+                customize(setups[index].clone().with_env("JAVA_TOOL_OPTIONS", options), index)
+            })
+        });
+        let servers = servers.await?;
+        Ok((network, servers))
+    }
+
+    /// Each element of `peer_ports` has one port of each server.
+    fn new(peer_ports: &[&[Port; 3]]) -> Result<Self, ServerError> {
+        let peers = Vec::from_iter(peer_ports.iter().flat_map(|ports| ports.iter().map(Port::address).enumerate()));
+        let proxies = ports()?;
+        let partitioned = watch::Sender::new(None);
+        let mut accepting = JoinSet::new();
+        for (from, port) in proxies.iter().enumerate() {
+            let listener = port.listen().map_err(no_port)?;
+            let peers = peers.clone();
+            let partitioned = partitioned.subscribe();
+            accepting.spawn(async move {
+                let mut connections = JoinSet::new();
+                while let Ok((client, _)) = listener.accept().await {
+                    while connections.try_join_next().is_some() {}
+                    connections.spawn(proxy(client, from, peers.clone(), partitioned.clone()));
+                }
+            });
+        }
+        Ok(Self { proxies, partitioned, _accepting: accepting })
+    }
+
+    /// Silently blocks the traffic between `server` and the others. Clients still reach it.
+    pub fn partition(&self, server: usize) {
+        self.partitioned.send_replace(Some(server));
+    }
+
+    /// Ends the partition.
+    pub fn heal(&self) {
+        self.partitioned.send_replace(None);
+    }
+}
+
+fn ports() -> Result<[Port; 3], ServerError> {
+    let reserve = || Port::reserve().map_err(no_port);
+    Ok([reserve()?, reserve()?, reserve()?])
+}
+
+fn no_port(source: io::Error) -> ServerError {
+    ServerError::System { program: "a server", task: "find a port for", source }
+}
+
+/// Serves one connection of the server `from`, as in RFC 1928. The port alone selects the peer.
+async fn proxy(
+    mut client: TcpStream,
+    from: usize,
+    peers: Vec<(usize, SocketAddr)>,
+    mut partitioned: watch::Receiver<Option<usize>>,
+) -> io::Result<()> {
+    client.set_nodelay(true)?;
+    let [_version, methods] = client.read_u16().await?.to_be_bytes();
+    client.read_exact(&mut vec![0; methods.into()]).await?;
+    client.write_all(&[5, 0]).await?;
+    let [_version, _command, _, address_type] = client.read_u32().await?.to_be_bytes();
+    let length = if address_type == 3 { client.read_u8().await? } else { 4 };
+    client.read_exact(&mut vec![0; length.into()]).await?;
+    let port = client.read_u16().await?;
+    let (to, address) = peers.into_iter().find(|(_, address)| address.port() == port).expect("a peer's port");
+
+    let mut forward = pin!(async {
+        let mut peer = TcpStream::connect(address).await?;
+        peer.set_nodelay(true)?;
+        client.write_all(&[5, 0, 0, 1, 0, 0, 0, 0, 0, 0]).await?;
+        copy_bidirectional(&mut client, &mut peer).await.map(drop)
+    });
+    let is_blocked = |server: &Option<usize>| (*server == Some(from)) != (*server == Some(to));
+    loop {
+        let may_forward = !is_blocked(&partitioned.borrow_and_update());
+        tokio::select! {
+            result = &mut forward, if may_forward => return result,
+            changed = partitioned.changed() => changed.map_err(io::Error::other)?,
+        }
+    }
+}
