@@ -45,8 +45,8 @@ impl Backend for PostgresBackend {
     fn capabilities(&self) -> Capabilities {
         let mut capabilities = Capabilities::new(
             Scope::Network,
-            "one primary keeps its committed data (no promotion of a lagging standby, and no restore), and its wall \
-             clock does not jump forward",
+            "one primary keeps its committed data (no promotion of a lagging standby, and no restore), its wall \
+             clock does not jump forward, and no promoted standby's clock is ahead of the old primary's",
         );
         let notice = if self.dialer.config.listens { Notice::Push } else { Notice::Poll };
         capabilities.expiry_clock = ExpiryClock::ServerWall;

@@ -226,7 +226,8 @@ words! {
             modified externally.";
         Process => "process", "Fencing tokens keep increasing for the lifetime of the process that issues them.";
         ClockAssisted => "clock-assisted", "Fencing tokens keep increasing across restarts and data loss, unless the \
-            server's clock is set back to before the last grant.";
+            server's clock is then behind the last token, because it was set back or a former primary's clock was \
+            ahead.";
         Durable => "durable", "Fencing tokens keep increasing across restarts, because each is written to disk before \
             it is issued.";
         Quorum => "quorum", "Fencing tokens keep increasing if a minority of the servers fail or restart without their data.";
