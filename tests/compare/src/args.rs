@@ -1,7 +1,11 @@
+use std::num::NonZeroUsize;
 use std::path::PathBuf;
+use std::time::Duration;
 
 use clap::{Parser, Subcommand};
+use lock_core::internal::parse_duration;
 
+use crate::explore::Profile;
 use crate::{DEPLOYMENTS, Deployment, SCENARIOS, Scenario, deployments, scenarios};
 
 /// Inject faults into real lock services and report which guarantees hold
@@ -16,6 +20,11 @@ pub(crate) struct Args {
 pub(crate) enum Command {
     /// Run scenarios against real servers and print a matrix of outcomes
     Run(Run),
+    /// Search for violations with random, overlapping faults
+    ///
+    /// Exits with status 1 if a guarantee was broken inside the backend's declared assumptions, if a worker got no
+    /// lock after the faults had ended, or if a round did not complete.
+    Explore(Explore),
     /// Render saved results as a Markdown matrix, an HTML page or an SVG timeline
     Report(Page),
     /// Check a trial's event log and print each violation with its evidence
@@ -41,6 +50,12 @@ pub(crate) struct Run {
     /// Random seed, to repeat an earlier run (default: random)
     #[arg(long)]
     pub(crate) seed: Option<u64>,
+    /// Trials to run concurrently (default: one per CPU)
+    #[arg(long)]
+    pub(crate) jobs: Option<NonZeroUsize>,
+    /// Also measure each deployment's throughput without faults; use a release build
+    #[arg(long)]
+    pub(crate) throughput: bool,
     /// Save the results as JSON
     #[arg(long, value_name = "FILE")]
     pub(crate) json: Option<PathBuf>,
@@ -50,13 +65,43 @@ pub(crate) struct Run {
 }
 
 #[derive(Debug, clap::Args)]
+pub(crate) struct Explore {
+    /// Deployments to test, such as redis,etcd (default: all)
+    #[arg(long, value_delimiter = ',', value_parser = deployment)]
+    pub(crate) backends: Vec<Deployment>,
+    /// Random seed, to repeat the schedules of an earlier run (default: random)
+    #[arg(long)]
+    pub(crate) seed: Option<u64>,
+    /// Time to explore each deployment; the last round is completed
+    #[arg(long, default_value = "3m", value_parser = parse_duration)]
+    pub(crate) duration: Duration,
+    /// Timing of the servers and clients
+    #[arg(long, value_enum, default_value_t)]
+    pub(crate) profile: Profile,
+    /// Time limit for reducing each violation to the faults that it needs; 0 skips that
+    #[arg(long, value_name = "DURATION", default_value = "5m", value_parser = parse_duration)]
+    pub(crate) reduce_for: Duration,
+    /// Deployments to explore concurrently (default: one per CPU)
+    #[arg(long)]
+    pub(crate) jobs: Option<NonZeroUsize>,
+    /// Save the results as JSON, for `report`
+    #[arg(long, value_name = "FILE")]
+    pub(crate) json: Option<PathBuf>,
+    /// Save each round's event log as JSON Lines
+    #[arg(long, value_name = "DIRECTORY")]
+    pub(crate) events: Option<PathBuf>,
+}
+
+#[derive(Debug, clap::Args)]
 pub(crate) struct Page {
-    /// Results file written by `run --json`
+    /// Results file written by `run --json` or `explore --json`
     pub(crate) file: PathBuf,
+    /// Further results of `explore --json` to include
+    pub(crate) explorations: Vec<PathBuf>,
     /// Write an HTML report with timelines instead of printing the matrix
     #[arg(long, value_name = "FILE")]
     pub(crate) out: Option<PathBuf>,
-    /// Write only this timeline, such as S1-redis, as SVG
+    /// Write only this picture as SVG: `summary`, or a timeline such as S1-redis
     #[arg(long, value_name = "SCENARIO-BACKEND", requires = "out")]
     pub(crate) picture: Option<String>,
 }

@@ -2,7 +2,8 @@
 //!
 //! `cargo run -p lock-compare --release -- run` runs every [scenario](SCENARIOS) against every
 //! [deployment](DEPLOYMENTS) and prints a matrix of outcomes. `report` renders the results saved by `run --json` as an
-//! HTML page, with a timeline of one trial per cell. See `docs/fault-injection.md` for the published results.
+//! HTML page, with a timeline of one trial per cell. `explore` searches for violations with random, overlapping faults.
+//! See `docs/fault-injection.md` for the published results.
 //!
 //! # How a trial works
 //!
@@ -19,7 +20,8 @@
 //! A scenario is a file in `src/scenarios` that lists its steps in order. Scenarios are independent of the backend: if
 //! a deployment does not support a fault, the scenario is [not applicable](Trouble::NotApplicable) to it. A deployment
 //! is a file in `src/deployments` that starts and stops the servers and injects faults into them. Add the new file to
-//! the list in that directory's `mod.rs`.
+//! the list in that directory's `mod.rs`. `explore` then covers a new deployment too, with the faults that its
+//! [`Servers`] support. If the backend's assumption has a new clause, add that to `src/explore/hazard.rs`.
 //!
 //! # Limitations
 //!
@@ -32,7 +34,8 @@ mod availability;
 mod baselines;
 mod deployments;
 mod effects;
-mod matrix;
+mod explore;
+mod markdown;
 mod network;
 mod notice;
 mod outcome;
@@ -46,11 +49,15 @@ mod rule;
 mod scenarios;
 mod servers;
 mod stage;
+mod summary;
+mod throughput;
 mod trial;
 mod trial_log;
 mod trouble;
 mod verdict;
+mod versions;
 mod worker;
+mod workload;
 
 use std::time::Duration;
 
@@ -74,3 +81,9 @@ const TTL: Duration = Duration::from_secs(2);
 
 /// The longest lease that anybody may have on Redlock's servers, in place of a minute.
 const LONGEST_LEASE: Duration = TTL;
+
+/// The maximum TTL of the Redlock backend, as a `redlock:` URL configures it.
+const DEFAULT_LONGEST_LEASE: Duration = Duration::from_secs(60);
+
+/// The TTL of a client that sets none.
+const DEFAULT_TTL: Duration = Duration::from_secs(30);

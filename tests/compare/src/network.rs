@@ -1,5 +1,6 @@
 use std::net::SocketAddr;
 use std::ops::Range;
+use std::time::Duration;
 
 use lock_lab::{Direction, Flow, Relay};
 
@@ -44,8 +45,13 @@ impl Network {
 
     /// Blocks traffic to every server outside the range `servers`, indexed from 0.
     pub fn reaches_only(&self, servers: Range<usize>) -> Played {
+        self.block(|server| !servers.contains(&server))
+    }
+
+    /// Blocks traffic to each server that `is_blocked`.
+    pub(crate) fn block(&self, is_blocked: impl Fn(usize) -> bool) -> Played {
         self.some()?;
-        for (number, relay) in self.relays.iter().enumerate().filter(|(number, _)| !servers.contains(number)) {
+        for (number, relay) in self.relays.iter().enumerate().filter(|(number, _)| is_blocked(*number)) {
             relay.black_hole();
             self.tells(&format!("blocks traffic to {}", called(number)));
         }
@@ -55,6 +61,26 @@ impl Network {
     /// Delays all responses.
     pub fn holds_replies(&self) -> Played {
         self.changes("delays all responses", |relay| relay.set(Direction::ToClient, Flow::Hold))
+    }
+
+    /// Delays or blocks the traffic in one direction.
+    pub(crate) fn set_flow(&self, direction: Direction, flow: Flow) -> Played {
+        let traffic = if direction == Direction::ToServer { "requests" } else { "responses" };
+        let state = match flow {
+            Flow::Delay(by) => format!("delays {traffic} by {} ms", by.as_millis()),
+            _ => format!("blocks {traffic}"),
+        };
+        self.changes(&state, |relay| relay.set(direction, flow))
+    }
+
+    /// Delays the traffic in one direction until the network heals, without logging that as a fault.
+    pub(crate) fn set_latency(&self, direction: Direction, latency: Duration) {
+        self.relays.iter().for_each(|relay| relay.set(direction, Flow::Delay(latency)));
+    }
+
+    /// Resets all connections.
+    pub(crate) fn reset(&self) -> Played {
+        self.changes("resets all connections", Relay::reset)
     }
 
     /// Drops the next response from each server and closes the connection that carried it.

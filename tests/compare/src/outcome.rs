@@ -74,6 +74,11 @@ impl Cell {
         worst.or((self.played > 0).then_some((Outcome::Fine, self.played)))
     }
 
+    /// Returns whether any trial had `outcome`, even if it also had a worse one.
+    pub(crate) fn shows(&self, outcome: Outcome) -> bool {
+        self.broken.iter().any(|broken| outcome.is_shown_by(broken.rule))
+    }
+
     /// How long nobody had the lock although somebody waited, if that is worth showing.
     pub(crate) fn outage(&self) -> Option<Duration> {
         median(&self.outages_ms).filter(|outage| *outage >= WORTH_TELLING)

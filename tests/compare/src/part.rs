@@ -16,6 +16,7 @@ use tokio::time::sleep;
 
 use crate::resource::{self, Resource};
 use crate::trial_log::{Deed, Fence, Line, Said, say};
+use crate::workload::Workload;
 
 /// The environment variable that says which part a process plays.
 pub(crate) const PART: &str = "LOCK_COMPARE_PART";
@@ -27,6 +28,8 @@ pub(crate) enum Part {
     Resource,
     /// To take locks and work under them.
     Worker { number: u32, url: String, resource: SocketAddr, ttl: Duration },
+    /// To run the workload of an exploration.
+    Workload { number: u32, url: String, resource: SocketAddr, ttl: Duration, seed: u64 },
 }
 
 /// A command for a worker, sent as one line on its standard input.
@@ -77,6 +80,10 @@ pub fn plays_a_part(client: impl Fn(&str) -> Result<LockClient>) -> Option<ExitC
                     let recorder = Recorder::of_process(Clock::system(), number, tell);
                     let held = Mutex::default();
                     Arc::new(Working { client, recorder, resource, ttl, held }).serves().await
+                }
+                Part::Workload { number, url, resource, ttl, seed } => {
+                    let client = client(&url).map_err(std::io::Error::other)?;
+                    Workload::new(number, client, Resource::at(resource).await?, ttl).run(seed).await
                 }
             }
         })

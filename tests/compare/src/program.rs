@@ -1,51 +1,52 @@
-use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::io::{BufReader, BufWriter};
+use std::num::NonZeroUsize;
 use std::path::Path;
-use std::process::{Command, ExitCode};
+use std::process::ExitCode;
 
 use clap::Parser;
 use futures_util::StreamExt;
 use futures_util::stream;
 use indicatif::{ProgressBar, ProgressStyle};
-use lock_lab::{ETCD, POSTGRES, Program, REDIS, ZOOKEEPER};
-use rustix::process::Signal;
+use rustix::process::{Resource, Rlimit, Signal, getrlimit, setrlimit};
 use tokio::runtime::Runtime;
 use tokio::signal::unix::{SignalKind, signal};
 
-use crate::args::{self, Args, Run};
+use crate::args::{self, Args, Explore, Run};
+use crate::explore::{Subject, explore};
 use crate::report::{Cell, Report};
-use crate::{DEPLOYMENTS, Deployment, SCENARIOS, TTL, Trial, Verdict, client, plays_a_part, trial_log};
-
-/// With which argument each server tells its version.
-const VERSIONS: [(Program, &str); 4] =
-    [(REDIS, "--version"), (ETCD, "--version"), (ZOOKEEPER, "version"), (POSTGRES, "--version")];
+use crate::versions::versions;
+use crate::{DEPLOYMENTS, Deployment, SCENARIOS, TTL, Trial, Verdict, client, plays_a_part, throughput, trial_log};
 
 /// Runs the `lock-compare` command line and returns its exit status.
 pub fn main() -> ExitCode {
     if let Some(played) = plays_a_part(client) {
         return played;
     }
-    let args = Args::parse();
-    let run = match args.command {
-        args::Command::Run(run) => run,
-        args::Command::Judge { file } => return shown(judges(&file)),
-        args::Command::Report(page) => return shown(reports(&page)),
+    shown(match Args::parse().command {
+        args::Command::Run(run) => until_interrupted(plays(run)),
+        args::Command::Explore(options) => until_interrupted(explore_all(options)),
+        args::Command::Judge { file } => judges(&file),
+        args::Command::Report(page) => reports(&page),
         args::Command::List => {
             SCENARIOS.iter().for_each(|scenario| println!("{:16} {}", scenario.id, scenario.title));
             DEPLOYMENTS.iter().for_each(|deployment| println!("{:16} {}", deployment.name, deployment.about));
-            return ExitCode::SUCCESS;
+            Ok(ExitCode::SUCCESS)
         }
-    };
-    let runtime = Runtime::new().expect("failed to start the Tokio runtime");
-    let played = runtime.block_on(async {
+    })
+}
+
+fn until_interrupted(command: impl Future<Output = std::io::Result<ExitCode>>) -> std::io::Result<ExitCode> {
+    // The relays of concurrent runs need more than the usual 1,024 descriptors.
+    let limit = getrlimit(Resource::Nofile);
+    setrlimit(Resource::Nofile, Rlimit { current: limit.maximum, ..limit })?;
+    Runtime::new()?.block_on(async {
         tokio::select! {
-            played = plays(run) => played,
-            // Dropping the trials ends their processes, and removes what those have on disk.
+            result = command => result,
+            // Dropping the command ends its processes, and removes what those have on disk.
             signal = interrupted() => Ok(ExitCode::from(128 + u8::try_from(signal.as_raw()).unwrap_or(0))),
         }
-    });
-    shown(played)
+    })
 }
 
 fn shown(played: std::io::Result<ExitCode>) -> ExitCode {
@@ -66,7 +67,15 @@ fn judges(file: &Path) -> std::io::Result<ExitCode> {
 }
 
 fn reports(page: &args::Page) -> std::io::Result<ExitCode> {
-    let report: Report = serde_json::from_reader(open(&page.file)?).map_err(|error| about(&page.file, error))?;
+    let read = |file: &Path| serde_json::from_reader::<_, Report>(open(file)?).map_err(|error| about(file, error));
+    let mut report = read(&page.file)?;
+    for file in &page.explorations {
+        let more = read(file)?;
+        if more.explorations.is_empty() {
+            return Err(about(file, "expected the results of `explore --json`"));
+        }
+        report.explorations.extend(more.explorations);
+    }
     let Some(out) = &page.out else {
         print!("{report}");
         return Ok(ExitCode::SUCCESS);
@@ -74,7 +83,13 @@ fn reports(page: &args::Page) -> std::io::Result<ExitCode> {
     let written = match &page.picture {
         Some(name) => report.picture(name).ok_or_else(|| {
             let names: Vec<_> = report.cells.iter().filter(|cell| !cell.example.is_empty()).map(Cell::name).collect();
-            about(&page.file, format!("no timeline named {name}: expected one of {}", names.join(", ")))
+            about(
+                &page.file,
+                format!(
+                    "no picture named {name}: expected `summary` after a complete run, or one of {}",
+                    names.join(", ")
+                ),
+            )
         })?,
         None => report.page(),
     };
@@ -101,15 +116,19 @@ async fn interrupted() -> Signal {
 
 async fn plays(run: Run) -> std::io::Result<ExitCode> {
     let scenarios = if run.scenarios.is_empty() { SCENARIOS.to_vec() } else { run.scenarios };
-    let mut deployments = if run.backends.is_empty() { DEPLOYMENTS.to_vec() } else { run.backends };
-    deployments.retain(is_installed);
+    let deployments = installed(run.backends);
     if deployments.is_empty() {
         return Ok(ExitCode::from(69));
     }
     run.events.as_deref().map_or(Ok(()), fs::create_dir_all)?;
     let seed = run.seed.unwrap_or_else(|| fastrand::u64(..1 << 32));
     let ttl_ms = u64::try_from(TTL.as_millis()).unwrap_or(u64::MAX);
-    let mut report = Report { seed, trials: run.trials, ttl_ms, servers: versions(&deployments), cells: Vec::new() };
+    let mut report = Report { seed, trials: run.trials, ttl_ms, servers: versions(&deployments), ..Report::default() };
+    for deployment in deployments.iter().filter(|_| run.throughput) {
+        let measured = throughput::measure(deployment).await;
+        let measured = measured.map_err(|error| std::io::Error::other(format!("{}: {error}", deployment.name)))?;
+        report.throughput.insert(deployment.name.to_owned(), measured);
+    }
     let mut trials = Vec::new();
     for scenario in &scenarios {
         for deployment in &deployments {
@@ -127,8 +146,6 @@ async fn plays(run: Run) -> std::io::Result<ExitCode> {
     }
     let progress = progress(trials.len());
     let events = run.events.as_deref();
-    // Most of a trial is waiting.
-    let at_once = std::thread::available_parallelism().map_or(1, usize::from);
     let mut playing = stream::iter(trials.into_iter().map(|(cell, number, trial)| {
         let progress = &progress;
         async move {
@@ -143,7 +160,7 @@ async fn plays(run: Run) -> std::io::Result<ExitCode> {
             std::io::Result::Ok((cell, played))
         }
     }))
-    .buffer_unordered(at_once);
+    .buffer_unordered(concurrency(run.jobs));
     while let Some(played) = playing.next().await {
         let (cell, played) = played?;
         report.cells[cell].adds(played);
@@ -155,6 +172,41 @@ async fn plays(run: Run) -> std::io::Result<ExitCode> {
     Ok(if is_whole { ExitCode::SUCCESS } else { ExitCode::FAILURE })
 }
 
+async fn explore_all(options: Explore) -> std::io::Result<ExitCode> {
+    let deployments = installed(options.backends);
+    if deployments.is_empty() {
+        return Ok(ExitCode::from(69));
+    }
+    let events = options.events.as_deref();
+    events.map_or(Ok(()), fs::create_dir_all)?;
+    let seed = options.seed.unwrap_or_else(|| fastrand::u64(..1 << 32));
+    println!("Exploring with seed {seed}.\n");
+    let explorations = stream::iter(&deployments).map(async |deployment| {
+        let subject = Subject { deployment: *deployment, profile: options.profile, seed };
+        let exploration = explore(subject, options.duration, options.reduce_for, events).await;
+        exploration.discoveries.iter().for_each(|discovery| println!("{}: {discovery}\n", deployment.name));
+        exploration.errors.iter().for_each(|error| eprintln!("error: {}, {error}", deployment.name));
+        exploration
+    });
+    let mut explorations: Vec<_> = explorations.buffer_unordered(concurrency(options.jobs)).collect().await;
+    explorations.sort_by_key(|done| deployments.iter().position(|deployment| deployment.name == done.backend));
+    let has_failed = explorations.iter().any(|exploration| exploration.has_bugs() || !exploration.errors.is_empty());
+    let report = Report { seed, servers: versions(&deployments), explorations, ..Report::default() };
+    print!("{report}");
+    options.json.as_deref().map_or(Ok(()), |file| write(&report, file))?;
+    Ok(if has_failed { ExitCode::FAILURE } else { ExitCode::SUCCESS })
+}
+
+fn concurrency(jobs: Option<NonZeroUsize>) -> usize {
+    jobs.or(std::thread::available_parallelism().ok()).map_or(1, usize::from)
+}
+
+/// Returns the `selected` deployments, or else all, without those whose server is not installed.
+fn installed(selected: Vec<Deployment>) -> Vec<Deployment> {
+    let deployments = if selected.is_empty() { DEPLOYMENTS.to_vec() } else { selected };
+    deployments.into_iter().filter(is_installed).collect()
+}
+
 /// Says what is missing and how to get it.
 fn is_installed(deployment: &Deployment) -> bool {
     let missing = deployment.program.and_then(|program| program.find().err());
@@ -162,18 +214,6 @@ fn is_installed(deployment: &Deployment) -> bool {
         eprintln!("skipping {}: {missing}", deployment.name);
     }
     missing.is_none()
-}
-
-fn versions(deployments: &[Deployment]) -> BTreeMap<String, String> {
-    let used = |program: &Program| deployments.iter().any(|deployment| deployment.program == Some(*program));
-    let mut versions = BTreeMap::new();
-    for (program, argument) in VERSIONS.into_iter().filter(|(program, _)| used(program)) {
-        let said = program.find().ok().and_then(|path| Command::new(path).arg(argument).output().ok());
-        let said = said.map(|said| String::from_utf8_lossy(&said.stdout).into_owned()).unwrap_or_default();
-        let line = said.lines().find(|line| line.contains(|c: char| c.is_ascii_digit())).unwrap_or("unknown");
-        versions.insert(program.package.to_owned(), line.to_owned());
-    }
-    versions
 }
 
 fn progress(trials: usize) -> ProgressBar {

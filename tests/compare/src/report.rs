@@ -2,6 +2,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
+use crate::explore::Exploration;
 use crate::trial_log::{Line, abridged};
 use crate::trouble::Played;
 use crate::{Rule, Trouble, Verdict};
@@ -17,6 +18,12 @@ pub(crate) struct Report {
     pub(crate) ttl_ms: u64,
     /// The servers' versions.
     pub(crate) servers: BTreeMap<String, String>,
+    /// The acquire and release cycles per second of each deployment, if they were measured.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(crate) throughput: BTreeMap<String, u64>,
+    /// The results of `explore`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) explorations: Vec<Exploration>,
     /// By scenario and deployment, in the order of the matrix.
     pub(crate) cells: Vec<Cell>,
 }
@@ -58,6 +65,26 @@ pub(crate) struct Broken {
     pub(crate) longest_ms: u64,
 }
 
+impl Report {
+    /// The scenarios and deployments that were played, in their order.
+    pub(crate) fn rows_and_columns(&self) -> (Vec<&str>, Vec<&str>) {
+        let (mut rows, mut columns) = (Vec::new(), Vec::new());
+        for cell in &self.cells {
+            if !rows.contains(&cell.scenario.as_str()) {
+                rows.push(&cell.scenario);
+            }
+            if !columns.contains(&cell.backend.as_str()) {
+                columns.push(&cell.backend);
+            }
+        }
+        (rows, columns)
+    }
+
+    pub(crate) fn cell(&self, scenario: &str, backend: &str) -> Option<&Cell> {
+        self.cells.iter().find(|cell| cell.scenario == scenario && cell.backend == backend)
+    }
+}
+
 impl Cell {
     pub(crate) fn new(scenario: &str, backend: &str) -> Self {
         Self { scenario: scenario.to_owned(), backend: backend.to_owned(), ..Self::default() }
@@ -78,7 +105,9 @@ impl Cell {
         self.notices_ms.extend(verdict.notice_ms);
         let broken = verdict.broken();
         if self.example.is_empty() || broken.len() > self.broken_in_example {
-            (self.example, self.broken_in_example) = (abridged(lines), broken.len());
+            let longest = verdict.findings.iter().max_by_key(|finding| finding.duration);
+            self.example = abridged(lines, longest.map_or(&[], |finding| &finding.evidence));
+            self.broken_in_example = broken.len();
         }
         for (rule, longest) in broken {
             let longest_ms = u64::try_from(longest.as_millis()).unwrap_or(u64::MAX);
@@ -103,6 +132,9 @@ impl Report {
     /// What the project's pages show.
     #[allow(clippy::unwrap_used, reason = "a test that fails")]
     pub(crate) fn published() -> Self {
-        serde_json::from_slice(&std::fs::read(Self::project().join("docs/comparison.json")).unwrap()).unwrap()
+        let read = |file| serde_json::from_slice::<Self>(&std::fs::read(Self::project().join(file)).unwrap()).unwrap();
+        let explorations = ["docs/exploration.json", "docs/exploration-defaults.json"].map(read);
+        let explorations = explorations.into_iter().flat_map(|report| report.explorations).collect();
+        Self { explorations, ..read("docs/comparison.json") }
     }
 }

@@ -5,6 +5,7 @@ use std::time::Duration;
 use lock_core::async_trait;
 use lock_lab::{Data, Probe, Server};
 
+use crate::TTL;
 use crate::trouble::{Played, Trouble};
 
 /// The servers of a deployment and the faults that they support. Servers are indexed from 0.
@@ -15,6 +16,11 @@ pub trait Servers: Debug + Send + Sync {
 
     /// Returns the lock URL for clients that reach the servers at `addresses`.
     fn url(&self, addresses: &[SocketAddr]) -> String;
+
+    /// Returns the lock URL for clients that reach the servers without a proxy.
+    fn direct_url(&self) -> String {
+        self.url(&self.addresses())
+    }
 
     /// Returns the addresses that clients connect to. Defaults to those of all servers.
     fn addresses(&self) -> Vec<SocketAddr> {
@@ -34,6 +40,32 @@ pub trait Servers: Debug + Send + Sync {
         None
     }
 
+    /// Returns a TTL with which a holder keeps its lock while an unresponsive leader is replaced.
+    fn failover_ttl(&self) -> Duration {
+        self.recovery_ttl().unwrap_or(TTL)
+    }
+
+    /// Returns how many servers store locks. They come first in [`all`](Self::all).
+    fn data_servers(&self) -> usize {
+        self.all().len()
+    }
+
+    /// Returns whether a primary needs every replica that could replace it to confirm each grant and extension.
+    fn waits_for_all_replicas(&self) -> bool {
+        false
+    }
+
+    /// Returns a probe that succeeds on each server that considers itself a primary or the leader, or `None` if the
+    /// servers have no such role.
+    fn primary_probe(&self) -> Option<Probe> {
+        self.leader_says()
+    }
+
+    /// Returns whether the deployment replaces an unresponsive leader by itself.
+    fn replaces_leader(&self) -> bool {
+        self.leader_says().is_some()
+    }
+
     /// Returns a probe that succeeds only on the leader, or `None` if the deployment has no elected leader.
     fn leader_says(&self) -> Option<Probe> {
         None
@@ -41,8 +73,33 @@ pub trait Servers: Debug + Send + Sync {
 
     /// Steps a server's wall clock forward.
     async fn set_clock_forward(&self, server: usize, by: Duration) -> Played {
-        let _ = (server, by);
+        self.set_clock_offset(server, by.as_secs().cast_signed())
+    }
+
+    /// Sets how many seconds a server's wall clock is ahead of the real time.
+    fn set_clock_offset(&self, server: usize, seconds: i64) -> Played {
+        let _ = (server, seconds);
         Err(Trouble::NotApplicable("its locks do not expire by the wall clock"))
+    }
+
+    /// Starts or ends a partition between a server and the others, while clients still reach it. With a primary and
+    /// replicas, only replication is affected.
+    async fn set_partitioned(&self, server: usize, is_partitioned: bool) -> Played {
+        let _ = (server, is_partitioned);
+        Err(Trouble::NotApplicable("its servers do not replicate"))
+    }
+
+    /// Makes a server that has restarted a primary again, if it does not store its role.
+    async fn restore_primary(&self, server: usize) -> Played {
+        let _ = server;
+        Ok(())
+    }
+
+    /// Moves the slots of one shard's locks to the next shard, and leaves them migrating for `time`. After an error, no
+    /// slot has changed.
+    async fn migrate_slots(&self, time: Duration) -> Played {
+        let _ = time;
+        Err(Trouble::NotApplicable("it has no slots"))
     }
 
     /// Stops asynchronous replication, so that the primary acknowledges writes that its replicas do not receive.

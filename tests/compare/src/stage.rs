@@ -16,15 +16,18 @@ use crate::TTL;
 use crate::network::Network;
 use crate::part::{Order, Part};
 use crate::servers::{Servers, called};
-use crate::trial_log::{Fault, Line, Said, Setting, TrialLog};
-use crate::trouble::Played;
-use crate::worker::{Worker, start};
+use crate::trial_log::{Fault, Line, Setting, TrialLog};
+use crate::trouble::{Played, Trouble};
+use crate::worker::{Worker, start_resource};
 
 /// How often the service is asked who holds the lock.
 const LOOKS_EVERY: Duration = Duration::from_millis(50);
 
 /// The scenarios that use a deployment's [`recovery_ttl`](Servers::recovery_ttl).
 const RECOVERIES: [&str; 3] = ["S9", "S10", "S11"];
+
+/// The scenario that uses a deployment's [`failover_ttl`](Servers::failover_ttl).
+const PAUSED_LEADER: &str = "S13";
 
 /// How long the workers may take to give everything back at the end.
 const CLOSING: Duration = Duration::from_secs(5);
@@ -51,30 +54,20 @@ impl Stage {
         lock_count: usize,
         client: fn(&str) -> lock_core::Result<LockClient>,
     ) -> Played<Self> {
-        let (resource, mut says) = start(&Part::Resource)?;
-        let listens = says.next_line().await?.and_then(|line| serde_json::from_str(&line).ok());
-        let Some(Said::Listens(address)) = listens else {
-            return Err(std::io::Error::other("the resource process did not report its address").into());
-        };
         let log = TrialLog::default();
-        let told = log.clone();
-        tokio::spawn(async move {
-            while let Ok(Some(line)) = says.next_line().await {
-                if let Ok(Said::Told(line)) = serde_json::from_str(&line) {
-                    told.tell(line);
-                }
-            }
-        });
+        let resource = start_resource(&log).await?;
         let names: Vec<LockName> =
             (0..lock_count).map(|number| format!("account/{number}").parse().expect("it is short and plain")).collect();
         let observer = Network::new("the observer's network".to_owned(), &servers.addresses(), &log).await?;
         let locks = client(&servers.url(&observer.addresses())).map_err(std::io::Error::other)?;
-        let ttl = servers.recovery_ttl().filter(|_| RECOVERIES.contains(&setting.scenario.as_str())).unwrap_or(TTL);
+        let ttl = match setting.scenario.as_str() {
+            PAUSED_LEADER => servers.failover_ttl(),
+            scenario => servers.recovery_ttl().filter(|_| RECOVERIES.contains(&scenario)).unwrap_or(TTL),
+        };
         let rng = Mutex::new(Rng::with_seed(setting.seed));
         setting.longest_life_ms = locks.capabilities().longest_life(ttl).as_millis().try_into().unwrap_or(u64::MAX);
         log.tell(Line::Trial(setting));
         let observing = tokio::spawn(observe(locks, names[0].clone(), log.clone())).abort_handle();
-        let resource = (resource, address);
         Ok(Self { servers, names, ttl, log, rng, resource, workers: Mutex::default(), observer, observing })
     }
 
@@ -89,7 +82,7 @@ impl Stage {
             let way_to_resource = Relay::to(self.resource.1).await?;
             let (url, resource) = (self.servers.url(&network.addresses()), way_to_resource.address());
             let part = Part::Worker { number, url, resource, ttl: self.ttl };
-            let worker = Worker::new(number, &part, self.names.clone(), (network, way_to_resource), &self.log)?;
+            let worker = Worker::new(number, &part, &[], self.names.clone(), (network, way_to_resource), &self.log)?;
             workers.push(Arc::new(worker));
         }
         try_join_all(workers.iter().map(|worker| worker.does(Order::WarmUp))).await?;
@@ -132,6 +125,34 @@ impl Stage {
     pub fn kills_server(&self, server: usize) -> Played {
         self.log.fault(called(server), "is killed");
         self.servers.kill(server)
+    }
+
+    /// Pauses the leader, and returns its index.
+    pub(crate) async fn pause_leader(&self) -> Played<usize> {
+        if !self.servers.replaces_leader() {
+            return Err(Trouble::NotApplicable("it does not replace an unresponsive leader"));
+        }
+        let leader = self.leader().await?;
+        self.servers.all()[leader].stop()?;
+        self.log.fault(called(leader), "is paused");
+        Ok(leader)
+    }
+
+    pub(crate) fn resume_server(&self, server: usize) -> Played {
+        self.log.fault(called(server), Fault::WORKS);
+        Ok(self.servers.all()[server].continue_()?)
+    }
+
+    /// Restarts a leader that was killed, unless the deployment replaces it by itself.
+    pub(crate) async fn recover_from_crash(&self, leader: usize) -> Played {
+        if !self.servers.replaces_leader() {
+            self.restarts_servers(&[leader]).await?;
+        } else if self.servers.leader_says().is_none() {
+            // It is restarted after the failover, because the new primary may need a replica.
+            self.servers.fail_over().await?;
+            self.log.fault(called(leader), Fault::WORKS);
+        }
+        Ok(())
     }
 
     /// Restarts servers, keeping their data on disk.

@@ -120,6 +120,9 @@ impl Line {
 impl Fault {
     /// The state of a healthy component.
     pub const WORKS: &'static str = "works";
+
+    /// The state of an operation, such as a failover, that is over.
+    pub(crate) const DONE: &'static str = "is done";
 }
 
 impl TrialLog {
@@ -151,10 +154,10 @@ pub(crate) fn history(lines: &[Line]) -> History {
     }))
 }
 
-/// The lines that tell the story of a trial: only the first of many locks, and only the service's answers before and
-/// after a change.
-pub(crate) fn abridged(mut lines: Vec<Line>) -> Vec<Line> {
-    let name = lines.iter().find_map(Line::lock).cloned();
+/// The lines that tell the story of a trial: only one of many locks, and only the service's answers before and after
+/// a change. That lock is the one of the `evidence`, or else the first.
+pub(crate) fn abridged(mut lines: Vec<Line>, evidence: &[Line]) -> Vec<Line> {
+    let name = evidence.iter().chain(&lines).find_map(Line::lock).cloned();
     lines.retain(|line| line.lock().is_none_or(|lock| Some(lock) == name.as_ref()));
     let answers: Vec<_> = lines.iter().enumerate().filter_map(|(place, line)| Some((place, line.probe()?))).collect();
     let tells = |three: &[(usize, &Probe)]| three[0].1.seen != three[1].1.seen || three[1].1.seen != three[2].1.seen;

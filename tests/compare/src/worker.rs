@@ -1,4 +1,6 @@
 use std::collections::HashMap;
+use std::net::SocketAddr;
+use std::path::PathBuf;
 use std::process::Stdio;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
@@ -49,9 +51,10 @@ pub struct Pending {
 }
 
 /// Starts this program once more, in another part.
-pub(crate) fn start(part: &Part) -> Played<(Child, Lines<BufReader<ChildStdout>>)> {
+fn start(part: &Part, variables: &[(&str, PathBuf)]) -> Played<(Child, Lines<BufReader<ChildStdout>>)> {
     let mut command = Command::new(std::env::current_exe()?);
     command.env(PART, serde_json::to_string(part).map_err(std::io::Error::from)?);
+    command.envs(variables.iter().cloned());
     // It has a process group of its own, since Ctrl-C is for the director, which ends everything in order.
     command.stdin(Stdio::piped()).stdout(Stdio::piped()).process_group(0).kill_on_drop(true);
     let mut child = command.spawn()?;
@@ -59,15 +62,34 @@ pub(crate) fn start(part: &Part) -> Played<(Child, Lines<BufReader<ChildStdout>>
     Ok((child, BufReader::new(output).lines()))
 }
 
+/// Starts the protected resource, which writes its effects to `log`. Returns its process and its address.
+pub(crate) async fn start_resource(log: &TrialLog) -> Played<(Child, SocketAddr)> {
+    let (resource, mut says) = start(&Part::Resource, &[])?;
+    let listens = says.next_line().await?.and_then(|line| serde_json::from_str(&line).ok());
+    let Some(Said::Listens(address)) = listens else {
+        return Err(std::io::Error::other("the resource process did not report its address").into());
+    };
+    let told = log.clone();
+    tokio::spawn(async move {
+        while let Ok(Some(line)) = says.next_line().await {
+            if let Ok(Said::Told(line)) = serde_json::from_str(&line) {
+                told.tell(line);
+            }
+        }
+    });
+    Ok((resource, address))
+}
+
 impl Worker {
     pub(crate) fn new(
         number: u32,
         part: &Part,
+        variables: &[(&str, PathBuf)],
         names: Vec<LockName>,
         (network, way_to_resource): (Network, Relay),
         log: &TrialLog,
     ) -> Played<Self> {
-        let (mut child, mut says) = start(part)?;
+        let (mut child, mut says) = start(part, variables)?;
         let orders = tokio::sync::Mutex::new(child.stdin.take().expect("it is a pipe"));
         let done = Arc::<Mutex<Answers>>::default();
         let (answers, told) = (Arc::clone(&done), log.clone());
@@ -88,6 +110,18 @@ impl Worker {
         });
         let (child, given) = (Mutex::new(child), AtomicU64::new(0));
         Ok(Self { number, names, child, orders, given, done, network, way_to_resource, log: log.clone() })
+    }
+
+    pub(crate) fn number(&self) -> u32 {
+        self.number
+    }
+
+    /// Fails if the process has exited, as it does after a panic.
+    pub(crate) fn check_running(&self) -> Played {
+        match lock(&self.child).try_wait()? {
+            Some(status) => Err(std::io::Error::other(format!("worker {} ended with {status}", self.number)).into()),
+            None => Ok(()),
+        }
     }
 
     /// Returns the network between this worker and the servers.

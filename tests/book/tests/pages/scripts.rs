@@ -49,11 +49,16 @@ pub(crate) async fn the_scripts_run() {
 pub(crate) async fn the_commands_of_the_comparison_run() {
     let terminal = Terminal::for_code("").await;
     std::fs::create_dir(terminal.directory.path().join("docs")).unwrap();
-    std::fs::copy(project("docs/comparison.json"), terminal.directory.path().join("docs/comparison.json")).unwrap();
+    for file in ["docs/comparison.json", "docs/exploration.json", "docs/exploration-defaults.json"] {
+        std::fs::copy(project(file), terminal.directory.path().join(file)).unwrap();
+    }
     for script in blocks("fault-injection.md", "Reproducing the results", "sh") {
-        let script = script.replace("cargo run -p lock-compare --release --", "lock-compare");
         let script = script.replace("cargo run -p lock-compare --", "lock-compare");
-        let script = script.replace("lock-compare run", "lock-compare run --scenarios S0 --backends file");
+        let script = script.replace("scripts/compare run", "lock-compare run --scenarios S0 --backends file");
+        // A round with the default TTL takes minutes, so the options of `explore` are only parsed.
+        let explores =
+            |line: &str| Some(format!("lock-compare explore{} --help", line.strip_prefix("scripts/compare explore")?));
+        let script = Vec::from_iter(script.lines().map(|line| explores(line).unwrap_or(line.to_owned()))).join("\n");
         terminal.run("sh", &script).await.well();
     }
     assert!(terminal.directory.path().join("comparison.html").is_file());

@@ -26,7 +26,10 @@ fn keys(name: &LockName) -> [String; 2] {
 #[async_trait]
 impl Backend for CounterBackend {
     fn capabilities(&self) -> Capabilities {
-        Capabilities::new(Scope::Network, "the server does not lose data")
+        Capabilities::new(
+            Scope::Network,
+            "the server keeps its data (no restart, failover, flush or eviction), and its clock is not set forward",
+        )
     }
 
     async fn try_acquire(&self, claim: &Claim) -> Result<Attempt> {

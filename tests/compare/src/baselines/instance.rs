@@ -25,20 +25,29 @@ impl Instance {
     }
 
     pub(super) async fn runs<T: FromRedisValue>(&self, script: &ScriptInvocation<'_>) -> Result<T> {
-        let connected = self.connection.lock().await.clone();
-        let mut connection = match connected {
-            Some(connection) => connection,
-            None => {
-                let patience = AsyncConnectionConfig::new()
-                    .set_connection_timeout(Some(self.patience))
-                    .set_response_timeout(Some(self.patience));
-                let connected = self.client.get_multiplexed_async_connection_with_config(&patience).await;
-                connected.map_err(unavailable)?
-            }
-        };
+        let mut connection = self.connect().await?;
         let answer = script.invoke_async(&mut connection).await;
-        *self.connection.lock().await = answer.is_ok().then_some(connection);
+        if answer.is_err()
+            && let Ok(mut connection) = self.connection.try_lock()
+        {
+            *connection = None;
+        }
         answer.map_err(unavailable)
+    }
+
+    /// Concurrent requests share one attempt. Otherwise a slow server gets a new connection for each.
+    async fn connect(&self) -> Result<MultiplexedConnection> {
+        let Ok(mut slot) = self.connection.try_lock() else {
+            return self.connection.lock().await.clone().ok_or(Error::new(ErrorKind::Unavailable, "cannot connect"));
+        };
+        if let Some(connection) = &*slot {
+            return Ok(connection.clone());
+        }
+        let config = AsyncConnectionConfig::new()
+            .set_connection_timeout(Some(self.patience))
+            .set_response_timeout(Some(self.patience));
+        let connected = self.client.get_multiplexed_async_connection_with_config(&config).await;
+        Ok(slot.insert(connected.map_err(unavailable)?).clone())
     }
 }
 

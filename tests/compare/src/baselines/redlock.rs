@@ -47,7 +47,11 @@ fn key(name: &LockName) -> String {
 #[async_trait]
 impl Backend for ClassicRedlock {
     fn capabilities(&self) -> Capabilities {
-        Capabilities::new(Scope::Network, "no server loses a lock")
+        Capabilities::new(
+            Scope::Network,
+            "the servers keep their data (no restart, flush or eviction), no server's clock is set forward, and \
+             the clients' clocks agree",
+        )
     }
 
     async fn try_acquire(&self, claim: &Claim) -> Result<Attempt> {

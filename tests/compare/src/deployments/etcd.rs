@@ -1,12 +1,13 @@
 use std::net::SocketAddr;
+use std::time::Duration;
 
 use etcd_client::Client;
 use lock_core::async_trait;
-use lock_lab::{ETCD, Probe, Server, etcd};
+use lock_lab::{ETCD, PeerNetwork, Probe, Server};
 
 use super::{Deployment, redlock};
 use crate::servers::Servers;
-use crate::trouble::Played;
+use crate::trouble::{Played, Trouble};
 
 pub(super) const DEPLOYMENT: Deployment = Deployment {
     name: "etcd",
@@ -14,19 +15,22 @@ pub(super) const DEPLOYMENT: Deployment = Deployment {
     program: Some(ETCD),
     start: || {
         Box::pin(async {
-            let servers = Server::start_together(|[a, b, c, x, y, z]| etcd([a, b, c], [x, y, z])).await?;
-            Ok(Box::new(Cluster(servers)) as _)
+            let (network, servers) = PeerNetwork::etcd(|setup, _| setup).await?;
+            Ok(Box::new(Cluster { servers, network }) as _)
         })
     },
 };
 
 #[derive(Debug)]
-struct Cluster([Server; 3]);
+struct Cluster {
+    servers: [Server; 3],
+    network: PeerNetwork,
+}
 
 #[async_trait]
 impl Servers for Cluster {
     fn all(&self) -> &[Server] {
-        &self.0
+        &self.servers
     }
 
     fn url(&self, addresses: &[SocketAddr]) -> String {
@@ -37,9 +41,27 @@ impl Servers for Cluster {
         Some(Probe::new("GET /metrics HTTP/1.0\r\n\r\n", "\netcd_server_is_leader 1"))
     }
 
+    fn failover_ttl(&self) -> Duration {
+        Duration::from_secs(9)
+    }
+
+    fn set_clock_offset(&self, _: usize, _: i64) -> Played {
+        Err(Trouble::NotApplicable("Go reads the clock without libc, so LD_PRELOAD cannot change it"))
+    }
+
+    async fn set_partitioned(&self, server: usize, is_partitioned: bool) -> Played {
+        if is_partitioned {
+            self.network.partition(server)
+        } else {
+            self.network.heal()
+        }
+        Ok(())
+    }
+
     async fn hand_over(&self) -> Played<Option<Vec<SocketAddr>>> {
         let leader = self.leader().await?;
-        let connect = async |server: usize| Client::connect([self.0[server % 3].address().to_string()], None).await;
+        let connect =
+            async |server: usize| Client::connect([self.servers[server % 3].address().to_string()], None).await;
         let transfer = async {
             let successor = connect(leader + 1).await?.status().await?.header().map_or(0, |header| header.member_id());
             connect(leader).await?.move_leader(successor).await

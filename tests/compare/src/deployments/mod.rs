@@ -2,9 +2,11 @@
 use futures_util::future::BoxFuture;
 use lock_lab::Program;
 
+use crate::DEFAULT_TTL;
 use crate::servers::Servers;
 use crate::trouble::Played;
 
+mod cluster;
 mod etcd;
 mod file;
 mod postgres;
@@ -28,6 +30,7 @@ pub const DEPLOYMENTS: &[Deployment] = &[
     sentinel::ONE_REPLICA,
     sentinel::BOTH_REPLICAS,
     sentinel::DELAYED,
+    cluster::DEPLOYMENT,
     redlock::DEPLOYMENT,
     etcd::DEPLOYMENT,
     zookeeper::DEPLOYMENT,
@@ -50,10 +53,30 @@ pub struct Deployment {
     pub start: fn() -> BoxFuture<'static, Played<Box<dyn Servers>>>,
 }
 
+/// Servers that are being started.
+pub(crate) type Starting = BoxFuture<'static, Played<Box<dyn Servers>>>;
+
+impl Deployment {
+    /// Starts the servers with their default timing, for clients with the default TTL.
+    pub(crate) fn start_with_default_timing(&self) -> Starting {
+        match self.name {
+            "redis-delay" => redis_replica::delayed_with_default_timing(),
+            "sentinel" => sentinel::with_default_timing(0, None),
+            "sentinel-wait-1" => sentinel::with_default_timing(1, None),
+            "sentinel-wait-2" => sentinel::with_default_timing(2, None),
+            "sentinel-delay" => sentinel::with_default_timing(2, Some(DEFAULT_TTL)),
+            "cluster" => cluster::with_default_timing(),
+            "redlock" => redlock::with_default_timing(),
+            "zookeeper" => zookeeper::with_default_timing(),
+            _ => (self.start)(),
+        }
+    }
+}
+
 /// Returns `servers` once their first lock delay has ended.
 async fn after_lock_delay(servers: impl Servers + 'static) -> Played<Box<dyn Servers>> {
     let first_grant =
-        async { lock_config::connect(&servers.url(&servers.addresses())).await?.lock("first").run(async |_| ()).await };
+        async { lock_config::connect(&servers.direct_url()).await?.lock("first").run(async |_| ()).await };
     first_grant.await.map_err(std::io::Error::other)?;
     Ok(Box::new(servers))
 }

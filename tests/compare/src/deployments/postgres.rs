@@ -3,7 +3,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use lock_core::async_trait;
-use lock_lab::{POSTGRES, Relay, Server, WallClocks, postgres, postgres_standby, psql};
+use lock_lab::{POSTGRES, Probe, Relay, Server, WallClocks, postgres, postgres_standby, psql};
 use tokio::process::Command;
 use tokio::time::sleep;
 
@@ -31,6 +31,7 @@ struct Replicated {
     servers: [Server; 2],
     replication: Relay,
     clocks: WallClocks,
+    is_synchronous: bool,
 }
 
 impl Replicated {
@@ -42,7 +43,7 @@ impl Replicated {
         let replication = Relay::to(primary.address()).await?;
         let standby = Server::start(|port| clocks.for_server(postgres_standby(port, replication.address()), 1)).await?;
         wait_for_standby(&primary).await?;
-        Ok(Self { servers: [primary, standby], replication, clocks })
+        Ok(Self { servers: [primary, standby], replication, clocks, is_synchronous })
     }
 }
 
@@ -80,8 +81,26 @@ impl Servers for Replicated {
         Some(Duration::from_secs(6))
     }
 
-    async fn set_clock_forward(&self, server: usize, by: Duration) -> Played {
-        Ok(self.clocks.set_offset(server, by.as_secs().cast_signed())?)
+    fn set_clock_offset(&self, server: usize, seconds: i64) -> Played {
+        Ok(self.clocks.set_offset(server, seconds)?)
+    }
+
+    fn waits_for_all_replicas(&self) -> bool {
+        self.is_synchronous
+    }
+
+    fn primary_probe(&self) -> Option<Probe> {
+        // A startup message and a Terminate message. PostgreSQL reports the parameter since version 14.
+        Some(Probe::new("\0\0\0\x17\0\x03\0\0user\0postgres\0\0X\0\0\0\x04", "in_hot_standby\0off"))
+    }
+
+    async fn set_partitioned(&self, _: usize, is_partitioned: bool) -> Played {
+        if is_partitioned {
+            self.replication.black_hole()
+        } else {
+            self.replication.heal()
+        }
+        Ok(())
     }
 
     async fn stop_replication(&self) -> Played<bool> {

@@ -1,8 +1,6 @@
 use std::net::SocketAddr;
-use std::time::Duration;
 
-use lock_core::async_trait;
-use lock_lab::{REDIS, Server, WallClocks, redis};
+use lock_lab::{Probe, REDIS, Server, WallClocks, redis};
 
 use super::Deployment;
 use crate::servers::Servers;
@@ -14,6 +12,27 @@ pub(super) const DEPLOYMENT: Deployment = Deployment {
     program: Some(REDIS),
     start: || Box::pin(async { Ok(Box::new(One::start("redis").await?) as _) }),
 };
+
+/// Returns a probe that succeeds on a Redis primary.
+pub(super) fn primary_probe() -> Probe {
+    Probe::new("INFO replication\r\nQUIT\r\n", "role:master")
+}
+
+/// Returns the commands that stop or resume replication from and to a server. A relay would not do, because sentinels
+/// and cluster nodes connect the replicas to their primary's own address.
+pub(super) fn replication_commands(is_stopped: bool) -> &'static [&'static str] {
+    if is_stopped {
+        &[
+            "ACL SETUSER default -psync -sync",
+            "CLIENT KILL TYPE replica",
+            "CONFIG SET masteruser unknown",
+            "CONFIG SET masterauth wrong",
+            "CLIENT KILL TYPE master",
+        ]
+    } else {
+        &["ACL SETUSER default +psync +sync", "CONFIG SET masteruser \"\"", "CONFIG SET masterauth \"\""]
+    }
+}
 
 /// One server, for the backend with this scheme.
 #[derive(Debug)]
@@ -36,7 +55,6 @@ impl One {
     }
 }
 
-#[async_trait]
 impl Servers for One {
     fn all(&self) -> &[Server] {
         &self.server
@@ -46,7 +64,7 @@ impl Servers for One {
         format!("{}://{}", self.scheme, addresses[0])
     }
 
-    async fn set_clock_forward(&self, server: usize, by: Duration) -> Played {
-        Ok(self.clocks.set_offset(server, by.as_secs().cast_signed())?)
+    fn set_clock_offset(&self, server: usize, seconds: i64) -> Played {
+        Ok(self.clocks.set_offset(server, seconds)?)
     }
 }

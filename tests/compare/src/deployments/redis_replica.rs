@@ -4,10 +4,10 @@ use std::time::Duration;
 use lock_core::async_trait;
 use lock_lab::{Probe, REDIS, Relay, Server, WallClocks, redis};
 
-use super::{Deployment, after_lock_delay};
-use crate::TTL;
+use super::{Deployment, Starting, after_lock_delay};
 use crate::servers::Servers;
 use crate::trouble::Played;
+use crate::{DEFAULT_TTL, TTL};
 
 pub(super) const DEPLOYMENT: Deployment = Deployment {
     name: "redis-replica",
@@ -20,12 +20,18 @@ pub(super) const DELAYED: Deployment = Deployment {
     name: "redis-delay",
     about: "redis-replica with a lock_delay of one TTL",
     program: Some(REDIS),
-    start: || {
-        Box::pin(async {
-            after_lock_delay(Replicated { lock_delay: Some(TTL), ..Replicated::start("redis").await? }).await
-        })
-    },
+    start: || start_delayed(TTL),
 };
+
+pub(super) fn delayed_with_default_timing() -> Starting {
+    start_delayed(DEFAULT_TTL)
+}
+
+fn start_delayed(delay: Duration) -> Starting {
+    Box::pin(async move {
+        after_lock_delay(Replicated { lock_delay: Some(delay), ..Replicated::start("redis").await? }).await
+    })
+}
 
 /// A primary and its replica, for the backend with this scheme.
 #[derive(Debug)]
@@ -68,8 +74,25 @@ impl Servers for Replicated {
         format!("{}://{}{options}", self.scheme, addresses[0])
     }
 
-    async fn set_clock_forward(&self, server: usize, by: Duration) -> Played {
-        Ok(self.clocks.set_offset(server, by.as_secs().cast_signed())?)
+    fn set_clock_offset(&self, server: usize, seconds: i64) -> Played {
+        Ok(self.clocks.set_offset(server, seconds)?)
+    }
+
+    fn primary_probe(&self) -> Option<Probe> {
+        Some(super::redis::primary_probe())
+    }
+
+    async fn set_partitioned(&self, _: usize, is_partitioned: bool) -> Played {
+        if is_partitioned {
+            self.replication.black_hole()
+        } else {
+            self.replication.heal()
+        }
+        Ok(())
+    }
+
+    async fn restore_primary(&self, server: usize) -> Played {
+        if server == 0 { Ok(()) } else { self.hand_over().await.map(drop) }
     }
 
     async fn stop_replication(&self) -> Played<bool> {

@@ -1,27 +1,33 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use lock_core::async_trait;
 use lock_lab::{REDIS, Server, WallClocks, redis};
 
-use super::Deployment;
-use crate::LONGEST_LEASE;
+use super::{Deployment, Starting};
+use crate::baselines::DEFAULT_REDLOCK;
 use crate::servers::Servers;
 use crate::trouble::Played;
+use crate::{DEFAULT_LONGEST_LEASE, LONGEST_LEASE};
 
 pub(super) const DEPLOYMENT: Deployment = Deployment {
     name: "redlock",
     about: "three independent Redis servers without persistence",
     program: Some(REDIS),
-    start: || {
-        Box::pin(async {
-            let servers = Independent::start("redlock").await?;
-            // A server's age may be wrong by a second. Without a majority of old servers, all have to agree.
-            tokio::time::sleep(LONGEST_LEASE + Duration::from_millis(1100)).await;
-            Ok(Box::new(servers) as _)
-        })
-    },
+    start: || start("redlock", LONGEST_LEASE),
 };
+
+pub(super) fn with_default_timing() -> Starting {
+    start(DEFAULT_REDLOCK, DEFAULT_LONGEST_LEASE)
+}
+
+fn start(scheme: &'static str, max_ttl: Duration) -> Starting {
+    Box::pin(async move {
+        let servers = Independent::start(scheme).await?;
+        // A server's age may be wrong by a second. Without a majority of old servers, all have to agree.
+        tokio::time::sleep(max_ttl + Duration::from_millis(1100)).await;
+        Ok(Box::new(servers) as _)
+    })
+}
 
 /// Three servers, for the backend with this scheme.
 #[derive(Debug)]
@@ -42,7 +48,6 @@ impl Independent {
     }
 }
 
-#[async_trait]
 impl Servers for Independent {
     fn all(&self) -> &[Server] {
         &self.servers
@@ -52,8 +57,8 @@ impl Servers for Independent {
         url(self.scheme, addresses)
     }
 
-    async fn set_clock_forward(&self, server: usize, by: Duration) -> Played {
-        Ok(self.clocks.set_offset(server, by.as_secs().cast_signed())?)
+    fn set_clock_offset(&self, server: usize, seconds: i64) -> Played {
+        Ok(self.clocks.set_offset(server, seconds)?)
     }
 }
 

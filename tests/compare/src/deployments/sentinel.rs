@@ -2,10 +2,11 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use lock_core::async_trait;
-use lock_lab::{Data, REDIS, SentinelGroup, Server, WallClocks};
+use lock_lab::{Data, Probe, REDIS, SentinelGroup, Server, WallClocks};
 use tokio::time::timeout;
 
-use super::{Deployment, after_lock_delay};
+use super::redis::{primary_probe, replication_commands};
+use super::{Deployment, Starting, after_lock_delay};
 use crate::servers::Servers;
 use crate::trouble::Played;
 
@@ -13,33 +14,33 @@ pub(super) const UNCONFIRMED: Deployment = Deployment {
     name: "sentinel",
     about: "Redis primary with two replicas and three sentinels",
     program: Some(REDIS),
-    start: || Box::pin(start(0)),
+    start: || start(0, None, DOWN_AFTER),
 };
 
 pub(super) const ONE_REPLICA: Deployment = Deployment {
     name: "sentinel-wait-1",
     about: "Sentinel with replicas=1: one of two replicas confirms each grant",
     program: Some(REDIS),
-    start: || Box::pin(start(1)),
+    start: || start(1, None, DOWN_AFTER),
 };
 
 pub(super) const BOTH_REPLICAS: Deployment = Deployment {
     name: "sentinel-wait-2",
     about: "Sentinel with replicas=2: both replicas confirm each grant",
     program: Some(REDIS),
-    start: || Box::pin(start(2)),
+    start: || start(2, None, DOWN_AFTER),
 };
 
 pub(super) const DELAYED: Deployment = Deployment {
     name: "sentinel-delay",
     about: "Sentinel with replicas=2 and a lock_delay of 6 s",
     program: Some(REDIS),
-    start: || {
-        Box::pin(async { after_lock_delay(monitor(format!("replicas=2&lock_delay={RECOVERY_TTL:?}")).await?).await })
-    },
+    start: || start(2, Some(RECOVERY_TTL), DOWN_AFTER),
 };
 
 const DOWN_AFTER: Duration = Duration::from_millis(500);
+
+const DEFAULT_DOWN_AFTER: Duration = Duration::from_secs(30);
 
 /// Outlasts a failover after [`DOWN_AFTER`], and a resynchronization of the replicas.
 const RECOVERY_TTL: Duration = Duration::from_secs(6);
@@ -47,19 +48,28 @@ const RECOVERY_TTL: Duration = Duration::from_secs(6);
 #[derive(Debug)]
 struct Monitored {
     group: SentinelGroup,
-    /// Those of the URL.
-    options: String,
+    replicas: u32,
+    lock_delay: Option<Duration>,
     clocks: WallClocks,
 }
 
-async fn start(replicas: u32) -> Played<Box<dyn Servers>> {
-    Ok(Box::new(monitor(format!("replicas={replicas}")).await?))
+pub(super) fn with_default_timing(replicas: u32, lock_delay: Option<Duration>) -> Starting {
+    start(replicas, lock_delay, DEFAULT_DOWN_AFTER)
 }
 
-async fn monitor(options: String) -> Played<Monitored> {
-    let clocks = WallClocks::new(3)?;
-    let group = SentinelGroup::start(DOWN_AFTER, |setup, index| clocks.for_server(setup, index)).await?;
-    Ok(Monitored { group, options, clocks })
+fn start(replicas: u32, lock_delay: Option<Duration>, down_after: Duration) -> Starting {
+    Box::pin(async move {
+        let clocks = WallClocks::new(3)?;
+        let group = SentinelGroup::start(down_after, |setup, index| clocks.for_server(setup, index)).await?;
+        if down_after == DEFAULT_DOWN_AFTER {
+            for server in 0..3 {
+                group.command(server, "CONFIG SET repl-diskless-sync-delay 5").await?;
+                group.command(3 + server, "SENTINEL SET main failover-timeout 180000").await?;
+            }
+        }
+        let servers = Monitored { group, replicas, lock_delay, clocks };
+        if lock_delay.is_some() { after_lock_delay(servers).await } else { Ok(Box::new(servers) as _) }
+    })
 }
 
 #[async_trait]
@@ -69,7 +79,8 @@ impl Servers for Monitored {
     }
 
     fn url(&self, addresses: &[SocketAddr]) -> String {
-        format!("{}?{}", self.group.url_via(addresses), self.options)
+        let delay = self.lock_delay.map(|delay| format!("&lock_delay={delay:?}")).unwrap_or_default();
+        format!("{}?replicas={}{delay}", self.group.url_via(addresses), self.replicas)
     }
 
     fn granting_servers(&self) -> usize {
@@ -80,15 +91,39 @@ impl Servers for Monitored {
         Some(RECOVERY_TTL)
     }
 
-    async fn set_clock_forward(&self, server: usize, by: Duration) -> Played {
-        Ok(self.clocks.set_offset(server, by.as_secs().cast_signed())?)
+    fn set_clock_offset(&self, server: usize, seconds: i64) -> Played {
+        Ok(self.clocks.set_offset(server, seconds)?)
+    }
+
+    fn data_servers(&self) -> usize {
+        3
+    }
+
+    fn waits_for_all_replicas(&self) -> bool {
+        self.replicas == 2
+    }
+
+    fn primary_probe(&self) -> Option<Probe> {
+        Some(primary_probe())
+    }
+
+    fn replaces_leader(&self) -> bool {
+        true
+    }
+
+    async fn set_partitioned(&self, server: usize, is_partitioned: bool) -> Played {
+        for command in replication_commands(is_partitioned) {
+            self.group.command(server, command).await?;
+        }
+        Ok(())
+    }
+
+    async fn restore_primary(&self, server: usize) -> Played {
+        Ok(self.group.command(server, "REPLICAOF NO ONE").await.map(drop)?)
     }
 
     async fn stop_replication(&self) -> Played<bool> {
-        // A relay in between would make the sentinels reconfigure the replicas.
-        self.group.command(0, "ACL SETUSER default -psync -sync").await?;
-        self.group.command(0, "CLIENT KILL TYPE replica").await?;
-        Ok(true)
+        self.set_partitioned(0, true).await.map(|()| true)
     }
 
     async fn fail_over(&self) -> Played<Option<Vec<SocketAddr>>> {
@@ -100,7 +135,8 @@ impl Servers for Monitored {
     }
 
     async fn hand_over(&self) -> Played<Option<Vec<SocketAddr>>> {
-        self.group.begin_failover(0).await;
+        let primary = self.group.wait_for_failover(usize::MAX).await;
+        self.group.begin_failover(primary).await;
         Ok(None)
     }
 

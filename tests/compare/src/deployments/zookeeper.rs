@@ -2,9 +2,9 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use lock_core::async_trait;
-use lock_lab::{Probe, Server, WallClocks, ZOOKEEPER, zookeeper};
+use lock_lab::{PeerNetwork, Probe, Server, WallClocks, ZOOKEEPER};
 
-use super::{Deployment, redlock};
+use super::{Deployment, Starting, redlock};
 use crate::servers::Servers;
 use crate::trouble::Played;
 
@@ -12,22 +12,28 @@ pub(super) const DEPLOYMENT: Deployment = Deployment {
     name: "zookeeper",
     about: "three-node ZooKeeper ensemble",
     program: Some(ZOOKEEPER),
-    start: || {
-        Box::pin(async {
-            let clocks = WallClocks::new(3)?;
-            let servers = Server::start_together(|[a, b, c, d, e, f, g, h, i]| {
-                let mut number = 0..;
-                zookeeper([a, b, c], [d, e, f], [g, h, i])
-                    .map(|setup| clocks.for_server(setup, number.next().expect("it has no end")))
-            });
-            Ok(Box::new(Ensemble { servers: servers.await?, clocks }) as _)
-        })
-    },
+    start: || start("syncLimit=10\n"),
 };
+
+/// Has the timing of `zoo_sample.cfg`.
+pub(super) fn with_default_timing() -> Starting {
+    start("tickTime=2000\ninitLimit=10\nsyncLimit=5\nmaxSessionTimeout=-1\n")
+}
+
+fn start(timing: &'static str) -> Starting {
+    Box::pin(async move {
+        let clocks = WallClocks::new(3)?;
+        let started =
+            PeerNetwork::zookeeper(|setup, index| clocks.for_server(setup.with_file("zoo.cfg", timing), index));
+        let (network, servers) = started.await?;
+        Ok(Box::new(Ensemble { servers, network, clocks }) as _)
+    })
+}
 
 #[derive(Debug)]
 struct Ensemble {
     servers: [Server; 3],
+    network: PeerNetwork,
     clocks: WallClocks,
 }
 
@@ -45,7 +51,21 @@ impl Servers for Ensemble {
         Some(Probe::new("srvr", "Mode: leader"))
     }
 
-    async fn set_clock_forward(&self, server: usize, by: Duration) -> Played {
-        Ok(self.clocks.set_offset(server, by.as_secs().cast_signed())?)
+    fn failover_ttl(&self) -> Duration {
+        // Twice the time to detect an unresponsive leader, `syncLimit` ticks, and to elect another.
+        Duration::from_secs(8)
+    }
+
+    async fn set_partitioned(&self, server: usize, is_partitioned: bool) -> Played {
+        if is_partitioned {
+            self.network.partition(server)
+        } else {
+            self.network.heal()
+        }
+        Ok(())
+    }
+
+    fn set_clock_offset(&self, server: usize, seconds: i64) -> Played {
+        Ok(self.clocks.set_offset(server, seconds)?)
     }
 }

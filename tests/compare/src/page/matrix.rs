@@ -21,7 +21,7 @@ impl Report {
                 tbody {
                     @for id in scenarios {
                         tr {
-                            th scope="row" { a href={ "#" (id) } { (id) } " " (title(id)) }
+                            th scope="row" { a href={ "#" (id) } { (title(id)) } " (" (id) ")" }
                             @for service in &services { (self.field(id, service)) }
                         }
                     }

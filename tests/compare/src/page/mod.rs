@@ -5,18 +5,22 @@ use crate::picture;
 use crate::report::{Cell, Report};
 use crate::scenarios::title;
 
-mod answers;
 mod debate;
+mod explorations;
 mod matrix;
 mod stories;
+mod summary;
 mod times;
 
 /// Nothing may be loaded, whatever a name or a message contains.
 const POLICY: &str = "default-src 'none'; style-src 'unsafe-inline'; script-src 'unsafe-inline'; img-src data:";
 
 impl Report {
-    /// One cell's picture alone, by its [name](Cell::name).
+    /// Returns the picture `summary`, or the timeline of the cell with this [name](Cell::name).
     pub(crate) fn picture(&self, name: &str) -> Option<Markup> {
+        if name == "summary" {
+            return self.summary_picture();
+        }
         let cell = self.cells.iter().find(|cell| cell.name() == name && !cell.example.is_empty())?;
         Some(picture::alone(&cell.title(), &cell.example))
     }
@@ -38,6 +42,7 @@ impl Report {
                 body {
                     main {
                         h1 { "Fault-injection results" }
+                        (self.summary_table())
                         p {
                             "A distributed lock gives one process at a time access to a shared resource, such as a "
                             "file, an account or a scheduled job. Because the holder may crash, the lock is a "
@@ -51,10 +56,8 @@ impl Report {
                             "than the highest it has seen. "
                             (self.link("S1", "redis", "Scenario S1 shows an example."))
                         }
-                        (self.answers())
-                        (self.matrix())
-                        (self.times())
-                        (self.stories())
+                        @if !self.cells.is_empty() { (self.matrix()) (self.times()) (self.stories()) }
+                        (self.explored())
                         (self.debate())
                         (self.method())
                     }
@@ -67,12 +70,13 @@ impl Report {
     fn method(&self) -> Markup {
         html! {
             h2 #method { "Method" }
-            p {
-                "These results come from "
-                code { "lock-compare run --trials " (self.trials) " --seed " (self.seed) } ", with a TTL of "
-                (self.ttl_ms / 1000) " s, or 6 s for Sentinel in S9 to S11. "
-                "Recovery times grow with the TTL. Each timeline shows the trial that "
-                "violated the most rules."
+            @if !self.cells.is_empty() {
+                p {
+                    "The scenarios ran with "
+                    code { "lock-compare run --trials " (self.trials) " --seed " (self.seed) } " and a TTL of "
+                    (self.ttl_ms / 1000) " s, or up to 9 s where a holder has to outlast a failover. "
+                    "Recovery times grow with the TTL. Each timeline shows the trial that violated the most rules."
+                }
             }
             ul {
                 @for (program, version) in &self.servers { li { (program) ": " (version) } }

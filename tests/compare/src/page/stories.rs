@@ -29,7 +29,7 @@ impl Report {
         let opened = worth_seeing(&cells);
         html! {
             section #(scenario.id) {
-                h3 { (scenario.id) ": " (scenario.title) }
+                h3 { (scenario.title) " (" (scenario.id) ")" }
                 p { (scenario.story) " " a href=(scenario.source) { "Source" } "." }
                 div.runs {
                     @for cell in cells {

@@ -6,7 +6,7 @@ use crate::report::{Cell, Report};
 use crate::scenarios::title;
 
 /// The scenarios in which somebody has to wait.
-const WAITS: [&str; 4] = ["S0", "S4", "S10", "S16"];
+const WAITS: [&str; 4] = ["S0", "S4", "S14", "S16"];
 
 const WIDTH: f64 = 360.0;
 const LEFT: f64 = 96.0;
@@ -61,7 +61,7 @@ impl Report {
     }
 
     /// How long nobody had the lock in a scenario.
-    pub(super) fn time(&self, scenario: &str, service: &str) -> Option<String> {
+    fn time(&self, scenario: &str, service: &str) -> Option<String> {
         let time = median(&self.cell(scenario, service)?.outages_ms)?.as_secs_f64();
         Some(if time < 0.1 { format!("{:.0}\u{a0}ms", (time * 1e3).max(1.0)) } else { format!("{time:.1}\u{a0}s") })
     }

@@ -92,7 +92,7 @@ fn faults(scene: &Scene<'_>, end: BootTime) -> Vec<Bar> {
     let mut bars = Vec::new();
     let bar = |from, until| Bar { lane: Lane::Faults, from, until, what: Lasting::Broken };
     for Fault { at, of, state } in &scene.faults {
-        if state != Fault::WORKS {
+        if state != Fault::WORKS && state != Fault::DONE {
             broken.entry(of).or_insert(*at);
         } else if let Some(since) = broken.remove(of.as_str()) {
             bars.push(bar(since, *at));

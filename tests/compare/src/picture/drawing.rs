@@ -78,7 +78,7 @@ fn overlaps(holds: &[Hold]) -> impl Iterator<Item = (BootTime, BootTime)> {
 fn drawn(layout: &Layout, bar: &Bar) -> Markup {
     let class = match bar.what {
         Lasting::Waits => "waits".to_owned(),
-        Lasting::Has(who) => format!("has worker-{who}"),
+        Lasting::Has(who) => format!("has {}", layout.colour(Lane::Worker(who))),
         Lasting::Unknown => "has unknown".to_owned(),
         Lasting::Paused => "paused".to_owned(),
         Lasting::Dead => "dead".to_owned(),
@@ -96,7 +96,7 @@ fn told(layout: &Layout, row: &Row) -> Markup {
         circle cx=(x) cy=(row.y) r="2.5" {}
         @for (column, resource) in layout.resources.iter().enumerate() {
             @if let Some(done) = row.moment.deeds[resource.fence] {
-                (deed(layout.x(layout.lanes.len() + column), row.y, done, row.moment.lane))
+                (deed(layout.x(layout.lanes.len() + column), row.y, done, layout.colour(row.moment.lane)))
             }
         }
         text.wrong[row.moment.is_wrong] y=(row.y + 4.0) {
@@ -107,15 +107,14 @@ fn told(layout: &Layout, row: &Row) -> Markup {
     }
 }
 
-fn deed(x: f64, y: f64, done: Done, by: Lane) -> Markup {
+fn deed(x: f64, y: f64, done: Done, colour: &str) -> Markup {
     let (class, shown) = match done.deed {
         Deed::Read(value) => ("read", value.to_string()),
         Deed::Written(value) => ("written", value.to_string()),
         Deed::ReadRefused | Deed::WriteRefused => ("refused", "✕".to_owned()),
     };
-    let by = if let Lane::Worker(number) = by { number } else { 0 };
     html! {
-        g class={ (class) " worker-" (by) @if done.is_wrong { " wrong" } } {
+        g class={ (class) " " (colour) @if done.is_wrong { " wrong" } } {
             rect x=(x - 8.0) y=(y - 7.0) width="16" height="14" rx="3" {}
             text x=(x) y=(y + 4.0) { (shown) }
         }

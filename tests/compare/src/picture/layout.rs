@@ -79,6 +79,11 @@ impl Layout {
         self.x(self.lanes.iter().position(|other| *other == lane).unwrap_or_default())
     }
 
+    /// The class that gives a worker its colour.
+    pub(super) fn colour(&self, worker: Lane) -> &'static str {
+        if self.lanes.first() == Some(&worker) { "worker-1" } else { "worker-2" }
+    }
+
     /// Where the words begin.
     pub(super) fn text(&self) -> f64 {
         self.x(self.lanes.len() + self.resources.len()) - LANE / 4.0
@@ -115,5 +120,6 @@ fn resources(moments: &[Moment]) -> Vec<Resource> {
         (false, true) => &[("resource", none), ("fenced resource", all)],
         (false, false) => &[("resource", none), ("write-fenced", writes), ("fenced resource", all)],
     };
-    headings.iter().map(|(heading, fence)| Resource { heading, fence: *fence as usize }).collect()
+    let resources = headings.iter().map(|(heading, fence)| Resource { heading, fence: *fence as usize });
+    resources.filter(|resource| moments.iter().any(|moment| moment.deeds[resource.fence].is_some())).collect()
 }

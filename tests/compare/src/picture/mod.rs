@@ -44,7 +44,7 @@ impl<'a> Scene<'a> {
     fn of(lines: &'a [Line]) -> Self {
         let history = history(lines);
         let holds = history.holds_by_lock().into_values().next().unwrap_or_default();
-        let (mut effects, mut faults) = (Vec::new(), Vec::new());
+        let (mut effects, mut faults) = (Vec::new(), Vec::<&Fault>::new());
         for line in lines {
             match line {
                 Line::Effect(effect) => effects.push(effect),
@@ -52,6 +52,7 @@ impl<'a> Scene<'a> {
                 Line::Trial(_) | Line::Lock(_) => {}
             }
         }
+        faults.sort_by_key(|fault| fault.at);
         Self { history, holds, effects, faults, verdict: Verdict::of(lines) }
     }
 

@@ -18,8 +18,10 @@ mod outage;
 mod overtaken;
 mod pause;
 mod pause_while_asking;
+mod paused_leader;
 mod planned_failover;
 mod read_then_write;
+mod recovery;
 
 /// All scenarios, in the order of the matrix rows.
 pub const SCENARIOS: &[Scenario] = &[
@@ -35,6 +37,8 @@ pub const SCENARIOS: &[Scenario] = &[
     failover::SCENARIO,
     planned_failover::SCENARIO,
     clock::SCENARIO,
+    paused_leader::SCENARIO,
+    recovery::SCENARIO,
     outage::SCENARIO,
     read_then_write::SCENARIO,
 ];

@@ -31,6 +31,7 @@ async fn every_field_opens_its_picture() {
     assert_eq!(visit.seen.cut_off, [""; 0]);
     assert_eq!(visit.seen.too_wide_for, [0; 0]);
     assert!(!visit.seen.is_dark);
+    assert!((1..=800).contains(&visit.seen.summary_bottom), "the summary ends at {}", visit.seen.summary_bottom);
 }
 
 async fn it_can_be_read_on_a_phone_in_the_dark() {
@@ -66,6 +67,7 @@ async fn report() -> String {
     let made = Command::new(env!("CARGO_BIN_EXE_lock-compare"))
         .arg("report")
         .arg(comparison())
+        .args(["exploration.json", "exploration-defaults.json"].map(|file| comparison().with_file_name(file)))
         .arg("--out")
         .arg(&page)
         .status();
@@ -86,6 +88,8 @@ struct Seen {
     /// The widths of the windows in which a part of the page is beyond the edge.
     too_wide_for: Vec<u32>,
     is_dark: bool,
+    /// How far from the top of the page the summary ends.
+    summary_bottom: u32,
     /// The fields of the matrix that have opened their picture.
     shown: Vec<String>,
     /// Links without a target.

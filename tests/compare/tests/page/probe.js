@@ -5,6 +5,7 @@ addEventListener("load", async () => {
     const page = frame.contentDocument;
     const seen = { width: frame.contentWindow.innerWidth };
     seen.is_dark = frame.contentWindow.matchMedia("(prefers-color-scheme: dark)").matches;
+    seen.summary_bottom = Math.ceil(page.querySelector(".summary")?.getBoundingClientRect().bottom ?? 0);
     const links = [...page.querySelectorAll("a[href^='#']")];
     seen.leads_nowhere = links.filter((link) => !page.querySelector(link.hash)).map((link) => link.hash);
     // Whoever clicks on a field sees its picture, with a text for those who don't see it.

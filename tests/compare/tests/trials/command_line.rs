@@ -56,6 +56,8 @@ pub(crate) async fn what_is_wrong_in_the_command_line_is_named() {
     };
     let scenario = said(&["run", "--scenarios", "S1,S99"]);
     assert!(scenario.contains("'S99'") && scenario.contains("expected one of S0, S1, S2"), "{scenario}");
+    let duration = said(&["explore", "--duration", "soon"]);
+    assert!(duration.contains("'soon'") && duration.contains("--duration"), "{duration}");
     let backend = said(&["run", "--backends", "mysql"]);
     assert!(backend.contains("'mysql'") && backend.contains("expected one of file, redis"), "{backend}");
 }

@@ -2,6 +2,7 @@
 #![allow(clippy::unwrap_used, reason = "a test that fails")]
 
 mod command_line;
+mod exploration;
 mod flaws;
 mod planted;
 mod played;
@@ -14,7 +15,12 @@ fn main() -> ExitCode {
     if let Some(played) = lock_compare::plays_a_part(flaws::client) {
         return played;
     }
+    if std::env::var_os(flaws::FLAW_OF_REDIS).is_some() {
+        return lock_compare::main();
+    }
     let on_redis = tests![
+        exploration::two_holders_on_redis_are_found_reduced_and_judged_a_trade_off,
+        exploration::a_flaw_inside_the_assumptions_fails_the_exploration,
         played::a_paused_holder_harms_what_checks_no_tokens,
         played::a_grant_that_comes_late_is_none,
         played::a_request_that_arrives_late_leaves_nothing,

@@ -1,0 +1,155 @@
+use std::net::SocketAddr;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use lock_core::async_trait;
+use lock_lab::{Data, Probe, REDIS, RedisCluster, Server, Setup, WallClocks};
+use tokio::time::{sleep, timeout};
+
+use super::redis::{primary_probe, replication_commands};
+use super::{Deployment, Starting};
+use crate::servers::Servers;
+use crate::trouble::{Played, Trouble};
+
+pub(super) const DEPLOYMENT: Deployment = Deployment {
+    name: "cluster",
+    about: "Redis Cluster with replicas=1: three primaries, each with a replica that confirms each grant",
+    program: Some(REDIS),
+    start: || start(&["--cluster-node-timeout", "1000"]),
+};
+
+const SHARDS: usize = 3;
+
+/// With this prefix, the lock of the scenarios is on the first node.
+const PREFIX: &str = "locks:";
+
+/// Outlasts a failover, and the return of the old primary as a replica.
+const RECOVERY_TTL: Duration = Duration::from_secs(8);
+
+pub(super) fn with_default_timing() -> Starting {
+    start(&["--cluster-node-timeout", "15000", "--repl-diskless-sync-delay", "5"])
+}
+
+fn start(timing: &'static [&'static str]) -> Starting {
+    Box::pin(async move {
+        let clocks = WallClocks::new(2 * SHARDS)?;
+        let customize = |setup: Setup, index| clocks.for_server(setup.with_args(timing).with_persistent_files(), index);
+        let cluster = RedisCluster::start(SHARDS, 1, customize).await?;
+        Ok(Box::new(Sharded { cluster, clocks, migrations: 0.into() }) as _)
+    })
+}
+
+#[derive(Debug)]
+struct Sharded {
+    cluster: RedisCluster,
+    clocks: WallClocks,
+    migrations: AtomicUsize,
+}
+
+impl Sharded {
+    /// Returns the primary of a shard, and its replica.
+    async fn roles(&self, shard: usize) -> (usize, usize) {
+        let second = shard + SHARDS;
+        let is_promoted = primary_probe().succeeds(self.all()[second].address()).await;
+        if is_promoted { (second, shard) } else { (shard, second) }
+    }
+}
+
+#[async_trait]
+impl Servers for Sharded {
+    fn all(&self) -> &[Server] {
+        self.cluster.servers()
+    }
+
+    fn url(&self, addresses: &[SocketAddr]) -> String {
+        format!("{}?replicas=1&prefix={PREFIX}", self.cluster.url_via_addresses(addresses))
+    }
+
+    fn direct_url(&self) -> String {
+        format!("{}?replicas=1&prefix={PREFIX}", self.cluster.url())
+    }
+
+    fn granting_servers(&self) -> usize {
+        1
+    }
+
+    fn recovery_ttl(&self) -> Option<Duration> {
+        Some(RECOVERY_TTL)
+    }
+
+    fn waits_for_all_replicas(&self) -> bool {
+        true
+    }
+
+    fn primary_probe(&self) -> Option<Probe> {
+        Some(primary_probe())
+    }
+
+    fn replaces_leader(&self) -> bool {
+        true
+    }
+
+    fn set_clock_offset(&self, server: usize, seconds: i64) -> Played {
+        Ok(self.clocks.set_offset(server, seconds)?)
+    }
+
+    async fn set_partitioned(&self, server: usize, is_partitioned: bool) -> Played {
+        for command in replication_commands(is_partitioned) {
+            self.cluster.command(server, command).await?;
+        }
+        Ok(())
+    }
+
+    async fn migrate_slots(&self, time: Duration) -> Played {
+        let shard = self.migrations.fetch_add(1, Ordering::Relaxed);
+        let (from, _) = self.roles(shard % SHARDS).await;
+        let (to, _) = self.roles((shard + 1) % SHARDS).await;
+        let mut slots = Vec::new();
+        let keys = self.cluster.command(from, &format!("KEYS {PREFIX}[a-z]*")).await?;
+        for key in keys.lines().filter(|line| line.starts_with(PREFIX)) {
+            let response = self.cluster.command(from, &format!("CLUSTER KEYSLOT {key}")).await?;
+            slots.extend(response.trim().trim_start_matches(':').parse::<u16>());
+        }
+        if slots.is_empty() {
+            return Err(Trouble::NotApplicable("the shard has no locks"));
+        }
+        join_all(slots.into_iter().map(async |slot| {
+            self.cluster.begin_migration(slot, from, to).await;
+            sleep(time / 2).await;
+            self.cluster.move_keys(slot, from, to).await;
+            sleep(time / 2).await;
+            self.cluster.finish_migration(slot, from, to).await;
+        }))
+        .await;
+        Ok(())
+    }
+
+    async fn stop_replication(&self) -> Played<bool> {
+        self.set_partitioned(0, true).await.map(|()| true)
+    }
+
+    async fn fail_over(&self) -> Played<Option<Vec<SocketAddr>>> {
+        self.kill(0)?;
+        self.cluster.wait_for_primary(SHARDS, 0).await;
+        // Without it, the new primary has no replica to confirm a grant.
+        self.all()[0].restart(Data::Kept).await?;
+        Ok(None)
+    }
+
+    async fn hand_over(&self) -> Played<Option<Vec<SocketAddr>>> {
+        let (_, replica) = self.roles(0).await;
+        self.cluster.wait_until(replica, "CLUSTER FAILOVER", |response| response.starts_with("+OK")).await;
+        self.cluster.wait_for_primary(replica, 0).await;
+        Ok(None)
+    }
+
+    async fn restart(&self, servers: &[usize]) -> Played {
+        for server in servers {
+            self.all()[*server].restart(Data::Kept).await?;
+        }
+        // A restarted primary refuses writes for 2 s. After a failover it is a replica, and this times out.
+        let _ = timeout(RECOVERY_TTL / 2, self.cluster.wait_for_primary(0, 1)).await;
+        Ok(())
+    }
+}

@@ -1,0 +1,133 @@
+//! What an exploration has found, as it is saved and printed.
+use std::fmt;
+
+use serde::{Deserialize, Serialize};
+
+use super::hazard::Hazard;
+use super::judge::{Kind, healthy_losses};
+use super::round::{Profile, Round, Subject};
+use crate::trial_log::{Line, history};
+
+/// The results for one deployment.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub(crate) struct Exploration {
+    pub(crate) backend: String,
+    pub(crate) profile: Profile,
+    pub(crate) seed: u64,
+    pub(crate) ttl_ms: u64,
+    /// For how long workers ran, without the start of servers and without replays.
+    pub(crate) seconds: f64,
+    pub(crate) rounds: u64,
+    pub(crate) faults: usize,
+    pub(crate) grants: usize,
+    /// The leases that healthy holders lost while at most a minority of the servers had failed.
+    pub(crate) healthy_losses: usize,
+    /// What kept rounds from completing.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) errors: Vec<String>,
+    /// One for each kind and cause.
+    pub(crate) discoveries: Vec<Discovery>,
+}
+
+/// A violation, with the smallest schedule that is known to produce it.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct Discovery {
+    pub(crate) kind: Kind,
+    /// The hazard that puts it outside the backend's assumptions. Without one, it is a bug.
+    pub(crate) cause: Option<Hazard>,
+    /// The rounds in which it occurred, counted from 1. A replay has no number.
+    pub(crate) rounds: Vec<u64>,
+    pub(crate) reduction: Reduction,
+    pub(crate) faults: Vec<String>,
+    pub(crate) timeline: Vec<Line>,
+}
+
+/// How far the faults of a discovery were reduced.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum Reduction {
+    /// No replay produced it again, or none ran.
+    None,
+    /// The time limit ended the reduction.
+    Partial,
+    Complete,
+}
+
+impl Exploration {
+    pub(super) fn new(subject: Subject) -> Self {
+        Self {
+            backend: subject.deployment.name.to_owned(),
+            profile: subject.profile,
+            seed: subject.seed,
+            ..Self::default()
+        }
+    }
+
+    /// Adds the counts of a round.
+    pub(super) fn add(&mut self, round: &Round) {
+        self.ttl_ms = round.ttl.as_millis().try_into().unwrap_or(u64::MAX);
+        self.seconds += round.duration.as_secs_f64();
+        self.rounds += 1;
+        self.faults += round.incidents.len();
+        self.grants += history(&round.lines).grants();
+        self.healthy_losses += healthy_losses(round);
+    }
+
+    pub(crate) fn has_bugs(&self) -> bool {
+        self.discoveries.iter().any(|discovery| discovery.cause.is_none())
+    }
+
+    /// Returns the deployment's name, with the profile unless it is the usual one.
+    pub(crate) fn title(&self) -> String {
+        format!("{}{}", self.backend, if self.profile == Profile::Defaults { " (defaults)" } else { "" })
+    }
+
+    /// Returns the name of a discovery's timeline in the report.
+    pub(crate) fn timeline_name(&self, discovery: &Discovery) -> String {
+        let name =
+            format!("{} {:?} {} {} {}", self.backend, self.profile, self.seed, discovery.kind, discovery.cause());
+        name.to_lowercase().replace(' ', "-")
+    }
+
+    /// Returns each kind of violation with its causes, or that there was none.
+    pub(crate) fn outcome(&self) -> String {
+        let kinds = self.discoveries.chunk_by(|one, other| one.kind == other.kind).map(|group| {
+            format!("{}: {}", group[0].kind, Vec::from_iter(group.iter().map(Discovery::cause)).join(", "))
+        });
+        let parts = Vec::from_iter(kinds.chain(self.errors.first().map(|_| "INCOMPLETE".to_owned())));
+        if parts.is_empty() { "none".to_owned() } else { parts.join("; ") }
+    }
+}
+
+impl Discovery {
+    pub(crate) fn cause(&self) -> String {
+        self.cause.map_or("BUG".to_owned(), |hazard| hazard.to_string())
+    }
+
+    pub(crate) fn title(&self) -> String {
+        match self.cause {
+            Some(hazard) => format!("{}, outside the assumptions ({hazard})", self.kind),
+            None => format!("{}, INSIDE THE ASSUMPTIONS", self.kind),
+        }
+    }
+}
+
+impl fmt::Display for Discovery {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}, in rounds {:?}. {}:", self.title(), self.rounds, self.reduction)?;
+        if self.faults.is_empty() {
+            f.write_str(" no fault")?;
+        }
+        self.faults.iter().try_for_each(|fault| write!(f, "\n  - {fault}"))
+    }
+}
+
+impl fmt::Display for Reduction {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::None => "Not reduced. It followed",
+            Self::Partial => "Partly reduced, to",
+            Self::Complete => "Reduced to",
+        })
+    }
+}

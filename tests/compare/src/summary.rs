@@ -1,0 +1,127 @@
+//! The results on one screen: one row for each deployment.
+use crate::SCENARIOS;
+use crate::explore::{Hazard, Kind};
+use crate::outcome::{Outcome, median};
+use crate::report::{Cell, Report};
+use crate::scenarios::title;
+
+pub(crate) const HEADINGS: [&str; 6] =
+    ["deployment", "two holders after", "fencing fails after", "holder crash", "server crash", "cycles/s"];
+
+/// What stands for an empty list of causes.
+pub(crate) const NONE_FOUND: &str = "none found";
+
+/// The scenario in which the holder crashes, and the one in which a server does.
+pub(crate) const RECOVERIES: [&str; 2] = ["S4", "S14"];
+
+#[derive(Debug)]
+pub(crate) struct Row<'a> {
+    pub(crate) deployment: &'a str,
+    pub(crate) two_holders: Vec<Cause>,
+    pub(crate) fencing_failures: Vec<Cause>,
+    /// The time until the next grant in each of the [`RECOVERIES`].
+    pub(crate) recoveries: [String; 2],
+    pub(crate) throughput: Option<u64>,
+}
+
+/// A fault that broke a guarantee.
+#[derive(Debug)]
+pub(crate) struct Cause {
+    pub(crate) name: String,
+    /// The name of a timeline that shows it.
+    pub(crate) timeline: String,
+}
+
+impl Report {
+    /// Returns nothing if a scenario is missing, because it could change the result.
+    pub(crate) fn summary(&self) -> Vec<Row<'_>> {
+        let (scenarios, deployments) = self.rows_and_columns();
+        let is_complete = |cell: &Cell| cell.played > 0 || cell.not_applicable.is_some();
+        // Saved results may be older than these scenarios.
+        let mut required = SCENARIOS.iter().filter(|scenario| !["S13", "S14"].contains(&scenario.id));
+        if !required.all(|scenario| scenarios.contains(&scenario.id)) || !self.cells.iter().all(is_complete) {
+            return Vec::new();
+        }
+        let row = |deployment| Row {
+            deployment,
+            two_holders: self.causes(deployment, Outcome::Two, Kind::TwoHolders),
+            fencing_failures: self.causes(deployment, Outcome::Harmed, Kind::StaleWrite),
+            recoveries: RECOVERIES.map(|scenario| {
+                let time = self.cell(scenario, deployment).and_then(|cell| median(&cell.outages_ms));
+                time.map_or("–".to_owned(), |time| format!("{:.1} s", time.as_secs_f64()))
+            }),
+            throughput: self.throughput.get(deployment).copied(),
+        };
+        deployments.into_iter().map(row).collect()
+    }
+
+    /// Returns the faults that had `outcome` in a scenario, or that an exploration found to cause `kind`.
+    fn causes(&self, deployment: &str, outcome: Outcome, kind: Kind) -> Vec<Cause> {
+        let cells = self.cells.iter().filter(|cell| cell.backend == deployment && cell.shows(outcome));
+        let scripted = cells.map(|cell| Cause { name: fault_of(&cell.scenario), timeline: cell.name() });
+        let explorations = self.explorations.iter().filter(|exploration| exploration.backend == deployment);
+        let explored = explorations.flat_map(|exploration| {
+            let discoveries = exploration.discoveries.iter().filter(|discovery| discovery.kind == kind);
+            discoveries.map(|found| Cause { name: found.cause(), timeline: exploration.timeline_name(found) })
+        });
+        let mut causes: Vec<Cause> = Vec::new();
+        for cause in scripted.chain(explored) {
+            if causes.iter().all(|known| known.name != cause.name) {
+                causes.push(cause);
+            }
+        }
+        causes
+    }
+}
+
+impl Row<'_> {
+    /// Returns the text under each of the [`HEADINGS`].
+    pub(crate) fn texts(&self) -> [String; 6] {
+        let list = |causes: &[Cause]| match causes {
+            [] => NONE_FOUND.to_owned(),
+            causes => Vec::from_iter(causes.iter().map(|cause| cause.name.as_str())).join(", "),
+        };
+        let [holder_crash, server_crash] = self.recoveries.clone();
+        let throughput = self.throughput.map_or("–".to_owned(), rounded);
+        let deployment = self.deployment.to_owned();
+        [deployment, list(&self.two_holders), list(&self.fencing_failures), holder_crash, server_crash, throughput]
+    }
+}
+
+/// Names the fault of a scenario as the explorer does.
+fn fault_of(scenario: &str) -> String {
+    match scenario {
+        "S9" | "S16" => Hazard::Restart.to_string(),
+        "S10" => Hazard::Failover.to_string(),
+        "S11" => Hazard::SplitBrain.to_string(),
+        "S12" => Hazard::ClockForward.to_string(),
+        other => title(other).to_owned(),
+    }
+}
+
+/// Keeps two significant digits, and separates the thousands.
+fn rounded(number: u64) -> String {
+    let unit = 10_u64.pow(number.checked_ilog10().unwrap_or(0).saturating_sub(1));
+    match (number + unit / 2) / unit * unit {
+        rounded @ ..1000 => rounded.to_string(),
+        rounded => format!("{},{:03}", rounded / 1000, rounded % 1000),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn throughput_has_two_significant_digits() {
+        assert_eq!([0, 7, 994, 996, 15_499].map(rounded), ["0", "7", "990", "1,000", "15,000"]);
+    }
+
+    #[test]
+    fn a_run_that_left_out_a_scenario_has_no_summary() {
+        let mut report = Report::published();
+        assert_eq!(report.summary().len(), crate::DEPLOYMENTS.len());
+        report.cells.retain(|cell| cell.scenario != "S9");
+        assert!(report.summary().is_empty());
+    }
+}
