@@ -121,6 +121,8 @@ impl Visit {
                 "--dump-dom",
             ])
             .args(["--allow-file-access-from-files", "--enable-logging=stderr", "--virtual-time-budget=60000"])
+            // The probe follows more links per second than Chromium allows.
+            .arg("--disable-ipc-flooding-protection")
             .arg(format!("--blink-settings=preferredColorScheme={scheme}"))
             .arg(format!("--user-data-dir={}", directory.path().join("profile").display()))
             .arg(outside)
