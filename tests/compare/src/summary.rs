@@ -44,8 +44,8 @@ impl Report {
         }
         let row = |deployment| Row {
             deployment,
-            two_holders: self.causes(deployment, Outcome::Two, Kind::TwoHolders),
-            fencing_failures: self.causes(deployment, Outcome::Harmed, Kind::StaleWrite),
+            two_holders: self.causes(deployment, Outcome::Two, &[Kind::TwoHolders]),
+            fencing_failures: self.causes(deployment, Outcome::Harmed, &[Kind::StaleWrite, Kind::BadToken]),
             recoveries: RECOVERIES.map(|scenario| {
                 let time = self.cell(scenario, deployment).and_then(|cell| median(&cell.outages_ms));
                 time.map_or("–".to_owned(), |time| format!("{:.1} s", time.as_secs_f64()))
@@ -55,13 +55,13 @@ impl Report {
         deployments.into_iter().map(row).collect()
     }
 
-    /// Returns the faults that had `outcome` in a scenario, or that an exploration found to cause `kind`.
-    fn causes(&self, deployment: &str, outcome: Outcome, kind: Kind) -> Vec<Cause> {
+    /// Returns the faults that had `outcome` in a scenario, or that an exploration found to cause one of `kinds`.
+    fn causes(&self, deployment: &str, outcome: Outcome, kinds: &[Kind]) -> Vec<Cause> {
         let cells = self.cells.iter().filter(|cell| cell.backend == deployment && cell.shows(outcome));
         let scripted = cells.map(|cell| Cause { name: fault_of(&cell.scenario), timeline: cell.name() });
         let explorations = self.explorations.iter().filter(|exploration| exploration.backend == deployment);
         let explored = explorations.flat_map(|exploration| {
-            let discoveries = exploration.discoveries.iter().filter(|discovery| discovery.kind == kind);
+            let discoveries = exploration.discoveries.iter().filter(|discovery| kinds.contains(&discovery.kind));
             discoveries.map(|found| Cause { name: found.cause(), timeline: exploration.timeline_name(found) })
         });
         let mut causes: Vec<Cause> = Vec::new();
