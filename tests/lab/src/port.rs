@@ -11,10 +11,11 @@ const BACKLOG: u32 = 4096;
 ///
 /// The reservation is a socket that is bound but not listening. Linux does not assign a bound port as an ephemeral
 /// port, but a program that binds it explicitly with `SO_REUSEADDR`, as servers do, can still listen on it. The port
-/// therefore stays reserved before the server starts and while it is down.
+/// therefore stays reserved before the server starts and while it is down. Afterwards it is not assigned for another
+/// minute, since clients of the old server may still try to reconnect.
 #[derive(Clone, Debug)]
 pub struct Port {
-    _reservation: Arc<TcpSocket>,
+    _reservation: Arc<Reservation>,
     address: SocketAddr,
 }
 
@@ -25,9 +26,12 @@ impl Port {
     ///
     /// Returns the OS error if no port or file descriptor is available.
     pub fn reserve() -> io::Result<Self> {
-        let reservation = reusing(SocketAddr::from((Ipv4Addr::LOCALHOST, 0)))?;
-        let address = reservation.local_addr()?;
-        Ok(Self { _reservation: Arc::new(reservation), address })
+        Self::reserved_by(reusing(SocketAddr::from((Ipv4Addr::LOCALHOST, 0)))?)
+    }
+
+    fn reserved_by(socket: TcpSocket) -> io::Result<Self> {
+        let address = socket.local_addr()?;
+        Ok(Self { _reservation: Arc::new(Reservation(socket)), address })
     }
 
     /// Reserves two unused ports, of which the second is `distance` higher.
@@ -44,7 +48,7 @@ impl Port {
             }
             // Setting this earlier would let the bind succeed on a port that another test has reserved.
             reservation.set_reuseaddr(true)?;
-            return Ok((first, Self { _reservation: Arc::new(reservation), address }));
+            return Ok((first, Self::reserved_by(reservation)?));
         }
     }
 
@@ -69,10 +73,44 @@ impl Port {
     }
 }
 
+#[derive(Debug)]
+struct Reservation(TcpSocket);
+
+impl Drop for Reservation {
+    /// Connects the socket to itself. Closing it then leaves the port in `TIME_WAIT`, which keeps Linux from assigning
+    /// it to any process for 60 s, and needs no file descriptor.
+    fn drop(&mut self) {
+        if let Ok(address) = self.0.local_addr() {
+            let _ = rustix::net::connect(&self.0, &address);
+        }
+    }
+}
+
 /// A bound socket that lets another one bind to the same port, as long as only one of them listens.
 fn reusing(address: SocketAddr) -> io::Result<TcpSocket> {
     let socket = TcpSocket::new_v4()?;
     socket.set_reuseaddr(true)?;
     socket.bind(address)?;
     Ok(socket)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::HashSet;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn a_dropped_port_is_not_assigned_again() {
+        // Linux chooses among about 7,000 ports at random, so it would repeat dozens of these.
+        let numbers = HashSet::<u16>::from_iter((0..1000).map(|index| {
+            let port = Port::reserve().unwrap();
+            // A server may still be listening when its port is dropped.
+            let _listener = (index % 2 == 0).then(|| port.listen().unwrap());
+            let number = port.number();
+            drop(port);
+            number
+        }));
+        assert_eq!(numbers.len(), 1000);
+    }
 }
