@@ -32,6 +32,7 @@ impl Limits {
 struct Op<'a> {
     events: Vec<&'a Event>,
     token: Option<FencingToken>,
+    owner: Option<&'a str>,
     requested: BootTime,
     /// The time by which all its entries must be removed, whatever their tokens. `None` if that is unknown.
     removed_by: Option<BootTime>,
@@ -39,8 +40,8 @@ struct Op<'a> {
     grant_removed_by: Option<BootTime>,
 }
 
-/// An entry that a probe found: a grant, or an entry without a token.
-type Observation<'a> = (&'a LockName, Option<FencingToken>);
+/// An entry that a probe found: a grant, or an entry without a token. The last field is a reader's owner.
+type Observation<'a> = (&'a LockName, Option<FencingToken>, Option<&'a str>);
 
 impl History {
     /// Returns a violation for each ghost lock: an entry that a probe found although no client could still own it.
@@ -64,8 +65,9 @@ impl History {
         }
         let mut observations: BTreeMap<Observation<'_>, Vec<&Probe>> = BTreeMap::new();
         for probe in self.probes() {
-            for token in &probe.seen {
-                observations.entry((&probe.name, *token)).or_default().push(probe);
+            for (index, token) in probe.seen.iter().enumerate() {
+                let reader = probe.readers.get(index).and_then(Option::as_deref);
+                observations.entry((&probe.name, *token, reader)).or_default().push(probe);
             }
         }
         let all_processes = ProcessTimeline {
@@ -73,9 +75,9 @@ impl History {
             ..ProcessTimeline::default()
         };
         let mut ghosts = Vec::new();
-        for ((name, token), probes) in observations {
+        for ((name, token, reader), probes) in observations {
             let ops = ops.get(name).map(Vec::as_slice).unwrap_or_default();
-            let own: Vec<_> = ops.iter().filter(|op| token.is_some() && op.token == token).collect();
+            let own: Vec<_> = ops.iter().filter(|op| op.received(token, reader)).collect();
             let mut evidence: Vec<Line> = Vec::new();
             let worst = if own.is_empty() {
                 let received = |first| all_processes.last_call(first, limits.late) + limits.late;
@@ -140,7 +142,13 @@ impl<'a> Op<'a> {
         let last_call = earlier(ended.map(|ended| timeline.last_call(ended, limits.late)), timeline.dead);
         let expired = last_call.map(|call| call + limits.late + limits.lives);
         let removed_by = earlier(expired, timeline.closed.filter(|closed| requested <= *closed));
-        Self { events, token, requested, removed_by, grant_removed_by: earlier(removed_by, released) }
+        let owner = events.iter().find_map(|event| event.owner.as_deref());
+        Self { events, token, owner, requested, removed_by, grant_removed_by: earlier(removed_by, released) }
+    }
+
+    /// Returns whether an observed entry is the grant that this acquisition received.
+    fn received(&self, token: Option<FencingToken>, reader: Option<&str>) -> bool {
+        token.is_some() && self.token == token && self.owner.zip(reader).is_none_or(|(own, observed)| own == observed)
     }
 }
 
@@ -205,6 +213,22 @@ mod tests {
         // A probe that was sent before the confirmation may see the state before the release.
         assert_eq!(ghost(&[&released, &seen(OWN, &[24, 25])]), None);
         assert_eq!(ghost(&[&released, &seen(OWN, &[24, 25, 26, 30])]), Some(5));
+    }
+
+    #[test]
+    fn readers_with_the_same_token_are_told_apart_by_their_owners() {
+        let grant = Event { owner: Some("released".into()), ..Event::new(at(10), 1 << u32::BITS, name(), granted()) };
+        let mut lines = op(&[(20, What::Releases), (25, What::Released)]);
+        lines.push(grant.into());
+        lines.extend([What::AsksShared, What::GaveUp].map(|what| Event::new(at(15), 2, name(), what).into()));
+        let seen = |owner: Option<&str>, millis| {
+            let probe = Probe::new(at(millis), at(millis + 2), name(), vec![OWN]);
+            Line::from(Probe { readers: vec![owner.map(Into::into)], ..probe })
+        };
+        assert_eq!(ghost(&[&lines, &[seen(Some("released"), 30)]]), Some(5));
+        assert_eq!(ghost(&[&lines, &[seen(None, 30)]]), Some(5));
+        assert_eq!(ghost(&[&lines, &[seen(Some("cancelled"), 30)]]), None);
+        assert_eq!(ghost(&[&lines, &[seen(Some("cancelled"), 1121)]]), Some(1));
     }
 
     #[test]

@@ -51,6 +51,9 @@ pub struct Event {
     pub name: LockName,
     /// The kind of event.
     pub what: What,
+    /// The owner of a grant, if it was recorded.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) owner: Option<String>,
 }
 
 /// The kind of an [`Event`].
@@ -103,6 +106,9 @@ pub struct Probe {
     /// Whether the observed grants are shared.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_shared: bool,
+    /// For each entry of `seen`, the owner ID of a reader, if it is known. Readers can have the same token.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) readers: Vec<Option<String>>,
 }
 
 /// A state change of a client process, usually recorded by its parent.
@@ -194,7 +200,7 @@ impl History {
 impl Event {
     /// Creates an event for the acquisition `op`.
     pub const fn new(at: BootTime, op: u64, name: LockName, what: What) -> Self {
-        Self { at, op, name, what }
+        Self { at, op, name, what, owner: None }
     }
 
     /// Returns the ID of the process that owns the acquisition: the upper 32 bits of `op`.
@@ -206,7 +212,7 @@ impl Event {
 impl Probe {
     /// Creates a probe of the lock `name` that was sent at `sent` and returned `seen` at `answered`.
     pub const fn new(sent: BootTime, answered: BootTime, name: LockName, seen: Vec<Option<FencingToken>>) -> Self {
-        Self { sent, answered, name, seen, is_shared: false }
+        Self { sent, answered, name, seen, is_shared: false, readers: Vec::new() }
     }
 }
 

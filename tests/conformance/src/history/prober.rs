@@ -1,7 +1,7 @@
 //! Polls the service for the holders of locks, and records the results as probes.
 use std::time::Duration;
 
-use lock_core::{Backend, BootTime, Holder, LockName, Mode, Result};
+use lock_core::{Backend, BootTime, Holder, LockName, Mode, OwnerId, Result};
 use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
 use tokio::time::sleep;
@@ -41,7 +41,8 @@ impl Trial {
                         let seen = holders.iter().map(|holder| holder.token).collect();
                         let is_shared = holders.iter().any(|holder| holder.mode == Mode::Shared);
                         let probe = Probe::new(sent, trial.clock().now(), name.clone(), seen);
-                        results.probes.push(Probe { is_shared, ..probe });
+                        let readers = if is_shared { holders.iter().map(owner_id).collect() } else { Vec::new() };
+                        results.probes.push(Probe { is_shared, readers, ..probe });
                     }
                     results.probes.extend(trial.probe_with_hook(name).await);
                 }
@@ -66,6 +67,11 @@ impl Trial {
         let seen = look(name.clone()).await.iter().map(|_| None).collect();
         Some(Probe::new(sent, self.clock().now(), name.clone(), seen))
     }
+}
+
+/// A backend may report other text as the owner, which cannot be compared with a guard's ID.
+fn owner_id(holder: &Holder) -> Option<String> {
+    holder.owner.parse::<OwnerId>().ok().map(|owner| owner.to_string())
 }
 
 impl Prober {

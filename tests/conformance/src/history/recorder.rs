@@ -3,7 +3,7 @@ use std::fmt;
 use std::sync::{Arc, Mutex};
 
 use lock_core::internal::lock;
-use lock_core::{Clock, LockName};
+use lock_core::{Clock, LockGuard, LockName};
 
 use crate::history::{Became, Event, History, Line, ProcessEvent, What};
 
@@ -96,6 +96,13 @@ impl Acquisition {
     /// Records an event at the current time. To keep the events in order, call this from one task at a time.
     pub fn record(&self, what: What) {
         self.recorder.write(Event::new(self.recorder.clock.now(), self.number, self.name.clone(), what).into());
+    }
+
+    /// Records the grant of `guard`, with its owner.
+    pub(crate) fn record_grant(&self, guard: &LockGuard) {
+        let what = What::Granted { token: guard.token(), until: guard.lease().deadline() };
+        let event = Event::new(self.recorder.clock.now(), self.number, self.name.clone(), what);
+        self.recorder.write(Event { owner: Some(guard.owner().to_string()), ..event }.into());
     }
 }
 

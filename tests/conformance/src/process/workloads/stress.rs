@@ -171,9 +171,7 @@ impl StressTask {
 
     fn record_result(&self, acquisition: &Acquisition, result: Result<Option<LockGuard>>) -> Option<LockGuard> {
         match &result {
-            Ok(Some(guard)) => {
-                acquisition.record(What::Granted { token: guard.token(), until: guard.lease().deadline() });
-            }
+            Ok(Some(guard)) => acquisition.record_grant(guard),
             Ok(None) => {}
             Err(error) => {
                 acquisition.record(What::Failed(error.kind()));
