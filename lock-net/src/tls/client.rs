@@ -11,6 +11,7 @@ use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
 use rustls::{ClientConfig, RootCertStore};
 use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::task::spawn_blocking;
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 
@@ -65,6 +66,8 @@ impl TlsClient {
     ) -> Result<Option<Self>> {
         let Some(tls) = tls.cloned() else { return Ok(None) };
         let name = server_name(tls.server_name().unwrap_or(host))?;
+        // aws-lc needs about 100 ms of CPU time for its first random byte. This overlaps that with the DNS lookup.
+        drop(spawn_blocking(|| provider().secure_random.fill(&mut [0])));
         read_files(move || Ok(Some(Self { config: config(&tls, verifier(&tls)?)?, name }))).await
     }
 
