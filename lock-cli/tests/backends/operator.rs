@@ -1,6 +1,7 @@
 //! What `inspect` and `release` show during an incident.
 use std::time::Duration;
 
+use futures_util::TryFutureExt;
 use lock_config::LockConfig;
 use lock_core::LockClient;
 use serde_json::{Value, json};
@@ -49,7 +50,8 @@ async fn shows_waiters(locks: &Locks, kind: Kind, client: impl Fn() -> LockClien
     with_waiters(locks, &["job"], 1).await;
     // Readers do not queue on Redlock.
     let second = if matches!(kind, Kind::Redlock) { client().lock("job") } else { client().lock("job").shared() };
-    let _second = tokio::spawn(second.acquire());
+    // It releases the lock immediately, since the order of Redis's and Redlock's waiters is best effort.
+    tokio::spawn(second.acquire().map_ok(drop));
     let waiters = with_waiters(locks, &["job"], 2).await["waiters"].take();
     assert_eq!((&waiters[0]["token"], &waiters[1]["mode"]), (&Value::Null, &json!(second.mode().as_str())));
     let shown = text(locks, &["inspect", "job"]).await;
