@@ -3,7 +3,7 @@ use std::time::Duration;
 
 use futures_util::TryFutureExt;
 use lock_config::LockConfig;
-use lock_core::LockClient;
+use lock_core::{LockClient, Order};
 use serde_json::{Value, json};
 
 use crate::support::deployment::{Deployment, Kind};
@@ -50,8 +50,9 @@ async fn shows_waiters(locks: &Locks, kind: Kind, client: impl Fn() -> LockClien
     with_waiters(locks, &["job"], 1).await;
     // Readers do not queue on Redlock.
     let second = if matches!(kind, Kind::Redlock) { client().lock("job") } else { client().lock("job").shared() };
-    // It releases the lock immediately, since the order of Redis's and Redlock's waiters is best effort.
-    tokio::spawn(second.acquire().map_ok(drop));
+    // Where the order is best effort, it may overtake the first waiter, and then has to release the lock.
+    let is_fifo = client().capabilities().order == Order::Fifo;
+    let _second = tokio::spawn(second.acquire().map_ok(move |guard| is_fifo.then_some(guard)));
     let waiters = with_waiters(locks, &["job"], 2).await["waiters"].take();
     assert_eq!((&waiters[0]["token"], &waiters[1]["mode"]), (&Value::Null, &json!(second.mode().as_str())));
     let shown = text(locks, &["inspect", "job"]).await;
