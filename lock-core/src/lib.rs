@@ -49,13 +49,12 @@
 //! # Logs and metrics
 //!
 //! Clients log through `tracing`. Each event has an `event` field such as `lock.lost`. With the `metrics` feature they
-//! also record metrics, whose names start with `lock_`. See `docs/operations.md` for the events, metrics and alert
-//! rules.
+//! also record metrics, whose names start with `lock_`. See `docs/monitoring.md` for the events and metrics.
 //!
 //! # Features
 //!
 //! - `test-util`: `TestLocks` (in-memory locks with fault injection, on tokio's pausable clock) and `Clock::tokio`. See
-//!   `docs/recipes.md` for examples.
+//!   `docs/testing-your-code.md` for examples.
 //! - `metrics`: metrics through the `metrics` crate. Install the recorder before you build a client.
 //! - `serde`: (de)serialization of [`BootTime`], [`FencingToken`] and [`LockName`], and serialization of
 //!   [`Capabilities`] and [`Holder`].

@@ -10,7 +10,7 @@ pub(crate) const SHARED: u32 = 0o3777;
 
 /// Configuration for a [`FileBackend`](crate::FileBackend): the lock directory, and whether users share it.
 ///
-/// See `docs/file.md` for the URL options, the required permissions and the stored format.
+/// See `docs/file.md` for the URL options and the required permissions.
 #[derive(Clone, Debug)]
 pub struct FileConfig {
     directory: PathBuf,

@@ -6,7 +6,7 @@ use lock_redis::RedisConfig;
 
 /// Configuration for a [`RedlockBackend`](crate::RedlockBackend): its servers and the allowed clock drift.
 ///
-/// See `docs/redlock.md` for the URL options, rolling restarts and the stored format.
+/// See `docs/redlock.md` for the URL options and rolling restarts.
 #[derive(Clone, Debug)]
 pub struct RedlockConfig {
     pub(crate) servers: Vec<RedisConfig>,

@@ -22,7 +22,7 @@ pub(crate) const LOCK_DELAYS: RangeInclusive<Duration> = Duration::from_millis(1
 /// Configuration for Redis or Valkey: a server's address, its sentinels or a cluster's seeds, and the protocol, TLS,
 /// credentials, database, key prefix, replicas and lock delay.
 ///
-/// See `docs/redis.md` for the URL options, the required ACL permissions and the stored format.
+/// See `docs/redis.md` for the URL options and the required ACL permissions.
 #[derive(Clone, Debug)]
 pub struct RedisConfig {
     pub(crate) endpoint: Endpoint,

@@ -27,7 +27,9 @@ impl Report {
             ("1.2 s", "longest time without a holder while a client was waiting (median; shown from 0.5 s)"),
             ("–", "not applicable to this deployment"),
         ];
-        for (word, meaning) in Outcome::ALL.map(Outcome::says).into_iter().chain(notation) {
+        let outcomes =
+            Outcome::ALL.map(Outcome::says).into_iter().filter(|(word, _)| text.contains(&format!("| {word}")));
+        for (word, meaning) in Vec::from_iter(outcomes.chain(notation)) {
             text += &format!("- **{word}**: {meaning}\n");
         }
         for cell in self.cells.iter().filter(|cell| !cell.troubles.is_empty()) {
@@ -54,8 +56,8 @@ impl Report {
     }
 
     fn versions_text(&self) -> String {
-        let lines = self.servers.iter().map(|(program, version)| format!("- {program}: {version}\n"));
-        format!("Server versions:\n\n{}", lines.collect::<String>())
+        let versions = self.servers.iter().map(|(program, banner)| format!("{program} {}", version_in(banner)));
+        format!("Server versions: {}.\n", Vec::from_iter(versions).join(", "))
     }
 
     fn sections(&self) -> [String; 4] {
@@ -67,6 +69,12 @@ impl fmt::Display for Report {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.sections().concat())
     }
+}
+
+/// Returns the first dotted number in what a server prints as its version, or else all of it.
+fn version_in(banner: &str) -> &str {
+    let mut numbers = banner.split(|sign: char| !sign.is_ascii_digit() && sign != '.');
+    numbers.find(|number| number.trim_matches('.').contains('.')).unwrap_or(banner)
 }
 
 /// Returns an aligned table and an empty line, or nothing if there are no rows.

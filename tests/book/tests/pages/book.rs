@@ -1,18 +1,20 @@
 //! Checks that each code block has a test.
 use crate::markdown::{Code, code, pages};
 use crate::quotes::is_quote;
-use crate::secured::{CONNECT, PERMISSIONS};
+use crate::secured::{CONNECT, PERMISSIONS, UPGRADE};
 
 /// The page, section and language of the blocks that a dedicated test runs.
 const DEDICATED: &[(&str, &str, &[&str])] = &[
+    ("compatibility.md", UPGRADE, &["sh"]),
     ("configuration.md", "Fields", &["sh", "toml"]),
     ("conformance.md", "Testing a service", &["yaml"]),
     ("etcd.md", CONNECT, &["sh"]),
     ("etcd.md", PERMISSIONS, &["sh"]),
     ("fault-injection.md", "Reproducing the results", &["sh"]),
-    ("fencing.md", "Redis", &["lua"]),
     ("fencing.md", "SQL databases", &["sql"]),
-    ("fencing.md", "Stores", &["sql"]),
+    ("internals-fencing.md", "Redis", &["lua"]),
+    ("internals-fencing.md", "SQL databases", &["sql"]),
+    ("lock-fence.md", "Stores", &["sql"]),
     ("migration.md", "Between backends", &["sh", "toml"]),
     ("migration.md", "With downtime", &["toml"]),
     ("migration.md", "SET NX", &["sh"]),

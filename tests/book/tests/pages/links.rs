@@ -68,7 +68,17 @@ pub(crate) async fn every_link_has_a_target() {
             check(page, link);
         }
     }
-    for page in ["README.md", "CONTRIBUTING.md", "CHANGELOG.md"] {
-        Links::of(page).targets.iter().filter_map(|link| link.strip_prefix("docs/")).for_each(|link| check(page, link));
+    for page in ["README.md", "CONTRIBUTING.md", "CHANGELOG.md", "examples/orders/README.md"] {
+        let targets = Links::of(page).targets;
+        let in_book = targets.iter().filter_map(|link| link.trim_start_matches("../").strip_prefix("docs/"));
+        in_book.for_each(|link| check(page, link));
+    }
+    let settings: toml::Table = read("docs/book.toml").parse().unwrap();
+    for (old, new) in settings["output"]["html"]["redirect"].as_table().unwrap() {
+        check("book.toml", &new.as_str().unwrap().replace(".html", ".md"));
+        let old = old[1..].replace(".html", ".md");
+        let (page, anchor) = old.split_once('#').unwrap_or((&old, ""));
+        let is_in_use = book.get(page).is_some_and(|links| anchor.is_empty() || links.anchors.contains(anchor));
+        assert!(!is_in_use, "book.toml redirects {old}, which exists");
     }
 }

@@ -15,6 +15,7 @@ mod quotes;
 mod reference;
 mod scripts;
 mod secured;
+mod structure;
 mod terminal;
 
 use std::process::ExitCode;
@@ -44,7 +45,7 @@ fn main() -> ExitCode {
         fencing::sql::the_statement_and_the_crate_reject_each_others_stale_holders,
         other_tools::contention_exits_with_75_where_flock_exits_with_1,
         other_tools::flock_and_lockctl_do_not_exclude_each_other_unless_both_are_taken,
-        programs::recipes_use_a_real_client_outside_the_testing_section,
+        programs::recipes_use_a_real_client,
         quotes::what_is_quoted_is_in_a_file_of_this_project,
         quotes::the_backend_for_sqlite_has_at_most_150_lines,
         reference::every_scheme_and_url_option_is_on_its_backends_page,
@@ -53,6 +54,7 @@ fn main() -> ExitCode {
         reference::every_cargo_feature_is_documented,
         reference::every_error_kind_and_loss_reason_is_documented,
         reference::every_exit_status_is_documented,
+        reference::every_message_in_troubleshooting_is_in_the_source,
         reference::the_documented_guarantees_are_the_declared_ones,
         scripts::the_scripts_run,
         scripts::the_install_commands_are_those_of_the_readme,
@@ -61,6 +63,9 @@ fn main() -> ExitCode {
         scripts::the_steps_of_a_migration_run,
         scripts::fencing_tokens_go_on_rising_after_a_move,
         scripts::a_lock_is_taken_away_from_the_holder_that_was_seen,
+        structure::the_guide_and_the_reference_stay_short,
+        structure::every_backends_page_has_the_same_sections,
+        structure::only_the_compatibility_page_names_older_releases,
     ];
     let of_redis = tests![
         fencing::redis::a_hash_refuses_late_writes,

@@ -14,10 +14,9 @@ fn programs(page: &str) -> impl Iterator<Item = Code> {
     code(page).into_iter().filter(|code| matches!(code.language.as_str(), "rust" | "rust,no_run"))
 }
 
-pub(crate) async fn recipes_use_a_real_client_outside_the_testing_section() {
-    for program in ["recipes.md", "periodic-jobs.md"].into_iter().flat_map(programs) {
-        let is_about_tests = program.section == "Testing code that uses locks";
-        assert_eq!(program.text.contains(REDIS), !is_about_tests, "{}", program.text);
+pub(crate) async fn recipes_use_a_real_client() {
+    for program in ["recipes.md", "periodic-jobs.md", "monitoring.md"].into_iter().flat_map(programs) {
+        assert!(program.text.contains(REDIS), "{}", program.text);
     }
 }
 

@@ -14,7 +14,7 @@ const SOURCES: &[&str] = &[
 
 pub(crate) fn is_quote(page: &str, code: &Code) -> bool {
     code.language == "rust,ignore"
-        || code.language == "toml" && matches!(page, "conformance.md" | "writing-a-backend.md")
+        || code.language == "toml" && matches!(page, "internals-conformance.md" | "writing-a-backend.md")
 }
 
 /// The lines of a piece of code, without what all of them are indented by.

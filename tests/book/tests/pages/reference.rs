@@ -1,12 +1,14 @@
 //! Compares the manual's reference tables with what the code accepts and returns.
 use std::collections::BTreeSet;
+use std::fs;
+use std::path::Path;
 use std::time::Duration;
 
 use lock_config::{LockConfig, Scheme, Schemes};
 use lock_core::{Order, Restart, Scope};
 use serde_json::{Value, json};
 
-use crate::markdown::{only, read, table};
+use crate::markdown::{only, project, read, table};
 use crate::terminal::Terminal;
 
 type Names = BTreeSet<String>;
@@ -31,7 +33,7 @@ fn fields() -> Names {
 }
 
 /// Returns the schemes that have a page.
-fn backends() -> Vec<Scheme> {
+pub(crate) fn backends() -> Vec<Scheme> {
     Schemes::builtin().iter().filter(|scheme| scheme.name() != "memory").cloned().collect()
 }
 
@@ -111,8 +113,28 @@ pub(crate) async fn every_exit_status_is_documented() {
     }
 }
 
+/// Returns the source below `path` without comments and unit tests, and with continued string literals joined.
+fn source_in(path: &Path) -> String {
+    if path.is_dir() {
+        return fs::read_dir(path).unwrap().map(|entry| source_in(&entry.unwrap().path())).collect();
+    }
+    let source = fs::read_to_string(path).unwrap();
+    let lines = source.lines().map(str::trim).take_while(|line| *line != "mod tests {");
+    Vec::from_iter(lines.filter(|line| !line.starts_with("//"))).join("\n").replace("\\\n", "")
+}
+
+pub(crate) async fn every_message_in_troubleshooting_is_in_the_source() {
+    let crates = ["cli", "config", "core", "fence", "file", "net", "postgres", "redis", "redlock", "zookeeper"];
+    let paths = crates.map(|name| format!("lock-{name}/src")).into_iter().chain(["lock-etcd/protoc-check".into()]);
+    let source = String::from_iter(paths.map(|path| source_in(&project(&path))));
+    for message in documented("troubleshooting.md", "Messages", "the message contains", None) {
+        assert!(source.contains(&message), "no message contains {message:?}");
+    }
+}
+
 pub(crate) async fn the_documented_guarantees_are_the_declared_ones() {
     let rows = table("concepts.md", "Choosing a backend", "backend");
+    let readme = read("README.md");
     for scheme in backends() {
         let name = scheme.name();
         let declared = scheme.capabilities().unwrap();
@@ -127,10 +149,17 @@ pub(crate) async fn the_documented_guarantees_are_the_declared_ones() {
             Restart::TokensNoHolders => "ends all holders",
             other => panic!("{name}: {other}"),
         };
-        let order = if declared.order == Order::Fifo { "FIFO" } else { "none" };
+        // A queue that gives no guarantee is declared as no order.
+        let order = match (declared.order, name) {
+            (Order::Fifo, _) => "FIFO",
+            (_, "redis" | "redlock") => "best effort",
+            _ => "none",
+        };
         let wait = format!("{} s", declared.longest_life(Duration::from_secs(30)).as_secs_f64());
         let row = [name, scope, restart, order, &wait];
         assert!(rows.iter().any(|documented| documented[..row.len()] == row), "concepts.md lacks {row:?}");
+        let in_readme = readme.lines().find(|line| line.contains(&format!("](docs/{name}.md) | `"))).unwrap();
+        assert!(in_readme.ends_with(&format!("| {order} |")), "{in_readme}");
     }
     for (url, page) in [
         ("redis://host?proxy=true", "redis"),

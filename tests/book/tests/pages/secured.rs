@@ -14,6 +14,7 @@ use crate::terminal::Terminal;
 
 pub(crate) const PERMISSIONS: &str = "Permissions";
 pub(crate) const CONNECT: &str = "Connect with TLS and a password";
+pub(crate) const UPGRADE: &str = "Upgrading from 98077d3";
 
 /// Uses the operations that a plain run does not. The force-release ends the run with status 70.
 const OTHER_OPERATIONS: &str = "lockctl run held -- sh -ec \
@@ -218,7 +219,8 @@ pub(crate) async fn the_postgres_example_works_with_tls_and_the_printed_sql() {
     terminal.substitute("psql", admin.get_program().display().to_string());
     terminal.substitute("db.example.com", address.to_string());
     terminal.substitute("$ADMIN_URL", format!("postgres://postgres@{address}/shop"));
-    let [create, grant, upgrade] = blocks("postgres.md", PERMISSIONS, "sh").try_into().unwrap();
+    let upgrade = only("compatibility.md", UPGRADE, "sh");
+    let [create, grant] = blocks("postgres.md", PERMISSIONS, "sh").try_into().unwrap();
     terminal.run("sh", &(create + &grant)).await.well();
     terminal
         .run("sh", "lockctl run a --once-per 1s --url postgres://reports:word@db.example.com/shop true")
