@@ -1,4 +1,7 @@
 //! Inspects and lists locks. A grant counts only if a majority stores it, or may store it.
+//!
+//! A grant expires when a majority no longer stores it. A server that has not responded may have an extension that
+//! another one has missed, so it counts as having the longest TTL. The remaining time is thus never too short.
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -51,11 +54,10 @@ fn majority_grant<'a>(
     missing: usize,
     majority: usize,
 ) -> Option<StoredGrant> {
-    let (grant, copies) = most_common(grants.clone()).filter(|(_, copies)| copies + missing >= majority)?;
-    // A grant expires when a majority no longer stores it.
+    let (grant, _) = most_common(grants.clone())?;
     let mut ttls = grants.filter(|copy| copy.value == grant.value).map(|copy| copy.left).collect::<Vec<_>>();
     ttls.sort_unstable_by_key(|ttl| Reverse(ttl.unwrap_or(Duration::MAX)));
-    Some(StoredGrant { left: ttls[copies.min(majority) - 1], ..grant.clone() })
+    Some(StoredGrant { left: *ttls.get(majority - missing - 1)?, ..grant.clone() })
 }
 
 /// Returns the readers that have a majority if the missing servers store them too.
@@ -66,9 +68,7 @@ async fn readers<I: Instance>(servers: &Servers<I>, name: &LockName) -> Result<V
     };
     let responses = servers.broadcast(|server| server.holders(name.clone()), is_enough, |_| true).await;
     let missing = require_majority(&responses)?;
-    let held = copies(&responses).filter(|copies| copies.len() + missing >= majority);
-    // A grant expires when a majority no longer stores it.
-    Ok(held.map(|copies| copies[copies.len().min(majority) - 1].clone()).collect())
+    Ok(copies(&responses).filter_map(|copies| copies.get(majority - missing - 1).copied()).cloned().collect())
 }
 
 /// Returns the servers' copies of each grant, sorted by token, and with the longest remaining TTL first.
@@ -108,13 +108,15 @@ pub(crate) async fn list<I: Instance>(servers: &Servers<I>, prefix: &str) -> Res
     }
     drop(scans);
     responses.resize(servers.instances.len(), None);
-    require_majority(&responses)?;
+    let missing = require_majority(&responses)?;
     let mut by_name = BTreeMap::<LockName, Vec<StoredGrant>>::new();
     for (name, stored) in responses.into_iter().flatten().flatten().flatten() {
         by_name.entry(name).or_default().push(stored);
     }
     let resolve = |(name, grants): (LockName, Vec<StoredGrant>)| async move {
-        match majority_grant(grants.iter(), 0, servers.majority()).filter(|stored| stored.value != SHARED) {
+        let is_certain = most_common(grants.iter()).is_some_and(|(_, copies)| copies >= servers.majority());
+        let stored = majority_grant(grants.iter(), missing, servers.majority());
+        match stored.filter(|stored| is_certain && stored.value != SHARED) {
             Some(stored) => Ok(Some(stored.holder(name))),
             None => inspect(servers, &name).await.inspect(|_| report_progress()),
         }

@@ -6,7 +6,7 @@ mod memory;
 use std::sync::Arc;
 use std::time::Duration;
 
-use lock_core::{Attempt, Backend, Claim, Error, ErrorKind, Extension, FencingToken, Release, Watching};
+use lock_core::{Attempt, Backend, Claim, Error, ErrorKind, Extension, FencingToken, Mode, Release, Watching};
 use lock_redlock::instance::{Answer, Instance, Request};
 use lock_redlock::rules::{Action, Grant};
 use lock_redlock::{RedlockBackend, RedlockConfig};
@@ -89,6 +89,34 @@ async fn an_unresponsive_minority_adds_no_latency() {
         assert!(client.inspect(&claim.name).await.unwrap().is_none());
     }
     assert!(start.elapsed() < Duration::from_millis(100), "{:?}", start.elapsed());
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_server_that_missed_an_extension_does_not_shorten_the_remaining_time() {
+    for mode in [Mode::Exclusive, Mode::Shared] {
+        let servers = servers::<3>().await;
+        let (holder, observer) = (client(&servers), client(&servers));
+        let mut claim = claim();
+        claim.mode = mode;
+        let attempt = match mode {
+            Mode::Shared => holder.try_acquire_shared(&claim).await,
+            _ => holder.try_acquire(&claim).await,
+        };
+        let Ok(Attempt::Granted(grant)) = attempt else { panic!("{attempt:?}") };
+        claim.token = Some(grant.token);
+        sleep(TTL / 2).await;
+
+        servers[0].delay(NEVER);
+        assert!(matches!(holder.extend(&claim).await.unwrap(), Extension::Extended { .. }));
+        sleep(TICK).await;
+        servers[0].delay(Duration::ZERO);
+        servers[2].delay(NEVER);
+        assert_eq!(servers[0].stored(&claim.name).unwrap().left, Some(TTL / 2 - TICK));
+
+        let inspected = observer.inspect(&claim.name).await.unwrap().unwrap();
+        let listed = observer.list("", None).await.unwrap().items.remove(0);
+        assert_eq!([inspected.remaining, listed.remaining], [Some(TTL - TICK); 2], "{mode:?}");
+    }
 }
 
 #[tokio::test(start_paused = true)]
