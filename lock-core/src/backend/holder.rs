@@ -24,7 +24,7 @@ pub struct Holder {
     /// When the holder acquired the lock, by the holder's wall clock. If the service has a queue, this may be when the
     /// holder joined the queue.
     pub since: Option<SystemTime>,
-    /// The time until the grant expires, unless it is extended.
+    /// The time until the grant expires, unless it is extended. On Redlock, this is an upper bound.
     pub remaining: Option<Duration>,
     /// The holder's mode. If it is shared, the lock may have [other holders](crate::Lock::holders).
     pub mode: Mode,
