@@ -19,4 +19,6 @@ pub use stream::{Stream, StreamStatus};
 pub use timeouts::{Deadline, SharedTimeouts};
 #[cfg(feature = "_tls")]
 pub use tls::ensure_default_provider;
-pub use tls::{HAS_TLS, ServerCertificate, TlsClient, check_tls, tls_settings, verification_warning};
+pub use tls::{
+    Certificates, HAS_TLS, Pem, ServerCertificate, TlsClient, check_tls, tls_settings, verification_warning,
+};

@@ -1,9 +1,8 @@
 //! TLS for a client, with rustls.
 use std::io;
-use std::path::Path;
 use std::sync::Arc;
 
-use lock_core::internal::{excerpt, read_pem, show_path};
+use lock_core::internal::excerpt;
 use lock_core::{Error, ErrorKind, Result, Tls, read_files};
 use rustls::client::WebPkiServerVerifier;
 use rustls::client::danger::ServerCertVerifier;
@@ -17,6 +16,7 @@ use tokio_rustls::client::TlsStream;
 
 use super::certificate::ServerCertificate;
 use super::explain::tls_failure;
+use super::pem::{Certificates, Pem};
 use super::provider::provider;
 use super::verifier::{Verifier, signature_algorithm};
 use crate::error::io_error;
@@ -37,7 +37,7 @@ impl TlsClient {
     ///
     /// `InvalidConfig` if a file or the name is invalid.
     pub async fn load(tls: Option<&Tls>, host: &str) -> Result<Option<Self>> {
-        Self::load_with(tls, host, |tls| pinning_verifier(tls, true)).await
+        Self::load_with(tls, host, |tls, ca| pinning_verifier(tls, ca, true)).await
     }
 
     /// Loads the configuration like [`load`](Self::load), but accepts a trusted certificate whatever host it names.
@@ -46,7 +46,7 @@ impl TlsClient {
     ///
     /// `InvalidConfig` if a file or the name is invalid.
     pub async fn load_for_any_name(tls: Option<&Tls>, host: &str) -> Result<Option<Self>> {
-        Self::load_with(tls, host, |tls| pinning_verifier(tls, false)).await
+        Self::load_with(tls, host, |tls, ca| pinning_verifier(tls, ca, false)).await
     }
 
     /// Loads the configuration like [`load`](Self::load), but with rustls's standard verification: no pinning, and the
@@ -56,19 +56,35 @@ impl TlsClient {
     ///
     /// `InvalidConfig` if a file or the name is invalid.
     pub async fn load_standard(tls: Option<&Tls>, host: &str) -> Result<Option<Self>> {
-        Self::load_with(tls, host, standard_verifier).await
+        Self::load_with(tls, host, |_, ca| standard_verifier(ca)).await
     }
 
     async fn load_with(
         tls: Option<&Tls>,
         host: &str,
-        verifier: fn(&Tls) -> Result<AnyVerifier>,
+        verifier: fn(&Tls, Option<&Pem>) -> Result<AnyVerifier>,
     ) -> Result<Option<Self>> {
         let Some(tls) = tls.cloned() else { return Ok(None) };
         let name = server_name(tls.server_name().unwrap_or(host))?;
         // aws-lc needs about 100 ms of CPU time for its first random byte. This overlaps that with the DNS lookup.
         drop(spawn_blocking(|| provider().secure_random.fill(&mut [0])));
-        read_files(move || Ok(Some(Self { config: config(&tls, verifier(&tls)?)?, name }))).await
+        read_files(move || {
+            let Certificates { ca, identity } = Certificates::read(&tls)?;
+            Ok(Some(Self { config: config(identity, verifier(&tls, ca.as_ref())?)?, name }))
+        })
+        .await
+    }
+
+    /// Builds the configuration like [`load`](Self::load), but from `certificates` instead of the files of `tls`. It
+    /// may block to read the system's trust store.
+    ///
+    /// # Errors
+    ///
+    /// `InvalidConfig` if a certificate, the key or the name is invalid.
+    pub fn from_certificates(tls: &Tls, host: &str, certificates: Certificates) -> Result<Self> {
+        let name = server_name(tls.server_name().unwrap_or(host))?;
+        let verifier = pinning_verifier(tls, certificates.ca.as_ref(), true)?;
+        Ok(Self { config: config(certificates.identity, verifier)?, name })
     }
 
     /// Checks what can be checked without reading a file.
@@ -107,58 +123,58 @@ fn server_name(name: &str) -> Result<ServerName<'static>> {
     })
 }
 
-fn pinning_verifier(tls: &Tls, checks_name: bool) -> Result<AnyVerifier> {
+fn pinning_verifier(tls: &Tls, ca: Option<&Pem>, checks_name: bool) -> Result<AnyVerifier> {
     let algorithms = provider().signature_verification_algorithms;
     if !tls.verifies_server() {
         return Ok(Arc::new(Verifier { roots: None, pinned: Vec::new(), checks_name, algorithms }));
     }
-    let pinned = tls.ca().map(read_all).transpose()?.unwrap_or_default();
-    Ok(Arc::new(Verifier { roots: Some(roots(tls, pinned.clone())?), pinned, checks_name, algorithms }))
+    let pinned = ca.map(parse_all).transpose()?.unwrap_or_default();
+    Ok(Arc::new(Verifier { roots: Some(roots(ca, pinned.clone())?), pinned, checks_name, algorithms }))
 }
 
-fn standard_verifier(tls: &Tls) -> Result<AnyVerifier> {
-    let roots = roots(tls, tls.ca().map(read_all).transpose()?.unwrap_or_default())?;
-    let revoked = tls.ca().map(read_all).transpose()?.unwrap_or_default();
+fn standard_verifier(ca: Option<&Pem>) -> Result<AnyVerifier> {
+    let roots = roots(ca, ca.map(parse_all).transpose()?.unwrap_or_default())?;
+    let revoked = ca.map(parse_all).transpose()?.unwrap_or_default();
     let verifier = WebPkiServerVerifier::builder_with_provider(roots, provider()).with_crls(revoked).build();
     Ok(verifier.map_err(|error| invalid(format!("invalid revocation list in the \"ca\" file: {error}")))?)
 }
 
 /// Returns the certificates of the `ca` file if there is one, and otherwise those of the system.
-fn roots(tls: &Tls, in_file: Vec<CertificateDer<'static>>) -> Result<Arc<RootCertStore>> {
+fn roots(ca: Option<&Pem>, in_file: Vec<CertificateDer<'static>>) -> Result<Arc<RootCertStore>> {
     let mut roots = RootCertStore::empty();
     // Certificates that cannot be parsed are skipped.
-    roots.add_parsable_certificates(match tls.ca() {
+    roots.add_parsable_certificates(match ca {
         Some(_) => in_file,
         None => rustls_native_certs::load_native_certs().certs,
     });
-    match tls.ca() {
+    match ca {
         _ if !roots.is_empty() => Ok(Arc::new(roots)),
         Some(file) => Err(invalid_pem(file)),
         None => Err(invalid("the system has no trusted certificates; name a file with the option \"ca\"")),
     }
 }
 
-fn config(tls: &Tls, verifier: AnyVerifier) -> Result<ClientConfig> {
+fn config(identity: Option<(Pem, Pem)>, verifier: AnyVerifier) -> Result<ClientConfig> {
     let builder = ClientConfig::builder_with_provider(provider())
         .with_safe_default_protocol_versions()
         .map_err(|error| invalid(format!("the installed rustls crypto provider is unusable: {error}")))?
         .dangerous()
         .with_custom_certificate_verifier(verifier);
-    let Some((certificate, key)) = tls.identity() else { return Ok(builder.with_no_client_auth()) };
-    let private = PrivateKeyDer::from_pem_slice(read_pem(key)?.as_bytes()).map_err(|_| invalid_pem(key))?;
-    builder.with_client_auth_cert(read_all(certificate)?, private).map_err(|_| {
-        let files = format!("{} with key {}", show_path(certificate), show_path(key));
+    let Some((certificate, key)) = &identity else { return Ok(builder.with_no_client_auth()) };
+    let private = PrivateKeyDer::from_pem_slice(key.text.expose().as_bytes()).map_err(|_| invalid_pem(key))?;
+    builder.with_client_auth_cert(parse_all(certificate)?, private).map_err(|_| {
+        let files = format!("{} with key {}", certificate.origin, key.origin);
         invalid(format!("invalid client certificate {files}: expected an X.509 v3 certificate and its private key"))
     })
 }
 
-fn read_all<T: PemObject>(file: &Path) -> Result<Vec<T>> {
-    T::pem_slice_iter(read_pem(file)?.as_bytes()).collect::<Result<_, _>>().map_err(|_| invalid_pem(file))
+fn parse_all<T: PemObject>(file: &Pem) -> Result<Vec<T>> {
+    T::pem_slice_iter(file.text.expose().as_bytes()).collect::<Result<_, _>>().map_err(|_| invalid_pem(file))
 }
 
 /// Replaces the parser's error, which can quote a private key.
-fn invalid_pem(file: &Path) -> Error {
-    invalid(format!("invalid PEM file {}: expected certificates or an unencrypted key", show_path(file)))
+fn invalid_pem(file: &Pem) -> Error {
+    invalid(format!("invalid PEM file {}: expected certificates or an unencrypted key", file.origin))
 }
 
 fn invalid(message: impl Into<String>) -> Error {

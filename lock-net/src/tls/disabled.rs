@@ -4,6 +4,7 @@ use std::io;
 use lock_core::{Error, ErrorKind, Result, Tls};
 
 use super::certificate::ServerCertificate;
+use super::pem::Certificates;
 
 /// A TLS configuration, which cannot exist in this build.
 #[derive(Clone, Debug)]
@@ -37,9 +38,17 @@ impl TlsClient {
         Self::load(tls, host).await
     }
 
+    /// Fails.
+    ///
+    /// # Errors
+    ///
+    /// Always `InvalidConfig`.
+    pub fn from_certificates(_tls: &Tls, _host: &str, _certificates: Certificates) -> Result<Self> {
+        Err(unsupported())
+    }
+
     pub(super) fn check(_tls: &Tls) -> Result<()> {
-        let message = "this build has no TLS support; enable the Cargo feature \"tls-ring\" or \"tls-aws-lc-rs\"";
-        Err(Error::new(ErrorKind::InvalidConfig, message))
+        Err(unsupported())
     }
 
     /// Cannot be called.
@@ -55,6 +64,11 @@ impl TlsClient {
     pub(crate) async fn handshake<S>(&self, _tcp: S) -> Result<S> {
         match *self {}
     }
+}
+
+fn unsupported() -> Error {
+    let message = "this build has no TLS support; enable the Cargo feature \"tls-ring\" or \"tls-aws-lc-rs\"";
+    Error::new(ErrorKind::InvalidConfig, message)
 }
 
 pub(crate) fn tls_failure(_error: &io::Error) -> Option<Error> {

@@ -6,6 +6,7 @@ mod client;
 mod disabled;
 #[cfg(feature = "_tls")]
 mod explain;
+mod pem;
 #[cfg(feature = "_tls")]
 mod provider;
 mod settings;
@@ -21,6 +22,7 @@ pub use self::disabled::TlsClient;
 pub(crate) use self::disabled::tls_failure;
 #[cfg(feature = "_tls")]
 pub(crate) use self::explain::tls_failure;
+pub use self::pem::{Certificates, Pem};
 #[cfg(feature = "_tls")]
 pub use self::provider::ensure_default_provider;
 pub use self::settings::{HAS_TLS, check_tls, tls_settings, verification_warning};

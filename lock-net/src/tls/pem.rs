@@ -1,0 +1,48 @@
+//! Certificates and keys in memory, for a configuration that embeds them.
+use std::path::Path;
+
+use lock_core::internal::{read_pem, show_path};
+use lock_core::{Result, Secret, Tls};
+
+/// PEM text.
+#[derive(Clone, Debug)]
+pub struct Pem {
+    /// The certificates or the key.
+    pub text: Secret,
+    /// Names the file in an error.
+    pub origin: String,
+}
+
+impl Pem {
+    /// Reads a file, which may block.
+    ///
+    /// # Errors
+    ///
+    /// `InvalidConfig` if it is unreadable.
+    pub fn read(file: &Path) -> Result<Self> {
+        Ok(Self { text: Secret::new(read_pem(file)?), origin: show_path(file) })
+    }
+}
+
+/// The contents of the files that a [`Tls`] names.
+#[derive(Clone, Debug)]
+pub struct Certificates {
+    /// The trusted authorities, or `None` for those of the system.
+    pub ca: Option<Pem>,
+    /// The client's certificate and key.
+    pub identity: Option<(Pem, Pem)>,
+}
+
+impl Certificates {
+    /// Reads the files, which may block.
+    ///
+    /// # Errors
+    ///
+    /// `InvalidConfig` if one is unreadable.
+    pub fn read(tls: &Tls) -> Result<Self> {
+        let ca = tls.ca().filter(|_| tls.verifies_server()).map(Pem::read).transpose()?;
+        let Some((certificate, key)) = tls.identity() else { return Ok(Self { ca, identity: None }) };
+        let key = Pem::read(key)?;
+        Ok(Self { ca, identity: Some((Pem::read(certificate)?, key)) })
+    }
+}
