@@ -20,6 +20,9 @@ pub use lock_etcd as etcd;
 #[cfg(all(feature = "file", target_os = "linux", target_pointer_width = "64"))]
 #[doc(inline)]
 pub use lock_file as file;
+#[cfg(feature = "kubernetes")]
+#[doc(inline)]
+pub use lock_kubernetes as kubernetes;
 #[cfg(feature = "postgres")]
 #[doc(inline)]
 pub use lock_postgres as postgres;

@@ -22,8 +22,8 @@ use crate::run::args::RunArgs;
 /// Run commands under locks, and inspect or force-release locks
 ///
 /// A lock is identified by its name and by the service that stores it. A URL selects the service: a local directory,
-/// Redis, Redlock, etcd, ZooKeeper or PostgreSQL. While another client holds a lock of the same name on that service,
-/// `lockctl run` waits for it.
+/// Redis, Redlock, etcd, ZooKeeper, PostgreSQL or Kubernetes. While another client holds a lock of the same name on
+/// that service, `lockctl run` waits for it.
 #[derive(Debug, Parser)]
 #[command(
     name = "lockctl",

@@ -19,6 +19,7 @@ pub(crate) fn reason_for_absence(scheme: &str) -> Option<String> {
         "etcd" | "etcds" => ("etcd", cfg!(feature = "etcd-base")),
         "zookeeper" | "zookeepers" | "zk" => ("zookeeper", cfg!(feature = "zookeeper-base")),
         "postgres" | "postgresql" => ("postgres", cfg!(feature = "postgres-base")),
+        "kubernetes" => ("kubernetes", cfg!(feature = "kubernetes-base")),
         _ => return None,
     };
     (!is_enabled).then(|| format!("enable the Cargo feature \"{feature}\""))
@@ -33,7 +34,8 @@ fn is_topology_alias(scheme: &str) -> bool {
 
 /// Returns whether an alias yields to an alias of an added scheme, since released programs were free to use it.
 pub(crate) fn is_weak_alias(scheme: &str) -> bool {
-    matches!(scheme, "valkey" | "valkeys" | "zk" | "postgres" | "postgresql") || is_topology_alias(scheme)
+    matches!(scheme, "valkey" | "valkeys" | "zk" | "postgres" | "postgresql" | "kubernetes")
+        || is_topology_alias(scheme)
 }
 
 /// What the path means in a URL of a built-in scheme.
@@ -106,6 +108,12 @@ pub(crate) fn schemes() -> Vec<Scheme> {
             .with_about("a PostgreSQL database, shared by all its clients; waiters are served in FIFO order")
             .with_example("postgres://localhost/database")
             .weak(),
+        #[cfg(feature = "kubernetes-base")]
+        Scheme::new("kubernetes", kubernetes)
+            .with_timeout_options()
+            .with_about("the Leases of a Kubernetes namespace, shared by all its clients")
+            .with_example("kubernetes://namespace")
+            .weak(),
         Scheme::new("memory", memory).with_about("process memory, shared by the tasks of one process; for tests"),
     ]
 }
@@ -138,6 +146,11 @@ fn zookeeper(url: &LockUrl) -> Result<lock_zookeeper::ZooKeeperBackend> {
 #[cfg(feature = "postgres-base")]
 fn postgres(url: &LockUrl) -> Result<lock_postgres::PostgresBackend> {
     Ok(lock_postgres::PostgresBackend::new(lock_postgres::PostgresConfig::from_url(url)?))
+}
+
+#[cfg(feature = "kubernetes-base")]
+fn kubernetes(url: &LockUrl) -> Result<lock_kubernetes::KubernetesBackend> {
+    Ok(lock_kubernetes::KubernetesBackend::new(lock_kubernetes::KubernetesConfig::from_url(url)?))
 }
 
 fn memory(url: &LockUrl) -> Result<MemoryBackend> {

@@ -34,7 +34,7 @@ impl Scheme {
         Self { name, aliases, about, example, build, is_weak: false }
     }
 
-    #[cfg(feature = "postgres-base")]
+    #[cfg(any(feature = "kubernetes-base", feature = "postgres-base"))]
     pub(crate) fn weak(self) -> Self {
         Self { is_weak: true, ..self }
     }

@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 
 use crate::exit::{Failure, Status};
 use crate::output::{print, print_json};
-use crate::service::{Service, ServiceArgs};
+use crate::service::{CLOSE_WITHIN, Service, ServiceArgs};
 
 /// Run the preflight checks on a service
 ///
@@ -44,6 +44,7 @@ pub(crate) async fn doctor(args: &DoctorArgs, schemes: &Schemes) -> Result<Statu
     } else {
         print(&to_text(&address, &findings))?;
     }
+    locks.close(CLOSE_WITHIN).await;
     Ok(status(findings))
 }
 

@@ -5,7 +5,7 @@ use lock_core::ErrorKind;
 use crate::exit::{Failure, Status};
 use crate::job;
 use crate::output::print;
-use crate::service::{Service, ServiceArgs};
+use crate::service::{CLOSE_WITHIN, Service, ServiceArgs};
 
 /// Delete the record of a job's last period
 ///
@@ -27,8 +27,8 @@ pub(crate) struct ResetArgs {
 
 /// Deletes the record of a job's last period. It is not a failure if there is none.
 pub(crate) async fn reset(args: &ResetArgs, schemes: &Schemes) -> Result<Status, Failure> {
-    let lock = Service::find(&args.service)?.open(schemes)?.lock(args.name.as_str());
-    let lock = job::with_job(lock, args.job.as_deref());
+    let locks = Service::find(&args.service)?.open(schemes)?;
+    let lock = job::with_job(locks.lock(args.name.as_str()), args.job.as_deref());
     let outcome = match lock.last_period().await {
         Ok(Some(start)) => format!("was reset; its last period started at {}", format_rfc3339_seconds(start)),
         Ok(None) => "had no recorded period".to_owned(),
@@ -38,5 +38,6 @@ pub(crate) async fn reset(args: &ResetArgs, schemes: &Schemes) -> Result<Status,
     };
     lock.reset_period().await?;
     print(&format!("{} {outcome}\n", job::describe(&args.name, args.job.as_deref())))?;
+    locks.close(CLOSE_WITHIN).await;
     Ok(Status::DONE)
 }

@@ -174,28 +174,28 @@ fn what_is_neither_a_url_nor_a_table_is_refused() {
 
 /// Each word accepts the backends that its documentation names, and no others.
 #[cfg(all(feature = "etcd", feature = "file", feature = "redis", feature = "redlock", feature = "zookeeper"))]
-#[cfg(feature = "postgres")]
+#[cfg(all(feature = "kubernetes", feature = "postgres"))]
 #[test]
 fn a_requirement_takes_just_the_backends_that_promise_it() {
-    let all = ["file", "redis", "redlock", "etcd", "zookeeper", "postgres", "memory"];
+    let all = ["file", "redis", "redlock", "etcd", "zookeeper", "postgres", "kubernetes", "memory"];
     let schemes = Schemes::builtin();
     for (word, takes) in [
         ("scope:process", &all[..]),
-        ("scope:host", &["file", "redis", "redlock", "etcd", "zookeeper", "postgres"]),
-        ("scope:network", &["redis", "redlock", "etcd", "zookeeper", "postgres"]),
+        ("scope:host", &["file", "redis", "redlock", "etcd", "zookeeper", "postgres", "kubernetes"]),
+        ("scope:network", &["redis", "redlock", "etcd", "zookeeper", "postgres", "kubernetes"]),
         ("fencing:best-effort", &all),
         ("fencing:process", &all),
         ("fencing:clock-assisted", &["redis", "postgres"]),
         ("fencing:durable-clock-assisted", &["postgres"]),
-        ("fencing:durable", &["file", "etcd", "zookeeper", "postgres"]),
-        ("fencing:quorum", &["redlock", "etcd", "zookeeper"]),
-        ("fencing:consensus", &["etcd", "zookeeper"]),
+        ("fencing:durable", &["file", "etcd", "zookeeper", "postgres", "kubernetes"]),
+        ("fencing:quorum", &["redlock", "etcd", "zookeeper", "kubernetes"]),
+        ("fencing:consensus", &["etcd", "zookeeper", "kubernetes"]),
         ("order:none", &all),
         ("order:fifo", &["etcd", "zookeeper", "postgres", "memory"]),
         ("mode:exclusive", &all),
         ("mode:shared", &all),
         ("exclusion:best-effort", &all),
-        ("exclusion:restart", &["file", "etcd", "zookeeper", "postgres"]),
+        ("exclusion:restart", &["file", "etcd", "zookeeper", "postgres", "kubernetes"]),
         ("exclusion:data-loss", &[]),
     ] {
         let takes_it = |name: &&str| {
@@ -208,7 +208,7 @@ fn a_requirement_takes_just_the_backends_that_promise_it() {
     let config = json!({ "url": "redlock://a,b,c", "require": "fencing:durable" });
     let error = schemes.builder(serde_json::from_value::<LockConfig>(config).unwrap()).unwrap_err().to_string();
     assert!(error.contains("redlock provides fencing:quorum"), "{error}");
-    assert!(error.ends_with("use file, etcd, zookeeper, postgres, or remove the requirement"), "{error}");
+    assert!(error.ends_with("use file, etcd, zookeeper, postgres, kubernetes, or remove the requirement"), "{error}");
 }
 
 #[cfg(feature = "redis")]
@@ -234,12 +234,14 @@ async fn it_connects_by_the_schemes_of_this_crate() {
 }
 
 #[test]
-fn a_program_keeps_its_own_backend_for_the_postgres_schemes() {
+fn a_program_keeps_its_own_backend_for_a_scheme_that_is_now_built_in() {
     let build = |_: &lock_core::LockUrl| Ok(lock_core::MemoryBackend::new());
-    let with_aliases = lock_config::Scheme::new("pg", build).with_aliases(["postgres", "postgresql"]);
+    let with_aliases = lock_config::Scheme::new("pg", build).with_aliases(["postgres", "postgresql", "kubernetes"]);
     for (schemes, url) in [
         (Schemes::builtin().with("postgres", build), "postgres:"),
         (Schemes::builtin().with("postgresql", build), "postgresql:"),
+        (Schemes::builtin().with("kubernetes", build), "kubernetes:"),
+        (Schemes::builtin().with_scheme(with_aliases.clone()), "kubernetes:"),
         (Schemes::builtin().with_scheme(with_aliases.clone()), "postgres:"),
         (Schemes::builtin().with_scheme(with_aliases), "postgresql:"),
     ] {

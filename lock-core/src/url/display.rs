@@ -22,10 +22,12 @@ pub(super) fn is_secret(option: &str) -> bool {
 fn is_harmless(option: &str, value: &str) -> bool {
     match option {
         "prefix" => true,
-        "acl" | "channel_binding" | "connect_timeout" | "create_schema" | "db" | "dbname" | "drift" | "eviction"
-        | "lock_delay" | "lock_schema" | "notify" | "op_timeout" | "pg_env" | "pgbouncer" | "port" | "private"
-        | "protocol" | "proxy" | "replica_timeout" | "replicas" | "sasl" | "schema" | "shared" | "ssl_cert_reqs"
-        | "sslmode" | "tls_server_name" | "tls_verify" => {
+        // A cloud provider's contexts have colons and slashes. A URL with credentials has an '@' or a '='.
+        "context" | "server" => value.chars().all(|c| c.is_ascii_alphanumeric() || "-._:/[]".contains(c)),
+        "acl" | "channel_binding" | "clock_skew" | "connect_timeout" | "create_schema" | "db" | "dbname" | "drift"
+        | "eviction" | "lock_delay" | "lock_schema" | "notify" | "op_timeout" | "pg_env" | "pgbouncer" | "port"
+        | "private" | "protocol" | "proxy" | "replica_timeout" | "replicas" | "sasl" | "schema" | "shared"
+        | "ssl_cert_reqs" | "sslmode" | "tls_server_name" | "tls_verify" | "tokens" => {
             value.trim().chars().all(|c| c.is_ascii_alphanumeric() || "-._".contains(c))
         }
         // Any other value could be the contents of the file, or include credentials.
@@ -33,6 +35,7 @@ fn is_harmless(option: &str, value: &str) -> bool {
         | "cert"
         | "host"
         | "key"
+        | "kubeconfig"
         | "password_file"
         | "sentinel_password_file"
         | "sslcert"

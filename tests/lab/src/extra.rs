@@ -14,6 +14,8 @@ impl Extra {
     pub const DEFAULTS: Self = Self("defaults");
     /// Tests that need Java clients, Python clients or Consul.
     pub const INTEROP: Self = Self("interop");
+    /// Tests that need a Kubernetes API server for minutes.
+    pub const KUBERNETES: Self = Self("kubernetes");
     /// Tests that migrate between several services.
     pub const MIGRATION: Self = Self("migration");
     /// Tests that need PgBouncer.
@@ -51,6 +53,7 @@ impl Extra {
             Self::BROWSER,
             Self::DEFAULTS,
             Self::INTEROP,
+            Self::KUBERNETES,
             Self::MIGRATION,
             Self::POSTGRES,
             Self::RELEASES,

@@ -3,6 +3,7 @@
 //! - [`Server`] runs a server process on a free port in a temporary directory. It can be stopped, killed and restarted,
 //!   and is terminated however the test ends. A [`Setup`], such as [`redis()`], describes what to run.
 //! - [`SentinelGroup`] runs a Redis primary with two replicas and three sentinels, and [`RedisCluster`] a cluster.
+//! - [`Kubernetes`] runs an API server on its own etcd.
 //! - [`Relay`] is a TCP proxy that delays, holds or drops traffic, resets or refuses connections, and counts bytes.
 //!   [`link()`] adapts it to the conformance suite's network hook.
 //! - [`PeerNetwork`] partitions an etcd member or a ZooKeeper server from the others.
@@ -22,6 +23,7 @@ mod counts;
 mod etcd;
 mod extra;
 mod flow;
+mod kubernetes;
 mod lifeline;
 mod link;
 mod listener;
@@ -54,6 +56,7 @@ pub use counts::{Counts, Traffic};
 pub use etcd::{ETCD, etcd};
 pub use extra::Extra;
 pub use flow::{Direction, Flow};
+pub use kubernetes::{KUBE_APISERVER, Kubernetes};
 pub use link::link;
 pub use peer_network::PeerNetwork;
 pub use port::Port;

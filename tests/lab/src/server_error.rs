@@ -7,7 +7,11 @@ use std::time::Duration;
 #[derive(thiserror::Error)]
 pub enum ServerError {
     /// A program is not installed.
-    #[error("{program} is not installed; on Debian run as root: apt-get install {package}")]
+    #[error("{program} is not installed; {} {package}", if package.starts_with("kubernetes") {
+        "install micromamba and run scripts/test, which installs conda-forge's"
+    } else {
+        "on Debian run as root: apt-get install"
+    })]
     Missing {
         /// The name of the missing program.
         program: &'static str,

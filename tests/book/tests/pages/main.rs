@@ -6,6 +6,7 @@
 mod book;
 mod fencing;
 mod jobs;
+mod kubernetes;
 mod links;
 mod markdown;
 mod network_backend;
@@ -20,7 +21,7 @@ mod terminal;
 
 use std::process::ExitCode;
 
-use lock_lab::{ETCD, Extra, POSTGRES, Program, REDIS, Test, ZOOKEEPER, run_tests_with, tests};
+use lock_lab::{ETCD, Extra, KUBE_APISERVER, POSTGRES, Program, REDIS, Test, ZOOKEEPER, run_tests_with, tests};
 
 use crate::terminal::ACTS_AS;
 
@@ -99,6 +100,7 @@ fn main() -> ExitCode {
             .chain(needing(Some(ETCD), of_etcd.into()))
             .chain(needing(Some(ZOOKEEPER), of_zookeeper.into()))
             .chain(needing(Some(POSTGRES), of_postgres.into()))
+            .chain(needing(Some(KUBE_APISERVER), tests![kubernetes::the_examples_work_with_the_documented_role].into()))
             .chain(needing(Some(REDIS), slow.collect()))
             .chain(needing(None, interop.collect())),
     )

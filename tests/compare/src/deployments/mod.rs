@@ -9,6 +9,7 @@ use crate::trouble::Played;
 mod cluster;
 mod etcd;
 mod file;
+mod kubernetes;
 mod postgres;
 mod redis;
 mod redis_counter;
@@ -36,6 +37,7 @@ pub const DEPLOYMENTS: &[Deployment] = &[
     zookeeper::DEPLOYMENT,
     postgres::ASYNCHRONOUS,
     postgres::SYNCHRONOUS,
+    kubernetes::DEPLOYMENT,
     redis_counter::DEPLOYMENT,
     redlock_classic::DEPLOYMENT,
 ];

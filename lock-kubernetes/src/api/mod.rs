@@ -1,0 +1,8 @@
+//! An HTTP client for the API server.
+mod client;
+mod message;
+mod pool;
+mod rotation;
+
+pub(crate) use self::client::ApiClient;
+pub(crate) use self::message::{Request, Response};

@@ -1,0 +1,77 @@
+use std::path::PathBuf;
+use std::time::Duration;
+
+use lock_core::{LockUrl, Result, Settings};
+use lock_net::{HAS_TLS, tls_settings};
+use lock_record::TokenSource;
+
+use crate::access::{Server, Source};
+use crate::names::is_dns_label;
+
+const DEFAULT_CLOCK_SKEW: Duration = Duration::from_secs(1);
+const MAX_CLOCK_SKEW: Duration = Duration::from_secs(60 * 60);
+
+/// The cluster and namespace of a [`KubernetesBackend`](crate::KubernetesBackend), and its options.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct KubernetesConfig {
+    pub(crate) namespace: String,
+    pub(crate) source: Source,
+    pub(crate) clock_skew: Duration,
+    pub(crate) tokens: TokenSource,
+}
+
+impl KubernetesConfig {
+    /// Parses `kubernetes://NAMESPACE` and its options. It reads no file and no environment variable.
+    ///
+    /// # Errors
+    ///
+    /// [`InvalidConfig`](lock_core::ErrorKind::InvalidConfig) if the namespace or an option is invalid.
+    pub fn from_url(url: &LockUrl) -> Result<Self> {
+        let mut settings = url.settings();
+        let namespace = match (settings.hosts(), settings.path()) {
+            ([host], "" | "/") if host.port().is_none() && is_dns_label(host.name()) => host.name().to_owned(),
+            _ => return Err(settings.invalid("expected kubernetes://NAMESPACE, with the namespace in lower case")),
+        };
+        let source = source(url, &mut settings)?;
+        let clock_skew = settings.duration("clock_skew")?.unwrap_or(DEFAULT_CLOCK_SKEW);
+        if clock_skew > MAX_CLOCK_SKEW {
+            return Err(settings.invalid(format!("invalid clock_skew {clock_skew:?}: expected at most 1h")));
+        }
+        let tokens = match settings.text("tokens") {
+            None | Some("version") => TokenSource::Revision,
+            Some("clock") => TokenSource::Clock,
+            Some(_) => return Err(settings.invalid("invalid value for option \"tokens\": expected version or clock")),
+        };
+        settings.refuse_lock_delay("remove it: Leases survive a restart")?;
+        settings.finish()?;
+        Ok(Self { namespace, source, clock_skew, tokens })
+    }
+}
+
+fn source(url: &LockUrl, settings: &mut Settings<'_>) -> Result<Source> {
+    // An unset variable in a template must not select another cluster.
+    if url.options().any(|(name, value)| ["context", "kubeconfig"].contains(&name) && value.is_empty()) {
+        return Err(settings.invalid("context and kubeconfig must not be empty"));
+    }
+    let context = settings.text("context").map(str::to_owned);
+    let file = settings.text("kubeconfig").map(PathBuf::from);
+    let server = settings.parse::<Server>("server", "https://HOST[:PORT][/PATH]")?;
+    let token = settings.password_or_file()?;
+    let tls = if HAS_TLS { tls_settings(settings)? } else { settings.tls()? };
+    let is_tls_option = |name: &str| ["ca", "cert"].contains(&name) || name.starts_with("tls_");
+    let needs_tls = token.is_some() || url.options().any(|(name, _)| is_tls_option(name));
+    if context.is_some() || file.is_some() {
+        if server.is_some() || needs_tls {
+            return Err(settings.invalid("a kubeconfig cannot be combined with server, credentials or TLS options"));
+        }
+        return Ok(Source::Kubeconfig { file, context });
+    }
+    match server {
+        Some(server) if needs_tls && !server.has_tls => {
+            Err(settings.invalid("credentials and TLS options require a server with https://"))
+        }
+        Some(server) => Ok(Source::Url { server, tls, token }),
+        None => Ok(Source::Pod { tls, token }),
+    }
+}

@@ -1,0 +1,171 @@
+//! Converts between a record and a Lease.
+//!
+//! The record is an annotation. The `spec` summarizes it for kubectl and client-go, which changes the `spec` and keeps
+//! the annotation. So the record's holders count only while `holderIdentity` is the one that follows from them.
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use lock_core::{About, Error, ErrorKind, Result};
+use lock_record::{ForeignHolder, InvalidRecord, Key, Kind, Record, ServerTime, Stored};
+use serde::{Deserialize, Serialize};
+use serde_json::{Map, Value, json};
+
+use crate::names::lease_name;
+
+pub(crate) const KIND_LABEL: &str = "fencelock/kind";
+
+/// Only a Lease with this label is ever deleted.
+const CREATED_LABEL: &str = "fencelock/created";
+const RECORD_ANNOTATION: &str = "fencelock/record";
+
+/// The foreign holder and renewal that the last write has seen, for a Lease without `managedFields`.
+const OBSERVED_ANNOTATION: &str = "fencelock/observed";
+
+/// A Lease. Unknown fields survive an update.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Lease {
+    metadata: Metadata,
+    spec: Spec,
+    #[serde(flatten)]
+    other: Map<String, Value>,
+}
+
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+struct Metadata {
+    name: String,
+    /// Without it, an update of a deleted Lease would create a new one.
+    uid: String,
+    resource_version: String,
+    labels: BTreeMap<String, String>,
+    annotations: BTreeMap<String, String>,
+    finalizers: Vec<String>,
+    /// The server keeps them if an update omits them.
+    #[serde(skip_serializing)]
+    managed_fields: Vec<Value>,
+    #[serde(flatten)]
+    other: Map<String, Value>,
+}
+
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+struct Spec {
+    holder_identity: String,
+    lease_duration_seconds: Option<u64>,
+    acquire_time: Option<String>,
+    renew_time: Option<String>,
+    lease_transitions: i32,
+    #[serde(flatten)]
+    other: Map<String, Value>,
+}
+
+impl Lease {
+    pub(crate) fn new(key: &Key) -> Self {
+        let mut lease = Self::default();
+        lease.metadata.name = lease_name(key);
+        lease.metadata.labels.insert(CREATED_LABEL.to_owned(), "true".to_owned());
+        lease
+    }
+
+    pub(crate) fn parse(object: Value) -> Result<Self> {
+        let has_version = |lease: &Self| !lease.metadata.uid.is_empty() && !lease.metadata.resource_version.is_empty();
+        let lease = Self::deserialize(object).ok().filter(has_version);
+        lease.ok_or_else(|| Error::new(ErrorKind::Unavailable, "the API server sent an invalid Lease"))
+    }
+
+    pub(crate) fn name(&self) -> &str {
+        &self.metadata.name
+    }
+
+    /// Returns the state after its deletion.
+    pub(crate) fn deleted(mut self) -> Self {
+        self.metadata.annotations.clear();
+        Self { spec: Spec::default(), ..self }
+    }
+
+    /// Returns the body of a conditional DELETE, unless the Lease has to stay. A finalizer would postpone the deletion,
+    /// possibly until the Lease is held again.
+    pub(crate) fn delete_options(&self) -> Option<Value> {
+        let Metadata { uid, resource_version, labels, finalizers, .. } = &self.metadata;
+        (labels.contains_key(CREATED_LABEL) && finalizers.is_empty())
+            .then(|| json!({ "preconditions": { "uid": uid, "resourceVersion": resource_version } }))
+    }
+
+    pub(crate) fn with_record(mut self, kind: Kind, record: &Record) -> Self {
+        self.metadata.labels.insert(KIND_LABEL.to_owned(), kind.as_str().to_owned());
+        self.metadata.annotations.insert(RECORD_ANNOTATION.to_owned(), record.encode());
+        if record.foreign.is_some() {
+            self.metadata.annotations.insert(OBSERVED_ANNOTATION.to_owned(), self.spec.renewal());
+            return self;
+        }
+        self.metadata.annotations.remove(OBSERVED_ANNOTATION);
+        let now = humantime::format_rfc3339_micros(record.written.into()).to_string();
+        let spec = &mut self.spec;
+        let previous = std::mem::replace(&mut spec.holder_identity, identity(record));
+        if !record.holders.is_empty() && previous != spec.holder_identity {
+            let is_transition = spec.acquire_time.replace(now.clone()).is_some();
+            spec.lease_transitions = spec.lease_transitions.saturating_add(is_transition.into());
+        }
+        // client-go counts the duration from when it first sees this `renewTime`, which cannot be before that time.
+        let remaining = record.holders.iter().map(|entry| entry.deadline.since(record.written)).max();
+        spec.lease_duration_seconds = Some(remaining.map_or(1, |remaining| remaining.as_secs_f64().ceil() as u64));
+        spec.renew_time = Some(now);
+        self
+    }
+
+    /// Interprets the Lease. `key` is `None` in a listing. `margin` is added to the deadline of a foreign holder.
+    pub(crate) fn into_stored(mut self, key: Option<&Key>, margin: Duration) -> Stored<Arc<Self>> {
+        let record = self.record(key).map(|mut record| {
+            if self.spec.holder_identity != identity(&record) {
+                record.holders.clear();
+                record.foreign = self.foreign_holder(record.written, margin);
+            }
+            record
+        });
+        self.metadata.managed_fields.clear();
+        Stored { revision: self.metadata.resource_version.parse().ok(), record, version: Arc::new(self) }
+    }
+
+    fn record(&self, key: Option<&Key>) -> Result<Record, InvalidRecord> {
+        let Some(text) = self.metadata.annotations.get(RECORD_ANNOTATION) else {
+            // A watermark that has lost its annotation must not read as 0.
+            let was_watermark = self.metadata.labels.get(KIND_LABEL).is_some_and(|kind| kind != Kind::Lock.as_str());
+            let key = key.filter(|_| !was_watermark).ok_or(InvalidRecord::Damaged)?;
+            return Ok(Record::new(key.name.clone()));
+        };
+        let record = Record::decode(text)?;
+        let is_its_own =
+            [Kind::Lock, Kind::Watermark].iter().any(|kind| lease_name(&kind.key(&record.name)) == self.name());
+        if is_its_own { Ok(record) } else { Err(InvalidRecord::Damaged) }
+    }
+
+    /// `renewTime` is from the foreign holder's clock, so this uses the time at which the server has stored it.
+    fn foreign_holder(&self, written: ServerTime, margin: Duration) -> Option<ForeignHolder> {
+        let identity = Some(self.spec.holder_identity.clone()).filter(|identity| !identity.is_empty())?;
+        let updates = self.metadata.managed_fields.iter().filter(|entry| entry["fieldsV1"]["f:spec"].is_object());
+        let stamped = updates.filter_map(|entry| humantime::parse_rfc3339(entry["time"].as_str()?).ok()).max();
+        let was_observed = self.metadata.annotations.get(OBSERVED_ANNOTATION) == Some(&self.spec.renewal());
+        let renewed = stamped.map(ServerTime::from).or(was_observed.then_some(written));
+        let duration = Duration::from_secs(self.spec.lease_duration_seconds.unwrap_or(0));
+        Some(ForeignHolder { identity, deadline: renewed.map(|renewed| renewed + duration + margin) })
+    }
+}
+
+impl Spec {
+    fn renewal(&self) -> String {
+        format!("{} {}", self.holder_identity, self.renew_time.as_deref().unwrap_or_default())
+    }
+}
+
+/// Returns the `holderIdentity` for a record. A pod's host name is the pod's name.
+fn identity(record: &Record) -> String {
+    match record.holders.first() {
+        None => String::new(),
+        Some(entry) if entry.shared => "fencelock:shared".to_owned(),
+        Some(entry) => {
+            format!("{}_{}", entry.about.parse::<About>().map(|about| about.host).unwrap_or_default(), entry.owner)
+        }
+    }
+}

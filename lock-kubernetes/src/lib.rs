@@ -1,0 +1,36 @@
+//! The backend for locks in the Leases of a Kubernetes namespace.
+//!
+//! ```no_run
+//! use lock_core::LockClient;
+//! use lock_kubernetes::{KubernetesBackend, KubernetesConfig};
+//!
+//! # #[tokio::main(flavor = "current_thread")]
+//! # async fn main() -> lock_core::Result<()> {
+//! let config = KubernetesConfig::from_url(&"kubernetes://shop".parse()?)?;
+//! let locks = LockClient::new(KubernetesBackend::new(config));
+//! locks.lock("reindex").run(async |lease| println!("fencing token {}", lease.token())).await?;
+//! # Ok(())
+//! # }
+//! ```
+//!
+//! The rest of this page is `docs/kubernetes.md` of the fencelock manual, whose other pages are in the repository.
+//!
+//! <style>
+//! .docblock a[href*=".md"] { pointer-events: none; color: inherit; }
+//! .docblock a[href*=".md"]::after { content: " (docs/" attr(href) ")"; }
+//! </style>
+//!
+#![cfg_attr(not(doctest), doc = include_str!("../manual.md"))]
+
+mod access;
+mod api;
+mod config;
+mod lease;
+mod names;
+mod namespace;
+mod preflight;
+mod store;
+mod watch;
+
+pub use config::KubernetesConfig;
+pub use store::{KubernetesBackend, LeaseStore};

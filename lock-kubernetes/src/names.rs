@@ -1,0 +1,25 @@
+//! The name of the Lease for a lock or a watermark.
+use lock_record::{Key, Kind};
+use sha2::{Digest, Sha256};
+
+/// Starts every derived name, and no name that is used unchanged.
+const RESERVED_PREFIX: &str = "fencelock.";
+
+/// Keeps a lock name that is valid for a Lease, so that other libraries can use the same one.
+pub(crate) fn lease_name(key: &Key) -> String {
+    let name = key.name.as_str();
+    let is_valid = name.len() <= 253 && name.split('.').all(is_dns_label);
+    if key.kind == Kind::Lock && is_valid && !name.starts_with(RESERVED_PREFIX) {
+        return name.to_owned();
+    }
+    let words = name.split(|c: char| !c.is_ascii_alphanumeric()).filter(|word| !word.is_empty());
+    let readable: String = words.flat_map(|word| word.chars().chain(['-'])).take(60).collect();
+    let hash: String = Sha256::digest(name).iter().take(16).map(|byte| format!("{byte:02x}")).collect();
+    format!("{RESERVED_PREFIX}{}.{}{hash}", key.kind.as_str(), readable.to_ascii_lowercase())
+}
+
+/// Does not check the length, which Kubernetes limits only for a whole name.
+pub(crate) fn is_dns_label(text: &str) -> bool {
+    let is_allowed = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-';
+    !text.is_empty() && text.trim_matches('-') == text && text.chars().all(is_allowed)
+}

@@ -1,0 +1,163 @@
+use std::fmt;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::StreamExt;
+use futures_util::stream::BoxStream;
+use hyper::Method;
+use lock_core::{Error, ErrorKind, Finding, Notice, Result, Timeouts, async_trait, report_progress};
+use lock_record::{Key, Kind, Properties, Record, RecordBackend, ServerTime, Snapshot, Store, Stored};
+use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
+
+use crate::api::{ApiClient, Request};
+use crate::config::KubernetesConfig;
+use crate::lease::{KIND_LABEL, Lease};
+use crate::names::lease_name;
+use crate::namespace::Namespace;
+use crate::preflight;
+use crate::watch::Watches;
+
+const PAGE_SIZE: usize = 250;
+
+/// A lock backend that stores locks in Kubernetes Leases. `KubernetesBackend::new` takes a [`KubernetesConfig`].
+pub type KubernetesBackend = RecordBackend<LeaseStore>;
+
+/// The Leases of one namespace, as the storage of a [`KubernetesBackend`].
+#[non_exhaustive]
+pub struct LeaseStore {
+    config: KubernetesConfig,
+    api: Arc<ApiClient>,
+    namespace: Namespace,
+    watches: Watches,
+}
+
+impl From<KubernetesConfig> for LeaseStore {
+    fn from(config: KubernetesConfig) -> Self {
+        let api = Arc::new(ApiClient::new(config.source.clone()));
+        let namespace = Namespace::new(&config.namespace);
+        Self { watches: Watches::new(Arc::clone(&api), namespace.leases.clone()), config, api, namespace }
+    }
+}
+
+impl LeaseStore {
+    fn path(&self, key: &Key) -> String {
+        format!("{}/{}", self.namespace.leases, lease_name(key))
+    }
+
+    fn parse(&self, key: Option<&Key>, object: serde_json::Value) -> Result<Stored<Arc<Lease>>> {
+        Ok(Lease::parse(object)?.into_stored(key, self.properties().margin()))
+    }
+}
+
+#[async_trait]
+impl Store for LeaseStore {
+    type Version = Arc<Lease>;
+
+    fn properties(&self) -> Properties {
+        Properties {
+            assumption: "the cluster keeps its Leases (no restore, and no deletion of a held one), and the wall clocks \
+                         of its API servers agree within clock_skew and do not jump forward",
+            clock_step: Duration::from_secs(1),
+            clock_skew: self.config.clock_skew,
+            tokens: self.config.tokens,
+            // The annotations of an object are limited to 256 KiB.
+            max_holders: 256,
+            notice: Notice::Push,
+            can_delete: true,
+        }
+    }
+
+    async fn read(&self, key: &Key) -> Result<Snapshot<Arc<Lease>>> {
+        let response = self.api.send(&Request::get(self.path(key))).await?;
+        let now = response.time();
+        let stored = if response.lacks("leases") {
+            self.namespace.check_exists(&self.api).await?;
+            None
+        } else {
+            Some(self.parse(Some(key), response.into_object("Lease")?)?)
+        };
+        Ok(Snapshot { now: now?, stored })
+    }
+
+    async fn write(
+        &self,
+        key: &Key,
+        previous: Option<&Arc<Lease>>,
+        record: &Record,
+    ) -> Result<Option<Stored<Arc<Lease>>>> {
+        let (method, path, lease) = match previous {
+            Some(previous) => (Method::PUT, self.path(key), Lease::clone(previous)),
+            None => (Method::POST, self.namespace.leases.clone(), Lease::new(key)),
+        };
+        let response = self.api.send(&Request::new(method, path, &lease.with_record(key.kind, record))).await?;
+        if response.is_conflict() {
+            return Ok(None);
+        }
+        let stored = self.parse(Some(key), response.into_object("Lease")?)?;
+        if !stored.record.as_ref().is_ok_and(|stored| stored.nonce == record.nonce && stored.holders == record.holders)
+        {
+            let message = "the API server has changed the Lease; exempt it from mutating admission webhooks";
+            return Err(Error::new(ErrorKind::Denied, message).with_possible_effect());
+        }
+        Ok(Some(stored))
+    }
+
+    async fn list(&self, kind: Kind) -> Result<(ServerTime, Vec<Stored<Arc<Lease>>>)> {
+        self.namespace.check_exists(&self.api).await?;
+        let path =
+            format!("{}?labelSelector={KIND_LABEL}%3D{}&limit={PAGE_SIZE}", self.namespace.leases, kind.as_str());
+        let mut response = self.api.send(&Request::get(&path)).await?;
+        // All pages show the state at the time of the first.
+        let now = response.time();
+        let mut records = Vec::new();
+        loop {
+            report_progress();
+            let mut page = response.into_object("LeaseList")?;
+            for item in page["items"].as_array_mut().into_iter().flatten() {
+                records.push(self.parse(None, item.take())?);
+            }
+            let Some(next) = page["metadata"]["continue"].as_str().filter(|next| !next.is_empty()) else {
+                return Ok((now?, records));
+            };
+            let next = utf8_percent_encode(next, NON_ALPHANUMERIC);
+            response = self.api.send(&Request::get(format!("{path}&continue={next}"))).await?;
+        }
+    }
+
+    async fn delete(&self, key: &Key, lease: &Arc<Lease>) -> Result<()> {
+        let Some(options) = lease.delete_options() else { return Ok(()) };
+        let response = self.api.send(&Request::new(Method::DELETE, self.path(key), &options)).await?;
+        if response.status.is_success() || response.is_conflict() { Ok(()) } else { Err(response.error()) }
+    }
+
+    async fn watch(&self, key: &Key) -> Option<BoxStream<'static, Stored<Arc<Lease>>>> {
+        let leases = self.watches.subscribe(lease_name(key)).await?;
+        let key = key.clone();
+        let margin = self.properties().margin();
+        Some(leases.map(move |lease| lease.into_stored(Some(&key), margin)).boxed())
+    }
+
+    async fn preflight(&self) -> Vec<Finding> {
+        let findings = preflight::check(&self.api, &self.namespace).await;
+        findings.unwrap_or_else(|error| vec![Finding::refused("connection", error, "")])
+    }
+
+    fn close(&self) {
+        self.watches.close();
+        self.api.close();
+    }
+
+    fn set_timeouts(&self, timeouts: Timeouts) {
+        self.api.timeouts.set(timeouts);
+    }
+
+    fn needs_connection(&self) -> bool {
+        !self.api.is_connected()
+    }
+}
+
+impl fmt::Debug for LeaseStore {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("LeaseStore").field("config", &self.config).finish_non_exhaustive()
+    }
+}

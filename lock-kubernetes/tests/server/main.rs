@@ -1,0 +1,56 @@
+//! What is specific to Kubernetes, on a real API server.
+#![allow(clippy::unwrap_used, reason = "a test that fails")]
+
+mod client_go;
+#[path = "../common/mod.rs"]
+mod common;
+mod configuration;
+mod credentials;
+mod errors;
+mod interceptor;
+mod leases;
+mod permissions;
+mod restart;
+mod support;
+mod watches;
+
+use std::process::ExitCode;
+
+use lock_lab::{Extra, KUBE_APISERVER, run_tests_with, tests};
+
+fn main() -> ExitCode {
+    let local = tests![
+        configuration::an_invalid_url_is_refused_without_showing_its_token,
+        configuration::an_unusable_kubeconfig_is_explained_without_its_secrets,
+    ];
+    let on_server = tests![
+        restart::holders_waiters_and_watches_survive_a_restart_of_the_api_server,
+        client_go::there_is_one_leader_in_either_order,
+        credentials::a_rotated_token_is_used_once_the_old_one_is_rejected,
+        credentials::a_kubeconfig_or_its_plugin_can_supply_a_certificate,
+        credentials::a_client_stays_with_its_cluster_when_the_kubeconfig_changes,
+        errors::a_missing_namespace_is_neither_a_free_lock_nor_a_watermark_of_0,
+        errors::a_terminating_namespace_refuses_new_leases_and_keeps_its_holders,
+        errors::a_failed_write_reports_whether_it_may_have_had_an_effect,
+        errors::the_response_of_a_proxy_is_never_a_free_lock,
+        errors::a_write_that_the_server_alters_is_no_grant,
+        leases::the_stored_format_is_read_and_written,
+        leases::an_existing_lease_keeps_its_fields_and_is_not_deleted,
+        leases::a_dead_foreign_holder_expires_by_the_servers_clock,
+        leases::a_late_acquire_fails_after_a_release_or_a_deletion,
+        leases::a_listing_has_all_pages,
+        leases::the_largest_record_fits_in_a_lease,
+        permissions::each_missing_verb_is_named,
+        permissions::a_role_with_resource_names_suffices_for_those_locks,
+        watches::a_watch_that_the_server_ends_is_resumed,
+        watches::many_leases_share_a_few_watches,
+    ];
+    let slow = Extra::KUBERNETES.tests(tests![
+        credentials::a_token_file_is_reread_before_the_old_token_is_rejected,
+        restart::a_thousand_locks_are_kept_with_the_default_settings,
+    ]);
+    let on_server = on_server.into_iter().chain(slow).map(|test| (Some(KUBE_APISERVER), test));
+    let status = run_tests_with(on_server.chain(local.map(|test| (None, test))));
+    support::stop_cluster();
+    status
+}

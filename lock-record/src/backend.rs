@@ -1,0 +1,174 @@
+use std::fmt;
+use std::sync::Arc;
+use std::time::Duration;
+
+use lock_core::internal::lock;
+use lock_core::{
+    Attempt, Backend, Capabilities, Claim, ExpiryClock, Extension, Fencing, FencingToken, Finding, Holder, Level,
+    LockName, Page, Release, Restart, Result, Scope, Timeouts, Watching, async_trait,
+};
+
+use crate::batch::{Batcher, Operation, Outcome};
+use crate::driver::{Decision, Driver, Lane};
+use crate::record::Record;
+use crate::rules::ends_watch;
+use crate::store::{Kind, Snapshot, Store, TokenSource};
+use crate::watermark;
+
+/// A lock backend that keeps each lock in one record of the store `S`.
+pub struct RecordBackend<S: Store> {
+    driver: Arc<Driver<S>>,
+    batcher: Arc<Batcher<S>>,
+}
+
+// tokio's locks and channels hide these auto traits. Calls can be dropped at any await point, so a panic in a
+// caller cannot leave the backend in an inconsistent state.
+impl<S: Store> std::panic::UnwindSafe for RecordBackend<S> {}
+impl<S: Store> std::panic::RefUnwindSafe for RecordBackend<S> {}
+
+impl<S: Store> RecordBackend<S> {
+    /// Creates a backend from the store's configuration. It connects on first use.
+    pub fn new(config: impl Into<S>) -> Self {
+        let driver = Arc::new(Driver::new(config.into()));
+        Self { batcher: Arc::new(Batcher::new(Arc::clone(&driver))), driver }
+    }
+}
+
+#[async_trait]
+impl<S: Store> Backend for RecordBackend<S> {
+    fn capabilities(&self) -> Capabilities {
+        let properties = self.driver.store.properties();
+        let mut capabilities = Capabilities::new(Scope::Network, properties.assumption);
+        capabilities.expiry_clock = ExpiryClock::ServerWall;
+        // The deadline includes the margin, and the reading that finds it expired can be as far behind.
+        capabilities.expiry_slack = properties.margin() * 2;
+        capabilities.ttl_min = capabilities.ttl_min.max(properties.clock_step);
+        capabilities.fencing = match properties.tokens {
+            TokenSource::Revision => Fencing::Consensus,
+            TokenSource::Clock => Fencing::DurableClockAssisted,
+        };
+        capabilities.wakeup = properties.notice;
+        capabilities.loss = properties.notice;
+        capabilities.restart = Restart::Everything;
+        capabilities.can_list = true;
+        capabilities.can_force_release = true;
+        capabilities.can_share = true;
+        capabilities.has_watermarks = true;
+        capabilities
+    }
+
+    async fn try_acquire(&self, claim: &Claim) -> Result<Attempt> {
+        let Outcome::Acquire(attempt) = self.batcher.call(Operation::Acquire, claim).await? else { unreachable!() };
+        Ok(attempt)
+    }
+
+    async fn try_acquire_shared(&self, claim: &Claim) -> Result<Attempt> {
+        self.try_acquire(claim).await
+    }
+
+    async fn extend(&self, claim: &Claim) -> Result<Extension> {
+        let Outcome::Extend(extension) = self.batcher.call(Operation::Extend, claim).await? else { unreachable!() };
+        Ok(extension)
+    }
+
+    async fn release(&self, claim: &Claim) -> Result<Release> {
+        let Outcome::Release(release) = self.batcher.call(Operation::Release, claim).await? else { unreachable!() };
+        Ok(release)
+    }
+
+    async fn inspect(&self, name: &LockName) -> Result<Option<Holder>> {
+        Ok(self.holders(name).await?.into_iter().next())
+    }
+
+    async fn holders(&self, name: &LockName) -> Result<Vec<Holder>> {
+        let key = Kind::Lock.key(name);
+        let snapshot = self.driver.read(Lane::Others, &key).await?;
+        Ok(snapshot.record(&key)?.into_holders(snapshot.now))
+    }
+
+    async fn watch(&self, claim: &Claim, what: Watching) {
+        self.driver.watch(&Kind::Lock.key(&claim.name), |record, now| ends_watch(&record.at(now), claim, what)).await;
+    }
+
+    async fn watch_holder(&self, name: &LockName, seen: Option<&Holder>) {
+        let differs = |holder: Option<&Holder>| holder.map(|holder| &holder.owner) != seen.map(|seen| &seen.owner);
+        self.driver.watch(&Kind::Lock.key(name), |record, now| differs(record.into_holders(now).first())).await;
+    }
+
+    // Not batched: one write could otherwise grant the lock to two writers in turn, and has only one revision.
+    async fn force_release(&self, name: &LockName, only: Option<FencingToken>) -> Result<Release> {
+        let key = Kind::Lock.key(name);
+        let decide = |snapshot: &Snapshot<S::Version>| {
+            if snapshot.is_damaged() && only.is_none() {
+                return Ok(Decision::Commit(Some(Record::new(name.clone())), Release::Released));
+            }
+            let mut transaction = self.driver.transaction(&key, snapshot)?;
+            let release = transaction.force_release(only);
+            Ok(Decision::Commit(transaction.finish(), release))
+        };
+        self.driver.update(Lane::Others, &key, decide).await
+    }
+
+    async fn list(&self, prefix: &str, after: Option<&LockName>) -> Result<Page<Holder>> {
+        let (now, records) = self.driver.store.list(Kind::Lock).await?;
+        let mut holders: Vec<Holder> = records
+            .into_iter()
+            .filter_map(|stored| stored.record.ok())
+            .filter(|record| record.name.as_str().starts_with(prefix) && Some(&record.name) > after)
+            .filter_map(|record| record.into_holders(now).into_iter().next())
+            .collect();
+        holders.sort_by(|one, other| one.name.cmp(&other.name));
+        Ok(Page::last(holders))
+    }
+
+    async fn raise_watermark(&self, name: &LockName, to: u64) -> Result<u64> {
+        watermark::raise(&self.driver, name, to).await
+    }
+
+    async fn clear_watermark(&self, name: &LockName) -> Result<()> {
+        watermark::clear(&self.driver, name).await
+    }
+
+    async fn list_watermarks(&self, after: Option<&LockName>) -> Result<Page<LockName>> {
+        watermark::list(&*self.driver.store, after).await
+    }
+
+    async fn preflight(&self, ttl: Duration) -> Vec<Finding> {
+        let mut findings = self.quick_preflight(ttl).await;
+        if findings.iter().all(|finding| finding.level < Level::Refused) {
+            findings.push(match Claim::on_trial().try_out(self).await {
+                Ok(()) => Finding::good("records", "a lock was acquired, extended and released"),
+                Err(error) => Finding::refused("records", error, ""),
+            });
+        }
+        findings
+    }
+
+    async fn quick_preflight(&self, _: Duration) -> Vec<Finding> {
+        self.driver.store.preflight().await
+    }
+
+    async fn close(&self) {
+        self.driver.cleanup.close().await;
+        self.driver.store.close();
+    }
+
+    fn set_timeouts(&self, timeouts: Timeouts) {
+        *lock(&self.driver.timeouts) = timeouts;
+        self.driver.store.set_timeouts(timeouts);
+    }
+
+    fn needs_connection(&self) -> bool {
+        self.driver.store.needs_connection()
+    }
+
+    fn has_independent_watches(&self) -> bool {
+        true
+    }
+}
+
+impl<S: Store> fmt::Debug for RecordBackend<S> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_tuple("RecordBackend").field(&self.driver.store).finish()
+    }
+}

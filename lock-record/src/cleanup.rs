@@ -1,0 +1,104 @@
+//! Deletes unused records in the background. Each deletion is conditional, so it cannot remove a new grant.
+//!
+//! A client deletes the records that it has emptied, unless it uses them again soon. An occasional sweep finds those of
+//! clients that have crashed. Errors are ignored, since the next sweep repeats the work.
+use std::collections::HashMap;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use futures_util::{TryStreamExt, stream};
+use lock_core::internal::lock;
+use tokio::time::{Instant, sleep, timeout};
+use tokio_util::task::AbortOnDropHandle;
+
+use crate::record::Record;
+use crate::rules::{RETENTION, is_abandoned};
+use crate::store::{Key, Kind, Store, TokenSource};
+
+/// How long an empty record is kept for the next grant, which then needs one write instead of two.
+const REUSE_PERIOD: Duration = Duration::from_secs(5);
+
+const CLOSE_TIMEOUT: Duration = Duration::from_secs(2);
+const CONCURRENT_DELETIONS: usize = 8;
+
+/// The records that this client has left empty, and when.
+type Emptied<V> = Mutex<HashMap<Key, (V, Instant)>>;
+
+pub(crate) struct Cleanup<S: Store> {
+    store: Arc<S>,
+    emptied: Arc<Emptied<S::Version>>,
+    /// The first write starts it, so that a client that only reads deletes nothing.
+    task: Mutex<Option<AbortOnDropHandle<()>>>,
+}
+
+impl<S: Store> Cleanup<S> {
+    pub(crate) fn new(store: Arc<S>) -> Self {
+        Self { store, emptied: Arc::default(), task: Mutex::default() }
+    }
+
+    pub(crate) fn after_write(&self, key: &Key, record: &Record, version: &S::Version) {
+        let properties = self.store.properties();
+        if !properties.can_delete {
+            return;
+        }
+        let can_forget_highest = key.kind == Kind::Lock && properties.tokens == TokenSource::Revision;
+        if record.is_empty() && (record.highest == 0 || can_forget_highest) {
+            lock(&self.emptied).insert(key.clone(), (version.clone(), Instant::now()));
+        } else {
+            lock(&self.emptied).remove(key);
+        }
+        lock(&self.task).get_or_insert_with(|| {
+            AbortOnDropHandle::new(tokio::spawn(run(Arc::clone(&self.store), Arc::clone(&self.emptied))))
+        });
+    }
+
+    pub(crate) async fn close(&self) {
+        lock(&self.task).take();
+        let _ = timeout(CLOSE_TIMEOUT, delete_emptied(&*self.store, &self.emptied, Instant::now())).await;
+    }
+}
+
+async fn run<S: Store>(store: Arc<S>, emptied: Arc<Emptied<S::Version>>) {
+    let deletions = async {
+        loop {
+            let cutoff = Instant::now();
+            sleep(REUSE_PERIOD).await;
+            delete_emptied(&*store, &emptied, cutoff).await;
+        }
+    };
+    let sweeps = async {
+        // The random start spreads the load, and gives short-lived clients their share.
+        sleep(RETENTION.mul_f32(fastrand::f32())).await;
+        loop {
+            sweep(&*store).await;
+            sleep(RETENTION).await;
+        }
+    };
+    tokio::join!(deletions, sweeps);
+}
+
+async fn delete_emptied<S: Store>(store: &S, emptied: &Emptied<S::Version>, cutoff: Instant) {
+    let due = lock(emptied)
+        .iter()
+        .filter(|(_, (_, since))| *since <= cutoff)
+        .map(|(key, (version, _))| (key.clone(), version.clone()))
+        .collect();
+    delete(store, due).await;
+    lock(emptied).retain(|_, (_, since)| *since > cutoff);
+}
+
+async fn sweep<S: Store>(store: &S) {
+    let Ok((now, records)) = store.list(Kind::Lock).await else { return };
+    let abandoned = records.into_iter().filter_map(|stored| {
+        let record = stored.record.ok()?;
+        let key = Kind::Lock.key(&record.name);
+        is_abandoned(record, now, store.properties().tokens).then_some((key, stored.version))
+    });
+    delete(store, abandoned.collect()).await;
+}
+
+/// Stops at the first error, to spare a server that is overloaded or denies deletions.
+async fn delete<S: Store>(store: &S, records: Vec<(Key, S::Version)>) {
+    let delete = |(key, version): (Key, S::Version)| async move { store.delete(&key, &version).await };
+    let _ = stream::iter(records.into_iter().map(Ok)).try_for_each_concurrent(CONCURRENT_DELETIONS, delete).await;
+}

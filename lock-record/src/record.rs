@@ -1,0 +1,159 @@
+//! The stored state of a lock or a watermark, and its JSON format.
+use lock_core::{FencingToken, Holder, LockName, Mode};
+use serde::{Deserialize, Serialize};
+
+use crate::time::ServerTime;
+
+const FORMAT: u64 = 1;
+
+/// All that is stored for one lock or watermark.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Record {
+    format: u64,
+    /// The full name, since a store may have to shorten or hash its keys.
+    pub name: LockName,
+    /// Differs in each write. Some stores keep the version if the content is unchanged.
+    pub nonce: String,
+    /// The time of the read on which the last write was based.
+    pub written: ServerTime,
+    /// The highest fencing token of a lock, or the value of a watermark.
+    pub highest: u64,
+    /// One writer or any number of readers, sorted by token.
+    pub holders: Vec<Entry>,
+    /// The writer for which new readers are refused.
+    pub waiter: Option<WaitingWriter>,
+    /// The store derives this from its own fields, and keeps those in a write unless this is `None`.
+    #[serde(skip)]
+    pub foreign: Option<ForeignHolder>,
+}
+
+/// The grant of one holder.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Entry {
+    /// The claim's owner ID.
+    pub owner: String,
+    /// Whether it is a reader.
+    pub shared: bool,
+    /// The fencing token.
+    pub token: FencingToken,
+    /// The grant has expired once a read returns this time.
+    pub deadline: ServerTime,
+    /// The claim's [`About`](lock_core::About), as text.
+    pub about: String,
+}
+
+/// A writer that was refused because of readers.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct WaitingWriter {
+    /// The claim's owner ID.
+    pub owner: String,
+    /// The entry has expired once a read returns this time.
+    pub deadline: ServerTime,
+}
+
+/// A client of another library that holds the lock exclusively.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ForeignHolder {
+    /// The name by which it identifies itself.
+    pub identity: String,
+    /// `None` if the time of its last renewal is unknown. The next write must then store when it was observed.
+    pub deadline: Option<ServerTime>,
+}
+
+/// Why stored data cannot be used.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum InvalidRecord {
+    /// It is not a record, or belongs to another name.
+    #[error("is damaged")]
+    Damaged,
+    /// A later release has written it.
+    #[error("has the unknown format {0}; upgrade this client")]
+    UnknownFormat(u64),
+}
+
+impl Record {
+    /// Returns the record of a lock or watermark that was never used.
+    pub fn new(name: LockName) -> Self {
+        Self {
+            format: FORMAT,
+            name,
+            nonce: String::new(),
+            written: ServerTime(0),
+            highest: 0,
+            holders: Vec::new(),
+            waiter: None,
+            foreign: None,
+        }
+    }
+
+    /// Parses the result of [`encode`](Self::encode).
+    ///
+    /// # Errors
+    ///
+    /// If `text` is anything else.
+    pub fn decode(text: &str) -> Result<Self, InvalidRecord> {
+        #[derive(Deserialize)]
+        struct Header {
+            format: u64,
+        }
+
+        match serde_json::from_str::<Self>(text) {
+            Ok(record) if record.format == FORMAT && record.highest <= FencingToken::MAX.as_u64() => Ok(record),
+            _ => match serde_json::from_str(text) {
+                Ok(Header { format }) if format > FORMAT => Err(InvalidRecord::UnknownFormat(format)),
+                _ => Err(InvalidRecord::Damaged),
+            },
+        }
+    }
+
+    /// Returns the text to store.
+    pub fn encode(&self) -> String {
+        serde_json::to_string(self).expect("a record has only string keys")
+    }
+
+    /// Removes what has expired by `now`.
+    pub(crate) fn at(mut self, now: ServerTime) -> Self {
+        self.holders.retain(|entry| entry.deadline > now);
+        self.waiter.take_if(|waiter| waiter.deadline <= now);
+        self.foreign.take_if(|foreign| foreign.deadline.is_some_and(|deadline| deadline <= now));
+        self
+    }
+
+    pub(crate) fn is_held(&self) -> bool {
+        !self.holders.is_empty() || self.foreign.is_some()
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        !self.is_held() && self.waiter.is_none()
+    }
+
+    pub(crate) fn has_readers(&self) -> bool {
+        !self.holders.is_empty() && self.holders.iter().all(|entry| entry.shared)
+    }
+
+    pub(crate) fn is_held_by(&self, owner: &str) -> bool {
+        self.holders.iter().any(|entry| entry.owner == owner)
+    }
+
+    pub(crate) fn is_awaited_by(&self, owner: &str) -> bool {
+        self.waiter.as_ref().is_some_and(|waiter| waiter.owner == owner)
+    }
+
+    /// Returns the holders at `now`, as `inspect` reports them.
+    pub(crate) fn into_holders(self, now: ServerTime) -> Vec<Holder> {
+        let Self { name, holders, foreign, .. } = self.at(now);
+        let foreign = foreign.map(|foreign| {
+            let mut holder = Holder::new(name.clone(), foreign.identity);
+            holder.remaining = foreign.deadline.map(|deadline| deadline.since(now));
+            holder
+        });
+        let own = holders.into_iter().map(|entry| {
+            let holder = Holder::new(name.clone(), entry.owner)
+                .with_token(entry.token)
+                .with_mode(if entry.shared { Mode::Shared } else { Mode::Exclusive })
+                .with_remaining(entry.deadline.since(now));
+            entry.about.parse().iter().fold(holder, Holder::with_about)
+        });
+        foreign.into_iter().chain(own).collect()
+    }
+}

@@ -1,0 +1,35 @@
+use std::ops::Add;
+use std::time::{Duration, SystemTime};
+
+use serde::{Deserialize, Serialize};
+
+/// A time on the server's wall clock, in microseconds since the Unix epoch.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct ServerTime(pub u64);
+
+impl ServerTime {
+    /// Returns the time from `earlier` to this one, or zero if `earlier` is later.
+    pub fn since(self, earlier: Self) -> Duration {
+        Duration::from_micros(self.0.saturating_sub(earlier.0))
+    }
+}
+
+impl Add<Duration> for ServerTime {
+    type Output = Self;
+
+    fn add(self, duration: Duration) -> Self {
+        Self(self.0.saturating_add(u64::try_from(duration.as_nanos().div_ceil(1000)).unwrap_or(u64::MAX)))
+    }
+}
+
+impl From<SystemTime> for ServerTime {
+    fn from(time: SystemTime) -> Self {
+        Self(0) + time.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default()
+    }
+}
+
+impl From<ServerTime> for SystemTime {
+    fn from(time: ServerTime) -> Self {
+        Self::UNIX_EPOCH + Duration::from_micros(time.0)
+    }
+}

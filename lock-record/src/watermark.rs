@@ -1,0 +1,35 @@
+//! A watermark is a record without holders. No sweep deletes it.
+use lock_core::internal::names_after;
+use lock_core::{Error, ErrorKind, LockName, Page, Result};
+
+use crate::driver::{Decision, Driver, Lane};
+use crate::record::Record;
+use crate::store::{Kind, Snapshot, Store};
+
+pub(crate) async fn raise<S: Store>(driver: &Driver<S>, name: &LockName, to: u64) -> Result<u64> {
+    let key = Kind::Watermark.key(name);
+    let decide = |snapshot: &Snapshot<S::Version>| {
+        let mut record = snapshot.record(&key)?;
+        let stored = std::mem::replace(&mut record.highest, to);
+        Ok(Decision::Commit((to > stored).then_some(record), stored.max(to)))
+    };
+    driver.update(Lane::Others, &key, decide).await
+}
+
+/// Writes 0, so that it needs no permission to delete.
+pub(crate) async fn clear<S: Store>(driver: &Driver<S>, name: &LockName) -> Result<()> {
+    let key = Kind::Watermark.key(name);
+    let decide = |snapshot: &Snapshot<S::Version>| {
+        let is_set = snapshot.is_damaged() || snapshot.record(&key)?.highest > 0;
+        Ok(Decision::Commit(is_set.then(|| Record::new(name.clone())), ()))
+    };
+    driver.update(Lane::Others, &key, decide).await
+}
+
+/// Fails if a record is invalid, since a migration must not skip it.
+pub(crate) async fn list<S: Store>(store: &S, after: Option<&LockName>) -> Result<Page<LockName>> {
+    let (_, records) = store.list(Kind::Watermark).await?;
+    let records = Result::<Vec<_>, _>::from_iter(records.into_iter().map(|stored| stored.record))
+        .map_err(|invalid| Error::new(ErrorKind::Denied, format!("the record of a watermark {invalid}")))?;
+    Ok(names_after(records.into_iter().filter(|record| record.highest > 0).map(|record| record.name), after))
+}

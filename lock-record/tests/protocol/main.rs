@@ -1,0 +1,6 @@
+//! The protocol on an in-memory store, in paused time.
+#![allow(clippy::unwrap_used, reason = "a test that fails")]
+
+mod scenarios;
+mod store;
+mod suite;

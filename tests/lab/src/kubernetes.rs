@@ -1,0 +1,177 @@
+use std::fs;
+use std::io::Write;
+use std::net::SocketAddr;
+use std::path::PathBuf;
+use std::process::{Command, Stdio};
+use std::time::Duration;
+
+use tempfile::TempDir;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::TcpStream;
+use tokio::time::sleep;
+
+use crate::{Data, Port, Probe, Program, Server, ServerError, Setup, etcd, soon, write_certificates};
+
+/// The Kubernetes API server. Its package is on conda-forge.
+pub const KUBE_APISERVER: Program = Program { name: "kube-apiserver", package: "kubernetes-server" };
+
+const KUBECTL: Program = Program { name: "kubectl", package: "kubernetes-client" };
+
+const ADMIN_TOKEN: &str = "token-of-the-administrator";
+
+/// A Kubernetes API server with RBAC, on a dedicated etcd. It has no nodes and no controllers.
+#[derive(Debug)]
+#[non_exhaustive]
+pub struct Kubernetes {
+    /// The API server.
+    pub api_server: Server,
+    /// A `kubectl proxy`, which accepts plain HTTP and acts as the administrator.
+    pub proxy: Server,
+    /// The API server's storage.
+    pub etcd: Server,
+    files: TempDir,
+}
+
+impl Kubernetes {
+    /// Starts the servers, and waits until the namespace `default` can be used.
+    ///
+    /// # Errors
+    ///
+    /// Returns the same errors as [`Server::start`].
+    ///
+    /// # Cancel safety
+    ///
+    /// Dropping the future kills the servers.
+    pub async fn start() -> Result<Self, ServerError> {
+        let failed = |source| ServerError::System { program: KUBE_APISERVER.name, task: "write the files of", source };
+        let files = TempDir::new().map_err(failed)?;
+        write_certificates(files.path()).map_err(failed)?;
+        fs::write(files.path().join("admin.token"), ADMIN_TOKEN).map_err(failed)?;
+        let [etcd] = Server::start_together(|[client, peer]| etcd([client], [peer])).await?;
+        let api_server = Server::start(|port| api_server(port, etcd.address(), &files)).await?;
+        fs::write(files.path().join("kubeconfig"), kubeconfig(api_server.address())).map_err(failed)?;
+        let proxy = Server::start(|port| {
+            let args = ["proxy".to_owned(), format!("--port={}", port.number())];
+            Setup::new(KUBECTL, port).with_args(args).with_env("KUBECONFIG", files.path().join("kubeconfig"))
+        });
+        let cluster = Self { proxy: proxy.await?, api_server, etcd, files };
+        cluster.wait_until_ready().await;
+        Ok(cluster)
+    }
+
+    /// Kills the API server, starts it again, and waits until it is ready.
+    ///
+    /// # Errors
+    ///
+    /// Returns the same errors as [`Server::restart`].
+    ///
+    /// # Cancel safety
+    ///
+    /// Dropping the future leaves the server running, but possibly not yet ready.
+    pub async fn restart(&self) -> Result<(), ServerError> {
+        self.api_server.restart(Data::Kept).await?;
+        self.wait_until_ready().await;
+        Ok(())
+    }
+
+    /// Returns a path beside the administrator's `kubeconfig`, whose context is `prod`, and the files of
+    /// [`write_certificates`]. The server accepts their certificate from a client.
+    pub fn file(&self, name: &str) -> PathBuf {
+        self.files.path().join(name)
+    }
+
+    /// Returns the lock URL for a client that reaches the server at `address`, with the token in `USER.token`. The user
+    /// is `admin`, or the name of a namespace from [`create_namespace`](Self::create_namespace).
+    pub fn url(&self, address: SocketAddr, namespace: &str, user: &str) -> String {
+        let files = self.files.path().display();
+        format!(
+            "kubernetes://{namespace}?server=https://{address}&ca={files}/ca.pem&password_file={files}/{user}.token"
+        )
+    }
+
+    /// Creates a namespace with the objects in `manifest`, and writes a token of its service account `locks`.
+    ///
+    /// # Panics
+    ///
+    /// Panics if the server rejects an object.
+    pub fn create_namespace(&self, name: &str, manifest: &str) {
+        let objects = format!("apiVersion: v1\nkind: Namespace\nmetadata: {{name: {name}}}\n---\n{manifest}");
+        self.kubectl(&format!("-n {name} create --validate=false -f -"), &objects);
+        let token = self.kubectl(&format!("-n {name} create token locks"), "");
+        fs::write(self.file(&format!("{name}.token")), token).expect("cannot write the token");
+    }
+
+    /// Runs kubectl as the administrator, with arguments that are separated by spaces, and returns its output.
+    ///
+    /// # Panics
+    ///
+    /// Panics if it fails.
+    pub fn kubectl(&self, args: &str, input: &str) -> String {
+        let mut command = Command::new(KUBECTL.name);
+        command.args(args.split(' ')).arg("--request-timeout=60s").env("KUBECONFIG", self.file("kubeconfig"));
+        command.env("KUBECACHEDIR", self.file("cache")).stdin(Stdio::piped()).stdout(Stdio::piped());
+        let mut child = command.spawn().expect("cannot run kubectl");
+        child.stdin.take().expect("it is piped").write_all(input.as_bytes()).expect("kubectl has exited");
+        let output = child.wait_with_output().expect("cannot wait for kubectl");
+        assert!(output.status.success(), "kubectl {args} failed");
+        String::from_utf8_lossy(&output.stdout).into_owned()
+    }
+
+    /// Sends JSON as the administrator, and returns the status and body of the response. A PATCH is a merge patch.
+    ///
+    /// # Panics
+    ///
+    /// Panics if there is no response.
+    ///
+    /// # Cancel safety
+    ///
+    /// The request may take effect after the future is dropped.
+    pub async fn request(&self, method: &str, path: &str, body: &str) -> (u16, String) {
+        let format = if method == "PATCH" { "merge-patch+json" } else { "json" };
+        let headers =
+            format!("Host: localhost\r\nContent-Type: application/{format}\r\nContent-Length: {}", body.len());
+        let mut response = String::new();
+        let exchange = async {
+            let mut stream = TcpStream::connect(self.proxy.address()).await?;
+            stream.write_all(format!("{method} {path} HTTP/1.0\r\n{headers}\r\n\r\n{body}").as_bytes()).await?;
+            stream.read_to_string(&mut response).await
+        };
+        soon(exchange).await.expect("the request failed");
+        let (head, body) = response.split_once("\r\n\r\n").expect("the response has no head");
+        (head.split(' ').nth(1).and_then(|status| status.parse().ok()).expect("it has no status"), body.to_owned())
+    }
+
+    async fn wait_until_ready(&self) {
+        for path in ["/readyz", "/api/v1/namespaces/default"] {
+            let probe = Probe::new(format!("GET {path} HTTP/1.0\r\nHost: localhost\r\n\r\n"), "200 OK");
+            soon(async {
+                while !probe.succeeds(self.proxy.address()).await {
+                    sleep(Duration::from_millis(100)).await;
+                }
+            })
+            .await;
+        }
+    }
+}
+
+fn api_server(port: Port, etcd: SocketAddr, files: &TempDir) -> Setup {
+    let address = port.address();
+    let file = |option: &str, name: &str| format!("--{option}={}", files.path().join(name).display());
+    Setup::new(KUBE_APISERVER, port)
+        .with_args([format!("--etcd-servers=http://{etcd}"), format!("--secure-port={}", address.port())])
+        .with_args(["--bind-address=127.0.0.1", "--advertise-address=127.0.0.1", "--endpoint-reconciler-type=none"])
+        .with_args(["--service-cluster-ip-range=127.1.0.0/24", "--authorization-mode=RBAC", "--token-auth-file=users"])
+        .with_args([file("tls-cert-file", "cert.pem"), file("tls-private-key-file", "key.pem")])
+        .with_args([file("service-account-key-file", "cert.pem"), file("service-account-signing-key-file", "key.pem")])
+        .with_args([file("client-ca-file", "ca.pem"), format!("--service-account-issuer=https://{address}")])
+        .with_file("users", format!("{ADMIN_TOKEN},admin,1,system:masters\n"))
+}
+
+fn kubeconfig(address: SocketAddr) -> String {
+    format!(
+        "apiVersion: v1\nkind: Config\ncurrent-context: prod\n\
+         contexts: [{{name: prod, context: {{cluster: lab, user: admin}}}}]\n\
+         clusters: [{{name: lab, cluster: {{server: 'https://{address}', certificate-authority: ca.pem}}}}]\n\
+         users: [{{name: admin, user: {{tokenFile: admin.token}}}}]\n"
+    )
+}
