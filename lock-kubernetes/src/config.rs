@@ -3,7 +3,6 @@ use std::time::Duration;
 
 use lock_core::{LockUrl, Result, Settings};
 use lock_net::{HAS_TLS, tls_settings};
-use lock_record::TokenSource;
 
 use crate::access::{Server, Source};
 use crate::names::is_dns_label;
@@ -18,7 +17,6 @@ pub struct KubernetesConfig {
     pub(crate) namespace: String,
     pub(crate) source: Source,
     pub(crate) clock_skew: Duration,
-    pub(crate) tokens: TokenSource,
 }
 
 impl KubernetesConfig {
@@ -38,14 +36,12 @@ impl KubernetesConfig {
         if clock_skew > MAX_CLOCK_SKEW {
             return Err(settings.invalid(format!("invalid clock_skew {clock_skew:?}: expected at most 1h")));
         }
-        let tokens = match settings.text("tokens") {
-            None | Some("version") => TokenSource::Revision,
-            Some("clock") => TokenSource::Clock,
-            Some(_) => return Err(settings.invalid("invalid value for option \"tokens\": expected version or clock")),
-        };
+        if url.options().any(|(name, _)| name == "token") {
+            return Err(settings.invalid("unknown option \"token\"; put it in a file, and set password_file"));
+        }
         settings.refuse_lock_delay("remove it: Leases survive a restart")?;
         settings.finish()?;
-        Ok(Self { namespace, source, clock_skew, tokens })
+        Ok(Self { namespace, source, clock_skew })
     }
 }
 

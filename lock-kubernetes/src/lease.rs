@@ -1,7 +1,7 @@
 //! Converts between a record and a Lease.
 //!
 //! The record is an annotation. The `spec` summarizes it for kubectl and client-go, which changes the `spec` and keeps
-//! the annotation. So the record's holders count only while `holderIdentity` is the one that follows from them.
+//! the annotation. A `holderIdentity` that does not follow from the record is a foreign holder.
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -19,8 +19,12 @@ pub(crate) const KIND_LABEL: &str = "fencelock/kind";
 const CREATED_LABEL: &str = "fencelock/created";
 const RECORD_ANNOTATION: &str = "fencelock/record";
 
-/// The foreign holder and renewal that the last write has seen, for a Lease without `managedFields`.
+/// The foreign holder and renewal that the last write has seen, for a Lease without a usable time stamp.
 const OBSERVED_ANNOTATION: &str = "fencelock/observed";
+
+/// Versions from here on are taken for nanoseconds since the epoch, as on GKE. As microseconds they fit in a token, and
+/// still differ between two writes of which one is based on the other.
+const FIRST_TIMESTAMP: u64 = 1_600_000_000_000_000_000;
 
 /// A Lease. Unknown fields survive an update.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -119,13 +123,16 @@ impl Lease {
     pub(crate) fn into_stored(mut self, key: Option<&Key>, margin: Duration) -> Stored<Arc<Self>> {
         let record = self.record(key).map(|mut record| {
             if self.spec.holder_identity != identity(&record) {
-                record.holders.clear();
+                // The holders stay. A former client-go leader can clear the identity of its successor.
+                record.is_overwritten = true;
                 record.foreign = self.foreign_holder(record.written, margin);
             }
             record
         });
         self.metadata.managed_fields.clear();
-        Stored { revision: self.metadata.resource_version.parse().ok(), record, version: Arc::new(self) }
+        let version = self.metadata.resource_version.parse::<u64>().ok();
+        let revision = version.map(|version| if version >= FIRST_TIMESTAMP { version / 1000 } else { version });
+        Stored { revision, record, version: Arc::new(self) }
     }
 
     fn record(&self, key: Option<&Key>) -> Result<Record, InvalidRecord> {
@@ -146,6 +153,9 @@ impl Lease {
         let identity = Some(self.spec.holder_identity.clone()).filter(|identity| !identity.is_empty())?;
         let updates = self.metadata.managed_fields.iter().filter(|entry| entry["fieldsV1"]["f:spec"].is_object());
         let stamped = updates.filter_map(|entry| humantime::parse_rfc3339(entry["time"].as_str()?).ok()).max();
+        // Before Kubernetes 1.25, a renewal keeps the old stamp.
+        let claimed = self.spec.renew_time.as_deref().and_then(|time| humantime::parse_rfc3339(time).ok());
+        let stamped = stamped.filter(|stamped| claimed <= Some(*stamped + margin));
         let was_observed = self.metadata.annotations.get(OBSERVED_ANNOTATION) == Some(&self.spec.renewal());
         let renewed = stamped.map(ServerTime::from).or(was_observed.then_some(written));
         let duration = Duration::from_secs(self.spec.lease_duration_seconds.unwrap_or(0));

@@ -22,7 +22,8 @@ impl Namespace {
     /// Simulates the creation of a Lease. Unlike a read of the namespace, that needs no further permission.
     pub(crate) async fn try_creation(&self, api: &ApiClient) -> Result<Response> {
         let lease = json!({ "metadata": { "generateName": "fencelock.trial-" } });
-        let response = api.send(&Request::new(Method::POST, format!("{}?dryRun=All", self.leases), &lease)).await?;
+        let response =
+            api.send_authenticated(&Request::new(Method::POST, format!("{}?dryRun=All", self.leases), &lease)).await?;
         if response.status.is_success() {
             let _ = self.checked.set(());
         }
@@ -35,7 +36,7 @@ impl Namespace {
             let mut response = self.try_creation(api).await?;
             if response.status == StatusCode::FORBIDDEN {
                 // If this is forbidden too, a RoleBinding in the namespace is what usually permitted the read.
-                response = api.send(&Request::get(format!("/api/v1/namespaces/{}", self.name))).await?;
+                response = api.send_authenticated(&Request::get(format!("/api/v1/namespaces/{}", self.name))).await?;
             }
             let is_inconclusive = !response.status.is_success() && response.error().is_retryable();
             if response.lacks("namespaces") || is_inconclusive { Err(response.error()) } else { Ok(()) }

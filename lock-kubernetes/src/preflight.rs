@@ -54,7 +54,9 @@ async fn permissions(api: &ApiClient, namespace: &str) -> Result<Vec<Finding>> {
         };
         Ok(missing.into_iter().map(warning).collect())
     } else if may_update_named_leases(api, namespace).await? {
-        Ok(vec![Finding::note("rights", "the Role has resourceNames", "only the locks with those names work")])
+        let limit =
+            if required.contains(&"create") { ", and without \"create\" only if their Leases exist" } else { "" };
+        Ok(vec![Finding::note("rights", "the Role has resourceNames", format!("only those locks work{limit}"))])
     } else {
         let error = Error::new(ErrorKind::Denied, describe(&required.join(", ")));
         Ok(vec![Finding::refused("rights", error, "check that the namespace exists, and its Role and RoleBinding")])

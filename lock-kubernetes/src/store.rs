@@ -6,7 +6,7 @@ use futures_util::StreamExt;
 use futures_util::stream::BoxStream;
 use hyper::Method;
 use lock_core::{Error, ErrorKind, Finding, Notice, Result, Timeouts, async_trait, report_progress};
-use lock_record::{Key, Kind, Properties, Record, RecordBackend, ServerTime, Snapshot, Store, Stored};
+use lock_record::{Key, Kind, Properties, Record, RecordBackend, ServerTime, Snapshot, Store, Stored, TokenSource};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 
 use crate::api::{ApiClient, Request};
@@ -55,11 +55,11 @@ impl Store for LeaseStore {
 
     fn properties(&self) -> Properties {
         Properties {
-            assumption: "the cluster keeps its Leases (no restore, and no deletion of a held one), and the wall clocks \
-                         of its API servers agree within clock_skew and do not jump forward",
+            assumption: "no restore or other program deletes or overwrites a held Lease, and the wall clocks of the \
+                         API servers agree within clock_skew and do not jump forward",
             clock_step: Duration::from_secs(1),
             clock_skew: self.config.clock_skew,
-            tokens: self.config.tokens,
+            tokens: TokenSource::Revision,
             // The annotations of an object are limited to 256 KiB.
             max_holders: 256,
             notice: Notice::Push,
@@ -94,8 +94,8 @@ impl Store for LeaseStore {
             return Ok(None);
         }
         let stored = self.parse(Some(key), response.into_object("Lease")?)?;
-        if !stored.record.as_ref().is_ok_and(|stored| stored.nonce == record.nonce && stored.holders == record.holders)
-        {
+        let is_intact = |it: &Record| it.nonce == record.nonce && it.is_overwritten == record.foreign.is_some();
+        if !stored.record.as_ref().is_ok_and(is_intact) {
             let message = "the API server has changed the Lease; exempt it from mutating admission webhooks";
             return Err(Error::new(ErrorKind::Denied, message).with_possible_effect());
         }
@@ -103,7 +103,6 @@ impl Store for LeaseStore {
     }
 
     async fn list(&self, kind: Kind) -> Result<(ServerTime, Vec<Stored<Arc<Lease>>>)> {
-        self.namespace.check_exists(&self.api).await?;
         let path =
             format!("{}?labelSelector={KIND_LABEL}%3D{}&limit={PAGE_SIZE}", self.namespace.leases, kind.as_str());
         let mut response = self.api.send(&Request::get(&path)).await?;
@@ -117,6 +116,7 @@ impl Store for LeaseStore {
                 records.push(self.parse(None, item.take())?);
             }
             let Some(next) = page["metadata"]["continue"].as_str().filter(|next| !next.is_empty()) else {
+                self.namespace.check_exists(&self.api).await?;
                 return Ok((now?, records));
             };
             let next = utf8_percent_encode(next, NON_ALPHANUMERIC);

@@ -24,25 +24,24 @@ use crate::common::{backend, documented_role, leases};
 const HEAVY_GROUPS: [&str; 3] = ["client_crowd::", "processes::", "stress::"];
 
 fn main() -> ExitCode {
+    // One server has no skew, and the cases then wait less for each expiry.
+    let mut suites = vec![suite("no skew", "&clock_skew=0", false)];
     if Extra::enabled() {
         // A restart takes longer than the usual TTLs of the suite.
-        return Suite::run_together([
-            suite(&Extra::KUBERNETES.tag("default settings"), "", true).with_time_scale(5.0),
-            suite(&Extra::KUBERNETES.tag("tokens from the clock"), "&tokens=clock", true).with_time_scale(5.0),
-        ]);
-    }
-    if !env::args().any(|argument| argument == HEAVY_GROUPS[0]) {
+        suites.push(suite(&Extra::KUBERNETES.tag("default settings"), "", true).with_time_scale(5.0));
+    } else if !env::args().any(|argument| argument == HEAVY_GROUPS[0]) {
+        // The suite takes filters only from the command line.
         let skips = HEAVY_GROUPS.into_iter().flat_map(|group| ["--skip", group]);
         panic!("{}", Command::new(env::current_exe().unwrap()).args(env::args().skip(1)).args(skips).exec());
     }
-    // One server has no skew, and the cases then wait less for each expiry.
-    suite("kubernetes", "&clock_skew=0", false).with_parallelism(8).run()
+    Suite::run_together(suites)
 }
 
 fn suite(name: &str, options: &'static str, restarts: bool) -> Suite {
     Suite::starting(name, move || KUBE_APISERVER.reason_to_skip().map_or_else(|| start(options, restarts), Err))
         .with_processes(backend)
         .with_expected_skips(cases().filter(|case| case.needs().contains(&Need::Fifo)).map(|case| case.name()))
+        .with_parallelism(8)
         .with_version(Suite::VERSION)
 }
 
@@ -59,7 +58,7 @@ fn start(options: &'static str, restarts: bool) -> Result<Service, String> {
             let (address, set) = link(address);
             (backend(&(linked.url(address, "shop", "shop") + options)), set)
         })
-        .with_evict(move |name| evict(Arc::clone(&evicted), name, !options.contains("tokens=clock")))
+        .with_evict(move |name| evict(Arc::clone(&evicted), name))
         .with_look(move |name| entries(Arc::clone(&observed), name));
     let restart = move || {
         let cluster = Arc::clone(&cluster);
@@ -72,10 +71,8 @@ fn path(name: &LockName) -> String {
     format!("{}/{}", leases("shop"), names::lease_name(&Kind::Lock.key(name)))
 }
 
-/// With tokens from the clock, the Lease has to stay, since it has the highest token.
-async fn evict(cluster: Arc<Kubernetes>, name: LockName, deletes: bool) {
-    let (method, body) = if deletes { ("DELETE", "") } else { ("PATCH", r#"{"spec": {"holderIdentity": null}}"#) };
-    assert_eq!(cluster.request(method, &path(&name), body).await.0, 200);
+async fn evict(cluster: Arc<Kubernetes>, name: LockName) {
+    assert_eq!(cluster.request("DELETE", &path(&name), "").await.0, 200);
 }
 
 async fn entries(cluster: Arc<Kubernetes>, name: LockName) -> Vec<Entry> {

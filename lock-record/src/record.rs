@@ -25,6 +25,9 @@ pub struct Record {
     /// The store derives this from its own fields, and keeps those in a write unless this is `None`.
     #[serde(skip)]
     pub foreign: Option<ForeignHolder>,
+    /// Whether another library has changed the store's own fields, so that they no longer show the holders.
+    #[serde(skip)]
+    pub is_overwritten: bool,
 }
 
 /// The grant of one holder.
@@ -83,6 +86,7 @@ impl Record {
             holders: Vec::new(),
             waiter: None,
             foreign: None,
+            is_overwritten: false,
         }
     }
 
@@ -128,7 +132,7 @@ impl Record {
     }
 
     pub(crate) fn has_readers(&self) -> bool {
-        !self.holders.is_empty() && self.holders.iter().all(|entry| entry.shared)
+        self.foreign.is_none() && self.holders.first().is_some_and(|entry| entry.shared)
     }
 
     pub(crate) fn is_held_by(&self, owner: &str) -> bool {

@@ -30,7 +30,8 @@ pub(crate) struct Transaction {
 impl Transaction {
     pub(crate) fn new(properties: Properties, now: ServerTime, revision: Option<u64>, stored: &Record) -> Self {
         let record = stored.clone().at(now);
-        Self { properties, now, revision, has_expired_entries: record != *stored, record, needs_write: false }
+        let needs_write = record.is_overwritten && record.foreign.is_none() && record.is_held();
+        Self { properties, now, revision, has_expired_entries: record != *stored, record, needs_write }
     }
 
     /// Returns the record to write, if any.
@@ -80,6 +81,7 @@ impl Transaction {
 
     pub(crate) fn force_release(&mut self, only: Option<FencingToken>) -> Release {
         if self.record.foreign.take_if(|_| only.is_none()).is_some() {
+            self.record.holders.clear();
             self.needs_write = true;
             return Release::Released;
         }
@@ -96,6 +98,9 @@ impl Transaction {
 
     fn renew(&mut self, claim: &Claim) -> Option<Grant> {
         let owner = claim.owner.to_string();
+        if self.record.foreign.is_some() && self.record.is_held_by(&owner) {
+            self.end_grants(|entry| entry.owner == owner);
+        }
         let deadline = self.deadline(claim);
         let entry = self.record.holders.iter_mut().find(|entry| entry.owner == owner)?;
         self.needs_write |= deadline > entry.deadline;
@@ -135,9 +140,9 @@ impl Transaction {
         if self.properties.tokens == TokenSource::Clock {
             return FencingToken::new(self.now.0.max(highest.map_or(0, FencingToken::as_u64) + 1));
         }
-        let message = "the server's versions are not integers below 2^53; set tokens=clock on all clients";
+        let message = "the server's versions cannot be used as fencing tokens: expected integers below 2^53";
         let token = self.revision.and_then(|revision| FencingToken::new(revision).ok());
-        let token = token.ok_or_else(|| Error::new(ErrorKind::InvalidConfig, message))?;
+        let token = token.ok_or_else(|| Error::new(ErrorKind::Unsupported, message))?;
         // The readers of one write have the same token.
         let joins_reader = self.record.holders.last().is_some_and(|entry| entry.token == token);
         token.check_rise(if joins_reader { above } else { highest }).map_err(Error::without_effect)?;
@@ -156,7 +161,7 @@ fn is_available(record: &Record, mode: Mode) -> bool {
 pub(crate) fn ends_watch(record: &Record, claim: &Claim, what: Watching) -> bool {
     let owner = claim.owner.to_string();
     if what == Watching::Grant {
-        return !record.is_held_by(&owner);
+        return record.is_overwritten || !record.is_held_by(&owner);
     }
     let has_lost_place = claim.place.is_some() && !record.is_awaited_by(&owner);
     has_lost_place || record.is_held_by(&owner) || is_available(record, claim.mode)

@@ -27,7 +27,7 @@ fn is_harmless(option: &str, value: &str) -> bool {
         "acl" | "channel_binding" | "clock_skew" | "connect_timeout" | "create_schema" | "db" | "dbname" | "drift"
         | "eviction" | "lock_delay" | "lock_schema" | "notify" | "op_timeout" | "pg_env" | "pgbouncer" | "port"
         | "private" | "protocol" | "proxy" | "replica_timeout" | "replicas" | "sasl" | "schema" | "shared"
-        | "ssl_cert_reqs" | "sslmode" | "tls_server_name" | "tls_verify" | "tokens" => {
+        | "ssl_cert_reqs" | "sslmode" | "tls_server_name" | "tls_verify" => {
             value.trim().chars().all(|c| c.is_ascii_alphanumeric() || "-._".contains(c))
         }
         // Any other value could be the contents of the file, or include credentials.

@@ -36,6 +36,9 @@ fn read_all(file: Option<PathBuf>) -> Result<Vec<Section>> {
         (None, Some(list)) => env::split_paths(&list).filter(|file| file.try_exists().unwrap_or(true)).collect(),
         (None, None) => Vec::from_iter(env::home_dir().map(|home| home.join(".kube/config"))),
     };
+    if files.is_empty() {
+        return Err(invalid("found no kubeconfig; check KUBECONFIG, or add kubeconfig=PATH to the URL"));
+    }
     files.into_iter().map(Section::read).collect()
 }
 
@@ -56,6 +59,9 @@ fn select(files: &[Section], name: Option<String>) -> Result<(String, Access, Op
         (Some(_), None) => return Err(invalid("the kubeconfig has a client-certificate without a client-key")),
         (certificate, key) => certificate.zip(key),
     };
+    if user.has("token") && user.text("token").is_none() {
+        return Err(invalid("invalid token in the kubeconfig: expected a string in quotes"));
+    }
     let token = user.path("tokenFile").map(|file| Password::InFile(file).read()).transpose()?;
     let access = Access {
         server: cluster.text("server").unwrap_or_default().parse()?,

@@ -80,8 +80,13 @@ impl Plugin {
             invalid(format!("cannot run {name}: {error}{hint}"))
         })?;
         let mut output = Vec::new();
-        let stdout = child.stdout.take().expect("it is piped");
-        stdout.take(MAX_OUTPUT_BYTES).read_to_end(&mut output).await.map_err(io_error)?;
+        let mut stdout = child.stdout.take().expect("it is piped").take(MAX_OUTPUT_BYTES);
+        // A browser or an agent that the plugin has started can keep the pipe open.
+        while serde_json::from_slice::<Value>(&output).is_err() {
+            if stdout.read_buf(&mut output).await.map_err(io_error)? == 0 {
+                break;
+            }
+        }
         // There is no status if the process ignores SIGCHLD, or reaps all children as process 1.
         match child.wait().await {
             Ok(status) if !status.success() => Err(Error::new(ErrorKind::Denied, format!("{name} failed ({status})"))),

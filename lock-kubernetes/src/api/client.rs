@@ -20,8 +20,8 @@ use crate::access::Source;
 /// How long a read waits on an old connection before it is also sent on a new one.
 const HEDGE_DELAY: Duration = Duration::from_secs(1);
 
-/// How long rejected credentials count as a rotation in progress, if earlier ones were accepted.
-const ROTATION_GRACE: Duration = Duration::from_secs(30);
+/// How long a rejection is attributed to a rotation of the credentials, or to the start of the server.
+const GRACE_PERIOD: Duration = Duration::from_secs(30);
 
 enum Authentication {
     NeverAccepted,
@@ -35,6 +35,7 @@ pub(crate) struct ApiClient {
     pub(crate) reconnected: Notify,
     rotation: Arc<Rotation>,
     authentication: Mutex<Authentication>,
+    unready_since: Mutex<Option<Instant>>,
     is_connected: AtomicBool,
     log: ConnectionLog,
 }
@@ -47,6 +48,7 @@ impl ApiClient {
             timeouts,
             reconnected: Notify::new(),
             authentication: Mutex::new(Authentication::NeverAccepted),
+            unready_since: Mutex::default(),
             is_connected: AtomicBool::new(false),
             log: ConnectionLog::default(),
         }
@@ -59,7 +61,9 @@ impl ApiClient {
         }
         // A server that is starting denies every request, even this one, until it has loaded the roles.
         let readiness = self.send_authenticated(&Request::get("/readyz")).await.map_err(Error::without_effect)?.status;
-        if readiness.is_server_error() || readiness == StatusCode::FORBIDDEN {
+        if !readiness.is_server_error() && readiness != StatusCode::FORBIDDEN {
+            lock(&self.unready_since).take();
+        } else if lock(&self.unready_since).get_or_insert_with(Instant::now).elapsed() < GRACE_PERIOD {
             return Err(transient(&response.error(), "the server may still be starting"));
         }
         self.send_authenticated(request).await
@@ -84,7 +88,8 @@ impl ApiClient {
         self.rotation.loaded().inspect(|pool| pool.close_idle());
     }
 
-    async fn send_authenticated(&self, request: &Request) -> Result<Response> {
+    /// Sends a request for which a 403 is an ordinary response.
+    pub(crate) async fn send_authenticated(&self, request: &Request) -> Result<Response> {
         let mut response = self.send_logged(&*self.rotation.pool().await?, request).await?;
         if response.status == StatusCode::UNAUTHORIZED {
             let pool = self.rotation.reload().await.map_err(|error| self.rejection(error))?;
@@ -101,7 +106,7 @@ impl ApiClient {
         let mut authentication = lock(&self.authentication);
         match *authentication {
             Authentication::Accepted => *authentication = Authentication::RejectedSince(Instant::now()),
-            Authentication::RejectedSince(since) if since.elapsed() < ROTATION_GRACE => {}
+            Authentication::RejectedSince(since) if since.elapsed() < GRACE_PERIOD => {}
             _ => return error,
         }
         transient(&error, "a rotation may be in progress")
@@ -112,6 +117,7 @@ impl ApiClient {
         let was_connected = self.is_connected.swap(result.is_ok(), Ordering::Relaxed);
         let (response, connection) = result.inspect_err(|error| self.log.failed(error))?;
         if !was_connected {
+            lock(&self.unready_since).take();
             self.log.connected(&pool.server.address);
             self.reconnected.notify_waiters();
         }

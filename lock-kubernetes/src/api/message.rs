@@ -63,6 +63,7 @@ impl Response {
             _ if self.is_terminating() => (ErrorKind::Denied, "the namespace is being deleted"),
             200..=299 => (ErrorKind::Unavailable, "the response is not from a Kubernetes API server"),
             300..=399 | 404 => (ErrorKind::InvalidConfig, "the server has no Kubernetes API at this address"),
+            400 if self.body.is_null() => (ErrorKind::InvalidConfig, "the server may require https://"),
             401 => (ErrorKind::Denied, "the API server rejected the credentials"),
             410 => (ErrorKind::Unavailable, "the listing has expired"),
             429 => (ErrorKind::Unavailable, "the API server is throttling requests"),

@@ -1,6 +1,7 @@
 //! kube-scheduler elects its leader with client-go, and logs when it has become the leader.
 use lock_core::{Backend, LockClient, Mode};
-use lock_lab::{Program, Server, Setup, acquires, soon};
+use lock_lab::{Program, Server, Setup, acquires, is_refused, soon};
+use serde_json::json;
 use tokio::time::{Instant, sleep};
 
 use crate::support::{Namespace, SECOND, claim, until};
@@ -88,4 +89,28 @@ async fn a_reader_crashes(namespace: &Namespace) {
     until(async || has_led(&scheduler)).await;
     assert!(start.elapsed() > crashed.ttl);
     assert_eq!(backend.inspect(&first.name).await.unwrap().unwrap().token, None);
+}
+
+/// From client-go 0.34 on, a leader that has failed to renew clears the identity, even if that is its successor's.
+pub(crate) async fn a_cleared_identity_frees_no_lock_and_is_restored() {
+    let namespace = Namespace::new("cleared").await;
+    let set_identity = async |name, identity: &str| {
+        namespace.send("PATCH", name, json!({ "spec": { "holderIdentity": identity } })).await;
+    };
+    acquires(&namespace.backend(), &mut claim("partitioned")).await;
+    for identity in ["", "go", ""] {
+        set_identity("partitioned", identity).await;
+        is_refused(&namespace.backend(), &mut claim("partitioned")).await;
+    }
+
+    // No extension is due during the test, so only the watch can notify the holder.
+    let guard = LockClient::new(namespace.backend()).lock("a").ttl(SECOND * 3600).shared().await.unwrap();
+    set_identity("a", "").await;
+    until(async || namespace.get("a").await["spec"]["holderIdentity"] == "fencelock:shared").await;
+    assert!(guard.is_held());
+    set_identity("a", "go").await;
+    soon(guard.lost()).await;
+    assert_eq!(namespace.get("a").await["spec"]["holderIdentity"], "go");
+    set_identity("a", "").await;
+    acquires(&namespace.backend(), &mut claim("a")).await;
 }

@@ -23,8 +23,7 @@ pub(crate) async fn an_invalid_url_is_refused_without_showing_its_token() {
         (":s3cret@shop?context=a", "cannot be combined"),
         (":s3cret@shop?server=http://host", "require a server with https://"),
         ("shop?clock_skew=2h", "at most 1h"),
-        ("shop?tokens=s3cret/", "version or clock"),
-        ("shop?token=s3cret", "unknown option"),
+        ("shop?token=s3cret", "set password_file"),
     ] {
         let url: LockUrl = format!("kubernetes://{rest}").parse().unwrap();
         let error = assert_fails(KubernetesConfig::from_url(&url), InvalidConfig, message);
@@ -39,6 +38,7 @@ pub(crate) async fn an_unusable_kubeconfig_is_explained_without_its_secrets() {
     let exec = |rest: &str| format!("exec: {{apiVersion: client.authentication.k8s.io/v1, {rest}}}");
     for (user, kind, message) in [
         ("token: [s3cret", InvalidConfig, "invalid YAML in line"),
+        ("token: 123456", InvalidConfig, "a string in quotes"),
         ("token: Bearer s3cret", InvalidConfig, "invalid bearer token"),
         ("token: s3cret, as: root", InvalidConfig, "\"as\" is not supported"),
         ("auth-provider: {name: s3cret}", InvalidConfig, "\"auth-provider\" is not supported"),

@@ -1,7 +1,7 @@
 use std::fs;
 
 use base64::prelude::{BASE64_STANDARD, Engine};
-use lock_core::ErrorKind::{Denied, Unavailable};
+use lock_core::ErrorKind::{Denied, InvalidConfig, Unavailable};
 use lock_core::{Backend, Extension};
 use lock_kubernetes::KubernetesBackend;
 use lock_lab::{Relay, acquires};
@@ -56,10 +56,12 @@ pub(crate) async fn a_kubeconfig_or_its_plugin_can_supply_a_certificate() {
     let embed = |name| BASE64_STANDARD.encode(read(name));
     let output = json!({ "status": { "clientCertificateData": read("cert.pem"), "clientKeyData": read("key.pem") } });
     std::os::unix::fs::symlink("/bin/sh", namespace.cluster.file("plugin")).unwrap();
+    // Its child keeps the pipe open for longer than the connect timeout.
+    let script = "printenv KUBERNETES_EXEC_INFO >>$0; printenv OUTPUT; sleep 12 2>&- &";
     let exec = json!({
         "apiVersion": "client.authentication.k8s.io/v1",
         "command": "./plugin",
-        "args": ["-c", "printenv KUBERNETES_EXEC_INFO >>$0; printenv OUTPUT", namespace.cluster.file("plugin.log")],
+        "args": ["-c", script, namespace.cluster.file("plugin.log")],
         "env": [{ "name": "OUTPUT", "value": output.to_string() }],
         "provideClusterInfo": true,
     });
@@ -92,7 +94,7 @@ pub(crate) async fn a_client_stays_with_its_cluster_when_the_kubeconfig_changes(
         config["clusters"][0]["cluster"]["server"] = format!("https://{}", other.address()).into();
     });
     sleep(SECOND).await;
-    assert_fails(claim("a").try_out(&backend).await, lock_core::ErrorKind::InvalidConfig, "another API server");
+    assert_fails(claim("a").try_out(&backend).await, InvalidConfig, "another API server");
     assert_eq!(other.counts().connections, 0);
 
     with_kubeconfig(&namespace, |config| config["current-context"] = "another".into());

@@ -55,6 +55,7 @@ pub(crate) async fn the_response_of_a_proxy_is_never_a_free_lock() {
     let namespace = Namespace::new("proxy").await;
     for (head, body, kind, text) in [
         (format!("404 Not Found\r\n{DATE}"), "no route", InvalidConfig, "no Kubernetes API"),
+        (format!("400 Bad Request\r\n{DATE}"), "", InvalidConfig, "https://"),
         (format!("302 Found\r\n{DATE}"), "", InvalidConfig, "no Kubernetes API"),
         (format!("200 OK\r\n{DATE}"), "<html>", Unavailable, "not from a Kubernetes API server"),
         (format!("200 OK\r\n{DATE}"), r#"{"kind": "Lease"}"#, Unavailable, "invalid Lease"),

@@ -9,6 +9,7 @@ mod credentials;
 mod errors;
 mod interceptor;
 mod leases;
+mod other_servers;
 mod permissions;
 mod restart;
 mod support;
@@ -26,6 +27,7 @@ fn main() -> ExitCode {
     let on_server = tests![
         restart::holders_waiters_and_watches_survive_a_restart_of_the_api_server,
         client_go::there_is_one_leader_in_either_order,
+        client_go::a_cleared_identity_frees_no_lock_and_is_restored,
         credentials::a_rotated_token_is_used_once_the_old_one_is_rejected,
         credentials::a_kubeconfig_or_its_plugin_can_supply_a_certificate,
         credentials::a_client_stays_with_its_cluster_when_the_kubeconfig_changes,
@@ -40,6 +42,9 @@ fn main() -> ExitCode {
         leases::a_late_acquire_fails_after_a_release_or_a_deletion,
         leases::a_listing_has_all_pages,
         leases::the_largest_record_fits_in_a_lease,
+        other_servers::a_version_in_nanoseconds_gives_a_token_and_other_large_ones_are_refused,
+        other_servers::a_stamp_that_renewals_do_not_move_expires_no_foreign_holder,
+        other_servers::a_gateway_that_forbids_the_probes_blocks_no_lock,
         permissions::each_missing_verb_is_named,
         permissions::a_role_with_resource_names_suffices_for_those_locks,
         watches::a_watch_that_the_server_ends_is_resumed,

@@ -107,7 +107,7 @@ async fn revisions_that_are_too_large_need_tokens_from_the_clock() {
     let mut server = Server::new(TokenSource::Revision);
     server.state.send_modify(|state| state.revision = 1 << 60);
     let refusal = server.backend().preflight(SECOND).await.pop().unwrap().into_error().unwrap();
-    assert!(refusal.kind() == ErrorKind::InvalidConfig && refusal.to_string().contains("tokens=clock"), "{refusal}");
+    assert!(refusal.kind() == ErrorKind::Unsupported && refusal.to_string().contains("2^53"), "{refusal}");
     server.properties.tokens = TokenSource::Clock;
     assert!(grant(&server.backend(), &claim("a", 1)).await.is_some());
 }
