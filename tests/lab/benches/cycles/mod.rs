@@ -108,9 +108,11 @@ pub(crate) async fn compare(
                 let next = if first % 2 == 0 { next } else { contestants.len() - next };
                 let contestant = (first + next) % contestants.len();
                 let before = cpu_time();
+                let started = tokio::time::Instant::now();
                 let cycles = (contestants[contestant].run)(tasks, length).await as f64;
                 let cpu_per_cycle = cpu_time().saturating_sub(before).as_secs_f64() * 1e6 / cycles;
-                round[contestant] = Turn { cycles_per_second: cycles / length.as_secs_f64(), cpu_per_cycle };
+                // Each task finishes its last cycle after the end of the turn.
+                round[contestant] = Turn { cycles_per_second: cycles / started.elapsed().as_secs_f64(), cpu_per_cycle };
             }
             rounds.push(round);
         }
