@@ -39,7 +39,7 @@ impl KubernetesConfig {
         if url.options().any(|(name, _)| name == "token") {
             return Err(settings.invalid("unknown option \"token\"; put it in a file, and set password_file"));
         }
-        settings.refuse_lock_delay("remove it: Leases survive a restart")?;
+        settings.refuse_lock_delay("remove it: Kubernetes keeps its Leases across a restart")?;
         settings.finish()?;
         Ok(Self { namespace, source, clock_skew })
     }

@@ -21,11 +21,20 @@ use tokio::runtime::Runtime;
 use crate::common::{backend, documented_role, leases};
 
 /// These groups keep two cores busy for minutes, so only `scripts/test --full kubernetes` runs them.
-const HEAVY_GROUPS: [&str; 3] = ["client_crowd::", "processes::", "stress::"];
+const HEAVY_GROUPS: [&str; 8] = [
+    "client_clean_up::",
+    "client_crowd::",
+    "client_holding::",
+    "client_waiting::",
+    "lock_sets::",
+    "processes::",
+    "semaphores::",
+    "stress::",
+];
 
 fn main() -> ExitCode {
     // One server has no skew, and the cases then wait less for each expiry.
-    let mut suites = vec![suite("no skew", "&clock_skew=0", false)];
+    let mut suites = vec![suite("kubernetes", "&clock_skew=0", false)];
     if Extra::enabled() {
         // A restart takes longer than the usual TTLs of the suite.
         suites.push(suite(&Extra::KUBERNETES.tag("default settings"), "", true).with_time_scale(5.0));
