@@ -32,6 +32,9 @@ pub use lock_redis as redis;
 #[cfg(feature = "redlock")]
 #[doc(inline)]
 pub use lock_redlock as redlock;
+#[cfg(feature = "s3")]
+#[doc(inline)]
+pub use lock_s3 as s3;
 #[cfg(feature = "zookeeper")]
 #[doc(inline)]
 pub use lock_zookeeper as zookeeper;

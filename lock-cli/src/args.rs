@@ -22,7 +22,7 @@ use crate::run::args::RunArgs;
 /// Run commands under locks, and inspect or force-release locks
 ///
 /// A lock is identified by its name and by the service that stores it. A URL selects the service: a local directory,
-/// Redis, Redlock, etcd, ZooKeeper, PostgreSQL or Kubernetes. While another client holds a lock of the same name on
+/// Redis, Redlock, etcd, ZooKeeper, PostgreSQL, Kubernetes or S3. While another client holds a lock of the same name on
 /// that service, `lockctl run` waits for it.
 #[derive(Debug, Parser)]
 #[command(

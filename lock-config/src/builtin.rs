@@ -20,6 +20,7 @@ pub(crate) fn reason_for_absence(scheme: &str) -> Option<String> {
         "zookeeper" | "zookeepers" | "zk" => ("zookeeper", cfg!(feature = "zookeeper-base")),
         "postgres" | "postgresql" => ("postgres", cfg!(feature = "postgres-base")),
         "kubernetes" => ("kubernetes", cfg!(feature = "kubernetes-base")),
+        "s3" => ("s3", cfg!(feature = "s3-base")),
         _ => return None,
     };
     (!is_enabled).then(|| format!("enable the Cargo feature \"{feature}\""))
@@ -34,7 +35,7 @@ fn is_topology_alias(scheme: &str) -> bool {
 
 /// Returns whether an alias yields to an alias of an added scheme, since released programs were free to use it.
 pub(crate) fn is_weak_alias(scheme: &str) -> bool {
-    matches!(scheme, "valkey" | "valkeys" | "zk" | "postgres" | "postgresql" | "kubernetes")
+    matches!(scheme, "valkey" | "valkeys" | "zk" | "postgres" | "postgresql" | "kubernetes" | "s3")
         || is_topology_alias(scheme)
 }
 
@@ -114,6 +115,12 @@ pub(crate) fn schemes() -> Vec<Scheme> {
             .with_about("the Leases of a Kubernetes namespace, shared by all its clients")
             .with_example("kubernetes://namespace")
             .weak(),
+        #[cfg(feature = "s3-base")]
+        Scheme::new("s3", s3)
+            .with_timeout_options()
+            .with_about("the objects of an S3 bucket, shared by all its clients")
+            .with_example("s3://bucket/prefix")
+            .weak(),
         Scheme::new("memory", memory).with_about("process memory, shared by the tasks of one process; for tests"),
     ]
 }
@@ -151,6 +158,11 @@ fn postgres(url: &LockUrl) -> Result<lock_postgres::PostgresBackend> {
 #[cfg(feature = "kubernetes-base")]
 fn kubernetes(url: &LockUrl) -> Result<lock_kubernetes::KubernetesBackend> {
     Ok(lock_kubernetes::KubernetesBackend::new(lock_kubernetes::KubernetesConfig::from_url(url)?))
+}
+
+#[cfg(feature = "s3-base")]
+fn s3(url: &LockUrl) -> Result<lock_s3::S3Backend> {
+    Ok(lock_s3::S3Backend::new(lock_s3::S3Config::from_url(url)?))
 }
 
 fn memory(url: &LockUrl) -> Result<MemoryBackend> {

@@ -26,6 +26,7 @@
 //! | `zookeeper:`, `zookeepers:`, `zk:` | a ZooKeeper ensemble | all its clients |
 //! | `postgres:`, `postgresql:` | a PostgreSQL database | all its clients |
 //! | `kubernetes:` | the Leases of a Kubernetes namespace | all its clients |
+//! | `s3:` | the objects of an S3 bucket | all its clients |
 //! | `memory:`, `memory:/NAME` | process memory, for tests; always enabled | tasks in one process with the same URL |
 //! | `memory:?private=true` | a new store in process memory | tasks that use this client |
 //!

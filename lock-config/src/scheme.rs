@@ -34,7 +34,7 @@ impl Scheme {
         Self { name, aliases, about, example, build, is_weak: false }
     }
 
-    #[cfg(any(feature = "kubernetes-base", feature = "postgres-base"))]
+    #[cfg(any(feature = "kubernetes-base", feature = "postgres-base", feature = "s3-base"))]
     pub(crate) fn weak(self) -> Self {
         Self { is_weak: true, ..self }
     }

@@ -26,6 +26,9 @@ pub use crate::etcd::EtcdFence;
 pub use crate::file::FileFence;
 #[cfg(feature = "object-store")]
 pub use crate::object::{ConditionalStore, ObjectError, ObjectFence};
+#[cfg(feature = "object-store")]
+#[doc(hidden)]
+pub use crate::object::{Probe, is_conflict};
 #[cfg(feature = "redis")]
 pub use crate::redis::RedisFence;
 #[cfg(any(feature = "postgres", feature = "sqlite"))]

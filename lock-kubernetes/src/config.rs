@@ -2,13 +2,11 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use lock_core::{LockUrl, Result, Settings};
+use lock_net::http::Endpoint;
 use lock_net::{HAS_TLS, tls_settings};
 
-use crate::access::{Server, Source};
+use crate::access::Source;
 use crate::names::is_dns_label;
-
-const DEFAULT_CLOCK_SKEW: Duration = Duration::from_secs(1);
-const MAX_CLOCK_SKEW: Duration = Duration::from_secs(60 * 60);
 
 /// The cluster and namespace of a [`KubernetesBackend`](crate::KubernetesBackend), and its options.
 #[derive(Clone, Debug)]
@@ -32,10 +30,7 @@ impl KubernetesConfig {
             _ => return Err(settings.invalid("expected kubernetes://NAMESPACE, with the namespace in lower case")),
         };
         let source = source(url, &mut settings)?;
-        let clock_skew = settings.duration("clock_skew")?.unwrap_or(DEFAULT_CLOCK_SKEW);
-        if clock_skew > MAX_CLOCK_SKEW {
-            return Err(settings.invalid(format!("invalid clock_skew {clock_skew:?}: expected at most 1h")));
-        }
+        let clock_skew = lock_record::clock_skew(&mut settings)?;
         if url.options().any(|(name, _)| name == "token") {
             return Err(settings.invalid("unknown option \"token\"; put it in a file, and set password_file"));
         }
@@ -52,7 +47,7 @@ fn source(url: &LockUrl, settings: &mut Settings<'_>) -> Result<Source> {
     }
     let context = settings.text("context").map(str::to_owned);
     let file = settings.text("kubeconfig").map(PathBuf::from);
-    let server = settings.parse::<Server>("server", "https://HOST[:PORT][/PATH]")?;
+    let server = settings.parse::<Endpoint>("server", "https://HOST[:PORT][/PATH]")?;
     let token = settings.password_or_file()?;
     let tls = if HAS_TLS { tls_settings(settings)? } else { settings.tls()? };
     let is_tls_option = |name: &str| ["ca", "cert"].contains(&name) || name.starts_with("tls_");

@@ -62,6 +62,7 @@ impl Store for LeaseStore {
             tokens: TokenSource::Revision,
             // The annotations of an object are limited to 256 KiB.
             max_holders: 256,
+            holder_concurrency: 16,
             notice: Notice::Push,
             can_delete: true,
         }
@@ -102,7 +103,7 @@ impl Store for LeaseStore {
         Ok(Some(stored))
     }
 
-    async fn list(&self, kind: Kind) -> Result<(ServerTime, Vec<Stored<Arc<Lease>>>)> {
+    async fn list(&self, kind: Kind, _: &str) -> Result<(ServerTime, Vec<Stored<Arc<Lease>>>)> {
         let path =
             format!("{}?labelSelector={KIND_LABEL}%3D{}&limit={PAGE_SIZE}", self.namespace.leases, kind.as_str());
         let mut response = self.api.send(&Request::get(&path)).await?;

@@ -5,32 +5,18 @@ mod common;
 #[path = "../src/names.rs"]
 mod names;
 
-use std::env;
-use std::os::unix::process::CommandExt;
-use std::process::{Command, ExitCode};
+use std::process::ExitCode;
 use std::sync::Arc;
 use std::time::{Duration, UNIX_EPOCH};
 
 use lock_conformance::{Entry, Need, Service, Suite, cases};
 use lock_core::{Clock, LockName};
-use lock_lab::{Extra, KUBE_APISERVER, Kubernetes, link};
+use lock_lab::{Extra, KUBE_APISERVER, Kubernetes, link, skip_heavy_cases};
 use lock_record::Kind;
 use serde_json::Value;
 use tokio::runtime::Runtime;
 
 use crate::common::{backend, documented_role, leases};
-
-/// These groups keep two cores busy for minutes, so only `scripts/test --full kubernetes` runs them.
-const HEAVY_GROUPS: [&str; 8] = [
-    "client_clean_up::",
-    "client_crowd::",
-    "client_holding::",
-    "client_waiting::",
-    "lock_sets::",
-    "processes::",
-    "semaphores::",
-    "stress::",
-];
 
 fn main() -> ExitCode {
     // One server has no skew, and the cases then wait less for each expiry.
@@ -38,10 +24,8 @@ fn main() -> ExitCode {
     if Extra::enabled() {
         // A restart takes longer than the usual TTLs of the suite.
         suites.push(suite(&Extra::KUBERNETES.tag("default settings"), "", true).with_time_scale(5.0));
-    } else if !env::args().any(|argument| argument == HEAVY_GROUPS[0]) {
-        // The suite takes filters only from the command line.
-        let skips = HEAVY_GROUPS.into_iter().flat_map(|group| ["--skip", group]);
-        panic!("{}", Command::new(env::current_exe().unwrap()).args(env::args().skip(1)).args(skips).exec());
+    } else {
+        skip_heavy_cases();
     }
     Suite::run_together(suites)
 }

@@ -1,9 +1,11 @@
-//! Connection setup for the network backends: DNS, address selection, TLS and authentication.
+//! Connection setup for the network backends: DNS, address selection, TLS, HTTP and authentication.
 //!
 //! This crate is an implementation detail of the backends. Its API may change in any release.
 mod auth;
 mod error;
 mod host;
+#[cfg(feature = "http")]
+pub mod http;
 mod race;
 mod resolver;
 mod stream;

@@ -5,7 +5,7 @@ use std::time::Duration;
 use lock_core::internal::lock;
 use lock_core::{
     Attempt, Backend, Capabilities, Claim, ExpiryClock, Extension, Fencing, FencingToken, Finding, Holder, Level,
-    LockName, Page, Release, Restart, Result, Scope, Timeouts, Watching, async_trait,
+    LockName, Mode, Page, Release, Restart, Result, Scope, Timeouts, Watching, async_trait,
 };
 
 use crate::batch::{Batcher, Operation, Outcome};
@@ -14,6 +14,9 @@ use crate::record::Record;
 use crate::rules::ends_watch;
 use crate::store::{Kind, Snapshot, Store, TokenSource};
 use crate::watermark;
+
+/// The test lock on a store that keeps the record of every name. A migration recognizes it by this form.
+const SHARED_TRIAL: &str = "trial of ffffffffffffffffffffffffffffffff";
 
 /// A lock backend that keeps each lock in one record of the store `S`.
 pub struct RecordBackend<S: Store> {
@@ -110,7 +113,7 @@ impl<S: Store> Backend for RecordBackend<S> {
     }
 
     async fn list(&self, prefix: &str, after: Option<&LockName>) -> Result<Page<Holder>> {
-        let (now, records) = self.driver.store.list(Kind::Lock).await?;
+        let (now, records) = self.driver.store.list(Kind::Lock, prefix).await?;
         let mut holders: Vec<Holder> = records
             .into_iter()
             .filter_map(|stored| stored.record.ok())
@@ -136,7 +139,13 @@ impl<S: Store> Backend for RecordBackend<S> {
     async fn preflight(&self, ttl: Duration) -> Vec<Finding> {
         let mut findings = self.quick_preflight(ttl).await;
         if findings.iter().all(|finding| finding.level < Level::Refused) {
-            findings.push(match Claim::on_trial().try_out(self).await {
+            findings.extend(self.driver.store.diagnose().await);
+            let mut claim = Claim::on_trial();
+            if !self.driver.store.properties().can_delete {
+                claim.name = LockName::new(SHARED_TRIAL).expect("the name is valid");
+                claim.mode = Mode::Shared;
+            }
+            findings.push(match claim.try_out(self).await {
                 Ok(()) => Finding::good("records", "a lock was acquired, extended and released"),
                 Err(error) => Finding::refused("records", error, ""),
             });

@@ -88,7 +88,7 @@ async fn delete_emptied<S: Store>(store: &S, emptied: &Emptied<S::Version>, cuto
 }
 
 async fn sweep<S: Store>(store: &S) {
-    let Ok((now, records)) = store.list(Kind::Lock).await else { return };
+    let Ok((now, records)) = store.list(Kind::Lock, "").await else { return };
     let abandoned = records.into_iter().filter_map(|stored| {
         let record = stored.record.ok()?;
         let key = Kind::Lock.key(&record.name);

@@ -25,8 +25,8 @@ pub(crate) enum Lane {
     Watches,
 }
 
-/// The limit of each [`Lane`].
-const CONCURRENCY: [usize; 3] = [16, 16, 2];
+const OTHER_CONCURRENCY: usize = 16;
+const WATCH_CONCURRENCY: usize = 2;
 
 pub(crate) enum Decision<T> {
     /// Create an empty record, and decide again. A delayed creation then grants nothing.
@@ -46,7 +46,8 @@ impl<S: Store> Driver<S> {
     pub(crate) fn new(store: S) -> Self {
         let store = Arc::new(store);
         let cleanup = Cleanup::new(Arc::clone(&store));
-        Self { store, cleanup, timeouts: Mutex::default(), lanes: CONCURRENCY.map(Semaphore::new) }
+        let lanes = [store.properties().holder_concurrency, OTHER_CONCURRENCY, WATCH_CONCURRENCY].map(Semaphore::new);
+        Self { store, cleanup, timeouts: Mutex::default(), lanes }
     }
 
     pub(crate) async fn read(&self, lane: Lane, key: &Key) -> Result<Snapshot<S::Version>> {

@@ -22,5 +22,5 @@ pub use backend::RecordBackend;
 pub use {
     record::{Entry, ForeignHolder, InvalidRecord, Record, WaitingWriter},
     store::{Key, Kind, Properties, Snapshot, Store, Stored, TokenSource},
-    time::ServerTime,
+    time::{ServerTime, clock_skew},
 };

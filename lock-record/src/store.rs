@@ -32,8 +32,9 @@ pub trait Store: fmt::Debug + Send + Sync + 'static {
         record: &Record,
     ) -> Result<Option<Stored<Self::Version>>>;
 
-    /// Returns the server's time at the start of the listing, and all records of one kind in any order.
-    async fn list(&self, kind: Kind) -> Result<(ServerTime, Vec<Stored<Self::Version>>)>;
+    /// Returns the server's time at the start of the listing, and the records of one kind in any order. It may omit
+    /// names that do not start with `prefix`, and unless it can delete, locks without holders.
+    async fn list(&self, kind: Kind, prefix: &str) -> Result<(ServerTime, Vec<Stored<Self::Version>>)>;
 
     /// Deletes the record if it still has this version. It may also keep it, as the default implementation does.
     async fn delete(&self, _key: &Key, _version: &Self::Version) -> Result<()> {
@@ -48,6 +49,11 @@ pub trait Store: fmt::Debug + Send + Sync + 'static {
 
     /// Checks permissions and settings when a client connects.
     async fn preflight(&self) -> Vec<Finding> {
+        Vec::new()
+    }
+
+    /// Runs the checks that are too expensive for each client, after `preflight` has passed.
+    async fn diagnose(&self) -> Vec<Finding> {
         Vec::new()
     }
 
@@ -76,6 +82,8 @@ pub struct Properties {
     pub tokens: TokenSource,
     /// How many readers fit in a record.
     pub max_holders: usize,
+    /// How many extensions and releases a client runs concurrently.
+    pub holder_concurrency: usize,
     /// `Push` if the store implements `watch`.
     pub notice: Notice,
     /// Whether the store implements `delete`.

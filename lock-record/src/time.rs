@@ -1,7 +1,24 @@
 use std::ops::Add;
 use std::time::{Duration, SystemTime};
 
+use lock_core::{Result, Settings};
 use serde::{Deserialize, Serialize};
+
+const DEFAULT_CLOCK_SKEW: Duration = Duration::from_secs(1);
+const MAX_CLOCK_SKEW: Duration = Duration::from_secs(60 * 60);
+
+/// Reads the URL option `clock_skew` of a store with several servers.
+///
+/// # Errors
+///
+/// `InvalidConfig` if it is invalid or too large.
+pub fn clock_skew(settings: &mut Settings<'_>) -> Result<Duration> {
+    let skew = settings.duration("clock_skew")?.unwrap_or(DEFAULT_CLOCK_SKEW);
+    if skew > MAX_CLOCK_SKEW {
+        return Err(settings.invalid(format!("invalid clock_skew {skew:?}: expected at most 1h")));
+    }
+    Ok(skew)
+}
 
 /// A time on the server's wall clock, in microseconds since the Unix epoch.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]

@@ -28,7 +28,7 @@ pub(crate) async fn clear<S: Store>(driver: &Driver<S>, name: &LockName) -> Resu
 
 /// Fails if a record is invalid, since a migration must not skip it.
 pub(crate) async fn list<S: Store>(store: &S, after: Option<&LockName>) -> Result<Page<LockName>> {
-    let (_, records) = store.list(Kind::Watermark).await?;
+    let (_, records) = store.list(Kind::Watermark, "").await?;
     let records = Result::<Vec<_>, _>::from_iter(records.into_iter().map(|stored| stored.record))
         .map_err(|invalid| Error::new(ErrorKind::Denied, format!("the record of a watermark {invalid}")))?;
     Ok(names_after(records.into_iter().filter(|record| record.highest > 0).map(|record| record.name), after))

@@ -2,8 +2,9 @@
 use std::fs;
 
 use lock_lab::Kubernetes;
-use serde_json::{Value, json};
+use serde_json::json;
 
+use super::record_stores::migrates_tokens_and_jobs_in_both_directions;
 use crate::support::job::{Job, assert_holders};
 use crate::support::{Locks, done, lockctl};
 
@@ -51,26 +52,4 @@ async fn merges_kubeconfigs_and_runs_their_plugin(cluster: &Kubernetes) {
     let mut command = locks.lockctl_after("trap '' CHLD", &["run", "a", "echo", "ran"]);
     let output = done(command.env("KUBECONFIG", files)).await;
     assert_eq!((output.status, &*output.stdout, &*output.stderr), (Some(0), "ran\n", "logging in\n"));
-}
-
-async fn migrates_tokens_and_jobs_in_both_directions(kubernetes: &Locks) {
-    let run = async |config: &Value, args: &str| {
-        let output = done(lockctl().env("LOCK_CONFIG", config.to_string()).args(args.split(' '))).await;
-        assert_eq!(output.status, Some(0), "{output:?}");
-        output.stdout
-    };
-    let token = async |config: &Value| run(config, "run a printenv LOCK_TOKEN").await.trim().parse::<u64>().unwrap();
-    let [first, last] = [Locks::new(), Locks::new()];
-    let job = "run --once-per 366d job echo ran";
-    let mut config = json!({ "url": first.url() });
-    assert_eq!(run(&config, job).await, "ran\n");
-    for next in [kubernetes, &last] {
-        let before = token(&config).await;
-        config["migrate_to"] = next.url().into();
-        let during = token(&config).await;
-        config = run(&config, "migrate switch --json").await.parse().unwrap();
-        assert_eq!(config["url"], next.url());
-        assert!(before < during && during < token(&config).await);
-        assert_eq!(run(&config, job).await, "");
-    }
 }

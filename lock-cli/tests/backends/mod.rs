@@ -5,13 +5,15 @@ mod etcd;
 mod kubernetes;
 mod operator;
 mod outage;
+mod record_stores;
 mod redis;
 mod redlock;
+mod s3;
 mod sentinel;
 mod zookeeper;
 
 use lock_config::Schemes;
-use lock_lab::{ETCD, Extra, KUBE_APISERVER, REDIS, ZOOKEEPER, tests};
+use lock_lab::{ETCD, Extra, KUBE_APISERVER, MINIO, REDIS, ZOOKEEPER, tests};
 
 use crate::support::deployment::Kind::{Etcd, File, Postgres, Redis, Redlock, ZooKeeper};
 use crate::support::registry::{Tests, calls, needing};
@@ -94,6 +96,7 @@ pub(crate) fn tests() -> Tests {
         ),
         needing(Some(ZOOKEEPER), tests![zookeeper::the_doctor_says_what_a_short_session_means], []),
         needing(Some(KUBE_APISERVER), tests![kubernetes::lockctl_works_from_a_kubeconfig_and_migrates], []),
+        needing(Some(MINIO), tests![s3::lockctl_shows_holders_and_permits_and_migrates], []),
         on_each!(File, Redis, Redlock, Etcd, ZooKeeper, Postgres => operator::holders_permits_and_waiters_are_shown),
         on_three_servers!(Etcd),
         on_three_servers!(ZooKeeper),

@@ -13,12 +13,14 @@ pub struct Credentials {
     pub user: Option<String>,
     /// The password or token.
     pub password: Secret,
+    /// The session token of temporary AWS keys. Only the S3 backend uses it.
+    pub session_token: Option<Secret>,
 }
 
 impl Credentials {
     /// Returns credentials for the configured user.
     pub fn new(password: impl Into<String>) -> Self {
-        Self { user: None, password: Secret::new(password) }
+        Self { user: None, password: Secret::new(password), session_token: None }
     }
 
     /// Sets the user, for services that issue a new one with each password.
@@ -27,14 +29,22 @@ impl Credentials {
         self.user = Some(user.into());
         self
     }
+
+    /// Sets the session token for S3, where the user is the access key ID and the password is the secret access key.
+    #[must_use]
+    pub fn with_session_token(mut self, token: impl Into<String>) -> Self {
+        self.session_token = Some(Secret::new(token));
+        self
+    }
 }
 
 type Fetch = dyn Fn() -> Pin<Box<dyn Future<Output = Result<Credentials>> + Send>> + Send + Sync;
 
 /// An async source of short-lived credentials, such as IAM tokens.
 ///
-/// A backend calls it for each new connection, within `connect_timeout` and possibly concurrently. It runs on the
-/// client's runtime, so it must not block, and it should cache a token that is expensive to get.
+/// A backend calls it for each new connection, within `connect_timeout` and possibly concurrently. Kubernetes and S3
+/// call it once a minute, and after a rejection. It runs on the client's runtime, so it must not block, and it should
+/// cache a token that is expensive to get.
 ///
 /// ```
 /// use lock_core::{Credentials, CredentialsProvider};

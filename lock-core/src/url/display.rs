@@ -23,11 +23,13 @@ fn is_harmless(option: &str, value: &str) -> bool {
     match option {
         "prefix" => true,
         // A cloud provider's contexts have colons and slashes. A URL with credentials has an '@' or a '='.
-        "context" | "server" => value.chars().all(|c| c.is_ascii_alphanumeric() || "-._:/[]".contains(c)),
+        "context" | "endpoint" | "server" | "sse" => {
+            value.chars().all(|c| c.is_ascii_alphanumeric() || "-._:/[]".contains(c))
+        }
         "acl" | "channel_binding" | "clock_skew" | "connect_timeout" | "create_schema" | "db" | "dbname" | "drift"
-        | "eviction" | "lock_delay" | "lock_schema" | "notify" | "op_timeout" | "pg_env" | "pgbouncer" | "port"
-        | "private" | "protocol" | "proxy" | "replica_timeout" | "replicas" | "sasl" | "schema" | "shared"
-        | "ssl_cert_reqs" | "sslmode" | "tls_server_name" | "tls_verify" => {
+        | "eviction" | "lock_delay" | "lock_schema" | "notify" | "op_timeout" | "path_style" | "pg_env"
+        | "pgbouncer" | "port" | "private" | "protocol" | "proxy" | "region" | "replica_timeout" | "replicas"
+        | "sasl" | "schema" | "shared" | "ssl_cert_reqs" | "sslmode" | "tls_server_name" | "tls_verify" => {
             value.trim().chars().all(|c| c.is_ascii_alphanumeric() || "-._".contains(c))
         }
         // Any other value could be the contents of the file, or include credentials.

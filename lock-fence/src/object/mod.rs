@@ -1,5 +1,6 @@
 mod conditional_store;
 mod error;
+mod probe;
 
 use std::fmt;
 use std::sync::{Arc, Mutex};
@@ -11,9 +12,9 @@ use object_store::path::Path;
 use object_store::{Attribute, Attributes, ObjectStoreExt, PutMode, PutOptions, PutPayload, UpdateVersion};
 
 pub use self::conditional_store::ConditionalStore;
-use self::conditional_store::is_conflict;
 pub use self::error::ObjectError;
 use self::error::failed;
+pub use self::probe::{Probe, is_conflict};
 use crate::error::{Error, Result};
 use crate::file_name::file_name;
 use crate::holder::Holder;

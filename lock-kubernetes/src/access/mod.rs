@@ -4,5 +4,5 @@ mod plugin;
 mod server;
 mod source;
 
-pub(crate) use self::server::{Access, Server};
+pub(crate) use self::server::Access;
 pub(crate) use self::source::Source;

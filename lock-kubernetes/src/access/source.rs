@@ -3,9 +3,10 @@ use std::path::{Path, PathBuf};
 
 use lock_core::{Address, Password, Result, Tls, read_files};
 use lock_net::Certificates;
+use lock_net::http::Endpoint;
 
 use super::kubeconfig;
-use super::server::{Access, FILE_REFRESH, Server, invalid};
+use super::server::{Access, FILE_REFRESH, invalid};
 
 const SERVICE_ACCOUNT: &str = "/var/run/secrets/kubernetes.io/serviceaccount";
 
@@ -13,7 +14,7 @@ const SERVICE_ACCOUNT: &str = "/var/run/secrets/kubernetes.io/serviceaccount";
 #[derive(Clone, Debug)]
 pub(crate) enum Source {
     Pod { tls: Tls, token: Option<Password> },
-    Url { server: Server, tls: Tls, token: Option<Password> },
+    Url { server: Endpoint, tls: Tls, token: Option<Password> },
     Kubeconfig { file: Option<PathBuf>, context: Option<String> },
 }
 
@@ -39,7 +40,7 @@ impl Source {
     }
 }
 
-fn pod_server() -> Result<Server> {
+fn pod_server() -> Result<Endpoint> {
     let host = env::var("KUBERNETES_SERVICE_HOST").ok().filter(|host| !host.is_empty());
     let port = env::var("KUBERNETES_SERVICE_PORT").ok().and_then(|port| port.parse().ok());
     let message = "not running in a pod: KUBERNETES_SERVICE_HOST or KUBERNETES_SERVICE_PORT is not set; to use a \
@@ -47,7 +48,7 @@ fn pod_server() -> Result<Server> {
     format!("https://{}", Address::from(host.zip(port).ok_or_else(|| invalid(message))?)).parse()
 }
 
-async fn read(server: Server, tls: Tls, token: Option<Password>) -> Result<Access> {
+async fn read(server: Endpoint, tls: Tls, token: Option<Password>) -> Result<Access> {
     let token = match token {
         Some(Password::Provider(provider)) => Some(Password::Given(provider.fetch().await?.password)),
         token => token,

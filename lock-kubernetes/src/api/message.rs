@@ -1,14 +1,11 @@
 //! Requests and responses, and the error for each HTTP status.
-use std::time::Duration;
-
-use hyper::header::{DATE, HeaderName, RETRY_AFTER};
+use hyper::header::DATE;
 use hyper::{HeaderMap, Method, StatusCode};
 use lock_core::internal::truncate;
 use lock_core::{Error, ErrorKind, Result};
+use lock_net::http::retry_after;
 use lock_record::ServerTime;
 use serde_json::Value;
-
-const MAX_RETRY_AFTER: Duration = Duration::from_secs(60);
 
 pub(crate) struct Request {
     pub(super) method: Method,
@@ -35,7 +32,7 @@ pub(crate) struct Response {
 
 impl Response {
     pub(crate) fn time(&self) -> Result<ServerTime> {
-        let time = self.header(DATE).and_then(|date| httpdate::parse_http_date(date).ok());
+        let time = self.headers.get(DATE).and_then(|date| httpdate::parse_http_date(date.to_str().ok()?).ok());
         time.map(ServerTime::from).ok_or_else(|| Error::new(ErrorKind::Unavailable, "the response has no Date header"))
     }
 
@@ -72,13 +69,9 @@ impl Response {
         };
         let detail = self.body["message"].as_str().map(|text| format!(": {}", truncate(text, 500))).unwrap_or_default();
         let mut error = Error::new(kind, format!("{summary} (HTTP {}){detail}", self.status.as_u16()));
-        if let Some(seconds) = self.header(RETRY_AFTER).and_then(|seconds| seconds.parse().ok()).filter(|n| *n > 0) {
-            error = error.with_retry_after(Duration::from_secs(seconds).min(MAX_RETRY_AFTER));
+        if let Some(delay) = retry_after(&self.headers) {
+            error = error.with_retry_after(delay);
         }
         if self.status == StatusCode::TOO_MANY_REQUESTS { error.without_effect() } else { error }
-    }
-
-    fn header(&self, name: HeaderName) -> Option<&str> {
-        self.headers.get(name)?.to_str().ok()
     }
 }

@@ -1,8 +1,7 @@
 //! An HTTP client for the API server.
 mod client;
 mod message;
-mod pool;
-mod rotation;
+mod session;
 
 pub(crate) use self::client::ApiClient;
 pub(crate) use self::message::{Request, Response};

@@ -66,6 +66,7 @@ impl Server {
             clock_skew: Duration::ZERO,
             tokens,
             max_holders: 256,
+            holder_concurrency: 16,
             notice: Notice::Push,
             can_delete: true,
         };
@@ -178,7 +179,7 @@ impl Store for MemoryStore {
         .await
     }
 
-    async fn list(&self, kind: Kind) -> Result<(ServerTime, Vec<Stored<u64>>)> {
+    async fn list(&self, kind: Kind, _: &str) -> Result<(ServerTime, Vec<Stored<u64>>)> {
         self.request(false, move |server| {
             let state = server.state.borrow();
             (server.now(), state.records.keys().filter(|key| key.kind == kind).flat_map(|key| state.get(key)).collect())

@@ -22,7 +22,7 @@ impl Extra {
     pub const POSTGRES: Self = Self("postgres");
     /// Tests that need the lockctl of an earlier release.
     pub const RELEASES: Self = Self("releases");
-    /// Tests that need an S3 server.
+    /// Tests that need SeaweedFS, or MinIO for minutes.
     pub const S3: Self = Self("s3");
     /// Tests that need nothing beyond the default set-up, but use too much CPU time for the default run.
     pub const SLOW: Self = Self("slow");

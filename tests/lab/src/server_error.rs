@@ -7,7 +7,7 @@ use std::time::Duration;
 #[derive(thiserror::Error)]
 pub enum ServerError {
     /// A program is not installed.
-    #[error("{program} is not installed; {} {package}", if package.starts_with("kubernetes") {
+    #[error("{program} is not installed; {} {package}", if is_from_conda(package) {
         "install micromamba and run scripts/test, which installs conda-forge's"
     } else {
         "on Debian run as root: apt-get install"
@@ -70,6 +70,10 @@ pub enum ServerError {
         /// The underlying OS error.
         source: io::Error,
     },
+}
+
+fn is_from_conda(package: &str) -> bool {
+    ["kubernetes", "minio", "seaweedfs"].iter().any(|name| package.starts_with(name))
 }
 
 /// Formats the error like `Display`, so that the server's output is readable when a test calls `unwrap`.

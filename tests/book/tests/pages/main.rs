@@ -14,6 +14,7 @@ mod other_tools;
 mod programs;
 mod quotes;
 mod reference;
+mod s3;
 mod scripts;
 mod secured;
 mod structure;
@@ -21,7 +22,7 @@ mod terminal;
 
 use std::process::ExitCode;
 
-use lock_lab::{ETCD, Extra, KUBE_APISERVER, POSTGRES, Program, REDIS, Test, ZOOKEEPER, run_tests_with, tests};
+use lock_lab::{ETCD, Extra, KUBE_APISERVER, MINIO, POSTGRES, Program, REDIS, Test, ZOOKEEPER, run_tests_with, tests};
 
 use crate::terminal::ACTS_AS;
 
@@ -101,6 +102,7 @@ fn main() -> ExitCode {
             .chain(needing(Some(ZOOKEEPER), of_zookeeper.into()))
             .chain(needing(Some(POSTGRES), of_postgres.into()))
             .chain(needing(Some(KUBE_APISERVER), tests![kubernetes::the_examples_work_with_the_documented_role].into()))
+            .chain(needing(Some(MINIO), tests![s3::two_runs_of_the_workflow_do_not_overlap].into()))
             .chain(needing(Some(REDIS), slow.collect()))
             .chain(needing(None, interop.collect())),
     )

@@ -16,6 +16,7 @@ mod redis_counter;
 mod redis_replica;
 mod redlock;
 mod redlock_classic;
+mod s3;
 mod sentinel;
 mod zookeeper;
 
@@ -38,6 +39,7 @@ pub const DEPLOYMENTS: &[Deployment] = &[
     postgres::ASYNCHRONOUS,
     postgres::SYNCHRONOUS,
     kubernetes::DEPLOYMENT,
+    s3::DEPLOYMENT,
     redis_counter::DEPLOYMENT,
     redlock_classic::DEPLOYMENT,
 ];

@@ -1,0 +1,170 @@
+use std::sync::Mutex;
+use std::time::Duration;
+
+use futures_util::FutureExt;
+use http_body_util::{BodyExt, Full, Limited};
+use hyper::body::{Bytes, Incoming};
+use hyper::client::conn::http1::{SendRequest, handshake};
+use hyper::header::{ACCEPT_ENCODING, CACHE_CONTROL, CONTENT_LENGTH, HOST, HeaderValue, RETRY_AFTER, USER_AGENT};
+use hyper::{HeaderMap, Method, Request, Response, StatusCode};
+use hyper_util::rt::TokioIo;
+use lock_core::internal::{lock, with_causes};
+use lock_core::{Error, ErrorKind, Result};
+use tokio::time::timeout;
+
+use super::endpoint::Endpoint;
+use super::overlap::{Body, Overlap};
+use crate::host::RemoteHost;
+use crate::race::first_success;
+use crate::stream::{Stream, StreamStatus};
+use crate::timeouts::SharedTimeouts;
+use crate::tls::TlsClient;
+
+/// Above a page of Kubernetes Leases of the largest size.
+const MAX_RESPONSE_BYTES: usize = 128 << 20;
+
+/// How long a read waits on an old connection before it is also sent on a new one.
+const HEDGE_DELAY: Duration = Duration::from_secs(1);
+
+const MAX_RETRY_AFTER: Duration = Duration::from_secs(60);
+
+/// A response extension: a new connection has worked after an old one did not.
+#[derive(Clone, Copy, Debug)]
+#[non_exhaustive]
+pub struct Reconnected;
+
+#[derive(Debug)]
+struct Connection {
+    sender: SendRequest<Body>,
+    status: StreamStatus,
+}
+
+/// The connections to one server. A cancelled request closes its connection.
+#[derive(Debug)]
+pub struct Pool {
+    endpoint: Endpoint,
+    host: RemoteHost,
+    tls: Option<TlsClient>,
+    timeouts: SharedTimeouts,
+    /// The most recently used is last.
+    idle: Mutex<Vec<Connection>>,
+}
+
+impl Pool {
+    /// Creates a pool without connecting.
+    pub fn new(endpoint: Endpoint, tls: Option<TlsClient>, timeouts: SharedTimeouts) -> Self {
+        Self { host: RemoteHost::new(endpoint.address.clone()), endpoint, tls, timeouts, idle: Mutex::default() }
+    }
+
+    /// Returns the server that gets all requests, whatever host their URIs name.
+    pub fn endpoint(&self) -> &Endpoint {
+        &self.endpoint
+    }
+
+    /// Closes the connections that are not in use.
+    pub fn close_idle(&self) {
+        lock(&self.idle).clear();
+    }
+
+    /// Returns the whole response. Only a GET is resent if an old connection fails or is slow. Every lock operation
+    /// starts with one, so its write gets a connection that has just worked.
+    ///
+    /// # Errors
+    ///
+    /// `Denied` if TLS fails, and `Unavailable` if there is no response.
+    pub async fn send(&self, request: &Request<Bytes>) -> Result<Response<Bytes>> {
+        let on_new = async { self.exchange(self.connect().await?, request).await };
+        let (response, connection) = match self.take_idle() {
+            None => on_new.await?,
+            Some(old) if request.method() != Method::GET => self.exchange(old, request).await?,
+            Some(old) => {
+                let on_new = async {
+                    let (mut response, connection) = on_new.inspect(|_| self.close_idle()).await?;
+                    response.extensions_mut().insert(Reconnected);
+                    Ok((response, connection))
+                };
+                let attempts = vec![self.exchange(old, request).boxed(), on_new.boxed()];
+                let delay = HEDGE_DELAY.min(self.timeouts.request() / 2);
+                first_success(attempts, delay).await.map_err(|mut errors| errors.remove(1))?
+            }
+        };
+        lock(&self.idle).extend(connection);
+        Ok(response)
+    }
+
+    /// Sends a request on a dedicated connection, and returns once the response has started.
+    ///
+    /// # Errors
+    ///
+    /// As for [`send`](Self::send).
+    pub async fn open_stream(&self, request: &Request<Bytes>) -> Result<Response<Incoming>> {
+        within(self.timeouts.request(), self.start(&mut self.connect().await?, request)).await
+    }
+
+    fn take_idle(&self) -> Option<Connection> {
+        let mut idle = lock(&self.idle);
+        idle.retain(|connection| !connection.sender.is_closed());
+        idle.pop()
+    }
+
+    async fn connect(&self) -> Result<Connection> {
+        let attempt = |address, _| Stream::connect(address, self.tls.as_ref());
+        let stream =
+            self.host.connect(self.timeouts.connect_deadline(), attempt).await.map_err(Error::without_effect)?;
+        let status = stream.status();
+        let (sender, connection) = handshake(TokioIo::new(stream)).await.map_err(|error| unavailable(&error))?;
+        tokio::spawn(connection);
+        Ok(Connection { sender, status })
+    }
+
+    /// Also returns the connection if it can be reused.
+    async fn exchange(
+        &self,
+        mut connection: Connection,
+        request: &Request<Bytes>,
+    ) -> Result<(Response<Bytes>, Option<Connection>)> {
+        within(self.timeouts.request(), async {
+            let (head, body) = self.start(&mut connection, request).await?.into_parts();
+            let body = Limited::new(body, MAX_RESPONSE_BYTES).collect().await.map_err(|error| unavailable(&*error))?;
+            // MinIO closes the connection after this status, without announcing it.
+            let is_reusable = head.status != StatusCode::PRECONDITION_FAILED && connection.sender.ready().await.is_ok();
+            Ok((Response::from_parts(head, body.to_bytes()), is_reusable.then_some(connection)))
+        })
+        .await
+    }
+
+    async fn start(&self, connection: &mut Connection, request: &Request<Bytes>) -> Result<Response<Incoming>> {
+        let (mut head, content) = request.clone().into_parts();
+        head.uri = head.uri.path_and_query().cloned().map(Into::into).unwrap_or_default();
+        head.headers.entry(HOST).or_insert_with(|| self.endpoint.authority.parse().expect("it is part of a URI"));
+        head.headers.insert(USER_AGENT, HeaderValue::from_static(concat!("fencelock/", env!("CARGO_PKG_VERSION"))));
+        if head.method == Method::GET {
+            head.headers.insert(ACCEPT_ENCODING, HeaderValue::from_static("identity"));
+            head.headers.insert(CACHE_CONTROL, HeaderValue::from_static("no-cache"));
+        } else {
+            head.headers.insert(CONTENT_LENGTH, content.len().into());
+        }
+        let body = match head.extensions.remove::<Overlap>() {
+            Some(overlap) => overlap.body(content),
+            None => Full::new(content).boxed_unsync(),
+        };
+        let response = connection.sender.send_request(Request::from_parts(head, body)).await;
+        response
+            .map_err(|error| connection.status.failure().unwrap_or_else(|| unavailable(&error)).with_possible_effect())
+    }
+}
+
+/// Returns the delay that a response requests, up to one minute.
+pub fn retry_after(headers: &HeaderMap) -> Option<Duration> {
+    let seconds = headers.get(RETRY_AFTER)?.to_str().ok()?.parse().ok().filter(|seconds| *seconds > 0)?;
+    Some(Duration::from_secs(seconds).min(MAX_RETRY_AFTER))
+}
+
+async fn within<T>(limit: Duration, request: impl Future<Output = Result<T>>) -> Result<T> {
+    let timed_out = |_| Err(Error::new(ErrorKind::Unavailable, format!("no response within {limit:?}")));
+    timeout(limit, request).await.unwrap_or_else(timed_out)
+}
+
+fn unavailable(error: &(dyn std::error::Error + 'static)) -> Error {
+    Error::new(ErrorKind::Unavailable, with_causes(error))
+}

@@ -1,0 +1,141 @@
+use std::error::Error as _;
+use std::fmt;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use lock_core::internal::lock;
+use lock_core::{Error, ErrorKind, Result};
+use tokio::time::Instant;
+
+use crate::timeouts::SharedTimeouts;
+
+/// Requests that are rejected within this time share one reload.
+const RESULT_REUSE: Duration = Duration::from_secs(1);
+
+/// The shortest time between scheduled reloads. Until one succeeds, the old credentials stay in use.
+const MIN_INTERVAL: Duration = Duration::from_secs(10);
+
+/// How long a rejection is attributed to a rotation of the credentials.
+const GRACE_PERIOD: Duration = Duration::from_secs(30);
+
+/// A source of credentials.
+pub trait Load: Send + 'static {
+    /// A client that uses one set of credentials.
+    type Session: Send + Sync;
+
+    /// Returns a new session, and the time after which to replace it.
+    fn load(&mut self, timeouts: &SharedTimeouts) -> impl Future<Output = Result<(Self::Session, Duration)>> + Send;
+}
+
+/// The cause of an error that other credentials could avoid.
+#[derive(Debug, Default, thiserror::Error)]
+#[error("rejected the credentials")]
+#[non_exhaustive]
+pub struct Unauthenticated;
+
+/// Keeps credentials current. They are reloaded in the background, so that a slow source delays no extension.
+pub struct Rotation<L: Load> {
+    timeouts: SharedTimeouts,
+    /// With the time of the next scheduled reload.
+    current: Mutex<Option<(Arc<L::Session>, Instant)>>,
+    loader: tokio::sync::Mutex<Loader<L, L::Session>>,
+    authentication: Mutex<Authentication>,
+}
+
+struct Loader<L, S> {
+    source: L,
+    last: Option<(Result<Arc<S>>, Instant)>,
+}
+
+enum Authentication {
+    NeverAccepted,
+    Accepted,
+    RejectedSince(Instant),
+}
+
+impl<L: Load> Rotation<L> {
+    /// Creates a rotation that loads the credentials on first use.
+    pub fn new(source: L, timeouts: SharedTimeouts) -> Arc<Self> {
+        let loader = Loader { source, last: None }.into();
+        let authentication = Mutex::new(Authentication::NeverAccepted);
+        Arc::new(Self { timeouts, current: Mutex::default(), loader, authentication })
+    }
+
+    /// Returns the current session, without loading one.
+    pub fn loaded(&self) -> Option<Arc<L::Session>> {
+        lock(&self.current).as_ref().map(|(session, _)| Arc::clone(session))
+    }
+
+    /// Returns the current session.
+    ///
+    /// # Errors
+    ///
+    /// That of the source, if it has never succeeded.
+    pub async fn session(self: &Arc<Self>) -> Result<Arc<L::Session>> {
+        if let Some((session, reload_at)) = &mut *lock(&self.current) {
+            if Instant::now() >= *reload_at {
+                *reload_at = Instant::now() + MIN_INTERVAL;
+                tokio::spawn(Arc::clone(self).load_once());
+            }
+            return Ok(Arc::clone(session));
+        }
+        self.reload().await
+    }
+
+    /// Sends a request, and resends it with reloaded credentials if it fails with [`Unauthenticated`].
+    ///
+    /// # Errors
+    ///
+    /// That of the source or the request, or `Unavailable` while a rotation may be in progress.
+    pub async fn call<T, F>(self: &Arc<Self>, request: impl Fn(Arc<L::Session>) -> F) -> Result<T>
+    where
+        F: Future<Output = Result<T>>,
+    {
+        let is_rejection = |error: &Error| error.source().is_some_and(|cause| cause.is::<Unauthenticated>());
+        let mut result = request(self.session().await?).await;
+        if result.as_ref().is_err_and(is_rejection) {
+            result = request(self.reload().await.map_err(|error| self.rejection(error))?).await;
+        }
+        let response = result.map_err(|error| if is_rejection(&error) { self.rejection(error) } else { error })?;
+        *lock(&self.authentication) = Authentication::Accepted;
+        Ok(response)
+    }
+
+    fn rejection(&self, error: Error) -> Error {
+        let mut authentication = lock(&self.authentication);
+        match *authentication {
+            Authentication::Accepted => *authentication = Authentication::RejectedSince(Instant::now()),
+            Authentication::RejectedSince(since) if since.elapsed() < GRACE_PERIOD => {}
+            _ => return error,
+        }
+        Error::new(ErrorKind::Unavailable, format!("{error}; a rotation may be in progress")).without_effect()
+    }
+
+    /// The reload continues if the caller times out.
+    async fn reload(self: &Arc<Self>) -> Result<Arc<L::Session>> {
+        let result = tokio::spawn(Arc::clone(self).load_once()).await;
+        result.map_err(|error| Error::new(ErrorKind::Unavailable, error.to_string()))?.map_err(Error::without_effect)
+    }
+
+    async fn load_once(self: Arc<Self>) -> Result<Arc<L::Session>> {
+        let mut loader = self.loader.lock().await;
+        if let Some((result, _)) = loader.last.as_ref().filter(|(_, at)| at.elapsed() < RESULT_REUSE) {
+            return result.clone();
+        }
+        let deadline = self.timeouts.connect_deadline();
+        let loaded = deadline.run("the source of the credentials", loader.source.load(&self.timeouts)).await;
+        let result = loaded.map(|(session, lifetime)| {
+            let session = Arc::new(session);
+            *lock(&self.current) = Some((Arc::clone(&session), Instant::now() + lifetime.max(MIN_INTERVAL)));
+            session
+        });
+        loader.last = Some((result.clone(), Instant::now()));
+        result
+    }
+}
+
+impl<L: Load> fmt::Debug for Rotation<L> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Rotation").finish_non_exhaustive()
+    }
+}

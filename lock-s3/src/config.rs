@@ -1,0 +1,69 @@
+use std::time::Duration;
+
+use lock_core::{LockUrl, Password, Result, Secret, Tls};
+use lock_net::http::Endpoint;
+use lock_net::{HAS_TLS, tls_settings};
+use object_store::path::Path;
+
+/// Leaves room for a lock's name in a key of 1,024 bytes.
+const MAX_PREFIX_BYTES: usize = 700;
+
+/// The bucket and prefix of an [`S3Backend`](crate::S3Backend), and its options.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct S3Config {
+    pub(crate) bucket: String,
+    pub(crate) prefix: Path,
+    pub(crate) region: Option<String>,
+    pub(crate) endpoint: Option<Endpoint>,
+    pub(crate) path_style: Option<bool>,
+    pub(crate) keys: Option<(Secret, Password)>,
+    pub(crate) tls: Tls,
+    pub(crate) sse: Option<String>,
+    pub(crate) sse_kms_key: Option<String>,
+    pub(crate) clock_skew: Duration,
+}
+
+impl S3Config {
+    /// Parses `s3://BUCKET/PREFIX` and its options. It reads no file and no environment variable.
+    ///
+    /// # Errors
+    ///
+    /// [`InvalidConfig`](lock_core::ErrorKind::InvalidConfig) if the bucket, the prefix or an option is invalid.
+    pub fn from_url(url: &LockUrl) -> Result<Self> {
+        let mut settings = url.settings();
+        let bucket = match settings.hosts() {
+            [host] if host.port().is_none() && is_bucket(host.name()) => host.name().to_owned(),
+            _ => return Err(settings.invalid("expected s3://BUCKET/PREFIX; a server goes in ?endpoint=https://HOST")),
+        };
+        let prefix = Path::parse(settings.path()).ok().filter(|prefix| prefix.as_ref().len() <= MAX_PREFIX_BYTES);
+        let expected = format!("at most {MAX_PREFIX_BYTES} bytes, and no segment that is empty, \".\" or \"..\"");
+        let config = Self {
+            bucket,
+            prefix: prefix.ok_or_else(|| settings.invalid(format!("invalid prefix: expected {expected}")))?,
+            region: settings.text("region").map(str::to_owned),
+            endpoint: settings.parse("endpoint", "https://HOST[:PORT]")?,
+            path_style: settings.flag("path_style")?,
+            keys: settings.login()?.map(|(id, secret)| (Secret::new(id), secret)),
+            tls: if HAS_TLS { tls_settings(&mut settings)? } else { settings.tls()? },
+            sse: settings.text("sse").map(str::to_owned),
+            sse_kms_key: settings.text("sse_kms_key").map(str::to_owned),
+            clock_skew: lock_record::clock_skew(&mut settings)?,
+        };
+        if !matches!((config.sse.as_deref(), &config.sse_kms_key), (None | Some("AES256"), None) | (Some("aws:kms"), _))
+        {
+            return Err(settings.invalid("expected sse=AES256, or sse=aws:kms with an optional sse_kms_key"));
+        }
+        settings.refuse_lock_delay("remove it: S3 keeps its objects across a restart")?;
+        settings.finish()?;
+        Ok(config)
+    }
+}
+
+fn is_bucket(name: &str) -> bool {
+    name.len() <= 255 && name.split('.').all(is_label) && !name.ends_with(".amazonaws.com")
+}
+
+pub(crate) fn is_label(text: &str) -> bool {
+    !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_".contains(&byte))
+}

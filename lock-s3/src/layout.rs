@@ -1,0 +1,60 @@
+//! The key and the content of each object. Both are part of the stored format.
+use lock_record::{InvalidRecord, Key, Kind, Record};
+use object_store::ObjectMeta;
+use object_store::path::Path;
+use sha2::{Digest, Sha256};
+
+/// Some servers store a segment of a key as a file name, of at most 255 bytes.
+const MAX_ESCAPED_BYTES: usize = 180;
+
+/// Only a record without holders has this size, so a listing of locks need not read it.
+const FREE_BYTES: usize = 512;
+
+pub(crate) fn path(root: &Path, key: &Key) -> Path {
+    let (mut segment, is_cut) = escape(key.name.as_str());
+    if is_cut {
+        segment.push('.');
+        segment.extend(Sha256::digest(key.name.as_str()).iter().map(|byte| format!("{byte:02x}")));
+    }
+    directory(root, key.kind).join(segment)
+}
+
+/// Returns the start of the keys of all names that start with `prefix`.
+pub(crate) fn key_prefix(root: &Path, kind: Kind, prefix: &str) -> String {
+    format!("{}/{}", directory(root, kind), escape(prefix).0)
+}
+
+/// Returns whether a listing has to read the object. Consoles create an empty one for a folder.
+pub(crate) fn needs_read(root: &Path, kind: Kind, object: &ObjectMeta) -> bool {
+    object.location != directory(root, kind) && (kind != Kind::Lock || object.size != FREE_BYTES as u64)
+}
+
+pub(crate) fn encode(record: &Record) -> String {
+    let text = record.encode();
+    let size = if record.holders.is_empty() { FREE_BYTES } else { FREE_BYTES + 1 };
+    let padding = " ".repeat(size.saturating_sub(text.len()));
+    text + &padding
+}
+
+pub(crate) fn decode(root: &Path, kind: Kind, location: &Path, content: &[u8]) -> Result<Record, InvalidRecord> {
+    let record = Record::decode(str::from_utf8(content).map_err(|_| InvalidRecord::Damaged)?)?;
+    if path(root, &kind.key(&record.name)) == *location { Ok(record) } else { Err(InvalidRecord::Damaged) }
+}
+
+fn directory(root: &Path, kind: Kind) -> Path {
+    root.clone().join(format!("{}s", kind.as_str()))
+}
+
+/// Also returns whether the result was cut. Servers normalize or refuse slashes and dots, and may ignore case.
+fn escape(name: &str) -> (String, bool) {
+    let mut escaped = String::new();
+    for byte in name.bytes() {
+        match byte {
+            b'a'..=b'z' | b'0'..=b'9' | b'-' => escaped.push(byte.into()),
+            _ => escaped += &format!("_{byte:02x}"),
+        }
+    }
+    let is_cut = escaped.len() > MAX_ESCAPED_BYTES;
+    escaped.truncate(MAX_ESCAPED_BYTES);
+    (escaped, is_cut)
+}

@@ -1,0 +1,37 @@
+//! The backend for locks in the objects of an S3 bucket.
+//!
+//! ```no_run
+//! use lock_core::LockClient;
+//! use lock_s3::{S3Backend, S3Config};
+//!
+//! # #[tokio::main(flavor = "current_thread")]
+//! # async fn main() -> lock_core::Result<()> {
+//! let config = S3Config::from_url(&"s3://shop/ci".parse()?)?;
+//! let locks = LockClient::new(S3Backend::new(config));
+//! locks.lock("deploy").run(async |lease| println!("fencing token {}", lease.token())).await?;
+//! # Ok(())
+//! # }
+//! ```
+//!
+//! The rest of this page is `docs/s3.md` of the fencelock manual, whose other pages are in the repository.
+//!
+//! <style>
+//! .docblock a[href*=".md"] { pointer-events: none; color: inherit; }
+//! .docblock a[href*=".md"]::after { content: " (docs/" attr(href) ")"; }
+//! </style>
+//!
+#![cfg_attr(not(doctest), doc = include_str!("../manual.md"))]
+
+mod config;
+mod credentials;
+mod crypto;
+mod environment;
+mod error;
+mod layout;
+mod preflight;
+mod session;
+mod store;
+mod transport;
+
+pub use config::S3Config;
+pub use store::{BucketStore, S3Backend};

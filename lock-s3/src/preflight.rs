@@ -1,0 +1,116 @@
+//! Checks the server with temporary objects. The headers of its responses reveal the bucket's settings.
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use lock_core::internal::lock;
+use lock_core::{Error, ErrorKind, Finding, Result, report_progress};
+use lock_fence::Probe;
+use lock_net::http::Overlap;
+use lock_net::verification_warning;
+use object_store::ObjectStoreExt;
+
+use crate::config::S3Config;
+use crate::error::from_store;
+use crate::session::Session;
+use crate::transport::{Exchange, Trace};
+
+/// The resolution of the `Date` header.
+pub(crate) const CLOCK_STEP: Duration = Duration::from_secs(1);
+
+const RACE_BATCHES: usize = 16;
+const CONCURRENT_RACES: usize = 4;
+
+pub(crate) async fn check(session: Arc<Session>, config: &S3Config) -> Result<Vec<Finding>> {
+    let trace = Trace::default();
+    // First, because some servers create a missing bucket for a write.
+    Arc::clone(&session).list(Probe::new(config.prefix.clone()).path.as_ref(), None, &trace).await?;
+    let deletion_error = probe(&session, config, 2, &trace).await?;
+    let mut findings = vec![
+        Finding::good("connection", format!("the bucket is {}", session.pool.endpoint())),
+        Finding::good("conditions", "the conditional writes of one probe object were atomic"),
+    ];
+    findings.extend(deletion_error.map(|error| {
+        let found = format!("cannot delete the probe object: {error}");
+        Finding::warning(
+            "permissions",
+            found,
+            "each client leaves one",
+            "allow s3:DeleteObject on PREFIX/.fence-probe-*",
+        )
+    }));
+    findings.extend(verification_warning(Some(&config.tls)));
+    let exchanges = lock(&trace.0);
+    findings.extend(bucket_settings(&exchanges).chain(clocks(&exchanges, config.clock_skew)));
+    Ok(findings)
+}
+
+/// MinIO with several pools accepts both of two creations, but only in some races.
+pub(crate) async fn race_creations(session: Arc<Session>, config: &S3Config) -> Result<()> {
+    let trace = Trace::default();
+    for _ in 0..RACE_BATCHES {
+        let results = join_all((0..CONCURRENT_RACES).map(|_| probe(&session, config, 1, &trace))).await;
+        if Result::<Vec<_>>::from_iter(results)?.iter().any(Option::is_some) {
+            break;
+        }
+        report_progress();
+    }
+    Ok(())
+}
+
+/// Fails if the server does not pass. Otherwise returns why the object could not be deleted, if so.
+async fn probe(session: &Arc<Session>, config: &S3Config, rounds: u8, trace: &Trace) -> Result<Option<Error>> {
+    let mut probe = Probe::new(config.prefix.clone());
+    probe.rounds = rounds;
+    probe.overlap_bytes = 512;
+    probe.overlap_extensions = trace.extensions();
+    probe.overlap_extensions.insert(Overlap::default());
+    let refuse = |fault| {
+        Error::new(ErrorKind::Unsupported, format!("the object store {fault}, so it cannot provide mutual exclusion"))
+    };
+    let verdict = async {
+        let written = probe.run(&session.client).await.map_err(from_store)?.map_err(refuse)?;
+        let read = Arc::clone(session).get(&probe.path, trace).await?.map(|(tag, _)| tag);
+        let is_same = written.zip(read).is_some_and(|(one, other)| one.trim_matches('"') == other.trim_matches('"'));
+        if is_same { Ok(()) } else { Err(refuse("or a proxy does not return the ETag of the last write")) }
+    };
+    let verdict = verdict.await;
+    let deleted = session.client.delete(&probe.path).await;
+    verdict.map(|()| deleted.err().map(from_store))
+}
+
+fn bucket_settings(exchanges: &[Exchange]) -> impl Iterator<Item = Finding> {
+    let versioning = Finding::note(
+        "versioning",
+        "the bucket is versioned",
+        "each extension adds a version, so a lifecycle rule should expire noncurrent ones",
+    );
+    let lifecycle = Finding::warning(
+        "lifecycle",
+        "a lifecycle rule expires current objects under the prefix",
+        "it can delete a held lock, or the record of a periodic job",
+        "exclude the prefix from that rule",
+    );
+    let replication = Finding::warning(
+        "replication",
+        "objects under the prefix are replicated",
+        "the clients of another copy can acquire the same lock",
+        "exclude the prefix from replication",
+    );
+    let is_set =
+        |name| exchanges.iter().any(|exchange| exchange.headers.get(name).is_some_and(|value| value != "null"));
+    [("x-amz-version-id", versioning), ("x-amz-expiration", lifecycle), ("x-amz-replication-status", replication)]
+        .into_iter()
+        .filter_map(move |(header, finding)| is_set(header).then_some(finding))
+}
+
+/// Warns if the time between two responses cannot explain the difference between their `Date` headers.
+fn clocks(exchanges: &[Exchange], clock_skew: Duration) -> Option<Finding> {
+    let lead = |one: &Exchange, other: &Exchange| {
+        Some(one.time()?.since(other.time()? + CLOCK_STEP + one.received.duration_since(other.sent)))
+    };
+    let skew = exchanges.iter().flat_map(|one| exchanges.iter().filter_map(move |other| lead(one, other))).max()?;
+    let found = format!("the servers' clocks differ by at least {skew:.1?}");
+    (skew > clock_skew)
+        .then(|| Finding::warning("clocks", found, "a lock can expire early", "synchronize them, or raise clock_skew"))
+}

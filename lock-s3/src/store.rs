@@ -1,0 +1,168 @@
+use std::fmt;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex};
+
+use futures_util::future::{BoxFuture, Shared};
+use futures_util::{FutureExt, StreamExt, TryStreamExt, stream};
+use lock_core::internal::lock;
+use lock_core::{Error, ErrorKind, Finding, Notice, Result, Timeouts, async_trait, report_progress};
+use lock_net::http::Rotation;
+use lock_net::{ConnectionLog, SharedTimeouts};
+use lock_record::{Key, Kind, Properties, Record, RecordBackend, ServerTime, Snapshot, Store, Stored, TokenSource};
+use object_store::path::Path;
+
+use crate::config::S3Config;
+use crate::environment::Environment;
+use crate::session::{Session, SessionSource};
+use crate::transport::Trace;
+use crate::{layout, preflight};
+
+const CONCURRENT_READS: usize = 16;
+
+/// A lock backend that stores locks in an S3 bucket. `S3Backend::new` takes an [`S3Config`], and reads the AWS
+/// environment variables.
+pub type S3Backend = RecordBackend<BucketStore>;
+
+type Check = Shared<BoxFuture<'static, Result<Vec<Finding>>>>;
+
+/// The objects under one prefix of a bucket, as the storage of an [`S3Backend`].
+#[non_exhaustive]
+pub struct BucketStore {
+    config: S3Config,
+    timeouts: SharedTimeouts,
+    sessions: Arc<Rotation<SessionSource>>,
+    check: Mutex<Option<Check>>,
+    is_connected: AtomicBool,
+    log: ConnectionLog,
+}
+
+impl From<S3Config> for BucketStore {
+    fn from(config: S3Config) -> Self {
+        let timeouts = SharedTimeouts::default();
+        let sessions = Rotation::new(SessionSource(config.clone(), Environment::current()), timeouts.clone());
+        Self { config, timeouts, sessions, check: None.into(), is_connected: false.into(), log: Default::default() }
+    }
+}
+
+impl BucketStore {
+    async fn call<T, F: Future<Output = Result<T>>>(&self, request: impl Fn(Arc<Session>) -> F) -> Result<T> {
+        let result = self.sessions.call(request).await.inspect_err(|error| self.log.failed(error));
+        let was_connected = self.is_connected.swap(result.is_ok(), Ordering::Relaxed);
+        if !was_connected && result.is_ok() {
+            self.sessions.loaded().inspect(|session| self.log.connected(&session.pool.endpoint().address));
+        }
+        report_progress();
+        result
+    }
+
+    /// Checks the server, unless that is in progress or has a verdict. A cancelled call does not stop the check.
+    fn check_once(&self) -> Check {
+        let mut check = lock(&self.check);
+        // A server that has failed a race could pass the next one by chance.
+        check.take_if(|check| matches!(check.peek(), Some(Err(error)) if error.kind() != ErrorKind::Unsupported));
+        let start = || {
+            let sessions = Arc::clone(&self.sessions);
+            let config = self.config.clone();
+            let check =
+                async move { sessions.call(|session| preflight::check(session, &config)).await }.boxed().shared();
+            tokio::spawn(check.clone());
+            check
+        };
+        check.get_or_insert_with(start).clone()
+    }
+
+    fn is_checked(&self) -> bool {
+        lock(&self.check).as_ref().and_then(Shared::peek).is_some_and(Result::is_ok)
+    }
+
+    async fn get(&self, kind: Kind, path: Path) -> Result<Snapshot<String>> {
+        let trace = Trace::default();
+        let object = self.call(|session| session.get(&path, &trace)).await?;
+        let decode = |content: &[u8]| layout::decode(&self.config.prefix, kind, &path, content);
+        let stored = object.map(|(version, content)| Stored { version, revision: None, record: decode(&content) });
+        Ok(Snapshot { now: trace.time()?, stored })
+    }
+}
+
+#[async_trait]
+impl Store for BucketStore {
+    /// The ETag.
+    type Version = String;
+
+    fn properties(&self) -> Properties {
+        Properties {
+            assumption: "all clients use one copy of the bucket, its conditional writes are atomic and durable, \
+                         nothing else deletes or overwrites a lock's object, and the wall clocks of the servers agree \
+                         within clock_skew and do not jump forward",
+            clock_step: preflight::CLOCK_STEP,
+            clock_skew: self.config.clock_skew,
+            tokens: TokenSource::Clock,
+            // Each extension transfers the entries of all readers.
+            max_holders: 256,
+            // An extension takes two round trips, often to another region.
+            holder_concurrency: 64,
+            notice: Notice::Poll,
+            // MinIO ignores the condition of a deletion, and that of a write to a deleted object.
+            can_delete: false,
+        }
+    }
+
+    async fn read(&self, key: &Key) -> Result<Snapshot<String>> {
+        self.get(key.kind, layout::path(&self.config.prefix, key)).await
+    }
+
+    async fn write(&self, key: &Key, previous: Option<&String>, record: &Record) -> Result<Option<Stored<String>>> {
+        if !self.is_checked() {
+            self.check_once().await.map_err(Error::without_effect)?;
+        }
+        let path = layout::path(&self.config.prefix, key);
+        let version = self.call(|session| session.put(&path, previous.cloned(), layout::encode(record))).await?;
+        Ok(version.map(|version| Stored { version, revision: None, record: Ok(record.clone()) }))
+    }
+
+    async fn list(&self, kind: Kind, prefix: &str) -> Result<(ServerTime, Vec<Stored<String>>)> {
+        let root = &self.config.prefix;
+        let prefix = layout::key_prefix(root, kind, prefix);
+        let trace = Trace::default();
+        let mut records = Vec::new();
+        let mut next = None;
+        loop {
+            let mut page = self.call(|session| session.list(&prefix, next.clone(), &trace)).await?;
+            page.result.objects.retain(|object| layout::needs_read(root, kind, object));
+            let reads = stream::iter(page.result.objects).map(|object| self.get(kind, object.location));
+            let snapshots: Vec<_> = reads.buffer_unordered(CONCURRENT_READS).try_collect().await?;
+            records.extend(snapshots.into_iter().filter_map(|snapshot| snapshot.stored));
+            next = page.page_token.filter(|token| !token.is_empty());
+            if next.is_none() {
+                return Ok((trace.time()?, records));
+            }
+        }
+    }
+
+    async fn preflight(&self) -> Vec<Finding> {
+        self.check_once().await.unwrap_or_else(|error| vec![Finding::refused("bucket", error, "")])
+    }
+
+    async fn diagnose(&self) -> Vec<Finding> {
+        let result = self.call(|session| preflight::race_creations(session, &self.config)).await;
+        Vec::from_iter(result.err().map(|error| Finding::refused("creations", error, "")))
+    }
+
+    fn close(&self) {
+        self.sessions.loaded().inspect(|session| session.pool.close_idle());
+    }
+
+    fn set_timeouts(&self, timeouts: Timeouts) {
+        self.timeouts.set(timeouts);
+    }
+
+    fn needs_connection(&self) -> bool {
+        !self.is_connected.load(Ordering::Relaxed) || !self.is_checked()
+    }
+}
+
+impl fmt::Debug for BucketStore {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("BucketStore").field("config", &self.config).finish_non_exhaustive()
+    }
+}

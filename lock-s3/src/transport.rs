@@ -1,0 +1,114 @@
+//! The HTTP client of `object_store`. Its own would hide the server's time, follow redirects and ignore our timeouts.
+use std::fmt;
+use std::sync::{Arc, Mutex};
+
+use http_body_util::BodyExt;
+use hyper::header::{AUTHORIZATION, CONTENT_LENGTH, DATE, HeaderValue};
+use hyper::{HeaderMap, Request};
+use lock_core::internal::{MASK, lock};
+use lock_core::{Error, Result, Secret, Tls, async_trait};
+use lock_net::http::{Endpoint, Pool};
+use lock_net::{SharedTimeouts, TlsClient};
+use lock_record::ServerTime;
+use object_store::aws::AmazonS3Builder;
+use object_store::client::{
+    HttpClient, HttpConnector, HttpError, HttpErrorKind, HttpRequest, HttpResponse, HttpService,
+};
+use object_store::{ClientOptions, Extensions, RetryConfig};
+use tokio::time::Instant;
+
+use crate::crypto::Crypto;
+use crate::error::{check, malformed};
+
+/// The headers of a response, and the period in which the server has produced them.
+pub(crate) struct Exchange {
+    pub(crate) sent: Instant,
+    pub(crate) received: Instant,
+    pub(crate) headers: HeaderMap,
+}
+
+impl Exchange {
+    pub(crate) fn time(&self) -> Option<ServerTime> {
+        httpdate::parse_http_date(self.headers.get(DATE)?.to_str().ok()?).ok().map(ServerTime::from)
+    }
+}
+
+/// A request extension that collects the headers of responses, including those for a missing key.
+#[derive(Clone, Default)]
+pub(crate) struct Trace(pub(crate) Arc<Mutex<Vec<Exchange>>>);
+
+impl Trace {
+    pub(crate) fn extensions(&self) -> Extensions {
+        let mut extensions = Extensions::new();
+        extensions.insert(self.clone());
+        extensions
+    }
+
+    /// Returns the time of the first response.
+    pub(crate) fn time(&self) -> Result<ServerTime> {
+        lock(&self.0).first().and_then(Exchange::time).ok_or_else(|| malformed("Date header"))
+    }
+}
+
+#[derive(Clone)]
+pub(crate) struct Transport {
+    pub(crate) pool: Arc<Pool>,
+    pub(crate) authorization: Option<HeaderValue>,
+    /// The token in each request, which an error response may repeat.
+    pub(crate) secret: Option<Secret>,
+}
+
+impl Transport {
+    pub(crate) async fn new(endpoint: &Endpoint, tls: &Tls, timeouts: &SharedTimeouts) -> Result<Self> {
+        let tls = TlsClient::load(endpoint.has_tls.then_some(tls), &endpoint.address.host).await?;
+        Ok(Self {
+            pool: Arc::new(Pool::new(endpoint.clone(), tls, timeouts.clone())),
+            authorization: None,
+            secret: None,
+        })
+    }
+
+    pub(crate) fn builder(self) -> AmazonS3Builder {
+        // A resent write that had succeeded would be reported as a conflict.
+        let retry = RetryConfig { max_retries: 0, ..RetryConfig::default() };
+        AmazonS3Builder::new().with_http_connector(self).with_crypto_provider(Arc::new(Crypto)).with_retry(retry)
+    }
+}
+
+impl HttpConnector for Transport {
+    fn connect(&self, _: &ClientOptions) -> object_store::Result<HttpClient> {
+        Ok(HttpClient::new(self.clone()))
+    }
+}
+
+#[async_trait]
+impl HttpService for Transport {
+    async fn call(&self, request: HttpRequest) -> Result<HttpResponse, HttpError> {
+        let (mut head, body) = request.into_parts();
+        head.headers.extend(self.authorization.clone().map(|token| (AUTHORIZATION, token)));
+        let request = Request::from_parts(head, body.collect().await?.to_bytes());
+        let address = &self.pool.endpoint().address;
+        let failed = |error: Error| HttpError::new(HttpErrorKind::Unknown, error.in_context(address));
+        let sent = Instant::now();
+        let mut response = self.pool.send(&request).await.map_err(failed)?;
+        if let Some(secret) =
+            self.secret.as_ref().filter(|it| !response.status().is_success() && !it.expose().is_empty())
+        {
+            response = response.map(|body| String::from_utf8_lossy(&body).replace(secret.expose(), MASK).into());
+        }
+        check(&request, &response).map_err(failed)?;
+        if let Some(Trace(exchanges)) = request.extensions().get() {
+            lock(exchanges).push(Exchange { sent, received: Instant::now(), headers: response.headers().clone() });
+        }
+        // `object_store` requires it, also after a proxy has sent the body in chunks.
+        let length = response.body().len();
+        response.headers_mut().insert(CONTENT_LENGTH, length.into());
+        Ok(response.map(Into::into))
+    }
+}
+
+impl fmt::Debug for Transport {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Transport").finish_non_exhaustive()
+    }
+}

@@ -1,0 +1,88 @@
+//! The backend passes the whole suite on MinIO.
+#![allow(clippy::unwrap_used, reason = "a test that fails")]
+
+mod common;
+#[expect(dead_code, reason = "only the key of a lock is needed")]
+#[path = "../src/layout.rs"]
+mod layout;
+
+use std::net::SocketAddr;
+use std::process::ExitCode;
+use std::sync::Arc;
+use std::time::SystemTime;
+
+use lock_conformance::{Entry, Need, Service, Suite, cases};
+use lock_core::{Clock, LockName};
+use lock_lab::{Data, Extra, MINIO, Server, link, minio, minio_url, skip_heavy_cases};
+use lock_record::{Kind, Record};
+use object_store::ObjectStoreExt;
+use object_store::aws::AmazonS3;
+use object_store::path::Path;
+use tokio::runtime::Runtime;
+
+use crate::common::{backend, objects};
+
+fn main() -> ExitCode {
+    // One server has no skew, and the cases then wait less for each expiry.
+    let mut suites = vec![suite("s3", "&clock_skew=0")];
+    if Extra::enabled() {
+        // MinIO shares the CPUs with the crowds of this run.
+        suites.push(suite(&Extra::S3.tag("default settings"), "").with_time_scale(2.0));
+    } else {
+        skip_heavy_cases();
+    }
+    Suite::run_together(suites)
+}
+
+fn suite(name: &str, options: &'static str) -> Suite {
+    let is_missing = |need: &Need| matches!(need, Need::Fifo | Need::PushedLoss | Need::PushedWakeup);
+    Suite::starting(name, move || MINIO.reason_to_skip().map_or_else(|| start(options), Err))
+        .with_processes(backend)
+        .with_expected_skips(cases().filter(|case| case.needs().iter().any(is_missing)).map(|case| case.name()))
+        .with_parallelism(16)
+        .with_version(Suite::VERSION)
+}
+
+fn start(options: &'static str) -> Result<Service, String> {
+    let server = Arc::new(Runtime::new().unwrap().block_on(Server::start(minio)).map_err(|error| error.to_string())?);
+    let address = server.address();
+    let url = move |address: SocketAddr| minio_url(address, "ci") + options;
+    let evicted = objects(address);
+    let observed = evicted.clone();
+    Ok(Service::new(move || backend(&url(address)))
+        .with_address(url(address))
+        .with_link(move || {
+            let (address, set) = link(address);
+            (backend(&url(address)), set)
+        })
+        .with_evict(move |name| evict(evicted.clone(), name))
+        .with_look(move |name| entries(observed.clone(), name))
+        .with_restart(move || {
+            let server = Arc::clone(&server);
+            async move { server.restart(Data::Kept).await.unwrap() }
+        }))
+}
+
+fn path(name: &LockName) -> Path {
+    layout::path(&"ci".into(), &Kind::Lock.key(name))
+}
+
+async fn read(objects: &AmazonS3, name: &LockName) -> Record {
+    match objects.get(&path(name)).await {
+        Err(object_store::Error::NotFound { .. }) => Record::new(name.clone()),
+        object => serde_json::from_slice(&object.unwrap().bytes().await.unwrap()).unwrap(),
+    }
+}
+
+async fn evict(objects: AmazonS3, name: LockName) {
+    let mut record = read(&objects, &name).await;
+    record.holders.clear();
+    objects.put(&path(&name), record.encode().into()).await.unwrap();
+}
+
+async fn entries(objects: AmazonS3, name: LockName) -> Vec<Entry> {
+    let record = read(&objects, &name).await;
+    let deadlines = record.holders.iter().map(|entry| entry.deadline).chain(record.waiter.map(|it| it.deadline));
+    let remaining = deadlines.filter_map(|deadline| SystemTime::from(deadline).duration_since(Clock::wall()).ok());
+    remaining.map(|remaining| Entry::new().with_remaining(remaining)).collect()
+}

@@ -1,0 +1,73 @@
+//! Tests that need a dedicated server.
+use std::fs;
+
+use futures_util::{StreamExt, stream};
+use lock_core::{Backend, ErrorKind, LockClient};
+use lock_lab::{Data, Probe, Server, minio, minio_url, seaweedfs, soon, write_certificates};
+use object_store::ObjectStoreExt;
+use tokio::time::sleep;
+
+use crate::common::{backend, objects};
+use crate::support::{SECOND, assert_fails, claim, remarks};
+use crate::{errors, records};
+
+pub(crate) async fn the_certificate_and_the_region_of_the_server_are_checked() {
+    let files = tempfile::tempdir().unwrap();
+    write_certificates(files.path()).unwrap();
+    let read = |name| fs::read_to_string(files.path().join(name)).unwrap();
+    let server = Server::start(|port| {
+        let setup =
+            minio(port).with_file("certs/public.crt", read("cert.pem")).with_file("certs/private.key", read("key.pem"));
+        setup.with_env("MINIO_SITE_REGION", "eu-west-1").with_probe(Probe::new("GET / HTTP/1.0\r\n\r\n", "HTTPS"))
+    });
+    let server = server.await.unwrap();
+    let plain = minio_url(server.address(), "ci");
+    let untrusted = plain.replace("http:", "https:");
+    let trusted = format!("{untrusted}&ca={}/ca.pem", files.path().display());
+    // This also waits until the server has started.
+    let locks = LockClient::new(backend(&format!("{trusted}&region=eu-west-1")));
+    assert!(soon(locks.lock("a").acquire()).await.unwrap().is_held());
+    for (url, kind, text) in [
+        (plain, ErrorKind::InvalidConfig, "check its scheme"),
+        (untrusted, ErrorKind::Denied, "certificate"),
+        (trusted + "&region=eu-west-2", ErrorKind::InvalidConfig, "set region=eu-west-1"),
+    ] {
+        assert_fails(backend(&url).try_acquire(&claim("b")).await, kind, text);
+    }
+}
+
+pub(crate) async fn more_than_a_page_of_locks_survives_a_restart_with_the_default_settings() {
+    let server = Server::start(minio).await.unwrap();
+    let locks = LockClient::new(backend(&minio_url(server.address(), "ci")));
+    let guards = stream::iter(0..1100).map(|number| locks.lock(format!("n{number}")).acquire());
+    let guards: Vec<_> = guards.buffer_unordered(8).map(Result::unwrap).collect().await;
+    server.restart(Data::Kept).await.unwrap();
+    sleep(SECOND * 45).await;
+    assert_eq!(locks.list("").await.unwrap().len(), guards.len());
+    assert_eq!(guards.iter().filter(|guard| !guard.is_held()).count(), 0);
+}
+
+pub(crate) async fn seaweedfs_passes_the_probe_keeps_names_apart_and_gets_no_new_bucket() {
+    let identity = serde_json::json!({
+        "name": "admin", "actions": ["Admin"],
+        "credentials": [{ "accessKey": lock_lab::MINIO_KEYS.0, "secretKey": lock_lab::MINIO_KEYS.1 }],
+    });
+    let config = serde_json::json!({ "identities": [identity, { "name": "anonymous", "actions": ["Admin"] }] });
+    let setup =
+        |ports| [seaweedfs(ports).with_file("keys.json", config.to_string()).with_args(["-s3.config=keys.json"])];
+    let [server] = Server::start_together(setup).await.unwrap();
+    let url = minio_url(server.address(), "ci");
+    errors::assert_missing(&url).await;
+    assert!(Probe::new("PUT /shop HTTP/1.0\r\nContent-Length: 0\r\n\r\n", " 200 ").succeeds(server.address()).await);
+    // The first write adds seven volumes. On a new server that takes 15 s, and blocks other writes.
+    soon(objects(server.address()).put(&"ready".into(), "yes".into())).await.unwrap();
+    soon(async {
+        while !server.output().unwrap().contains("Registered Volume 7") {
+            sleep(SECOND / 10).await;
+        }
+    })
+    .await;
+    let findings = LockClient::new(backend(&url)).preflight().await.unwrap();
+    assert_eq!(remarks(findings.clone()), [], "{findings:?}");
+    records::assert_distinct_names(&url).await;
+}

@@ -1,0 +1,25 @@
+use std::env;
+use std::os::unix::process::CommandExt;
+use std::process::Command;
+
+/// On an HTTP server, these groups keep two cores busy for a minute or more.
+const HEAVY_GROUPS: [&str; 8] = [
+    "client_clean_up::",
+    "client_crowd::",
+    "client_holding::",
+    "client_waiting::",
+    "lock_sets::",
+    "processes::",
+    "semaphores::",
+    "stress::",
+];
+
+/// Restarts this program with arguments that skip the busiest groups of the conformance suite, unless it has them. The
+/// suite takes filters only from the command line.
+pub fn skip_heavy_cases() {
+    if !env::args().any(|argument| argument == HEAVY_GROUPS[0]) {
+        let program = env::current_exe().expect("cannot find this program");
+        let skips = HEAVY_GROUPS.into_iter().flat_map(|group| ["--skip", group]);
+        panic!("{}", Command::new(program).args(env::args().skip(1)).args(skips).exec());
+    }
+}

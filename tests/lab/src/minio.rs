@@ -1,0 +1,28 @@
+use std::net::SocketAddr;
+
+use crate::{Port, Probe, Program, Setup};
+
+/// MinIO, an S3 server. Its package is on conda-forge.
+pub const MINIO: Program = Program { name: "minio", package: "minio-server" };
+
+/// The access key ID and the secret access key of the administrator of [`minio()`].
+pub const MINIO_KEYS: (&str, &str) = ("administrator", "secret-of-the-lab");
+
+/// Returns the setup for an S3 server with one drive and the empty bucket `shop`. It does not check for updates.
+pub fn minio(port: Port) -> Setup {
+    let address = format!("--address={}", port.address());
+    Setup::new(MINIO, port)
+        .with_args(["server", &address, "--certs-dir=certs", "data"])
+        .with_env("MINIO_ROOT_USER", MINIO_KEYS.0)
+        .with_env("MINIO_ROOT_PASSWORD", MINIO_KEYS.1)
+        .with_env("MINIO_BROWSER", "off")
+        .with_env("MINIO_UPDATE", "off")
+        // A directory is a bucket, but a plain file in it is not an object.
+        .with_file("data/shop/.keep", "")
+        .with_probe(Probe::new("GET /minio/health/cluster HTTP/1.0\r\nHost: localhost\r\n\r\n", "200 OK"))
+}
+
+/// Returns the administrator's lock URL for a prefix in the bucket of [`minio()`], which it reaches at `address`.
+pub fn minio_url(address: SocketAddr, prefix: &str) -> String {
+    format!("s3://{}:{}@shop/{prefix}?endpoint=http://{address}", MINIO_KEYS.0, MINIO_KEYS.1)
+}
