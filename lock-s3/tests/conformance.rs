@@ -20,7 +20,7 @@ use object_store::aws::AmazonS3;
 use object_store::path::Path;
 use tokio::runtime::Runtime;
 
-use crate::common::{backend, objects};
+use crate::common::{backend, client_builder};
 
 fn main() -> ExitCode {
     // One server has no skew, and the cases then wait less for each expiry.
@@ -47,7 +47,8 @@ fn start(options: &'static str) -> Result<Service, String> {
     let server = Arc::new(Runtime::new().unwrap().block_on(Server::start(minio)).map_err(|error| error.to_string())?);
     let address = server.address();
     let url = move |address: SocketAddr| minio_url(address, "ci") + options;
-    let evicted = objects(address);
+    // A pooled connection would end with the runtime of the case that has opened it.
+    let evicted = client_builder(address).with_config("pool_max_idle_per_host".parse().unwrap(), "0").build().unwrap();
     let observed = evicted.clone();
     Ok(Service::new(move || backend(&url(address)))
         .with_address(url(address))

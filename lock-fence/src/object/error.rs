@@ -22,6 +22,11 @@ pub(super) fn failed(error: StoreError) -> Error {
     Error::store(ObjectError(error))
 }
 
+pub(super) fn io_error_kind(error: &StoreError) -> Option<io::ErrorKind> {
+    let causes = iter::successors(Some(error as &dyn std::error::Error), |error| error.source());
+    causes.filter_map(|cause| cause.downcast_ref().map(io::Error::kind)).last()
+}
+
 impl fmt::Display for ObjectError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self.0 {
@@ -37,10 +42,8 @@ impl fmt::Display for ObjectError {
                 write!(f, ", {label} {}", rest.split(|c: char| !c.is_ascii_alphanumeric()).next().unwrap_or_default())?;
             }
         }
-        let first: &(dyn std::error::Error + 'static) = &self.0;
-        let causes = iter::successors(Some(first), |error| error.source());
-        match causes.filter_map(|cause| cause.downcast_ref::<io::Error>()).last() {
-            Some(cause) => write!(f, ": {}", cause.kind()),
+        match io_error_kind(&self.0) {
+            Some(kind) => write!(f, ": {kind}"),
             None if text.contains("timed out") => f.write_str(": timed out"),
             None => Ok(()),
         }

@@ -1,8 +1,12 @@
 //! Checks that an object store enforces conditional writes. lock-s3 uses it too.
+use std::io::ErrorKind::{BrokenPipe, ConnectionReset};
+
 use futures_util::future::join_all;
 use lock_core::OwnerId;
 use object_store::path::Path;
-use object_store::{Error, Extensions, ObjectStore, PutMode, PutOptions, PutResult, Result};
+use object_store::{Error, Extensions, ObjectStore, PutMode, PutOptions, PutPayload, PutResult, Result};
+
+use super::error::io_error_kind;
 
 /// Writes one new object. Each round sends two overlapping writes and then a third, all with the same condition, and
 /// exactly one must succeed. The first round creates the object, and the others replace it.
@@ -38,7 +42,7 @@ impl Probe {
             // Each write has other content, because an ETag can be a hash of it.
             let write = |number: u8, size: usize, extensions: Extensions| {
                 let options = PutOptions { mode: mode.clone(), extensions, ..PutOptions::default() };
-                store.put_opts(&self.path, vec![round * 3 + number; size].into(), options)
+                self.put(store, vec![round * 3 + number; size].into(), options)
             };
             let race = [0, 1].map(|number| write(number, self.overlap_bytes, self.overlap_extensions.clone()));
             let overlapping = accepted(join_all(race).await)?;
@@ -51,6 +55,18 @@ impl Probe {
             };
         }
         Ok(Ok(version.and_then(|version| version.e_tag)))
+    }
+
+    /// MinIO closes a connection after a conflict without announcing it, so the next write on it can fail. A round
+    /// leaves up to two such connections.
+    async fn put(&self, store: &dyn ObjectStore, payload: PutPayload, options: PutOptions) -> Result<PutResult> {
+        for _ in 0..2 {
+            match store.put_opts(&self.path, payload.clone(), options.clone()).await {
+                Err(error) if matches!(io_error_kind(&error), Some(BrokenPipe | ConnectionReset)) => {}
+                result => return result,
+            }
+        }
+        store.put_opts(&self.path, payload, options).await
     }
 }
 

@@ -2,20 +2,15 @@ use std::net::SocketAddr;
 
 use lock_lab::MINIO_KEYS;
 use lock_s3::{S3Backend, S3Config};
-use object_store::aws::{AmazonS3, AmazonS3Builder};
+use object_store::aws::AmazonS3Builder;
 
 pub(crate) fn backend(url: &str) -> S3Backend {
     assert!(url.contains("@") && url.contains("://127.0.0.1:"), "a test needs keys and a loopback endpoint");
     S3Backend::new(S3Config::from_url(&url.parse().unwrap()).unwrap())
 }
 
-/// Returns the administrator's client for the bucket, as an application would build it.
-pub(crate) fn objects(address: SocketAddr) -> AmazonS3 {
+/// Configures the administrator's client for the bucket, as an application would.
+pub(crate) fn client_builder(address: SocketAddr) -> AmazonS3Builder {
     let builder = AmazonS3Builder::new().with_endpoint(format!("http://{address}")).with_allow_http(true);
-    builder
-        .with_bucket_name("shop")
-        .with_access_key_id(MINIO_KEYS.0)
-        .with_secret_access_key(MINIO_KEYS.1)
-        .build()
-        .unwrap()
+    builder.with_bucket_name("shop").with_access_key_id(MINIO_KEYS.0).with_secret_access_key(MINIO_KEYS.1)
 }

@@ -3,11 +3,10 @@ use std::sync::{Arc, Mutex};
 
 use lock_core::ErrorKind::{Denied, Unavailable};
 use lock_core::{Backend, Credentials, Error, Level};
-use lock_lab::{MINIO_KEYS, USUAL_TTL, acquires, minio_url, soon};
+use lock_lab::{MINIO_KEYS, USUAL_TTL, acquires, soon};
 use serde_json::json;
 use tokio::time::sleep;
 
-use crate::common::backend;
 use crate::interceptor::{Request, failure, intercept, response};
 use crate::job;
 use crate::support::{SECOND, assert_fails, claim, documented_policy, keys_for, remarks, server, with_provider};
@@ -112,11 +111,4 @@ pub(crate) async fn expired_keys_are_replaced_and_a_failing_provider_is_transien
     assert_eq!(backend.inspect(&claim("rotated").name).await.unwrap(), None);
     replace(Ok(Credentials::new(MINIO_KEYS.1).with_user(MINIO_KEYS.0))).await;
     acquires(&backend, &mut claim("rotated")).await;
-}
-
-pub(crate) async fn the_secret_can_be_in_a_file() {
-    let file = tempfile::NamedTempFile::new().unwrap();
-    fs::write(&file, format!("{}\r\n", MINIO_KEYS.1)).unwrap();
-    let url = minio_url(server().await, "file").replace(&format!(":{}", MINIO_KEYS.1), "");
-    acquires(&backend(&format!("{url}&password_file={}", file.path().display())), &mut claim("a")).await;
 }

@@ -7,8 +7,8 @@ use lock_lab::{Data, Probe, Server, minio, minio_url, seaweedfs, soon, write_cer
 use object_store::ObjectStoreExt;
 use tokio::time::sleep;
 
-use crate::common::{backend, objects};
-use crate::support::{SECOND, assert_fails, claim, remarks};
+use crate::common::backend;
+use crate::support::{SECOND, assert_fails, claim, objects, remarks};
 use crate::{errors, records};
 
 pub(crate) async fn the_certificate_and_the_region_of_the_server_are_checked() {

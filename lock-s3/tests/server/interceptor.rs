@@ -54,7 +54,7 @@ pub(crate) fn failure(head: &str, code: &str) -> String {
     response(head, &format!("<Error><Code>{code}</Code></Error>"))
 }
 
-/// Returns an address whose requests are forwarded unless `rule` returns a response.
+/// Returns an address whose requests are forwarded unless `rule` returns a response. An empty one is a reset.
 pub(crate) async fn intercept(rule: impl FnMut(&Request) -> Option<String> + Send + 'static) -> (SocketAddr, Log) {
     server().await;
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
@@ -83,5 +83,8 @@ async fn serve(
     log.lock().unwrap().push(request.clone());
     let response = rule.lock().unwrap()(&request);
     let response = if let Some(response) = response { response } else { request.forward().await? };
+    if response.is_empty() {
+        client.get_ref().set_zero_linger()?;
+    }
     client.write_all(response.as_bytes()).await
 }

@@ -10,8 +10,8 @@ use rustix::process::{Pid, Signal, kill_process};
 use tokio::io::{AsyncBufReadExt, BufReader};
 use tokio::process::Command;
 
-use crate::common::{backend, objects};
-use crate::support::{SECOND, server};
+use crate::common::backend;
+use crate::support::{SECOND, objects, server};
 
 /// The first argument, which makes the test program a job.
 pub(crate) const FLAG: &str = "--job";

@@ -8,9 +8,9 @@ use lock_lab::{USUAL_TTL, acquires, minio_url, refusal};
 use object_store::ObjectStore;
 use tokio::time::Instant;
 
-use crate::common::{backend, objects};
+use crate::common::backend;
 use crate::interceptor::{Request, failure, intercept, response};
-use crate::support::{admin, assert_fails, claim, remarks, server};
+use crate::support::{admin, assert_fails, claim, objects, remarks, server};
 
 #[derive(Clone, Copy)]
 enum Check {
@@ -75,6 +75,16 @@ pub(crate) async fn doctor_finds_a_fault_that_the_first_probe_misses() {
         remarks(backend(&minio_url(address, "rare")).preflight(USUAL_TTL).await),
         [(Level::Refused, "creations")]
     );
+}
+
+pub(crate) async fn the_probe_of_a_fence_survives_resets_after_a_conflict() {
+    let mut store = simulate("if-match", Check::Atomic, "");
+    let mut resets = vec![String::new(); 2];
+    let (address, log) =
+        intercept(move |request| resets.pop_if(|_| request.header("if-match").is_some()).or_else(|| store(request)))
+            .await;
+    lock_fence::ConditionalStore::new(objects(address)).await.unwrap();
+    assert_eq!(log.lock().unwrap().iter().filter(|request| request.method() == "PUT").count(), 9 + 2);
 }
 
 pub(crate) async fn a_failed_probe_is_repeated_and_concurrent_calls_share_one() {

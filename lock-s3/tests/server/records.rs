@@ -5,9 +5,9 @@ use lock_lab::{acquires, is_refused, minio_url};
 use object_store::ObjectStoreExt;
 use serde_json::Value;
 
-use crate::common::{backend, objects};
+use crate::common::backend;
 use crate::interceptor::{Log, failure, intercept, response};
-use crate::support::{SECOND, assert_fails, claim, server};
+use crate::support::{SECOND, assert_fails, claim, objects, server};
 
 fn take_methods(log: &Log) -> String {
     Vec::from_iter(log.lock().unwrap().drain(..).map(|request| request.method().to_owned())).join(" ")

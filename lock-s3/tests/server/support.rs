@@ -8,8 +8,10 @@ use lock_core::{Claim, Credentials, CredentialsProvider, Error, ErrorKind, Findi
 use lock_lab::{MINIO_KEYS, Server, minio};
 use lock_net::http::Pool;
 use lock_s3::{S3Backend, S3Config};
-use object_store::aws::{AwsAuthorizer, AwsCredential};
+use object_store::aws::{AmazonS3, AwsAuthorizer, AwsCredential};
 use tokio::sync::Mutex;
+
+use crate::common::client_builder;
 
 pub(crate) const SECOND: Duration = Duration::from_secs(1);
 
@@ -26,6 +28,10 @@ pub(crate) async fn server() -> SocketAddr {
         *shared = Some(Server::start(|port| minio(port).with_env("MINIO_KMS_SECRET_KEY", &key)).await.unwrap());
     }
     shared.as_ref().unwrap().address()
+}
+
+pub(crate) fn objects(address: SocketAddr) -> AmazonS3 {
+    client_builder(address).build().unwrap()
 }
 
 /// Sends a request as the administrator, and returns the response's body. A POST goes to the token service.
