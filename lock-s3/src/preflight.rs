@@ -50,6 +50,7 @@ pub(crate) async fn race_creations(session: Arc<Session>, config: &S3Config) -> 
     let trace = Trace::default();
     for _ in 0..RACE_BATCHES {
         let results = join_all((0..CONCURRENT_RACES).map(|_| probe(&session, config, 1, &trace))).await;
+        // It stops early if objects would be left behind.
         if Result::<Vec<_>>::from_iter(results)?.iter().any(Option::is_some) {
             break;
         }

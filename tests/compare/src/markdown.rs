@@ -71,8 +71,11 @@ impl fmt::Display for Report {
     }
 }
 
-/// Returns the first dotted number in what a server prints as its version, or else all of it.
+/// Returns the first dotted number or MinIO release date in what a server prints as its version, or else all of it.
 fn version_in(banner: &str) -> &str {
+    if let Some((date, _)) = banner.split_once("RELEASE.").and_then(|(_, release)| release.split_once('T')) {
+        return date;
+    }
     let mut numbers = banner.split(|sign: char| !sign.is_ascii_digit() && sign != '.');
     numbers.find(|number| number.trim_matches('.').contains('.')).unwrap_or(banner)
 }
@@ -108,7 +111,8 @@ mod tests {
         let pictures = pictures.map(|(file, name)| (file, report.picture(name).unwrap().into_string()));
         for (page, part) in sections.into_iter().chain(pictures) {
             let text = fs::read_to_string(Report::project().join(page)).unwrap();
-            assert!(!part.is_empty() && text.contains(&part), "{page} does not have this:\n{part}");
+            let is_shown = text.replace('\n', " ").contains(&part.replace('\n', " "));
+            assert!(!part.is_empty() && is_shown, "{page} does not have this:\n{part}");
         }
     }
 }
