@@ -24,44 +24,46 @@ use crate::common::{backend, client_builder};
 
 fn main() -> ExitCode {
     // One server has no skew, and the cases then wait less for each expiry.
-    let mut suites = vec![suite("s3", "&clock_skew=0")];
+    let mut suites = vec![suite("s3", "&clock_skew=0", false)];
     if Extra::enabled() {
-        // MinIO shares the CPUs with the crowds of this run.
-        suites.push(suite(&Extra::S3.tag("default settings"), "").with_time_scale(2.0));
+        // On a busy machine, a restart can take longer than the usual TTLs of the suite.
+        suites.push(suite(&Extra::S3.tag("default settings"), "", true).with_time_scale(2.0));
     } else {
         skip_heavy_cases();
     }
     Suite::run_together(suites)
 }
 
-fn suite(name: &str, options: &'static str) -> Suite {
+fn suite(name: &str, options: &'static str, restarts: bool) -> Suite {
     let is_missing = |need: &Need| matches!(need, Need::Fifo | Need::PushedLoss | Need::PushedWakeup);
-    Suite::starting(name, move || MINIO.reason_to_skip().map_or_else(|| start(options), Err))
+    Suite::starting(name, move || MINIO.reason_to_skip().map_or_else(|| start(options, restarts), Err))
         .with_processes(backend)
         .with_expected_skips(cases().filter(|case| case.needs().iter().any(is_missing)).map(|case| case.name()))
         .with_parallelism(16)
         .with_version(Suite::VERSION)
 }
 
-fn start(options: &'static str) -> Result<Service, String> {
+fn start(options: &'static str, restarts: bool) -> Result<Service, String> {
     let server = Arc::new(Runtime::new().unwrap().block_on(Server::start(minio)).map_err(|error| error.to_string())?);
     let address = server.address();
     let url = move |address: SocketAddr| minio_url(address, "ci") + options;
     // A pooled connection would end with the runtime of the case that has opened it.
     let evicted = client_builder(address).with_config("pool_max_idle_per_host".parse().unwrap(), "0").build().unwrap();
     let observed = evicted.clone();
-    Ok(Service::new(move || backend(&url(address)))
+    let running = Arc::clone(&server);
+    let service = Service::new(move || backend(&url(running.address())))
         .with_address(url(address))
         .with_link(move || {
             let (address, set) = link(address);
             (backend(&url(address)), set)
         })
         .with_evict(move |name| evict(evicted.clone(), name))
-        .with_look(move |name| entries(observed.clone(), name))
-        .with_restart(move || {
-            let server = Arc::clone(&server);
-            async move { server.restart(Data::Kept).await.unwrap() }
-        }))
+        .with_look(move |name| entries(observed.clone(), name));
+    let restart = move || {
+        let server = Arc::clone(&server);
+        async move { server.restart(Data::Kept).await.unwrap() }
+    };
+    Ok(if restarts { service.with_restart(restart) } else { service })
 }
 
 fn path(name: &LockName) -> Path {
