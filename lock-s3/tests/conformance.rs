@@ -39,7 +39,7 @@ fn suite(name: &str, options: &'static str, restarts: bool) -> Suite {
     Suite::starting(name, move || MINIO.reason_to_skip().map_or_else(|| start(options, restarts), Err))
         .with_processes(backend)
         .with_expected_skips(cases().filter(|case| case.needs().iter().any(is_missing)).map(|case| case.name()))
-        .with_parallelism(16)
+        .with_parallelism(if restarts { 16 } else { 8 })
         .with_version(Suite::VERSION)
 }
 
