@@ -23,6 +23,9 @@ pub use lock_file as file;
 #[cfg(feature = "kubernetes")]
 #[doc(inline)]
 pub use lock_kubernetes as kubernetes;
+#[cfg(feature = "mysql")]
+#[doc(inline)]
+pub use lock_mysql as mysql;
 #[cfg(feature = "postgres")]
 #[doc(inline)]
 pub use lock_postgres as postgres;
@@ -53,4 +56,7 @@ pub mod backend {
         Attempt, Backend, Claim, Contention, Extension, Grant, Host, Mode, Notice, Page, Place, Settings, Timeouts,
         contract, read_files, report_progress,
     };
+    #[cfg(feature = "record")]
+    #[doc(inline)]
+    pub use lock_record as record;
 }

@@ -12,7 +12,7 @@ use crate::commands::inspect::InspectArgs;
 use crate::commands::list::ListArgs;
 use crate::commands::release::ReleaseArgs;
 use crate::commands::reset::ResetArgs;
-#[cfg(feature = "postgres")]
+#[cfg(any(feature = "mysql", feature = "postgres"))]
 use crate::commands::schema::SchemaArgs;
 use crate::commands::token_offset::TokenOffsetArgs;
 use crate::exit::STATUSES;
@@ -22,8 +22,8 @@ use crate::run::args::RunArgs;
 /// Run commands under locks, and inspect or force-release locks
 ///
 /// A lock is identified by its name and by the service that stores it. A URL selects the service: a local directory,
-/// Redis, Redlock, etcd, ZooKeeper, PostgreSQL, Kubernetes or S3. While another client holds a lock of the same name on
-/// that service, `lockctl run` waits for it.
+/// Redis, Redlock, etcd, ZooKeeper, PostgreSQL, MySQL, Kubernetes or S3. While another client holds a lock of the same
+/// name on that service, `lockctl run` waits for it.
 #[derive(Debug, Parser)]
 #[command(
     name = "lockctl",
@@ -93,7 +93,7 @@ pub(crate) enum Task {
     Conformance(ConformanceArgs),
     Migrate(MigrateArgs),
     TokenOffset(TokenOffsetArgs),
-    #[cfg(feature = "postgres")]
+    #[cfg(any(feature = "mysql", feature = "postgres"))]
     Schema(SchemaArgs),
     Completions(CompletionsArgs),
     Man(ManArgs),

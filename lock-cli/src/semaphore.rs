@@ -18,7 +18,7 @@ const HINT_TIMEOUT: Duration = Duration::from_secs(2);
 /// Returns the holders of the permits, by slot. The service does not store the number of permits.
 pub(crate) async fn permits(service: &Service, locks: &LockClient, name: &str) -> Result<Vec<Holder>> {
     // These list with a few requests. Others read each lock, or on Redis scan the whole database.
-    if ["postgres", "etcd", "kubernetes", "s3"].into_iter().any(|scheme| service.uses(scheme)) {
+    if ["postgres", "mysql", "mariadb", "etcd", "kubernetes", "s3"].into_iter().any(|scheme| service.uses(scheme)) {
         match list_slots(locks, name).await {
             Err(error) if matches!(error.kind(), ErrorKind::Unsupported | ErrorKind::Denied) => {}
             listed => return listed,

@@ -162,7 +162,7 @@ impl Service {
     }
 
     /// Returns the URL, after checking the whole configuration.
-    #[cfg(feature = "postgres")]
+    #[cfg(any(feature = "mysql", feature = "postgres"))]
     pub(crate) fn validated_url(&self, schemes: &Schemes) -> Result<&LockUrl, Failure> {
         schemes.builder(&self.config).map(drop)?;
         Ok(self.config.url()?)

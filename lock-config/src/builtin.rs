@@ -19,6 +19,7 @@ pub(crate) fn reason_for_absence(scheme: &str) -> Option<String> {
         "etcd" | "etcds" => ("etcd", cfg!(feature = "etcd-base")),
         "zookeeper" | "zookeepers" | "zk" => ("zookeeper", cfg!(feature = "zookeeper-base")),
         "postgres" | "postgresql" => ("postgres", cfg!(feature = "postgres-base")),
+        "mysql" | "mariadb" => ("mysql", cfg!(feature = "mysql-base")),
         "kubernetes" => ("kubernetes", cfg!(feature = "kubernetes-base")),
         "s3" => ("s3", cfg!(feature = "s3-base")),
         _ => return None,
@@ -35,8 +36,10 @@ fn is_topology_alias(scheme: &str) -> bool {
 
 /// Returns whether an alias yields to an alias of an added scheme, since released programs were free to use it.
 pub(crate) fn is_weak_alias(scheme: &str) -> bool {
-    matches!(scheme, "valkey" | "valkeys" | "zk" | "postgres" | "postgresql" | "kubernetes" | "s3")
-        || is_topology_alias(scheme)
+    matches!(
+        scheme,
+        "valkey" | "valkeys" | "zk" | "postgres" | "postgresql" | "mysql" | "mariadb" | "kubernetes" | "s3"
+    ) || is_topology_alias(scheme)
 }
 
 /// What the path means in a URL of a built-in scheme.
@@ -46,7 +49,7 @@ pub(crate) enum PathKind {
     Socket,
     Service,
     Namespace,
-    /// The name of a PostgreSQL database, which has to exist.
+    /// The name of a SQL database, which has to exist.
     DatabaseName,
 }
 
@@ -59,7 +62,7 @@ impl PathKind {
             "redis+unix" => Some(Self::Socket),
             _ if SENTINEL_ALIASES.contains(&scheme) => Some(Self::Service),
             "file" | "etcd" | "etcds" | "zookeeper" | "zookeepers" | "zk" => Some(Self::Namespace),
-            "postgres" | "postgresql" => Some(Self::DatabaseName),
+            "postgres" | "postgresql" | "mysql" | "mariadb" => Some(Self::DatabaseName),
             _ => None,
         }
     }
@@ -109,6 +112,13 @@ pub(crate) fn schemes() -> Vec<Scheme> {
             .with_about("a PostgreSQL database, shared by all its clients; waiters are served in FIFO order")
             .with_example("postgres://localhost/database")
             .weak(),
+        #[cfg(feature = "mysql-base")]
+        Scheme::new("mysql", mysql)
+            .with_timeout_options()
+            .with_aliases(["mariadb"])
+            .with_about("a MySQL or MariaDB database, shared by all its clients")
+            .with_example("mysql://localhost/database")
+            .weak(),
         #[cfg(feature = "kubernetes-base")]
         Scheme::new("kubernetes", kubernetes)
             .with_timeout_options()
@@ -153,6 +163,11 @@ fn zookeeper(url: &LockUrl) -> Result<lock_zookeeper::ZooKeeperBackend> {
 #[cfg(feature = "postgres-base")]
 fn postgres(url: &LockUrl) -> Result<lock_postgres::PostgresBackend> {
     Ok(lock_postgres::PostgresBackend::new(lock_postgres::PostgresConfig::from_url(url)?))
+}
+
+#[cfg(feature = "mysql-base")]
+fn mysql(url: &LockUrl) -> Result<lock_mysql::MySqlBackend> {
+    Ok(lock_mysql::MySqlBackend::new(lock_mysql::MySqlConfig::from_url(url)?))
 }
 
 #[cfg(feature = "kubernetes-base")]

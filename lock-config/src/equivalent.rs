@@ -35,6 +35,10 @@ pub(crate) fn with_equivalent(error: Error, text: &str) -> Error {
         let url = "postgres://[USER:PASSWORD@]HOST/DATABASE, or postgres:///DATABASE?host=/DIRECTORY for a Unix socket";
         return Error::new(error.kind(), format!("{error}; for PostgreSQL, write {url}"));
     }
+    if is_mysql_variant(&text.trim().to_ascii_lowercase()) {
+        let url = "mysql://USER[:PASSWORD]@HOST/DATABASE, or mysql://USER@/DATABASE?socket=/PATH for a Unix socket";
+        return Error::new(error.kind(), format!("{error}; for MySQL or MariaDB, write {url}"));
+    }
     let urls = ConnectionString::parse(text.trim()).and_then(|parsed| parsed.urls());
     let Some(urls) = urls.filter(|urls| urls.len() <= URL_LIMIT) else { return error };
     Error::new(error.kind(), format!("{error}; the equivalent URL is {urls}"))
@@ -47,6 +51,13 @@ fn is_postgres_variant(text: &str) -> bool {
     starts_with(&["jdbc:postgresql:", "postgresql+", "postgres+"])
         || (starts_with(&["postgres:", "postgresql:"]) && has_encoded_socket)
         || text.split(' ').any(|word| word.starts_with("dbname="))
+}
+
+/// Recognizes the URLs of JDBC, SQLAlchemy and Rails, and the connection strings of PDO and Go.
+fn is_mysql_variant(text: &str) -> bool {
+    let forms =
+        ["jdbc:mysql:", "jdbc:mariadb:", "mysql+", "mariadb+", "mysql2:", "trilogy:", "mysql:host=", "mysql:db"];
+    forms.iter().any(|form| text.starts_with(form)) || text.contains("@tcp(") || text.contains("@unix(")
 }
 
 /// A list of endpoints, as etcdctl and Kafka take it, optionally followed by the options of StackExchange.Redis.
@@ -156,6 +167,7 @@ impl ConnectionString {
             (Some(scheme), _) => &[scheme],
             (None, Some(6379)) => &["redis"],
             (None, Some(5432)) => &["postgres"],
+            (None, Some(3306)) => &["mysql"],
             (None, Some(2181)) => &["zookeeper"],
             (None, _) if has_database => &["redis"],
             (None, _) if !self.path.is_empty() => &["zookeeper"],

@@ -25,6 +25,7 @@
 //! | `etcd:`, `etcds:` | an etcd cluster | all its clients |
 //! | `zookeeper:`, `zookeepers:`, `zk:` | a ZooKeeper ensemble | all its clients |
 //! | `postgres:`, `postgresql:` | a PostgreSQL database | all its clients |
+//! | `mysql:`, `mariadb:` | a MySQL or MariaDB database | all its clients |
 //! | `kubernetes:` | the Leases of a Kubernetes namespace | all its clients |
 //! | `s3:` | the objects of an S3 bucket | all its clients |
 //! | `memory:`, `memory:/NAME` | process memory, for tests; always enabled | tasks in one process with the same URL |

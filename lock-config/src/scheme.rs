@@ -34,7 +34,7 @@ impl Scheme {
         Self { name, aliases, about, example, build, is_weak: false }
     }
 
-    #[cfg(any(feature = "kubernetes-base", feature = "postgres-base", feature = "s3-base"))]
+    #[cfg(any(feature = "kubernetes-base", feature = "mysql-base", feature = "postgres-base", feature = "s3-base"))]
     pub(crate) fn weak(self) -> Self {
         Self { is_weak: true, ..self }
     }
@@ -120,9 +120,10 @@ impl Scheme {
 
 fn timeout_option(url: &LockUrl, name: &'static str) -> Result<Option<Duration>> {
     let mut settings = url.settings();
+    let is_sql = matches!(url.scheme(), "postgres" | "postgresql" | "mysql" | "mariadb");
     match settings.duration(name)? {
-        // In libpq it disables the timeout, so applications' URLs have it. The default applies instead.
-        Some(Duration::ZERO) if name == "connect_timeout" && url.scheme().starts_with("postgres") => Ok(None),
+        // In SQL drivers it disables the timeout, so applications' URLs have it. The default applies instead.
+        Some(Duration::ZERO) if name == "connect_timeout" && is_sql => Ok(None),
         Some(Duration::ZERO) => Err(settings.invalid(format!("invalid {name} 0: expected a positive duration"))),
         timeout => Ok(timeout),
     }

@@ -39,8 +39,8 @@ impl Schemes {
     }
 
     /// Adds a scheme that calls `build` to create a backend from a URL. If a scheme of that name exists, this replaces
-    /// its backend and keeps its aliases, description and example URL. The built-in `postgres`, `kubernetes` and `s3`
-    /// are replaced entirely.
+    /// its backend and keeps its aliases, description and example URL. The built-in `postgres`, `mysql`, `kubernetes`
+    /// and `s3` are replaced entirely.
     ///
     /// `build` must not open connections or files. It should read the URL through [`LockUrl::settings`], whose `finish`
     /// rejects any component or option that was not read.

@@ -16,7 +16,7 @@ mod object;
 mod record;
 #[cfg(feature = "redis")]
 mod redis;
-#[cfg(any(feature = "postgres", feature = "sqlite"))]
+#[cfg(any(feature = "mysql", feature = "postgres", feature = "sqlite"))]
 mod sql;
 
 pub use crate::error::{Error, Result};
@@ -31,5 +31,5 @@ pub use crate::object::{ConditionalStore, ObjectError, ObjectFence};
 pub use crate::object::{Probe, is_conflict};
 #[cfg(feature = "redis")]
 pub use crate::redis::RedisFence;
-#[cfg(any(feature = "postgres", feature = "sqlite"))]
+#[cfg(any(feature = "mysql", feature = "postgres", feature = "sqlite"))]
 pub use crate::sql::{SqlDatabase, SqlFence, TokenRow};

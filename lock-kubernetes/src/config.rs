@@ -30,7 +30,7 @@ impl KubernetesConfig {
             _ => return Err(settings.invalid("expected kubernetes://NAMESPACE, with the namespace in lower case")),
         };
         let source = source(url, &mut settings)?;
-        let clock_skew = lock_record::clock_skew(&mut settings)?;
+        let clock_skew = lock_record::clock_skew(&mut settings, Duration::from_secs(1))?;
         if url.options().any(|(name, _)| name == "token") {
             return Err(settings.invalid("unknown option \"token\"; put it in a file, and set password_file"));
         }

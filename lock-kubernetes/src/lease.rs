@@ -132,7 +132,7 @@ impl Lease {
         self.metadata.managed_fields.clear();
         let version = self.metadata.resource_version.parse::<u64>().ok();
         let revision = version.map(|version| if version >= FIRST_TIMESTAMP { version / 1000 } else { version });
-        Stored { revision, record, version: Arc::new(self) }
+        Stored::new(Arc::new(self), record).with_revision(revision)
     }
 
     fn record(&self, key: Option<&Key>) -> Result<Record, InvalidRecord> {

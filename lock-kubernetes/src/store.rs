@@ -5,7 +5,7 @@ use std::time::Duration;
 use futures_util::StreamExt;
 use futures_util::stream::BoxStream;
 use hyper::Method;
-use lock_core::{Error, ErrorKind, Finding, Notice, Result, Timeouts, async_trait, report_progress};
+use lock_core::{Error, ErrorKind, Finding, Notice, Result, Timeouts, Watching, async_trait, report_progress};
 use lock_record::{Key, Kind, Properties, Record, RecordBackend, ServerTime, Snapshot, Store, Stored, TokenSource};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 
@@ -54,18 +54,15 @@ impl Store for LeaseStore {
     type Version = Arc<Lease>;
 
     fn properties(&self) -> Properties {
-        Properties {
-            assumption: "no restore or other program deletes or overwrites a held Lease, and the wall clocks of the \
-                         API servers agree within clock_skew and do not jump forward",
-            clock_step: Duration::from_secs(1),
-            clock_skew: self.config.clock_skew,
-            tokens: TokenSource::Revision,
-            // The annotations of an object are limited to 256 KiB.
-            max_holders: 256,
-            holder_concurrency: 16,
-            notice: Notice::Push,
-            can_delete: true,
-        }
+        let assumption = "no restore or other program deletes or overwrites a held Lease, and the wall clocks of the \
+                          API servers agree within clock_skew and do not jump forward";
+        // The default number of holders fits in an object's 256 KiB of annotations.
+        let mut properties = Properties::new(assumption, Duration::from_secs(1));
+        properties.clock_skew = self.config.clock_skew;
+        properties.tokens = TokenSource::Revision;
+        properties.notice = Notice::Push;
+        properties.can_delete = true;
+        properties
     }
 
     async fn read(&self, key: &Key) -> Result<Snapshot<Arc<Lease>>> {
@@ -77,7 +74,7 @@ impl Store for LeaseStore {
         } else {
             Some(self.parse(Some(key), response.into_object("Lease")?)?)
         };
-        Ok(Snapshot { now: now?, stored })
+        Ok(Snapshot::new(now?, stored))
     }
 
     async fn write(
@@ -131,7 +128,7 @@ impl Store for LeaseStore {
         if response.status.is_success() || response.is_conflict() { Ok(()) } else { Err(response.error()) }
     }
 
-    async fn watch(&self, key: &Key) -> Option<BoxStream<'static, Stored<Arc<Lease>>>> {
+    async fn watch(&self, key: &Key, _: Watching) -> Option<BoxStream<'static, Stored<Arc<Lease>>>> {
         let leases = self.watches.subscribe(lease_name(key)).await?;
         let key = key.clone();
         let margin = self.properties().margin();

@@ -6,6 +6,7 @@ mod error;
 mod host;
 #[cfg(feature = "http")]
 pub mod http;
+mod primary;
 mod race;
 mod resolver;
 mod stream;
@@ -16,6 +17,7 @@ pub use auth::{Authenticator, Login};
 pub use error::{io_error, is_bad_signature, is_connection_refused, is_connection_reset, is_tls_failure};
 pub use host::RemoteHost;
 pub use lock_core::internal::ConnectionLog;
+pub use primary::find_writable;
 pub use race::first_success;
 pub use stream::{Stream, StreamStatus};
 pub use timeouts::{Deadline, SharedTimeouts};

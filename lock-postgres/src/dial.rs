@@ -87,7 +87,7 @@ impl Dialer {
         let find = async |login: Option<Login>| {
             let handshakes = Handshakes::new();
             let attempt = self.attempt(login.as_ref(), notifications, &handshakes)?;
-            primary::find_writable(self.hosts.len(), |index| self.open_host(index, attempt)).await
+            lock_net::find_writable(self.hosts.len(), |index| self.open_host(index, attempt)).await
         };
         let connect = async {
             let writable = self.authenticator.authenticate(&self.timeouts, find).await?;

@@ -59,10 +59,7 @@ impl PostgresConfig {
     pub fn from_url(url: &LockUrl) -> Result<Self> {
         let mut settings = url.settings();
         let config = Self::from_settings(&mut settings)?;
-        // Reading only those that are present keeps the others out of the list in an error.
-        for option in IGNORED.into_iter().filter(|ignored| url.options().any(|(name, _)| name == *ignored)) {
-            settings.text(option);
-        }
+        IGNORED.into_iter().for_each(|option| _ = settings.unlisted(option));
         settings.refuse_lock_delay(
             "PostgreSQL keeps its locks across a restart; for a failover, use a synchronous standby",
         )?;

@@ -10,12 +10,14 @@ use lock_core::{
 
 use crate::batch::{Batcher, Operation, Outcome};
 use crate::driver::{Decision, Driver, Lane};
+use crate::key::Kind;
+use crate::properties::TokenSource;
 use crate::record::Record;
 use crate::rules::ends_watch;
-use crate::store::{Kind, Snapshot, Store, TokenSource};
+use crate::store::{Snapshot, Store};
 use crate::watermark;
 
-/// The test lock on a store that keeps the record of every name. A migration recognizes it by this form.
+/// The test lock on a store without `delete`. A migration recognizes it by this form.
 const SHARED_TRIAL: &str = "trial of ffffffffffffffffffffffffffffffff";
 
 /// A lock backend that keeps each lock in one record of the store `S`.
@@ -30,7 +32,7 @@ impl<S: Store> std::panic::UnwindSafe for RecordBackend<S> {}
 impl<S: Store> std::panic::RefUnwindSafe for RecordBackend<S> {}
 
 impl<S: Store> RecordBackend<S> {
-    /// Creates a backend from the store's configuration. It connects on first use.
+    /// Creates a backend from a store or its configuration. It connects on first use.
     pub fn new(config: impl Into<S>) -> Self {
         let driver = Arc::new(Driver::new(config.into()));
         Self { batcher: Arc::new(Batcher::new(Arc::clone(&driver))), driver }
@@ -90,12 +92,16 @@ impl<S: Store> Backend for RecordBackend<S> {
     }
 
     async fn watch(&self, claim: &Claim, what: Watching) {
-        self.driver.watch(&Kind::Lock.key(&claim.name), |record, now| ends_watch(&record.at(now), claim, what)).await;
+        self.driver
+            .watch(&Kind::Lock.key(&claim.name), what, |record, now| ends_watch(&record.at(now), claim, what))
+            .await;
     }
 
     async fn watch_holder(&self, name: &LockName, seen: Option<&Holder>) {
         let differs = |holder: Option<&Holder>| holder.map(|holder| &holder.owner) != seen.map(|seen| &seen.owner);
-        self.driver.watch(&Kind::Lock.key(name), |record, now| differs(record.into_holders(now).first())).await;
+        self.driver
+            .watch(&Kind::Lock.key(name), Watching::Grant, |record, now| differs(record.into_holders(now).first()))
+            .await;
     }
 
     // Not batched: one write could otherwise grant the lock to two writers in turn, and has only one revision.

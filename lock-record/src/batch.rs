@@ -10,7 +10,8 @@ use tokio::sync::mpsc;
 use tokio::time::timeout;
 
 use crate::driver::{Decision, Driver, Lane};
-use crate::store::{Key, Kind, Snapshot, Store};
+use crate::key::{Key, Kind};
+use crate::store::{Snapshot, Store};
 
 /// How long a batch delays the next one. Its connection may be dead, and the next one may be an extension's retry.
 const MAX_DELAY: Duration = Duration::from_millis(500);

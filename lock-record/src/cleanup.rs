@@ -11,9 +11,11 @@ use lock_core::internal::lock;
 use tokio::time::{Instant, sleep, timeout};
 use tokio_util::task::AbortOnDropHandle;
 
-use crate::record::Record;
-use crate::rules::{RETENTION, is_abandoned};
-use crate::store::{Key, Kind, Store, TokenSource};
+use crate::key::{Key, Kind};
+use crate::properties::TokenSource;
+use crate::record::{RETENTION, Record};
+use crate::rules::is_abandoned;
+use crate::store::Store;
 
 /// How long an empty record is kept for the next grant, which then needs one write instead of two.
 const REUSE_PERIOD: Duration = Duration::from_secs(5);

@@ -5,14 +5,15 @@ use std::time::Duration;
 
 use futures_util::StreamExt;
 use lock_core::internal::{Backoff, jitter, lock};
-use lock_core::{Error, ErrorKind, OwnerId, Result, Timeouts};
+use lock_core::{Error, ErrorKind, OwnerId, Result, Timeouts, Watching};
 use tokio::sync::Semaphore;
 use tokio::time::{Instant, sleep};
 
 use crate::cleanup::Cleanup;
+use crate::key::Key;
 use crate::record::Record;
 use crate::rules::Transaction;
-use crate::store::{Key, Snapshot, Store, Stored};
+use crate::store::{Snapshot, Store, Stored};
 use crate::time::ServerTime;
 
 const CONFLICT_BACKOFF: Backoff = Backoff::after_immediate_retry(Duration::from_millis(5), Duration::from_millis(200));
@@ -46,7 +47,8 @@ impl<S: Store> Driver<S> {
     pub(crate) fn new(store: S) -> Self {
         let store = Arc::new(store);
         let cleanup = Cleanup::new(Arc::clone(&store));
-        let lanes = [store.properties().holder_concurrency, OTHER_CONCURRENCY, WATCH_CONCURRENCY].map(Semaphore::new);
+        let lanes =
+            [store.properties().holder_concurrency.max(1), OTHER_CONCURRENCY, WATCH_CONCURRENCY].map(Semaphore::new);
         Self { store, cleanup, timeouts: Mutex::default(), lanes }
     }
 
@@ -120,8 +122,8 @@ impl<S: Store> Driver<S> {
     }
 
     /// Waits until the record satisfies `condition`, or the subscription breaks. It does not detect an expiry.
-    pub(crate) async fn watch(&self, key: &Key, condition: impl Fn(Record, ServerTime) -> bool) {
-        let Some(mut changes) = self.store.watch(key).await else { return pending().await };
+    pub(crate) async fn watch(&self, key: &Key, what: Watching, condition: impl Fn(Record, ServerTime) -> bool) {
+        let Some(mut changes) = self.store.watch(key, what).await else { return pending().await };
         // To return after an error would turn each failed request into the hint for another.
         let (now, revision) = match self.read(Lane::Watches, key).await {
             Ok(snapshot) if snapshot.record(key).is_ok_and(|record| condition(record, snapshot.now)) => return,

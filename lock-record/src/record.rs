@@ -1,13 +1,21 @@
 //! The stored state of a lock or a watermark, and its JSON format.
+use std::time::Duration;
+
 use lock_core::{FencingToken, Holder, LockName, Mode};
 use serde::{Deserialize, Serialize};
 
+use crate::key::Kind;
 use crate::time::ServerTime;
 
 const FORMAT: u64 = 1;
 
+/// How long a record is unused before any client may delete it. Tokens from the clock keep increasing after the
+/// deletion unless the clock is set back by more than this.
+pub(crate) const RETENTION: Duration = Duration::from_secs(15 * 60);
+
 /// All that is stored for one lock or watermark.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
 pub struct Record {
     format: u64,
     /// The full name, since a store may have to shorten or hash its keys.
@@ -23,15 +31,18 @@ pub struct Record {
     /// The writer for which new readers are refused.
     pub waiter: Option<WaitingWriter>,
     /// The store derives this from its own fields, and keeps those in a write unless this is `None`.
+    #[doc(hidden)]
     #[serde(skip)]
     pub foreign: Option<ForeignHolder>,
     /// Whether another library has changed the store's own fields, so that they no longer show the holders.
+    #[doc(hidden)]
     #[serde(skip)]
     pub is_overwritten: bool,
 }
 
 /// The grant of one holder.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
 pub struct Entry {
     /// The claim's owner ID.
     pub owner: String,
@@ -47,6 +58,7 @@ pub struct Entry {
 
 /// A writer that was refused because of readers.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
 pub struct WaitingWriter {
     /// The claim's owner ID.
     pub owner: String,
@@ -65,6 +77,7 @@ pub struct ForeignHolder {
 
 /// Why stored data cannot be used.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
 pub enum InvalidRecord {
     /// It is not a record, or belongs to another name.
     #[error("is damaged")]
@@ -113,6 +126,14 @@ impl Record {
     /// Returns the text to store.
     pub fn encode(&self) -> String {
         serde_json::to_string(self).expect("a record has only string keys")
+    }
+
+    /// Returns the time after which this state may be deleted, for a store that expires records by itself. It is at
+    /// least 15 minutes after the last use, and `None` for a watermark that is set.
+    pub fn retain_until(&self, kind: Kind) -> Option<ServerTime> {
+        let deadlines = self.holders.iter().map(|entry| entry.deadline).chain(self.waiter.iter().map(|it| it.deadline));
+        let last_use = deadlines.fold(self.written.max(ServerTime(self.highest)), ServerTime::max);
+        (kind == Kind::Lock || self.highest == 0).then(|| last_use + RETENTION)
     }
 
     /// Removes what has expired by `now`.

@@ -1,20 +1,14 @@
 //! The decisions of the protocol. They depend only on their arguments: there is no I/O, clock or randomness here.
 //!
 //! Waiters have no order, except that one writer at a time keeps new readers out.
-use std::time::Duration;
-
 use lock_core::{
     Attempt, Claim, Contention, Error, ErrorKind, Extension, FencingToken, Grant, Mode, Place, Release, Result,
     Watching,
 };
 
-use crate::record::{Entry, Record, WaitingWriter};
-use crate::store::{Properties, TokenSource};
+use crate::properties::{Properties, TokenSource};
+use crate::record::{Entry, RETENTION, Record, WaitingWriter};
 use crate::time::ServerTime;
-
-/// How long a record is unused before any client may delete it. Tokens from the clock keep increasing after the
-/// deletion unless the clock is set back by more than this.
-pub(crate) const RETENTION: Duration = Duration::from_secs(15 * 60);
 
 /// Changes to one state of a lock's record. Their results hold only once [`finish`](Self::finish)'s record is written.
 pub(crate) struct Transaction {

@@ -1,20 +1,31 @@
 //! What a service has to provide.
 use std::fmt;
-use std::time::Duration;
 
 use futures_util::stream::BoxStream;
-use lock_core::{Error, ErrorKind, Finding, LockName, Notice, Result, Timeouts, async_trait};
+use lock_core::{Error, ErrorKind, Finding, Result, Timeouts, Watching, async_trait};
 
+use crate::key::{Key, Kind};
+use crate::properties::Properties;
 use crate::record::{InvalidRecord, Record};
 use crate::time::ServerTime;
 
 /// Durable records that can be replaced atomically if their version is unchanged.
 ///
-/// Every request needs a timeout. A store must not resend a write whose outcome is unknown. A missing namespace, bucket
-/// or table is an error, never a missing record.
+/// [`RecordBackend`](crate::RecordBackend) turns a store into a lock backend. It provides mutual exclusion if the store
+/// follows these rules:
+///
+/// - **Keys** are compared byte by byte. A name has up to 512 bytes.
+/// - **A read** returns the latest committed write, never the state of a cache or a lagging replica.
+/// - **The time** is the server's, never the client's, and is within the [margin](Properties::margin) of all servers.
+/// - **A write** is atomic, and durable when it returns. It is not resent: an unknown outcome is `Unavailable`.
+/// - **A failure** is an error, never a missing record or a conflict.
+///
+/// Calls run concurrently and can be dropped at any await point, as the client does after its timeout. A dropped write
+/// may still take effect later. A connection that does not respond must not block later calls.
 #[async_trait]
 pub trait Store: fmt::Debug + Send + Sync + 'static {
-    /// Identifies one state of a record. It must not match a later state, even after a deletion.
+    /// Identifies one state of a record. It must not match a later state, even after a deletion. The record's
+    /// [`nonce`](Record::nonce) is suitable.
     type Version: Clone + Send + Sync;
 
     /// Describes the store. The result depends only on its configuration.
@@ -36,14 +47,18 @@ pub trait Store: fmt::Debug + Send + Sync + 'static {
     /// names that do not start with `prefix`, and unless it can delete, locks without holders.
     async fn list(&self, kind: Kind, prefix: &str) -> Result<(ServerTime, Vec<Stored<Self::Version>>)>;
 
-    /// Deletes the record if it still has this version. It may also keep it, as the default implementation does.
+    /// Deletes the record if it still has this version. It is called only with [`Properties::can_delete`]. A store can
+    /// instead delete records by itself, after [`Record::retain_until`].
     async fn delete(&self, _key: &Key, _version: &Self::Version) -> Result<()> {
         Ok(())
     }
 
-    /// Subscribes to the states of a record, or returns `None` if that is not possible. A deleted record appears as a
-    /// new one. The stream may skip all but the latest state, and must end if it could miss that.
-    async fn watch(&self, _key: &Key) -> Option<BoxStream<'static, Stored<Self::Version>>> {
+    /// Subscribes to the states of a record, for a waiter (`Turn`) or for a holder or an observer (`Grant`). After
+    /// `None`, the client only polls.
+    ///
+    /// The stream may skip all but the latest state. With `Push` in [`Properties::notice`], it must end if it could
+    /// miss that, and report a deleted record as a [new](Record::new) one.
+    async fn watch(&self, _key: &Key, _what: Watching) -> Option<BoxStream<'static, Stored<Self::Version>>> {
         None
     }
 
@@ -69,78 +84,9 @@ pub trait Store: fmt::Debug + Send + Sync + 'static {
     }
 }
 
-/// The facts about a store from which deadlines and capabilities follow.
-#[derive(Clone, Copy, Debug)]
-pub struct Properties {
-    /// See [`Capabilities::assumption`](lock_core::Capabilities::assumption).
-    pub assumption: &'static str,
-    /// The unit to which the server's time is rounded down.
-    pub clock_step: Duration,
-    /// The largest difference between the clocks of two servers.
-    pub clock_skew: Duration,
-    /// Where fencing tokens come from.
-    pub tokens: TokenSource,
-    /// How many readers fit in a record.
-    pub max_holders: usize,
-    /// How many extensions and releases a client runs concurrently.
-    pub holder_concurrency: usize,
-    /// `Push` if the store implements `watch`.
-    pub notice: Notice,
-    /// Whether the store implements `delete`.
-    pub can_delete: bool,
-}
-
-impl Properties {
-    /// Returns how far a reading of the time can be behind any server's clock. Each deadline includes it.
-    pub fn margin(&self) -> Duration {
-        self.clock_step + self.clock_skew
-    }
-}
-
-/// Where fencing tokens come from.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum TokenSource {
-    /// The [revision](Stored::revision) that the granting write replaces.
-    Revision,
-    /// The server's time in microseconds, or the last token plus 1 if that is higher.
-    Clock,
-}
-
-/// What a record is for. The two kinds have separate keys.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub enum Kind {
-    /// A lock.
-    Lock,
-    /// A watermark.
-    Watermark,
-}
-
-impl Kind {
-    /// Returns the name in lower case.
-    pub fn as_str(self) -> &'static str {
-        match self {
-            Self::Lock => "lock",
-            Self::Watermark => "watermark",
-        }
-    }
-
-    /// Returns the key of the record of this kind for `name`.
-    pub fn key(self, name: &LockName) -> Key {
-        Key { kind: self, name: name.clone() }
-    }
-}
-
-/// Identifies a record.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub struct Key {
-    /// What the record is for.
-    pub kind: Kind,
-    /// The name of the lock or watermark.
-    pub name: LockName,
-}
-
 /// One state of a record.
 #[derive(Clone, Debug)]
+#[non_exhaustive]
 pub struct Stored<V> {
     /// The condition for replacing this state.
     pub version: V,
@@ -150,8 +96,22 @@ pub struct Stored<V> {
     pub record: Result<Record, InvalidRecord>,
 }
 
+impl<V> Stored<V> {
+    /// Creates a state without a revision. `record` is usually the result of [`Record::decode`].
+    pub fn new(version: V, record: Result<Record, InvalidRecord>) -> Self {
+        Self { version, revision: None, record }
+    }
+
+    /// Sets the revision.
+    #[must_use]
+    pub fn with_revision(self, revision: impl Into<Option<u64>>) -> Self {
+        Self { revision: revision.into(), ..self }
+    }
+}
+
 /// The result of a read.
 #[derive(Clone, Debug)]
+#[non_exhaustive]
 pub struct Snapshot<V> {
     /// The server's time.
     pub now: ServerTime,
@@ -160,9 +120,19 @@ pub struct Snapshot<V> {
 }
 
 impl<V> Snapshot<V> {
+    /// Creates the result of a read.
+    pub fn new(now: ServerTime, stored: Option<Stored<V>>) -> Self {
+        Self { now, stored }
+    }
+
     /// Returns the record with its expired entries, or a new one if there is none.
     pub(crate) fn record(&self, key: &Key) -> Result<Record> {
         let Some(stored) = &self.stored else { return Ok(Record::new(key.name.clone())) };
+        if let Some(other) = stored.record.as_ref().ok().filter(|record| record.name != key.name) {
+            let message =
+                format!("the store returned {:?} for {:?}; it must compare names exactly", other.name, key.name);
+            return Err(Error::new(ErrorKind::Denied, message));
+        }
         stored.record.clone().map_err(|invalid| {
             let remedy = match (invalid, key.kind) {
                 (InvalidRecord::UnknownFormat(_), _) => "",

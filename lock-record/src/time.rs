@@ -4,7 +4,6 @@ use std::time::{Duration, SystemTime};
 use lock_core::{Result, Settings};
 use serde::{Deserialize, Serialize};
 
-const DEFAULT_CLOCK_SKEW: Duration = Duration::from_secs(1);
 const MAX_CLOCK_SKEW: Duration = Duration::from_secs(60 * 60);
 
 /// Reads the URL option `clock_skew` of a store with several servers.
@@ -12,8 +11,8 @@ const MAX_CLOCK_SKEW: Duration = Duration::from_secs(60 * 60);
 /// # Errors
 ///
 /// `InvalidConfig` if it is invalid or too large.
-pub fn clock_skew(settings: &mut Settings<'_>) -> Result<Duration> {
-    let skew = settings.duration("clock_skew")?.unwrap_or(DEFAULT_CLOCK_SKEW);
+pub fn clock_skew(settings: &mut Settings<'_>, default: Duration) -> Result<Duration> {
+    let skew = settings.duration("clock_skew")?.unwrap_or(default);
     if skew > MAX_CLOCK_SKEW {
         return Err(settings.invalid(format!("invalid clock_skew {skew:?}: expected at most 1h")));
     }
@@ -22,9 +21,20 @@ pub fn clock_skew(settings: &mut Settings<'_>) -> Result<Duration> {
 
 /// A time on the server's wall clock, in microseconds since the Unix epoch.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub struct ServerTime(pub u64);
+#[non_exhaustive]
+pub struct ServerTime(pub(crate) u64);
 
 impl ServerTime {
+    /// Creates a time from microseconds since the Unix epoch.
+    pub fn from_micros(micros: u64) -> Self {
+        Self(micros)
+    }
+
+    /// Returns the microseconds since the Unix epoch.
+    pub fn as_micros(self) -> u64 {
+        self.0
+    }
+
     /// Returns the time from `earlier` to this one, or zero if `earlier` is later.
     pub fn since(self, earlier: Self) -> Duration {
         Duration::from_micros(self.0.saturating_sub(earlier.0))

@@ -3,8 +3,9 @@ use lock_core::internal::names_after;
 use lock_core::{Error, ErrorKind, LockName, Page, Result};
 
 use crate::driver::{Decision, Driver, Lane};
+use crate::key::Kind;
 use crate::record::Record;
-use crate::store::{Kind, Snapshot, Store};
+use crate::store::{Snapshot, Store};
 
 pub(crate) async fn raise<S: Store>(driver: &Driver<S>, name: &LockName, to: u64) -> Result<u64> {
     let key = Kind::Watermark.key(name);

@@ -48,7 +48,7 @@ impl S3Config {
             tls: if HAS_TLS { tls_settings(&mut settings)? } else { settings.tls()? },
             sse: settings.text("sse").map(str::to_owned),
             sse_kms_key: settings.text("sse_kms_key").map(str::to_owned),
-            clock_skew: lock_record::clock_skew(&mut settings)?,
+            clock_skew: lock_record::clock_skew(&mut settings, Duration::from_secs(1))?,
         };
         if !matches!((config.sse.as_deref(), &config.sse_kms_key), (None | Some("AES256"), None) | (Some("aws:kms"), _))
         {

@@ -5,10 +5,10 @@ use std::sync::{Arc, Mutex};
 use futures_util::future::{BoxFuture, Shared};
 use futures_util::{FutureExt, StreamExt, TryStreamExt, stream};
 use lock_core::internal::lock;
-use lock_core::{Error, ErrorKind, Finding, Notice, Result, Timeouts, async_trait, report_progress};
+use lock_core::{Error, ErrorKind, Finding, Result, Timeouts, async_trait, report_progress};
 use lock_net::http::Rotation;
 use lock_net::{ConnectionLog, SharedTimeouts};
-use lock_record::{Key, Kind, Properties, Record, RecordBackend, ServerTime, Snapshot, Store, Stored, TokenSource};
+use lock_record::{Key, Kind, Properties, Record, RecordBackend, ServerTime, Snapshot, Store, Stored};
 use object_store::path::Path;
 
 use crate::config::S3Config;
@@ -79,8 +79,8 @@ impl BucketStore {
         let trace = Trace::default();
         let object = self.call(|session| session.get(&path, &trace)).await?;
         let decode = |content: &[u8]| layout::decode(&self.config.prefix, kind, &path, content);
-        let stored = object.map(|(version, content)| Stored { version, revision: None, record: decode(&content) });
-        Ok(Snapshot { now: trace.time()?, stored })
+        let stored = object.map(|(version, content)| Stored::new(version, decode(&content)));
+        Ok(Snapshot::new(trace.time()?, stored))
     }
 }
 
@@ -90,21 +90,15 @@ impl Store for BucketStore {
     type Version = String;
 
     fn properties(&self) -> Properties {
-        Properties {
-            assumption: "all clients use one copy of the bucket, its conditional writes are atomic and durable, \
-                         nothing else deletes or overwrites a lock's object, and the wall clocks of the servers agree \
-                         within clock_skew and do not jump forward",
-            clock_step: preflight::CLOCK_STEP,
-            clock_skew: self.config.clock_skew,
-            tokens: TokenSource::Clock,
-            // Each extension transfers the entries of all readers.
-            max_holders: 256,
-            // An extension takes two round trips, often to another region.
-            holder_concurrency: 64,
-            notice: Notice::Poll,
-            // MinIO ignores the condition of a deletion, and that of a write to a deleted object.
-            can_delete: false,
-        }
+        let assumption = "all clients use one copy of the bucket, its conditional writes are atomic and durable, \
+                          nothing else deletes or overwrites a lock's object, and the wall clocks of the servers agree \
+                          within clock_skew and do not jump forward";
+        // Nothing is deleted: MinIO ignores the condition of a deletion, and that of a write to a deleted object.
+        let mut properties = Properties::new(assumption, preflight::CLOCK_STEP);
+        properties.clock_skew = self.config.clock_skew;
+        // An extension takes two round trips, often to another region.
+        properties.holder_concurrency = 64;
+        properties
     }
 
     async fn read(&self, key: &Key) -> Result<Snapshot<String>> {
@@ -117,7 +111,7 @@ impl Store for BucketStore {
         }
         let path = layout::path(&self.config.prefix, key);
         let version = self.call(|session| session.put(&path, previous.cloned(), layout::encode(record))).await?;
-        Ok(version.map(|version| Stored { version, revision: None, record: Ok(record.clone()) }))
+        Ok(version.map(|version| Stored::new(version, Ok(record.clone()))))
     }
 
     async fn list(&self, kind: Kind, prefix: &str) -> Result<(ServerTime, Vec<Stored<String>>)> {

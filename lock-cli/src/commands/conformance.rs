@@ -13,9 +13,10 @@ use crate::exit::Failure;
 use crate::service::{CLOSE_WITHIN, Service, ServiceArgs};
 
 /// How many cases run concurrently on services that limit connections, of which one case opens up to 24. By default,
-/// PostgreSQL accepts 100 in total, which the application also needs, and ZooKeeper accepts 60 from one address.
+/// PostgreSQL accepts 100 and MySQL 151, which the application also needs, and ZooKeeper accepts 60 from one address.
 /// A Kubernetes API server also serves its cluster, and S3 throttles bursts of requests.
-const PARALLELISM: [(&str, usize); 5] = [("kubernetes", 8), ("postgres", 2), ("s3", 8), ("zookeeper", 8), ("zk", 8)];
+const PARALLELISM: [(&str, usize); 7] =
+    [("kubernetes", 8), ("mariadb", 2), ("mysql", 2), ("postgres", 2), ("s3", 8), ("zookeeper", 8), ("zk", 8)];
 
 /// Run the conformance suite against a service
 ///

@@ -13,9 +13,9 @@ use crate::service::{CLOSE_WITHIN, Service, ServiceArgs};
 /// checks pass, and 1 if locks work but a check produced a warning. Otherwise it is the status with which `lockctl run`
 /// would fail on this service.
 ///
-/// The checks use a test lock and a test watermark, which creates what any first lock creates. On PostgreSQL that is
-/// the schema with the lock tables, unless the URL has `create_schema=false`. They also compare the configuration with
-/// the records of earlier migrations.
+/// The checks use a test lock and a test watermark, which creates what any first lock creates. In a SQL database that
+/// is the schema with the lock tables, unless the URL has `create_schema=false`. They also compare the configuration
+/// with the records of earlier migrations.
 #[derive(clap::Args, Debug)]
 pub(crate) struct DoctorArgs {
     #[command(flatten)]

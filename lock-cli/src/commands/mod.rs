@@ -10,6 +10,6 @@ pub(crate) mod list;
 pub(crate) mod manual;
 pub(crate) mod release;
 pub(crate) mod reset;
-#[cfg(feature = "postgres")]
+#[cfg(any(feature = "mysql", feature = "postgres"))]
 pub(crate) mod schema;
 pub(crate) mod token_offset;

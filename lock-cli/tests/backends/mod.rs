@@ -3,6 +3,7 @@ mod busy_host;
 mod cluster;
 mod etcd;
 mod kubernetes;
+mod mysql;
 mod operator;
 mod outage;
 mod record_stores;
@@ -13,7 +14,7 @@ mod sentinel;
 mod zookeeper;
 
 use lock_config::Schemes;
-use lock_lab::{ETCD, Extra, KUBE_APISERVER, MINIO, REDIS, ZOOKEEPER, tests};
+use lock_lab::{ETCD, Extra, KUBE_APISERVER, MARIADB, MINIO, REDIS, ZOOKEEPER, tests};
 
 use crate::support::deployment::Kind::{Etcd, File, Postgres, Redis, Redlock, ZooKeeper};
 use crate::support::registry::{Tests, calls, needing};
@@ -96,6 +97,8 @@ pub(crate) fn tests() -> Tests {
         ),
         needing(Some(ZOOKEEPER), tests![zookeeper::the_doctor_says_what_a_short_session_means], []),
         needing(Some(KUBE_APISERVER), tests![kubernetes::lockctl_works_from_a_kubeconfig_and_migrates], []),
+        needing(Some(MARIADB), tests![mysql::lockctl_works_with_the_printed_schema_and_migrates], []),
+        needing(None, tests![mysql::the_connection_strings_of_other_drivers_get_the_right_spelling], []),
         needing(Some(MINIO), tests![s3::lockctl_shows_holders_and_permits_and_migrates], []),
         on_each!(File, Redis, Redlock, Etcd, ZooKeeper, Postgres => operator::holders_permits_and_waiters_are_shown),
         on_three_servers!(Etcd),

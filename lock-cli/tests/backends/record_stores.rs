@@ -1,4 +1,4 @@
-//! What the tests of Kubernetes and S3 share.
+//! What the tests of Kubernetes, MySQL and S3 share.
 use serde_json::{Value, json};
 
 use crate::support::{Locks, done, lockctl};

@@ -174,20 +174,20 @@ fn what_is_neither_a_url_nor_a_table_is_refused() {
 
 /// Each word accepts the backends that its documentation names, and no others.
 #[cfg(all(feature = "etcd", feature = "file", feature = "redis", feature = "redlock", feature = "zookeeper"))]
-#[cfg(all(feature = "kubernetes", feature = "postgres", feature = "s3"))]
+#[cfg(all(feature = "kubernetes", feature = "mysql", feature = "postgres", feature = "s3"))]
 #[test]
 fn a_requirement_takes_just_the_backends_that_promise_it() {
-    let all = ["file", "redis", "redlock", "etcd", "zookeeper", "postgres", "kubernetes", "s3", "memory"];
+    let all = ["file", "redis", "redlock", "etcd", "zookeeper", "postgres", "mysql", "kubernetes", "s3", "memory"];
     let schemes = Schemes::builtin();
     for (word, takes) in [
         ("scope:process", &all[..]),
-        ("scope:host", &["file", "redis", "redlock", "etcd", "zookeeper", "postgres", "kubernetes", "s3"]),
-        ("scope:network", &["redis", "redlock", "etcd", "zookeeper", "postgres", "kubernetes", "s3"]),
+        ("scope:host", &["file", "redis", "redlock", "etcd", "zookeeper", "postgres", "mysql", "kubernetes", "s3"]),
+        ("scope:network", &["redis", "redlock", "etcd", "zookeeper", "postgres", "mysql", "kubernetes", "s3"]),
         ("fencing:best-effort", &all),
         ("fencing:process", &all),
-        ("fencing:clock-assisted", &["redis", "postgres", "s3"]),
-        ("fencing:durable-clock-assisted", &["postgres", "s3"]),
-        ("fencing:durable", &["file", "etcd", "zookeeper", "postgres", "kubernetes", "s3"]),
+        ("fencing:clock-assisted", &["redis", "postgres", "mysql", "s3"]),
+        ("fencing:durable-clock-assisted", &["postgres", "mysql", "s3"]),
+        ("fencing:durable", &["file", "etcd", "zookeeper", "postgres", "mysql", "kubernetes", "s3"]),
         ("fencing:quorum", &["redlock", "etcd", "zookeeper", "kubernetes"]),
         ("fencing:consensus", &["etcd", "zookeeper", "kubernetes"]),
         ("order:none", &all),
@@ -195,7 +195,7 @@ fn a_requirement_takes_just_the_backends_that_promise_it() {
         ("mode:exclusive", &all),
         ("mode:shared", &all),
         ("exclusion:best-effort", &all),
-        ("exclusion:restart", &["file", "etcd", "zookeeper", "postgres", "kubernetes", "s3"]),
+        ("exclusion:restart", &["file", "etcd", "zookeeper", "postgres", "mysql", "kubernetes", "s3"]),
         ("exclusion:data-loss", &[]),
     ] {
         let takes_it = |name: &&str| {
@@ -209,7 +209,7 @@ fn a_requirement_takes_just_the_backends_that_promise_it() {
     let error = schemes.builder(serde_json::from_value::<LockConfig>(config).unwrap()).unwrap_err().to_string();
     assert!(error.contains("redlock provides fencing:quorum"), "{error}");
     assert!(
-        error.ends_with("use file, etcd, zookeeper, postgres, kubernetes, s3, or remove the requirement"),
+        error.ends_with("use file, etcd, zookeeper, postgres, mysql, kubernetes, s3, or remove the requirement"),
         "{error}"
     );
 }
@@ -240,12 +240,15 @@ async fn it_connects_by_the_schemes_of_this_crate() {
 fn a_program_keeps_its_own_backend_for_a_scheme_that_is_now_built_in() {
     let build = |_: &lock_core::LockUrl| Ok(lock_core::MemoryBackend::new());
     let with_aliases =
-        lock_config::Scheme::new("pg", build).with_aliases(["postgres", "postgresql", "kubernetes", "s3"]);
+        lock_config::Scheme::new("pg", build).with_aliases(["postgres", "postgresql", "mariadb", "kubernetes", "s3"]);
     for (schemes, url) in [
         (Schemes::builtin().with("postgres", build), "postgres:"),
         (Schemes::builtin().with("postgresql", build), "postgresql:"),
         (Schemes::builtin().with("kubernetes", build), "kubernetes:"),
         (Schemes::builtin().with_scheme(with_aliases.clone()), "kubernetes:"),
+        (Schemes::builtin().with("mysql", build), "mysql:"),
+        (Schemes::builtin().with("mariadb", build), "mariadb:"),
+        (Schemes::builtin().with_scheme(with_aliases.clone()), "mariadb:"),
         (Schemes::builtin().with("s3", build), "s3:"),
         (Schemes::builtin().with_scheme(with_aliases.clone()), "s3:"),
         (Schemes::builtin().with_scheme(with_aliases.clone()), "postgres:"),

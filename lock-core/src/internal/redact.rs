@@ -71,7 +71,7 @@ fn is_word_or_number(run: &str) -> bool {
     length <= 3 || (is_word && length <= 15) || (is_number && length <= 7)
 }
 
-/// Returns whether a PostgreSQL user is spelled as roles usually are. Any other may be a misplaced password.
+/// Returns whether a database user is spelled as roles usually are. Any other may be a misplaced password.
 pub fn is_plain_role(user: &str) -> bool {
     let is_name = |run: &str| run.len() <= 7 || run.trim_end_matches(char::is_numeric).chars().all(char::is_lowercase);
     !user.contains(char::is_uppercase)

@@ -26,12 +26,11 @@ fn is_harmless(option: &str, value: &str) -> bool {
         "context" | "endpoint" | "server" | "sse" => {
             value.chars().all(|c| c.is_ascii_alphanumeric() || "-._:/[]".contains(c))
         }
-        "acl" | "channel_binding" | "clock_skew" | "connect_timeout" | "create_schema" | "db" | "dbname" | "drift"
-        | "eviction" | "lock_delay" | "lock_schema" | "notify" | "op_timeout" | "path_style" | "pg_env"
-        | "pgbouncer" | "port" | "private" | "protocol" | "proxy" | "region" | "replica_timeout" | "replicas"
-        | "sasl" | "schema" | "shared" | "ssl_cert_reqs" | "sslmode" | "tls_server_name" | "tls_verify" => {
-            value.trim().chars().all(|c| c.is_ascii_alphanumeric() || "-._".contains(c))
-        }
+        "acl" | "channel_binding" | "check_replication" | "clock_skew" | "connect_timeout" | "create_schema" | "db"
+        | "dbname" | "drift" | "eviction" | "lock_delay" | "lock_schema" | "notify" | "op_timeout" | "path_style"
+        | "pg_env" | "pgbouncer" | "port" | "private" | "protocol" | "proxy" | "region" | "replica_timeout"
+        | "replicas" | "sasl" | "schema" | "shared" | "ssl-mode" | "ssl_cert_reqs" | "sslmode" | "tls_server_name"
+        | "tls_verify" => value.trim().chars().all(|c| c.is_ascii_alphanumeric() || "-._".contains(c)),
         // Any other value could be the contents of the file, or include credentials.
         "ca"
         | "cert"
@@ -40,6 +39,7 @@ fn is_harmless(option: &str, value: &str) -> bool {
         | "kubeconfig"
         | "password_file"
         | "sentinel_password_file"
+        | "socket"
         | "sslcert"
         | "sslkey"
         | "sslrootcert" => std::path::Path::new(value).is_absolute() && !value.contains(['=', '@']),
@@ -57,9 +57,9 @@ impl fmt::Display for LockUrl {
         }
         let has_password = self.password().is_some_and(|password| !password.expose().is_empty())
             || self.options().any(|(name, _)| name == "password_file");
-        let is_postgres = matches!(self.scheme(), "postgres" | "postgresql");
+        let is_sql = matches!(self.scheme(), "postgres" | "postgresql" | "mysql" | "mariadb");
         match &self.user {
-            Some(user) if has_password || (is_postgres && is_plain_role(user)) => {
+            Some(user) if has_password || (is_sql && is_plain_role(user)) => {
                 write!(f, "{}", utf8_percent_encode(user, IN_USER))?
             }
             // Redis clients read `scheme://word@host` as a password.

@@ -82,6 +82,24 @@ impl<'a> Settings<'a> {
         self.url.options().find(|(given, _)| *given == name).map(|(_, value)| value)
     }
 
+    /// Reads another tool's option, which the error for an unknown option lists only if it is present.
+    #[doc(hidden)]
+    pub fn unlisted(&mut self, name: &'static str) -> Option<&'a str> {
+        self.url.options().any(|(given, _)| given == name).then(|| self.text(name))?
+    }
+
+    /// Reads an option that has several names. Fails if more than one of them is present.
+    #[doc(hidden)]
+    pub fn aliased(&mut self, names: &[&'static str]) -> Result<Option<&'a str>> {
+        let mut found = self.text(names[0]).map(|value| (names[0], value));
+        for &name in &names[1..] {
+            if let Some((earlier, _)) = self.unlisted(name).and_then(|value| found.replace((name, value))) {
+                return Err(self.invalid(format!("both {earlier}= and {name}= are set; keep one of them")));
+            }
+        }
+        Ok(found.map(|(_, value)| value))
+    }
+
     /// Parses the option `name` as `true` or `false`.
     ///
     /// # Errors

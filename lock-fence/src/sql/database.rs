@@ -1,9 +1,13 @@
 //! The interface to a database.
 use lock_core::async_trait;
 use sqlx::error::BoxDynError;
+use sqlx::pool::PoolConnection;
 use sqlx::{Arguments, AssertSqlSafe, Column, Result, Row, query_with};
 
-/// A database that [`SqlFence`](crate::SqlFence) supports: `sqlx::Postgres` or `sqlx::Sqlite`. This trait is sealed.
+use super::syntax::Syntax;
+
+/// A database that [`SqlFence`](crate::SqlFence) supports: `sqlx::Postgres`, `sqlx::MySql` or `sqlx::Sqlite`.
+/// This trait is sealed.
 pub trait SqlDatabase: Driver {}
 
 /// The operations that a fence needs. With sqlx's own traits, each public signature would need several more bounds.
@@ -11,8 +15,12 @@ pub trait SqlDatabase: Driver {}
 /// The `text` of a statement consists only of string literals, the crate's and the caller's.
 #[async_trait]
 pub trait Driver: sqlx::Database {
-    /// Begins a transaction whose queries all see the snapshot of the first one.
-    const BEGIN_SNAPSHOT: &str;
+    const SYNTAX: Syntax;
+
+    /// Makes a connection commit each statement, and checks that `table` is suitable.
+    async fn prepare(_connection: &mut PoolConnection<Self>, _table: &str) -> crate::error::Result<()> {
+        Ok(())
+    }
 
     /// Wraps a query so that the primary executes it. If a standby does, each row has `is_standby` = 1.
     fn on_primary(query: String) -> String;
@@ -39,12 +47,16 @@ pub trait Driver: sqlx::Database {
 }
 
 macro_rules! driver {
-    ($database:ty, $dialect:ident) => {
+    ($database:ty, $dialect:ident $(, $prepare:ident)?) => {
         impl SqlDatabase for $database {}
 
         #[async_trait]
         impl Driver for $database {
-            const BEGIN_SNAPSHOT: &str = super::$dialect::BEGIN_SNAPSHOT;
+            const SYNTAX: Syntax = super::$dialect::SYNTAX;
+
+            $(async fn prepare(connection: &mut PoolConnection<Self>, table: &str) -> crate::error::Result<()> {
+                super::$dialect::$prepare(connection, table).await
+            })?
 
             fn on_primary(query: String) -> String {
                 super::$dialect::on_primary(query)
@@ -89,6 +101,9 @@ macro_rules! driver {
         }
     };
 }
+
+#[cfg(feature = "mysql")]
+driver!(sqlx::MySql, mysql, prepare);
 
 #[cfg(feature = "postgres")]
 driver!(sqlx::Postgres, postgres);

@@ -1,8 +1,11 @@
 mod database;
+#[cfg(feature = "mysql")]
+mod mysql;
 #[cfg(feature = "postgres")]
 mod postgres;
 #[cfg(feature = "sqlite")]
 mod sqlite;
+mod syntax;
 mod token_row;
 
 use lock_core::{FencingToken, Lease};
@@ -25,7 +28,8 @@ const NO_COLUMN: i64 = -1;
 ///
 /// A write transaction locks that row, so the next holder waits to enter until it has ended, and then sees its changes.
 /// A holder that is paused in one blocks the next holder. On PostgreSQL, `idle_in_transaction_session_timeout` limits
-/// that wait. On SQLite, the wait fails after the connection's `busy_timeout`.
+/// that wait. On SQLite, the wait fails after the connection's `busy_timeout`, and on MySQL after
+/// `innodb_lock_wait_timeout`.
 ///
 /// ```no_run
 /// # use lock_fence::SqlFence;
@@ -55,6 +59,8 @@ impl<DB: SqlDatabase> SqlFence<DB> {
     /// CREATE TABLE fences (name TEXT PRIMARY KEY, token BIGINT NOT NULL DEFAULT 0, written BIGINT)
     /// ```
     ///
+    /// On MySQL, `name` is a `VARBINARY(512)`.
+    ///
     /// # Errors
     ///
     /// As for [`enter`](Self::enter).
@@ -73,7 +79,8 @@ impl<DB: SqlDatabase> SqlFence<DB> {
     ///
     /// It takes a pool and not a transaction, because a rollback would admit them again. For the same reason, its
     /// commit waits for the disk and for the synchronous standbys, whatever `synchronous_commit` or SQLite's
-    /// `synchronous` is set to. It also succeeds if an administrator cancels the wait for a standby.
+    /// `synchronous` is set to. It also succeeds if an administrator cancels the wait for a standby. On MySQL, the
+    /// server's settings decide whether the commit is durable.
     ///
     /// # Errors
     ///
@@ -99,8 +106,8 @@ impl<DB: SqlDatabase> SqlFence<DB> {
 
     /// Begins a transaction for queries, and checks the token in it.
     ///
-    /// All of its queries see the snapshot in which the token was checked, so it needs no row lock. On PostgreSQL it is
-    /// read-only, and runs on the primary. To read and write in one transaction, use [`write`](Self::write).
+    /// All of its queries see the snapshot in which the token was checked, so it needs no row lock. Except on SQLite it
+    /// is read-only, and runs on the primary. To read and write in one transaction, use [`write`](Self::write).
     ///
     /// # Errors
     ///
@@ -110,8 +117,8 @@ impl<DB: SqlDatabase> SqlFence<DB> {
     ///
     /// This method is cancel safe.
     pub async fn read(&self) -> Result<Transaction<'static, DB>> {
-        let mut transaction = self.pool.begin_with(DB::BEGIN_SNAPSHOT).await.map_err(Error::store)?;
-        self.check(&mut transaction).await?;
+        let mut transaction = self.pool.begin_with(DB::SYNTAX.begin_snapshot).await.map_err(Error::store)?;
+        self.check(&mut transaction, "").await?;
         Ok(transaction)
     }
 
@@ -141,6 +148,7 @@ impl<DB: SqlDatabase> SqlFence<DB> {
 
     async fn entered(mut self) -> Result<Self> {
         let mut connection = self.pool.acquire().await.map_err(Error::store)?;
+        DB::prepare(&mut connection, self.row.table).await?;
         loop {
             match self.try_enter(&mut connection).await {
                 Err(error) if is_serialization_failure(&error) => {}
@@ -157,7 +165,7 @@ impl<DB: SqlDatabase> SqlFence<DB> {
                 self.row.has_written = found.iter().any(|row| DB::integer(row, "written") != Some(Some(NO_COLUMN)));
                 found
             }
-            Key::Column(..) => self.select(connection, self.row.columns()).await?,
+            Key::Column(..) => self.select(connection, self.row.columns(), "").await?,
         };
         let record = self.parse(&found)?;
         if self.holder.is_reader && !self.row.has_written {
@@ -177,17 +185,19 @@ impl<DB: SqlDatabase> SqlFence<DB> {
         // If the table lacks the column, the name resolves to the outer query's. `SELECT *` would fail on a connection
         // that has cached the schema from before the column was added.
         let columns = &format!(
-            "token, (SELECT CAST((SELECT written FROM {} WHERE name = $1) AS BIGINT) \
+            "token, (SELECT CAST((SELECT written FROM {} WHERE name = $1) AS {}) \
              FROM (SELECT {NO_COLUMN} AS written) AS fallback) AS written",
             self.row.table,
+            DB::SYNTAX.integer,
         );
-        let found = self.select(connection, columns).await?;
+        let found = self.select(connection, columns, "").await?;
         if !found.is_empty() {
             return Ok(found);
         }
-        let text = format!("INSERT INTO {} (name, token) VALUES ($1, 0) ON CONFLICT (name) DO NOTHING", self.row.table);
-        DB::change(connection, text, self.row.arguments()?).await.map_err(Error::store)?;
-        self.select(connection, columns).await
+        let text = format!("INSERT INTO {} (name, token) VALUES ($1, 0) {}", self.row.table, DB::SYNTAX.on_conflict);
+        let (text, arguments) = self.row.bind(text, None)?;
+        DB::change(connection, text, arguments).await.map_err(Error::store)?;
+        self.select(connection, columns, "").await
     }
 
     /// Returns the statement that checks and records the token. A null `token` means 0, and a null `written` equals
@@ -195,7 +205,8 @@ impl<DB: SqlDatabase> SqlFence<DB> {
     fn update(&self) -> Result<(String, DB::Arguments)> {
         let (changes, limit) = match (self.holder.is_reader, self.row.has_written) {
             (true, _) => (
-                "token = CASE WHEN token > $2 THEN token ELSE $2 END, written = COALESCE(written, token, 0)",
+                // MySQL assigns from left to right.
+                "written = COALESCE(written, token, 0), token = CASE WHEN token > $2 THEN token ELSE $2 END",
                 "written, token",
             ),
             (false, true) => ("token = $2, written = $2", "token"),
@@ -203,9 +214,7 @@ impl<DB: SqlDatabase> SqlFence<DB> {
         };
         let (table, condition) = (self.row.table, self.row.condition());
         let text = format!("UPDATE {table} SET {changes} WHERE {condition} AND COALESCE({limit}, 0) <= $2");
-        let mut arguments = self.row.arguments()?;
-        DB::encode_integer(&mut arguments, self.holder.token.as_i64()).map_err(Error::Store)?;
-        Ok((text, arguments))
+        self.row.bind(text, Some(self.holder.token.as_i64()))
     }
 
     /// Finds out why the [`update`](Self::update) has not changed exactly one row, if so.
@@ -213,21 +222,22 @@ impl<DB: SqlDatabase> SqlFence<DB> {
         if changed.map_err(Error::store)? == 1 {
             return Ok(());
         }
-        self.check(connection).await?;
+        self.check(connection, DB::SYNTAX.after_update).await?;
         let table = self.row.table;
         Err(Error::InvalidRecord(format!(
             "the token in the table {table} was not updated: check triggers and policies"
         )))
     }
 
-    async fn check(&self, connection: &mut DB::Connection) -> Result<()> {
-        self.parse(&self.select(connection, self.row.columns()).await?)?.check(self.holder)
+    async fn check(&self, connection: &mut DB::Connection, locking: &str) -> Result<()> {
+        self.parse(&self.select(connection, self.row.columns(), locking).await?)?.check(self.holder)
     }
 
-    async fn select(&self, connection: &mut DB::Connection, columns: &str) -> Result<Vec<DB::Row>> {
+    async fn select(&self, connection: &mut DB::Connection, columns: &str, locking: &str) -> Result<Vec<DB::Row>> {
         let (table, condition) = (self.row.table, self.row.condition());
-        let text = DB::on_primary(format!("SELECT {columns} FROM {table} WHERE {condition} LIMIT 2"));
-        let found = DB::select(connection, text, self.row.arguments()?).await.map_err(Error::store)?;
+        let text = DB::on_primary(format!("SELECT {columns} FROM {table} WHERE {condition} LIMIT 2{locking}"));
+        let (text, arguments) = self.row.bind(text, None)?;
+        let found = DB::select(connection, text, arguments).await.map_err(Error::store)?;
         if found.iter().any(|row| DB::integer(row, "is_standby") == Some(Some(1))) {
             return Err(Error::store("the query reached a standby, whose data may be stale; connect to the primary"));
         }
@@ -238,7 +248,9 @@ impl<DB: SqlDatabase> SqlFence<DB> {
         let (table, key) = (self.row.table, self.row.key_column());
         let [row] = found else {
             let count = if found.is_empty() { "no row" } else { "more than one row" };
-            return Err(Error::InvalidRecord(format!("{count} of the table {table} has the fence's {key}")));
+            let needs_type = DB::NAME == "MySQL" && matches!(self.row.key, Key::Name(_));
+            let hint = if needs_type { "; the column must be a VARBINARY(512) PRIMARY KEY" } else { "" };
+            return Err(Error::InvalidRecord(format!("{count} of the table {table} has the fence's {key}{hint}")));
         };
         let parse = |column: &str, if_null: Option<FencingToken>| {
             let token = match DB::integer(row, column) {

@@ -37,7 +37,8 @@ impl<DB: SqlDatabase> TokenRow<DB> {
     /// CREATE TABLE fences (name TEXT PRIMARY KEY, token BIGINT NOT NULL DEFAULT 0, written BIGINT)
     /// ```
     ///
-    /// Only shared locks need the column `written`. It is maintained if it exists.
+    /// Only shared locks need the column `written`. It is maintained if it exists. On MySQL, `name` is a
+    /// `VARBINARY(512)`.
     pub fn in_fence_table(table: &'static str, name: impl Into<String>) -> Self {
         Self { table, key: Key::Name(name.into()), key_type: "name", has_written: false }
     }
@@ -74,21 +75,32 @@ impl<DB: SqlDatabase> TokenRow<DB> {
     /// Returns the condition that selects the row. It names the key's type, because sqlx caches a prepared statement,
     /// with the types of its parameters, by its text.
     pub(super) fn condition(&self) -> String {
-        format!("{} = $1 /* {} */", self.key_column(), self.key_type)
+        match self.key {
+            Key::Name(_) => DB::SYNTAX.has_name.into(),
+            Key::Column(column, _) => format!("{column} = $1 /* {} */", self.key_type),
+        }
     }
 
     pub(super) fn columns(&self) -> &'static str {
         if self.has_written { "token, written" } else { "token" }
     }
 
-    /// Returns a statement's arguments, with the key as `$1`.
-    pub(super) fn arguments(&self) -> Result<DB::Arguments> {
+    /// Returns a statement and its arguments. In `text`, the key is `$1` and the token `$2`.
+    pub(super) fn bind(&self, mut text: String, token: Option<i64>) -> Result<(String, DB::Arguments)> {
+        let mut parameters = if token.is_some() { vec![None, token] } else { vec![None] };
+        if !DB::SYNTAX.has_numbered_parameters {
+            // A `$` can also be inside an identifier.
+            let uses = text.match_indices('$').filter(|(at, _)| text[..*at].ends_with([' ', '(']));
+            parameters = uses.map(|(at, _)| token.filter(|_| text[at..].starts_with("$2"))).collect();
+            text = text.replace("($1", "(?").replace(" $1", " ?").replace(" $2", " ?");
+        }
         let mut arguments = DB::Arguments::default();
-        let result = match &self.key {
-            Key::Name(name) => DB::encode_text(&mut arguments, name),
-            Key::Column(_, encode) => encode(&mut arguments),
-        };
-        result.map(|()| arguments).map_err(Error::Store)
+        let result = parameters.into_iter().try_for_each(|token| match (token, &self.key) {
+            (Some(token), _) => DB::encode_integer(&mut arguments, token),
+            (None, Key::Name(name)) => DB::encode_text(&mut arguments, name),
+            (None, Key::Column(_, encode)) => encode(&mut arguments),
+        });
+        result.map(|()| (text, arguments)).map_err(Error::Store)
     }
 }
 

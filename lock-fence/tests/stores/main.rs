@@ -8,6 +8,7 @@ mod formats;
 mod holder;
 mod locks;
 mod lost_updates;
+mod mysql;
 mod object;
 mod redis;
 mod resource;
@@ -17,7 +18,7 @@ mod store;
 
 use std::process::ExitCode;
 
-use lock_lab::{ETCD, Extra, PGPOOL, POSTGRES, REDIS, SEAWEEDFS, ZOOKEEPER, run_tests_with, tests};
+use lock_lab::{ETCD, Extra, MARIADB, PGPOOL, POSTGRES, REDIS, SEAWEEDFS, ZOOKEEPER, run_tests_with, tests};
 
 use crate::lost_updates::{no_update_is_lost_with_any_lock_backend, updates_are_lost_only_without_the_fence};
 use crate::store::Store;
@@ -68,6 +69,12 @@ fn main() -> ExitCode {
         durability::a_crash_keeps_the_token_despite_asynchronous_commit,
         durability::a_read_on_a_standby_fails,
     ];
+    let mysql = tests![
+        the_shared_test_passes_on_a_mysql_fence_table,
+        the_shared_test_passes_on_a_mysql_data_table,
+        mysql::the_fence_holds_at_each_isolation_level_without_autocommit,
+        mysql::unsuitable_tables_and_read_only_servers_are_refused,
+    ];
     let pooled = Extra::POSTGRES.tests(tests![durability::reads_reach_the_primary_through_pgpool]);
     let redis = tests![
         the_shared_test_passes_on_redis,
@@ -88,10 +95,11 @@ fn main() -> ExitCode {
         object::the_format_is_that_of_other_programs_on_s3,
     ]);
     let slow = Extra::SLOW.tests(tests![every_lock_backend_works_with_the_other_stores]);
-    let groups: [(_, Vec<_>); 7] = [
+    let groups: [(_, Vec<_>); 8] = [
         (None, local.into()),
         (Some(POSTGRES), postgres.into()),
         (Some(PGPOOL), pooled.collect()),
+        (Some(MARIADB), mysql.into()),
         (Some(REDIS), redis.into()),
         (Some(ETCD), etcd.into()),
         (Some(SEAWEEDFS), s3.collect()),
@@ -124,6 +132,14 @@ async fn the_shared_test_passes_on_a_postgres_fence_table() {
 
 async fn the_shared_test_passes_on_a_postgres_data_table() {
     shared_test("postgres_row").await;
+}
+
+async fn the_shared_test_passes_on_a_mysql_fence_table() {
+    shared_test("mysql").await;
+}
+
+async fn the_shared_test_passes_on_a_mysql_data_table() {
+    shared_test("mysql_row").await;
 }
 
 async fn the_shared_test_passes_on_redis() {

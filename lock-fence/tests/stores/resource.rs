@@ -11,7 +11,7 @@ use object_store::{ObjectStore, ObjectStoreExt};
 use redis::aio::MultiplexedConnection;
 use redis::{AsyncCommands, AsyncConnectionConfig};
 use sqlx::pool::PoolOptions;
-use sqlx::{Pool, Postgres, Sqlite};
+use sqlx::{MySql, Pool, Postgres, Sqlite};
 
 pub(crate) const BUCKET: &str = "test";
 
@@ -35,6 +35,7 @@ pub(crate) async fn open(kind: &str, location: &str, name: &str) -> Box<dyn Reso
     let is_in_row = kind.ends_with("_row");
     match kind.trim_end_matches("_row") {
         "postgres" => Box::new(Sql { pool: postgres(location.parse().unwrap()).await, name, is_in_row, fence: None }),
+        "mysql" => Box::new(Sql { pool: mysql(location.parse().unwrap()).await, name, is_in_row, fence: None }),
         "sqlite" => Box::new(Sql { pool: sqlite(location).await, name, is_in_row, fence: None }),
         "redis" => Box::new(Redis { connection: redis(location.parse().unwrap()).await, name, fence: None }),
         "etcd" => Box::new(Etcd { client: etcd(location.parse().unwrap()).await, name, fence: None }),
@@ -48,6 +49,10 @@ pub(crate) async fn postgres(address: SocketAddr) -> Pool<Postgres> {
     // Without the pool's ping, the first request of a write is the write's own.
     let options = PoolOptions::new().test_before_acquire(false);
     options.connect(&format!("postgres://postgres@{address}/postgres?sslmode=disable")).await.unwrap()
+}
+
+pub(crate) async fn mysql(address: SocketAddr) -> Pool<MySql> {
+    PoolOptions::new().test_before_acquire(false).connect(&format!("mysql://root@{address}/shop")).await.unwrap()
 }
 
 pub(crate) async fn sqlite(directory: &str) -> Pool<Sqlite> {
@@ -93,6 +98,13 @@ pub(crate) const TABLES: &str = "
 
 macro_rules! sql_resource {
     ($database:ty) => {
+        sql_resource!(
+            $database,
+            "SELECT value FROM data WHERE name = $1",
+            "INSERT INTO data (name, value) VALUES ($1, $2) ON CONFLICT (name) DO UPDATE SET value = $2"
+        );
+    };
+    ($database:ty, $select:literal, $upsert:literal) => {
         #[async_trait]
         impl Access for Sql<$database> {
             async fn read(&self) -> Result<String> {
@@ -100,7 +112,7 @@ macro_rules! sql_resource {
                     Some(fence) => fence.read().await?,
                     None => self.pool.begin().await.map_err(failed)?,
                 };
-                let select = sqlx::query_scalar("SELECT value FROM data WHERE name = $1").bind(&self.name);
+                let select = sqlx::query_scalar($select).bind(&self.name);
                 let value = select.fetch_one(&mut *transaction).await.map_err(failed)?;
                 transaction.commit().await.map(|()| value).map_err(failed)
             }
@@ -110,9 +122,7 @@ macro_rules! sql_resource {
                 if let Some(fence) = &self.fence {
                     transaction = fence.write(transaction).await?;
                 }
-                let upsert =
-                    "INSERT INTO data (name, value) VALUES ($1, $2) ON CONFLICT (name) DO UPDATE SET value = $2";
-                sqlx::query(upsert).bind(&self.name).bind(value).execute(&mut *transaction).await.map_err(failed)?;
+                sqlx::query($upsert).bind(&self.name).bind(value).execute(&mut *transaction).await.map_err(failed)?;
                 transaction.commit().await.map_err(failed)
             }
         }
@@ -139,6 +149,11 @@ macro_rules! sql_resource {
 
 sql_resource!(Postgres);
 sql_resource!(Sqlite);
+sql_resource!(
+    MySql,
+    "SELECT value FROM data WHERE name = ?",
+    "INSERT INTO data (name, value) VALUES (?, ?) ON DUPLICATE KEY UPDATE value = VALUES(value)"
+);
 
 #[derive(Clone)]
 struct Redis {

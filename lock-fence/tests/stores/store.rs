@@ -16,6 +16,7 @@ impl Store {
         let one = |[server]: [Server; 1]| server;
         let server = match kind.trim_end_matches("_row") {
             "postgres" => Some(Server::start(lock_lab::postgres).await),
+            "mysql" => Some(Server::start(lock_lab::mysql).await),
             "redis" => Some(Server::start(lock_lab::redis).await),
             "etcd" => Some(Server::start_together(|[client, peer]| lock_lab::etcd([client], [peer])).await.map(one)),
             "s3" => Some(Server::start_together(|ports| [seaweedfs(ports)]).await.map(one)),
@@ -24,6 +25,10 @@ impl Store {
         let store = Self { kind, server: server.transpose().unwrap(), directory: tempfile::tempdir().unwrap() };
         match kind.trim_end_matches("_row") {
             "postgres" => _ = sqlx::raw_sql(TABLES).execute(&resource::postgres(store.address()).await).await.unwrap(),
+            "mysql" => {
+                let tables = TABLES.replace("name TEXT", "name VARBINARY(512)");
+                lock_lab::mysql_query(store.address(), &tables).await.unwrap();
+            }
             "sqlite" => _ = sqlx::raw_sql(TABLES).execute(&resource::sqlite(&store.location()).await).await.unwrap(),
             "s3" => {
                 let create = Probe::new(format!("PUT /{BUCKET} HTTP/1.0\r\nContent-Length: 0\r\n\r\n"), " 200 ");

@@ -37,7 +37,7 @@ pub(crate) struct State {
 impl State {
     pub(crate) fn get(&self, key: &Key) -> Option<Stored<u64>> {
         let (version, text) = self.records.get(key)?;
-        Some(Stored { version: *version, revision: Some(*version), record: Record::decode(text) })
+        Some(Stored::new(*version, Record::decode(text)).with_revision(*version))
     }
 
     pub(crate) fn set(&mut self, key: &Key, text: String) {
@@ -60,16 +60,10 @@ pub(crate) struct Server {
 
 impl Server {
     pub(crate) fn new(tokens: TokenSource) -> Self {
-        let properties = Properties {
-            assumption: "the test runs",
-            clock_step: SECOND,
-            clock_skew: Duration::ZERO,
-            tokens,
-            max_holders: 256,
-            holder_concurrency: 16,
-            notice: Notice::Push,
-            can_delete: true,
-        };
+        let mut properties = Properties::new("the test runs", SECOND);
+        properties.tokens = tokens;
+        properties.notice = Notice::Push;
+        properties.can_delete = true;
         Self {
             state: Default::default(),
             properties,
@@ -80,7 +74,7 @@ impl Server {
     }
 
     pub(crate) fn now(&self) -> ServerTime {
-        ServerTime(0) + Duration::from_secs((START + self.clock_ahead + self.started.elapsed()).as_secs())
+        ServerTime::default() + Duration::from_secs((START + self.clock_ahead + self.started.elapsed()).as_secs())
     }
 
     pub(crate) fn backend(&self) -> RecordBackend<MemoryStore> {
@@ -147,12 +141,14 @@ impl Store for MemoryStore {
 
     fn properties(&self) -> Properties {
         let clock_step = if self.server.mutation == Some(Mutation::NoClockStep) { Duration::ZERO } else { SECOND };
-        Properties { clock_step, ..self.server.properties }
+        let mut properties = self.server.properties;
+        properties.clock_step = clock_step;
+        properties
     }
 
     async fn read(&self, key: &Key) -> Result<Snapshot<u64>> {
         let key = key.clone();
-        self.request(false, move |server| Snapshot { now: server.now(), stored: server.state.borrow().get(&key) }).await
+        self.request(false, move |server| Snapshot::new(server.now(), server.state.borrow().get(&key))).await
     }
 
     async fn write(&self, key: &Key, previous: Option<&u64>, record: &Record) -> Result<Option<Stored<u64>>> {
@@ -161,7 +157,7 @@ impl Store for MemoryStore {
         match self.server.mutation {
             Some(Mutation::NoNonce) => (record.nonce, record.written) = Default::default(),
             Some(Mutation::CreationWithHolder) if previous.is_none() => {
-                return Ok(Some(Stored { version: 0, revision: None, record: Ok(record) }));
+                return Ok(Some(Stored::new(0, Ok(record))));
             }
             Some(Mutation::OneDeadlineForAllReaders) => {
                 let latest = record.holders.iter().map(|entry| entry.deadline).max();
@@ -197,14 +193,13 @@ impl Store for MemoryStore {
         self.request(false, |server| server.state.send_modify(delete)).await
     }
 
-    async fn watch(&self, key: &Key) -> Option<BoxStream<'static, Stored<u64>>> {
+    async fn watch(&self, key: &Key, _: lock_core::Watching) -> Option<BoxStream<'static, Stored<u64>>> {
         let mut network = self.network.subscribe();
         let state = self.request(false, |server| server.state.subscribe()).await.ok()?;
         let changes = stream::unfold((state, key.clone(), None), |(mut state, key, seen)| async move {
             let version = |state: &State| state.records.get(&key).map_or(0, |(version, _)| *version);
             let stored = state.wait_for(|state| Some(version(state)) != seen).await.ok()?.get(&key);
-            let stored =
-                stored.unwrap_or(Stored { version: 0, revision: None, record: Ok(Record::new(key.name.clone())) });
+            let stored = stored.unwrap_or(Stored::new(0, Ok(Record::new(key.name.clone()))));
             let seen = Some(stored.version);
             Some((stored, (state, key, seen)))
         });

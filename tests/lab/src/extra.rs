@@ -18,6 +18,8 @@ impl Extra {
     pub const KUBERNETES: Self = Self("kubernetes");
     /// Tests that migrate between several services.
     pub const MIGRATION: Self = Self("migration");
+    /// Tests that need MySQL or MariaDB for minutes, or several servers.
+    pub const MYSQL: Self = Self("mysql");
     /// Tests that need PgBouncer.
     pub const POSTGRES: Self = Self("postgres");
     /// Tests that need the lockctl of an earlier release.
@@ -55,6 +57,7 @@ impl Extra {
             Self::INTEROP,
             Self::KUBERNETES,
             Self::MIGRATION,
+            Self::MYSQL,
             Self::POSTGRES,
             Self::RELEASES,
             Self::S3,

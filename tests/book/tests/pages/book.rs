@@ -27,6 +27,7 @@ const DEDICATED: &[(&str, &str, &[&str])] = &[
     ("migration.md", "etcdctl lock", &["sh"]),
     ("migration.md", "Curator", &["java", "sh"]),
     ("migration.md", "kazoo", &["python", "sh"]),
+    ("mysql.md", PERMISSIONS, &["sh"]),
     ("operations.md", "Force-releasing a lock", &["sh"]),
     ("postgres.md", CONNECT, &["sh"]),
     ("postgres.md", PERMISSIONS, &["sh"]),

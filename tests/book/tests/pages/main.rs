@@ -9,6 +9,7 @@ mod jobs;
 mod kubernetes;
 mod links;
 mod markdown;
+mod mysql;
 mod network_backend;
 mod other_tools;
 mod programs;
@@ -22,7 +23,9 @@ mod terminal;
 
 use std::process::ExitCode;
 
-use lock_lab::{ETCD, Extra, KUBE_APISERVER, MINIO, POSTGRES, Program, REDIS, Test, ZOOKEEPER, run_tests_with, tests};
+use lock_lab::{
+    ETCD, Extra, KUBE_APISERVER, MARIADB, MINIO, POSTGRES, Program, REDIS, Test, ZOOKEEPER, run_tests_with, tests,
+};
 
 use crate::terminal::ACTS_AS;
 
@@ -102,6 +105,7 @@ fn main() -> ExitCode {
             .chain(needing(Some(ZOOKEEPER), of_zookeeper.into()))
             .chain(needing(Some(POSTGRES), of_postgres.into()))
             .chain(needing(Some(KUBE_APISERVER), tests![kubernetes::the_examples_work_with_the_documented_role].into()))
+            .chain(needing(Some(MARIADB), tests![mysql::the_printed_schema_is_enough_for_doctor].into()))
             .chain(needing(Some(MINIO), tests![s3::two_runs_of_the_workflow_do_not_overlap].into()))
             .chain(needing(Some(REDIS), slow.collect()))
             .chain(needing(None, interop.collect())),

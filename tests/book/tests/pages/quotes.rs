@@ -3,6 +3,7 @@ use crate::markdown::{Code, code, pages, read};
 
 const SOURCES: &[&str] = &[
     "lock-config/examples/worker.rs",
+    "lock-record/tests/example/store.rs",
     "tests/book/tests/pages/fencing/zookeeper.rs",
     "tests/book/tests/pages/network_backend.rs",
     "tests/book/tests/pages/other_tools.rs",

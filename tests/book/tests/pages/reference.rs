@@ -131,6 +131,7 @@ pub(crate) async fn every_message_in_troubleshooting_is_in_the_source() {
         "fence",
         "file",
         "kubernetes",
+        "mysql",
         "net",
         "postgres",
         "redis",

@@ -10,6 +10,7 @@ mod cluster;
 mod etcd;
 mod file;
 mod kubernetes;
+mod mysql;
 mod postgres;
 mod redis;
 mod redis_counter;
@@ -38,6 +39,7 @@ pub const DEPLOYMENTS: &[Deployment] = &[
     zookeeper::DEPLOYMENT,
     postgres::ASYNCHRONOUS,
     postgres::SYNCHRONOUS,
+    mysql::DEPLOYMENT,
     kubernetes::DEPLOYMENT,
     s3::DEPLOYMENT,
     redis_counter::DEPLOYMENT,

@@ -58,6 +58,6 @@ pub(crate) async fn what_is_wrong_in_the_command_line_is_named() {
     assert!(scenario.contains("'S99'") && scenario.contains("expected one of S0, S1, S2"), "{scenario}");
     let duration = said(&["explore", "--duration", "soon"]);
     assert!(duration.contains("'soon'") && duration.contains("--duration"), "{duration}");
-    let backend = said(&["run", "--backends", "mysql"]);
-    assert!(backend.contains("'mysql'") && backend.contains("expected one of file, redis"), "{backend}");
+    let backend = said(&["run", "--backends", "abacus"]);
+    assert!(backend.contains("'abacus'") && backend.contains("expected one of file, redis"), "{backend}");
 }

@@ -1,0 +1,41 @@
+//! lockctl on MariaDB or MySQL.
+use lock_lab::{Server, mysql, mysql_query};
+
+use super::record_stores::migrates_tokens_and_jobs_in_both_directions;
+use crate::support::job::{Job, assert_holders};
+use crate::support::{Locks, assert_refused, done};
+
+pub(crate) async fn lockctl_works_with_the_printed_schema_and_migrates() {
+    let server = Server::start(mysql).await.unwrap();
+    let sql = async |sql: &str| mysql_query(server.address(), sql).await.unwrap();
+    let root = Locks::at(format!("mysql://root@{}/shop", server.address()));
+    for command in [&["list"][..], &["inspect", "a"], &["schema"]] {
+        let output = done(&mut root.lockctl(command)).await;
+        assert!(matches!(output.status, Some(0 | 1)), "{output:?}");
+    }
+    assert_eq!(sql("CREATE USER app@localhost; SHOW TABLES").await, "");
+
+    let locks = Locks::at(format!("mariadb://app@{}/shop?charset=utf8mb4&connect_timeout=10", server.address()));
+    sql(&done(&mut locks.lockctl(&["schema", "--role", "app@localhost"])).await.stdout).await;
+    let (job, permit) = tokio::join!(Job::start(&locks, "a"), Job::start_with(&locks, "b", &["--permits", "2"]));
+    assert_holders(&locks, &[&job.holder, &permit.holder]).await;
+    assert!(done(&mut locks.lockctl(&["inspect", "b"])).await.stdout.contains("b/permit/"));
+    assert_refused(&locks, &["--wait", "0"]).await;
+    tokio::join!(job.finish(), permit.finish());
+    assert_eq!(locks.diagnosis("durability").await.1, 0);
+    migrates_tokens_and_jobs_in_both_directions(&locks).await;
+}
+
+pub(crate) async fn the_connection_strings_of_other_drivers_get_the_right_spelling() {
+    for url in [
+        "jdbc:mysql://127.0.0.1/shop?user=app&password=s3cret",
+        "mysql+pymysql://app:s3cret@127.0.0.1/shop",
+        "mysql2://app:s3cret@127.0.0.1/shop",
+        "mysql:host=127.0.0.1;dbname=shop",
+        "app:s3cret@tcp(127.0.0.1:1)/shop",
+        "mysql://app:s3cret@tcp(127.0.0.1:1)/shop",
+    ] {
+        let output = done(&mut Locks::at(url.to_owned()).lockctl(&["schema"])).await;
+        assert!(output.stderr.contains("write mysql://USER") && !output.stderr.contains("s3cret"), "{output:?}");
+    }
+}

@@ -1,0 +1,59 @@
+//! MySQL's part of [`Driver`](super::database::Driver).
+use sqlx::mysql::MySqlArguments;
+use sqlx::pool::PoolConnection;
+use sqlx::{AssertSqlSafe, Executor, MySql, MySqlConnection, Row, query_with};
+
+use super::syntax::Syntax;
+use crate::error::{Error, Result};
+
+/// MariaDB 12 has words as the values of the flag.
+const IS_READ_ONLY: &str = "(CAST(@@global.read_only AS BINARY) NOT IN ('0', 'OFF') OR @@innodb_read_only)";
+
+pub(super) const SYNTAX: Syntax = Syntax {
+    // Without autocommit, a transaction can be open. `START` would commit it too, but `SET` fails in one.
+    begin_snapshot: "COMMIT AND NO CHAIN NO RELEASE; SET TRANSACTION ISOLATION LEVEL REPEATABLE READ; \
+                     START TRANSACTION READ ONLY",
+    integer: "SIGNED",
+    // Most collations would give different locks the same row.
+    has_name: "name = $1 AND CAST(name AS BINARY) = CAST($1 AS BINARY)",
+    on_conflict: "ON DUPLICATE KEY UPDATE name = name",
+    after_update: " FOR UPDATE",
+    has_numbered_parameters: false,
+};
+
+pub(super) fn on_primary(query: String) -> String {
+    query.replacen("SELECT", &format!("SELECT {IS_READ_ONLY} AS is_standby,"), 1)
+}
+
+pub(super) async fn prepare(connection: &mut PoolConnection<MySql>, table: &str) -> Result<()> {
+    let (commits, is_read_only, definition) = describe(connection, table).await.map_err(Error::store)?;
+    if is_read_only {
+        return Err(Error::store("the server is read-only; connect to the primary"));
+    }
+    if ["MyISAM", "Aria", "MEMORY"].iter().any(|engine| definition.contains(&format!("\n) ENGINE={engine}"))) {
+        return Err(Error::Unsupported(format!("the table {table} has no transactions; use ENGINE=InnoDB")));
+    }
+    if !commits {
+        // The application must not get the connection back with another setting.
+        connection.close_on_drop();
+        connection.execute("SET autocommit = 1").await.map_err(Error::store)?;
+    }
+    Ok(())
+}
+
+async fn describe(connection: &mut MySqlConnection, table: &str) -> sqlx::Result<(bool, bool, String)> {
+    let text = format!("SELECT @@autocommit = 1, {IS_READ_ONLY}; SHOW CREATE TABLE {table}");
+    let [flags, table] = &connection.fetch_all(AssertSqlSafe(text)).await?[..] else {
+        return Err(sqlx::Error::RowNotFound);
+    };
+    Ok((flags.try_get(0)?, flags.try_get(1)?, String::from_utf8_lossy(table.try_get_unchecked(1)?).into()))
+}
+
+/// A session cannot change the durability of its commits. sqlx counts the matched rows, even if they are unchanged.
+pub(super) async fn update_durably(
+    connection: &mut MySqlConnection,
+    text: String,
+    arguments: MySqlArguments,
+) -> sqlx::Result<u64> {
+    Ok(query_with(AssertSqlSafe(text), arguments).execute(connection).await?.rows_affected())
+}

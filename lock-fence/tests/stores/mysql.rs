@@ -1,0 +1,60 @@
+use std::time::Duration;
+
+use lock_fence::{SqlFence, TokenRow};
+use lock_lab::{mysql_query, soon};
+use sqlx::{query_scalar, raw_sql};
+use tokio::time::timeout;
+
+use crate::locks::{reader, stale, writer};
+use crate::resource;
+use crate::store::Store;
+
+pub(crate) async fn the_fence_holds_at_each_isolation_level_without_autocommit() {
+    let store = Store::start("mysql").await;
+    for level in ["READ UNCOMMITTED", "READ COMMITTED", "REPEATABLE READ", "SERIALIZABLE"] {
+        let defaults = format!("SET GLOBAL autocommit = 0; SET GLOBAL TRANSACTION ISOLATION LEVEL {level}");
+        mysql_query(store.address(), &defaults).await.unwrap();
+        let pool = resource::mysql(store.address()).await;
+        let resource = store.create(level, "old").await;
+        let enter = async |token| {
+            SqlFence::enter(&pool, TokenRow::in_fence_table("fences", level), &*writer(token).await).await
+        };
+        let old = enter(1).await.unwrap();
+        let mut snapshot = old.read().await.unwrap();
+        let mut early = pool.begin().await.unwrap();
+        raw_sql("SELECT * FROM data WHERE name = ''").execute(&mut *early).await.unwrap();
+
+        let writing = old.write(pool.begin().await.unwrap()).await.unwrap();
+        let lease = writer(2).await;
+        let mut next = resource.enter(&lease);
+        assert!(timeout(Duration::from_millis(200), &mut next).await.is_err(), "{level}");
+        writing.commit().await.unwrap();
+        let next = soon(next).await.unwrap();
+        assert_eq!(stale(old.write(early).await), [1, 2], "{level}");
+        assert_eq!(stale(enter(1).await), [1, 2], "{level}");
+        next.write("new").await.unwrap();
+        let value = query_scalar("SELECT value FROM data WHERE name = ?").bind(level).fetch_one(&mut *snapshot);
+        assert_eq!(value.await.ok(), Some("old".to_owned()), "{level}");
+        assert_eq!(query_scalar("SELECT @@autocommit = 0").fetch_one(&pool).await.ok(), Some(true));
+    }
+}
+
+pub(crate) async fn unsuitable_tables_and_read_only_servers_are_refused() {
+    let store = Store::start("mysql").await;
+    let pool = resource::mysql(store.address()).await;
+    let sql = async |sql: &str| mysql_query(store.address(), sql).await.unwrap();
+    sql("CREATE TABLE old$1 (name VARCHAR(99) PRIMARY KEY, token BIGINT); CREATE TABLE flat ENGINE = MyISAM SELECT * FROM fences").await;
+    let row = |table, name: &str| TokenRow::in_fence_table(table, name);
+    let refusal = async |row| SqlFence::enter(&pool, row, &*reader(9).await).await.unwrap_err().to_string();
+    let fence = SqlFence::enter(&pool, row("old$1", "a"), &*writer(7).await).await.unwrap();
+    assert!(refusal(row("old$1", "a")).await.contains("written BIGINT"));
+    assert!(refusal(row("old$1", "A")).await.contains("VARBINARY"));
+    assert!(refusal(row("flat", "a")).await.contains("InnoDB"));
+
+    sql("ALTER TABLE old$1 ADD COLUMN written BIGINT").await;
+    SqlFence::enter(&pool, row("old$1", "a"), &*reader(8).await).await.unwrap();
+    sql("SET GLOBAL read_only = 1").await;
+    assert!(refusal(row("old$1", "b")).await.contains("read-only"));
+    assert!(fence.read().await.unwrap_err().to_string().contains("connect to the primary"));
+    assert_eq!(sql("SELECT * FROM old$1").await, "a\t8\t7");
+}

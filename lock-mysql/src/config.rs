@@ -1,0 +1,89 @@
+use std::path::PathBuf;
+use std::time::Duration;
+
+use lock_core::{Address, LockUrl, Password, Result, Secret, Settings};
+
+use crate::sql;
+use crate::tls::TlsPolicy;
+
+const DEFAULT_PORT: u16 = 3306;
+
+/// The options of other drivers that concern only an application's own connections.
+const IGNORED: &str = "allowPublicKeyRetrieval autocommit autoReconnect characterEncoding charset collation \
+    connection_limit connectionLimit connectTimeout encoding interpolateParams loc multipleStatements multiStatements \
+    parseTime pool pool_timeout prepared_statements read_timeout readTimeout reconnect serverTimezone serverVersion \
+    socket_timeout sql_mode statement-cache-capacity time-zone timeout timezone useUnicode write_timeout writeTimeout";
+
+/// The servers and the database of a [`MySqlBackend`](crate::MySqlBackend), and its options.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct MySqlConfig {
+    /// Empty if there is a socket.
+    pub(crate) hosts: Vec<Address>,
+    pub(crate) socket: Option<PathBuf>,
+    pub(crate) database: String,
+    pub(crate) user: Option<Secret>,
+    pub(crate) password: Option<Password>,
+    pub(crate) tls: TlsPolicy,
+    pub(crate) creates_table: bool,
+    pub(crate) checks_replication: bool,
+    pub(crate) clock_skew: Duration,
+}
+
+impl MySqlConfig {
+    /// Parses `mysql://user[:password]@host[:port][,host...]/database[?options]`, such as an application's
+    /// `DATABASE_URL`. It reads no file and no environment variable.
+    ///
+    /// # Errors
+    ///
+    /// [`InvalidConfig`](lock_core::ErrorKind::InvalidConfig) if the URL lacks a host or a database, or has an unknown
+    /// option or an invalid value.
+    pub fn from_url(url: &LockUrl) -> Result<Self> {
+        let mut settings = url.settings();
+        let socket = settings.aliased(&["socket", "socketPath", "unix_socket"])?.map(PathBuf::from);
+        let hosts = match (settings.hosts(), &socket) {
+            // Some drivers require a placeholder.
+            ([] | [_], Some(_)) => Vec::new(),
+            ([_, ..], None) => settings.servers(DEFAULT_PORT)?,
+            _ => return Err(settings.invalid("expected either //USER@HOST/DATABASE or //USER@/DATABASE?socket=/PATH")),
+        };
+        let database = settings.path().strip_prefix('/').filter(|name| !name.is_empty());
+        let user = [settings.user(), settings.text("user")];
+        let in_option = settings.text("password").map(|password| Password::Given(Secret::new(password)));
+        let password = [settings.password_or_file()?, in_option];
+        let config = Self {
+            hosts,
+            socket,
+            database: database.ok_or_else(|| settings.invalid("missing database; expected //HOST/DATABASE"))?.into(),
+            user: once(&settings, "user", user)?.map(Secret::new),
+            password: once(&settings, "password", password)?,
+            tls: TlsPolicy::from_settings(&mut settings)?,
+            creates_table: settings.flag("create_schema")?.unwrap_or(true),
+            checks_replication: settings.flag("check_replication")?.unwrap_or(true),
+            clock_skew: lock_record::clock_skew(&mut settings, Duration::ZERO)?,
+        };
+        IGNORED.split(' ').for_each(|option| _ = settings.unlisted(option));
+        settings.refuse_lock_delay("remove it: MySQL keeps its locks across a restart")?;
+        settings.finish()?;
+        Ok(config)
+    }
+
+    /// Returns the SQL that creates the lock table, for an administrator or a migration tool. It also grants the
+    /// necessary permissions to `account`, which is `USER` or `USER@HOST`, or by default to the configured user.
+    pub fn schema_sql(&self, account: Option<&str>) -> String {
+        let table = format!("{}.{}", sql::identifier(&self.database), sql::TABLE);
+        let account = account.map(|account| account.rsplit_once('@').unwrap_or((account, "%")));
+        let grant = account.or(self.user.as_ref().map(|user| (user.expose(), "%"))).map(|(user, host)| {
+            let [user, host] = [user, host].map(|part| sql::identifier(part.trim_matches(['\'', '`'])));
+            format!("GRANT SELECT, INSERT, UPDATE, DELETE ON {table} TO {user}@{host};\n")
+        });
+        format!("{};\n{}", sql::create(&table), grant.unwrap_or_default())
+    }
+}
+
+fn once<T>(settings: &Settings<'_>, what: &str, sources: [Option<T>; 2]) -> Result<Option<T>> {
+    match sources {
+        [Some(_), Some(_)] => Err(settings.invalid(format!("the {what} is set twice; keep one of them"))),
+        [first, second] => Ok(first.or(second)),
+    }
+}

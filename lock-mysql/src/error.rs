@@ -1,0 +1,56 @@
+//! Classifies the server's errors.
+use std::error::Error as _;
+
+use lock_core::{Error, ErrorKind};
+
+pub(crate) const NO_SUCH_TABLE: u16 = 1146;
+const TABLE_ACCESS_DENIED: u16 = 1142;
+const LOCK_WAIT_TIMEOUT: u16 = 1205;
+
+/// A changed row under snapshot isolation, a duplicate key, a deadlock or Galera conflict, and Group Replication's.
+const CONFLICTS: [u16; 4] = [1020, 1062, 1213, 3101];
+
+pub(crate) const SCHEMA_HINT: &str = "as an administrator, apply the SQL that `lockctl schema` prints";
+
+#[derive(Debug, thiserror::Error)]
+#[error("error {0}")]
+struct Code(u16);
+
+/// Converts an error packet. Its SQLSTATE is absent before the handshake.
+pub(crate) fn from_server(code: u16, text: &[u8]) -> Error {
+    let text = String::from_utf8_lossy(text.strip_prefix(b"#").and_then(|rest| rest.get(5..)).unwrap_or(text));
+    let message = format!("{text} (error {code})");
+    let error = match code {
+        TABLE_ACCESS_DENIED | NO_SUCH_TABLE => Error::new(ErrorKind::Denied, format!("{message}; {SCHEMA_HINT}")),
+        // Wrong or expired credentials, a blocked host or account, and missing permissions or TLS.
+        1044 | 1045 | 1129 | 1130 | 1143 | 1227 | 1251 | 1524 | 1698 | 1820 | 1862 | 3118 | 3159 | 3955 | 4150
+        | 4151 => Error::new(ErrorKind::Denied, message),
+        // An unknown or invalid database.
+        1049 | 1102 => Error::new(ErrorKind::InvalidConfig, message),
+        // An unknown column, syntax, variable or engine.
+        1054 | 1064 | 1193 | 1286 => Error::new(ErrorKind::Unsupported, message),
+        _ => Error::new(ErrorKind::Unavailable, message),
+    };
+    error.with_source(Code(code))
+}
+
+pub(crate) fn code(error: &Error) -> Option<u16> {
+    Some(error.source()?.downcast_ref::<Code>()?.0)
+}
+
+pub(crate) fn is_conflict(error: &Error) -> bool {
+    code(error).is_some_and(|code| CONFLICTS.contains(&code))
+}
+
+/// Returns whether the connection still works, and the server has certainly skipped the rest of the request.
+pub(crate) fn concerns_one_statement(error: &Error) -> bool {
+    is_conflict(error) || matches!(code(error), Some(NO_SUCH_TABLE | TABLE_ACCESS_DENIED | LOCK_WAIT_TIMEOUT))
+}
+
+pub(crate) fn read_only() -> Error {
+    Error::new(ErrorKind::Unavailable, "the server is read-only; locks need the primary")
+}
+
+pub(crate) fn invalid_response() -> Error {
+    Error::new(ErrorKind::Unavailable, "invalid response; check that the server is MySQL or MariaDB")
+}

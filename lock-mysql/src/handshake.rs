@@ -1,0 +1,130 @@
+//! Starts TLS and authenticates. mysql_common provides the packets and the authentication methods.
+use lock_core::{Error, ErrorKind, Result};
+use lock_net::Stream;
+use mysql_common::auth::plugins::{AuthProc, ChallengeResponsePlugin, Context};
+use mysql_common::collations::CollationId;
+use mysql_common::constants::{CapabilityFlags, DEFAULT_MAX_ALLOWED_PACKET};
+use mysql_common::io::ParseBuf;
+use mysql_common::packets::{AuthPlugin, AuthSwitchRequest, HandshakePacket, HandshakeResponse, SslRequest};
+use mysql_common::proto::MySerialize;
+
+use crate::config::MySqlConfig;
+use crate::connection::{Connection, END, OK};
+use crate::error::invalid_response;
+
+const MAX_PACKET: u32 = DEFAULT_MAX_ALLOWED_PACKET as u32;
+const MORE_DATA: u8 = 1;
+
+/// Any version that has utf8mb4.
+const VERSION: (u16, u16, u16) = (8, 0, 0);
+
+const CAPABILITIES: CapabilityFlags = CapabilityFlags::CLIENT_PROTOCOL_41
+    .union(CapabilityFlags::CLIENT_LONG_PASSWORD)
+    .union(CapabilityFlags::CLIENT_SECURE_CONNECTION)
+    .union(CapabilityFlags::CLIENT_TRANSACTIONS)
+    .union(CapabilityFlags::CLIENT_CONNECT_WITH_DB)
+    .union(CapabilityFlags::CLIENT_PLUGIN_AUTH)
+    .union(CapabilityFlags::CLIENT_MULTI_STATEMENTS)
+    .union(CapabilityFlags::CLIENT_MULTI_RESULTS);
+
+/// Returns an authenticated connection. `host` is `None` for a Unix socket, which needs no TLS.
+pub(crate) async fn handshake(
+    stream: Stream,
+    host: Option<&str>,
+    config: &MySqlConfig,
+    user: &str,
+    password: &str,
+) -> Result<Connection> {
+    let mut connection = Connection::new(stream);
+    let packet = connection.receive().await?;
+    let greeting: HandshakePacket<'_> = ParseBuf(&packet).parse(()).map_err(|_| invalid_response())?;
+    let mut flags = CAPABILITIES;
+    let mut exchange = Exchange { password, nonce: greeting.nonce(), is_socket: host.is_none(), has_tls: false };
+    if let Some(host) = host
+        && let Some(tls) = config.tls.load(host, greeting.capabilities().contains(CapabilityFlags::CLIENT_SSL)).await?
+    {
+        flags |= CapabilityFlags::CLIENT_SSL;
+        connection.send(&encode(&SslRequest::new(flags, MAX_PACKET, CollationId::UTF8MB4_GENERAL_CI as u8))).await?;
+        connection = connection.start_tls(&tls).await?;
+        exchange.has_tls = true;
+    }
+    // The server requests a switch if the account has another method.
+    let plugin = greeting.auth_plugin().filter(|plugin| *plugin == AuthPlugin::CachingSha2Password);
+    let plugin = plugin.unwrap_or(AuthPlugin::MysqlNativePassword);
+    let mut method = exchange.method(&plugin)?;
+    let proof = exchange.respond(&mut method, &exchange.nonce)?;
+    let [user, database] = [user, &config.database].map(|text| Some(text.as_bytes()));
+    let login = HandshakeResponse::new(proof, VERSION, user, database, Some(plugin), flags, None, MAX_PACKET);
+    connection.send(&encode(&login)).await?;
+    loop {
+        let response = match &connection.receive().await?[..] {
+            [OK, ..] => return Ok(connection),
+            packet @ [END, ..] => {
+                let switch: AuthSwitchRequest<'_> = ParseBuf(packet).parse(()).map_err(|_| invalid_response())?;
+                method = exchange.method(&switch.auth_plugin())?;
+                exchange.nonce = switch.plugin_data().into();
+                exchange.respond(&mut method, &exchange.nonce)?
+            }
+            [MORE_DATA, challenge @ ..] | challenge => exchange.respond(&mut method, challenge)?,
+        };
+        if let Some(response) = response {
+            connection.send(&response).await?;
+        }
+    }
+}
+
+fn encode(packet: &impl MySerialize) -> Vec<u8> {
+    let mut bytes = Vec::new();
+    packet.serialize(&mut bytes);
+    bytes
+}
+
+struct Exchange<'a> {
+    password: &'a str,
+    nonce: Vec<u8>,
+    is_socket: bool,
+    has_tls: bool,
+}
+
+impl Exchange<'_> {
+    fn method(&self, plugin: &AuthPlugin<'_>) -> Result<AuthProc> {
+        use AuthPlugin::{CachingSha2Password, MysqlClearPassword, MysqlNativePassword, Sha256Password};
+
+        let problem = match (plugin, plugin.init()) {
+            (MysqlClearPassword, _) if !self.has_tls && !self.is_socket => "requires TLS",
+            (CachingSha2Password | MysqlClearPassword | MysqlNativePassword | Sha256Password, Ok(it)) => return Ok(it),
+            _ => "is not supported; use caching_sha2_password or mysql_native_password",
+        };
+        let name = String::from_utf8_lossy(plugin.as_bytes());
+        Err(Error::new(ErrorKind::Denied, format!("the authentication method {name:.64} {problem}")))
+    }
+
+    fn respond(&self, method: &mut AuthProc, challenge: &[u8]) -> Result<Option<Vec<u8>>> {
+        match method.run(self, challenge) {
+            Ok(response) => Ok(response.data().map(Vec::from)),
+            Err(error) => Err(Error::new(ErrorKind::Denied, format!("authentication failed: {error}"))),
+        }
+    }
+}
+
+impl Context for &Exchange<'_> {
+    fn pass(&self) -> &[u8] {
+        self.password.as_bytes()
+    }
+
+    fn is_ipc_transport(&self) -> bool {
+        self.is_socket
+    }
+
+    fn is_tls_transport(&self) -> bool {
+        self.has_tls
+    }
+
+    fn scramble(&self) -> &[u8] {
+        &self.nonce
+    }
+
+    fn server_key_pem(&self) -> Option<&[u8]> {
+        None
+    }
+}

@@ -1,0 +1,39 @@
+//! The backend for locks in a table of MySQL or MariaDB.
+//!
+//! ```no_run
+//! use lock_core::LockClient;
+//! use lock_mysql::{MySqlBackend, MySqlConfig};
+//!
+//! # #[tokio::main(flavor = "current_thread")]
+//! # async fn main() -> lock_core::Result<()> {
+//! let config = MySqlConfig::from_url(&"mysql://app:secret@localhost/shop".parse()?)?;
+//! let locks = LockClient::new(MySqlBackend::new(config));
+//! locks.lock("deploy").run(async |lease| println!("fencing token {}", lease.token())).await?;
+//! # Ok(())
+//! # }
+//! ```
+//!
+//! The rest of this page is `docs/mysql.md` of the fencelock manual, whose other pages are in the repository.
+//!
+//! <style>
+//! .docblock a[href*=".md"] { pointer-events: none; color: inherit; }
+//! .docblock a[href*=".md"]::after { content: " (docs/" attr(href) ")"; }
+//! </style>
+//!
+#![cfg_attr(not(doctest), doc = include_str!("../manual.md"))]
+mod config;
+mod connection;
+mod dial;
+mod error;
+mod handshake;
+mod pool;
+mod preflight;
+mod sql;
+mod store;
+mod table;
+mod tls;
+mod variables;
+mod watch;
+
+pub use config::MySqlConfig;
+pub use store::{MySqlBackend, TableStore};

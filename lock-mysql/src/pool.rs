@@ -1,0 +1,227 @@
+//! Runs statements on a few connections, in the order of their arrival.
+//!
+//! A free connection sends the waiting statements in one request, and each commits on its own. A task owns a busy
+//! connection, so a cancelled call does not close it: the server may have no other to spare.
+use std::collections::VecDeque;
+use std::sync::{Arc, Mutex, Weak};
+use std::time::Duration;
+
+use futures_util::FutureExt;
+use futures_util::future::select_ok;
+use lock_core::internal::lock;
+use lock_core::{Error, ErrorKind, Result};
+use lock_net::ConnectionLog;
+use tokio::sync::oneshot;
+use tokio::time::{Instant, sleep, timeout};
+
+use crate::connection::{Response, Row};
+use crate::dial::{Dialer, Session};
+use crate::error::{concerns_one_statement, invalid_response};
+use crate::sql;
+
+/// A resent read may double it, since all others may be dead.
+const MAX_CONNECTIONS: usize = 4;
+const MAX_BATCH: usize = 32;
+const MAX_BATCH_BYTES: usize = 256 << 10;
+
+/// How long statements wait before another connection is opened, and how long after that has failed.
+const GROWTH_DELAY: Duration = Duration::from_millis(20);
+const GROWTH_BACKOFF: Duration = Duration::from_secs(1);
+
+/// How long a read waits before it is resent.
+const HEDGE_DELAY: Duration = Duration::from_secs(1);
+
+/// How long all connections but one may be idle.
+const MAX_IDLE: Duration = Duration::from_secs(5);
+
+struct Call {
+    sql: String,
+    max_connections: usize,
+    reply: oneshot::Sender<Result<Response>>,
+}
+
+#[derive(Default)]
+struct State {
+    queue: VecDeque<Call>,
+    /// The most recently used is last.
+    idle: Vec<(Session, Instant)>,
+    busy: usize,
+    is_connecting: bool,
+    failed_at: Option<Instant>,
+    /// A connection is closed if this changes while it is busy.
+    generation: u64,
+}
+
+impl State {
+    fn next_batch(&mut self) -> VecDeque<Call> {
+        let mut bytes = 0;
+        let fits = |call: &&Call| {
+            bytes += call.sql.len();
+            bytes <= MAX_BATCH_BYTES
+        };
+        let count = self.queue.iter().take(MAX_BATCH).take_while(fits).count();
+        self.queue.drain(..count.max(1)).collect()
+    }
+
+    fn should_connect(&self) -> bool {
+        self.queue.iter().any(|call| self.busy < call.max_connections)
+            && (self.busy == 0 || self.failed_at.is_none_or(|at| at.elapsed() >= GROWTH_BACKOFF))
+    }
+
+    fn connections(&self) -> usize {
+        self.busy + self.idle.len()
+    }
+}
+
+pub(crate) struct Pool {
+    pub(crate) dialer: Dialer,
+    state: Mutex<State>,
+    log: ConnectionLog,
+}
+
+impl Pool {
+    pub(crate) fn new(dialer: Dialer) -> Arc<Self> {
+        Arc::new(Self { dialer, state: Mutex::default(), log: ConnectionLog::default() })
+    }
+
+    /// Runs a statement at most once, and returns the number of rows that it has changed.
+    pub(crate) async fn execute(self: &Arc<Self>, sql: &str) -> Result<u64> {
+        Ok(self.call(sql, MAX_CONNECTIONS).await?.affected)
+    }
+
+    /// Runs a read, and resends it if its connection fails or is slow. Every lock operation starts with one.
+    pub(crate) async fn query(self: &Arc<Self>, sql: &str) -> Result<Vec<Row>> {
+        let mut first = self.call(sql, MAX_CONNECTIONS).boxed();
+        let second = async {
+            lock(&self.state).idle.clear();
+            self.call(sql, MAX_CONNECTIONS * 2).await
+        };
+        let response = match timeout(HEDGE_DELAY.min(self.dialer.timeouts.request() / 2), &mut first).await {
+            Ok(Err(error)) if !error.had_no_effect() => second.await?,
+            Ok(result) => result?,
+            Err(_) => select_ok([first, second.boxed()]).await?.0,
+        };
+        Ok(response.rows)
+    }
+
+    pub(crate) fn is_connected(&self) -> bool {
+        lock(&self.state).connections() > 0
+    }
+
+    /// Closes all connections, the busy ones after their responses.
+    pub(crate) fn disconnect(&self) {
+        let mut state = lock(&self.state);
+        state.idle.clear();
+        state.generation += 1;
+    }
+
+    async fn call(self: &Arc<Self>, sql: &str, max_connections: usize) -> Result<Response> {
+        let (reply, response) = oneshot::channel();
+        self.dispatch_after(|state| state.queue.push_back(Call { sql: sql.into(), max_connections, reply }));
+        response.await.unwrap_or_else(|_| Err(Error::new(ErrorKind::Unavailable, "the request was aborted")))
+    }
+
+    /// Changes the state, and starts the work that is now possible.
+    fn dispatch_after(self: &Arc<Self>, change: impl FnOnce(&mut State)) {
+        let mut state = lock(&self.state);
+        change(&mut state);
+        state.queue.retain(|call| !call.reply.is_closed());
+        while !state.queue.is_empty()
+            && let Some((mut session, _)) = state.idle.pop()
+        {
+            if session.connection.is_open() {
+                state.busy += 1;
+                tokio::spawn(Arc::clone(self).serve(session, state.next_batch(), state.generation));
+            }
+        }
+        if !state.is_connecting && state.should_connect() {
+            state.is_connecting = true;
+            tokio::spawn(Arc::clone(self).connect());
+        }
+    }
+
+    async fn connect(self: Arc<Self>) {
+        if self.is_connected() {
+            sleep(GROWTH_DELAY).await;
+            if !lock(&self.state).should_connect() {
+                return self.dispatch_after(|state| state.is_connecting = false);
+            }
+        }
+        // mysql_common panics on some malformed handshakes.
+        let result = std::panic::AssertUnwindSafe(self.dialer.dial()).catch_unwind().await;
+        let result = result.unwrap_or_else(|_| Err(invalid_response()));
+        match &result {
+            _ if self.is_connected() => {}
+            Ok(session) => self.log.connected(&session.server),
+            Err(error) => self.log.failed(error),
+        }
+        self.dispatch_after(|state| {
+            state.is_connecting = false;
+            state.failed_at = result.is_err().then(Instant::now);
+            match result {
+                Ok(session) => {
+                    state.idle.push((session, Instant::now()));
+                    if state.connections() > 1 {
+                        tokio::spawn(shrink(Arc::downgrade(&self), state.connections() - 1));
+                    }
+                }
+                Err(error) if state.busy == 0 => fail(&mut state.queue, &error.without_effect()),
+                Err(_) => {}
+            }
+        });
+    }
+
+    async fn serve(self: Arc<Self>, mut session: Session, mut calls: VecDeque<Call>, generation: u64) {
+        let limit = self.dialer.timeouts.request();
+        let timed_out = |_| Err(Error::new(ErrorKind::Unavailable, format!("no response within {limit:?}")));
+        let mut responses = Vec::new();
+        let result = timeout(limit, exchange(&mut session, &calls, &mut responses)).await.unwrap_or_else(timed_out);
+        let finished = Vec::from_iter(calls.drain(..responses.len()));
+        let result = result.map_err(|error| error.in_context(&session.server));
+        self.dispatch_after(|state| {
+            state.busy -= 1;
+            match result {
+                Ok(()) if state.generation == generation => state.idle.push((session, Instant::now())),
+                Ok(()) => {}
+                Err(error) => {
+                    state.idle.clear();
+                    fail(&mut calls, &error);
+                }
+            }
+            calls.into_iter().rev().for_each(|skipped| state.queue.push_front(skipped));
+        });
+        finished.into_iter().zip(responses).for_each(|(call, response)| _ = call.reply.send(response));
+    }
+}
+
+/// Collects a response for each statement that the server has run. Fails if the connection is no longer usable.
+async fn exchange(session: &mut Session, calls: &VecDeque<Call>, responses: &mut Vec<Result<Response>>) -> Result<()> {
+    let text = |call: &Call| if session.logs_statements { sql::replicable(&call.sql) } else { call.sql.clone() };
+    session.connection.request(&Vec::from_iter(calls.iter().map(text))).await?;
+    while responses.len() < calls.len() && responses.last().is_none_or(Result::is_ok) {
+        match session.connection.response().await {
+            Err(error) if !concerns_one_statement(&error) => return Err(error),
+            response => responses.push(response.map_err(Error::without_effect)),
+        }
+    }
+    Ok(())
+}
+
+fn fail(calls: &mut VecDeque<Call>, error: &Error) {
+    calls.drain(..).for_each(|call| _ = call.reply.send(Err(error.clone())));
+}
+
+/// Closes idle connections until only `target` connections are left.
+async fn shrink(pool: Weak<Pool>, target: usize) {
+    loop {
+        sleep(MAX_IDLE).await;
+        let Some(pool) = pool.upgrade() else { return };
+        let mut state = lock(&pool.state);
+        while state.connections() > 1 && state.idle.first().is_some_and(|(_, since)| since.elapsed() >= MAX_IDLE) {
+            state.idle.remove(0);
+        }
+        if state.connections() <= target {
+            return;
+        }
+    }
+}

@@ -1,0 +1,83 @@
+//! Checks durability, replication and the table, which it creates if necessary.
+use lock_core::{Error, ErrorKind, Finding, Level, Result, report_progress};
+use lock_net::verification_warning;
+
+use crate::error::SCHEMA_HINT;
+use crate::sql::{self, TABLE};
+use crate::table::Table;
+use crate::tls::Mode;
+use crate::variables::Variables;
+
+pub(crate) async fn check(table: &Table) -> Result<Vec<Finding>> {
+    let [settings, status] = Variables::QUERIES.map(|sql| table.pool.query(sql));
+    let (settings, status) = tokio::try_join!(settings, status)?;
+    report_progress();
+    let variables = Variables::new(&[settings, status].concat());
+    let mut findings =
+        vec![Finding::good("version", variables.get("version")), durability(&variables), replication(&variables)];
+    if findings.iter().all(|finding| finding.level < Level::Refused) {
+        findings.push(check_table(table).await.unwrap_or_else(|error| Finding::refused("table", error, "")));
+    }
+    // Optional TLS is no weaker than plain text, which gets no warning on any backend.
+    let tls = &table.pool.dialer.config.tls;
+    findings.extend(verification_warning((tls.mode == Mode::Required).then_some(&tls.settings)));
+    Ok(findings)
+}
+
+fn durability(variables: &Variables) -> Finding {
+    let warning = |setting: &str| {
+        let found = format!("{setting} is {}", variables.get(setting));
+        let impact = "a power failure can lose a grant, which allows two holders";
+        Finding::warning("durability", found, impact, format!("set {setting}=1"))
+    };
+    match variables.get("innodb_flush_log_at_trx_commit") {
+        // A Galera node recovers from the others.
+        "0" if !variables.is_on("wsrep_cluster_state_uuid") => {
+            let found = "innodb_flush_log_at_trx_commit is 0, so a crash of the server loses grants";
+            Finding::refused("durability", Error::new(ErrorKind::Denied, found), "set innodb_flush_log_at_trx_commit=1")
+        }
+        "1" | "3" if variables.is_on("log_bin") && variables.get("sync_binlog") != "1" => warning("sync_binlog"),
+        "1" | "3" => Finding::good("durability", "each commit waits for the disk"),
+        _ => warning("innodb_flush_log_at_trx_commit"),
+    }
+}
+
+fn replication(variables: &Variables) -> Finding {
+    let check = "replication";
+    let loss = "a failover can lose a grant, which allows two holders";
+    if variables.is_on("wsrep_cluster_state_uuid") {
+        let impact = "it can lose commits after crashes and partitions, and each node expires locks by its own clock";
+        Finding::warning(check, "the server is a Galera node", impact, "set clock_skew, and fence the resource")
+    } else if variables.is_on("group_replication_group_name") {
+        Finding::note(check, "the server uses Group Replication", "the members' clocks must agree within clock_skew")
+    } else if !variables.is_on("log_bin") {
+        Finding::good(check, "the server has no binary log for replicas")
+    } else if !variables.is_on("rpl_semi_sync_source_enabled") {
+        Finding::note(check, "any replicas are asynchronous", loss)
+    } else if variables.is_on("Rpl_semi_sync_source_status") && variables.is_on("Rpl_semi_sync_source_clients") {
+        Finding::note(check, "commits wait for a semi-synchronous replica", format!("if that times out, {loss}"))
+    } else {
+        Finding::warning(check, "no semi-synchronous replica confirms commits", loss, "check the replicas")
+    }
+}
+
+async fn check_table(table: &Table) -> Result<Finding> {
+    let [insert, update, delete] = sql::permission_checks();
+    table.change(&insert).await?;
+    report_progress();
+    let engine = format!(
+        "SELECT engine FROM information_schema.tables WHERE table_schema = DATABASE() AND table_name = '{TABLE}'"
+    );
+    let (engine, _) = tokio::try_join!(table.select(&engine), table.change(&update))?;
+    if engine != [[b"InnoDB"]] {
+        let error =
+            Error::new(ErrorKind::Denied, format!("{TABLE} is not an InnoDB table, so a crash can lose grants"));
+        return Ok(Finding::refused("table", error, format!("run ALTER TABLE {TABLE} ENGINE = InnoDB")));
+    }
+    match table.change(&delete).await {
+        Err(error) if error.kind() == ErrorKind::Denied => {
+            Ok(Finding::warning("table", "the user may not delete rows", "the table keeps growing", SCHEMA_HINT))
+        }
+        result => result.map(|_| Finding::good("table", format!("{TABLE} is a writable InnoDB table"))),
+    }
+}

@@ -1,0 +1,126 @@
+//! The stored format, and the statements. Values are hexadecimal literals, which no SQL mode or character set affects.
+use lock_record::{Key, Kind, Record, ServerTime};
+
+pub(crate) const TABLE: &str = "fencelock_records";
+
+/// The most rows that one statement reads or deletes.
+pub(crate) const PAGE: usize = 256;
+
+/// `UNIX_TIMESTAMP(NOW(6))` is ambiguous in the hour that repeats at the end of daylight saving time.
+const NOW: &str = "TIMESTAMPDIFF(MICROSECOND, '1970-01-01', UTC_TIMESTAMP(6))";
+
+/// The server does not enforce the flag for an administrator. MariaDB 12 has words as its values.
+const IS_WRITABLE: &str = "CAST(@@global.read_only AS BINARY) IN ('0', 'OFF')";
+
+/// `delete_after` is rounded up to 10 minutes, so that most writes leave its index unchanged.
+const DELETION_STEP_MICROS: u64 = 600_000_000;
+
+pub(crate) fn identifier(name: &str) -> String {
+    format!("`{}`", name.replace('`', "``"))
+}
+
+fn literal(value: impl AsRef<[u8]>) -> String {
+    format!("X'{}'", hex::encode(value))
+}
+
+fn literals(values: impl IntoIterator<Item = impl AsRef<[u8]>>) -> String {
+    Vec::from_iter(values.into_iter().map(literal)).join(",")
+}
+
+fn has_key(key: &Key) -> String {
+    format!("kind = '{}' AND name = {}", key.kind.as_str(), literal(key.name.as_str()))
+}
+
+pub(crate) fn create(table: &str) -> String {
+    format!(
+        "CREATE TABLE IF NOT EXISTS {table} (
+    kind VARBINARY(16) NOT NULL,
+    name VARBINARY(512) NOT NULL,
+    version VARBINARY(32) NOT NULL,
+    record MEDIUMBLOB NOT NULL,
+    held_until BIGINT UNSIGNED NOT NULL,
+    delete_after BIGINT UNSIGNED,
+    PRIMARY KEY (kind, name),
+    KEY (delete_after)
+) ENGINE = InnoDB"
+    )
+}
+
+/// Selects one row, even if there is no record: the time, whether the server is writable, the version and the record.
+pub(crate) fn read(key: Option<&Key>) -> String {
+    match key {
+        Some(key) => {
+            format!("SELECT {NOW}, {IS_WRITABLE}, MAX(version), MAX(record) FROM {TABLE} WHERE {}", has_key(key))
+        }
+        None => format!("SELECT {NOW}, {IS_WRITABLE}, NULL, NULL"),
+    }
+}
+
+/// Changes one row, or none after a conflict. The new version is the record's nonce.
+pub(crate) fn write(key: &Key, previous: Option<&Vec<u8>>, record: &Record) -> String {
+    let [name, version, text] = [key.name.as_str(), &record.nonce, &record.encode()].map(literal);
+    let held_until = record.holders.iter().map(|entry| entry.deadline.as_micros()).max().unwrap_or(0);
+    let rounded = |time: ServerTime| time.as_micros().checked_next_multiple_of(DELETION_STEP_MICROS);
+    let delete_after = record.retain_until(key.kind).and_then(rounded).map_or("NULL".into(), |it| it.to_string());
+    match previous.map(literal) {
+        Some(previous) => format!(
+            "UPDATE {TABLE} SET version = {version}, record = {text}, held_until = {held_until}, \
+             delete_after = {delete_after} WHERE {} AND version = {previous} AND {IS_WRITABLE}",
+            has_key(key),
+        ),
+        None => insert(&format!("'{}', {name}, {version}, {text}, {held_until}, {delete_after}", key.kind.as_str())),
+    }
+}
+
+fn insert(values: &str) -> String {
+    let columns = "kind, name, version, record, held_until, delete_after";
+    format!("INSERT INTO {TABLE} ({columns}) SELECT {values} FROM DUAL WHERE {IS_WRITABLE}")
+}
+
+/// Returns an `INSERT`, an `UPDATE` and a `DELETE` that only check the permissions.
+pub(crate) fn permission_checks() -> [String; 3] {
+    let update = format!("UPDATE {TABLE} SET record = record WHERE {IS_WRITABLE}");
+    [insert("'', '', '', '', 0, 0"), update, format!("DELETE FROM {TABLE} WHERE {IS_WRITABLE}")]
+        .map(|sql| sql + " AND FALSE")
+}
+
+/// Removes the condition of a write that would be false on the replicas, if they execute its text.
+pub(crate) fn replicable(statement: &str) -> String {
+    if statement.starts_with("SELECT") { statement.into() } else { statement.replace(IS_WRITABLE, "TRUE") }
+}
+
+fn select(kind: Kind, condition: &str) -> String {
+    let kind = kind.as_str();
+    format!(
+        "SELECT name, version, record FROM {TABLE} WHERE kind = '{kind}' AND {condition} ORDER BY name LIMIT {PAGE}"
+    )
+}
+
+/// Selects the next watermarks, or the next locks that are held at `now`. No UTF-8 text has the byte 0xff.
+pub(crate) fn list(kind: Kind, prefix: &str, after: &[u8], now: ServerTime) -> String {
+    let [first, end, after] = [prefix.as_bytes(), &[prefix.as_bytes(), b"\xff"].concat(), after].map(literal);
+    let held_until = if kind == Kind::Lock { now.as_micros() } else { 0 };
+    select(kind, &format!("name >= {first} AND name < {end} AND name > {after} AND held_until >= {held_until}"))
+}
+
+/// Selects the locks that no longer have the given name and version.
+pub(crate) fn changed(known: &[(Vec<u8>, Vec<u8>)]) -> String {
+    let names = literals(known.iter().map(|(name, _)| name));
+    let versions = literals(known.iter().map(|(_, version)| version));
+    select(Kind::Lock, &format!("name IN ({names}) AND version NOT IN ({versions})"))
+}
+
+/// Selects the kinds and names of rows that may be deleted.
+pub(crate) fn unused(now: ServerTime) -> String {
+    format!(
+        "SELECT kind, name FROM {TABLE} WHERE delete_after < {} ORDER BY delete_after LIMIT {PAGE}",
+        now.as_micros()
+    )
+}
+
+/// Deletes those of the rows that are still unused. A scan would also lock the rows that are in use.
+pub(crate) fn delete(keys: &[[Vec<u8>; 2]], now: ServerTime) -> String {
+    let keys = keys.iter().map(|[kind, name]| format!("kind = {} AND name = {}", literal(kind), literal(name)));
+    let condition = format!("({}) AND delete_after < {}", Vec::from_iter(keys).join(" OR "), now.as_micros());
+    format!("DELETE {TABLE} FROM {TABLE} FORCE INDEX (PRIMARY) WHERE {condition} AND {IS_WRITABLE}")
+}

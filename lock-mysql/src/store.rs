@@ -1,0 +1,106 @@
+use std::fmt;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::Duration;
+
+use futures_util::stream::BoxStream;
+use lock_core::{Finding, Result, Timeouts, Watching, async_trait, report_progress};
+use lock_record::{Key, Kind, Properties, Record, RecordBackend, ServerTime, Snapshot, Store, Stored};
+
+use crate::config::MySqlConfig;
+use crate::dial::Dialer;
+use crate::error::is_conflict;
+use crate::pool::Pool;
+use crate::table::{Table, Version, decode};
+use crate::watch::Watches;
+use crate::{preflight, sql};
+
+/// A client's first insertion sweeps too, so even short-lived clients can delete more rows than they add.
+const INSERTIONS_PER_SWEEP: usize = 32;
+
+/// A lock backend that stores locks in MySQL or MariaDB. `MySqlBackend::new` takes a [`MySqlConfig`].
+pub type MySqlBackend = RecordBackend<TableStore>;
+
+/// The lock table of one database, as the storage of a [`MySqlBackend`].
+#[non_exhaustive]
+pub struct TableStore {
+    table: Table,
+    watches: Watches,
+    insertions: AtomicUsize,
+}
+
+impl From<MySqlConfig> for TableStore {
+    fn from(config: MySqlConfig) -> Self {
+        let table = Table { pool: Pool::new(Dialer::new(config)) };
+        Self { table, watches: Watches::default(), insertions: AtomicUsize::new(0) }
+    }
+}
+
+#[async_trait]
+impl Store for TableStore {
+    type Version = Version;
+
+    fn properties(&self) -> Properties {
+        let assumption = "one primary keeps its committed data (no promotion of a lagging replica, and no restore), \
+                          its wall clock does not jump forward, and no other writer's clock is ahead of it by more \
+                          than clock_skew";
+        let mut properties = Properties::new(assumption, Duration::from_micros(1));
+        properties.clock_skew = self.table.pool.dialer.config.clock_skew;
+        // These calls share requests, so they need no more connections.
+        properties.holder_concurrency = 128;
+        properties
+    }
+
+    async fn read(&self, key: &Key) -> Result<Snapshot<Version>> {
+        self.table.read(Some(key)).await
+    }
+
+    async fn write(&self, key: &Key, previous: Option<&Version>, record: &Record) -> Result<Option<Stored<Version>>> {
+        if previous.is_none() && self.insertions.fetch_add(1, Ordering::Relaxed).is_multiple_of(INSERTIONS_PER_SWEEP) {
+            // A later sweep repeats the work.
+            let _ = self.table.sweep(record.written).await;
+        }
+        match self.table.change(&sql::write(key, previous, record)).await {
+            Err(error) if is_conflict(&error) => Ok(None),
+            changed => Ok((changed? == 1).then(|| Stored::new(record.nonce.clone().into(), Ok(record.clone())))),
+        }
+    }
+
+    async fn list(&self, kind: Kind, prefix: &str) -> Result<(ServerTime, Vec<Stored<Version>>)> {
+        let now = self.table.read(None).await?.now;
+        let mut records = Vec::new();
+        let mut after = Vec::new();
+        loop {
+            report_progress();
+            let rows = self.table.select(&sql::list(kind, prefix, &after, now)).await?;
+            records.extend(rows.iter().map(|[name, version, record]| decode(name, version.clone(), record)));
+            let Some([last, ..]) = rows.get(sql::PAGE - 1) else { return Ok((now, records)) };
+            after.clone_from(last);
+        }
+    }
+
+    async fn watch(&self, key: &Key, what: Watching) -> Option<BoxStream<'static, Stored<Version>>> {
+        (what == Watching::Turn).then(|| self.watches.subscribe(&self.table, &key.name))
+    }
+
+    async fn preflight(&self) -> Vec<Finding> {
+        preflight::check(&self.table).await.unwrap_or_else(|error| vec![Finding::refused("connection", error, "")])
+    }
+
+    fn close(&self) {
+        self.table.pool.disconnect();
+    }
+
+    fn set_timeouts(&self, timeouts: Timeouts) {
+        self.table.pool.dialer.timeouts.set(timeouts);
+    }
+
+    fn needs_connection(&self) -> bool {
+        !self.table.pool.is_connected()
+    }
+}
+
+impl fmt::Debug for TableStore {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("TableStore").field("config", &self.table.pool.dialer.config).finish_non_exhaustive()
+    }
+}

@@ -1,0 +1,43 @@
+use std::collections::HashMap;
+
+use crate::connection::Row;
+
+const SETTINGS: &str = "SHOW GLOBAL VARIABLES WHERE Variable_name IN ('binlog_format', 'datadir', \
+    'group_replication_group_name', 'hostname', 'innodb_flush_log_at_trx_commit', 'innodb_read_only', 'log_bin', \
+    'read_only', 'rpl_semi_sync_master_enabled', 'rpl_semi_sync_source_enabled', 'server_id', 'server_uuid', \
+    'sync_binlog', 'version', 'wsrep_on')";
+
+const STATUS: &str = "SHOW GLOBAL STATUS WHERE Variable_name IN ('Rpl_semi_sync_master_clients', \
+    'Rpl_semi_sync_master_status', 'Rpl_semi_sync_source_clients', 'Rpl_semi_sync_source_status', 'Slaves_running', \
+    'wsrep_cluster_state_uuid', 'wsrep_ready')";
+
+/// A server's settings and status. Reading them needs no permission, and each server has only some of them.
+pub(crate) struct Variables(HashMap<String, String>);
+
+impl Variables {
+    pub(crate) const QUERIES: [&str; 2] = [SETTINGS, STATUS];
+
+    pub(crate) fn new(rows: &[Row]) -> Self {
+        let text = |value: &Vec<u8>| String::from_utf8_lossy(value).into_owned();
+        // MySQL has two names for the variables of semi-synchronous replication.
+        let entry = |row: &Row| Some((text(row.first()?).replace("master", "source"), text(row.get(1)?)));
+        Self(rows.iter().filter_map(entry).collect())
+    }
+
+    /// Returns an empty string if the server lacks the variable.
+    pub(crate) fn get(&self, name: &str) -> &str {
+        self.0.get(name).map_or("", String::as_str)
+    }
+
+    pub(crate) fn is_on(&self, name: &str) -> bool {
+        !matches!(self.get(name), "" | "0" | "OFF")
+    }
+
+    /// Returns a value that is equal on servers whose writes conflict with each other.
+    pub(crate) fn identity(&self) -> String {
+        match ["wsrep_cluster_state_uuid", "group_replication_group_name"].into_iter().find(|name| self.is_on(name)) {
+            Some(cluster) => self.get(cluster).into(),
+            None => ["server_uuid", "server_id", "hostname", "datadir"].map(|name| self.get(name)).join(" "),
+        }
+    }
+}

@@ -1,0 +1,62 @@
+//! MySQL has no notifications, so one task polls all locks for which the client has waiters.
+use std::collections::HashMap;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use futures_util::stream::{BoxStream, StreamExt, unfold};
+use lock_core::LockName;
+use lock_core::internal::lock;
+use lock_record::Stored;
+use tokio::sync::watch::Sender;
+use tokio::time::sleep;
+
+use crate::sql;
+use crate::table::{Table, Version, decode};
+
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
+const ERROR_BACKOFF: Duration = Duration::from_secs(1);
+
+type Latest = Sender<Option<Stored<Version>>>;
+
+/// The latest state of each watched name. The task runs while there is one.
+#[derive(Clone, Default)]
+pub(crate) struct Watches(Arc<Mutex<HashMap<Vec<u8>, Latest>>>);
+
+impl Watches {
+    pub(crate) fn subscribe(&self, table: &Table, name: &LockName) -> BoxStream<'static, Stored<Version>> {
+        let mut names = lock(&self.0);
+        if names.is_empty() {
+            tokio::spawn(self.clone().poll(table.clone()));
+        }
+        let changes = unfold(names.entry(name.as_str().into()).or_default().subscribe(), async |mut latest| {
+            latest.changed().await.ok()?;
+            let stored = latest.borrow_and_update().clone()?;
+            Some((stored, latest))
+        });
+        changes.boxed()
+    }
+
+    async fn poll(self, table: Table) {
+        sleep(POLL_INTERVAL).await;
+        while let Some(known) = self.known_versions() {
+            for page in known.chunks(sql::PAGE) {
+                let Ok(rows) = table.select(&sql::changed(page)).await else {
+                    sleep(ERROR_BACKOFF).await;
+                    break;
+                };
+                for [name, version, record] in rows {
+                    lock(&self.0).get(&name).map(|latest| latest.send_replace(Some(decode(&name, version, &record))));
+                }
+                sleep(POLL_INTERVAL).await;
+            }
+        }
+    }
+
+    /// Removes the names without waiters, and returns `None` if none is left.
+    fn known_versions(&self) -> Option<Vec<(Vec<u8>, Version)>> {
+        let mut names = lock(&self.0);
+        names.retain(|_, latest| !latest.is_closed());
+        let version = |latest: &Latest| latest.borrow().as_ref().map(|it| it.version.clone()).unwrap_or_default();
+        (!names.is_empty()).then(|| names.iter().map(|(name, latest)| (name.clone(), version(latest))).collect())
+    }
+}

@@ -1,0 +1,93 @@
+//! The backend passes the whole suite on MariaDB, or on the server in `LOCK_TEST_MYSQLD`.
+#![allow(clippy::unwrap_used, reason = "a test that fails")]
+
+use std::net::SocketAddr;
+use std::process::ExitCode;
+use std::sync::Arc;
+use std::time::SystemTime;
+
+use lock_conformance::{Entry, Need, Service, Suite, cases};
+use lock_core::{Clock, LockName};
+use lock_lab::{Data, Extra, MARIADB, Server, link, mysql, skip_heavy_cases};
+use lock_mysql::{MySqlBackend, MySqlConfig};
+use lock_record::Record;
+use sqlx::{Connection, MySqlConnection, query, query_scalar};
+use tokio::runtime::Runtime;
+
+/// None of these may affect a lock.
+const UNUSUAL_SETTINGS: [&str; 6] = [
+    "--autocommit=0",
+    "--character-set-server=latin1",
+    "--default-storage-engine=MyISAM",
+    "--default-time-zone=-09:30",
+    "--sql-mode=ANSI,NO_BACKSLASH_ESCAPES,HIGH_NOT_PRECEDENCE",
+    "--transaction-isolation=READ-UNCOMMITTED",
+];
+
+fn main() -> ExitCode {
+    let mut suites = vec![suite("mysql", &UNUSUAL_SETTINGS, false)];
+    if Extra::enabled() {
+        // A restart of MySQL takes longer than the usual TTLs of the suite.
+        suites.push(suite(&Extra::MYSQL.tag("default settings"), &[], true).with_time_scale(2.0));
+    } else {
+        skip_heavy_cases();
+    }
+    Suite::run_together(suites)
+}
+
+fn backend(url: &str) -> MySqlBackend {
+    MySqlBackend::new(MySqlConfig::from_url(&url.parse().unwrap()).unwrap())
+}
+
+fn url(address: SocketAddr) -> String {
+    format!("mysql://root@{address}/shop")
+}
+
+fn suite(name: &str, settings: &'static [&str], restarts: bool) -> Suite {
+    let is_missing = |need: &Need| matches!(need, Need::Fifo | Need::PushedLoss | Need::PushedWakeup);
+    Suite::starting(name, move || MARIADB.reason_to_skip().map_or_else(|| start(settings, restarts), Err))
+        .with_processes(backend)
+        .with_expected_skips(cases().filter(|case| case.needs().iter().any(is_missing)).map(|case| case.name()))
+        .with_parallelism(8)
+        .with_version(Suite::VERSION)
+}
+
+fn start(settings: &[&str], restarts: bool) -> Result<Service, String> {
+    let server = Runtime::new().unwrap().block_on(Server::start(|port| mysql(port).with_args(settings)));
+    let server = Arc::new(server.map_err(|error| error.to_string())?);
+    let address = server.address();
+    let running = Arc::clone(&server);
+    let service = Service::new(move || backend(&url(running.address())))
+        .with_address(url(address))
+        .with_link(move || {
+            let (address, set) = link(address);
+            (backend(&url(address)), set)
+        })
+        .with_evict(move |name| evict(address, name))
+        .with_look(move |name| entries(address, name));
+    let restart = move || {
+        let server = Arc::clone(&server);
+        async move { server.restart(Data::Kept).await.unwrap() }
+    };
+    Ok(if restarts { service.with_restart(restart) } else { service })
+}
+
+async fn evict(address: SocketAddr, name: LockName) {
+    let mut connection = MySqlConnection::connect(&url(address)).await.unwrap();
+    query("SET autocommit = 1").execute(&mut connection).await.unwrap();
+    let delete = query("DELETE FROM fencelock_records WHERE kind = 'lock' AND name = ?");
+    delete.bind(name.as_str().as_bytes()).execute(&mut connection).await.unwrap();
+}
+
+async fn entries(address: SocketAddr, name: LockName) -> Vec<Entry> {
+    let mut connection = MySqlConnection::connect(&url(address)).await.unwrap();
+    let select = query_scalar::<_, Vec<u8>>("SELECT record FROM fencelock_records WHERE kind = 'lock' AND name = ?");
+    let record = match select.bind(name.as_str().as_bytes()).fetch_one(&mut connection).await {
+        Err(sqlx::Error::RowNotFound) => return Vec::new(),
+        Err(error) if error.to_string().contains("doesn't exist") => return Vec::new(),
+        text => Record::decode(str::from_utf8(&text.unwrap()).unwrap()).unwrap(),
+    };
+    let deadlines = record.holders.iter().map(|entry| entry.deadline).chain(record.waiter.map(|it| it.deadline));
+    let remaining = deadlines.filter_map(|deadline| SystemTime::from(deadline).duration_since(Clock::wall()).ok());
+    remaining.map(|remaining| Entry::new().with_remaining(remaining)).collect()
+}

@@ -1,0 +1,92 @@
+use std::fs;
+
+use lock_core::{Backend, Credentials, CredentialsProvider, Error, ErrorKind, Level, LockUrl};
+use lock_lab::{Relay, write_certificates};
+use lock_mysql::{MySqlBackend, MySqlConfig};
+
+use crate::support::{Database, assert_fails, backend, claim, config, extends, hold, problems};
+
+pub(crate) async fn each_tls_mode_verifies_what_it_names() {
+    let directories = [(); 2].map(|()| tempfile::tempdir().unwrap());
+    directories.iter().for_each(|directory| write_certificates(directory.path()).unwrap());
+    let [own, other] = directories.each_ref().map(|directory| directory.path().display());
+    let [ca, cert, key] = ["ca", "cert", "key"].map(|file| format!("--ssl-{file}={own}/{file}.pem"));
+    let database = Database::start(&[&ca, &cert, &key]).await;
+    database.sql("ALTER USER app REQUIRE SSL").await;
+    // The certificate is for 127.0.0.1.
+    let url = database.url("app:s3cret").replace("127.0.0.1", "localhost");
+    for (options, rejection) in [
+        ("", None),
+        ("ssl-mode=REQUIRED", None),
+        ("ssl-mode=DISABLED", Some("Access denied")),
+        ("ssl-mode=VERIFY_IDENTITY", Some("certificate")),
+        (&format!("ssl-ca={own}/ca.pem"), None),
+        (&format!("ssl-ca={other}/ca.pem"), Some("certificate")),
+        (&format!("ca={own}/ca.pem"), Some("certificate")),
+        (&format!("ca={own}/ca.pem&tls_server_name=127.0.0.1"), None),
+    ] {
+        let result = backend(&format!("{url}?{options}")).inspect(&claim("a").name).await;
+        match rejection {
+            Some(text) => _ = assert_fails(result, ErrorKind::Denied, text),
+            None => assert_eq!(result.expect(options), None),
+        }
+    }
+    assert_eq!(problems(&database.app("ssl-mode=REQUIRED")).await, [(Level::Warning, "tls")]);
+    database.sql("ALTER USER app REQUIRE X509").await;
+    assert_fails(database.app("").try_acquire(&claim("a")).await, ErrorKind::Denied, "Access denied");
+    assert_eq!(problems(&database.app(&format!("ca={own}/ca.pem&cert={own}/cert.pem&key={own}/key.pem"))).await, []);
+}
+
+pub(crate) async fn a_holder_survives_the_rotation_of_its_password() {
+    let database = Database::start(&["--tls-version="]).await;
+    let relay = Relay::to(database.0.address()).await.unwrap();
+    let file = database.0.directory().join("password");
+    fs::write(&file, "s3cret\n").unwrap();
+    let app = backend(&format!("mysql://app@{}/shop?password_file={}", relay.address(), file.display()));
+    let held = hold(&app, "a").await;
+    fs::write(&file, "néw").unwrap();
+    relay.reset();
+    extends(&app, &held).await;
+    database.sql("SET NAMES utf8mb4; ALTER USER app IDENTIFIED BY 'néw'").await;
+    relay.reset();
+    extends(&app, &held).await;
+    assert_fails(database.app("").extend(&held).await, ErrorKind::Denied, "Access denied");
+    assert_fails(backend(&database.url("s3cret")).extend(&held).await, ErrorKind::Denied, "Access denied");
+    assert_fails(database.app("ssl-mode=REQUIRED").extend(&held).await, ErrorKind::Denied, "does not offer");
+
+    let url: LockUrl =
+        format!("mariadb:///shop?socket={}/mysql.sock", database.0.directory().display()).parse().unwrap();
+    let provider = CredentialsProvider::new(async || Ok::<_, Error>(Credentials::new("néw").with_user("app")));
+    extends(&MySqlBackend::new(MySqlConfig::from_url(&url.with_credentials(provider)).unwrap()), &held).await;
+}
+
+pub(crate) async fn the_urls_of_applications_are_accepted_or_explained() {
+    for (options, mode) in [
+        ("reconnect=true&encoding=utf8mb4&pool=5&timeout=5000", "Preferred"),
+        ("serverVersion=10.11.2-MariaDB&charset=utf8mb4", "Preferred"),
+        ("useSSL=false&serverTimezone=UTC&allowPublicKeyRetrieval=true", "Disabled"),
+        ("ssl-mode=REQUIRED", "Required"),
+        ("tls=skip-verify&parseTime=true", "Required"),
+        ("ssl=true&tls_verify=true", "VerifyIdentity"),
+        ("sslMode=REQUIRED&ssl_ca=/ca", "VerifyCa"),
+        ("sslaccept=strict&connection_limit=1", "VerifyIdentity"),
+        ("ssl={\"rejectUnauthorized\":true}", "VerifyIdentity"),
+    ] {
+        let found = format!("{:?}", config(&format!("mysql://app:s3cret@db/shop?{options}")).unwrap());
+        assert!(found.contains(&format!("mode: {mode}")) && !found.contains("s3cret"), "{options}: {found}");
+    }
+    for (rest, message) in [
+        ("/shop", "?socket=/PATH"),
+        ("db", "missing database"),
+        ("db/shop?password=s3cret", "set twice"),
+        ("db/shop?ssl-mode=s3cret", "expected ssl-mode=DISABLED"),
+        ("db/shop?ssl-mode=VERIFY_CA", "requires ca="),
+        ("db/shop?ssl-mode=DISABLED&ca=/ca", "contradicts"),
+        ("db/shop?ssl-mode=VERIFY_IDENTITY&tls_verify=false", "contradicts"),
+        ("db/shop?ssl-mode=REQUIRED&ssl=false", "keep one"),
+        ("db/shop?sslcert=server-ca.pem", "ca= for the server"),
+        ("db/shop?requireSSL=true", "ssl-mode"),
+    ] {
+        assert_fails(config(&format!("mysql://app:s3cret@{rest}")), ErrorKind::InvalidConfig, message);
+    }
+}

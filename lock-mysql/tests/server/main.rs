@@ -1,0 +1,37 @@
+//! What is specific to this backend, on MariaDB or on the server in `LOCK_TEST_MYSQLD`.
+#![allow(clippy::unwrap_used, reason = "a test that fails")]
+
+mod access;
+mod connections;
+mod replicas;
+mod settings;
+mod support;
+mod table;
+
+use std::process::ExitCode;
+
+use lock_lab::{Extra, MARIADB, run_tests, tests};
+
+fn main() -> ExitCode {
+    let quick = tests![
+        access::each_tls_mode_verifies_what_it_names,
+        access::a_holder_survives_the_rotation_of_its_password,
+        access::the_urls_of_applications_are_accepted_or_explained,
+        connections::waiters_and_cancelled_calls_leave_a_holder_its_only_connection,
+        connections::a_row_that_a_transaction_blocks_fails_only_its_own_lock,
+        connections::a_delayed_write_does_not_restore_a_released_grant,
+        replicas::not_even_an_administrator_writes_to_a_read_only_server,
+        replicas::a_client_follows_a_switchover_with_each_log_format,
+        settings::the_end_of_daylight_saving_time_moves_no_deadline,
+        settings::a_crash_keeps_every_grant_whatever_the_session_defaults,
+        settings::preflight_reports_what_can_lose_a_grant,
+        table::reads_create_nothing_and_the_printed_schema_is_enough,
+        table::short_lived_clients_delete_only_unused_rows,
+        table::the_first_format_is_read_and_written,
+    ];
+    let slow = tests![
+        connections::extra_connections_are_closed_and_a_killed_one_is_replaced,
+        connections::five_thousand_locks_survive_a_crash_with_default_settings,
+    ];
+    run_tests(MARIADB, quick.into_iter().chain(Extra::MYSQL.tests(slow)))
+}

@@ -1,0 +1,56 @@
+use lock_core::{Backend, ErrorKind};
+use lock_lab::is_refused;
+use lock_mysql::TableStore;
+use lock_record::{Kind, Record, Store};
+
+use crate::support::{Database, assert_fails, backend, claim, config, extends, hold};
+
+pub(crate) async fn not_even_an_administrator_writes_to_a_read_only_server() {
+    let database = Database::start(&[]).await;
+    let root = backend(&database.url("root"));
+    let held = hold(&root, "a").await;
+    let store = TableStore::from(config(&database.url("root")).unwrap());
+    let [old, new] = ["a", "b"].map(|name| Kind::Lock.key(&name.parse().unwrap()));
+    let version = store.read(&old).await.unwrap().stored.unwrap().version;
+    let rows = database.sql("SET GLOBAL read_only = 1; SELECT * FROM fencelock_records").await;
+
+    // The flag was set between the read and the write.
+    for (key, previous) in [(&old, Some(&version)), (&new, None)] {
+        assert!(store.write(key, previous, &Record::new(key.name.clone())).await.unwrap().is_none());
+    }
+    for client in [&root, &database.app("")] {
+        assert_fails(client.raise_watermark(&held.name, 0).await, ErrorKind::Unavailable, "read-only");
+        assert_fails(client.extend(&held).await, ErrorKind::Unavailable, "read-only");
+    }
+    assert_eq!(database.sql("SET GLOBAL read_only = 0; SELECT * FROM fencelock_records").await, rows);
+    extends(&root, &held).await;
+}
+
+pub(crate) async fn a_client_follows_a_switchover_with_each_log_format() {
+    let (primary, replica) = tokio::join!(Database::start(&["--log-bin=log"]), Database::start(&[]));
+    let (command, word) =
+        if replica.is_mariadb().await { ("MASTER", "master") } else { ("REPLICATION SOURCE", "source") };
+    let source =
+        format!("{word}_host = '127.0.0.1', {word}_port = {}, {word}_user = 'root'", primary.0.address().port());
+    replica.sql(&format!("CHANGE {command} TO {source}; START REPLICA; GRANT REPLICATION CLIENT ON *.* TO app")).await;
+    assert_fails(replica.app("").try_acquire(&claim("a")).await, ErrorKind::Unavailable, "is a replica");
+    assert_eq!(replica.app("check_replication=false").inspect(&claim("a").name).await.unwrap(), None);
+    replica.sql("SET GLOBAL read_only = 1").await;
+
+    let url = format!("mysql://app:s3cret@{},{}/shop", replica.0.address(), primary.0.address());
+    let mut holders = Vec::new();
+    for format in ["STATEMENT", "MIXED", "ROW"] {
+        primary.sql(&format!("SET GLOBAL binlog_format = '{format}'")).await;
+        let client = backend(&url);
+        holders.push((hold(&client, format).await, client));
+    }
+    replica.wait_for("SELECT COUNT(*) FROM fencelock_records WHERE held_until > 0", "3").await;
+    replica.sql("STOP REPLICA; SET GLOBAL read_only = 0").await;
+    assert_fails(backend(&url).try_acquire(&claim("a")).await, ErrorKind::Unavailable, "accept writes");
+    primary.sql("SET GLOBAL read_only = 1").await;
+    for (held, client) in holders {
+        assert_fails(client.extend(&held).await, ErrorKind::Unavailable, "read-only");
+        extends(&client, &held).await;
+        is_refused(&client, &mut claim(held.name.as_str())).await;
+    }
+}

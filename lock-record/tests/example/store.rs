@@ -1,0 +1,68 @@
+use std::time::Duration;
+
+use lock_core::{Error, ErrorKind, Result, async_trait};
+use lock_record::{Key, Kind, Properties, Record, ServerTime, Snapshot, Store, Stored};
+use sqlx::{PgPool, query, query_as, query_scalar};
+
+pub(crate) const SCHEMA: &str = "
+    CREATE TABLE records (kind TEXT, name TEXT, version TEXT, record TEXT, PRIMARY KEY (kind, name));
+    CREATE VIEW clock AS SELECT (extract(epoch FROM now()) * 1000000)::BIGINT AS micros";
+
+#[derive(Debug)]
+pub(crate) struct SqlStore(pub(crate) PgPool);
+
+#[async_trait]
+impl Store for SqlStore {
+    type Version = String;
+
+    fn properties(&self) -> Properties {
+        let assumption = "one server keeps its committed data, and its wall clock does not jump forward";
+        let mut properties = Properties::new(assumption, Duration::from_micros(1));
+        properties.can_delete = true;
+        properties
+    }
+
+    async fn read(&self, key: &Key) -> Result<Snapshot<String>> {
+        let sql = "SELECT micros, version, record FROM clock LEFT JOIN records ON kind = $1 AND name = $2";
+        let select = query_as(sql).bind(key.kind.as_str()).bind(key.name.as_str());
+        let (now, version, record): (i64, Option<String>, Option<String>) =
+            select.fetch_one(&self.0).await.map_err(classify)?;
+        Ok(Snapshot::new(ServerTime::from_micros(now as u64), version.zip(record).map(decode)))
+    }
+
+    async fn write(&self, key: &Key, previous: Option<&String>, record: &Record) -> Result<Option<Stored<String>>> {
+        let sql = match previous {
+            Some(_) => "UPDATE records SET version = $3, record = $4 WHERE kind = $1 AND name = $2 AND version = $5",
+            None => "INSERT INTO records VALUES ($1, $2, $3, $4) ON CONFLICT DO NOTHING",
+        };
+        let write = query(sql).bind(key.kind.as_str()).bind(key.name.as_str());
+        let write = write.bind(&record.nonce).bind(record.encode()).bind(previous);
+        let is_written = write.execute(&self.0).await.map_err(classify)?.rows_affected() == 1;
+        Ok(is_written.then(|| Stored::new(record.nonce.clone(), Ok(record.clone()))))
+    }
+
+    async fn list(&self, kind: Kind, prefix: &str) -> Result<(ServerTime, Vec<Stored<String>>)> {
+        let now: i64 = query_scalar("SELECT micros FROM clock").fetch_one(&self.0).await.map_err(classify)?;
+        let select = query_as("SELECT version, record FROM records WHERE kind = $1 AND starts_with(name, $2)");
+        let rows = select.bind(kind.as_str()).bind(prefix).fetch_all(&self.0).await.map_err(classify)?;
+        Ok((ServerTime::from_micros(now as u64), rows.into_iter().map(decode).collect()))
+    }
+
+    async fn delete(&self, key: &Key, version: &String) -> Result<()> {
+        let delete = query("DELETE FROM records WHERE kind = $1 AND name = $2 AND version = $3");
+        let delete = delete.bind(key.kind.as_str()).bind(key.name.as_str()).bind(version);
+        delete.execute(&self.0).await.map(drop).map_err(classify)
+    }
+}
+
+fn decode((version, record): (String, String)) -> Stored<String> {
+    Stored::new(version, Record::decode(&record))
+}
+
+/// A retry cannot fix wrong credentials, or a missing database, table or permission.
+fn classify(error: sqlx::Error) -> Error {
+    let code = error.as_database_error().and_then(|error| error.code()).unwrap_or_default();
+    let kind =
+        if matches!(code.get(..2), Some("28" | "3D" | "42")) { ErrorKind::Denied } else { ErrorKind::Unavailable };
+    Error::new(kind, error.to_string()).with_source(error)
+}
