@@ -11,8 +11,9 @@ const DEFAULT_PORT: u16 = 3306;
 /// The options of other drivers that concern only an application's own connections.
 const IGNORED: &str = "allowPublicKeyRetrieval autocommit autoReconnect characterEncoding charset collation \
     connection_limit connectionLimit connectTimeout encoding interpolateParams loc multipleStatements multiStatements \
-    parseTime pool pool_timeout prepared_statements read_timeout readTimeout reconnect serverTimezone serverVersion \
-    socket_timeout sql_mode statement-cache-capacity time-zone timeout timezone useUnicode write_timeout writeTimeout";
+    parseTime pool pool_timeout prepared_statements read_timeout readTimeout reconnect rewriteBatchedStatements \
+    serverTimezone serverVersion socket_timeout socketTimeout sql_mode statement-cache-capacity time-zone timeout \
+    timezone useUnicode write_timeout writeTimeout zeroDateTimeBehavior";
 
 /// The servers and the database of a [`MySqlBackend`](crate::MySqlBackend), and its options.
 #[derive(Clone, Debug)]
@@ -40,14 +41,16 @@ impl MySqlConfig {
     /// option or an invalid value.
     pub fn from_url(url: &LockUrl) -> Result<Self> {
         let mut settings = url.settings();
-        let socket = settings.aliased(&["socket", "socketPath", "unix_socket"])?.map(PathBuf::from);
+        let socket = settings.aliased(&["socket", "socketPath", "unix_socket"])?;
+        // Prisma allows parentheses.
+        let socket = socket.map(|path| PathBuf::from(path.trim_matches(['(', ')'])));
         let hosts = match (settings.hosts(), &socket) {
             // Some drivers require a placeholder.
             ([] | [_], Some(_)) => Vec::new(),
             ([_, ..], None) => settings.servers(DEFAULT_PORT)?,
             _ => return Err(settings.invalid("expected either //USER@HOST/DATABASE or //USER@/DATABASE?socket=/PATH")),
         };
-        let database = settings.path().strip_prefix('/').filter(|name| !name.is_empty());
+        let database = Some(settings.path().trim_matches('/')).filter(|name| !name.is_empty());
         let user = [settings.user(), settings.text("user")];
         let in_option = settings.text("password").map(|password| Password::Given(Secret::new(password)));
         let password = [settings.password_or_file()?, in_option];

@@ -103,8 +103,9 @@ impl Connection {
         Ok(rows)
     }
 
-    /// Checks an idle connection. The server sends nothing on it, unless it closes it.
-    pub(crate) fn is_open(&mut self) -> bool {
+    /// Returns whether the server has neither sent data nor closed the connection. If it has, the connection is
+    /// unusable.
+    pub(crate) fn is_quiet(&mut self) -> bool {
         self.input.is_empty() && self.stream.read_u8().now_or_never().is_none()
     }
 

@@ -27,6 +27,8 @@ pub(crate) struct Session {
     /// Whether replicas execute the text of its statements.
     pub(crate) logs_statements: bool,
     identity: String,
+    /// Whether it is a Galera node that may not apply writes, as during a backup.
+    is_desynced: bool,
 }
 
 impl Session {
@@ -46,8 +48,14 @@ impl Session {
             if !variables.is_on("wsrep_ready") || variables.get("wsrep_on") == "OFF" {
                 return Err(Error::new(ErrorKind::Unavailable, "the node is not synchronized with its Galera cluster"));
             }
+            self.is_desynced = variables.get("wsrep_local_state") != "4";
             self.connection.query(&["SET SESSION wsrep_sync_wait = 1".into()]).await?;
         } else if variables.is_on("group_replication_group_name") {
+            if checks_replication {
+                // A member is writable before it joins. This function fails until then, and needs no permission.
+                let result = self.connection.query(&["SELECT group_replication_get_write_concurrency()".into()]).await;
+                result.map_err(|error| error.in_context("the server is not in its replication group"))?;
+            }
             self.connection.query(&["SET SESSION group_replication_consistency = 'BEFORE'".into()]).await?;
         }
         self.logs_statements = variables.is_on("log_bin") && variables.get("binlog_format") == "STATEMENT";
@@ -107,6 +115,7 @@ impl Dialer {
             host.connect(self.timeouts.connect_deadline(), attempt).await.map_err(|it| it.in_context(host.address()))
         };
         let mut writable = find_writable(self.hosts.len(), open).await?;
+        writable.sort_by_key(|session| session.is_desynced);
         let first = writable.remove(0);
         let Some(other) = writable.iter().find(|other| other.identity != first.identity) else { return Ok(first) };
         let message = format!("both {} and {} accept writes; set read_only on one", first.server, other.server);
@@ -119,7 +128,8 @@ impl Dialer {
         let address = host.map(RemoteHost::address);
         let connection = handshake(stream, address.map(|it| it.host.as_str()), &self.config, user, password).await?;
         let server = address.map_or_else(|| "the Unix socket".into(), ToString::to_string);
-        let mut session = Session { connection, server, logs_statements: false, identity: String::new() };
+        let mut session =
+            Session { connection, server, logs_statements: false, identity: String::new(), is_desynced: false };
         session.prepare(self.config.checks_replication).await?;
         Ok(session)
     }

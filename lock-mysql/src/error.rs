@@ -39,7 +39,8 @@ pub(crate) fn code(error: &Error) -> Option<u16> {
 }
 
 pub(crate) fn is_conflict(error: &Error) -> bool {
-    code(error).is_some_and(|code| CONFLICTS.contains(&code))
+    // Group Replication can also report a deadlock as the failure of a commit.
+    code(error).is_some_and(|code| CONFLICTS.contains(&code) || code == 1180 && error.to_string().contains(" 149 "))
 }
 
 /// Returns whether the connection still works, and the server has certainly skipped the rest of the request.

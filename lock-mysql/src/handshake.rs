@@ -1,7 +1,7 @@
 //! Starts TLS and authenticates. mysql_common provides the packets and the authentication methods.
 use lock_core::{Error, ErrorKind, Result};
 use lock_net::Stream;
-use mysql_common::auth::plugins::{AuthProc, ChallengeResponsePlugin, Context};
+use mysql_common::auth::plugins::{self, AuthProc, ChallengeResponsePlugin, Context};
 use mysql_common::collations::CollationId;
 use mysql_common::constants::{CapabilityFlags, DEFAULT_MAX_ALLOWED_PACKET};
 use mysql_common::io::ParseBuf;
@@ -102,6 +102,7 @@ impl Exchange<'_> {
     fn respond(&self, method: &mut AuthProc, challenge: &[u8]) -> Result<Option<Vec<u8>>> {
         match method.run(self, challenge) {
             Ok(response) => Ok(response.data().map(Vec::from)),
+            Err(plugins::Error::Other(_)) => Err(Error::new(ErrorKind::Denied, "a password this long requires TLS")),
             Err(error) => Err(Error::new(ErrorKind::Denied, format!("authentication failed: {error}"))),
         }
     }

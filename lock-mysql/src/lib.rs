@@ -21,6 +21,7 @@
 //! </style>
 //!
 #![cfg_attr(not(doctest), doc = include_str!("../manual.md"))]
+mod abandoned;
 mod config;
 mod connection;
 mod dial;

@@ -14,6 +14,7 @@ use lock_net::ConnectionLog;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep, timeout};
 
+use crate::abandoned::Abandoned;
 use crate::connection::{Response, Row};
 use crate::dial::{Dialer, Session};
 use crate::error::{concerns_one_statement, invalid_response};
@@ -46,6 +47,7 @@ struct State {
     /// The most recently used is last.
     idle: Vec<(Session, Instant)>,
     busy: usize,
+    abandoned: Abandoned,
     is_connecting: bool,
     failed_at: Option<Instant>,
     /// A connection is closed if this changes while it is busy.
@@ -112,6 +114,7 @@ impl Pool {
     pub(crate) fn disconnect(&self) {
         let mut state = lock(&self.state);
         state.idle.clear();
+        state.abandoned.sessions.clear();
         state.generation += 1;
     }
 
@@ -129,7 +132,7 @@ impl Pool {
         while !state.queue.is_empty()
             && let Some((mut session, _)) = state.idle.pop()
         {
-            if session.connection.is_open() {
+            if session.connection.is_quiet() {
                 state.busy += 1;
                 tokio::spawn(Arc::clone(self).serve(session, state.next_batch(), state.generation));
             }
@@ -147,8 +150,12 @@ impl Pool {
                 return self.dispatch_after(|state| state.is_connecting = false);
             }
         }
+        let dial = async {
+            lock(&self.state).abandoned.admit()?;
+            self.dialer.dial().await
+        };
         // mysql_common panics on some malformed handshakes.
-        let result = std::panic::AssertUnwindSafe(self.dialer.dial()).catch_unwind().await;
+        let result = std::panic::AssertUnwindSafe(dial).catch_unwind().await;
         let result = result.unwrap_or_else(|_| Err(invalid_response()));
         match &result {
             _ if self.is_connected() => {}
@@ -160,6 +167,7 @@ impl Pool {
             state.failed_at = result.is_err().then(Instant::now);
             match result {
                 Ok(session) => {
+                    state.abandoned.last_connect = Some(Instant::now());
                     state.idle.push((session, Instant::now()));
                     if state.connections() > 1 {
                         tokio::spawn(shrink(Arc::downgrade(&self), state.connections() - 1));
@@ -175,16 +183,21 @@ impl Pool {
         let limit = self.dialer.timeouts.request();
         let timed_out = |_| Err(Error::new(ErrorKind::Unavailable, format!("no response within {limit:?}")));
         let mut responses = Vec::new();
-        let result = timeout(limit, exchange(&mut session, &calls, &mut responses)).await.unwrap_or_else(timed_out);
+        let result = timeout(limit, exchange(&mut session, &calls, &mut responses)).await;
+        let is_pending = result.is_err();
         let finished = Vec::from_iter(calls.drain(..responses.len()));
-        let result = result.map_err(|error| error.in_context(&session.server));
+        let result = result.unwrap_or_else(timed_out).map_err(|error| error.in_context(&session.server));
         self.dispatch_after(|state| {
             state.busy -= 1;
+            if responses.iter().flatten().any(|response| response.affected > 0) {
+                state.abandoned.sessions.clear();
+            }
             match result {
                 Ok(()) if state.generation == generation => state.idle.push((session, Instant::now())),
                 Ok(()) => {}
                 Err(error) => {
                     state.idle.clear();
+                    state.abandoned.sessions.extend(is_pending.then(|| (session, Instant::now())));
                     fail(&mut calls, &error);
                 }
             }

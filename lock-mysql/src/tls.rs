@@ -31,17 +31,21 @@ impl TlsPolicy {
         };
         tls = name.into_iter().fold(ca.into_iter().fold(tls, Tls::with_ca), Tls::with_server_name);
         let verifies = settings.flag("tls_verify")?;
-        let checks_name = verifies == Some(true) || name.is_some();
+        let demands = ["ssl_check_hostname", "ssl_verify_cert", "ssl_verify_identity"].map(|it| settings.unlisted(it));
+        if demands.iter().flatten().any(|value| !value.eq_ignore_ascii_case("true")) {
+            return Err(settings.invalid("to verify less, use only ssl-mode=VERIFY_CA or ssl-mode=REQUIRED"));
+        }
+        let verifies = verifies.or((demands != [None; 3]).then_some(true));
         let mode = match (stated_mode(settings)?, verifies) {
             (Some(Mode::Disabled), None) if ca.or(name).or(certificate).is_none() => Mode::Disabled,
             (Some(Mode::Disabled), _) | (Some(Mode::VerifyCa | Mode::VerifyIdentity), Some(false)) => {
                 return Err(settings.invalid("ssl-mode contradicts the other TLS options"));
             }
             (_, Some(false)) => Mode::Required,
-            _ if checks_name => Mode::VerifyIdentity,
+            _ if verifies.is_some() || name.is_some() => Mode::VerifyIdentity,
             (Some(Mode::VerifyCa), _) if ca.is_none() => return Err(settings.invalid("VERIFY_CA requires ca=")),
             (Some(mode @ (Mode::VerifyCa | Mode::VerifyIdentity)), _) => mode,
-            _ if settings.text("ca").is_some() => Mode::VerifyIdentity,
+            _ if settings.unlisted("ca").or(settings.unlisted("ssl_ca")).is_some() => Mode::VerifyIdentity,
             _ if ca.is_some() => Mode::VerifyCa,
             (mode, _) => mode.unwrap_or(if certificate.is_some() { Mode::Required } else { Mode::Preferred }),
         };

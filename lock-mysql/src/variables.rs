@@ -9,7 +9,7 @@ const SETTINGS: &str = "SHOW GLOBAL VARIABLES WHERE Variable_name IN ('binlog_fo
 
 const STATUS: &str = "SHOW GLOBAL STATUS WHERE Variable_name IN ('Rpl_semi_sync_master_clients', \
     'Rpl_semi_sync_master_status', 'Rpl_semi_sync_source_clients', 'Rpl_semi_sync_source_status', 'Slaves_running', \
-    'wsrep_cluster_state_uuid', 'wsrep_ready')";
+    'wsrep_cluster_state_uuid', 'wsrep_local_state', 'wsrep_ready')";
 
 /// A server's settings and status. Reading them needs no permission, and each server has only some of them.
 pub(crate) struct Variables(HashMap<String, String>);

@@ -85,7 +85,8 @@ impl<'a> Settings<'a> {
     /// Reads another tool's option, which the error for an unknown option lists only if it is present.
     #[doc(hidden)]
     pub fn unlisted(&mut self, name: &'static str) -> Option<&'a str> {
-        self.url.options().any(|(given, _)| given == name).then(|| self.text(name))?
+        let (_, value) = self.url.options().find(|(given, _)| *given == name)?;
+        if self.options.contains(&name) { Some(value) } else { self.text(name) }
     }
 
     /// Reads an option that has several names. Fails if more than one of them is present.

@@ -4,7 +4,7 @@ use sqlx::error::BoxDynError;
 use sqlx::pool::PoolConnection;
 use sqlx::{Arguments, AssertSqlSafe, Column, Result, Row, query_with};
 
-use super::syntax::Syntax;
+use super::dialect::Dialect;
 
 /// A database that [`SqlFence`](crate::SqlFence) supports: `sqlx::Postgres`, `sqlx::MySql` or `sqlx::Sqlite`.
 /// This trait is sealed.
@@ -15,7 +15,7 @@ pub trait SqlDatabase: Driver {}
 /// The `text` of a statement consists only of string literals, the crate's and the caller's.
 #[async_trait]
 pub trait Driver: sqlx::Database {
-    const SYNTAX: Syntax;
+    const DIALECT: Dialect;
 
     /// Makes a connection commit each statement, and checks that `table` is suitable.
     async fn prepare(_connection: &mut PoolConnection<Self>, _table: &str) -> crate::error::Result<()> {
@@ -52,7 +52,7 @@ macro_rules! driver {
 
         #[async_trait]
         impl Driver for $database {
-            const SYNTAX: Syntax = super::$dialect::SYNTAX;
+            const DIALECT: Dialect = super::$dialect::DIALECT;
 
             $(async fn prepare(connection: &mut PoolConnection<Self>, table: &str) -> crate::error::Result<()> {
                 super::$dialect::$prepare(connection, table).await

@@ -1,11 +1,11 @@
 mod database;
+mod dialect;
 #[cfg(feature = "mysql")]
 mod mysql;
 #[cfg(feature = "postgres")]
 mod postgres;
 #[cfg(feature = "sqlite")]
 mod sqlite;
-mod syntax;
 mod token_row;
 
 use lock_core::{FencingToken, Lease};
@@ -117,12 +117,14 @@ impl<DB: SqlDatabase> SqlFence<DB> {
     ///
     /// This method is cancel safe.
     pub async fn read(&self) -> Result<Transaction<'static, DB>> {
-        let mut transaction = self.pool.begin_with(DB::SYNTAX.begin_snapshot).await.map_err(Error::store)?;
+        let mut transaction = self.pool.begin_with(DB::DIALECT.begin_snapshot).await.map_err(Error::store)?;
         self.check(&mut transaction, "").await?;
         Ok(transaction)
     }
 
     /// Checks the token inside your `transaction`, and returns it for your statements and its commit.
+    ///
+    /// Begin it after entering. On MySQL, an earlier snapshot can lack the previous holder's changes.
     ///
     /// # Errors
     ///
@@ -134,6 +136,15 @@ impl<DB: SqlDatabase> SqlFence<DB> {
     pub async fn write<'c>(&self, mut transaction: Transaction<'c, DB>) -> Result<Transaction<'c, DB>> {
         let result = async {
             self.holder.check_may_write()?;
+            if DB::DIALECT.ignores_unchanged_rows {
+                let text = format!(
+                    "UPDATE {} SET token = token - 1 WHERE {} AND token = $2",
+                    self.row.table,
+                    self.row.condition()
+                );
+                let (text, arguments) = self.row.bind(text, Some(self.holder.token.as_i64()))?;
+                DB::change(&mut transaction, text, arguments).await.map_err(Error::store)?;
+            }
             let (text, arguments) = self.update()?;
             let changed = DB::change(&mut transaction, text, arguments).await;
             self.check_updated(&mut transaction, changed).await
@@ -178,7 +189,15 @@ impl<DB: SqlDatabase> SqlFence<DB> {
         record.check(self.holder)?;
         let (text, arguments) = self.update()?;
         let changed = DB::update_durably(connection, text, arguments).await;
-        self.check_updated(connection, changed).await
+        self.check_updated(connection, changed).await?;
+        if DB::DIALECT.clamps_integers {
+            let record = self.parse(&self.select(connection, self.row.columns(), "").await?)?;
+            let stored = if self.holder.is_reader { record.token } else { record.token.min(record.written) };
+            if stored < Some(self.holder.token) {
+                return Err(Error::InvalidRecord(format!("the tokens of the table {} must be BIGINT", self.row.table)));
+            }
+        }
+        Ok(())
     }
 
     async fn select_or_insert(&self, connection: &mut DB::Connection) -> Result<Vec<DB::Row>> {
@@ -188,13 +207,13 @@ impl<DB: SqlDatabase> SqlFence<DB> {
             "token, (SELECT CAST((SELECT written FROM {} WHERE name = $1) AS {}) \
              FROM (SELECT {NO_COLUMN} AS written) AS fallback) AS written",
             self.row.table,
-            DB::SYNTAX.integer,
+            DB::DIALECT.integer,
         );
         let found = self.select(connection, columns, "").await?;
         if !found.is_empty() {
             return Ok(found);
         }
-        let text = format!("INSERT INTO {} (name, token) VALUES ($1, 0) {}", self.row.table, DB::SYNTAX.on_conflict);
+        let text = format!("INSERT INTO {} (name, token) VALUES ($1, 0) {}", self.row.table, DB::DIALECT.on_conflict);
         let (text, arguments) = self.row.bind(text, None)?;
         DB::change(connection, text, arguments).await.map_err(Error::store)?;
         self.select(connection, columns, "").await
@@ -222,7 +241,7 @@ impl<DB: SqlDatabase> SqlFence<DB> {
         if changed.map_err(Error::store)? == 1 {
             return Ok(());
         }
-        self.check(connection, DB::SYNTAX.after_update).await?;
+        self.check(connection, DB::DIALECT.after_update).await?;
         let table = self.row.table;
         Err(Error::InvalidRecord(format!(
             "the token in the table {table} was not updated: check triggers and policies"

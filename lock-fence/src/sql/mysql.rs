@@ -3,13 +3,13 @@ use sqlx::mysql::MySqlArguments;
 use sqlx::pool::PoolConnection;
 use sqlx::{AssertSqlSafe, Executor, MySql, MySqlConnection, Row, query_with};
 
-use super::syntax::Syntax;
+use super::dialect::Dialect;
 use crate::error::{Error, Result};
 
 /// MariaDB 12 has words as the values of the flag.
 const IS_READ_ONLY: &str = "(CAST(@@global.read_only AS BINARY) NOT IN ('0', 'OFF') OR @@innodb_read_only)";
 
-pub(super) const SYNTAX: Syntax = Syntax {
+pub(super) const DIALECT: Dialect = Dialect {
     // Without autocommit, a transaction can be open. `START` would commit it too, but `SET` fails in one.
     begin_snapshot: "COMMIT AND NO CHAIN NO RELEASE; SET TRANSACTION ISOLATION LEVEL REPEATABLE READ; \
                      START TRANSACTION READ ONLY",
@@ -19,6 +19,8 @@ pub(super) const SYNTAX: Syntax = Syntax {
     on_conflict: "ON DUPLICATE KEY UPDATE name = name",
     after_update: " FOR UPDATE",
     has_numbered_parameters: false,
+    ignores_unchanged_rows: true,
+    clamps_integers: true,
 };
 
 pub(super) fn on_primary(query: String) -> String {

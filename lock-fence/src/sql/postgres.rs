@@ -2,11 +2,11 @@
 use sqlx::postgres::PgArguments;
 use sqlx::{AssertSqlSafe, PgConnection, Result, query_with};
 
-use super::syntax::{COMMON, Syntax};
+use super::dialect::{COMMON, Dialect};
 
 /// A pooler may send a transaction that begins as read-only to a standby.
-pub(super) const SYNTAX: Syntax =
-    Syntax { begin_snapshot: "BEGIN ISOLATION LEVEL REPEATABLE READ READ WRITE; SET TRANSACTION READ ONLY", ..COMMON };
+pub(super) const DIALECT: Dialect =
+    Dialect { begin_snapshot: "BEGIN ISOLATION LEVEL REPEATABLE READ READ WRITE; SET TRANSACTION READ ONLY", ..COMMON };
 
 /// Poolers send a query with a locking clause to the primary. The clause does not apply to a `WITH` query, so it locks
 /// nothing.

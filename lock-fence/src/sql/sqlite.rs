@@ -2,7 +2,7 @@
 use sqlx::sqlite::SqliteArguments;
 use sqlx::{AssertSqlSafe, Result, SqliteConnection, query_scalar, query_with, raw_sql};
 
-pub(super) use super::syntax::COMMON as SYNTAX;
+pub(super) use super::dialect::COMMON as DIALECT;
 
 /// SQLite has no standbys.
 pub(super) fn on_primary(query: String) -> String {

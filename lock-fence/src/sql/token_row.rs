@@ -76,7 +76,7 @@ impl<DB: SqlDatabase> TokenRow<DB> {
     /// with the types of its parameters, by its text.
     pub(super) fn condition(&self) -> String {
         match self.key {
-            Key::Name(_) => DB::SYNTAX.has_name.into(),
+            Key::Name(_) => DB::DIALECT.has_name.into(),
             Key::Column(column, _) => format!("{column} = $1 /* {} */", self.key_type),
         }
     }
@@ -88,7 +88,7 @@ impl<DB: SqlDatabase> TokenRow<DB> {
     /// Returns a statement and its arguments. In `text`, the key is `$1` and the token `$2`.
     pub(super) fn bind(&self, mut text: String, token: Option<i64>) -> Result<(String, DB::Arguments)> {
         let mut parameters = if token.is_some() { vec![None, token] } else { vec![None] };
-        if !DB::SYNTAX.has_numbered_parameters {
+        if !DB::DIALECT.has_numbered_parameters {
             // A `$` can also be inside an identifier.
             let uses = text.match_indices('$').filter(|(at, _)| text[..*at].ends_with([' ', '(']));
             parameters = uses.map(|(at, _)| token.filter(|_| text[at..].starts_with("$2"))).collect();

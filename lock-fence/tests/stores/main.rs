@@ -73,6 +73,7 @@ fn main() -> ExitCode {
         the_shared_test_passes_on_a_mysql_fence_table,
         the_shared_test_passes_on_a_mysql_data_table,
         mysql::the_fence_holds_at_each_isolation_level_without_autocommit,
+        mysql::a_write_logs_a_change_of_the_token_row,
         mysql::unsuitable_tables_and_read_only_servers_are_refused,
     ];
     let pooled = Extra::POSTGRES.tests(tests![durability::reads_reach_the_primary_through_pgpool]);

@@ -55,7 +55,7 @@ pub(crate) async fn a_holder_survives_the_rotation_of_its_password() {
     assert_fails(database.app("ssl-mode=REQUIRED").extend(&held).await, ErrorKind::Denied, "does not offer");
 
     let url: LockUrl =
-        format!("mariadb:///shop?socket={}/mysql.sock", database.0.directory().display()).parse().unwrap();
+        format!("mariadb:///shop/?socket=({}/mysql.sock)", database.0.directory().display()).parse().unwrap();
     let provider = CredentialsProvider::new(async || Ok::<_, Error>(Credentials::new("néw").with_user("app")));
     extends(&MySqlBackend::new(MySqlConfig::from_url(&url.with_credentials(provider)).unwrap()), &held).await;
 }
@@ -68,7 +68,9 @@ pub(crate) async fn the_urls_of_applications_are_accepted_or_explained() {
         ("ssl-mode=REQUIRED", "Required"),
         ("tls=skip-verify&parseTime=true", "Required"),
         ("ssl=true&tls_verify=true", "VerifyIdentity"),
-        ("sslMode=REQUIRED&ssl_ca=/ca", "VerifyCa"),
+        ("sslMode=REQUIRED&sslca=/ca", "VerifyCa"),
+        ("ssl_ca=/ca", "VerifyIdentity"),
+        ("ssl_verify_cert=true&ssl_verify_identity=True", "VerifyIdentity"),
         ("sslaccept=strict&connection_limit=1", "VerifyIdentity"),
         ("ssl={\"rejectUnauthorized\":true}", "VerifyIdentity"),
     ] {
@@ -85,6 +87,7 @@ pub(crate) async fn the_urls_of_applications_are_accepted_or_explained() {
         ("db/shop?ssl-mode=VERIFY_IDENTITY&tls_verify=false", "contradicts"),
         ("db/shop?ssl-mode=REQUIRED&ssl=false", "keep one"),
         ("db/shop?sslcert=server-ca.pem", "ca= for the server"),
+        ("db/shop?ssl_ca=/ca&ssl_check_hostname=false", "ssl-mode=VERIFY_CA"),
         ("db/shop?requireSSL=true", "ssl-mode"),
     ] {
         assert_fails(config(&format!("mysql://app:s3cret@{rest}")), ErrorKind::InvalidConfig, message);

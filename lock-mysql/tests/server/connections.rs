@@ -2,7 +2,7 @@ use std::time::Duration;
 
 use futures_util::FutureExt;
 use futures_util::future::join_all;
-use lock_core::{Backend, ErrorKind, LockClient, Watching};
+use lock_core::{Backend, ErrorKind, LockClient, Timeouts, Watching};
 use lock_lab::{Data, Direction, Flow, Relay, soon};
 use lock_mysql::TableStore;
 use lock_record::{Kind, Store};
@@ -65,6 +65,26 @@ pub(crate) async fn a_row_that_a_transaction_blocks_fails_only_its_own_lock() {
     assert_fails(results.remove(3), ErrorKind::Unavailable, "error 1205");
     assert!(results.iter().all(|result| matches!(result, Ok(lock_core::Release::Released))), "{results:?}");
     assert_eq!(app.list("", None).await.unwrap().items.len(), 1);
+}
+
+pub(crate) async fn commits_that_wait_for_a_replica_do_not_use_up_the_connections() {
+    let database = Database::start(&["--log-bin=log"]).await;
+    let semi_sync = database.semi_sync().await;
+    let app = database.app("");
+    let held = hold(&app, "a").await;
+    database.sql(&format!("SET GLOBAL {semi_sync}_timeout = 600000, GLOBAL {semi_sync}_enabled = 1")).await;
+    let mut timeouts = Timeouts::default();
+    timeouts.op_timeout = Duration::from_millis(200);
+    app.set_timeouts(timeouts);
+    for index in 0..30 {
+        assert_fails(app.try_acquire(&claim(&index.to_string())).await, ErrorKind::Unavailable, "no response");
+    }
+    assert!(database.sql(SESSIONS).await.parse::<u32>().unwrap() <= 10);
+
+    app.set_timeouts(Timeouts::default());
+    database.sql(&format!("SET GLOBAL {semi_sync}_enabled = 0")).await;
+    database.wait_for(&format!("{SESSIONS} AND command <> 'Sleep'"), "0").await;
+    extends(&app, &held).await;
 }
 
 pub(crate) async fn a_delayed_write_does_not_restore_a_released_grant() {

@@ -19,6 +19,7 @@ fn main() -> ExitCode {
         access::the_urls_of_applications_are_accepted_or_explained,
         connections::waiters_and_cancelled_calls_leave_a_holder_its_only_connection,
         connections::a_row_that_a_transaction_blocks_fails_only_its_own_lock,
+        connections::commits_that_wait_for_a_replica_do_not_use_up_the_connections,
         connections::a_delayed_write_does_not_restore_a_released_grant,
         replicas::not_even_an_administrator_writes_to_a_read_only_server,
         replicas::a_client_follows_a_switchover_with_each_log_format,
@@ -33,5 +34,7 @@ fn main() -> ExitCode {
         connections::extra_connections_are_closed_and_a_killed_one_is_replaced,
         connections::five_thousand_locks_survive_a_crash_with_default_settings,
     ];
-    run_tests(MARIADB, quick.into_iter().chain(Extra::MYSQL.tests(slow)))
+    let is_mysql = std::env::var_os("LOCK_TEST_MYSQLD").is_some_and(|path| !path.is_empty());
+    let on_mysql = tests![replicas::a_member_is_refused_until_it_has_joined_its_group].into_iter().filter(|_| is_mysql);
+    run_tests(MARIADB, quick.into_iter().chain(Extra::MYSQL.tests(slow)).chain(on_mysql))
 }

@@ -54,3 +54,21 @@ pub(crate) async fn a_client_follows_a_switchover_with_each_log_format() {
         is_refused(&client, &mut claim(held.name.as_str())).await;
     }
 }
+
+pub(crate) async fn a_member_is_refused_until_it_has_joined_its_group() {
+    let database =
+        Database::start(&["--gtid-mode=ON", "--enforce-gtid-consistency=ON", "--report-host=127.0.0.1"]).await;
+    // This stack uses the server's own port. The other one would listen on all interfaces.
+    let setup = format!(
+        "INSTALL PLUGIN group_replication SONAME 'group_replication.so';
+         SET GLOBAL group_replication_group_name = UUID(), GLOBAL group_replication_bootstrap_group = ON,
+         GLOBAL group_replication_communication_stack = MYSQL, GLOBAL group_replication_local_address = '{}'",
+        database.0.address(),
+    );
+    database.sql(&setup).await;
+    let app = database.app("");
+    assert_fails(app.try_acquire(&claim("a")).await, ErrorKind::Unavailable, "not in its replication group");
+    database.sql("START GROUP_REPLICATION USER = 'root'").await;
+    database.wait_for("SELECT @@read_only", "0").await;
+    hold(&app, "a").await;
+}

@@ -40,13 +40,8 @@ pub(crate) async fn a_crash_keeps_every_grant_whatever_the_session_defaults() {
 
 pub(crate) async fn preflight_reports_what_can_lose_a_grant() {
     let database = Database::start(&["--log-bin=log", "--sync-binlog=1"]).await;
-    let semi_sync = match database.is_mariadb().await {
-        true => "SET GLOBAL rpl_semi_sync_master_timeout = 1, GLOBAL rpl_semi_sync_master_enabled = 1",
-        false => {
-            "INSTALL PLUGIN rpl_semi_sync_source SONAME 'semisync_source.so';
-                  SET GLOBAL rpl_semi_sync_source_timeout = 1, GLOBAL rpl_semi_sync_source_enabled = 1"
-        }
-    };
+    let semi_sync = &database.semi_sync().await;
+    let semi_sync = &format!("SET GLOBAL {semi_sync}_timeout = 1, GLOBAL {semi_sync}_enabled = 1");
     for (change, expected) in [
         ("SET GLOBAL innodb_flush_log_at_trx_commit = 0", Some((Level::Refused, "durability"))),
         ("SET GLOBAL innodb_flush_log_at_trx_commit = 2", Some((Level::Warning, "durability"))),

@@ -34,6 +34,15 @@ impl Database {
         self.sql("SELECT VERSION()").await.contains("MariaDB")
     }
 
+    /// Makes semi-synchronous replication available, and returns the prefix of its settings.
+    pub(crate) async fn semi_sync(&self) -> &'static str {
+        if self.is_mariadb().await {
+            return "rpl_semi_sync_master";
+        }
+        self.sql("INSTALL PLUGIN rpl_semi_sync_source SONAME 'semisync_source.so'").await;
+        "rpl_semi_sync_source"
+    }
+
     pub(crate) fn url(&self, login: &str) -> String {
         format!("mysql://{login}@{}/shop", self.0.address())
     }

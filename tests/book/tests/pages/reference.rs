@@ -169,7 +169,7 @@ pub(crate) async fn the_documented_guarantees_are_the_declared_ones() {
             (_, "redis" | "redlock") => "best effort",
             _ => "none",
         };
-        let wait = format!("{} s", declared.longest_life(Duration::from_secs(30)).as_secs_f64());
+        let wait = format!("{} s", declared.longest_life(Duration::from_secs(30)).as_millis() as f64 / 1000.0);
         let row = [name, scope, restart, order, &wait];
         assert!(rows.iter().any(|documented| documented[..row.len()] == row), "concepts.md lacks {row:?}");
         let in_readme = readme.lines().find(|line| line.contains(&format!("](docs/{name}.md) | `"))).unwrap();
