@@ -2,7 +2,7 @@ use std::env;
 use std::os::unix::process::CommandExt;
 use std::process::Command;
 
-/// On an HTTP server, these groups keep two cores busy for a minute or more.
+/// These groups use most of the CPU time of a suite.
 const HEAVY_GROUPS: [&str; 8] = [
     "client_clean_up::",
     "client_crowd::",

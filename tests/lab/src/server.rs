@@ -215,7 +215,9 @@ impl Server {
     async fn ready(&self) -> Result<(), ServerError> {
         let patience = self.setup.patience;
         let ready = async {
-            while !self.is_ready().await? {
+            // ZooKeeper never responds on a connection that it accepts too early.
+            let mut limit = Duration::from_millis(500);
+            while !timeout(limit, self.is_ready()).await.inspect_err(|_| limit *= 2).unwrap_or(Ok(false))? {
                 sleep(POLL).await;
             }
             Ok(())
