@@ -45,7 +45,7 @@ fn masked(text: &str) -> Option<String> {
     let Ok(url) = text.trim().parse::<LockUrl>() else { return Some(MASK.to_owned()) };
     let shown = url.to_string();
     // Only Redis tools read a lone user as a password.
-    let is_sql = matches!(url.scheme(), "postgres" | "postgresql" | "mysql" | "mariadb");
+    let is_sql = ["postgres", "mysql", "mariadb"].iter().any(|scheme| url.scheme().starts_with(scheme));
     let is_plain_user = is_sql && url.password().is_none() && url.user().is_some();
     let rest = shown.split_once('@').filter(|_| is_plain_user).map_or(shown.as_str(), |(_, rest)| rest);
     rest.contains(MASK).then(|| shown.clone())

@@ -22,14 +22,22 @@ use crate::cycles::{Contestant, Sides, compare, hand_over};
 
 const TURNS: (usize, Duration) = (7, Duration::from_millis(700));
 
+/// Each group commit waits 1 ms, like one on a network disk. A server ignores the other's `loose` options.
+const SLOW_COMMITS: &str = "--log-bin=log --sync-binlog=1 --loose-binlog-group-commit-sync-delay=1000 \
+                            --loose-binlog-commit-wait-usec=1000 --loose-binlog-commit-wait-count=1000";
+
 fn main() {
-    entry::run(|| Runtime::new().unwrap().block_on(benchmark()));
+    entry::run(|| {
+        for settings in ["", SLOW_COMMITS] {
+            Runtime::new().unwrap().block_on(benchmark(settings));
+        }
+    });
 }
 
-async fn benchmark() {
-    let server = Server::start(mysql).await.unwrap();
+async fn benchmark(settings: &str) {
+    let server = Server::start(|port| mysql(port).with_args(settings.split_whitespace())).await.unwrap();
     let setup = "CREATE TABLE plain (name VARBINARY(512) PRIMARY KEY, owner VARBINARY(32)); SELECT VERSION()";
-    println!("{}", mysql_query(server.address(), setup).await.unwrap());
+    println!("\n{} {settings}", mysql_query(server.address(), setup).await.unwrap());
     let url = format!("mysql://root@{}/shop?ssl-mode=DISABLED", server.address());
     let client = || LockClient::new(MySqlBackend::new(MySqlConfig::from_url(&url.parse().unwrap()).unwrap()));
     let contestants = [
