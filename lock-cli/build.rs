@@ -10,9 +10,5 @@ fn main() {
     } else if target("ENV") == "gnu" {
         // Linking the unwinder statically saves loading libgcc_s, twice in each `lockctl run`.
         println!("cargo:rustc-link-lib=dylib=gcc_eh");
-        if env::var("PROFILE").is_ok_and(|profile| profile == "debug") {
-            // Relocating an unoptimized lockctl takes most of its startup time, and the tests start thousands.
-            println!("cargo:rustc-link-arg=-no-pie");
-        }
     }
 }

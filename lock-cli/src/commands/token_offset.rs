@@ -16,7 +16,7 @@ const TOKEN_OFFSET_EXAMPLE: &str = "\
 Example:
   lockctl token-offset --url redis://old --to etcd://new
 The offset has a margin of 10^12 tokens. If the old service is Redis, Redlock or
-a SQL database, whose tokens are microseconds, it is valid for only about 11 days.";
+PostgreSQL, whose tokens are microseconds, it is valid for only about 11 days.";
 
 /// Compute the token_offset for a migration with downtime
 ///
