@@ -23,8 +23,11 @@ pub(crate) fn from_server(code: u16, text: &[u8]) -> Error {
     let error = match code {
         TABLE_ACCESS_DENIED | NO_SUCH_TABLE => Error::new(ErrorKind::Denied, format!("{message}; {SCHEMA_HINT}")),
         // Wrong or expired credentials, a blocked host or account, and missing permissions or TLS.
-        1044 | 1045 | 1129 | 1130 | 1143 | 1227 | 1251 | 1524 | 1698 | 1820 | 1862 | 3118 | 3159 | 3955 | 4150
-        | 4151 => Error::new(ErrorKind::Denied, message),
+        1044 | 1045 | 1129 | 1130 | 1143 | 1227 | 1251 | 1698 | 1820 | 1862 | 3118 | 3159 | 3955 | 4150 | 4151 => {
+            Error::new(ErrorKind::Denied, message)
+        }
+        // For an unknown user, MySQL picks a random authentication method, which may be disabled.
+        1524 => Error::new(ErrorKind::Denied, format!("Access denied, or unknown user: {message}")),
         // An unknown or invalid database.
         1049 | 1102 => Error::new(ErrorKind::InvalidConfig, message),
         // An unknown column, syntax, variable or engine.

@@ -51,7 +51,10 @@ pub(crate) async fn a_holder_survives_the_rotation_of_its_password() {
     relay.reset();
     extends(&app, &held).await;
     assert_fails(database.app("").extend(&held).await, ErrorKind::Denied, "Access denied");
-    assert_fails(backend(&database.url("s3cret")).extend(&held).await, ErrorKind::Denied, "Access denied");
+    // MySQL responds to each unknown user in one of three ways.
+    for user in (0..12).map(|index| format!("s3cret{index}")) {
+        assert_fails(backend(&database.url(&user)).extend(&held).await, ErrorKind::Denied, "Access denied");
+    }
     assert_fails(database.app("ssl-mode=REQUIRED").extend(&held).await, ErrorKind::Denied, "does not offer");
 
     let url: LockUrl =
