@@ -7,10 +7,11 @@ use crate::service::{Service, ServiceArgs};
 /// Print the SQL that prepares a PostgreSQL or MySQL database
 ///
 /// A client creates its tables on first use. If its role may not, apply this SQL as an administrator. The SQL also
-/// grants the role the permissions to use locks. This command does not connect to the database.
+/// grants the role the permissions to use locks. This command does not connect to the database. On MySQL, a role
+/// is `USER` or `USER@HOST`.
 #[derive(clap::Args, Debug)]
 pub(crate) struct SchemaArgs {
-    /// Role, or USER@HOST on MySQL, that gets the permissions [default: the URL's user]
+    /// Role that gets the permissions [default: the URL's user]
     #[arg(long)]
     role: Option<String>,
 
