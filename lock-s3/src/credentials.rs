@@ -15,6 +15,7 @@ use crate::transport::Transport;
 /// Outside EC2, requests for instance metadata often get no response at all.
 const INSTANCE_TIMEOUT: Duration = Duration::from_secs(2);
 
+#[allow(clippy::large_enum_variant, reason = "a client has only one, and the sizes differ between platforms")]
 pub(crate) enum KeySource {
     /// The access key ID and the secret of the URL, or the application's provider.
     Configured(Secret, Password),
