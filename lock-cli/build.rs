@@ -5,8 +5,8 @@ use std::env;
 fn main() {
     println!("cargo:rerun-if-changed=build.rs");
     let target = |name: &str| env::var(format!("CARGO_CFG_TARGET_{name}")).unwrap_or_default();
-    if target("OS") != "linux" || target("POINTER_WIDTH") != "64" {
-        println!("cargo::error=lockctl requires 64-bit Linux; on other platforms, use the fencelock library");
+    if !matches!(&*target("OS"), "linux" | "macos") || target("POINTER_WIDTH") != "64" {
+        println!("cargo::error=lockctl requires 64-bit Linux or macOS; on other platforms, use the fencelock library");
     } else if target("ENV") == "gnu" {
         // Linking the unwinder statically saves loading libgcc_s, twice in each `lockctl run`.
         println!("cargo:rustc-link-lib=dylib=gcc_eh");

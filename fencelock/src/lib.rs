@@ -17,7 +17,7 @@ pub use lock_core::{Op, TestLocks};
 #[cfg(feature = "etcd")]
 #[doc(inline)]
 pub use lock_etcd as etcd;
-#[cfg(all(feature = "file", target_os = "linux", target_pointer_width = "64"))]
+#[cfg(all(feature = "file", any(target_os = "linux", target_os = "macos"), target_pointer_width = "64"))]
 #[doc(inline)]
 pub use lock_file as file;
 #[cfg(feature = "kubernetes")]

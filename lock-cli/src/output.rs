@@ -29,7 +29,7 @@ pub(crate) fn print_while_read(text: &str) -> Result<bool, Failure> {
 /// Resolves when standard output is a pipe that no process reads any more.
 pub(crate) async fn reader_has_gone() {
     let (sender, has_gone) = oneshot::channel();
-    // Without requested events, poll returns only for an error or a hangup.
+    // Without requested events, poll returns only for an error or a hangup. On macOS it never returns.
     let _ = thread::Builder::new().spawn(move || {
         if retry_on_intr(|| poll(&mut [PollFd::new(&io::stdout(), PollFlags::empty())], None)).is_ok() {
             let _ = sender.send(());

@@ -7,7 +7,8 @@ use nix::sys::signal::SigSet;
 use rustix::process::Signal;
 use tokio::signal::unix::{self, SignalKind};
 
-use crate::process::Process;
+use crate::platform::ignored_signals;
+use crate::process::SignalMask;
 
 /// The signals that lockctl passes on to the command. SIGCONT is the only one that does not end lockctl while there is
 /// no command yet.
@@ -73,8 +74,7 @@ pub(crate) fn unblock(signals: impl IntoIterator<Item = Signal>) -> io::Result<(
 
 /// Returns those of the signals that this process did not ignore when it was started.
 pub(crate) fn unignored(signals: &[Signal]) -> io::Result<impl Iterator<Item = Signal>> {
-    static AT_START: LazyLock<Result<Process, io::ErrorKind>> =
-        LazyLock::new(|| Process::current().map_err(|error| error.kind()));
-    let process = AT_START.as_ref().map_err(|kind| io::Error::from(*kind))?;
-    Ok(signals.iter().copied().filter(move |signal| !process.ignores(*signal)))
+    static AT_START: LazyLock<io::Result<SignalMask>> = LazyLock::new(ignored_signals);
+    let ignored = *AT_START.as_ref().map_err(|error| io::Error::new(error.kind(), error.to_string()))?;
+    Ok(signals.iter().copied().filter(move |signal| !ignored.contains(*signal)))
 }

@@ -9,8 +9,8 @@ use crate::Scheme;
 /// Returns why a scheme of this crate is not in the build.
 pub(crate) fn reason_for_absence(scheme: &str) -> Option<String> {
     let (feature, is_enabled) = match scheme {
-        "file" if !cfg!(all(target_os = "linux", target_pointer_width = "64")) => {
-            return Some("file locks require 64-bit Linux".to_owned());
+        "file" if !cfg!(all(any(target_os = "linux", target_os = "macos"), target_pointer_width = "64")) => {
+            return Some("file locks require 64-bit Linux or macOS".to_owned());
         }
         "file" => ("file", cfg!(feature = "file")),
         "redis" | "rediss" | "redis+unix" | "valkey" | "valkeys" => ("redis", cfg!(feature = "redis-base")),
@@ -71,7 +71,7 @@ impl PathKind {
 /// The schemes of this crate whose feature is on.
 pub(crate) fn schemes() -> Vec<Scheme> {
     vec![
-        #[cfg(all(feature = "file", target_os = "linux", target_pointer_width = "64"))]
+        #[cfg(all(feature = "file", any(target_os = "linux", target_os = "macos"), target_pointer_width = "64"))]
         Scheme::new("file", file)
             .with_about("a local directory, shared by the processes of one host")
             // A user without a home has no default directory, and can still be told what it promises.
@@ -135,7 +135,7 @@ pub(crate) fn schemes() -> Vec<Scheme> {
     ]
 }
 
-#[cfg(all(feature = "file", target_os = "linux", target_pointer_width = "64"))]
+#[cfg(all(feature = "file", any(target_os = "linux", target_os = "macos"), target_pointer_width = "64"))]
 fn file(url: &LockUrl) -> Result<lock_file::FileBackend> {
     Ok(lock_file::FileBackend::new(lock_file::FileConfig::from_url(url)?))
 }

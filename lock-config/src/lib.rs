@@ -17,7 +17,7 @@
 //!
 //! | Scheme | Backend | Mutual exclusion between |
 //! | --- | --- | --- |
-//! | `file:` | a local directory (64-bit Linux only) | processes on one host that use the same directory |
+//! | `file:` | a local directory (64-bit Linux or macOS) | processes on one host that use the same directory |
 //! | `redis:`, `rediss:`, `redis+unix:`, `valkey:`, `valkeys:` | one Redis or Valkey server | all its clients |
 //! | `redis+sentinel:`, `rediss+sentinel:` | the primary that Redis Sentinel names | all its clients |
 //! | `redis+cluster:`, `rediss+cluster:` | the primaries of a Redis Cluster | all its clients |

@@ -1,80 +1,49 @@
 use std::future::pending;
-use std::sync::Arc;
 use std::time::Duration;
 
 use lock_core::internal::names_after;
 use lock_core::{
-    Attempt, Backend, Capabilities, Claim, Error, ErrorKind, ExpiryClock, Extension, Fencing, FencingToken, Finding,
-    Holder, LockName, Notice, Order, Page, Release, Restart, Result, Scope, TtlChange, Watching, async_trait,
+    Attempt, Backend, Capabilities, Claim, ExpiryClock, Extension, Fencing, FencingToken, Finding, Holder, LockName,
+    Order, Page, Release, Restart, Result, Scope, TtlChange, Watching, async_trait,
 };
-use tokio::sync::RwLock;
-use tokio::task::spawn_blocking;
 
 use crate::claims::{self, Turn};
 use crate::config::FileConfig;
+use crate::executor::Executor;
 use crate::liveness::holder_life as life;
 use crate::locks::Locks;
+use crate::platform::ASSUMPTION;
 use crate::preflight::preflight;
 use crate::storage::watermarks;
+use crate::waiting::Watcher;
 
 /// A backend that stores locks in a local directory, for mutual exclusion between the processes of one host.
 ///
 /// See `docs/file.md` for its guarantees and limits.
 #[derive(Debug)]
 pub struct FileBackend {
-    locks: Arc<Locks>,
-    /// Read by each call that is under way, even if its future was dropped.
-    under_way: Arc<RwLock<()>>,
+    executor: Executor,
+    watcher: Watcher,
 }
 
 impl FileBackend {
     /// Creates a backend from `config`. The directory is not opened until the first operation.
     pub fn new(config: FileConfig) -> Self {
-        Self { locks: Arc::new(Locks::new(config)), under_way: Arc::default() }
-    }
-
-    /// Runs system calls where they may block. Once begun they go on even if this future is dropped, and the claim's
-    /// next call waits for them.
-    pub(crate) async fn run<T: Send + 'static>(
-        &self,
-        turn: Option<Turn>,
-        calls: impl FnOnce(&Locks) -> Result<T> + Send + 'static,
-    ) -> Result<T> {
-        let locks = Arc::clone(&self.locks);
-        let under_way = Arc::clone(&self.under_way).read_owned().await;
-        let in_place = locks.config.calls_in_place();
-        let calls = move || {
-            let _until_done = (under_way, turn);
-            locks.run(calls)
-        };
-        if in_place {
-            return calls();
-        }
-        let running = spawn_blocking(calls);
-        running.await.unwrap_or_else(|stopped| {
-            let (kind, why) = if stopped.is_panic() {
-                (ErrorKind::Unexpected, "the file operation panicked")
-            } else {
-                (ErrorKind::Unavailable, "the runtime shut down before the file operation completed")
-            };
-            Err(Error::new(kind, format!("{why}; its outcome is unknown")).with_source(stopped))
-        })
+        let executor = Executor::new(Locks::new(config));
+        Self { watcher: Watcher::new(executor.clone()), executor }
     }
 }
 
 #[async_trait]
 impl Backend for FileBackend {
     fn capabilities(&self) -> Capabilities {
-        let mut capabilities = Capabilities::new(
-            Scope::Host,
-            "all clients use one directory on a local file system, and no other program modifies it",
-        );
+        let mut capabilities = Capabilities::new(Scope::Host, ASSUMPTION);
         capabilities.expiry_clock = ExpiryClock::ServerMonotonic;
         capabilities.ttl_change = TtlChange::Any;
         capabilities.fencing = Fencing::Durable;
         capabilities.order = Order::None;
-        capabilities.wakeup = Notice::Push;
-        capabilities.loss = Notice::Push;
+        capabilities.wakeup = Watcher::NOTICE;
+        capabilities.loss = Watcher::NOTICE;
         capabilities.restart = Restart::TokensNoHolders;
         capabilities.can_list = true;
         capabilities.can_force_release = true;
@@ -85,7 +54,7 @@ impl Backend for FileBackend {
 
     async fn try_acquire(&self, claim: &Claim) -> Result<Attempt> {
         let (turn, claim) = (Turn::of(claim.owner).await, claim.clone());
-        self.run(Some(turn), move |locks| locks.acquire(&claim)).await
+        self.executor.run(Some(turn), move |locks| locks.acquire(&claim)).await
     }
 
     async fn try_acquire_shared(&self, claim: &Claim) -> Result<Attempt> {
@@ -94,7 +63,7 @@ impl Backend for FileBackend {
 
     async fn extend(&self, claim: &Claim) -> Result<Extension> {
         let (turn, claim) = (Turn::of(claim.owner).await, claim.clone());
-        self.run(Some(turn), move |locks| locks.extend(&claim)).await
+        self.executor.run(Some(turn), move |locks| locks.extend(&claim)).await
     }
 
     async fn release(&self, claim: &Claim) -> Result<Release> {
@@ -103,21 +72,21 @@ impl Backend for FileBackend {
             claims::mark_released(claim.owner);
         }
         let (turn, claim) = (Turn::of(claim.owner).await, claim.clone());
-        self.run(Some(turn), move |locks| locks.release(&claim)).await
+        self.executor.run(Some(turn), move |locks| locks.release(&claim)).await
     }
 
     async fn inspect(&self, name: &LockName) -> Result<Option<Holder>> {
         let name = name.clone();
-        self.run(None, move |locks| locks.inspect(&name)).await
+        self.executor.run(None, move |locks| locks.inspect(&name)).await
     }
 
     async fn holders(&self, name: &LockName) -> Result<Vec<Holder>> {
         let name = name.clone();
-        self.run(None, move |locks| locks.holders(&name)).await
+        self.executor.run(None, move |locks| locks.holders(&name)).await
     }
 
     async fn watch(&self, claim: &Claim, what: Watching) {
-        if self.wait(claim, what).await.is_err() {
+        if self.watcher.wait(claim, what).await.is_err() {
             // The caller will see the error with its next request. Returning here would only make it ask again and
             // again.
             pending().await
@@ -125,44 +94,44 @@ impl Backend for FileBackend {
     }
 
     async fn watch_holder(&self, name: &LockName, seen: Option<&Holder>) {
-        if self.wait_for_other_holder(name, seen).await.is_err() {
+        if self.watcher.wait_for_other_holder(name, seen).await.is_err() {
             pending().await
         }
     }
 
     async fn force_release(&self, name: &LockName, only: Option<FencingToken>) -> Result<Release> {
         let name = name.clone();
-        self.run(None, move |locks| locks.force_release(&name, only)).await
+        self.executor.run(None, move |locks| locks.force_release(&name, only)).await
     }
 
     async fn list(&self, prefix: &str, after: Option<&LockName>) -> Result<Page<Holder>> {
         let (prefix, after) = (prefix.to_owned(), after.cloned());
-        self.run(None, move |locks| locks.list(&prefix, after.as_ref())).await
+        self.executor.run(None, move |locks| locks.list(&prefix, after.as_ref())).await
     }
 
     async fn raise_watermark(&self, name: &LockName, to: u64) -> Result<u64> {
         let name = name.clone();
-        self.run(None, move |locks| watermarks::raise(&locks.config, &name, to)).await
+        self.executor.run(None, move |locks| watermarks::raise(&locks.config, &name, to)).await
     }
 
     async fn clear_watermark(&self, name: &LockName) -> Result<()> {
         let name = name.clone();
-        self.run(None, move |locks| watermarks::clear(&locks.config, &name)).await
+        self.executor.run(None, move |locks| watermarks::clear(&locks.config, &name)).await
     }
 
     async fn list_watermarks(&self, after: Option<&LockName>) -> Result<Page<LockName>> {
-        let names = self.run(None, |locks| watermarks::list(&locks.config)).await?;
+        let names = self.executor.run(None, |locks| watermarks::list(&locks.config)).await?;
         Ok(names_after(names, after))
     }
 
     async fn preflight(&self, _: Duration) -> Vec<Finding> {
-        let looked = self.run(None, |locks| Ok(preflight(&locks.config))).await;
+        let looked = self.executor.run(None, |locks| Ok(preflight(&locks.config))).await;
         looked.unwrap_or_else(|error| vec![Finding::refused("directory", error, "")])
     }
 
     async fn close(&self) {
-        drop(self.under_way.write().await);
-        self.locks.changes.close();
+        self.executor.drain().await;
+        self.watcher.close();
         life::tidy();
     }
 }
@@ -171,6 +140,8 @@ impl Backend for FileBackend {
 mod tests {
     use std::sync::mpsc;
 
+    use lock_core::ErrorKind;
+
     use super::*;
 
     #[tokio::test]
@@ -178,7 +149,7 @@ mod tests {
         let backend = FileBackend::new(FileConfig::new("/none"));
         let (go_on, stopped) = mpsc::channel::<()>();
         {
-            let call = std::pin::pin!(backend.run(None, move |_| Ok(stopped.recv())));
+            let call = std::pin::pin!(backend.executor.run(None, move |_| Ok(stopped.recv())));
             tokio::select! { biased; _ = call => panic!("it is stopped"), () = std::future::ready(()) => {} }
         }
         let mut close = std::pin::pin!(backend.close());
@@ -190,7 +161,7 @@ mod tests {
     #[tokio::test]
     async fn a_panic_of_a_call_is_an_error_of_that_call() {
         let backend = FileBackend::new(FileConfig::new("/none"));
-        let error = backend.run(None, |_| -> Result<()> { panic!("as asked for") }).await.unwrap_err();
+        let error = backend.executor.run(None, |_| -> Result<()> { panic!("as asked for") }).await.unwrap_err();
         assert_eq!(error.kind(), ErrorKind::Unexpected);
         backend.close().await;
     }

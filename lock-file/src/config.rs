@@ -1,12 +1,13 @@
 use std::path::{Path, PathBuf};
 
 use lock_core::{Clock, Error, ErrorKind, LockUrl, Result};
+use nix::sys::stat::mode_t;
 use nix::unistd::{Uid, User, geteuid};
 
-pub(crate) const WRITABLE_BY_OTHERS: u32 = 0o022;
+pub(crate) const WRITABLE_BY_OTHERS: mode_t = 0o022;
 
 /// All rights, the sticky bit, and the bit that hands the directory's group on to what is made inside.
-pub(crate) const SHARED: u32 = 0o3777;
+pub(crate) const SHARED: mode_t = 0o3777;
 
 /// Configuration for a [`FileBackend`](crate::FileBackend): the lock directory, and whether users share it.
 ///
@@ -37,7 +38,7 @@ impl FileConfig {
     /// users are.
     ///
     /// The default is `false`, which rejects such a directory: any of its users can hold any lock indefinitely, and the
-    /// user who created a lock's subdirectory can break that lock.
+    /// user who created a lock's subdirectory can break that lock. On macOS, all operations fail if this is `true`.
     #[must_use]
     pub fn with_shared(mut self, shared: bool) -> Self {
         self.shared = shared;

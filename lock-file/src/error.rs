@@ -1,11 +1,11 @@
 use std::error::Error as _;
-use std::os::unix::fs::PermissionsExt;
+use std::io;
 use std::path::Path;
-use std::{fs, io};
 
 use lock_core::internal::{URL_LIMIT, truncate};
 use lock_core::{Error, ErrorKind};
 use nix::errno::Errno;
+use nix::sys::stat::stat;
 use nix::unistd::geteuid;
 
 use crate::config::{FileConfig, SHARED, WRITABLE_BY_OTHERS};
@@ -42,7 +42,7 @@ pub(crate) fn on_rights(config: &FileConfig, error: Error) -> Error {
     }
     let remedy = if config.is_shared() {
         let path = config.directory();
-        let mode = fs::metadata(path).map_or(0, |found| found.permissions().mode() & SHARED);
+        let mode = stat(path).map_or(0, |found| found.st_mode & SHARED);
         let mode = if mode & WRITABLE_BY_OTHERS == 0 { 0o1777 } else { mode };
         // Whoever may write there can make a link to somebody else's file.
         format!(

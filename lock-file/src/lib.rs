@@ -1,4 +1,4 @@
-//! The backend for locks in a directory of one host. It requires 64-bit Linux.
+//! The backend for locks in a directory of one host. It requires 64-bit Linux, or macOS, where it is experimental.
 //!
 //! ```
 //! use std::time::Duration;
@@ -28,20 +28,20 @@
 //!
 #![cfg_attr(not(doctest), doc = include_str!("../manual.md"))]
 
-#[cfg(not(all(target_os = "linux", target_pointer_width = "64")))]
-compile_error!(
-    "lock-file requires 64-bit Linux, for the boot-time clock, the boot ID, inotify and 64-bit file offsets"
-);
+#[cfg(not(all(any(target_os = "linux", target_os = "macos"), target_pointer_width = "64")))]
+compile_error!("lock-file requires 64-bit Linux or macOS");
 
 mod backend;
 mod claims;
 mod config;
 mod error;
+mod executor;
 #[cfg(test)]
 mod in_a_fork;
 mod inspect;
 mod liveness;
 mod locks;
+mod platform;
 mod preflight;
 mod protocol;
 mod storage;

@@ -1,5 +1,5 @@
 use std::pin::pin;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::task::{Context, Poll, Waker};
 
 use lock_core::{Attempt, Claim, Clock, ErrorKind, Extension, FencingToken, LockName, Release, Result};
@@ -11,10 +11,10 @@ use crate::liveness::clock_id::ClockId;
 use crate::liveness::holder_life::{self as life, Subject};
 use crate::protocol::{self, Ask};
 use crate::storage::directory_name::directory_name;
+use crate::storage::layout;
 use crate::storage::lock_directory::LockDirectory;
 use crate::storage::root::Root;
 use crate::storage::temporaries::Temporaries;
-use crate::waiting::inotify::Changes;
 
 /// How often a process looks for files that killed processes have left behind, in seconds.
 const SWEEP: u64 = 15 * 60;
@@ -27,18 +27,23 @@ const FIRST_SWEEP: u64 = 16;
 #[derive(Debug)]
 pub(crate) struct Locks {
     pub(crate) config: FileConfig,
-    pub(crate) changes: Changes,
+    /// Writes do not rely on this check. It keeps reads from reporting the locks of another layout as free.
+    is_layout_checked: AtomicBool,
     /// When the temporary files were last looked through, in seconds since the boot.
     swept: AtomicU64,
 }
 
 impl Locks {
     pub(crate) fn new(config: FileConfig) -> Self {
-        Self { config, changes: Changes::default(), swept: AtomicU64::new(0) }
+        Self { config, is_layout_checked: AtomicBool::new(false), swept: AtomicU64::new(0) }
     }
 
     /// Does something. If it fails for want of rights, adds what to do about it.
     pub(crate) fn run<T>(&self, calls: impl FnOnce(&Self) -> Result<T>) -> Result<T> {
+        if !self.is_layout_checked.load(Ordering::Relaxed) {
+            layout::check(self.config.directory())?;
+            self.is_layout_checked.store(true, Ordering::Relaxed);
+        }
         calls(self).map_err(|error| on_rights(&self.config, error))
     }
 
@@ -155,7 +160,7 @@ mod tests {
         assert_eq!(locks.acquire(&claim()).unwrap_err().kind(), ErrorKind::Denied);
         // A host that is known only by another name counts as this one on a local file system.
         synced(&elsewhere);
-        let is_local = Root::open(&locks.config).unwrap().unwrap().is_local;
+        let is_local = Root::open(&locks.config).unwrap().unwrap().file_system.is_local;
         assert_eq!(locks.inspect(&first.name).unwrap().is_none(), is_local);
         synced(&earlier);
         // A record in a newer format is not torn, and may be held.

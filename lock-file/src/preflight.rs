@@ -1,17 +1,14 @@
 use std::path::Path;
 
-use inotify::Inotify;
 use lock_core::{Finding, OwnerId, Result};
 
 use crate::config::FileConfig;
 use crate::error::on_rights;
 use crate::liveness::holder_life::{self as life, Subject};
-use crate::storage::file_system::FileSystem;
+use crate::platform::{self, CLEANED};
 use crate::storage::root::Root;
 use crate::storage::temporaries::Temporaries;
-
-/// The directories in which systems delete old files by default.
-const CLEANED: [&str; 2] = ["/tmp", "/var/tmp"];
+use crate::waiting::Watcher;
 
 /// Checks whether a directory is fit for locks, by doing there what a lock needs.
 pub(crate) fn preflight(config: &FileConfig) -> Vec<Finding> {
@@ -31,8 +28,8 @@ pub(crate) fn preflight(config: &FileConfig) -> Vec<Finding> {
         Ok(()) => Finding::good("writing", "files can be created, hard-linked and locked"),
         Err(error) => Finding::refused("writing", on_rights(config, error), ""),
     });
-    findings.push(match (root.file_system, cleaned_ancestor(root.path())) {
-        (FileSystem::Volatile, None) => Finding::warning(
+    findings.push(match (root.file_system.is_volatile, cleaned_ancestor(root.path())) {
+        (true, None) => Finding::warning(
             "file system",
             "the directory is on an in-memory file system",
             "fencing tokens restart from 1 after a reboot",
@@ -47,21 +44,17 @@ pub(crate) fn preflight(config: &FileConfig) -> Vec<Finding> {
         ),
         _ => Finding::good("file system", "the directory persists across reboots"),
     });
-    findings.push(match Inotify::init() {
-        Ok(_) => Finding::good("notification", "inotify is available"),
-        Err(error) => Finding::warning(
-            "notification",
-            format!("inotify is unavailable: {error}"),
-            "waiters and holders detect changes only at their next retry or extension",
-            "raise fs.inotify.max_user_instances",
-        ),
-    });
+    findings.push(Watcher::preflight());
+    findings.extend(platform::findings());
     findings
 }
 
 fn cleaned_ancestor(directory: &Path) -> Option<&'static str> {
     let directory = directory.canonicalize().ok()?;
-    CLEANED.into_iter().find(|cleaned| Path::new(cleaned).canonicalize().is_ok_and(|real| directory.starts_with(real)))
+    CLEANED
+        .iter()
+        .copied()
+        .find(|cleaned| Path::new(cleaned).canonicalize().is_ok_and(|real| directory.starts_with(real)))
 }
 
 fn try_out(root: &Root<'_>) -> Result<()> {

@@ -3,7 +3,7 @@
 
 use std::fs::{self, File};
 use std::io;
-use std::os::unix::fs::{FileExt, OpenOptionsExt};
+use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::Duration;
@@ -11,8 +11,6 @@ use std::time::Duration;
 use lock_conformance::{Entry, Service, Suite};
 use lock_core::{Clock, LockName};
 use lock_file::{FileBackend, FileConfig};
-use nix::fcntl::{FcntlArg, fcntl};
-use nix::libc;
 
 const EXPECTED_SKIPS: [&str; 13] = [
     "2_floor::a_grant_to_a_waiter_lives_as_long_as_promised",
@@ -30,10 +28,26 @@ const EXPECTED_SKIPS: [&str; 13] = [
     "watching::the_next_in_the_queue_is_called",
 ];
 
+/// The portable code polls, so it also skips the cases that need pushed notifications.
+const PORTABLE_SKIPS: [&str; 11] = [
+    "shared_operations::a_force_released_reader_is_notified",
+    "shared_waiting::a_writer_is_notified_when_the_last_reader_leaves",
+    "shared_waiting::all_readers_are_notified_after_a_writer",
+    "shared_waiting::readers_are_notified_when_the_writer_ahead_gives_up",
+    "watching::a_free_lock_calls_at_once",
+    "watching::a_holder_is_called_when_its_lock_is_taken_away",
+    "watching::a_holder_without_a_grant_is_called_at_once",
+    "watching::a_release_calls_a_waiter",
+    "watching::no_release_is_missed",
+    "watching::one_watch_given_up_leaves_the_others",
+    "watching::taking_a_lock_away_calls_a_waiter",
+];
+
 fn main() -> ExitCode {
+    let portable_skips = PORTABLE_SKIPS.into_iter().filter(|_| cfg!(any(target_os = "macos", fencelock_portable)));
     Suite::starting("file", start)
         .with_processes(|address| FileBackend::new(FileConfig::new(address)))
-        .with_expected_skips(EXPECTED_SKIPS)
+        .with_expected_skips(EXPECTED_SKIPS.into_iter().chain(portable_skips))
         .with_version(Suite::VERSION)
         .run()
 }
@@ -71,7 +85,7 @@ fn look(locks: &Path, name: &LockName) -> io::Result<Option<Entry>> {
         return Ok(None);
     }
     let deadline = match value("life ").and_then(|life| life.split_once(' ')) {
-        Some((file, slot)) => deadline(&locks.join(".tmp").join(file), slot.parse().expect("a slot is a number"))?,
+        Some((file, slot)) => deadline(locks, file, slot.parse().expect("a slot is a number"))?,
         // The cover of readers.
         None => Some(Duration::from_nanos(value("deadline-ns ").unwrap().parse().unwrap())),
     };
@@ -80,8 +94,14 @@ fn look(locks: &Path, name: &LockName) -> io::Result<Option<Entry>> {
 }
 
 /// Until when a grant lasts: the millisecond whose byte its holder has locked, in its slot of 2^41 bytes.
-fn deadline(life: &Path, slot: i64) -> io::Result<Option<Duration>> {
-    let file = match File::options().read(true).custom_flags(libc::O_NONBLOCK).open(life) {
+#[cfg(not(any(target_os = "macos", fencelock_portable)))]
+fn deadline(locks: &Path, life: &str, slot: i64) -> io::Result<Option<Duration>> {
+    use std::os::unix::fs::OpenOptionsExt;
+
+    use nix::fcntl::{FcntlArg, fcntl};
+    use nix::libc;
+
+    let file = match File::options().read(true).custom_flags(libc::O_NONBLOCK).open(locks.join(".tmp").join(life)) {
         Ok(file) => file,
         // The process is gone.
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
@@ -98,6 +118,19 @@ fn deadline(life: &Path, slot: i64) -> io::Result<Option<Duration>> {
     fcntl(&file, FcntlArg::F_OFD_GETLK(&mut lock))?;
     let is_locked = i32::from(lock.l_type) != libc::F_UNLCK;
     Ok(is_locked.then(|| Duration::from_millis((lock.l_start - first).try_into().unwrap())))
+}
+
+/// Reads a grant's deadline from its cell in the life file.
+#[cfg(any(target_os = "macos", fencelock_portable))]
+fn deadline(locks: &Path, life: &str, slot: u32) -> io::Result<Option<Duration>> {
+    let file = match File::open(locks.join(".portable").join(life)) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
+        opened => opened?,
+    };
+    let mut cell = [0; 12];
+    file.read_exact_at(&mut cell, u64::from(slot % 4096) * 16)?;
+    let is_held = file.try_lock_shared().is_err() && cell[..4] == slot.to_be_bytes();
+    Ok(is_held.then(|| Duration::from_millis(u64::from_be_bytes(cell[4..].try_into().unwrap()))))
 }
 
 const HELD: &str = "\nheld ";

@@ -5,6 +5,7 @@ use serde_json::{Value, json};
 
 use crate::exit::{Failure, Status};
 use crate::output::{print, print_json};
+use crate::platform;
 use crate::service::{CLOSE_WITHIN, Service, ServiceArgs};
 
 /// Run the preflight checks on a service
@@ -38,6 +39,7 @@ pub(crate) async fn doctor(args: &DoctorArgs, schemes: &Schemes) -> Result<Statu
         findings.extend(locks.check_watermarks().await);
         findings.extend(service.check_history(schemes, &locks).await?);
     }
+    findings.extend(platform::diagnose().await);
     let address = service.address()?;
     if args.json {
         print_json(&to_json(&address, &findings))?;

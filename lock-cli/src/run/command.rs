@@ -12,9 +12,8 @@ use rustix::process::{Pid, Signal};
 use tokio::time::timeout;
 
 use crate::exit::{Failure, Status, say};
-use crate::process::is_a_job;
 use crate::run::held::Held;
-use crate::run::terminal::Terminal;
+use crate::run::terminal::{Terminal, is_a_job};
 use crate::signals::Signals;
 use crate::watchdog::handle::Watchdog;
 use crate::watchdog::messages::{Ended, FromWatchdog, Job, ToWatchdog};

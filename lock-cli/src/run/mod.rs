@@ -22,7 +22,7 @@ use crate::exit::{Failure, Status, be_quiet, be_verbose, log_step, say};
 use crate::holder::describe;
 use crate::metrics::{self, Connecting};
 use crate::open_files;
-use crate::process::check_proc;
+use crate::platform;
 use crate::run::acquire::{Acquired, acquire};
 use crate::run::args::RunArgs;
 use crate::run::command::{CommandRun, lost};
@@ -42,7 +42,7 @@ pub(crate) async fn run(args: &RunArgs, schemes: &Schemes, command: io::Result<W
     } else if args.verbose {
         be_verbose();
     }
-    check_proc().map_err(|error| Failure::system("cannot use /proc", &error))?;
+    platform::check()?;
     let mut command = command.map_err(|error| Failure::system("cannot start the watchdog", &error))?;
     let mut terminal = Terminal::open();
     let done = match Signals::catch(&HANDED_ON) {
@@ -98,6 +98,9 @@ async fn run_guarded(
     }
     let mut steps = Steps::start(&target);
     let done = run_locked(args, (&service, &target), command, signals, terminal, &mut steps).await;
+    if command.must_keep_lock() {
+        return done;
+    }
     let unreleased = locks.close(CLOSE_WITHIN).await;
     if !done.as_ref().is_err_and(|failure| failure.status == Status::LOST) {
         steps.released(&unreleased);
@@ -135,6 +138,10 @@ async fn run_locked(
     let loss_reason = run_of_command.loss_reason();
     let name = run_of_command.lost_lock.clone().unwrap_or_else(|| held.first_to_expire().0.name().clone());
     let (name, failure) = match run_of_command.verdict(&job.command, name.as_str()) {
+        Err(failure) if command.must_keep_lock() => {
+            std::mem::forget(held);
+            return Err(failure);
+        }
         Err(failure) if failure.status == Status::LOST => (name, failure),
         Err(failure) => return Err(failure),
         Ok(status) => {

@@ -6,7 +6,7 @@ use nix::sys::signal::{SigSet, SigmaskHow, Signal};
 use rustix::process::{self, Pid, kill_process_group};
 use rustix::termios::{tcgetpgrp, tcsetpgrp};
 
-use crate::process::own_group;
+use crate::platform::{current_process, read_process};
 use crate::watchdog::init::is_init;
 
 /// How often to check whether this process has come to the foreground. Shells send no signal for that to a job that was
@@ -90,6 +90,23 @@ impl Terminal {
             let _ = signal_hook::low_level::emulate_default_handler(process::Signal::INT.as_raw());
         }
     }
+}
+
+/// Returns whether a shell with job control has started this process's group, and can continue it after a stop.
+pub(crate) fn is_a_job() -> bool {
+    let mut process = current_process().ok();
+    while let Some(member) = process {
+        process = read_process(member.parent).ok().flatten();
+        if let Some(parent) = process.as_ref().filter(|parent| parent.group != member.group) {
+            return parent.session == member.session;
+        }
+    }
+    false
+}
+
+/// Returns this process's group, unless that is outside of this PID namespace.
+fn own_group() -> Option<Pid> {
+    Pid::from_raw(current_process().ok()?.group)
 }
 
 /// If the shell has put another group there meanwhile, that one stays.

@@ -1,18 +1,19 @@
 //! Finds and signals the descendants of this process.
 //!
 //! `timeout`, a shell with job control and another lockctl put what they start into further process groups, so signals
-//! to the command's group are not enough. A scan of `/proc` can be slow, so it runs on a dedicated thread, and the
+//! to the command's group are not enough. A scan can be slow, so it runs on a dedicated thread, and the
 //! caller's timers keep running.
 use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 use std::{io, thread};
 
-use rustix::process::{Pid, Signal, getpid, set_child_subreaper};
+use rustix::process::{Pid, Signal, getpid};
 use tokio::sync::oneshot;
 use tokio::time::sleep;
 
-use crate::process::{Process, candidates};
+use crate::platform::{self, candidates, current_process, orphans_remain, signal_process, tracked_groups};
+use crate::process::Process;
 
 /// The interval between checks for processes whose exit raises no SIGCHLD here.
 pub(super) const POLL: Duration = Duration::from_millis(10);
@@ -21,11 +22,11 @@ pub(super) const POLL: Duration = Duration::from_millis(10);
 /// and not a time, since this process may be paused between a check and a kill for longer than any limit.
 const KILLS: u32 = 100;
 
-/// Makes orphaned descendants children of this process, and keeps each child that exits until it is reaped.
+/// Makes orphaned descendants children of this process if possible, and keeps each child that exits until it is reaped.
 pub(super) fn adopt_orphans() -> io::Result<()> {
     // If SIGCHLD was inherited as ignored, the kernel would reap the children itself.
     signal_hook::flag::register(Signal::CHILD.as_raw(), Arc::default())?;
-    Ok(set_child_subreaper(Some(getpid()))?)
+    platform::adopt_orphans()
 }
 
 /// A selection of this process's descendants. It never includes those that stayed in its process group.
@@ -69,8 +70,8 @@ impl Descendants {
         on_thread(move || {
             let mut found = self.scan().unwrap_or_default();
             found.retain(|process| {
-                let is_sent = !process.is_zombie && process.signal(Signal::TERM);
-                process.signal(Signal::CONT);
+                let is_sent = !process.is_zombie && signal_process(process, Signal::TERM);
+                signal_process(process, Signal::CONT);
                 is_sent
             });
             found
@@ -78,18 +79,36 @@ impl Descendants {
         .await
     }
 
+    /// Kills the tracked process groups, on a platform that finds further descendants only while their parents live.
+    ///
+    /// The groups are stopped during that search, so that they do no more work however long it takes.
+    pub(super) async fn kill_tracked(self) {
+        if orphans_remain() {
+            self.signal_tracked(Signal::STOP);
+            let _ = self.list().await;
+            self.signal_tracked(Signal::KILL);
+        }
+    }
+
+    fn signal_tracked(self, signal: Signal) {
+        let Ok(own) = current_process() else { return };
+        for group in self.select(&own, tracked_groups(self.root.unwrap_or_else(getpid))) {
+            signal_process(&group, signal);
+        }
+    }
+
     /// Sends SIGKILL once, from this thread. Returns whether there was no process left.
     pub(super) fn kill_blocking(self) -> bool {
         let Ok(found) = self.scan() else { return false };
         for process in &found {
-            process.signal(Signal::KILL);
+            signal_process(process, Signal::KILL);
         }
         found.is_empty()
     }
 
     /// Sends SIGKILL until no process is left, and returns whether that has succeeded.
     ///
-    /// `reap` has to reap this process's children, and return whether it has none any more.
+    /// `reap` has to reap this process's children, and return whether no descendant is left.
     pub(super) async fn kill_all(self, mut reap: impl FnMut() -> bool) -> bool {
         for _ in 0..KILLS {
             if reap() || on_thread(move || self.kill_blocking()).await {
@@ -101,7 +120,7 @@ impl Descendants {
     }
 
     fn scan(self) -> io::Result<Vec<Process>> {
-        Ok(self.select(&Process::current()?, candidates()?))
+        Ok(self.select(&current_process()?, candidates(self.root.unwrap_or_else(getpid))?))
     }
 
     fn select(self, own: &Process, candidates: Vec<Process>) -> Vec<Process> {

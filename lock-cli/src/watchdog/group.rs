@@ -1,20 +1,32 @@
 //! The command's process group.
-use rustix::io::Errno;
-use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, kill_process_group, waitid};
+use rustix::process::{Pid, Signal, kill_process_group};
+use tokio::sync::Semaphore;
 
-/// Returns whether this process has a child in `group`, such as the command or one of its orphans.
-pub(super) fn has_child_in(group: Pid) -> bool {
-    let peek = WaitIdOptions::EXITED | WaitIdOptions::NOHANG | WaitIdOptions::NOWAIT;
-    !matches!(waitid(WaitId::Pgid(Some(group)), peek), Err(Errno::CHILD))
-}
+use crate::platform::{ADOPTS_ORPHANS, group_exists};
+use crate::watchdog::descendants::Descendants;
 
-/// Sends a signal to `group` if this process has a child in it, and returns whether it has. Otherwise the kernel may
-/// have reused the group's ID.
+/// Sends a signal to `group` if that is still the command's, and returns whether it is.
 pub(super) fn signal_group(group: Pid, signal: Signal) -> bool {
-    let has_child = has_child_in(group);
-    if has_child {
+    let exists = group_exists(group);
+    if exists {
         // This fails if all members belong to another user.
         let _ = kill_process_group(group, signal);
     }
-    has_child
+    exists
+}
+
+/// Forwards a signal to `group`. If it could orphan descendants that cannot be found afterwards, they are found first.
+pub(super) fn forward(group: Pid, signal: Signal) {
+    // A flood of signals must not start a scan for each.
+    static SCANS: Semaphore = Semaphore::const_new(4);
+    let needs_scan = !ADOPTS_ORPHANS && !matches!(signal, Signal::TSTP | Signal::CONT);
+    let Some(permit) = SCANS.try_acquire().ok().filter(|_| needs_scan) else {
+        signal_group(group, signal);
+        return;
+    };
+    tokio::spawn(async move {
+        let _ = Descendants::ALL.list().await;
+        drop(permit);
+        signal_group(group, signal);
+    });
 }

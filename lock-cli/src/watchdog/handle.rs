@@ -6,7 +6,7 @@ use std::process::{Child, Command};
 
 use lock_file::life_files;
 use rustix::io::Errno;
-use rustix::net::{SendAncillaryBuffer, SendAncillaryMessage, SendFlags, sendmsg};
+use rustix::net::{SendAncillaryBuffer, SendAncillaryMessage, sendmsg};
 use rustix::process::{
     Pid, Signal, WaitId, WaitIdOptions, WaitOptions, kill_process, kill_process_group, wait, waitid,
 };
@@ -14,7 +14,9 @@ use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader, Lines};
 use tokio::net::UnixStream;
 use tokio::net::unix::{OwnedReadHalf, OwnedWriteHalf};
 
-use crate::process::Process;
+use crate::platform::{
+    self, ADOPTS_ORPHANS, SEND_FLAGS, group_exists_below, orphans_remain, own_program, read_process,
+};
 use crate::watchdog::descendants::{Descendants, adopt_orphans};
 use crate::watchdog::group::signal_group;
 use crate::watchdog::init::{is_init, reap_orphans};
@@ -23,6 +25,9 @@ use crate::watchdog::messages::{FILES, FromWatchdog, Job, ToWatchdog};
 /// The name by which a watchdog knows what it is.
 pub(crate) const NAME: &str = "lock-watchdog";
 
+/// How many bytes are sent together with the files. Both must fit into the socket, which has 8 KiB on macOS.
+const WITH_FILES: usize = 4096;
+
 /// The watchdog as lockctl sees it, and later the command that the watchdog runs.
 #[derive(Debug)]
 pub(crate) struct Watchdog {
@@ -30,6 +35,9 @@ pub(crate) struct Watchdog {
     process: Option<Child>,
     orders: OwnedWriteHalf,
     reports: Lines<BufReader<OwnedReadHalf>>,
+    /// Whether processes of the command may be running that this one cannot end: their group has not been reported
+    /// yet, or they have survived SIGKILL.
+    may_have_strays: bool,
 }
 
 impl Watchdog {
@@ -42,14 +50,13 @@ impl Watchdog {
         let (ours, theirs) = std::os::unix::net::UnixStream::pair()?;
         ours.set_nonblocking(true)?;
         // In a group of its own: signals for the command's group, or for lockctl's, must not reach it.
-        let process =
-            Command::new("/proc/self/exe").arg0(NAME).stdin(OwnedFd::from(theirs)).process_group(0).spawn()?;
+        let process = Command::new(own_program()?).arg0(NAME).stdin(OwnedFd::from(theirs)).process_group(0).spawn()?;
         let (reports, orders) = UnixStream::from_std(ours)?.into_split();
         if is_init() {
             reap_orphans(Pid::from_child(&process))?;
         }
         let reports = BufReader::new(reports).lines();
-        Ok(Self { process: Some(process), orders, reports })
+        Ok(Self { process: Some(process), orders, reports, may_have_strays: false })
     }
 
     /// Tells the watchdog what to run under the lock, and until when. All in one message, or it would fall asleep in
@@ -57,7 +64,9 @@ impl Watchdog {
     pub(crate) async fn start(&mut self, job: &Job, until: ToWatchdog) {
         let message = [FILES, job.to_line().as_bytes(), until.to_line().as_bytes()].concat();
         // If this fails, the end of the reports will show it: a watchdog that hears nothing more ends.
-        let _ = match self.send_with_files(&message) {
+        let sent = self.send_with_files(&message[..message.len().min(WITH_FILES)]);
+        self.may_have_strays = sent.is_ok();
+        let _ = match sent {
             Ok(sent) => self.orders.write_all(&message[sent..]).await,
             Err(_) => self.orders.shutdown().await,
         };
@@ -72,7 +81,7 @@ impl Watchdog {
         let mut space = vec![MaybeUninit::uninit(); files.size()];
         let mut control = SendAncillaryBuffer::new(&mut space);
         control.push(files);
-        Ok(sendmsg(self.orders.as_ref(), &[IoSlice::new(message)], &mut control, SendFlags::NOSIGNAL)?)
+        Ok(sendmsg(self.orders.as_ref(), &[IoSlice::new(message)], &mut control, SEND_FLAGS)?)
     }
 
     /// Tells the watchdog something. If the watchdog is stopped and the socket is full, the message is dropped. Such a
@@ -86,7 +95,12 @@ impl Watchdog {
     ///
     /// Cancel safe, as reading lines is.
     pub(crate) async fn report(&mut self) -> Option<FromWatchdog> {
-        FromWatchdog::from_line(&self.reports.next_line().await.ok()??)
+        let report = FromWatchdog::from_line(&self.reports.next_line().await.ok()??)?;
+        self.may_have_strays = report == FromWatchdog::Left;
+        if let FromWatchdog::Started(group) = report {
+            platform::track(group);
+        }
+        Some(report)
     }
 
     /// Starts to end a watchdog whose command has ended.
@@ -118,11 +132,11 @@ impl Watchdog {
     /// Kills the command, which leads `group`, and its descendants. The watchdog does so too, but it may be stopped.
     pub(crate) async fn kill_command(&mut self, group: Option<Pid>) {
         self.tell(ToWatchdog::Lost);
-        let Some(watchdog) = self.id() else { return };
-        let is_child =
-            |id: Pid| matches!(Process::read(id.as_raw_pid()), Ok(Some(it)) if it.parent == watchdog.as_raw_pid());
+        // After its exit, `group` may long have ended. Its last report shows whether anything is left.
+        let Some(watchdog) = self.id().filter(|_| !self.has_exited()) else { return };
+        Descendants::ALL.kill_tracked().await;
         let _ = match group {
-            Some(group) if is_child(group) => kill_process_group(group, Signal::KILL),
+            Some(group) if group_exists_below(watchdog, group) => kill_process_group(group, Signal::KILL),
             // The watchdog has reaped the command, so the kernel may reuse the group's ID.
             Some(_) => Ok(()),
             // It may have been stopped before its first report. Only the watchdog can find the command without a scan.
@@ -135,8 +149,9 @@ impl Watchdog {
 
     /// Kills a watchdog that has failed, and what it leaves of the command. Returns whether no process is left.
     pub(crate) async fn kill(&mut self, group: Option<Pid>) -> bool {
+        Descendants::ALL.kill_tracked().await;
         // Older descendants of this process do not belong to the command.
-        let watchdog = self.id().and_then(|id| Process::read(id.as_raw_pid()).ok().flatten());
+        let watchdog = self.id().and_then(|id| read_process(id.as_raw_pid()).ok().flatten());
         let descendants = Descendants::ALL.since(watchdog.map_or(0, |watchdog| watchdog.started));
         // First, so that it cannot start anything in the meantime.
         self.end();
@@ -145,9 +160,16 @@ impl Watchdog {
             if let Some(group) = group {
                 signal_group(group, Signal::KILL);
             }
-            reap_children()
+            reap_children() && !orphans_remain()
         };
-        descendants.kill_all(kill_group_and_reap).await
+        let is_gone = descendants.kill_all(kill_group_and_reap).await;
+        self.may_have_strays |= !is_gone;
+        is_gone && !self.must_keep_lock()
+    }
+
+    /// Returns whether the lease has to expire instead of being released, because the command may still be running.
+    pub(crate) fn must_keep_lock(&self) -> bool {
+        !ADOPTS_ORPHANS && self.process.is_none() && self.may_have_strays
     }
 }
 

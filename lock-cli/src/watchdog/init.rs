@@ -1,10 +1,10 @@
 //! The duty of process 1 in a container.
 use std::{io, process};
 
-use rustix::process::{Pid, Signal, WaitOptions, waitpid};
+use rustix::process::{Pid, Signal, WaitOptions, getpid, waitpid};
 use tokio::signal::unix::{SignalKind, signal};
 
-use crate::process::candidates;
+use crate::platform::candidates;
 use crate::signals::unblock;
 
 pub(crate) fn is_init() -> bool {
@@ -18,7 +18,7 @@ pub(super) fn reap_orphans(watchdog: Pid) -> io::Result<()> {
     let mut exits = signal(SignalKind::child())?;
     tokio::spawn(async move {
         loop {
-            let zombies = candidates().unwrap_or_default().into_iter().filter(|process| process.is_zombie);
+            let zombies = candidates(getpid()).unwrap_or_default().into_iter().filter(|process| process.is_zombie);
             for zombie in zombies.filter_map(|zombie| Pid::from_raw(zombie.id)).filter(|zombie| *zombie != watchdog) {
                 // This fails if it is another process's child, or has been reaped in the meantime.
                 let _ = waitpid(Some(zombie), WaitOptions::NOHANG);

@@ -24,9 +24,10 @@ use lock_core::Clock;
 use rustix::process::{Pid, Signal};
 use tokio::runtime::Builder;
 
+use crate::platform;
 use crate::signals::{unblock, unignored};
 use crate::watchdog::descendants::{Descendants, adopt_orphans};
-use crate::watchdog::group::signal_group;
+use crate::watchdog::group::{forward, signal_group};
 use crate::watchdog::leftovers::wait_for_all;
 use crate::watchdog::messages::{FromWatchdog, ToWatchdog};
 use crate::watchdog::process_tree::ProcessTree;
@@ -45,8 +46,7 @@ const SURVIVED: [Signal; 7] =
 ///
 /// Returns an error if it was not started by lockctl, or a system call fails. The command is then killed.
 pub(crate) fn watch_over() -> io::Result<()> {
-    // `pkill -9 lockctl` must not hit both, or nothing would terminate the command.
-    rustix::thread::set_name(c"lock-watchdog")?;
+    platform::name_watchdog()?;
     adopt_orphans()?;
     // If they were ignored or blocked, they would be in the command too.
     for signal in unignored(&SURVIVED)? {
@@ -64,6 +64,7 @@ pub(crate) fn watch_over() -> io::Result<()> {
         match spawn(&job) {
             Ok(group) => {
                 reports.send(&FromWatchdog::Started(group));
+                platform::track(group);
                 kill_on_failure(group, || {
                     // Only now, since the command inherits the signal mask.
                     unblock([Signal::CHILD])?;
@@ -145,7 +146,7 @@ impl Lease<'_> {
                     Some(ToWatchdog::Until { deadline, ttl }) => self.termination.extend(deadline, ttl),
                     Some(ToWatchdog::Signal(signal)) => {
                         self.forwarded.add(signal);
-                        signal_group(self.group, signal);
+                        forward(self.group, signal);
                     }
                     Some(ToWatchdog::Lost) => return self.termination.end_within(Duration::ZERO, clock.now()),
                     None => self.termination.end_within(ORPHAN_GRACE, clock.now()),

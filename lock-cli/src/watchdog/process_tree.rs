@@ -4,14 +4,16 @@ use std::io;
 use rustix::io::Errno;
 use rustix::process::{Pid, Signal, WaitOptions, wait};
 use tokio::signal::unix::{self, SignalKind};
+use tokio::time::sleep;
 
+use crate::platform::{ADOPTS_ORPHANS, orphans_remain, read_process};
 use crate::process::Process;
-use crate::watchdog::descendants::Descendants;
+use crate::watchdog::descendants::{Descendants, POLL};
 use crate::watchdog::group::signal_group;
 use crate::watchdog::messages::{Ended, FromWatchdog};
 use crate::watchdog::socket::Reports;
 
-/// A command and everything that it has started. Orphans become children of this process, so none gets lost.
+/// A command and everything that it has started.
 #[derive(Debug)]
 pub(super) struct ProcessTree {
     /// The ID of the command, and of the process group that it leads.
@@ -43,9 +45,17 @@ impl ProcessTree {
         self.ended
     }
 
-    /// Waits until a child may have exited or stopped. Cancel safe.
+    /// Waits until a process may have exited or stopped. Cancel safe.
     pub(super) async fn changed(&mut self) {
-        self.changes.recv().await;
+        if ADOPTS_ORPHANS || self.ended.is_none() {
+            self.changes.recv().await;
+            return;
+        }
+        // No orphan raises SIGCHLD here, but each scan does.
+        sleep(POLL).await;
+        while orphans_remain() {
+            sleep(POLL).await;
+        }
     }
 
     /// Waits for the exit of the command itself. Cancel safe.
@@ -62,6 +72,10 @@ impl ProcessTree {
     /// Sends SIGTERM to every process, and waits for their exit. None gets it twice: many programs take a second
     /// SIGTERM as an order to exit immediately.
     pub(super) async fn terminate(&mut self) {
+        if !ADOPTS_ORPHANS {
+            // They cannot be found after their parents have exited.
+            let _ = Descendants::ALL.list().await;
+        }
         let signalled = Some(self.group).filter(|group| signal_group(*group, Signal::TERM));
         signal_group(self.group, Signal::CONT);
         Descendants::ALL.outside_of(signalled).terminate().await;
@@ -72,8 +86,12 @@ impl ProcessTree {
 
     /// Kills the process group immediately, and then the other `descendants`. Returns whether none is left.
     pub(super) async fn kill(&mut self, descendants: Descendants) -> bool {
+        descendants.kill_tracked().await;
         signal_group(self.group, Signal::KILL);
-        descendants.kill_all(|| self.reap()).await
+        let is_gone = descendants.kill_all(|| self.reap()).await;
+        // The command may have exited during the last scan.
+        self.reap();
+        is_gone
     }
 
     /// Reaps the children that have exited, and reports a stop. Returns whether there is no descendant any more.
@@ -81,7 +99,7 @@ impl ProcessTree {
         loop {
             let (child, status) = match wait(WaitOptions::NOHANG | WaitOptions::UNTRACED) {
                 Ok(Some(change)) => change,
-                other => return matches!(other, Err(Errno::CHILD)),
+                other => return matches!(other, Err(Errno::CHILD)) && !orphans_remain(),
             };
             if let Some(signal) = status.stopping_signal().and_then(Signal::from_named_raw) {
                 self.stopped(child, signal);
@@ -98,7 +116,7 @@ impl ProcessTree {
     /// Ctrl-Z stops the whole group, and lockctl expects one report of it.
     fn stopped(&mut self, child: Pid, signal: Signal) {
         let is_in_group = |process: Process| process.group == self.group.as_raw_pid();
-        if self.representative.is_none() && Process::read(child.as_raw_pid()).ok().flatten().is_some_and(is_in_group) {
+        if self.representative.is_none() && read_process(child.as_raw_pid()).ok().flatten().is_some_and(is_in_group) {
             self.representative = Some(child);
         }
         if self.representative == Some(child) {

@@ -3,8 +3,8 @@ use std::cell::RefCell;
 
 use rustix::process::{Pid, Signal};
 
+use crate::platform::group_exists;
 use crate::process::Process;
-use crate::watchdog::group::has_child_in;
 use crate::watchdog::messages::Ended;
 
 /// The signals that lockctl has forwarded to the command's process group.
@@ -54,8 +54,8 @@ impl<'a> Shutdown<'a> {
 
     /// Returns whether any of the processes that are `left` is shutting down.
     pub(super) fn is_in_progress(&mut self, left: &[Process]) -> bool {
-        // Without a child in the group, no further signal could be forwarded to it.
-        let Some(signal) = self.signal().filter(|_| has_child_in(self.group)) else { return false };
+        // Otherwise no further signal could be forwarded to the group.
+        let Some(signal) = self.signal().filter(|_| group_exists(self.group)) else { return false };
         let mut members = left.iter().filter(|process| process.group == self.group.as_raw_pid());
         if signal == Signal::TERM {
             return members.next().is_some();
@@ -63,9 +63,9 @@ impl<'a> Shutdown<'a> {
         // Background jobs ignore SIGINT, and those of nohup ignore SIGHUP. Neither they nor what they start later would
         // ever exit.
         let identity = |process: &Process| (process.id, process.started);
-        let recipients = self
-            .recipients
-            .get_or_insert_with(|| members.clone().filter(|member| !member.ignores(signal)).map(identity).collect());
+        let recipients = self.recipients.get_or_insert_with(|| {
+            members.clone().filter(|member| !member.ignored.contains(signal)).map(identity).collect()
+        });
         members.any(|member| recipients.contains(&identity(member)))
     }
 }

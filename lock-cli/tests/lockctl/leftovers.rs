@@ -105,28 +105,33 @@ async fn a_daemon_that_detaches_after_the_exit_of_the_command_survives() {
     }
 }
 
+async fn shut_down(signal: Signal, name: &str, script: &str, status: i32) {
+    let locks = Locks::new();
+    let mut wrapped = Wrapped::start(&mut run(&locks, &["--linger", "0"], script)).await;
+    wrapped.signal(signal, name).await;
+    sleep(PAST_THE_KILL).await;
+    assert_refused(&locks, &["-n"]).await;
+    std::fs::write(locks.path("exit"), "").unwrap();
+    assert_eq!(wrapped.output.rest().await, ["finished"], "{name}");
+    let done = finished(wrapped.lockctl).await;
+    assert_eq!((done.status, &*done.stderr), (Some(status), ""), "{name}");
+}
+
+/// Some shells wait for their child before they act on SIGINT or SIGQUIT.
+const TRAPPING: &str = r#"trap 'exit 7' INT QUIT TERM; env --default-signal sh -c "$SERVER" & wait"#;
+
 #[tokio::test]
-async fn a_server_behind_a_wrapper_gets_one_signal_and_shuts_down_under_the_lock() {
-    let shut_down = async |signal: Signal, name: &str, script: &str, status: i32| {
-        let locks = Locks::new();
-        let mut wrapped = Wrapped::start(&mut run(&locks, &["--linger", "0"], script)).await;
-        wrapped.signal(signal, name).await;
-        sleep(PAST_THE_KILL).await;
-        assert_refused(&locks, &["-n"]).await;
-        std::fs::write(locks.path("exit"), "").unwrap();
-        assert_eq!(wrapped.output.rest().await, ["finished"], "{name}");
-        let done = finished(wrapped.lockctl).await;
-        assert_eq!((done.status, &*done.stderr), (Some(status), ""), "{name}");
-    };
-    // Some shells wait for their child before they act on SIGINT or SIGQUIT.
-    let trapping = r#"trap 'exit 7' INT QUIT TERM; env --default-signal sh -c "$SERVER" & wait"#;
+async fn a_server_behind_a_wrapper_gets_one_sigterm_and_shuts_down_under_the_lock() {
+    tokio::join!(shut_down(Signal::TERM, "TERM", WRAPPER, 143), shut_down(Signal::TERM, "TERM", TRAPPING, 7));
+}
+
+#[tokio::test]
+async fn a_server_behind_a_wrapper_also_shuts_down_after_other_signals() {
     tokio::join!(
-        shut_down(Signal::TERM, "TERM", WRAPPER, 143),
         shut_down(Signal::HUP, "HUP", WRAPPER, 129),
         shut_down(Signal::USR1, "USR1", WRAPPER, 138),
-        shut_down(Signal::TERM, "TERM", trapping, 7),
-        shut_down(Signal::INT, "INT", trapping, 7),
-        shut_down(Signal::QUIT, "QUIT", trapping, 7),
+        shut_down(Signal::INT, "INT", TRAPPING, 7),
+        shut_down(Signal::QUIT, "QUIT", TRAPPING, 7),
     );
 }
 

@@ -14,6 +14,8 @@ mod leftovers;
 mod loss;
 mod manual;
 mod once_per;
+#[cfg(fencelock_portable)]
+mod portable;
 mod primitives;
 mod run;
 mod scripts;

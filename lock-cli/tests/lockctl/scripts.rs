@@ -101,6 +101,9 @@ const SAME: &[Script] = &[
     ),
 ];
 
+/// The processes of a run of `sleep`. The portable code cannot rename the watchdog.
+const RUNNING: &str = if cfg!(fencelock_portable) { "lockctl sleep" } else { "lock-watchdog lockctl sleep" };
+
 /// Starts the job in the background, and waits until it has created the file `ready`.
 macro_rules! once_ready {
     ($then:literal) => {
@@ -116,7 +119,7 @@ const DIFFERENT: &[Script] = &[
         job: SERVICE,
         caller: once_ready!("$TRY echo ran"),
         flock: Outcome { survivors: "flock sleep", is_held: true, ..exits(1, "") },
-        lockctl: Outcome { survivors: "lock-watchdog lockctl sleep", is_held: true, ..exits(75, "") }
+        lockctl: Outcome { survivors: RUNNING, is_held: true, ..exits(75, "") }
             .saying("lockctl: lock \"lock\" is held by"),
     },
     Script {

@@ -9,6 +9,6 @@ int posix_spawnp(pid_t *pid, const char *file, const posix_spawn_file_actions_t 
                  const posix_spawnattr_t *attributes, char *const argv[], char *const envp[]) {
     typeof(posix_spawnp) *spawn = dlsym(RTLD_NEXT, "posix_spawnp");
     int result = spawn(pid, file, actions, attributes, argv, envp);
-    if (strcmp(argv[0], "lock-watchdog") != 0) raise(SIGSTOP);
+    if (strcmp(argv[0], "sh") == 0) raise(SIGSTOP);
     return result;
 }

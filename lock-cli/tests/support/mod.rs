@@ -111,15 +111,21 @@ impl Locks {
     pub(crate) async fn holder(&self, name: &str, options: &[&str]) -> (Child, [Pid; 2]) {
         let mut holder = self.run(name, options, "sleep 1000 & echo $$ $!; wait").spawn().unwrap();
         let members = Output::of(&mut holder).pids().await;
+        if cfg!(fencelock_portable) {
+            start_is_reported(members[0]).await;
+        }
         (holder, members.try_into().unwrap())
     }
 
     /// When the next holder gets lock "a", none of these processes is alive.
     pub(crate) async fn next_runs_alone(&self, members: [Pid; 2]) {
-        let members = members.map(|pid| pid.to_string()).join(" ");
-        // A zombie is dead, although `kill -0` succeeds until the watchdog has reaped it.
-        let script = format!("for pid in {members}; do grep -sv ') [ZX] ' /proc/$pid/stat; done; echo entered");
+        let list = members.map(|pid| pid.to_string()).join(" ");
+        // A zombie is dead, although `kill -0` succeeds until the watchdog has reaped it. The portable code stops the
+        // group on time, and kills it when it has found the other descendants.
+        let ended = if cfg!(fencelock_portable) { "TZX" } else { "ZX" };
+        let script = format!("for pid in {list}; do grep -sv ') [{ended}] ' /proc/$pid/stat; done; echo entered");
         assert_eq!(done(&mut self.run("a", &["--ttl", "2s"], &script)).await.stdout, "entered\n");
+        until(|| !members.into_iter().any(lives)).await;
     }
 
     /// What `inspect` says of a lock in JSON.
@@ -275,6 +281,15 @@ fn has(pid: Pid, set: &str, signal: Signal) -> bool {
 pub(crate) fn parent(pid: Pid) -> Pid {
     let stat = stat(pid).expect("the process is there");
     Pid::from_raw(stat.split(' ').nth(1).unwrap().parse().unwrap()).unwrap()
+}
+
+/// Waits until the watchdog of `command` has reported its start, after which it creates its runtime. The portable code
+/// cannot find the command of a watchdog that is killed earlier.
+pub(crate) async fn start_is_reported(command: Pid) {
+    let descriptors = format!("/proc/{}/fd", parent(command));
+    let is_epoll =
+        |entry: fs::DirEntry| fs::read_link(entry.path()).is_ok_and(|it| it.ends_with("anon_inode:[eventpoll]"));
+    until(|| fs::read_dir(&descriptors).unwrap().flatten().any(is_epoll)).await;
 }
 
 /// All descendants of a process.

@@ -5,6 +5,8 @@ use lock_core::internal::OnceBox;
 use lock_core::{Error, ErrorKind, Result};
 use nix::unistd::gethostname;
 
+use crate::platform::boot_id;
+
 /// The inode number of the initial time namespace, which the kernel fixes (`PROC_TIME_INIT_INO`).
 const INITIAL_TIME_NAMESPACE: u64 = 0xEFFF_FFFA;
 
@@ -46,10 +48,8 @@ impl ClockId {
     }
 
     fn read() -> Result<Self> {
-        const BOOT_ID: &str = "/proc/sys/kernel/random/boot_id";
-        let boot = fs::read_to_string(BOOT_ID).map_err(|error| {
-            let message = format!("cannot read the boot ID from {BOOT_ID}: {error}; mount /proc");
-            Error::new(ErrorKind::Unavailable, message).with_source(error)
+        let boot = boot_id().map_err(|error| {
+            Error::new(ErrorKind::Unavailable, format!("cannot read the boot ID from {error}")).with_source(error)
         })?;
         let name = || gethostname().map(|name| name.to_string_lossy().into_owned()).unwrap_or_default();
         let machine_id = fs::read_to_string("/etc/machine-id").map(|id| id.trim().to_owned()).unwrap_or_default();

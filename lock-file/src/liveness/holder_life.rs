@@ -11,14 +11,13 @@ use std::time::Duration;
 
 use lock_core::internal::{PerProcess, lock};
 use lock_core::{BootTime, OwnerId, Result};
-use nix::fcntl::{FcntlArg, fcntl};
-use nix::libc::{self, c_int, flock};
 
 use crate::error::failed;
+use crate::platform::{Deadlines, Kept, LAST_MILLISECOND, SLOTS, read_deadline};
 
 /// The directory that has the life files.
 pub(crate) trait LifeDirectory {
-    /// Creates a pipe that child processes inherit. Returns its name, its path and its open end.
+    /// Creates a life file that child processes inherit. Returns its name, its path and its descriptor.
     fn life_file(&self) -> Result<(String, PathBuf, File)>;
 
     /// Opens the directory of locks that this one is in.
@@ -30,10 +29,8 @@ pub(crate) trait LifeDirectory {
 
 /// Where the kernel knows of a grant: the life file, and the slot in it.
 ///
-/// A process that holds locks has one file open, and one byte of it locked for each grant. The number of that byte says
-/// whose slot it is in, and until when the grant lasts. So an extension needs no room on the disk and can't be
-/// half-written, and the grants of a process end with the process: the kernel unlocks the bytes when nobody has the
-/// file open any more.
+/// A process that holds locks has one file open, with a deadline for each grant in the [platform](crate::platform)'s
+/// format. The grants end when no process has the file open any more.
 ///
 /// Whatever the process has started inherits the file. A process that dies may leave a child that goes on with the work. Then the grant
 /// lasts until its deadline.
@@ -65,17 +62,9 @@ impl Subject {
     }
 }
 
-/// How many bytes a slot has: one for each millisecond of the boot-time clock, for 69 years.
-const BYTES: i64 = 1 << 41;
-
-/// As many slots as a file has bytes for.
-const SLOTS: u32 = 1 << 22;
-
-/// It is a pipe, although nothing is ever written: whoever has it open for reading is told when nobody has it open for
-/// writing any more.
 #[derive(Debug)]
 struct LifeFile {
-    file: File,
+    deadlines: Deadlines,
     path: PathBuf,
     name: String,
     /// The directory of locks. systemd-tmpfiles does not clean a directory while a process has a BSD lock on it.
@@ -83,13 +72,6 @@ struct LifeFile {
     is_root_locked: bool,
     next: u32,
     grants: HashMap<LifeKey, Kept>,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-struct Kept {
-    slot: u32,
-    /// The millisecond that is locked.
-    until: i64,
 }
 
 /// The life files of this process: one in each directory of locks.
@@ -111,22 +93,30 @@ fn known() -> MutexGuard<'static, Vec<LifeFile>> {
 pub(crate) fn begin(pipes: &impl LifeDirectory, subject: LifeKey, deadline: BootTime) -> Result<HolderLife> {
     let mut life_files = known();
     // A directory may have been removed or replaced, and what is in it with it.
-    let found = life_files.iter().position(|life| life.next < SLOTS && pipes.leads_to(&life.name, &life.file));
-    let index = if let Some(index) = found {
-        index
+    let found = life_files.iter().enumerate().find_map(|(index, life)| {
+        let slot = life.deadlines.vacant_slot(life.next)?;
+        (slot < SLOTS && pipes.leads_to(&life.name, &life.deadlines.file)).then_some((index, slot))
+    });
+    let (index, slot) = if let Some(found) = found {
+        found
     } else {
         let root = pipes.root()?;
         let (name, path, file) = pipes.life_file()?;
         let grants = HashMap::new();
-        life_files.push(LifeFile { file, path, name, root, is_root_locked: false, next: 0, grants });
-        life_files.len() - 1
+        let deadlines = Deadlines::new(file);
+        life_files.push(LifeFile { deadlines, path, name, root, is_root_locked: false, next: 0, grants });
+        (life_files.len() - 1, 0)
     };
     let life = &mut life_files[index];
     // No slot is used twice, since a record that could not be marked as free may still point to it.
-    let slot = life.next;
-    life.next += 1;
+    life.next = slot + 1;
     life.keep(subject, slot, deadline)?;
-    Ok(HolderLife { file: life.name.clone(), slot })
+    let file = life.name.clone();
+    // An earlier attempt may have used another file, in which `prolong` must not find it.
+    for other in life_files.iter_mut().filter(|other| other.name != file) {
+        other.end(subject);
+    }
+    Ok(HolderLife { file, slot })
 }
 
 /// Extends the grant of `subject` until `deadline`. `false` if this process has none.
@@ -142,14 +132,7 @@ pub(crate) fn prolong(subject: LifeKey, deadline: BootTime) -> Result<bool> {
 
 /// Lets the kernel forget the grant of `subject`. Returns whether there was one.
 pub(crate) fn end(subject: LifeKey) -> bool {
-    let mut has_ended = false;
-    for life in known().iter_mut() {
-        if let Some(kept) = life.grants.remove(&subject) {
-            // It could fail only if it had to split a range and there was no memory for that, and it splits none.
-            has_ended = life.set(libc::F_UNLCK, kept).is_ok();
-        }
-    }
-    has_ended
+    known().iter_mut().any(|life| life.end(subject))
 }
 
 /// Returns duplicates of the file descriptors that tie this process's locks to its lifetime.
@@ -162,7 +145,7 @@ pub(crate) fn end(subject: LifeKey) -> bool {
 ///
 /// Returns an error if a descriptor cannot be duplicated because the process has too many open files.
 pub fn life_files() -> io::Result<Vec<OwnedFd>> {
-    known().iter().map(|life| life.file.as_fd().try_clone_to_owned()).collect()
+    known().iter().map(|life| life.deadlines.file.as_fd().try_clone_to_owned()).collect()
 }
 
 /// Removes the life files that no grant needs.
@@ -184,47 +167,30 @@ impl LifeFile {
         if before == Some(kept) {
             return Ok(());
         }
-        self.set(libc::F_WRLCK, kept)?;
+        let failed = |error| failed("store a deadline in", &self.path, error);
+        self.deadlines.add(kept).map_err(failed)?;
         self.grants.insert(subject, kept);
-        // Not earlier, so that one of the two is locked at every moment. While both are, the earlier one counts.
-        before.map_or(Ok(()), |before| self.set(libc::F_UNLCK, before))
+        // Not earlier, so that the grant has a deadline at every moment.
+        before.map_or(Ok(()), |before| self.deadlines.remove(before).map_err(failed))
     }
 
-    fn set(&self, kind: c_int, Kept { slot, until }: Kept) -> Result<()> {
-        let byte = range(kind, i64::from(slot) * BYTES + until, 1);
-        match fcntl(&self.file, FcntlArg::F_OFD_SETLK(&byte)) {
-            Ok(_) => Ok(()),
-            Err(errno) => Err(failed("set a byte-range lock on", &self.path, errno)),
-        }
+    fn end(&mut self, subject: LifeKey) -> bool {
+        self.grants.remove(&subject).is_some_and(|kept| self.deadlines.remove(kept).is_ok())
     }
 }
 
 impl HolderLife {
     /// Until when the grant lasts; `None` when its processes are gone, or have given it back.
     pub(crate) fn deadline(&self, file: &File, path: &Path) -> Result<Option<BootTime>> {
-        let first = i64::from(self.slot) * BYTES;
-        // Asked as a reader, since in a shared directory others can take read locks, and these must mean nothing.
-        let mut found = range(libc::F_RDLCK, first, BYTES);
-        fcntl(file, FcntlArg::F_OFD_GETLK(&mut found))
-            .map_err(|errno| failed("query the byte-range locks of", path, errno))?;
-        if c_int::from(found.l_type) == libc::F_UNLCK {
-            return Ok(None);
-        }
-        let until = u64::try_from(found.l_start - first).unwrap_or_default();
-        Ok(Some(BootTime::from_boot(Duration::from_millis(until))))
+        let until = read_deadline(file, self.slot).map_err(|error| failed("read a deadline in", path, error))?;
+        Ok(until.map(|until| BootTime::from_boot(Duration::from_millis(until.try_into().unwrap_or_default()))))
     }
 }
 
 /// The millisecond in which `deadline` is over. To others a grant may look longer than it is, but never shorter.
 fn millisecond(deadline: BootTime) -> i64 {
     let until = deadline.since_boot().as_nanos().div_ceil(1_000_000);
-    i64::try_from(until).unwrap_or(i64::MAX).min(BYTES - 1)
-}
-
-/// The lock on the byte, or on the bytes, from `first` on.
-fn range(kind: c_int, first: i64, length: i64) -> flock {
-    let short = |number: c_int| i16::try_from(number).expect("the kernel's constants are small");
-    flock { l_type: short(kind), l_whence: short(libc::SEEK_SET), l_start: first, l_len: length, l_pid: 0 }
+    i64::try_from(until).unwrap_or(i64::MAX).min(LAST_MILLISECOND)
 }
 
 /// The form that is used in a record.
@@ -284,12 +250,45 @@ mod tests {
     }
 
     #[test]
+    fn an_extension_applies_to_the_last_attempt_if_the_life_file_has_changed() {
+        let directory = tempfile::tempdir().unwrap();
+        let config = FileConfig::new(directory.path());
+        let root = Root::open_or_create(&config).unwrap();
+        let pipes = Temporaries::open(&root).unwrap();
+        let subject = Subject::Grant(OwnerId::random()).within(directory.path());
+        let first = begin(&pipes, subject, at(1000)).unwrap();
+        known().iter_mut().find(|life| life.name == first.file).unwrap().next = SLOTS;
+        let second = begin(&pipes, subject, at(1000)).unwrap();
+        assert!(second.file != first.file && prolong(subject, at(2000)).unwrap());
+        assert_eq!(second.deadline(&pipes.other_end(&second.file).unwrap(), directory.path()).unwrap(), Some(at(2000)));
+        assert!(end(subject));
+    }
+
+    #[test]
+    fn thousands_of_grants_keep_their_own_deadlines() {
+        let directory = tempfile::tempdir().unwrap();
+        let config = FileConfig::new(directory.path());
+        let root = Root::open_or_create(&config).unwrap();
+        let pipes = Temporaries::open(&root).unwrap();
+        let grants = Vec::from_iter((1..10_000).map(|millis| {
+            let subject = Subject::Grant(OwnerId::random()).within(directory.path());
+            let life = begin(&pipes, subject, at(millis)).unwrap();
+            let has_ended = millis % 4 != 0 && end(subject);
+            (life, (!has_ended).then(|| at(millis)))
+        }));
+        for (life, expected) in grants {
+            let file = pipes.other_end(&life.file);
+            assert_eq!(file.and_then(|file| life.deadline(&file, directory.path()).unwrap()), expected);
+        }
+    }
+
+    #[test]
     fn a_deadline_is_rounded_up_and_the_last_one_is_far_away() {
         assert_eq!(
             [Duration::ZERO, Duration::from_nanos(1_000_001)].map(|at| millisecond(BootTime::from_boot(at))),
             [0, 2]
         );
-        assert_eq!(millisecond(BootTime::from_boot(Duration::MAX)), BYTES - 1);
+        assert_eq!(millisecond(BootTime::from_boot(Duration::MAX)), LAST_MILLISECOND);
     }
 
     #[test]

@@ -14,7 +14,8 @@
 //!   used and removed. A client whose record is not the highest withdraws it.
 //! - Then the predecessor is checked again: it must be the same file that was read. A listing that takes several system
 //!   calls is not a snapshot, and can miss the highest record while other clients add and remove records. But clients
-//!   remove the lowest first, so in that case the predecessor has already been removed.
+//!   remove the lowest first, so in that case the predecessor has already been removed. That does not hold for
+//!   another user's record, so a shared directory relies on Linux listing a small directory atomically.
 //! - The highest record is never removed, so its generation, the token, is never given out twice.
 //!
 //! [`shared`] describes what readers add to this.

@@ -2,9 +2,11 @@ use lock_core::LockName;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
 use sha2::{Digest, Sha256};
 
+use crate::platform::FOLDS_CASE;
+
 /// The characters that are not escaped in a directory's name. Everything else is written as `%XX`, including `%` and
 /// all that is not ASCII: some file systems take two spellings of a letter for the same one.
-const READABLE: &AsciiSet = &NON_ALPHANUMERIC
+const READABLE: AsciiSet = NON_ALPHANUMERIC
     .remove(b'-')
     .remove(b'_')
     .remove(b'.')
@@ -13,6 +15,17 @@ const READABLE: &AsciiSet = &NON_ALPHANUMERIC
     .remove(b',')
     .remove(b':')
     .remove(b'@');
+
+/// Also escapes capitals if `Job` and `job` could otherwise share a directory.
+const ESCAPED: &AsciiSet = &{
+    let mut set = READABLE;
+    let mut capital = b'A';
+    while FOLDS_CASE && capital <= b'Z' {
+        set = set.add(capital);
+        capital += 1;
+    }
+    set
+};
 
 /// The longest readable name. File systems allow 255 bytes, encrypted ones fewer: 143 with eCryptfs.
 const LONGEST: usize = 140;
@@ -25,8 +38,8 @@ const HASHED: &str = "%sha256-";
 pub(crate) fn directory_name(name: &LockName) -> String {
     let name = name.as_str();
     let escaped = match name.strip_prefix('.') {
-        Some(rest) => format!("%2E{}", utf8_percent_encode(rest, READABLE)),
-        None => utf8_percent_encode(name, READABLE).to_string(),
+        Some(rest) => format!("%2E{}", utf8_percent_encode(rest, ESCAPED)),
+        None => utf8_percent_encode(name, ESCAPED).to_string(),
     };
     if escaped.len() <= LONGEST {
         return escaped;
@@ -70,9 +83,10 @@ mod tests {
 
     #[test]
     fn plain_names_stay_readable() {
-        for name in ["nightly", "a-b_c.d", "job:7", "a@b", "1", "x=1,y+2", "A"] {
+        for name in ["nightly", "a-b_c.d", "job:7", "a@b", "1", "x=1,y+2"] {
             assert_eq!(of(name), name);
         }
+        assert_eq!(of("AZ"), if FOLDS_CASE { "%41%5A" } else { "AZ" });
     }
 
     #[test]
@@ -84,7 +98,7 @@ mod tests {
             ("a/b", "a%2Fb"),
             ("/a", "%2Fa"),
             ("a/../b", "a%2F..%2Fb"),
-            ("%2F", "%252F"),
+            ("%2f", "%252f"),
             (" ", "%20"),
             ("é", "%C3%A9"),
         ];
@@ -103,13 +117,22 @@ mod tests {
 
     #[test]
     fn other_spellings_are_foreign() {
-        for directory in ["", ".", "..", ".tmp", "%2f", "%41", "%", "%2", "a b", "%ff", "%00", "lost+found/"] {
+        for directory in ["", ".", "..", ".tmp", "%2f", "%61", "%", "%2", "a b", "%ff", "%00", "lost+found/"] {
             assert_eq!(Named::from_directory(directory.as_bytes()), Named::Foreign, "{directory}");
         }
         assert_eq!(Named::from_directory(b"\xff"), Named::Foreign);
     }
 
     proptest! {
+        #[test]
+        fn names_that_differ_in_case_have_different_directories(name in "[a-z%./4é]{0,80}", at: prop::sample::Index) {
+            let name = Vec::from_iter(format!("{name}k").chars());
+            let (start, end) = name.split_at(at.index(name.len()));
+            let other = String::from_iter(start) + &String::from_iter(end).to_uppercase();
+            let fold = |name: &str| if FOLDS_CASE { of(name).to_lowercase() } else { of(name) };
+            prop_assert_ne!(fold(&String::from_iter(name)), fold(&other));
+        }
+
         #[test]
         fn every_name_has_a_directory_of_its_own(name in "\\PC{1,60}", other in "[%./a2EF]{1,6}") {
             for name in [name, other] {

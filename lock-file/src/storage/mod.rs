@@ -2,7 +2,8 @@
 
 pub(crate) mod directory_name;
 pub(crate) mod entries;
-pub(crate) mod file_system;
+pub(crate) mod layout;
+mod listing;
 pub(crate) mod lock_directory;
 pub(crate) mod root;
 pub(crate) mod temporaries;

@@ -6,15 +6,16 @@ use std::path::Path;
 use lock_core::{Clock, Error, ErrorKind, Result};
 use nix::dir::{Dir, Type};
 use nix::errno::Errno;
-use nix::fcntl::{OFlag, RenameFlags, open, openat, renameat, renameat2};
-use nix::sys::stat::{FileStat, Mode, fchmod, fstat, mkdirat};
+use nix::fcntl::{OFlag, open, openat, renameat};
+use nix::sys::stat::{FileStat, Mode, fchmod, fstat, mkdirat, mode_t};
 use nix::sys::statfs::fstatfs;
-use nix::unistd::{Uid, UnlinkatFlags, fsync, geteuid, unlinkat};
+use nix::unistd::{Uid, UnlinkatFlags, geteuid, unlinkat};
+use rustix::fs::{RenameFlags, renameat_with};
 
 use crate::config::{FileConfig, SHARED, WRITABLE_BY_OTHERS};
 use crate::error::{another_directory, failed};
+use crate::platform::{FileSystem, LISTS_ATOMICALLY, file_system, sync_directory};
 use crate::storage::directory_name::Named;
-use crate::storage::file_system::{FileSystem, is_known_local};
 
 /// Opens only directories, and follows no symbolic link, which might lead to a place that others can write.
 pub(crate) const DIRECTORY: OFlag =
@@ -23,7 +24,7 @@ pub(crate) const DIRECTORY: OFlag =
 /// Whoever can write the directory can break its locks. So only its user may, unless it is shared.
 const PRIVATE: u32 = 0o700;
 
-const STICKY: u32 = 0o1000;
+const STICKY: mode_t = 0o1000;
 
 /// The directory that holds the locks, opened and found fit for them.
 ///
@@ -33,10 +34,8 @@ const STICKY: u32 = 0o1000;
 pub(crate) struct Root<'a> {
     config: &'a FileConfig,
     fd: OwnedFd,
-    mode: u32,
+    mode: mode_t,
     pub(crate) file_system: FileSystem,
-    /// Whether no other machine can have the file system mounted.
-    pub(crate) is_local: bool,
 }
 
 impl<'a> Root<'a> {
@@ -68,6 +67,11 @@ impl<'a> Root<'a> {
             );
             return Err(Error::new(ErrorKind::InvalidConfig, message));
         }
+        // A client detects an incomplete listing by the removal of lower records, and another user's are not removed.
+        if config.is_shared() && !LISTS_ATOMICALLY {
+            let message = "shared=true is not supported on macOS; use one user's directory, or a network service";
+            return Err(Error::new(ErrorKind::InvalidConfig, message));
+        }
         let fd = match open(path, DIRECTORY, Mode::empty()) {
             Ok(fd) => fd,
             Err(Errno::ENOENT) => return Ok(None),
@@ -78,17 +82,16 @@ impl<'a> Root<'a> {
             let message = format!("{} {why}; {}", path.display(), another_directory(config));
             Error::new(ErrorKind::Denied, message)
         })?;
-        let kind = fstatfs(&fd).map_err(|errno| failed("stat", path, errno))?.filesystem_type();
-        let file_system = FileSystem::from(kind);
-        if let FileSystem::Unfit(name) = file_system {
+        let mounted = fstatfs(&fd).map_err(|errno| failed("stat", path, errno))?;
+        let file_system = file_system(&mounted).map_err(|name| {
             let message = format!(
                 "{} is on an unsupported file system ({name}), which is shared between hosts or does not store regular \
                  files; use a directory on a local disk",
                 path.display()
             );
-            return Err(Error::new(ErrorKind::InvalidConfig, message));
-        }
-        Ok(Some(Self { config, fd, mode: found.st_mode, file_system, is_local: is_known_local(kind) }))
+            Error::new(ErrorKind::InvalidConfig, message)
+        })?;
+        Ok(Some(Self { config, fd, mode: found.st_mode, file_system }))
     }
 
     pub(crate) fn path(&self) -> &Path {
@@ -105,7 +108,7 @@ impl<'a> Root<'a> {
 
     /// The rights of new directories inside: those of the directory itself, so that the same users may write there.
     pub(crate) fn mode_inside(&self) -> Mode {
-        Mode::from_bits_truncate(if self.is_shared() { self.mode & SHARED } else { PRIVATE })
+        if self.is_shared() { Mode::from_bits_truncate(self.mode & SHARED) } else { Mode::S_IRWXU }
     }
 
     /// The rights of a record: in a shared directory others must read it, and nobody else ever writes it.
@@ -120,11 +123,11 @@ impl<'a> Root<'a> {
         let made = mkdirat(&place, temporary, mode)
             .and_then(|()| openat(&place, temporary, DIRECTORY, Mode::empty()))
             .and_then(|fd| fchmod(fd, mode))
-            .and_then(|()| match renameat2(&place, temporary, self, name, RenameFlags::RENAME_NOREPLACE) {
+            .and_then(|()| match renameat_with(&place, temporary, self, name, RenameFlags::NOREPLACE) {
                 // Some file systems don't know the flag. Without it an empty directory is replaced: whoever was about to use
                 // that one fails and asks again.
-                Err(Errno::EINVAL) => renameat(&place, temporary, self, name),
-                renamed => renamed,
+                Err(rustix::io::Errno::INVAL | rustix::io::Errno::NOTSUP) => renameat(&place, temporary, self, name),
+                renamed => renamed.map_err(|errno| Errno::from_raw(errno.raw_os_error())),
             });
         let Err(errno) = made else { return Ok(()) };
         let _ = unlinkat(&place, temporary, UnlinkatFlags::RemoveDir);
@@ -151,7 +154,7 @@ impl<'a> Root<'a> {
 
     /// Brings the names inside to disk.
     pub(crate) fn persist(&self) -> Result<()> {
-        fsync(&self.fd).map_err(|errno| failed("sync", self.path(), errno))
+        sync_directory(&self.fd).map_err(|errno| failed("sync", self.path(), errno))
     }
 
     /// Brings the directory's own name to disk, and those above it: any of them may be as new. What can't be opened for want of rights was
@@ -159,7 +162,7 @@ impl<'a> Root<'a> {
     pub(crate) fn persist_itself(&self) {
         for parent in self.path().ancestors().skip(1) {
             if let Ok(fd) = open(parent, OFlag::O_DIRECTORY | OFlag::O_CLOEXEC, Mode::empty()) {
-                let _ = fsync(&fd);
+                let _ = sync_directory(&fd);
             }
         }
     }

@@ -1,7 +1,6 @@
 use std::fs::File;
-use std::io::{self, Read, Write};
+use std::io::{self, Write};
 use std::os::fd::{AsFd, OwnedFd};
-use std::os::unix::fs::MetadataExt;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -9,18 +8,16 @@ use lock_core::{BootTime, Clock, Result};
 use nix::dir::Dir;
 use nix::errno::Errno;
 use nix::fcntl::{AtFlags, OFlag, openat, renameat};
-use nix::sys::stat::{Mode, fchmod, fstatat};
-use nix::unistd::{UnlinkatFlags, fdatasync, linkat, mkfifoat, unlinkat};
+use nix::sys::stat::{Mode, fchmod, fstat, fstatat};
+use nix::unistd::{UnlinkatFlags, linkat, unlinkat};
 
 use crate::error::failed;
 use crate::liveness::clock_id::ClockId;
 use crate::liveness::holder_life::LifeDirectory;
 use crate::liveness::time_offset::TimeOffset;
+use crate::platform::{create_in_use, is_in_use};
+use crate::storage::layout::{self, TEMPORARIES};
 use crate::storage::root::{DIRECTORY, Root};
-
-/// The directory in which files are completed before they get their names. It is next to the locks' directories, so
-/// that these contain only generations. No lock's directory begins with a dot.
-pub(crate) const NAME: &str = ".tmp";
 
 /// The directory with the pipes of waiters.
 const WAITERS: &str = ".waiting";
@@ -36,7 +33,7 @@ const OLDEST: u64 = 15 * 60;
 pub(crate) const OTHER_END: OFlag =
     OFlag::O_RDONLY.union(OFlag::O_NONBLOCK).union(OFlag::O_NOFOLLOW).union(OFlag::O_CLOEXEC);
 
-/// The directory of files that have no names yet, and of pipes that show which processes are alive.
+/// The directory of files that have no names yet, and of those that show which processes are alive.
 pub(crate) struct Temporaries<'a> {
     root: &'a Root<'a>,
     fd: OwnedFd,
@@ -55,7 +52,7 @@ struct Temporary<'a> {
 
 impl<'a> Temporaries<'a> {
     pub(crate) fn open(root: &'a Root<'a>) -> Result<Self> {
-        Self::named(root, NAME)
+        Self::named(root, TEMPORARIES)
     }
 
     /// The directory of the pipes of those who wait: what they make and remove must not slow down what has to reach the disk.
@@ -67,13 +64,14 @@ impl<'a> Temporaries<'a> {
         let path = root.path().join(name);
         let mut opened = openat(root, name, DIRECTORY, Mode::empty());
         if matches!(opened, Err(Errno::ENOENT)) {
+            layout::reserve(root.path())?;
             // It is the first thing that is made inside. As long as it is missing, nobody has relied on the directories
             // above.
             root.persist_itself();
             root.make_directory(name, root, &format!("{name}-{:016x}", fastrand::u64(..)))?;
             opened = openat(root, name, DIRECTORY, Mode::empty());
         }
-        let fd = opened.map_err(|errno| failed("open", &path, errno))?;
+        let fd = opened.or_else(|errno| layout::check(root.path()).and(Err(failed("open", &path, errno))))?;
         let here = ClockId::here()?;
         let now = Clock::system().now().since_boot().as_secs();
         let offset = TimeOffset::here(here).filter(|_| !here.is_initial());
@@ -103,27 +101,23 @@ impl<'a> Temporaries<'a> {
         renameat(&self.fd, file.name.as_str(), &directory, alias)
     }
 
-    /// Makes a pipe that is already open when others find it under its name.
-    pub(crate) fn named_pipe(&self, name: &str) -> Result<(PathBuf, File)> {
-        let (first, path) = (self.new_name(), self.path.join(name));
-        let pipe = self.pipe(&first, OFlag::O_CLOEXEC);
-        let named = pipe.and_then(|pipe| renameat(&self.fd, first.as_str(), &self.fd, name).map(|()| pipe));
-        named.map(|pipe| (path.clone(), pipe)).map_err(|errno| failed("create", &path, errno))
-    }
-
-    fn pipe(&self, name: &str, flags: OFlag) -> nix::Result<File> {
+    /// Creates a file that is in use until the returned descriptor is closed. It gets `name` last, so that a sweep
+    /// never finds it unused under that name.
+    pub(crate) fn create_in_use(&self, name: &str, flags: OFlag) -> Result<(PathBuf, File)> {
+        let first = self.new_name();
         let mode = self.root.mode_of_records();
-        mkfifoat(&self.fd, name, mode)?;
-        // For reading and writing: to open a pipe only for writing would wait for a reader.
-        let flags = flags | OFlag::O_RDWR | OFlag::O_NONBLOCK | OFlag::O_NOFOLLOW;
-        let pipe = File::from(openat(&self.fd, name, flags, Mode::empty())?);
-        if self.root.is_shared() {
-            fchmod(&pipe, mode)?;
-        }
-        Ok(pipe)
+        let created = create_in_use(&self.fd, &first, flags, mode).and_then(|file| {
+            if self.root.is_shared() {
+                fchmod(&file, mode)?;
+            }
+            renameat(&self.fd, first.as_str(), &self.fd, name)?;
+            Ok(file)
+        });
+        let path = self.path.join(name);
+        created.map(|file| (path.clone(), file)).map_err(|error| failed("create", &path, error))
     }
 
-    /// Opens the end of a pipe that tells whether somebody has the other end open.
+    /// Opens a file to check whether it is in use.
     pub(crate) fn other_end(&self, name: &str) -> Option<File> {
         openat(&self.fd, name, OTHER_END, Mode::empty()).ok().map(File::from)
     }
@@ -195,8 +189,7 @@ impl<'a> Temporaries<'a> {
 impl LifeDirectory for Temporaries<'_> {
     fn life_file(&self) -> Result<(String, PathBuf, File)> {
         let name = self.new_name();
-        let path = self.path.join(&name);
-        let file = self.pipe(&name, OFlag::empty()).map_err(|errno| failed("create", &path, errno))?;
+        let (path, file) = self.create_in_use(&name, OFlag::empty())?;
         Ok((name, path, file))
     }
 
@@ -217,17 +210,12 @@ fn waiting_since(name: &str) -> Option<&str> {
 
 /// Whether `name` in `directory` leads to this very file.
 pub(crate) fn leads_to(directory: impl AsFd, name: &str, file: &File) -> io::Result<bool> {
-    let own = file.metadata()?;
+    let own = fstat(file)?;
     match fstatat(directory, name, AtFlags::AT_SYMLINK_NOFOLLOW) {
-        Ok(found) => Ok((found.st_dev, found.st_ino) == (own.dev(), own.ino())),
+        Ok(found) => Ok((found.st_dev, found.st_ino) == (own.st_dev, own.st_ino)),
         Err(Errno::ENOENT) => Ok(false),
         Err(errno) => Err(errno.into()),
     }
-}
-
-/// Whether somebody has a pipe open for writing, seen from its other end.
-pub(crate) fn is_in_use(mut pipe: &File) -> bool {
-    pipe.read(&mut [0]).is_err_and(|error| error.kind() == io::ErrorKind::WouldBlock)
 }
 
 impl Temporary<'_> {
@@ -246,7 +234,7 @@ impl Temporary<'_> {
     fn write(&self, content: &str, to_disk: bool) -> Result<()> {
         let (mut file, path) = (self.make()?, || self.place.path.join(&self.name));
         file.write_all(content.as_bytes()).map_err(|error| failed("write", &path(), error))?;
-        if to_disk { fdatasync(&file).map_err(|errno| failed("sync", &path(), errno)) } else { Ok(()) }
+        if to_disk { file.sync_data().map_err(|error| failed("sync", &path(), error)) } else { Ok(()) }
     }
 }
 

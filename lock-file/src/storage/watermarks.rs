@@ -9,13 +9,15 @@ use lock_core::{Error, ErrorKind, LockName, Result};
 use nix::dir::Dir;
 use nix::errno::Errno;
 use nix::sys::stat::Mode;
-use nix::unistd::{UnlinkatFlags, fsync, unlinkat};
+use nix::unistd::{UnlinkatFlags, unlinkat};
 
 use super::directory_name::{Named, directory_name};
+use super::listing::snapshot;
 use super::root::{DIRECTORY, Root};
 use super::temporaries::Temporaries;
 use crate::config::FileConfig;
 use crate::error::failed;
+use crate::platform::sync_directory;
 
 /// No lock's directory begins with a dot.
 const WATERMARKS: &str = ".watermarks";
@@ -124,7 +126,7 @@ impl Directory {
 
     /// Returns the names of the files that stand for a value, in ascending order.
     fn files(&mut self) -> Result<Vec<String>> {
-        let mut files = self.entry_names()?;
+        let mut files = snapshot(|| self.entry_names())?;
         files.retain(|file| file.len() == DIGITS && file.bytes().all(|byte| byte.is_ascii_digit()));
         files.sort_unstable();
         Ok(files)
@@ -149,6 +151,6 @@ impl Directory {
     }
 
     fn sync(&self) -> Result<()> {
-        fsync(&self.entries).map_err(|errno| failed("sync", &self.path, errno))
+        sync_directory(&self.entries).map_err(|errno| failed("sync", &self.path, errno))
     }
 }

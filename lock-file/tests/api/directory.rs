@@ -24,9 +24,9 @@ async fn only_the_highest_record_stays() {
     }
     assert_eq!(lab.record("a%2Fb"), lab.path("a%2Fb/0000000000000005"));
     // The pipe that says that this process lives.
-    assert_eq!(files(&lab.path(".tmp")).len(), 1);
+    assert_eq!(files(&lab.path(TEMPORARIES)).len(), 1);
     backend.close().await;
-    assert_eq!(files(&lab.path(".tmp")), [] as [PathBuf; 0]);
+    assert_eq!(files(&lab.path(TEMPORARIES)), [] as [PathBuf; 0]);
 }
 
 #[tokio::test]
@@ -92,7 +92,7 @@ async fn looking_makes_no_directory_and_taking_makes_private_ones() {
     assert_eq!(backend.extend(&claim("a")).await.unwrap(), Extension::Lost);
     assert!(!lab.path("x").exists());
     granted(backend.try_acquire(&claim("a")).await);
-    for made in [lab.path("x"), directory.clone(), directory.join("a"), directory.join(".tmp")] {
+    for made in [lab.path("x"), directory.clone(), directory.join("a"), directory.join(TEMPORARIES)] {
         assert_eq!(fs::metadata(&made).unwrap().permissions().mode() & 0o7777, 0o700, "{made:?}");
     }
 }
@@ -166,30 +166,25 @@ async fn foreign_things_in_the_place_of_a_record_are_refused() {
     assert_eq!(backend.extend(&held).await.unwrap(), Extension::Lost);
 }
 
+async fn refused(config: FileConfig, kind: ErrorKind, why: &str) {
+    let backend = FileBackend::new(config);
+    let error = backend.try_acquire(&claim("a")).await.unwrap_err();
+    assert_eq!(error.kind(), kind, "{error}");
+    assert!(error.to_string().contains(why), "{error}");
+    let refused = backend.preflight(Duration::from_secs(30)).await.into_iter().find_map(|finding| finding.into_error());
+    assert_eq!(refused.unwrap().kind(), kind);
+}
+
 #[tokio::test]
 async fn a_directory_that_others_can_tamper_with_is_refused() {
     let lab = Lab::new();
-    let refused = async |config: FileConfig, kind: ErrorKind, why: &str| {
-        let backend = FileBackend::new(config);
-        let error = backend.try_acquire(&claim("a")).await.unwrap_err();
-        assert_eq!(error.kind(), kind, "{error}");
-        assert!(error.to_string().contains(why), "{error}");
-        let refused =
-            backend.preflight(Duration::from_secs(30)).await.into_iter().find_map(|finding| finding.into_error());
-        assert_eq!(refused.unwrap().kind(), kind);
-    };
     let directory = lab.path("d");
     fs::create_dir(&directory).unwrap();
     let chmod = |mode| fs::set_permissions(&directory, fs::Permissions::from_mode(mode)).unwrap();
     chmod(0o777);
     refused(FileConfig::new(&directory), ErrorKind::Denied, "is writable by other users").await;
-    refused(FileConfig::new(&directory).with_shared(true), ErrorKind::Denied, "lacks the sticky bit").await;
     chmod(0o1777);
     refused(FileConfig::new(&directory), ErrorKind::Denied, "shared=true").await;
-    granted(FileBackend::new(FileConfig::new(&directory).with_shared(true)).try_acquire(&claim("a")).await);
-    chmod(0o3770);
-    granted(FileBackend::new(FileConfig::new(&directory).with_shared(true)).try_acquire(&claim("b")).await);
-    assert_eq!(fs::metadata(directory.join("b")).unwrap().permissions().mode() & 0o7777, 0o3770);
     chmod(0o755);
     granted(FileBackend::new(FileConfig::new(&directory)).try_acquire(&claim("c")).await);
 
@@ -199,6 +194,20 @@ async fn a_directory_that_others_can_tamper_with_is_refused() {
     refused(FileConfig::new(link.join("")), ErrorKind::Denied, "symbolic link").await;
     refused(FileConfig::new("relative"), ErrorKind::InvalidConfig, "relative").await;
     refused(FileConfig::new("/proc/sys"), ErrorKind::InvalidConfig, "proc").await;
+}
+
+#[tokio::test]
+async fn a_shared_directory_must_exist_and_be_sticky() {
+    let lab = Lab::new();
+    let directory = lab.path("");
+    let chmod = |mode| fs::set_permissions(&directory, fs::Permissions::from_mode(mode)).unwrap();
+    chmod(0o777);
+    refused(FileConfig::new(&directory).with_shared(true), ErrorKind::Denied, "lacks the sticky bit").await;
+    chmod(0o1777);
+    granted(FileBackend::new(FileConfig::new(&directory).with_shared(true)).try_acquire(&claim("a")).await);
+    chmod(0o3770);
+    granted(FileBackend::new(FileConfig::new(&directory).with_shared(true)).try_acquire(&claim("b")).await);
+    assert_eq!(fs::metadata(directory.join("b")).unwrap().permissions().mode() & 0o7777, 0o3770);
     let missing = FileConfig::new(lab.path("missing")).with_shared(true);
     refused(missing, ErrorKind::InvalidConfig, "install -d -m 1777").await;
 }
@@ -227,18 +236,21 @@ async fn what_killed_processes_left_behind_is_removed_in_the_end() {
     granted(lab.backend().try_acquire(&claim("b")).await);
     let boot = fs::read_to_string("/proc/sys/kernel/random/boot_id").unwrap();
     let now = Clock::system().now().since_boot().as_secs();
-    let fresh = lab.path(&format!(".tmp/{}.{now}.1", boot.trim()));
-    let earlier = |end| lab.path(&format!(".tmp/{}.0.{end}", "x".repeat(36)));
-    for left in [fresh.clone(), earlier(2), lab.path(".tmp/junk")] {
+    let fresh = lab.path(&format!("{TEMPORARIES}/{}.{now}.1", boot.trim()));
+    let earlier = |end| lab.path(&format!("{TEMPORARIES}/{}.0.{end}", "x".repeat(36)));
+    for left in [fresh.clone(), earlier(2), lab.path(TEMPORARIES).join("junk")] {
         fs::write(left, "").unwrap();
     }
     let [pipe, pipe_in_use] = [3, 4].map(earlier);
     for pipe in [&pipe, &pipe_in_use] {
         mkfifo(pipe, Mode::S_IRWXU).unwrap();
     }
-    let _user = fs::File::options().read(true).write(true).open(&pipe_in_use).unwrap();
+    let user = fs::File::options().read(true).write(true).open(&pipe_in_use).unwrap();
+    if IS_PORTABLE {
+        user.lock().unwrap();
+    }
     lab.backend().release(&held).await.unwrap();
-    let left = files(&lab.path(".tmp"));
+    let left = files(&lab.path(TEMPORARIES));
     // And the pipe that says that this process lives.
     assert!(left.len() == 3 && left.contains(&fresh) && left.contains(&pipe_in_use), "{left:?}");
 }
@@ -250,8 +262,8 @@ async fn preflight_leaves_nothing_but_the_directory() {
     let findings = backend.preflight(Duration::from_secs(30)).await;
     assert!(findings.iter().all(|finding| finding.error.is_none()), "{findings:?}");
     backend.close().await;
-    assert_eq!(files(&lab.path("x")), [lab.path("x/.tmp")]);
-    assert_eq!(files(&lab.path("x/.tmp")), [] as [PathBuf; 0]);
+    assert!(files(&lab.path("x")).iter().all(|path| path.ends_with(".tmp") || path.ends_with(TEMPORARIES)));
+    assert_eq!(files(&lab.path("x").join(TEMPORARIES)), [] as [PathBuf; 0]);
 }
 
 /// systemd-tmpfiles cleans a directory only while it has an exclusive BSD lock on it.

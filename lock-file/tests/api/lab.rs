@@ -38,6 +38,11 @@ impl Lab {
     }
 }
 
+pub(crate) const IS_PORTABLE: bool = cfg!(any(target_os = "macos", fencelock_portable));
+
+/// The directory with the life files.
+pub(crate) const TEMPORARIES: &str = if IS_PORTABLE { ".portable" } else { ".tmp" };
+
 pub(crate) fn files(directory: &Path) -> Vec<PathBuf> {
     fs::read_dir(directory).unwrap().map(|entry| entry.unwrap().path()).collect()
 }

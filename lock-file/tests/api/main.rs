@@ -4,4 +4,5 @@
 mod backend;
 mod directory;
 mod lab;
+mod layout;
 mod shared;

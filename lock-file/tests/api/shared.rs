@@ -7,7 +7,7 @@ use futures_util::future::join_all;
 use lock_core::{Backend, Claim, Extension, Mode, Release};
 use lock_file::{FileBackend, FileConfig};
 
-use crate::lab::{Lab, TTL, claim, files, for_ttl, granted, is_contended, name};
+use crate::lab::{IS_PORTABLE, Lab, TTL, claim, files, for_ttl, granted, is_contended, name};
 
 async fn read(backend: &FileBackend) -> Claim {
     let mut reader = claim("a");
@@ -22,7 +22,8 @@ fn highest(lab: &Lab) -> String {
 
 #[tokio::test]
 async fn a_crowd_of_readers_is_granted_and_leaves_one_free_record() {
-    for is_shared in [false, true] {
+    // The portable code refuses a shared directory.
+    for is_shared in [false, !IS_PORTABLE] {
         let lab = Lab::new();
         if is_shared {
             fs::set_permissions(lab.path(""), fs::Permissions::from_mode(0o1777)).unwrap();

@@ -248,7 +248,8 @@ fn whatever_a_process_was_killed_at_the_lock_can_be_had_at_once() {
             last = grant.token.as_u64();
             runtime.block_on(backend.release(&claim)).unwrap();
         }
-        let left_behind = fs::read_dir(directory.path().join("locks/.tmp")).unwrap().count();
+        let temporaries = if cfg!(fencelock_portable) { "locks/.portable" } else { "locks/.tmp" };
+        let left_behind = fs::read_dir(directory.path().join(temporaries)).unwrap().count();
         // A record without a name, and a life file that no record mentions. One more belongs to this process.
         assert!(left_behind <= 2 * KILLS + 1, "{left_behind}");
     }

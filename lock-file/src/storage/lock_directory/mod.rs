@@ -11,17 +11,20 @@ use nix::dir::Dir;
 use nix::errno::Errno;
 use nix::fcntl::{OFlag, open, openat};
 use nix::sys::stat::Mode;
-use nix::unistd::{UnlinkatFlags, fsync, unlinkat};
+use nix::unistd::{UnlinkatFlags, unlinkat};
 
 use crate::error::failed;
 use crate::liveness::clock_id::ClockId;
 use crate::liveness::holder_life::{self as life, HolderLife, Subject};
+use crate::platform::{is_in_use, sync_directory};
 use crate::protocol::directory::Directory;
 use crate::protocol::entry::EntryName;
 use crate::protocol::generation::Generation;
 use crate::protocol::record::{Damage, FREE, Granted, HELD_AT, LASTS, LASTS_AT, LONGEST, Record};
 use crate::storage::directory_name::directory_name;
 use crate::storage::entries::{ENTRIES, Entries};
+use crate::storage::layout::{self, TEMPORARIES};
+use crate::storage::listing::snapshot;
 use crate::storage::root::{DIRECTORY, Root};
 use crate::storage::temporaries::{self, Temporaries};
 
@@ -78,11 +81,12 @@ impl<'a> LockDirectory<'a> {
 
     /// Opens the file that the holder's processes have open. `None` if it is gone, which it can be only after them.
     pub(crate) fn life_file(&self, life: &HolderLife) -> Result<Option<(File, PathBuf)>> {
-        let path = self.root.path().join(temporaries::NAME).join(&life.file);
+        let path = self.root.path().join(TEMPORARIES).join(&life.file);
         match open(&path, temporaries::OTHER_END, Mode::empty()) {
             Ok(file) => Ok(Some((File::from(file), path))),
-            Err(Errno::ENOENT) => Ok(None),
-            Err(errno) => Err(failed("open", &path, errno)),
+            // A live holder with the other layout has its file elsewhere.
+            Err(Errno::ENOENT) => layout::check(self.root.path()).map(|()| None),
+            Err(errno) => layout::check(self.root.path()).and(Err(failed("open", &path, errno))),
         }
     }
 
@@ -128,7 +132,7 @@ impl<'a> LockDirectory<'a> {
     fn lost_in_a_crash(&self, generation: Generation) -> Option<Record> {
         let file = self.open_named(SYNCED, OFlag::O_RDONLY).ok()??;
         let (synced, here) = (self.read_any(&file).ok()?.ok()?, ClockId::here().ok()?);
-        let is_of_an_earlier_boot = synced.clock_id.is_earlier_boot_of(here, self.root.is_local);
+        let is_of_an_earlier_boot = synced.clock_id.is_earlier_boot_of(here, self.root.file_system.is_local);
         is_of_an_earlier_boot.then(|| Record::lost(&synced.name, generation, &synced.clock_id))
     }
 }
@@ -137,18 +141,20 @@ impl Directory for LockDirectory<'_> {
     type File = File;
 
     fn is_local(&self) -> bool {
-        self.root.is_local
+        self.root.file_system.is_local
     }
 
     async fn list(&self) -> Result<Vec<Generation>> {
         let mut entries = self.entries.borrow_mut();
-        let mut listed = Vec::new();
-        for entry in entries.iter() {
-            let entry = entry.map_err(|errno| failed("list", &self.path(), errno))?;
-            listed.extend(Generation::of_file(entry.file_name().to_bytes()));
-        }
-        listed.sort_unstable();
-        Ok(listed)
+        snapshot(|| {
+            let mut listed = Vec::new();
+            for entry in entries.iter() {
+                let entry = entry.map_err(|errno| failed("list", &self.path(), errno))?;
+                listed.extend(Generation::of_file(entry.file_name().to_bytes()));
+            }
+            listed.sort_unstable();
+            Ok(listed)
+        })
     }
 
     async fn now(&self) -> BootTime {
@@ -185,7 +191,7 @@ impl Directory for LockDirectory<'_> {
         let Some(life) = &grant.life else { return Ok(Some(grant.deadline)) };
         let Some((file, path)) = self.life_file(life)? else { return Ok(None) };
         let deadline = life.deadline(&file, &path)?;
-        if deadline.is_none() && !temporaries::is_in_use(&file) {
+        if deadline.is_none() && !is_in_use(&file) {
             // Then it stays unused. In a shared directory only its owner can remove it.
             let _ = fs::remove_file(path);
         }
@@ -217,7 +223,7 @@ impl Directory for LockDirectory<'_> {
     }
 
     async fn persist(&self, itself: bool) -> Result<()> {
-        fsync(&*self.entries.borrow()).map_err(|errno| failed("sync", &self.path(), errno))?;
+        sync_directory(&*self.entries.borrow()).map_err(|errno| failed("sync", &self.path(), errno))?;
         if itself { self.root.persist() } else { Ok(()) }
     }
 

@@ -3,13 +3,16 @@ use std::path::{Path, PathBuf};
 
 use lock_core::internal::PerProcess;
 use lock_core::{Clock, LockName, Result};
+use nix::fcntl::OFlag;
 use tokio::runtime::Handle;
 use tokio::sync::{Semaphore, SemaphorePermit};
 
+use crate::platform::is_in_use;
 use crate::storage::directory_name::directory_name;
-use crate::storage::temporaries::{SECONDS, Temporaries, is_in_use};
+use crate::storage::temporaries::{SECONDS, Temporaries};
 
-/// How many claims of this process stand in queues at once. Each takes two open files. The others watch their lock's directory.
+/// How many claims of this process stand in queues at once. Each takes two open files. The others watch their lock's
+/// directory.
 static PLACES: PerProcess<Semaphore> = PerProcess::new(|_| Semaphore::new(64));
 
 /// Permits one more waiter to keep pipes open, unless this process has too many.
@@ -39,7 +42,7 @@ impl QueuePlace {
         let now = Clock::system().now().since_boot();
         let (seconds, nanos) = (now.as_secs(), now.subsec_nanos());
         let name = format!("{}.{seconds:0SECONDS$}{nanos:09}{:08x}", directory_name(lock), fastrand::u32(..));
-        let (path, end) = pipes.named_pipe(&name)?;
+        let (path, end) = pipes.create_in_use(&name, OFlag::O_CLOEXEC)?;
         Ok(Some(Self { name, path, _end: end, _permit: permit }))
     }
 

@@ -1,18 +1,15 @@
-use nix::sys::statfs::{self as fs, FsType};
+//! System information on Linux.
+use std::io;
 
-/// What a file system means for locks.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum FileSystem {
-    /// It belongs to this host and survives a reboot.
-    Lasting,
-    /// It belongs to this host and is lost at a reboot, with all tokens.
-    Volatile,
-    /// Other hosts may write it too, or it is no place for files. With the name of its type.
-    Unfit(&'static str),
-}
+use nix::sys::statfs::{self as fs, FsType, Statfs};
 
-/// File systems that several hosts write, whose boot-time clocks differ, and of which most promise less of links and renames;
-/// and those whose files are not files. What FUSE shows may be either.
+use super::types::FileSystem;
+
+/// The directories in which systems delete old files by default.
+pub(crate) const CLEANED: &[&str] = &["/tmp", "/var/tmp"];
+
+/// File systems that several hosts write, whose boot-time clocks differ, and of which most promise less of links and
+/// renames; and those whose files are not files. What FUSE shows may be either.
 ///
 /// A type that is missing here is assumed to be local: a list of the good ones would refuse every new type. Overlay
 /// file systems, which containers have, are good: their upper layer is written by one host.
@@ -67,43 +64,43 @@ const LOCAL: &[FsType] = &[
     FsType(0x2fc1_2fc1),
 ];
 
-pub(crate) fn is_known_local(magic: FsType) -> bool {
-    LOCAL.contains(&magic)
+/// Returns the kernel's random ID for this boot. An error starts with where it was read.
+pub(crate) fn boot_id() -> io::Result<String> {
+    const PATH: &str = "/proc/sys/kernel/random/boot_id";
+    std::fs::read_to_string(PATH).map_err(|error| io::Error::other(format!("{PATH}: {error}; mount /proc")))
 }
 
-impl From<FsType> for FileSystem {
-    fn from(magic: FsType) -> Self {
-        if [fs::TMPFS_MAGIC, RAMFS_MAGIC].contains(&magic) {
-            return Self::Volatile;
-        }
-        UNFIT.iter().find(|(unfit, _)| *unfit == magic).map_or(Self::Lasting, |(_, name)| Self::Unfit(name))
+/// Returns the name of the type as the error if it is unsuitable.
+pub(crate) fn file_system(found: &Statfs) -> Result<FileSystem, &str> {
+    classify(found.filesystem_type())
+}
+
+fn classify(magic: FsType) -> Result<FileSystem, &'static str> {
+    if let Some((_, name)) = UNFIT.iter().find(|(unfit, _)| *unfit == magic) {
+        return Err(name);
     }
+    Ok(FileSystem { is_local: LOCAL.contains(&magic), is_volatile: [fs::TMPFS_MAGIC, RAMFS_MAGIC].contains(&magic) })
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn at(path: &str) -> FileSystem {
-        FileSystem::from(fs::statfs(path).unwrap().filesystem_type())
-    }
-
     #[test]
     fn the_kernel_s_own_file_systems_are_unfit() {
-        assert_eq!(at("/proc"), FileSystem::Unfit("proc"));
-        assert_eq!(at("/sys"), FileSystem::Unfit("sysfs"));
+        assert_eq!(file_system(&fs::statfs("/proc").unwrap()), Err("proc"));
+        assert_eq!(file_system(&fs::statfs("/sys").unwrap()), Err("sysfs"));
     }
 
     #[test]
     fn network_file_systems_are_unfit_and_local_ones_are_not() {
-        assert_eq!(FileSystem::from(fs::NFS_SUPER_MAGIC), FileSystem::Unfit("NFS"));
-        assert_eq!(FileSystem::from(FsType(0xfe53_4d42)), FileSystem::Unfit("SMB"));
-        assert_eq!(FileSystem::from(fs::TMPFS_MAGIC), FileSystem::Volatile);
+        assert_eq!(classify(fs::NFS_SUPER_MAGIC), Err("NFS"));
+        assert_eq!(classify(FsType(0xfe53_4d42)), Err("SMB"));
+        assert_eq!(classify(fs::TMPFS_MAGIC), Ok(FileSystem { is_local: true, is_volatile: true }));
         for local in [fs::EXT4_SUPER_MAGIC, fs::XFS_SUPER_MAGIC, fs::BTRFS_SUPER_MAGIC, fs::OVERLAYFS_SUPER_MAGIC] {
-            assert_eq!(FileSystem::from(local), FileSystem::Lasting);
-            assert!(is_known_local(local));
+            assert_eq!(classify(local), Ok(FileSystem { is_local: true, is_volatile: false }));
         }
         let unknown = FsType(0x1234_5678);
-        assert_eq!((FileSystem::from(unknown), is_known_local(unknown)), (FileSystem::Lasting, false));
+        assert_eq!(classify(unknown), Ok(FileSystem { is_local: false, is_volatile: false }));
     }
 }

@@ -1,0 +1,59 @@
+//! Runs system programs, for information that would otherwise need unsafe code.
+use std::io::{self, Read};
+use std::os::fd::OwnedFd;
+use std::os::unix::net::UnixStream;
+use std::process::{Command, Stdio};
+use std::time::Duration;
+
+use nix::sys::signal::{SigSet, SigmaskHow};
+use rustix::process::Signal;
+
+use crate::process::SignalMask;
+
+/// Returns the output of `program`, which is killed if it writes nothing for `timeout`.
+pub(super) fn output(program: &str, arguments: &[&str], timeout: Option<Duration>) -> io::Result<String> {
+    let (mut reader, writer) = UnixStream::pair()?;
+    // macOS refuses this once the other end is closed.
+    reader.set_read_timeout(timeout)?;
+    let mut child = Command::new(program)
+        .args(arguments)
+        .env_clear()
+        .stdin(Stdio::null())
+        .stdout(OwnedFd::from(writer))
+        .stderr(Stdio::null())
+        .spawn()?;
+    let mut output = Vec::new();
+    if let Err(error) = reader.read_to_end(&mut output) {
+        // It may hang in the kernel, so this does not wait for it.
+        let _ = child.kill();
+        return Err(if error.kind() == io::ErrorKind::WouldBlock { io::ErrorKind::TimedOut.into() } else { error });
+    }
+    // Another thread may have reaped it already.
+    match child.wait() {
+        Ok(status) if !status.success() => Err(io::Error::other(status.to_string())),
+        _ => Ok(String::from_utf8_lossy(&output).into_owned()),
+    }
+}
+
+/// Bash inherits the ignored signals and cannot trap them, so it sends itself each one that lockctl handles. `/bin/sh`
+/// may be zsh, which can.
+pub(crate) fn ignored_signals() -> io::Result<SignalMask> {
+    const SIGNALS: [(Signal, &str); 8] = [
+        (Signal::HUP, "HUP"),
+        (Signal::INT, "INT"),
+        (Signal::QUIT, "QUIT"),
+        (Signal::TERM, "TERM"),
+        (Signal::USR1, "USR1"),
+        (Signal::USR2, "USR2"),
+        (Signal::TSTP, "TSTP"),
+        (Signal::CONT, "CONT"),
+    ];
+    let script = SIGNALS.map(|(_, name)| format!("trap 'echo {name}' {name}; kill -s {name} $$ || exit; ")).concat();
+    // The shell also inherits the blocked signals, which would then appear to be ignored.
+    let blocked = SigSet::empty().thread_swap_mask(SigmaskHow::SIG_SETMASK)?;
+    let trapped = output("/bin/bash", &["--posix", "-c", &(script + ":")], None);
+    blocked.thread_set_mask()?;
+    let trapped = trapped.map_err(|error| io::Error::other(format!("/bin/bash: {error}")))?;
+    let ignored = SIGNALS.into_iter().filter(|(_, name)| !trapped.contains(name));
+    Ok(SignalMask(ignored.map(|(signal, _)| SignalMask::bit(signal)).sum()))
+}

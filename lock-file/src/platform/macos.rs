@@ -1,0 +1,23 @@
+//! System information on macOS. No test runs this file, so keep it short.
+use std::io;
+
+use nix::sys::statfs::Statfs;
+use sysctl::{Ctl, Sysctl};
+
+use super::types::FileSystem;
+
+/// The directories in which the system deletes old files. `$TMPDIR` is in the last.
+pub(crate) const CLEANED: &[&str] = &["/tmp", "/var/tmp", "/var/folders"];
+
+pub(crate) fn boot_id() -> io::Result<String> {
+    let id = Ctl::new("kern.bootsessionuuid").and_then(|id| id.value_string());
+    id.map_err(|error| io::Error::other(format!("sysctl kern.bootsessionuuid: {error}")))
+}
+
+/// Returns the name of the type as the error if it is unsuitable.
+pub(crate) fn file_system(found: &Statfs) -> Result<FileSystem, &str> {
+    match found.filesystem_type_name() {
+        "apfs" | "hfs" => Ok(FileSystem { is_local: true, is_volatile: false }),
+        other => Err(other),
+    }
+}

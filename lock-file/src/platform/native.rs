@@ -1,0 +1,96 @@
+//! Files on Linux.
+//!
+//! A life file is a FIFO to which nothing is written: its readers are notified when its last writer has closed it. Each
+//! grant has a lock on one byte, whose offset encodes the slot and the deadline. So an extension needs no disk space
+//! and is atomic, and the kernel removes the locks when the last process closes the file.
+use std::fs::File;
+use std::io::{self, Read};
+use std::os::fd::AsFd;
+
+use lock_core::Finding;
+use nix::fcntl::{FcntlArg, OFlag, fcntl, openat};
+use nix::libc::{self, c_int, flock};
+use nix::sys::stat::Mode;
+use nix::unistd::{fsync, mkfifoat};
+
+use super::types::{Kept, LAST_MILLISECOND, Layout};
+
+pub(crate) const LAYOUT: Layout = Layout::Native;
+
+pub(crate) const ASSUMPTION: &str =
+    "all clients use one directory on a local file system, and no other program modifies it";
+
+/// Whether the file system may ignore case in names.
+pub(crate) const FOLDS_CASE: bool = false;
+
+/// Whether the listing of a small directory is a snapshot.
+pub(crate) const LISTS_ATOMICALLY: bool = true;
+
+/// How many bytes a slot has: one for each millisecond.
+const BYTES: i64 = LAST_MILLISECOND + 1;
+
+/// Returns the platform's limitations, for the preflight checks.
+pub(crate) fn findings() -> Vec<Finding> {
+    Vec::new()
+}
+
+pub(crate) fn sync_directory(directory: impl AsFd) -> io::Result<()> {
+    Ok(fsync(directory)?)
+}
+
+/// Creates a file that [is in use](is_in_use) until all copies of the returned descriptor are closed.
+pub(crate) fn create_in_use(directory: impl AsFd, name: &str, flags: OFlag, mode: Mode) -> io::Result<File> {
+    mkfifoat(&directory, name, mode)?;
+    // Opening it only for writing would wait for a reader.
+    Ok(openat(directory, name, flags | OFlag::O_RDWR | OFlag::O_NONBLOCK | OFlag::O_NOFOLLOW, Mode::empty())?.into())
+}
+
+/// Returns whether the descriptor of the file's creator is still open. `file` must be non-blocking and read-only.
+pub(crate) fn is_in_use(mut file: &File) -> bool {
+    file.read(&mut [0]).is_err_and(|error| error.kind() == io::ErrorKind::WouldBlock)
+}
+
+/// Returns the deadline in `slot` of a life file, or `None` if the grant has ended or its processes have exited.
+pub(crate) fn read_deadline(file: &File, slot: u32) -> io::Result<Option<i64>> {
+    let first = i64::from(slot) * BYTES;
+    // In a shared directory, other users can set read locks. A query for a read lock ignores those.
+    let mut found = range(libc::F_RDLCK, first, BYTES);
+    fcntl(file, FcntlArg::F_OFD_GETLK(&mut found))?;
+    Ok((c_int::from(found.l_type) != libc::F_UNLCK).then(|| found.l_start - first))
+}
+
+/// A life file, as its creator writes it.
+#[derive(Debug)]
+pub(crate) struct Deadlines {
+    pub(crate) file: File,
+}
+
+impl Deadlines {
+    pub(crate) fn new(file: File) -> Self {
+        Self { file }
+    }
+
+    /// Returns the lowest slot from `first` on that has room for a grant.
+    pub(crate) fn vacant_slot(&self, first: u32) -> Option<u32> {
+        Some(first)
+    }
+
+    /// Publishes a deadline. Until the slot's previous one is removed, other clients may read either.
+    pub(crate) fn add(&mut self, kept: Kept) -> io::Result<()> {
+        self.set(libc::F_WRLCK, kept)
+    }
+
+    pub(crate) fn remove(&mut self, kept: Kept) -> io::Result<()> {
+        self.set(libc::F_UNLCK, kept)
+    }
+
+    fn set(&self, kind: c_int, Kept { slot, until }: Kept) -> io::Result<()> {
+        fcntl(&self.file, FcntlArg::F_OFD_SETLK(&range(kind, i64::from(slot) * BYTES + until, 1)))?;
+        Ok(())
+    }
+}
+
+fn range(kind: c_int, first: i64, length: i64) -> flock {
+    let short = |number: c_int| i16::try_from(number).expect("the kernel's constants are small");
+    flock { l_type: short(kind), l_whence: short(libc::SEEK_SET), l_start: first, l_len: length, l_pid: 0 }
+}

@@ -1,0 +1,181 @@
+//! Files on macOS, which cannot lock a FIFO. `native.rs` documents the interface.
+//!
+//! A life file is a regular file under an exclusive `flock`, which ends when the last process closes the file. Other
+//! clients probe it with a shared one. Each grant has a cell with its slot, its deadline and a checksum. Cells are
+//! reused and slots are not, so a cell with another slot means that the grant has ended.
+use std::collections::HashMap;
+use std::fs::{File, TryLockError};
+use std::os::fd::AsFd;
+use std::os::unix::fs::FileExt;
+use std::{io, thread};
+
+use lock_core::Finding;
+use nix::fcntl::{OFlag, openat};
+use nix::sys::stat::Mode;
+use sha2::{Digest, Sha256};
+
+use super::types::{Kept, Layout};
+
+pub(crate) const LAYOUT: Layout = Layout::Portable;
+
+pub(crate) const ASSUMPTION: &str = "all clients use one directory on a local file system, no other program modifies \
+                                     it, and macOS behaves as this experimental port assumes";
+
+pub(crate) const FOLDS_CASE: bool = true;
+
+pub(crate) const LISTS_ATOMICALLY: bool = false;
+
+/// How many cells a life file has.
+const CELLS: u32 = 4096;
+
+/// The slot, the deadline and the checksum. The size divides a page, so a cell is written completely or not at all.
+type Cell = [u8; 16];
+
+/// No grant has this slot.
+const ENDED: Kept = Kept { slot: u32::MAX, until: 0 };
+
+/// How often a cell is read while its checksum does not match. A read can overlap a write.
+const READS: usize = 100;
+
+pub(crate) fn findings() -> Vec<Finding> {
+    vec![Finding::note(
+        "platform",
+        "file locks are experimental on macOS",
+        "a full disk can end any lease; after a power cut, fencing tokens increase only if the drive honors \
+         F_FULLFSYNC; shared=true is refused, and access control lists are not checked",
+    )]
+}
+
+pub(crate) fn sync_directory(directory: impl AsFd) -> io::Result<()> {
+    // On macOS, the standard library uses F_FULLFSYNC. A plain fsync leaves the data in the drive's cache.
+    File::from(directory.as_fd().try_clone_to_owned()?).sync_all()
+}
+
+pub(crate) fn create_in_use(directory: impl AsFd, name: &str, flags: OFlag, mode: Mode) -> io::Result<File> {
+    let file = File::from(openat(directory, name, flags | OFlag::O_WRONLY | OFlag::O_CREAT | OFlag::O_EXCL, mode)?);
+    file.try_lock()?;
+    Ok(file)
+}
+
+pub(crate) fn is_in_use(file: &File) -> bool {
+    file.try_lock_shared().is_err()
+}
+
+pub(crate) fn read_deadline(file: &File, slot: u32) -> io::Result<Option<i64>> {
+    match file.try_lock_shared() {
+        Ok(()) => return Ok(None),
+        Err(TryLockError::WouldBlock) => {}
+        Err(TryLockError::Error(error)) => return Err(error),
+    }
+    for _ in 0..READS {
+        let mut cell = Cell::default();
+        file.read_exact_at(&mut cell, offset(slot))?;
+        if let Some(kept) = decode(cell) {
+            return Ok((kept.slot == slot).then_some(kept.until));
+        }
+        thread::yield_now();
+    }
+    Err(io::Error::new(io::ErrorKind::InvalidData, "its checksum does not match"))
+}
+
+#[derive(Debug)]
+pub(crate) struct Deadlines {
+    pub(crate) file: File,
+    /// The cells that are in use, by offset.
+    cells: HashMap<u64, Kept>,
+}
+
+impl Deadlines {
+    pub(crate) fn new(file: File) -> Self {
+        Self { file, cells: HashMap::new() }
+    }
+
+    pub(crate) fn vacant_slot(&self, first: u32) -> Option<u32> {
+        // Half of the cells stay vacant. Otherwise each grant could skip thousands of slots, and soon exhaust them.
+        if self.cells.len() >= CELLS as usize / 2 {
+            return None;
+        }
+        (first..first + CELLS).find(|slot| !self.cells.contains_key(&offset(*slot)))
+    }
+
+    pub(crate) fn add(&mut self, kept: Kept) -> io::Result<()> {
+        self.file.write_all_at(&encode(kept), offset(kept.slot))?;
+        self.cells.insert(offset(kept.slot), kept);
+        Ok(())
+    }
+
+    pub(crate) fn remove(&mut self, kept: Kept) -> io::Result<()> {
+        // An extension has already replaced it.
+        if self.cells.get(&offset(kept.slot)) != Some(&kept) {
+            return Ok(());
+        }
+        self.cells.remove(&offset(kept.slot));
+        self.file.write_all_at(&encode(ENDED), offset(kept.slot))
+    }
+}
+
+fn offset(slot: u32) -> u64 {
+    u64::from(slot % CELLS) * size_of::<Cell>() as u64
+}
+
+fn encode(Kept { slot, until }: Kept) -> Cell {
+    let mut cell = Cell::default();
+    cell[..4].copy_from_slice(&slot.to_be_bytes());
+    cell[4..12].copy_from_slice(&until.to_be_bytes());
+    let checksum = Sha256::digest(&cell[..12]);
+    cell[12..].copy_from_slice(&checksum[..4]);
+    cell
+}
+
+fn decode(cell: Cell) -> Option<Kept> {
+    let (slot, rest) = cell.split_first_chunk()?;
+    let kept = Kept { slot: u32::from_be_bytes(*slot), until: i64::from_be_bytes(*rest.first_chunk()?) };
+    (encode(kept) == cell).then_some(kept)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Returns a life file, and another client's descriptor of it.
+    fn life_file() -> (Deadlines, File) {
+        let directory = tempfile::tempdir().unwrap();
+        let file = create_in_use(File::open(&directory).unwrap(), "life", OFlag::O_CLOEXEC, Mode::S_IRWXU).unwrap();
+        (Deadlines::new(file), File::open(directory.path().join("life")).unwrap())
+    }
+
+    #[test]
+    fn the_stored_format_does_not_change() {
+        let (mut deadlines, reader) = life_file();
+        deadlines.add(Kept { slot: 4098, until: 0x0102_0304_0506 }).unwrap();
+        let mut cell = Cell::default();
+        reader.read_exact_at(&mut cell, 32).unwrap();
+        assert_eq!(u128::from_be_bytes(cell), 0x0000_1002_0000_0102_0304_0506_07b0_0e1f);
+    }
+
+    #[test]
+    fn a_cell_is_reused_only_after_its_grant_has_ended_and_does_not_revive_it() {
+        let (mut deadlines, reader) = life_file();
+        let first = Kept { slot: 0, until: 5 };
+        deadlines.add(first).unwrap();
+        assert_eq!(deadlines.vacant_slot(CELLS), Some(CELLS + 1));
+        deadlines.remove(first).unwrap();
+        assert_eq!(deadlines.vacant_slot(CELLS), Some(CELLS));
+        deadlines.add(Kept { slot: CELLS, until: 7 }).unwrap();
+        assert_eq!([0, CELLS].map(|slot| read_deadline(&reader, slot).unwrap()), [None, Some(7)]);
+    }
+
+    #[test]
+    fn a_damaged_cell_is_an_error_while_its_holder_lives() {
+        let (deadlines, reader) = life_file();
+        assert!(read_deadline(&reader, 0).is_err());
+        for byte in 0..size_of::<Cell>() {
+            let mut cell = encode(Kept { slot: 0, until: 5 });
+            cell[byte] ^= 1;
+            deadlines.file.write_all_at(&cell, 0).unwrap();
+            assert!(read_deadline(&reader, 0).is_err(), "{byte}");
+        }
+        deadlines.file.unlock().unwrap();
+        assert_eq!(read_deadline(&reader, 0).unwrap(), None);
+    }
+}

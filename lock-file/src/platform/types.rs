@@ -1,0 +1,31 @@
+//! The types that the modules of all platforms share.
+
+/// How many grants one life file can describe.
+pub(crate) const SLOTS: u32 = 1 << 22;
+
+/// The latest deadline that a life file can store: 69 years after the boot.
+pub(crate) const LAST_MILLISECOND: i64 = (1 << 41) - 1;
+
+/// A grant in a life file.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Kept {
+    pub(crate) slot: u32,
+    /// Its deadline, in milliseconds since the boot.
+    pub(crate) until: i64,
+}
+
+/// A file system that is suitable for locks.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct FileSystem {
+    /// Whether it is known that no other machine can have it mounted.
+    pub(crate) is_local: bool,
+    /// Whether a reboot empties it.
+    pub(crate) is_volatile: bool,
+}
+
+/// The format of life files and of directory names.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Layout {
+    Native,
+    Portable,
+}

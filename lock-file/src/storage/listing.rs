@@ -1,0 +1,36 @@
+//! Lists a small directory in which clients add a higher file and then remove the lower ones.
+use lock_core::{Error, ErrorKind, Result};
+
+use crate::platform::LISTS_ATOMICALLY;
+
+/// How often a directory is listed until two listings agree.
+const LISTINGS: usize = 64;
+
+/// Returns a listing that is a snapshot, or on macOS, one that is very unlikely to have missed the highest file.
+pub(super) fn snapshot<T: PartialEq>(mut list: impl FnMut() -> Result<T>) -> Result<T> {
+    if LISTS_ATOMICALLY { list() } else { until_stable(list) }
+}
+
+/// A single listing can miss both a new file and the one that it replaces.
+fn until_stable<T: PartialEq>(mut list: impl FnMut() -> Result<T>) -> Result<T> {
+    let mut last = list()?;
+    for _ in 0..LISTINGS {
+        if std::mem::replace(&mut last, list()?) == last {
+            return Ok(last);
+        }
+    }
+    Err(Error::new(ErrorKind::Unavailable, format!("the directory changed {LISTINGS} times in one read; retry")))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_listing_counts_only_if_the_next_one_agrees() {
+        let mut listings = [vec![], vec![2], vec![2]].into_iter();
+        assert_eq!(until_stable(|| Ok(listings.next().unwrap())).unwrap(), [2]);
+        let mut values = 0..;
+        assert_eq!(until_stable(|| Ok(values.next())).unwrap_err().kind(), ErrorKind::Unavailable);
+    }
+}

@@ -1,0 +1,66 @@
+//! Polls the watched locks, since macOS reports no event when a life file is closed. `native` documents the interface.
+//!
+//! Without this, a holder would notice a force-release only at its next extension.
+use std::time::Duration;
+
+use lock_core::{Claim, Finding, Holder, LockName, Mode, Notice, Result, Watching};
+use tokio::sync::Mutex;
+use tokio::time::sleep;
+
+use crate::executor::Executor;
+use crate::locks::Locks;
+use crate::waiting::outlook::{Outlook, is_covered, outlook};
+
+/// The interval between the checks of one watch.
+const INTERVAL: Duration = Duration::from_millis(100);
+
+/// The interval between any two checks, which limits the cost of many watches.
+const SPACING: Duration = Duration::from_millis(5);
+
+#[derive(Debug)]
+pub(crate) struct Watcher {
+    executor: Executor,
+    turn: Mutex<()>,
+}
+
+impl Watcher {
+    pub(crate) const NOTICE: Notice = Notice::Poll;
+
+    pub(crate) fn new(executor: Executor) -> Self {
+        Self { executor, turn: Mutex::default() }
+    }
+
+    pub(crate) fn preflight() -> Finding {
+        let impact = "a release or a force-release is noticed after about 100 ms, or later in a client with many locks";
+        Finding::note("notification", "waiters and holders poll", impact)
+    }
+
+    pub(crate) async fn wait(&self, claim: &Claim, what: Watching) -> Result<()> {
+        let claim = claim.clone();
+        let has_changed = move |locks: &Locks| match (what, claim.mode, claim.token) {
+            (Watching::Grant, Mode::Shared, Some(token)) if is_covered(locks, &claim.name, token)? => Ok(false),
+            _ => Ok(!matches!(outlook(locks, &claim, what, false)?, Outlook::Wait(None))),
+        };
+        self.poll(has_changed).await
+    }
+
+    pub(crate) async fn wait_for_other_holder(&self, name: &LockName, seen: Option<&Holder>) -> Result<()> {
+        let name = name.clone();
+        let owner = seen.map(|seen| seen.owner.clone());
+        self.poll(move |locks| Ok(locks.inspect(&name)?.map(|holder| holder.owner) != owner)).await
+    }
+
+    pub(crate) fn close(&self) {}
+
+    async fn poll(&self, has_changed: impl FnOnce(&Locks) -> Result<bool> + Clone + Send + 'static) -> Result<()> {
+        loop {
+            let turn = self.turn.lock().await;
+            sleep(SPACING).await;
+            drop(turn);
+            if self.executor.run(None, has_changed.clone()).await? {
+                return Ok(());
+            }
+            sleep(INTERVAL - SPACING).await;
+        }
+    }
+}
