@@ -18,6 +18,7 @@ const DEDICATED: &[(&str, &str, &[&str])] = &[
     ("kubernetes.md", PERMISSIONS, &["yaml"]),
     ("kubernetes.md", "A Deployment with one leader", &["yaml"]),
     ("lock-fence.md", "Stores", &["sql"]),
+    ("macos.md", "Confirming it on a Mac", &["sh"]),
     ("migration.md", "Between backends", &["sh", "toml"]),
     ("migration.md", "With downtime", &["toml"]),
     ("migration.md", "SET NX", &["sh"]),
