@@ -27,13 +27,14 @@ fn formats(kind: Kind, version: Version) -> [&'static [&'static str]; 2] {
             Kind::Redlock => [&["fence-fraction"], &["064b90e"]],
             _ => [&[], &["064b90e"]],
         },
-        Version::Released("98077d3") | Version::Current => match kind {
+        Version::Released("98077d3" | "b632b36b") | Version::Current => match kind {
             Kind::File => [&["37a5ff3"], &["064b90e", "shared", "waiter"]],
             Kind::Redis => [&[], &["064b90e", "shared", "waiter", "semaphore"]],
             Kind::RedisCluster => [&["intent"], &["98077d3"]],
             Kind::Redlock => [&["064b90e"], &["fence-fraction", "shared", "waiter"]],
             Kind::Etcd | Kind::ZooKeeper => [&[], &["064b90e", "shared"]],
             Kind::Postgres => [&[], &["schema-1", "shared", "waiter"]],
+            Kind::MySql | Kind::Kubernetes | Kind::S3 => [&[], &["format-1"]],
         },
         Version::Released(commit) => panic!("the formats of {commit} are not listed"),
     }
@@ -80,8 +81,12 @@ pub(crate) async fn are_read(kind: Kind, version: Version) {
         let deployment = Deployment::start(kind).await.with_url_suffix(lock.url_suffix.clone());
         let locks = deployment.lockctl(version);
         let (name, exclusive) = lock.target();
-        // Ahead of the clock, so that the next token has to come from the stored data.
-        let token = (Clock::wall() + Duration::from_secs(5)).duration_since(UNIX_EPOCH).unwrap().as_micros();
+        let token = match kind {
+            // A resource version that the server has passed.
+            Kind::Kubernetes => 5,
+            // Ahead of the clock, so that the next token has to come from the stored data.
+            _ => unix_us_after(Duration::from_secs(5)),
+        };
         let mut holder = json!({
             "name": lock.name, "owner": "0123456789abcdef0123456789abcdef", "token": token, "label": LABEL,
             "host": "app-3", "pid": 4711, "since": "2023-11-14T22:13:20Z",
@@ -150,6 +155,10 @@ fn matches(stored: &Entries, expected: &Entries, holder: &Value) -> bool {
     are_found && rest.iter().all(|entry| entry.contains("}highest token = "))
 }
 
+fn unix_us_after(time: Duration) -> u128 {
+    (Clock::wall() + time).duration_since(UNIX_EPOCH).unwrap().as_micros()
+}
+
 fn fill(template: &str, value: impl Fn(&str) -> String) -> String {
     Regex::new(r"<(\w+)>").unwrap().replace_all(template, |found: &Captures<'_>| value(&found[1])).into_owned()
 }
@@ -176,8 +185,13 @@ fn placeholder(name: &str, holder: &Value) -> (String, String) {
         "since_ms" => like(&"1700000000123", r"\d{13}"),
         "since_ns" => like(&"1700000000123456789", r"\d{19}"),
         "deadline_ms" => like(&(token / 1000 + 300_000), r"\d{13}"),
+        "deadline_us" => like(&unix_us_after(Duration::from_secs(300)), r"\d{16}"),
         "deadline_ns" => like(&deadline().as_nanos(), r"\d{11,}"),
         "nonce" => like(&"00000000000000ff", "[0-9a-f]{16}"),
+        "record_nonce" => like(&"000000000000000000000000000000ff", "[0-9a-f]{32}"),
+        "written_us" => like(&"1700000000123456", r"\d{16}"),
+        "timestamp" => like(&"2023-11-14T22:13:20.123456Z", r"[\d-]{10}T[\d:]{8}\.\d{6}Z"),
+        "seconds" => like(&300, r"\d+"),
         "pipe" => like(&PIPE, r"\S+"),
         "slot" => like(&SLOT, r"\d+"),
         "waiter" => like(&"fedcba9876543210fedcba9876543210", "[0-9a-f]{32}"),

@@ -2,6 +2,7 @@
 use serde::Deserialize;
 use serde_json::Value;
 
+use crate::support::deployment::{Deployment, Kind};
 use crate::support::shell::Shell;
 use crate::support::version::Version;
 
@@ -17,6 +18,9 @@ struct Interface {
 struct Check {
     /// Runs in an empty directory, with its own file locks.
     script: String,
+    /// Whether the script gets the URL of a new Redis server as `$1`.
+    #[serde(default)]
+    needs_redis: bool,
     #[serde(default)]
     status: i32,
     /// A regular expression for the whole output.
@@ -29,8 +33,10 @@ struct Check {
 pub(crate) async fn is_kept(release: &str, version: Version) {
     let path = format!("{}/tests/compat/interface_{release}.toml", env!("CARGO_MANIFEST_DIR"));
     let interface: Interface = toml::from_str(&std::fs::read_to_string(path).unwrap()).unwrap();
-    for Check { script, status, output, json } in interface.check {
-        let (actual, printed) = Shell::with_lockctl(version).run(&(interface.prelude.clone() + &script), "").await;
+    for Check { script, needs_redis, status, output, json } in interface.check {
+        let redis = if needs_redis { Some(Deployment::start(Kind::Redis).await) } else { None };
+        let url = redis.as_ref().map(Deployment::url).unwrap_or_default();
+        let (actual, printed) = Shell::with_lockctl(version).run(&(interface.prelude.clone() + &script), &url).await;
         assert_eq!(actual, status, "{script}: {printed}");
         if let Some(pattern) = output {
             let is_match = regex::Regex::new(&format!("(?s)^{pattern}$")).unwrap().is_match(printed.trim_end());

@@ -5,10 +5,14 @@ mod file_store;
 mod formats;
 mod interface;
 mod interface_064b90e;
+mod kubernetes_store;
+mod lock_delay;
 mod migration;
 mod mixed;
+mod mysql_store;
 pub(crate) mod postgres_store;
 mod primitives;
+mod s3_store;
 mod shared;
 pub(crate) mod store;
 mod watermarks;
@@ -57,10 +61,20 @@ macro_rules! with_release {
                 mixed::force_release(Kind::$kind, Released($release)),
                 shared::exclude_a_writer(Kind::$kind, Released($release)),
                 shared::contend(Kind::$kind, Released($release)),
-                watermarks::are_stored_apart_from_locks(Kind::$kind, Released($release)),
                 $($more(Kind::$kind, Released($release))),+
             ],
         )
+    };
+}
+
+/// These run only with the releases, since they start many slow servers. Each backend's own tests have a fixture too.
+macro_rules! current_record_formats {
+    ($($kind:ident),+) => {
+        [$(needing(
+            Kind::$kind.program(),
+            [],
+            calls![formats::are_read(Kind::$kind, Current), formats::are_written(Kind::$kind, Current)],
+        )),+].concat()
     };
 }
 
@@ -71,6 +85,8 @@ pub(crate) fn tests() -> Tests {
             interface_064b90e::flags(Current),
             interface_064b90e::exit_statuses(Current),
             interface_064b90e::json_fields(Current),
+            interface::is_kept("b632b36b", Current),
+            lock_delay::the_marker_is_written_and_read(Current),
             migration::records_are_read(Current),
             migration::records_are_written(Current),
         ],
@@ -78,11 +94,17 @@ pub(crate) fn tests() -> Tests {
             interface_064b90e::flags(Released("064b90e")),
             interface_064b90e::exit_statuses(Released("064b90e")),
             interface_064b90e::json_fields(Released("064b90e")),
+            interface::is_kept("b632b36b", Released("b632b36b")),
+            lock_delay::the_marker_is_written_and_read(Released("b632b36b")),
             migration::records_are_read(Released("98077d3")),
+            migration::records_are_read(Released("b632b36b")),
             migration::records_are_written(Released("98077d3")),
+            migration::records_are_written(Released("b632b36b")),
             mixed::hand_over_with_sentinel(Kind::Redis, Released("064b90e")),
             mixed::hand_over_with_sentinel(Kind::Redis, Released("98077d3")),
+            mixed::hand_over_with_sentinel(Kind::Redis, Released("b632b36b")),
             primitives::many_readers_share_a_lock(Kind::RedisCluster, Released("98077d3")),
+            primitives::many_readers_share_a_lock(Kind::RedisCluster, Released("b632b36b")),
         ],
     );
     let local = needing(
@@ -98,8 +120,28 @@ pub(crate) fn tests() -> Tests {
         local,
         needing(None, tests![backends_report_ceiling_beside_ttl_per], []),
         current_version!(File, Redis, RedisCluster, Redlock, Etcd, ZooKeeper, Postgres),
-        with_release!("064b90e" on File, Redis, Redlock, Etcd, ZooKeeper: [shared::are_force_released_by]),
+        current_record_formats!(MySql, Kubernetes, S3),
+        with_release!("064b90e" on File, Redis, Redlock, Etcd, ZooKeeper: [
+            watermarks::are_stored_apart_from_locks,
+            shared::are_force_released_by
+        ]),
         with_release!("98077d3" on File, Redis, RedisCluster, Redlock, Etcd, ZooKeeper, Postgres: [
+            watermarks::are_stored_apart_from_locks,
+            primitives::readers_share_a_lock,
+            primitives::permits_have_one_limit,
+            primitives::a_limit_is_raised,
+            primitives::a_period_runs_once,
+            migration::is_shared_with
+        ]),
+        with_release!("b632b36b" on File, Redis, RedisCluster, Redlock, Etcd, ZooKeeper, Postgres: [
+            watermarks::are_stored_apart_from_locks,
+            primitives::readers_share_a_lock,
+            primitives::permits_have_one_limit,
+            primitives::a_limit_is_raised,
+            primitives::a_period_runs_once,
+            migration::is_shared_with
+        ]),
+        with_release!("b632b36b" on MySql, Kubernetes, S3: [
             primitives::readers_share_a_lock,
             primitives::permits_have_one_limit,
             primitives::a_limit_is_raised,

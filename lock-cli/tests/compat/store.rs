@@ -9,11 +9,11 @@ use etcd_client::{GetOptions, PutOptions};
 use redis::Commands;
 use zookeeper_client::{Acls, CreateMode};
 
-use super::{file_store, postgres_store};
+use super::{file_store, kubernetes_store, mysql_store, postgres_store, s3_store};
 use crate::support::deployment::{Deployment, Kind};
 
-/// Keys, znodes, rows or files, with their contents. On Redis, a line feed separates a hash from a field, and a
-/// carriage return a sorted set from a member.
+/// Keys, znodes, rows, Leases, objects or files, with their contents. On Redis, a line feed separates a hash from a
+/// field, and a carriage return a sorted set from a member.
 pub(crate) type Entries = BTreeMap<String, String>;
 
 const TTL_SECONDS: u32 = 300;
@@ -39,6 +39,9 @@ pub(crate) async fn load(deployment: &Deployment, entries: &Entries) -> Loaded {
     match deployment.kind {
         Kind::File => loaded._holder = Some(Box::new(file_store::load(&deployment.directory(), entries))),
         Kind::Postgres => postgres_store::load(addresses[0], entries),
+        Kind::MySql => mysql_store::load(addresses[0], entries).await,
+        Kind::Kubernetes => kubernetes_store::load(deployment.kubernetes(), entries).await,
+        Kind::S3 => s3_store::load(addresses[0], entries).await,
         Kind::Redis | Kind::RedisCluster | Kind::Redlock => {
             for mut connection in addresses.into_iter().map(redis) {
                 for (key, value) in entries {
@@ -75,6 +78,9 @@ pub(crate) async fn dump(deployment: &Deployment) -> Entries {
     match deployment.kind {
         Kind::File => entries = dump_files(&deployment.directory()),
         Kind::Postgres => entries = postgres_store::dump(addresses[0]),
+        Kind::MySql => entries = mysql_store::dump(addresses[0]).await,
+        Kind::Kubernetes => entries = kubernetes_store::dump(deployment.kubernetes()).await,
+        Kind::S3 => entries = s3_store::dump(addresses[0]).await,
         Kind::Redis | Kind::RedisCluster | Kind::Redlock => {
             for mut connection in addresses.into_iter().map(redis) {
                 for key in connection.keys::<_, Vec<String>>("*").unwrap() {
@@ -156,7 +162,7 @@ fn dump_files(root: &Path) -> Entries {
     records.chain(watermarks.flat_map(|path| children(&path)).map(entry)).collect()
 }
 
-fn redis(address: SocketAddr) -> redis::Connection {
+pub(super) fn redis(address: SocketAddr) -> redis::Connection {
     redis::Client::open(format!("redis://{address}")).unwrap().get_connection().unwrap()
 }
 

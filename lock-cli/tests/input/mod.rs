@@ -47,7 +47,8 @@ pub(crate) fn tests() -> Tests {
             calls![environment::only_inherited_requirements_are_dropped(Current)],
             calls![
                 environment::only_inherited_requirements_are_dropped(Released("064b90e")),
-                environment::only_inherited_requirements_are_dropped(Released("98077d3"))
+                environment::only_inherited_requirements_are_dropped(Released("98077d3")),
+                environment::only_inherited_requirements_are_dropped(Released("b632b36b")),
             ],
         ),
     ];

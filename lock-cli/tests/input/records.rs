@@ -51,6 +51,7 @@ fn damaged_lock(kind: Kind, name: &str, rng: &mut Rng) -> Entries {
             let node = format!("{}-lock-{}", field(OWNER), field("0000000000")).replace(char::is_control, "");
             [(format!("/lock/{name}/{node}"), about)].into()
         }
+        Kind::MySql | Kind::Kubernetes | Kind::S3 => unreachable!("the backend's own tests damage its records"),
         Kind::Postgres => {
             let token = field("5").parse::<i64>().unwrap_or(-1);
             [(format!("lock_claims\n{name}\n{OWNER}"), format!("{token}\n{token}\nfalse\n{about}"))].into()

@@ -46,6 +46,7 @@ fn ambiguous_suffixes(kind: Kind) -> Vec<(&'static str, &'static str, &'static s
         .concat(),
         Kind::ZooKeeper => [&path[..], &hosts].concat(),
         Kind::Postgres => unreachable!("its path has to name an existing database"),
+        Kind::MySql | Kind::Kubernetes | Kind::S3 => unreachable!("no release has misread its URLs"),
     }
 }
 
@@ -59,7 +60,8 @@ pub(crate) async fn reach_the_same_lock_or_are_refused(kind: Kind) {
     let mut same = vec![format!(" {clean}"), format!("{clean}\r\n"), format!("\u{feff}\t{clean} \n")];
     same.extend(match kind {
         Kind::File => vec![format!("{clean}?shared=false ")],
-        Kind::Etcd | Kind::Postgres => vec![format!("{clean}? ")],
+        Kind::Etcd | Kind::Postgres | Kind::MySql => vec![format!("{clean}? ")],
+        Kind::Kubernetes | Kind::S3 => Vec::new(),
         Kind::ZooKeeper => vec![clean.replace("zookeeper:", "zk:"), format!("{clean}?acl=open ")],
         Kind::Redis | Kind::RedisCluster | Kind::Redlock => vec![
             clean.replace("redis:", "valkey:"),

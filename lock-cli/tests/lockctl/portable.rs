@@ -39,7 +39,9 @@ fn native_programs() -> Vec<PathBuf> {
 
 #[tokio::test]
 async fn a_directory_of_the_other_platform_is_refused_and_its_holder_is_undisturbed() {
-    for (index, program) in native_programs().into_iter().enumerate() {
+    for program in native_programs() {
+        let version = done(&mut Locks::new().by(program.clone()).lockctl(&["--version"])).await.stdout;
+        let knows_macos = !version.trim_end().ends_with(" 0.1.0");
         for is_native_first in [false, true] {
             let portable = Locks::new();
             let native = Locks::at(portable.url()).by(program.clone());
@@ -49,12 +51,36 @@ async fn a_directory_of_the_other_platform_is_refused_and_its_holder_is_undistur
                 [&["run", "a", "echo"][..], &["run", "B", "echo"], &["release", "a", "--force"], &["inspect", "a"]]
             {
                 let refused = done(&mut second.lockctl(args)).await;
-                let reason = if is_native_first || index == 0 { "cannot share" } else { "Not a directory" };
+                let reason = if is_native_first || knows_macos { "cannot share" } else { "Not a directory" };
                 assert!(refused.status != Some(0) && refused.stderr.contains(reason), "{program:?}: {refused:?}");
                 assert_eq!(refused.stdout, "");
             }
             job.finish().await;
         }
+    }
+}
+
+/// This pins the format of a lock directory on macOS.
+#[tokio::test]
+async fn a_directory_is_shared_with_the_first_portable_release() {
+    let release = env::var_os("LOCK_TEST_PORTABLE").expect("scripts/test sets LOCK_TEST_PORTABLE");
+    let new = Locks::new();
+    let old = Locks::at(new.url()).by(release.into());
+    let mut last_token = 0;
+    for (one, other) in [(&old, &new), (&new, &old)] {
+        for mode in ["-x", "-s"] {
+            let job = Job::start_with(one, "Job/ü", &[mode]).await;
+            assert!(job.token > last_token, "token {} after {last_token}", job.token);
+            last_token = job.token;
+            assert_holders(other, &[&job.holder]).await;
+            assert_eq!(done(&mut other.run("Job/ü", &["-n"], "true")).await.status, Some(75));
+            job.finish().await;
+        }
+        for (locks, output) in [(one, "ran\n"), (other, "")] {
+            let run = done(&mut locks.run("Report", &["--once-per", "366d"], "echo ran")).await;
+            assert_eq!((run.status, run.stdout.as_str()), (Some(0), output), "{run:?}");
+        }
+        assert_eq!(done(&mut other.lockctl(&["reset", "Report"])).await.status, Some(0));
     }
 }
 

@@ -2,7 +2,10 @@
 use std::net::SocketAddr;
 use std::path::PathBuf;
 
-use lock_lab::{ETCD, POSTGRES, Program, REDIS, RedisCluster, Server, ZOOKEEPER, etcd, postgres, redis, zookeeper};
+use lock_lab::{
+    ETCD, KUBE_APISERVER, Kubernetes, MARIADB, MINIO, POSTGRES, Program, REDIS, RedisCluster, Server, ZOOKEEPER, etcd,
+    minio, minio_url, mysql, postgres, redis, zookeeper,
+};
 use tempfile::TempDir;
 
 use super::Locks;
@@ -17,6 +20,9 @@ pub(crate) enum Kind {
     Etcd,
     ZooKeeper,
     Postgres,
+    MySql,
+    Kubernetes,
+    S3,
 }
 
 impl Kind {
@@ -31,6 +37,9 @@ impl Kind {
             Self::Etcd => Some(ETCD),
             Self::ZooKeeper => Some(ZOOKEEPER),
             Self::Postgres => Some(POSTGRES),
+            Self::MySql => Some(MARIADB),
+            Self::Kubernetes => Some(KUBE_APISERVER),
+            Self::S3 => Some(MINIO),
         }
     }
 
@@ -51,24 +60,31 @@ pub(crate) struct Deployment {
     url_suffix: String,
     servers: Vec<Server>,
     cluster: Option<RedisCluster>,
+    kubernetes: Option<Kubernetes>,
     temporary: TempDir,
 }
 
 impl Deployment {
     pub(crate) async fn start(kind: Kind) -> Self {
         let servers = match kind {
-            Kind::File | Kind::RedisCluster => Vec::new(),
+            Kind::File | Kind::RedisCluster | Kind::Kubernetes => Vec::new(),
             Kind::Redis => vec![Server::start(redis).await.unwrap()],
             Kind::Redlock => Server::start_together(|ports: [_; 3]| ports.map(redis)).await.unwrap().into(),
             Kind::Etcd => Server::start_together(|[a, b]| etcd([a], [b])).await.unwrap().into(),
             Kind::ZooKeeper => Server::start_together(|[a, b, c]| zookeeper([a], [b], [c])).await.unwrap().into(),
             Kind::Postgres => vec![Server::start(postgres).await.unwrap()],
+            Kind::MySql => vec![Server::start(mysql).await.unwrap()],
+            Kind::S3 => vec![Server::start(minio).await.unwrap()],
         };
         let cluster = match kind {
             Kind::RedisCluster => Some(RedisCluster::start(3, 0, |setup, _| setup).await.unwrap()),
             _ => None,
         };
-        Self { kind, url_suffix: String::new(), servers, cluster, temporary: TempDir::new().unwrap() }
+        let kubernetes = match kind {
+            Kind::Kubernetes => Some(Kubernetes::start().await.unwrap()),
+            _ => None,
+        };
+        Self { kind, url_suffix: String::new(), servers, cluster, kubernetes, temporary: TempDir::new().unwrap() }
     }
 
     pub(crate) fn with_url_suffix(self, url_suffix: String) -> Self {
@@ -77,6 +93,10 @@ impl Deployment {
 
     pub(crate) fn addresses(&self) -> Vec<SocketAddr> {
         self.cluster.as_ref().map_or(&self.servers[..], RedisCluster::servers).iter().map(Server::address).collect()
+    }
+
+    pub(crate) fn kubernetes(&self) -> &Kubernetes {
+        self.kubernetes.as_ref().unwrap()
     }
 
     /// Returns the directory of the file backend.
@@ -88,6 +108,9 @@ impl Deployment {
         let hosts: Vec<_> = self.addresses().iter().map(ToString::to_string).collect();
         let url = match self.kind {
             Kind::File => format!("file:{}", self.directory().display()),
+            Kind::MySql => format!("mysql://root@{}/shop", hosts[0]),
+            Kind::Kubernetes => self.kubernetes().url(self.kubernetes().api_server.address(), "default", "admin"),
+            Kind::S3 => minio_url(self.servers[0].address(), "ci"),
             kind => kind.url(false, "", &hosts),
         };
         url + &self.url_suffix

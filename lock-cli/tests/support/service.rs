@@ -148,7 +148,7 @@ fn setup(kind: Kind, [client, peer, election]: [Port; 3], secure: &Port, securit
         Kind::Etcd => etcd([client], [peer]).into_iter().next().unwrap(),
         Kind::ZooKeeper => zookeeper([client], [peer], [election]).into_iter().next().unwrap(),
         Kind::Postgres => postgres(client),
-        Kind::File | Kind::RedisCluster => unreachable!("{kind:?} has no single server"),
+        _ => unreachable!("{kind:?} has no setup behind a relay"),
     };
     let (Security::Tls(certificate) | Security::MutualTls(certificate)) = security else { return setup };
     let is_mutual = matches!(security, Security::MutualTls(_));

@@ -88,6 +88,20 @@ pub(crate) async fn are_kept_in_sqlite() {
     check_sql!(&store, resource::sqlite(&store.location()).await);
 }
 
+pub(crate) async fn are_kept_in_mysql() {
+    let store = Store::start("mysql").await;
+    let sql = async |sql: &str| lock_lab::mysql_query(store.address(), sql).await.unwrap();
+    let load = async |name: &str, tokens: &str| {
+        sql(&format!("INSERT INTO fences VALUES ('{name}', {})", tokens.replace(' ', ", "))).await;
+    };
+    let dump = async || {
+        let rows = sql("SELECT name, CONCAT(token, ' ', written) FROM fences").await;
+        let rows = rows.lines().map(|row| row.split_once('\t').unwrap());
+        rows.map(|(name, tokens)| (name.to_owned(), tokens.to_owned())).collect()
+    };
+    check_store(&store, "sql", load, dump).await;
+}
+
 pub(crate) async fn are_kept_in_redis() {
     let store = Store::start("redis").await;
     let connection = resource::redis(store.address()).await;

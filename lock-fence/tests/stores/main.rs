@@ -72,6 +72,7 @@ fn main() -> ExitCode {
     let mysql = tests![
         the_shared_test_passes_on_a_mysql_fence_table,
         the_shared_test_passes_on_a_mysql_data_table,
+        formats::are_kept_in_mysql,
         mysql::the_fence_holds_at_each_isolation_level_without_autocommit,
         mysql::a_write_logs_a_change_of_the_token_row,
         mysql::unsuitable_tables_and_read_only_servers_are_refused,

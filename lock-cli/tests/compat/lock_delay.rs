@@ -1,0 +1,60 @@
+//! The stored marker of a Redis lock delay.
+use std::time::{Duration, UNIX_EPOCH};
+
+use lock_core::Clock;
+use redis::{Commands, InfoDict};
+use serde::Deserialize;
+
+use super::store::{read_fixture, redis};
+use crate::support::deployment::{Deployment, Kind};
+use crate::support::done;
+use crate::support::service::{assert_failed, assert_ran};
+use crate::support::version::Version;
+
+#[derive(Deserialize)]
+struct Fixture {
+    marker: Vec<Marker>,
+}
+
+#[derive(Deserialize)]
+struct Marker {
+    url_suffix: String,
+    key: String,
+    value: String,
+}
+
+fn unix_ms_before(age: Duration) -> u128 {
+    (Clock::wall() - age).duration_since(UNIX_EPOCH).unwrap().as_millis()
+}
+
+/// A new server gets exactly the marker of the fixture. A stored marker decides when the delay ends, and is kept.
+pub(crate) async fn the_marker_is_written_and_read(version: Version) {
+    const MINUTE: Duration = Duration::from_secs(60);
+    let fixture: Fixture = toml::from_str(&read_fixture(Kind::Redis, "lock-delay")).unwrap();
+    for Marker { url_suffix, key, value } in fixture.marker {
+        let deployment = Deployment::start(Kind::Redis).await.with_url_suffix(url_suffix);
+        let locks = deployment.lockctl(version);
+        let run = async || done(&mut locks.run("a", &["-n"], "echo ran")).await;
+        let mut server = redis(deployment.addresses()[0]);
+        let info: InfoDict = redis::cmd("INFO").query(&mut server).unwrap();
+        let id = |field: &str| info.get::<String>(field).unwrap();
+        let value = value.replace("<run_id>", &id("run_id")).replace("<master_replid>", &id("master_replid"));
+        let marker_at = |start: u128| value.replace("<start_ms>", &start.to_string());
+
+        let before = unix_ms_before(Duration::ZERO);
+        assert_failed(&run().await, 69, "delay");
+        let written: String = server.get(&key).unwrap();
+        assert!((before..=unix_ms_before(Duration::ZERO)).any(|start| written == marker_at(start)), "{written}");
+        assert_eq!(server.ttl(&key), Ok(-1), "the marker expires");
+
+        let running = marker_at(unix_ms_before(5 * MINUTE));
+        let () = server.set(&key, &running).unwrap();
+        assert_failed(&run().await, 69, "delay");
+        assert_eq!(server.get(&key), Ok(running));
+
+        let ended = marker_at(unix_ms_before(11 * MINUTE));
+        let () = server.set(&key, &ended).unwrap();
+        assert_ran(&run().await);
+        assert_eq!(server.get(&key), Ok(ended));
+    }
+}
