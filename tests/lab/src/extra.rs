@@ -26,7 +26,7 @@ impl Extra {
     pub const RELEASES: Self = Self("releases");
     /// Tests that need SeaweedFS, or MinIO for minutes.
     pub const S3: Self = Self("s3");
-    /// Tests that need nothing beyond the default set-up, but use too much CPU time for the default run.
+    /// Tests that need nothing beyond the set-up of CI, but use too much CPU time to run on every change.
     pub const SLOW: Self = Self("slow");
     /// Tests on more servers than the backend's smallest deployment has.
     pub const TOPOLOGIES: Self = Self("topologies");

@@ -8,7 +8,7 @@ use std::time::Duration;
 pub enum ServerError {
     /// A program is not installed.
     #[error("{program} is not installed; {} {package}", if is_from_conda(package) {
-        "install micromamba and run scripts/test, which installs conda-forge's"
+        "install micromamba and run .ci/run, which installs conda-forge's"
     } else {
         "on Debian run as root: apt-get install"
     })]

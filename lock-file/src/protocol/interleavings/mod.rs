@@ -166,11 +166,13 @@ fn find(scenarios: Vec<(&str, Scenario)>, name: &str) -> Scenario {
 }
 
 #[test]
+#[ignore = "run scripts/test --full model"]
 fn in_no_order_is_the_lock_broken() {
     assert_sound(scenario::exclusive(), 1000);
 }
 
 #[test]
+#[ignore = "run scripts/test --full model"]
 fn without_any_of_the_steps_the_lock_is_broken() {
     for (mutant, where_it_matters) in Mutant::ALL {
         let scenario = find(scenario::exclusive(), where_it_matters);
@@ -179,6 +181,7 @@ fn without_any_of_the_steps_the_lock_is_broken() {
 }
 
 #[test]
+#[ignore = "run scripts/test --full model"]
 fn in_no_order_is_a_shared_lock_broken() {
     assert_sound(scenario::shared(), 20);
 }
@@ -190,6 +193,7 @@ fn in_no_order_of_the_large_scenarios_is_a_shared_lock_broken() {
 }
 
 #[test]
+#[ignore = "run scripts/test --full model"]
 fn every_mutant_of_shared_locks_is_found() {
     for (mutant, name, expected) in Mutant::SHARED {
         let found = explore(find([scenario::shared(), scenario::large()].concat(), name), Some(mutant));

@@ -1,0 +1,17 @@
+//! The manifests and the test scripts work as CONTRIBUTING.md and docs/testing.md describe.
+#![cfg(test)]
+
+mod manifests;
+mod parts;
+mod summary;
+
+use std::fs;
+use std::path::{Path, PathBuf};
+
+fn project(path: &str) -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("../..").join(path)
+}
+
+fn read(path: &str) -> String {
+    fs::read_to_string(project(path)).unwrap()
+}
