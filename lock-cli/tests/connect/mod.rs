@@ -65,7 +65,8 @@ pub(crate) fn tests() -> Tests {
             groups.extend([$(needing($kind.program(), calls![$call($kind)], [])),+])
         };
         ($($call:path),+ $(,)?) => {
-            $(on_backends!(Redis, Etcd, Postgres => $call);)+
+            $(on_backends!(Redis, Etcd => $call);)+
+            $(groups.push(needing(Postgres.program(), Extra::SLOW.tests(calls![$call(Postgres)]), []));)+
             $(groups.push(needing(Redlock.program(), Extra::SLOW.tests(calls![$call(Redlock)]), []));)+
             $(groups.push(needing(ZooKeeper.program(), Extra::SLOW.tests(calls![$call(ZooKeeper)]), []));)+
         };

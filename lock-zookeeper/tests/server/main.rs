@@ -29,9 +29,7 @@ fn main() -> ExitCode {
         timeouts::one_unresponsive_server_of_two_fails_no_client,
         limits::preflight_and_a_lock_need_one_connection_and_the_limit_is_named,
         limits::ttls_with_the_same_timeout_share_a_session,
-        limits::empty_znodes_are_bounded_and_foreign_ones_are_kept,
         limits::closing_deletes_the_empty_znodes_that_the_client_created,
-        limits::list_pages_and_does_not_write_for_each_name,
         overflow::there_is_one_holder_when_the_sequence_number_repeats,
         probes::no_probe_is_longer_than_a_minute_or_than_the_ttl_needs,
         probes::an_unresponsive_server_is_sent_only_short_timeouts,
@@ -54,13 +52,15 @@ fn main() -> ExitCode {
         access::with_tls_a_revoked_server_certificate_is_rejected,
         access::with_tls_an_authenticated_session_survives_reconnects,
         access::with_tls_client_and_server_verify_each_other,
-        preflight::preflight_reports_a_low_limit_a_foreign_server_and_a_failed_server,
         preflight::a_ttl_above_the_servers_limit_is_shortened_and_the_guard_reports_it,
     ];
     let slow = Extra::SLOW.tests(tests![
         limits::a_server_restarts_after_a_client_with_3_mb_of_paths_has_closed,
         limits::locks_and_watches_with_2_mb_of_paths_survive_a_reconnect,
         limits::a_client_is_refused_past_8_mib_of_paths_until_it_releases,
+        limits::empty_znodes_are_bounded_and_foreign_ones_are_kept,
+        limits::list_pages_and_does_not_write_for_each_name,
+        preflight::preflight_reports_a_low_limit_a_foreign_server_and_a_failed_server,
     ]);
     let interop = Extra::INTEROP.tests(tests![
         neighbours::kazoo_excludes_and_is_excluded_in_one_order,
