@@ -129,7 +129,7 @@ pub(crate) async fn is_shared_with(kind: Kind, release: Version) {
 
         let holder = worker.succeed(before.hold().await).await;
         assert_eq!(operator.json(&["migrate", "status"]).await["single_service_holders"], json!([]));
-        let after = Client::new(second, &operator.json(&["migrate", "switch"]).await);
+        let after = Client::new(second, &operator.json(&["migrate", "switch", "--show-secrets"]).await);
         let status = worker.json(&["migrate", "status"]).await;
         assert_eq!(status["phase"], "switched");
         let other = operator.json(&["migrate", "status"]).await;
@@ -142,7 +142,7 @@ pub(crate) async fn is_shared_with(kind: Kind, release: Version) {
             holder = client.succeed(holder).await;
             assert!(!client.runs_periodic_job().await);
         }
-        let back = Client::new(first, &worker.json(&["migrate", "switch", "--back"]).await);
+        let back = Client::new(first, &worker.json(&["migrate", "switch", "--back", "--show-secrets"]).await);
         back.succeed(worker.succeed(holder).await).await.finish().await;
     }
 }
