@@ -2,7 +2,7 @@
 use std::fmt;
 
 use crate::outcome::Outcome;
-use crate::report::{Cell, Report};
+use crate::report::{Cell, Report, UNTESTED, UNTESTED_MEANING};
 use crate::scenarios::title;
 use crate::summary::HEADINGS;
 
@@ -25,6 +25,7 @@ impl Report {
         let notation = [
             ("(2/5)", "the outcome occurred in only 2 of 5 trials"),
             ("1.2 s", "longest time without a holder while a client was waiting (median; shown from 0.5 s)"),
+            (UNTESTED, UNTESTED_MEANING),
             ("–", "not applicable to this deployment"),
         ];
         let outcomes =

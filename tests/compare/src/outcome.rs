@@ -1,7 +1,7 @@
 //! What the trials of a cell have shown, in a word.
 use std::time::Duration;
 
-use crate::report::Cell;
+use crate::report::{Cell, UNTESTED};
 use crate::{Fence, Rule};
 
 /// What became of a lock and of what it protects, the better first.
@@ -86,6 +86,9 @@ impl Cell {
 
     /// What happened, in a few words.
     pub(crate) fn says(&self) -> String {
+        if self.is_untested() {
+            return UNTESTED.to_owned();
+        }
         if self.not_applicable.is_some() {
             return "–".to_owned();
         }

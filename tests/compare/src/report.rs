@@ -7,6 +7,10 @@ use crate::trial_log::{Line, abridged};
 use crate::trouble::Played;
 use crate::{Rule, Trouble, Verdict};
 
+/// The word for a cell that [is untested](Cell::is_untested).
+pub(crate) const UNTESTED: &str = "untested";
+pub(crate) const UNTESTED_MEANING: &str = "the fault can occur on this backend, but was not injected";
+
 /// What a run has shown.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Report {
@@ -88,6 +92,16 @@ impl Report {
 impl Cell {
     pub(crate) fn new(scenario: &str, backend: &str) -> Self {
         Self { scenario: scenario.to_owned(), backend: backend.to_owned(), ..Self::default() }
+    }
+
+    /// Returns whether the scenario was left out although its fault can occur where this backend is really run.
+    pub(crate) fn is_untested(&self) -> bool {
+        let can_occur: &[&str] = match self.backend.as_str() {
+            "etcd" => &["S12"],
+            "kubernetes" | "s3" => &["S10", "S11", "S12", "S13"],
+            _ => &[],
+        };
+        self.not_applicable.is_some() && can_occur.contains(&self.scenario.as_str())
     }
 
     /// Adds a trial.

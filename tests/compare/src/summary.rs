@@ -1,8 +1,10 @@
 //! The results on one screen: one row for each deployment.
+use std::collections::BTreeSet;
+
 use crate::SCENARIOS;
 use crate::explore::{Hazard, Kind};
 use crate::outcome::{Outcome, median};
-use crate::report::{Cell, Report};
+use crate::report::{Cell, Report, UNTESTED};
 use crate::scenarios::title;
 
 pub(crate) const HEADINGS: [&str; 6] =
@@ -19,6 +21,8 @@ pub(crate) struct Row<'a> {
     pub(crate) deployment: &'a str,
     pub(crate) two_holders: Vec<Cause>,
     pub(crate) fencing_failures: Vec<Cause>,
+    /// The faults that can occur, but were not injected.
+    untested: BTreeSet<String>,
     /// The time until the next grant in each of the [`RECOVERIES`].
     pub(crate) recoveries: [String; 2],
     pub(crate) throughput: Option<u64>,
@@ -46,6 +50,7 @@ impl Report {
             deployment,
             two_holders: self.causes(deployment, Outcome::Two, &[Kind::TwoHolders]),
             fencing_failures: self.causes(deployment, Outcome::Harmed, &[Kind::StaleWrite, Kind::BadToken]),
+            untested: self.untested_faults(deployment),
             recoveries: RECOVERIES.map(|scenario| {
                 let time = self.cell(scenario, deployment).and_then(|cell| median(&cell.outages_ms));
                 time.map_or("–".to_owned(), |time| format!("{:.1} s", time.as_secs_f64()))
@@ -53,6 +58,16 @@ impl Report {
             throughput: self.throughput.get(deployment).copied(),
         };
         deployments.into_iter().map(row).collect()
+    }
+
+    fn untested_faults(&self, deployment: &str) -> BTreeSet<String> {
+        let cells = self.cells.iter().filter(|cell| cell.backend == deployment && cell.is_untested());
+        let fault = |cell: &Cell| match cell.scenario.as_str() {
+            // A planned failover and a paused leader need no words of their own.
+            "S11" | "S13" => Hazard::Failover.to_string(),
+            scenario => fault_of(scenario),
+        };
+        cells.map(fault).collect()
     }
 
     /// Returns the faults that had `outcome` in a scenario, or that an exploration found to cause one of `kinds`.
@@ -75,11 +90,22 @@ impl Report {
 }
 
 impl Row<'_> {
+    /// Returns what qualifies both lists of causes, if some faults were not injected.
+    pub(crate) fn caveat(&self) -> Option<String> {
+        let faults = Vec::from_iter(self.untested.iter().map(String::as_str));
+        (!faults.is_empty()).then(|| format!("{UNTESTED}: {}", faults.join(", ")))
+    }
+
     /// Returns the text under each of the [`HEADINGS`].
     pub(crate) fn texts(&self) -> [String; 6] {
-        let list = |causes: &[Cause]| match causes {
-            [] => NONE_FOUND.to_owned(),
-            causes => Vec::from_iter(causes.iter().map(|cause| cause.name.as_str())).join(", "),
+        let list = |causes: &[Cause]| {
+            let names = Vec::from_iter(causes.iter().map(|cause| cause.name.as_str())).join(", ");
+            match (causes, self.caveat()) {
+                ([], None) => NONE_FOUND.to_owned(),
+                ([], Some(caveat)) => caveat,
+                (_, None) => names,
+                (_, Some(caveat)) => format!("{names}; {caveat}"),
+            }
         };
         let [holder_crash, server_crash] = self.recoveries.clone();
         let throughput = self.throughput.map_or("–".to_owned(), rounded);
@@ -115,6 +141,18 @@ mod tests {
     #[test]
     fn throughput_has_two_significant_digits() {
         assert_eq!([0, 7, 994, 996, 15_499].map(rounded), ["0", "7", "990", "1,000", "15,000"]);
+    }
+
+    #[test]
+    fn a_fault_that_was_not_injected_is_not_shown_as_survived() {
+        let report = Report::published();
+        let rows = report.summary();
+        let texts = |name| rows.iter().find(|row| row.deployment == name).unwrap().texts();
+        for name in ["kubernetes", "s3"] {
+            assert_eq!(texts(name)[1..3], ["untested: clock jump, failover"; 2]);
+        }
+        assert_eq!(texts("etcd")[1], "paused leader; untested: clock jump");
+        assert_eq!(texts("zookeeper")[1], NONE_FOUND);
     }
 
     #[test]

@@ -2,7 +2,7 @@
 use maud::{Markup, html};
 
 use crate::outcome::Outcome;
-use crate::report::{Cell, Report};
+use crate::report::{Cell, Report, UNTESTED, UNTESTED_MEANING};
 use crate::scenarios::title;
 
 impl Report {
@@ -36,6 +36,7 @@ impl Report {
                     dt { "2.0 s" }
                     dd { "longest time without a holder while a client was waiting (median; shown from 0.5 s)" }
                 }
+                div { dt { (UNTESTED) } dd { (UNTESTED_MEANING) } }
                 div { dt { "–" } dd { "not applicable to this deployment" } }
             }
         }

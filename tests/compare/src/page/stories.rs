@@ -34,7 +34,8 @@ impl Report {
                 div.runs {
                     @for cell in cells {
                         @if let Some(reason) = &cell.not_applicable {
-                            p.absent { (cell.backend) ": not applicable because " (reason) "." }
+                            @let status = if cell.is_untested() { "untested" } else { "not applicable" };
+                            p.absent { (cell.backend) ": " (status) " because " (reason) "." }
                         } @else {
                             details open[opened == Some(cell.name())] {
                                 summary { (cell.backend) " " (cell.badge()) }

@@ -3,7 +3,7 @@ use maud::{Markup, PreEscaped, html};
 
 use crate::deployments::deployment;
 use crate::picture::STYLE;
-use crate::report::Report;
+use crate::report::{Report, UNTESTED};
 use crate::summary::{Cause, HEADINGS, NONE_FOUND, RECOVERIES};
 use crate::throughput::TASKS;
 
@@ -30,8 +30,8 @@ impl Report {
                         tr {
                             @let about = deployment(row.deployment).map(|found| found.about);
                             th scope="row" title=[about] { (row.deployment) }
-                            (causes(&row.two_holders, "fair"))
-                            (causes(&row.fencing_failures, "bad"))
+                            (causes(&row.two_holders, row.caveat(), "fair"))
+                            (causes(&row.fencing_failures, row.caveat(), "bad"))
                             @for (scenario, time) in RECOVERIES.iter().zip(&row.recoveries) {
                                 td.number { (self.link(scenario, row.deployment, &time.replace(' ', "\u{a0}"))) }
                             }
@@ -67,6 +67,7 @@ impl Report {
         };
         let class = |column: usize, text: &str| match column {
             1 | 2 if text == NONE_FOUND => "good",
+            1 | 2 if text.starts_with(UNTESTED) => "untested",
             1 => "fair",
             2 => "bad",
             _ => "",
@@ -90,16 +91,17 @@ impl Report {
     }
 }
 
-fn causes(causes: &[Cause], class: &str) -> Markup {
+fn causes(causes: &[Cause], caveat: Option<String>, class: &str) -> Markup {
     html! {
         @if causes.is_empty() {
-            td.good { (NONE_FOUND) }
+            @if let Some(caveat) = caveat { td { (caveat) } } @else { td.good { (NONE_FOUND) } }
         } @else {
             td class=(class) {
                 @for (index, cause) in causes.iter().enumerate() {
                     @if index > 0 { ", " }
                     a href={ "#" (cause.timeline) } { (cause.name) }
                 }
+                @if let Some(caveat) = caveat { "; " (caveat) }
             }
         }
     }
