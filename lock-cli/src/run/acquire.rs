@@ -1,7 +1,7 @@
 use lock_core::ErrorKind;
 use rustix::process::Signal;
 
-use crate::exit::{Failure, Status, is_quiet};
+use crate::exit::{Failure, Status, is_quiet, warn};
 use crate::run::args::RunArgs;
 use crate::run::held::{Held, owners_around};
 use crate::run::target::Target;
@@ -33,6 +33,9 @@ pub(crate) async fn acquire(args: &RunArgs, target: &Target, signals: &mut Signa
             Some(run) if args.record_on_success => run.check_writable(held.first()).await?,
             Some(run) => run.record_start(held.first()).await?,
             None => {}
+        }
+        if target.periodic_run().is_some_and(|run| !run.may_start(warn)) {
+            return Ok(Acquired::Skipped);
         }
         Ok(Acquired::Held(held))
     };

@@ -93,7 +93,7 @@ pub(crate) async fn a_period_runs_once(kind: Kind, release: Version) {
             fs::write(&log, "").unwrap();
             join_all(concurrent.iter().map(|locks| run(locks))).await;
             // A named job leaves the lock's own record alone.
-            assert_eq!(done(&mut new.run("a", &["--once-per", "1s", "--job", "other"], "true")).await.status, Some(0));
+            assert_eq!(done(&mut new.run("a", &["--once-per", "1h", "--job", "other"], "true")).await.status, Some(0));
             tokio::join!(run(&old), run(&new));
             assert_eq!(fs::read_to_string(&log).unwrap(), "ran\n", "{options:?}");
             let last_period = ["inspect", "a", "--last-period", "--json"];

@@ -93,7 +93,7 @@ impl Lock {
         async move {
             let run = PeriodicRun::new(lock, period)?;
             let Some(guard) = run.acquire(|_| ()).await? else { return Ok(None) };
-            run.record_then_run(guard, body).await.map(Some)
+            run.record_then_run(guard, body).await
         }
     }
 
@@ -143,7 +143,7 @@ impl Lock {
         async move {
             let run = PeriodicRun::new(lock, period)?;
             let Some(guard) = run.acquire(|_| ()).await? else { return Ok(None) };
-            run.run_then_record(guard, body).await.map(Some)
+            run.run_then_record(guard, body).await
         }
     }
 

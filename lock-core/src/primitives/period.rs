@@ -51,6 +51,12 @@ impl Period {
         Ok(Self { start, end: Duration::from_secs(start) + length - tolerance, length })
     }
 
+    /// Returns whether it is too late to start this period's run. Unlike `end`, this ignores the tolerance, so that a
+    /// run that has just selected the period has time to start.
+    pub(super) fn has_ended(self, now: Duration) -> bool {
+        now >= Duration::from_secs(self.start) + self.length
+    }
+
     /// Returns whether `watermark`, which was read just before `now`, shows that this period has run.
     pub(super) fn is_recorded(self, name: &LockName, watermark: u64, now: Duration) -> Result<bool> {
         if Duration::from_secs(watermark) <= now + MAX_AHEAD {

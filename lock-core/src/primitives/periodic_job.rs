@@ -101,7 +101,7 @@ impl PeriodicJob {
         async move {
             let run = PeriodicRun::new(job.lock.clone(), job.period)?;
             let Some(guard) = run.acquire(|_| ()).await? else { return Ok(Ok(None)) };
-            Ok(job.run_under(&run, guard, work).await?.map(Some))
+            Ok(job.run_under(&run, guard, work).await?.transpose())
         }
     }
 
@@ -146,8 +146,8 @@ impl PeriodicJob {
                     work(lease).await.map_err(|error| format!("{error:#}"))
                 });
                 match attempt.await {
-                    Ok(Ok(())) => schedule.finish(&run),
-                    Ok(Err(error)) => schedule.fail(&run, JobFailure::Job, &error),
+                    Ok(None | Some(Ok(()))) => schedule.finish(&run),
+                    Ok(Some(Err(error))) => schedule.fail(&run, JobFailure::Job, &error),
                     Err(error) => schedule.fail_unless_permanent(&run, error)?,
                 }
                 // The retry would normally find the record, but the service may have lost it with the lock.
@@ -197,7 +197,7 @@ impl PeriodicJob {
         run: &PeriodicRun,
         guard: LockGuard,
         work: impl FnOnce(Arc<Lease>) -> B,
-    ) -> Result<Result<T, E>> {
+    ) -> Result<Option<Result<T, E>>> {
         if self.records_on_success {
             run.run_then_record(guard, work).await
         } else {

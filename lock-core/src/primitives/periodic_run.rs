@@ -83,7 +83,7 @@ impl PeriodicRun {
     }
 
     /// Returns the lock if the period has not been recorded, or `None` if this run is to be skipped. If a job with
-    /// another period causes the skip, `warn` receives the message that is also logged.
+    /// another period or a slow service causes the skip, `warn` receives the message that is also logged.
     ///
     /// # Errors
     ///
@@ -94,7 +94,7 @@ impl PeriodicRun {
     /// As for [`Lock::acquire`].
     pub async fn acquire(&self, warn: impl FnOnce(&str)) -> Result<Option<LockGuard>> {
         let (skip, warning) = match self.acquire_unless_recorded().await {
-            Ok(Outcome::Acquired(guard)) => return Ok(Some(guard)),
+            Ok(Outcome::Acquired(guard)) => return Ok(self.may_start(warn).then_some(guard)),
             Ok(Outcome::Recorded(watermark)) => match self.period.mismatch(&self.record.name, watermark) {
                 None => (Skip::Recorded, None),
                 warning => (Skip::OtherPeriod, warning),
@@ -102,17 +102,33 @@ impl PeriodicRun {
             Err(error) if error.kind() == ErrorKind::Timeout => (Skip::Held, None),
             Err(error) => return Err(error),
         };
+        self.report_skip(skip, warning.as_deref(), warn);
+        Ok(None)
+    }
+
+    /// Returns whether the period still lasts, and otherwise reports a skip. Call it after the last request before the
+    /// job: a late start would be followed immediately by the run of the next period.
+    #[must_use]
+    pub fn may_start(&self, warn: impl FnOnce(&str)) -> bool {
+        let has_ended = self.period.has_ended(self.clock().unix_time());
+        if has_ended {
+            let warning = "the job was skipped, because its period ended before the service had responded";
+            self.report_skip(Skip::Ended, Some(warning), warn);
+        }
+        !has_ended
+    }
+
+    fn report_skip(&self, skip: Skip, warning: Option<&str>, warn: impl FnOnce(&str)) {
         self.lock.metrics.count_skip(skip);
         let name = self.lock.name();
         let job = self.lock.options.job.as_deref();
         let reason = skip.as_str();
         if let Some(warning) = warning {
             log_event!(WARN, "lock.skipped", %name, job, period = self.start(), %reason, "{warning}");
-            warn(&warning);
+            warn(warning);
         } else {
             log_event!(INFO, "lock.skipped", %name, job, period = self.start(), %reason, "periodic job skipped");
         }
-        Ok(None)
     }
 
     /// Records the period before its job starts. The job may start only if this succeeds.
@@ -162,29 +178,36 @@ impl PeriodicRun {
         recorded.map_err(|error| error.in_context("the job succeeded, but its period may not be recorded"))
     }
 
-    /// Records the period, runs `body`, and releases the lock.
+    /// Records the period, runs `body`, and releases the lock. Returns `None` if the period has ended meanwhile.
     pub(super) async fn record_then_run<B: Future>(
         &self,
         guard: LockGuard,
         body: impl FnOnce(Arc<Lease>) -> B,
-    ) -> Result<B::Output> {
+    ) -> Result<Option<B::Output>> {
         self.record_start(&guard).await?;
-        run_under(slice::from_ref(&guard), self.lock.options.delays_release(), || body(guard.lease())).await
+        if !self.may_start(|_| ()) {
+            return Ok(None);
+        }
+        run_under(slice::from_ref(&guard), self.lock.options.delays_release(), || body(guard.lease())).await.map(Some)
     }
 
-    /// Runs `body`, records the period if it has succeeded, and releases the lock.
+    /// Runs `body`, records the period if it has succeeded, and releases the lock. Returns `None` if the period has
+    /// ended before the start.
     pub(super) async fn run_then_record<B: Future<Output = Result<T, E>>, T, E>(
         &self,
         guard: LockGuard,
         body: impl FnOnce(Arc<Lease>) -> B,
-    ) -> Result<Result<T, E>> {
+    ) -> Result<Option<Result<T, E>>> {
         self.check_writable(&guard).await?;
+        if !self.may_start(|_| ()) {
+            return Ok(None);
+        }
         let run_and_record = || async {
             let result = body(guard.lease()).await;
             if result.is_ok() {
                 self.record_success(&guard).await?;
             }
-            Ok(result)
+            Ok(Some(result))
         };
         run_under(slice::from_ref(&guard), self.lock.options.delays_release(), run_and_record).await?
     }

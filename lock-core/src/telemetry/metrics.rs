@@ -44,7 +44,7 @@ struct Series {
     extensions: Extensions,
     releases: Releases,
     losses: Losses,
-    skips: [Counter; 3],
+    skips: [Counter; Skip::ALL.len()],
     job_failures: [Counter; 2],
     backend_errors: [Counter; 3],
     backend_duration: [Histogram; 3],

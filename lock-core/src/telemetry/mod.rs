@@ -38,17 +38,20 @@ pub(crate) enum Skip {
     Held,
     /// The record is from a period of another length.
     OtherPeriod,
+    /// The period ended during the requests before the run.
+    Ended,
 }
 
 impl Skip {
     #[cfg(feature = "metrics")]
-    const ALL: [Self; 3] = [Self::Recorded, Self::Held, Self::OtherPeriod];
+    const ALL: [Self; 4] = [Self::Recorded, Self::Held, Self::OtherPeriod, Self::Ended];
 
     pub(crate) fn as_str(self) -> &'static str {
         match self {
             Self::Recorded => "recorded",
             Self::Held => "held",
             Self::OtherPeriod => "other_period",
+            Self::Ended => "ended",
         }
     }
 }

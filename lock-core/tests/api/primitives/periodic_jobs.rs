@@ -211,3 +211,37 @@ async fn a_loop_ends_with_invalid_settings_or_a_closed_client() {
         assert_eq!(runs.start.elapsed().as_secs(), 105);
     }
 }
+
+/// The requests before a run, in their order.
+const STEPS: [Op; 4] = [Op::ReadWatermark, Op::TryAcquire, Op::RaiseWatermark, Op::Extend];
+
+#[tokio::test(start_paused = true)]
+async fn a_slow_response_does_not_start_the_loops_job_after_its_period() {
+    for slow in STEPS {
+        let runs = Runs::new();
+        sleep(HOUR - SECOND * 2).await;
+        runs.locks.delay_next(slow, SECOND * 3);
+        let task = runs.spawn(&runs.lock().every(HOUR), Duration::ZERO, 0);
+        assert_eq!(runs.until(7300).await, [3601, 7200], "{slow:?}");
+        task.abort();
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_single_run_is_skipped_only_if_its_period_ends_before_it_starts() {
+    // The last second of a period of 4 s counts for the next one, but a run that has begun earlier may start in it.
+    for (delay, expected) in [(SECOND * 3 / 2, Some(())), (SECOND * 5 / 2, None)] {
+        for (records_on_success, steps) in [(false, &STEPS[..]), (true, &STEPS[..3])] {
+            for slow in steps {
+                let runs = Runs::new();
+                sleep(SECOND * 2).await;
+                runs.locks.delay_next(*slow, delay);
+                let job = runs.lock().every(SECOND * 4);
+                let job = if records_on_success { job.record_on_success() } else { job };
+                assert_eq!(job.run_once(async |_| Ok::<_, ()>(())).await.unwrap(), Ok(expected), "{slow:?}");
+                settle().await;
+                assert_eq!(runs.lock().inspect().await.unwrap(), None);
+            }
+        }
+    }
+}

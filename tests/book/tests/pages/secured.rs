@@ -223,7 +223,7 @@ pub(crate) async fn the_postgres_example_works_with_tls_and_the_printed_sql() {
     let [create, grant] = blocks("postgres.md", PERMISSIONS, "sh").try_into().unwrap();
     terminal.run("sh", &(create + &grant)).await.well();
     terminal
-        .run("sh", "lockctl run a --once-per 1s --url postgres://reports:word@db.example.com/shop true")
+        .run("sh", "lockctl run a --once-per 1h --url postgres://reports:word@db.example.com/shop true")
         .await
         .well();
     let downgrade = "DROP TABLE fencelock.lock_watermarks; \
@@ -232,6 +232,6 @@ pub(crate) async fn the_postgres_example_works_with_tls_and_the_printed_sql() {
     let check = "psql \"$ADMIN_URL\" -c \"SELECT 'fencelock.lock_execute_v2'::regproc\"";
     terminal.run("sh", &format!("psql \"$ADMIN_URL\" -c '{downgrade}'\n{upgrade}\n{check}")).await.well();
     let url = "postgres://app@db.example.com/shop?password_file=/run/secrets/postgres";
-    terminal.run("sh", &format!("lockctl run a --once-per 1s --url '{url}' true")).await.well();
+    terminal.run("sh", &format!("lockctl run a --once-per 1h --url '{url}' true")).await.well();
     assert_example_works(&terminal, "postgres.md").await;
 }
