@@ -116,7 +116,8 @@ impl Service {
     }
 
     fn of(source: Value) -> Self {
-        let config = LockConfig::deserialize(&source).expect("it accepts every value, and reports errors later");
+        let resolved = nested::with_inherited_options(source.clone());
+        let config = LockConfig::deserialize(&resolved).expect("it accepts every value, and reports errors later");
         Self { config, source }
     }
 
@@ -227,14 +228,14 @@ impl Service {
     }
 
     /// The variables that the command under a lock must have, and those that it must not have.
-    pub(crate) fn variables(&self) -> [(&'static str, Option<String>); 3] {
-        nested::variables(&self.source)
+    pub(crate) fn variables(&self, locks: &LockClient) -> [(&'static str, Option<String>); 4] {
+        nested::variables(self.source.clone(), locks.resolved_options())
     }
 }
 
 /// Returns a preflight warning and its remedy in one line.
 pub(crate) fn describe_finding(finding: &Finding) -> String {
-    format!("{}; {}", printable(&finding.found), finding.remedy)
+    format!("{}; {}", printable(&finding.found), printable(&finding.remedy))
 }
 
 /// Warns if a URL overrides fields on which fencing tokens depend.

@@ -106,6 +106,8 @@ mod url;
 pub use async_trait::async_trait;
 #[expect(deprecated)]
 pub use backend::Ceiling;
+#[doc(hidden)]
+pub use backend::ResolvedOptions;
 pub use backend::{
     About, Attempt, Backend, Capabilities, Claim, Contention, ExpiryClock, Extension, Fencing, Finding, Grant, Holder,
     Level, MemoryBackend, Mode, Notice, Order, Page, Place, Release, Restart, Scope, Timeouts, TtlChange, TtlPer,

@@ -9,7 +9,7 @@ use tokio::sync::Notify;
 use crate::internal::lock;
 use crate::{
     Attempt, Backend, Capabilities, Claim, Clock, Error, ErrorKind, Extension, FencingToken, Finding, Holder,
-    LockClient, LockName, MemoryBackend, Page, Permit, Release, Result, Semaphore, Timeouts, Watching,
+    LockClient, LockName, MemoryBackend, Page, Permit, Release, ResolvedOptions, Result, Semaphore, Timeouts, Watching,
 };
 
 /// In-memory locks with fault injection, for testing code that uses locks.
@@ -358,6 +358,10 @@ impl Backend for TestLocks {
 
     fn needs_connection(&self) -> bool {
         self.memory.needs_connection()
+    }
+
+    fn resolved_options(&self) -> Vec<ResolvedOptions> {
+        self.memory.resolved_options()
     }
 
     fn unresponsive_service(&self) -> Option<&'static str> {

@@ -1,3 +1,4 @@
+use std::env;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -14,6 +15,8 @@ use crate::names::is_dns_label;
 pub struct KubernetesConfig {
     pub(crate) namespace: String,
     pub(crate) source: Source,
+    /// The server of an enclosing lockctl. The kubeconfig must still name it.
+    pub(crate) expected_server: Option<Endpoint>,
     pub(crate) clock_skew: Duration,
 }
 
@@ -30,13 +33,14 @@ impl KubernetesConfig {
             _ => return Err(settings.invalid("expected kubernetes://NAMESPACE, with the namespace in lower case")),
         };
         let source = source(url, &mut settings)?;
+        let expected_server = settings.unlisted("expected_server").map(str::parse).transpose()?;
         let clock_skew = lock_record::clock_skew(&mut settings, Duration::from_secs(1))?;
         if url.options().any(|(name, _)| name == "token") {
             return Err(settings.invalid("unknown option \"token\"; put it in a file, and set password_file"));
         }
         settings.refuse_lock_delay("remove it: Kubernetes keeps its Leases across a restart")?;
         settings.finish()?;
-        Ok(Self { namespace, source, clock_skew })
+        Ok(Self { namespace, source, expected_server, clock_skew })
     }
 }
 
@@ -46,17 +50,20 @@ fn source(url: &LockUrl, settings: &mut Settings<'_>) -> Result<Source> {
         return Err(settings.invalid("context and kubeconfig must not be empty"));
     }
     let context = settings.text("context").map(str::to_owned);
-    let file = settings.text("kubeconfig").map(PathBuf::from);
+    let mut files = Vec::from_iter(settings.text("kubeconfig").map(PathBuf::from));
+    if let Some(list) = settings.unlisted("kubeconfig_list") {
+        files.extend(env::split_paths(list));
+    }
     let server = settings.parse::<Endpoint>("server", "https://HOST[:PORT][/PATH]")?;
     let token = settings.password_or_file()?;
     let tls = if HAS_TLS { tls_settings(settings)? } else { settings.tls()? };
     let is_tls_option = |name: &str| ["ca", "cert"].contains(&name) || name.starts_with("tls_");
     let needs_tls = token.is_some() || url.options().any(|(name, _)| is_tls_option(name));
-    if context.is_some() || file.is_some() {
+    if context.is_some() || !files.is_empty() {
         if server.is_some() || needs_tls {
             return Err(settings.invalid("a kubeconfig cannot be combined with server, credentials or TLS options"));
         }
-        return Ok(Source::Kubeconfig { file, context });
+        return Ok(Source::Kubeconfig { files, context });
     }
     match server {
         Some(server) if needs_tls && !server.has_tls => {

@@ -19,8 +19,11 @@ pub(crate) const KIND_LABEL: &str = "fencelock/kind";
 const CREATED_LABEL: &str = "fencelock/created";
 const RECORD_ANNOTATION: &str = "fencelock/record";
 
-/// The foreign holder and renewal that the last write has seen, for a Lease without a usable time stamp.
+/// The foreign holder and renewal that the last write has seen.
 const OBSERVED_ANNOTATION: &str = "fencelock/observed";
+
+/// The API server ends a write after at most 34 s, whatever its settings are. The rest is for the response.
+const MAX_WRITE_TIME: Duration = Duration::from_secs(60);
 
 /// Versions from here on are taken for nanoseconds since the epoch, as on GKE. As microseconds they fit in a token, and
 /// still differ between two writes of which one is based on the other.
@@ -148,18 +151,40 @@ impl Lease {
         if is_its_own { Ok(record) } else { Err(InvalidRecord::Damaged) }
     }
 
-    /// `renewTime` is from the foreign holder's clock, so this uses the time at which the server has stored it.
+    /// client-go leads for up to its duration from the response to its last write. That response can be late in two
+    /// ways. It can take until the leader's own timeout, which is below its duration. And a write without that timeout,
+    /// such as its first, can stay in admission until just before it is observed.
     fn foreign_holder(&self, written: ServerTime, margin: Duration) -> Option<ForeignHolder> {
         let identity = Some(self.spec.holder_identity.clone()).filter(|identity| !identity.is_empty())?;
-        let updates = self.metadata.managed_fields.iter().filter(|entry| entry["fieldsV1"]["f:spec"].is_object());
-        let stamped = updates.filter_map(|entry| humantime::parse_rfc3339(entry["time"].as_str()?).ok()).max();
+        let duration = Duration::from_secs(self.spec.lease_duration_seconds.unwrap_or(0));
+        let was_observed = self.metadata.annotations.get(OBSERVED_ANNOTATION) == Some(&self.spec.renewal());
+        let stamp = self.renewal_stamp(margin);
+        let longest_write = duration.max(MAX_WRITE_TIME);
+        let responded_by = match stamp {
+            Some(stamp) if was_observed => Some(written.clamp(stamp + duration, stamp + longest_write)),
+            Some(stamp) => Some(stamp + longest_write),
+            None if was_observed => Some(written + duration),
+            None => None,
+        };
+        let observe_at = match stamp {
+            _ if was_observed => None,
+            // An earlier write would conflict with the renewals of a healthy leader.
+            Some(stamp) => Some(stamp + duration + margin),
+            None => Some(ServerTime::default()),
+        };
+        Some(ForeignHolder { identity, deadline: responded_by.map(|time| time + duration + margin), observe_at })
+    }
+
+    /// Returns when the server received the last renewal. `renewTime` itself is from the holder's clock.
+    fn renewal_stamp(&self, margin: Duration) -> Option<ServerTime> {
+        let renewals = self.metadata.managed_fields.iter().filter(|entry| {
+            let fields = &entry["fieldsV1"]["f:spec"];
+            fields["f:renewTime"].is_object() || fields["f:holderIdentity"].is_object()
+        });
+        let stamp = renewals.filter_map(|entry| humantime::parse_rfc3339(entry["time"].as_str()?).ok()).max()?;
         // Before Kubernetes 1.25, a renewal keeps the old stamp.
         let claimed = self.spec.renew_time.as_deref().and_then(|time| humantime::parse_rfc3339(time).ok());
-        let stamped = stamped.filter(|stamped| claimed <= Some(*stamped + margin));
-        let was_observed = self.metadata.annotations.get(OBSERVED_ANNOTATION) == Some(&self.spec.renewal());
-        let renewed = stamped.map(ServerTime::from).or(was_observed.then_some(written));
-        let duration = Duration::from_secs(self.spec.lease_duration_seconds.unwrap_or(0));
-        Some(ForeignHolder { identity, deadline: renewed.map(|renewed| renewed + duration + margin) })
+        (claimed <= Some(stamp + margin)).then(|| stamp.into())
     }
 }
 

@@ -5,7 +5,9 @@ use std::time::Duration;
 use futures_util::StreamExt;
 use futures_util::stream::BoxStream;
 use hyper::Method;
-use lock_core::{Error, ErrorKind, Finding, Notice, Result, Timeouts, Watching, async_trait, report_progress};
+use lock_core::{
+    Error, ErrorKind, Finding, Notice, ResolvedOptions, Result, Timeouts, Watching, async_trait, report_progress,
+};
 use lock_record::{Key, Kind, Properties, Record, RecordBackend, ServerTime, Snapshot, Store, Stored, TokenSource};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 
@@ -33,7 +35,7 @@ pub struct LeaseStore {
 
 impl From<KubernetesConfig> for LeaseStore {
     fn from(config: KubernetesConfig) -> Self {
-        let api = Arc::new(ApiClient::new(config.source.clone()));
+        let api = Arc::new(ApiClient::new(config.source.clone(), config.expected_server.clone()));
         let namespace = Namespace::new(&config.namespace);
         Self { watches: Watches::new(Arc::clone(&api), namespace.leases.clone()), config, api, namespace }
     }
@@ -91,11 +93,15 @@ impl Store for LeaseStore {
         if response.is_conflict() {
             return Ok(None);
         }
-        let stored = self.parse(Some(key), response.into_object("Lease")?)?;
+        let time = response.time();
+        let mut stored = self.parse(Some(key), response.into_object("Lease")?)?;
         let is_intact = |it: &Record| it.nonce == record.nonce && it.is_overwritten == record.foreign.is_some();
         if !stored.record.as_ref().is_ok_and(is_intact) {
             let message = "the API server has changed the Lease; exempt it from mutating admission webhooks";
             return Err(Error::new(ErrorKind::Denied, message).with_possible_effect());
+        }
+        if previous.is_none() {
+            stored = stored.with_time(time?);
         }
         Ok(Some(stored))
     }
@@ -147,6 +153,10 @@ impl Store for LeaseStore {
 
     fn set_timeouts(&self, timeouts: Timeouts) {
         self.api.timeouts.set(timeouts);
+    }
+
+    fn resolved_options(&self) -> ResolvedOptions {
+        self.api.resolved_options()
     }
 
     fn needs_connection(&self) -> bool {

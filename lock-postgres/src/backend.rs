@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use lock_core::{
     Attempt, Backend, Capabilities, Claim, ExpiryClock, Extension, Fencing, FencingToken, Finding, Holder, LockName,
-    Notice, Order, Page, Release, Restart, Result, Scope, Timeouts, Watching, async_trait,
+    Notice, Order, Page, Release, ResolvedOptions, Restart, Result, Scope, Timeouts, Watching, async_trait,
 };
 use tokio::time::timeout;
 
@@ -136,6 +136,10 @@ impl Backend for PostgresBackend {
     fn set_timeouts(&self, mut timeouts: Timeouts) {
         timeouts.connect_timeout = self.dialer.config.connect_timeout.unwrap_or(timeouts.connect_timeout);
         self.dialer.timeouts.set(timeouts);
+    }
+
+    fn resolved_options(&self) -> Vec<ResolvedOptions> {
+        vec![self.dialer.environment.resolved_options(&self.dialer.config.tls)]
     }
 
     fn needs_connection(&self) -> bool {

@@ -3,7 +3,7 @@ use std::env;
 use std::ffi::OsString;
 use std::path::PathBuf;
 
-use lock_core::{Error, ErrorKind, Finding, Result};
+use lock_core::{Error, ErrorKind, Finding, ResolvedOptions, Result};
 use lock_net::check_tls;
 use tokio_postgres::config::ChannelBinding;
 
@@ -157,6 +157,29 @@ impl Environment {
         Ok(policy)
     }
 
+    /// Returns the options that turn the `configured` policy into this one without any variable.
+    pub(crate) fn resolved_options(&self, configured: &TlsPolicy) -> ResolvedOptions {
+        let mut resolved = ResolvedOptions::default();
+        let Ok(policy) = &self.tls else { return resolved };
+        let mut set = |name: &'static str, value: &str| resolved.for_lockctl.push((name, value.to_owned()));
+        let is_raised = policy.security() > configured.security();
+        if is_raised && !configured.has_mode {
+            // With a file of certificates, `require` verifies the chain.
+            set("sslmode", if policy.security() == Security::VerifiedName { "verify-full" } else { "require" });
+        }
+        if !configured.has_roots {
+            match policy.settings.as_ref().and_then(|tls| tls.ca()) {
+                Some(file) => set("sslrootcert", &file.to_string_lossy()),
+                None if is_raised && policy.security() == Security::VerifiedName => set("sslrootcert", "system"),
+                None => {}
+            }
+        }
+        if policy.channel_binding != configured.channel_binding {
+            set("channel_binding", "require");
+        }
+        resolved
+    }
+
     /// Adds the variables that may have caused a failure to connect.
     pub(crate) fn explain(&self, error: Error) -> Error {
         let message = error.to_string();
@@ -191,8 +214,12 @@ mod tests {
 
     use super::*;
 
+    fn config(options: &str) -> PostgresConfig {
+        PostgresConfig::from_url(&format!("postgres://db/shop?{options}").parse().unwrap()).unwrap()
+    }
+
     fn environment(options: &str, variables: &str) -> Environment {
-        let config = PostgresConfig::from_url(&format!("postgres://db/shop?{options}").parse().unwrap()).unwrap();
+        let config = config(options);
         let get =
             |name: &str| variables.split(' ').find_map(|it| Some(it.strip_prefix(name)?.strip_prefix('=')?.into()));
         Environment::with(&config, &Variables(&get))
@@ -235,6 +262,33 @@ mod tests {
         assert!(
             policy.channel_binding == Some(ChannelBinding::Require) && policy.settings.unwrap().identity().is_some()
         );
+    }
+
+    #[test]
+    fn the_resolved_options_give_the_same_policy_without_the_variables() {
+        let summary = |policy: TlsPolicy| {
+            (policy.security(), policy.channel_binding, policy.settings.and_then(|tls| tls.ca().map(PathBuf::from)))
+        };
+        let modes = ["sslmode=disable", "sslmode=require", "sslmode=verify-full", "ssl=true", "tls_verify=false"];
+        for options in modes.into_iter().chain(["port=1", "sslrootcert=/own", "ca=/own", "tls_server_name=db"]) {
+            for variables in [
+                "",
+                "PGSSLMODE=require PGCHANNELBINDING=require",
+                "PGSSLMODE=require PGSSLROOTCERT=/",
+                "PGSSLMODE=verify-ca PGSSLROOTCERT=/ca",
+                "PGSSLMODE=verify-full",
+                "PGSSLMODE=verify-full PGSSLROOTCERT=/ca",
+                "PGSSLROOTCERT=system",
+            ] {
+                let outer = environment(options, variables);
+                let mut nested = options.to_owned();
+                for (name, value) in outer.resolved_options(&config(options).tls).for_lockctl {
+                    nested += &format!("&{name}={value}");
+                }
+                let inner = environment(&nested, "");
+                assert_eq!(summary(inner.tls.unwrap()), summary(outer.tls.unwrap()), "{nested} {variables}");
+            }
+        }
     }
 
     #[test]

@@ -5,7 +5,7 @@ use std::time::Duration;
 use lock_core::internal::lock;
 use lock_core::{
     Attempt, Backend, Capabilities, Claim, ExpiryClock, Extension, Fencing, FencingToken, Finding, Holder, Level,
-    LockName, Mode, Page, Release, Restart, Result, Scope, Timeouts, Watching, async_trait,
+    LockName, Mode, Page, Release, ResolvedOptions, Restart, Result, Scope, Timeouts, Watching, async_trait,
 };
 
 use crate::batch::{Batcher, Operation, Outcome};
@@ -175,6 +175,10 @@ impl<S: Store> Backend for RecordBackend<S> {
 
     fn needs_connection(&self) -> bool {
         self.driver.store.needs_connection()
+    }
+
+    fn resolved_options(&self) -> Vec<ResolvedOptions> {
+        vec![self.driver.store.resolved_options()]
     }
 
     fn has_independent_watches(&self) -> bool {

@@ -104,6 +104,9 @@ impl<S: Store> Driver<S> {
                 Decision::Create => self.write(key, &snapshot, Record::new(key.name.clone())).await,
             };
             let Some(created) = created.map_err(Error::without_effect)? else { return Ok(None) };
+            if let Some(time) = created.time {
+                snapshot.now = snapshot.now.max(time);
+            }
             snapshot.stored = Some(created);
         }
     }

@@ -71,8 +71,11 @@ pub struct WaitingWriter {
 pub struct ForeignHolder {
     /// The name by which it identifies itself.
     pub identity: String,
-    /// `None` if the time of its last renewal is unknown. The next write must then store when it was observed.
+    /// `None` if the time of its last renewal is unknown.
     pub deadline: Option<ServerTime>,
+    /// From this time on, a refused claim writes the record. The store then notes that it has observed the last
+    /// renewal, which gives a deadline or an earlier one. `None` if it has already done so.
+    pub observe_at: Option<ServerTime>,
 }
 
 /// Why stored data cannot be used.

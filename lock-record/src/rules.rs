@@ -112,9 +112,12 @@ impl Transaction {
             record.waiter = Some(WaitingWriter { owner: owner.clone(), deadline });
             self.needs_write = true;
         }
-        self.needs_write |= record.foreign.as_ref().is_some_and(|foreign| foreign.deadline.is_none());
         let blocked_until = match (&record.foreign, &record.waiter) {
-            (Some(foreign), _) => foreign.deadline,
+            (Some(foreign), _) if foreign.observe_at.is_some_and(|due| due <= self.now) => {
+                self.needs_write = true;
+                None
+            }
+            (Some(foreign), _) => foreign.observe_at.or(foreign.deadline),
             (None, Some(waiter)) if claim.mode == Mode::Shared => Some(waiter.deadline),
             _ => record.holders.iter().map(|entry| entry.deadline).max(),
         };

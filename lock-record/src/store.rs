@@ -2,7 +2,7 @@
 use std::fmt;
 
 use futures_util::stream::BoxStream;
-use lock_core::{Error, ErrorKind, Finding, Result, Timeouts, Watching, async_trait};
+use lock_core::{Error, ErrorKind, Finding, ResolvedOptions, Result, Timeouts, Watching, async_trait};
 
 use crate::key::{Key, Kind};
 use crate::properties::Properties;
@@ -17,6 +17,7 @@ use crate::time::ServerTime;
 /// - **Keys** are compared byte by byte. A name has up to 512 bytes.
 /// - **A read** returns the latest committed write, never the state of a cache or a lagging replica.
 /// - **The time** is the server's, never the client's, and is within the [margin](Properties::margin) of all servers.
+///   If it can be further behind for a missing record, as an HTTP error's `Date` can, use [`Stored::with_time`].
 /// - **A write** is atomic, and durable when it returns. It is not resent: an unknown outcome is `Unavailable`.
 /// - **A failure** is an error, never a missing record or a conflict.
 ///
@@ -82,6 +83,12 @@ pub trait Store: fmt::Debug + Send + Sync + 'static {
     fn needs_connection(&self) -> bool {
         false
     }
+
+    /// See [`Backend::resolved_options`](lock_core::Backend::resolved_options).
+    #[doc(hidden)]
+    fn resolved_options(&self) -> ResolvedOptions {
+        ResolvedOptions::default()
+    }
 }
 
 /// One state of a record.
@@ -94,18 +101,26 @@ pub struct Stored<V> {
     pub revision: Option<u64>,
     /// The content.
     pub record: Result<Record, InvalidRecord>,
+    pub(crate) time: Option<ServerTime>,
 }
 
 impl<V> Stored<V> {
     /// Creates a state without a revision. `record` is usually the result of [`Record::decode`].
     pub fn new(version: V, record: Result<Record, InvalidRecord>) -> Self {
-        Self { version, revision: None, record }
+        Self { version, revision: None, record, time: None }
     }
 
     /// Sets the revision.
     #[must_use]
     pub fn with_revision(self, revision: impl Into<Option<u64>>) -> Self {
         Self { revision: revision.into(), ..self }
+    }
+
+    /// Sets the server's time during the [write](Store::write) that has created the record. The first grant then counts
+    /// from that time, if it is later than that of the read that found no record.
+    #[must_use]
+    pub fn with_time(self, time: ServerTime) -> Self {
+        Self { time: Some(time), ..self }
     }
 }
 

@@ -211,19 +211,21 @@ fn assumption(config: &RedisConfig) -> &'static str {
              flush or eviction), and no server's clock is set forward"
         }
         (Endpoint::Cluster { .. }, _) if config.lock_delay.is_some() => {
-            "every client has the same lock_delay, no replaced primary keeps granting or extending locks, a running \
-             primary loses keys only in a flush (no eviction or deletion), no server fails within lock_delay of a \
-             migration of the locks' slot, no server's clock is set forward or is ahead of another's, and most of the \
-             seeds that respond are in the cluster"
+            "every client has the same lock_delay, no replaced primary keeps granting or extending locks, no client \
+             requests a lock on a spare before it takes over, a running primary loses keys only in a flush (no \
+             eviction or deletion), no server fails within lock_delay of a migration of the locks' slot, no server's \
+             clock is set forward or is ahead of another's, and most of the seeds that respond are in the cluster"
         }
         (Endpoint::Sentinel(_), _) if config.lock_delay.is_some() => {
-            "every client has the same lock_delay, no replaced primary keeps granting or extending locks, a running \
-             primary loses keys only in a flush (no eviction or deletion), and no server's clock is set forward. With \
-             Sentinel, most of the sentinels that respond must also monitor these servers"
+            "every client has the same lock_delay, no replaced primary keeps granting or extending locks, no client \
+             requests a lock on a spare before it takes over, a running primary loses keys only in a flush (no \
+             eviction or deletion), and no server's clock is set forward. With Sentinel, most of the sentinels that \
+             respond must also monitor these servers"
         }
         _ if config.lock_delay.is_some() => {
-            "every client has the same lock_delay, no replaced primary keeps granting or extending locks, a running \
-             primary loses keys only in a flush (no eviction or deletion), and no server's clock is set forward"
+            "every client has the same lock_delay, no replaced primary keeps granting or extending locks, no client \
+             requests a lock on a spare before it takes over, a running primary loses keys only in a flush (no \
+             eviction or deletion), and no server's clock is set forward"
         }
         (Endpoint::Cluster { .. }, 0) => {
             "the primaries keep their data (no restart, failover, flush or eviction), no server's clock is set \

@@ -77,6 +77,11 @@ impl Keys {
         display_fn(move |f| write_all(f, [&self.prefix, "\tdelay"]))
     }
 
+    /// Returns the key that lists the lock delays with which clients have requested locks.
+    pub(crate) fn delay_values(&self) -> impl Display + Sync + '_ {
+        display_fn(move |f| write_all(f, [&self.prefix, "\tdelay values"]))
+    }
+
     /// Returns a number that is equal for locks that one script can use, or `None` if that is unlikely for any other.
     pub(crate) fn shared_slot(&self, name: &LockName) -> Option<u16> {
         match self.needs_tag {

@@ -58,7 +58,7 @@ pub mod parts {
     #[doc(hidden)]
     pub use crate::queue::advisory::{QueueEntry, QueueState};
     #[doc(hidden)]
-    pub use crate::script::PRIMARY_LUA;
+    pub use crate::script::{KEEP_DATA_LUA, PRIMARY_LUA};
     pub use crate::script::{Script, Word, millis};
     pub use crate::server::Server;
     pub use crate::stored_grant::StoredGrant;

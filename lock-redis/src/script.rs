@@ -21,6 +21,10 @@ pub struct Script {
 #[doc(hidden)]
 pub const PRIMARY_LUA: &str = include_str!("require_primary.lua");
 
+/// The start of a force-release that keeps an application's data, for the scripts of Redlock.
+#[doc(hidden)]
+pub const KEEP_DATA_LUA: &str = include_str!("keep_data.lua");
+
 /// Returns a lazily created script that consists of these files. A constructor other than `new` can precede them.
 macro_rules! script {
     ($($file:literal),+) => { script!(new: $($file),+) };

@@ -1,7 +1,7 @@
 //! Completes the URL from the AWS environment variables. Nothing here reads a file or opens a connection.
 use std::collections::HashMap;
 
-use lock_core::{Credentials, Password, Result, Secret, Tls};
+use lock_core::{Credentials, Password, ResolvedOptions, Result, Secret, Tls};
 use lock_net::http::Endpoint;
 use url::{Position, Url};
 
@@ -20,6 +20,7 @@ pub(crate) struct Target {
     pub(crate) region: String,
     pub(crate) tls: Tls,
     pub(crate) keys: KeySource,
+    pub(crate) resolved: ResolvedOptions,
 }
 
 pub(crate) struct Environment(HashMap<String, String>);
@@ -53,7 +54,13 @@ impl Environment {
             None => self.keys(region, is_aws)?,
         };
         let bucket = parse(&bucket, "the endpoint")?.as_str().parse()?;
-        Ok(Target { bucket, region: region.to_owned(), tls: self.with_ca_bundle(config.tls.clone()), keys })
+        let tls = self.with_ca_bundle(config.tls.clone());
+        let mut resolved = ResolvedOptions::default();
+        resolved.for_any_client = vec![("endpoint", server.to_string()), ("region", region.to_owned())];
+        if server.has_tls && config.tls.ca().is_none() {
+            resolved.for_lockctl.extend(self.get("AWS_CA_BUNDLE").map(|file| ("ca", file.to_owned())));
+        }
+        Ok(Target { bucket, region: region.to_owned(), tls, keys, resolved })
     }
 
     /// CI systems clear a variable by making it empty.

@@ -105,12 +105,14 @@ fn bucket_settings(exchanges: &[Exchange]) -> impl Iterator<Item = Finding> {
         .filter_map(move |(header, finding)| is_set(header).then_some(finding))
 }
 
-/// Warns if the time between two responses cannot explain the difference between their `Date` headers.
+/// Warns if the time between two successful responses cannot explain the difference between their `Date` headers. No
+/// deadline depends on the `Date` of an error.
 fn clocks(exchanges: &[Exchange], clock_skew: Duration) -> Option<Finding> {
     let lead = |one: &Exchange, other: &Exchange| {
         Some(one.time()?.since(other.time()? + CLOCK_STEP + one.received.duration_since(other.sent)))
     };
-    let skew = exchanges.iter().flat_map(|one| exchanges.iter().filter_map(move |other| lead(one, other))).max()?;
+    let successes = || exchanges.iter().filter(|exchange| exchange.is_success);
+    let skew = successes().flat_map(|one| successes().filter_map(move |other| lead(one, other))).max()?;
     let found = format!("the servers' clocks differ by at least {skew:.1?}");
     (skew > clock_skew)
         .then(|| Finding::warning("clocks", found, "a lock can expire early", "synchronize them, or raise clock_skew"))

@@ -3,14 +3,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use hyper::body::Bytes;
-use lock_core::{Result, Secret};
+use lock_core::{ResolvedOptions, Result, Secret};
 use lock_fence::is_conflict;
 use lock_net::SharedTimeouts;
 use lock_net::http::{Load, Pool};
 use object_store::aws::AmazonS3;
 use object_store::list::{PaginatedListOptions, PaginatedListResult, PaginatedListStore};
 use object_store::path::Path;
-use object_store::{GetOptions, ObjectStore, PutMode, StaticCredentialProvider, UpdateVersion};
+use object_store::{GetOptions, ObjectStore, PutMode, PutOptions, StaticCredentialProvider, UpdateVersion};
 
 use crate::config::S3Config;
 use crate::environment::Environment;
@@ -44,13 +44,14 @@ impl Load for SessionSource {
             builder = value.iter().fold(builder, |builder, value| builder.with_config(name, value));
         }
         let client = builder.build().map_err(|_| invalid("invalid sse_kms_key"))?;
-        Ok((Session { client, pool }, target.keys.refresh_interval()))
+        Ok((Session { client, pool, resolved: target.resolved }, target.keys.refresh_interval()))
     }
 }
 
 pub(crate) struct Session {
     pub(crate) client: AmazonS3,
     pub(crate) pool: Arc<Pool>,
+    pub(crate) resolved: ResolvedOptions,
 }
 
 impl Session {
@@ -71,10 +72,12 @@ impl Session {
         path: &Path,
         tag: Option<String>,
         content: String,
+        trace: &Trace,
     ) -> Result<Option<String>> {
         let mode =
             if tag.is_some() { PutMode::Update(UpdateVersion { e_tag: tag, version: None }) } else { PutMode::Create };
-        match self.client.put_opts(path, content.into(), mode.into()).await {
+        let options = PutOptions { mode, extensions: trace.extensions(), ..PutOptions::default() };
+        match self.client.put_opts(path, content.into(), options).await {
             Err(error) if is_conflict(&error) => Ok(None),
             result => result.map_err(from_store)?.e_tag.ok_or_else(|| malformed("ETag")).map(Some),
         }

@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex};
 use futures_util::future::{BoxFuture, Shared};
 use futures_util::{FutureExt, StreamExt, TryStreamExt, stream};
 use lock_core::internal::lock;
-use lock_core::{Error, ErrorKind, Finding, Result, Timeouts, async_trait, report_progress};
+use lock_core::{Error, ErrorKind, Finding, ResolvedOptions, Result, Timeouts, async_trait, report_progress};
 use lock_net::http::Rotation;
 use lock_net::{ConnectionLog, SharedTimeouts};
 use lock_record::{Key, Kind, Properties, Record, RecordBackend, ServerTime, Snapshot, Store, Stored};
@@ -110,8 +110,15 @@ impl Store for BucketStore {
             self.check_once().await.map_err(Error::without_effect)?;
         }
         let path = layout::path(&self.config.prefix, key);
-        let version = self.call(|session| session.put(&path, previous.cloned(), layout::encode(record))).await?;
-        Ok(version.map(|version| Stored::new(version, Ok(record.clone()))))
+        let trace = Trace::default();
+        let put = |session: Arc<Session>| session.put(&path, previous.cloned(), layout::encode(record), &trace);
+        let Some(version) = self.call(put).await? else { return Ok(None) };
+        let mut stored = Stored::new(version, Ok(record.clone()));
+        if previous.is_none() {
+            // On Amazon S3, the `Date` of the preceding 404 is up to 2 s behind that of a success.
+            stored = stored.with_time(trace.time()?);
+        }
+        Ok(Some(stored))
     }
 
     async fn list(&self, kind: Kind, prefix: &str) -> Result<(ServerTime, Vec<Stored<String>>)> {
@@ -148,6 +155,10 @@ impl Store for BucketStore {
 
     fn set_timeouts(&self, timeouts: Timeouts) {
         self.timeouts.set(timeouts);
+    }
+
+    fn resolved_options(&self) -> ResolvedOptions {
+        self.sessions.loaded().map(|session| session.resolved.clone()).unwrap_or_default()
     }
 
     fn needs_connection(&self) -> bool {

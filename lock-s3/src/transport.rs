@@ -24,6 +24,7 @@ use crate::error::{check, malformed};
 pub(crate) struct Exchange {
     pub(crate) sent: Instant,
     pub(crate) received: Instant,
+    pub(crate) is_success: bool,
     pub(crate) headers: HeaderMap,
 }
 
@@ -98,7 +99,12 @@ impl HttpService for Transport {
         }
         check(&request, &response).map_err(failed)?;
         if let Some(Trace(exchanges)) = request.extensions().get() {
-            lock(exchanges).push(Exchange { sent, received: Instant::now(), headers: response.headers().clone() });
+            lock(exchanges).push(Exchange {
+                sent,
+                received: Instant::now(),
+                is_success: response.status().is_success(),
+                headers: response.headers().clone(),
+            });
         }
         // `object_store` requires it, also after a proxy has sent the body in chunks.
         let length = response.body().len();

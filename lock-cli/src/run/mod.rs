@@ -14,7 +14,7 @@ use std::io;
 use std::time::Duration;
 
 use lock_config::Schemes;
-use lock_core::{Lock, LossReason};
+use lock_core::{Lock, LockClient, LossReason};
 use rustix::process::Signal;
 use tokio::time::timeout;
 
@@ -97,7 +97,7 @@ async fn run_guarded(
         target = target.wait(wait);
     }
     let mut steps = Steps::start(&target);
-    let done = run_locked(args, (&service, &target), command, signals, terminal, &mut steps).await;
+    let done = run_locked(args, (&service, &locks, &target), command, signals, terminal, &mut steps).await;
     if command.must_keep_lock() {
         return done;
     }
@@ -113,7 +113,7 @@ async fn run_guarded(
 
 async fn run_locked(
     args: &RunArgs,
-    (service, target): (&Service, &Target),
+    (service, locks, target): (&Service, &LockClient, &Target),
     command: &mut Watchdog,
     signals: &mut Signals,
     terminal: &mut Terminal,
@@ -129,7 +129,7 @@ async fn run_locked(
     };
     steps.acquired(&held);
     let period = target.periodic_run().map(|run| ("LOCK_PERIOD", Some(run.start().to_string())));
-    let variables = held.variables(args).into_iter().chain(period).chain(service.variables());
+    let variables = held.variables(args).into_iter().chain(period).chain(service.variables(locks));
     let variables = variables.map(|(name, value)| (name.to_owned(), value)).collect();
     let job =
         Job { command: args.command(), variables, linger: args.linger, open_files: open_files::inherited_limit() };

@@ -2,8 +2,10 @@
 mod busy_host;
 mod cluster;
 mod etcd;
+mod foreign_data;
 mod kubernetes;
 mod mysql;
+mod nested;
 mod operator;
 mod outage;
 mod record_stores;
@@ -63,6 +65,10 @@ pub(crate) fn tests() -> Tests {
         redis::the_doctor_says_what_is_wrong_with_a_server_and_what_it_means,
         redis::doctor_notes_a_missing_permission_for_watermarks,
         redis::a_lock_delay_fails_a_job_that_cannot_wait_and_delays_one_that_can,
+        redis::doctor_does_not_start_the_lock_delay_of_a_spare,
+        redis::clients_with_different_lock_delays_are_warned,
+        redis::a_job_is_skipped_if_its_period_ends_while_it_connects,
+        foreign_data::a_force_release_keeps_an_applications_key_unless_it_is_confirmed,
         redlock::new_servers_are_all_that_it_takes,
         redlock::the_suite_runs_on_an_operators_servers,
     ];
@@ -100,6 +106,8 @@ pub(crate) fn tests() -> Tests {
         needing(Some(MARIADB), tests![mysql::lockctl_works_with_the_printed_schema_and_migrates], []),
         needing(None, tests![mysql::the_connection_strings_of_other_drivers_get_the_right_spelling], []),
         needing(Some(MINIO), tests![s3::lockctl_shows_holders_and_permits_and_migrates], []),
+        needing(Some(MINIO), tests![nested::a_nested_run_stays_with_its_s3_endpoint], []),
+        needing(Postgres.program(), tests![nested::a_nested_run_keeps_the_tls_settings_of_postgres], []),
         on_each!(File, Redis, Redlock, Etcd, ZooKeeper, Postgres => operator::holders_permits_and_waiters_are_shown),
         on_three_servers!(Etcd),
         on_three_servers!(ZooKeeper),

@@ -1,8 +1,10 @@
 //! lockctl on MariaDB or MySQL.
 use lock_lab::{Server, mysql, mysql_query};
 
+use super::nested::assert_same_locks;
 use super::record_stores::migrates_tokens_and_jobs_in_both_directions;
 use crate::support::job::{Job, assert_holders};
+use crate::support::shell::Shell;
 use crate::support::{Locks, assert_refused, done};
 
 pub(crate) async fn lockctl_works_with_the_printed_schema_and_migrates() {
@@ -23,6 +25,11 @@ pub(crate) async fn lockctl_works_with_the_printed_schema_and_migrates() {
     assert_refused(&locks, &["--wait", "0"]).await;
     tokio::join!(job.finish(), permit.finish());
     assert_eq!(locks.diagnosis("durability").await.1, 0);
+    let socket = server.directory().join("mysql.sock");
+    for option in ["socket=link", "unix_socket=(link)"] {
+        let setup = format!("ln -s {} link; export LOCK_URL='mysql://app@/shop?{option}'", socket.display());
+        assert_same_locks(&Shell::new(), &setup, "cd /").await;
+    }
     migrates_tokens_and_jobs_in_both_directions(&locks).await;
 }
 

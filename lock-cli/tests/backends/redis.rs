@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use lock_core::internal::{stop_margin, tolerated_outage};
-use lock_lab::{Data, Relay, Server, USUAL_TTL, redis};
+use lock_lab::{Data, Direction, Flow, Relay, Server, USUAL_TTL, redis};
 use rustix::process::Signal;
 use serde_json::json;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -205,10 +205,46 @@ pub(super) async fn a_lock_delay_fails_a_job_that_cannot_wait_and_delays_one_tha
     let locks = with_delay("3s");
     let waited = done(&mut locks.run("a", &["--permits", "2"], "echo ran")).await;
     assert_ran(&waited);
-    assert!(waited.stderr.contains("lock_delay blocks new grants for another"), "{waited:?}");
+    assert!(waited.stderr.contains("lock_delay blocks new grants for 3s"), "{waited:?}");
     assert_ran(&done(&mut locks.run("a", &["--once-per", "366d"], "echo ran")).await);
     let (finding, status) = locks.diagnosis("lock_delay").await;
     assert_eq!((&finding["level"], status), (&json!("good"), 0), "{finding}");
     let without = done(&mut at(server.address()).lockctl(&["doctor"])).await;
     assert!(without.status == Some(1) && without.stdout.contains(r#"delete the key "lock:\tdelay""#), "{without:?}");
+}
+
+pub(super) async fn doctor_does_not_start_the_lock_delay_of_a_spare() {
+    let server = start().await;
+    let locks = Locks::at(format!("redis://{}?lock_delay=200ms", server.address()));
+    let doctor = done(&mut locks.lockctl(&["doctor"])).await;
+    tokio::time::sleep(Duration::from_millis(300)).await;
+    assert_failed(&done(&mut locks.run("a", &["-n"], "echo ran")).await, 69, "lock_delay blocks new grants");
+    assert!(doctor.stdout.contains("from the next acquire") && doctor.stdout.contains("a spare"), "{doctor:?}");
+}
+
+pub(super) async fn clients_with_different_lock_delays_are_warned() {
+    const WARNING: &str = "other clients have used a lock_delay of";
+    let server = start().await;
+    let [long, short] = ["100m", "10m"].map(|it| Locks::at(format!("redis://{}?lock_delay={it}", server.address())));
+    let run = async |locks: &Locks| done(&mut locks.run("a", &["-n"], "true")).await.stderr;
+    let doctor = async |locks: &Locks| done(&mut locks.lockctl(&["doctor"])).await.stdout;
+    run(&long).await;
+    assert!(doctor(&short).await.contains(&format!("{WARNING} 6000s")));
+    assert!(!doctor(&long).await.contains(WARNING), "a check does not count as a client");
+    assert!(run(&short).await.contains(&format!("{WARNING} 6000s")));
+    assert!(run(&long).await.contains(&format!("{WARNING} 600s")));
+
+    tell(&server, r#"DEL "lock:\tdelay values""#).await;
+    assert!(!run(&short).await.contains(WARNING));
+    assert!(doctor(&long).await.contains(WARNING));
+}
+
+pub(super) async fn a_job_is_skipped_if_its_period_ends_while_it_connects() {
+    let server = start().await;
+    let relay = Relay::to(server.address()).await.unwrap();
+    // Four round trips outlast the period, with its tolerance.
+    relay.set(Direction::ToServer, Flow::Delay(Duration::from_millis(400)));
+    let locks = at(relay.address());
+    let skipped = done(&mut locks.run("a", &["--once-per", "1s", "-E", "9"], "echo ran")).await;
+    assert_eq!((skipped.status, &*skipped.stdout), (Some(9), ""), "{skipped:?}");
 }

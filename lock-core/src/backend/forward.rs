@@ -4,8 +4,8 @@ use std::time::Duration;
 use async_trait::async_trait;
 
 use crate::{
-    Attempt, Backend, Capabilities, Claim, Extension, FencingToken, Finding, Holder, LockName, Page, Release, Result,
-    Timeouts, Watching,
+    Attempt, Backend, Capabilities, Claim, Extension, FencingToken, Finding, Holder, LockName, Page, Release,
+    ResolvedOptions, Result, Timeouts, Watching,
 };
 
 /// Forwards every call, so that an `Arc<dyn Backend>` chosen at run time can be used as a backend.
@@ -90,6 +90,10 @@ impl<B: Backend + ?Sized> Backend for Arc<B> {
 
     fn needs_connection(&self) -> bool {
         (**self).needs_connection()
+    }
+
+    fn resolved_options(&self) -> Vec<ResolvedOptions> {
+        (**self).resolved_options()
     }
 
     fn unresponsive_service(&self) -> Option<&'static str> {

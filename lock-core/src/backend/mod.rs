@@ -12,6 +12,7 @@ mod forward;
 mod holder;
 mod memory;
 mod progress;
+mod resolved;
 mod timeouts;
 mod token_offset;
 
@@ -32,6 +33,7 @@ pub use self::holder::Holder;
 pub use self::memory::MemoryBackend;
 pub(crate) use self::progress::PROGRESS;
 pub use self::progress::report_progress;
+pub use self::resolved::ResolvedOptions;
 pub use self::timeouts::Timeouts;
 pub(crate) use self::token_offset::OffsetTokens;
 
@@ -229,6 +231,13 @@ pub trait Backend: fmt::Debug + Send + Sync + 'static {
     /// `connect_timeout` in addition to `op_timeout`. By default it returns `false`.
     fn needs_connection(&self) -> bool {
         false
+    }
+
+    /// Returns what the backend has taken from its environment, once it has connected. A migration returns an item for
+    /// each of its two services, and any other backend at most one.
+    #[doc(hidden)]
+    fn resolved_options(&self) -> Vec<ResolvedOptions> {
+        Vec::new()
     }
 
     /// Names the service in the error for a missing response, if the backend uses several.

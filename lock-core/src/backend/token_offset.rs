@@ -5,7 +5,7 @@ use async_trait::async_trait;
 
 use crate::{
     Attempt, Backend, Capabilities, Claim, Error, ErrorKind, Extension, FencingToken, Finding, Holder, LockName, Page,
-    Release, Result, Timeouts, Watching,
+    Release, ResolvedOptions, Result, Timeouts, Watching,
 };
 
 /// Adds an offset to the fencing tokens of a backend.
@@ -158,6 +158,10 @@ impl Backend for OffsetTokens {
 
     fn needs_connection(&self) -> bool {
         self.backend.needs_connection()
+    }
+
+    fn resolved_options(&self) -> Vec<ResolvedOptions> {
+        self.backend.resolved_options()
     }
 
     fn unresponsive_service(&self) -> Option<&'static str> {

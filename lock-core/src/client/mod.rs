@@ -20,7 +20,7 @@ use tokio::sync::{Notify, oneshot};
 
 use crate::backend::PROGRESS;
 use crate::keeper::{Background, ClientContext};
-use crate::{Backend, Capabilities, Error, ErrorKind, Finding, Holder, LockName, Page, Result};
+use crate::{Backend, Capabilities, Error, ErrorKind, Finding, Holder, LockName, Page, ResolvedOptions, Result};
 
 pub(crate) use self::acquire::Attempts;
 pub(crate) use self::blocking::blocking_forms;
@@ -191,6 +191,12 @@ impl LockClient {
     #[doc(hidden)]
     pub async fn quick_preflight(&self) -> Result<Vec<Finding>> {
         self.clone().run_preflight(true).await
+    }
+
+    /// See [`Backend::resolved_options`].
+    #[doc(hidden)]
+    pub fn resolved_options(&self) -> Vec<ResolvedOptions> {
+        self.context().service.backend.resolved_options()
     }
 
     async fn run_preflight(self, is_quick: bool) -> Result<Vec<Finding>> {

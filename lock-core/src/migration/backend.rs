@@ -10,8 +10,8 @@ use super::preflight;
 use super::services::Services;
 use super::state::State;
 use crate::{
-    Attempt, Backend, Capabilities, Claim, Extension, FencingToken, Finding, Holder, LockName, Page, Release, Result,
-    Timeouts, Watching,
+    Attempt, Backend, Capabilities, Claim, Extension, FencingToken, Finding, Holder, LockName, Page, Release,
+    ResolvedOptions, Result, Timeouts, Watching,
 };
 
 #[derive(Debug)]
@@ -123,6 +123,10 @@ impl Backend for MigrationBackend {
 
     fn needs_connection(&self) -> bool {
         self.0.both().iter().any(|service| service.backend.needs_connection())
+    }
+
+    fn resolved_options(&self) -> Vec<ResolvedOptions> {
+        self.0.both().map(|service| service.backend.resolved_options().pop().unwrap_or_default()).into()
     }
 
     fn unresponsive_service(&self) -> Option<&'static str> {

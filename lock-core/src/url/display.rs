@@ -27,10 +27,12 @@ fn is_harmless(option: &str, value: &str) -> bool {
             value.chars().all(|c| c.is_ascii_alphanumeric() || "-._:/[]".contains(c))
         }
         "acl" | "channel_binding" | "check_replication" | "clock_skew" | "connect_timeout" | "create_schema" | "db"
-        | "dbname" | "drift" | "eviction" | "lock_delay" | "lock_schema" | "notify" | "op_timeout" | "path_style"
-        | "pg_env" | "pgbouncer" | "port" | "private" | "protocol" | "proxy" | "region" | "replica_timeout"
-        | "replicas" | "sasl" | "schema" | "shared" | "ssl-mode" | "ssl_cert_reqs" | "sslmode" | "tls_server_name"
-        | "tls_verify" => value.trim().chars().all(|c| c.is_ascii_alphanumeric() || "-._".contains(c)),
+        | "dbname" | "delete_foreign" | "drift" | "eviction" | "lock_delay" | "lock_schema" | "notify"
+        | "op_timeout" | "path_style" | "pg_env" | "pgbouncer" | "port" | "private" | "protocol" | "proxy"
+        | "region" | "replica_timeout" | "replicas" | "sasl" | "schema" | "shared" | "ssl-mode" | "ssl_cert_reqs"
+        | "sslmode" | "tls_server_name" | "tls_verify" => {
+            value.trim().chars().all(|c| c.is_ascii_alphanumeric() || "-._".contains(c))
+        }
         // Any other value could be the contents of the file, or include credentials.
         "ca"
         | "cert"

@@ -1,7 +1,7 @@
 //! Reads one context from kubeconfig files. As in kubectl, the first file that defines a name wins, and a relative
 //! path starts at the file that contains it.
 use std::env;
-use std::path::{Path, PathBuf};
+use std::path::{self, Path, PathBuf};
 
 use base64::prelude::{BASE64_STANDARD, Engine};
 use lock_core::internal::{excerpt, read_text, show_path};
@@ -22,22 +22,30 @@ struct Section {
 }
 
 /// Returns the name of the context, and its configuration.
-pub(super) async fn load(file: Option<PathBuf>, context: Option<String>) -> Result<(String, Access)> {
-    let (context, mut access, plugin) = read_files(move || select(&read_all(file)?, context)).await?;
+pub(super) async fn load(files: Vec<PathBuf>, context: Option<String>) -> Result<(String, Access)> {
+    let (context, mut access, plugin) = read_files(move || select(&read_all(files)?, context)).await?;
     if let Some(plugin) = plugin {
         plugin.authenticate(&mut access).await?;
     }
     Ok((context, access))
 }
 
-fn read_all(file: Option<PathBuf>) -> Result<Vec<Section>> {
-    let files: Vec<PathBuf> = match (file, env::var_os("KUBECONFIG").filter(|list| !list.is_empty())) {
-        (Some(file), _) => vec![file],
-        (None, Some(list)) => env::split_paths(&list).filter(|file| file.try_exists().unwrap_or(true)).collect(),
-        (None, None) => Vec::from_iter(env::home_dir().map(|home| home.join(".kube/config"))),
+/// Returns the absolute paths of the files that kubectl would read.
+pub(super) fn default_files() -> Result<Vec<PathBuf>> {
+    let files: Vec<PathBuf> = match env::var_os("KUBECONFIG").filter(|list| !list.is_empty()) {
+        Some(list) => env::split_paths(&list).filter(|file| file.try_exists().unwrap_or(true)).collect(),
+        None => Vec::from_iter(env::home_dir().map(|home| home.join(".kube/config"))),
     };
     if files.is_empty() {
         return Err(invalid("found no kubeconfig; check KUBECONFIG, or add kubeconfig=PATH to the URL"));
+    }
+    Ok(files.into_iter().map(|file| path::absolute(&file).unwrap_or(file)).collect())
+}
+
+fn read_all(mut files: Vec<PathBuf>) -> Result<Vec<Section>> {
+    // A file of a list may have been deleted since the first load.
+    if files.len() > 1 {
+        files.retain(|file| file.try_exists().unwrap_or(true));
     }
     files.into_iter().map(Section::read).collect()
 }

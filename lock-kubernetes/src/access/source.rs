@@ -1,42 +1,84 @@
 use std::env;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
-use lock_core::{Address, Password, Result, Tls, read_files};
+use lock_core::{Address, Password, ResolvedOptions, Result, Tls, read_files};
 use lock_net::Certificates;
 use lock_net::http::Endpoint;
 
 use super::kubeconfig;
 use super::server::{Access, FILE_REFRESH, invalid};
 
-const SERVICE_ACCOUNT: &str = "/var/run/secrets/kubernetes.io/serviceaccount";
+const POD_CA: &str = "/var/run/secrets/kubernetes.io/serviceaccount/ca.crt";
+const POD_TOKEN: &str = "/var/run/secrets/kubernetes.io/serviceaccount/token";
 
 /// Where the cluster is configured. The URL alone selects it: a fallback to another cluster would give two holders.
 #[derive(Clone, Debug)]
 pub(crate) enum Source {
-    Pod { tls: Tls, token: Option<Password> },
-    Url { server: Endpoint, tls: Tls, token: Option<Password> },
-    Kubeconfig { file: Option<PathBuf>, context: Option<String> },
+    Pod {
+        tls: Tls,
+        token: Option<Password>,
+    },
+    Url {
+        server: Endpoint,
+        tls: Tls,
+        token: Option<Password>,
+    },
+    /// Without `files`, the environment selects them.
+    Kubeconfig {
+        files: Vec<PathBuf>,
+        context: Option<String>,
+    },
 }
 
 impl Source {
-    /// Reads the current credentials. Later calls keep the context of the first.
+    /// Reads the current credentials. Later calls keep the kubeconfig files and the context of the first.
     pub(crate) async fn load(&mut self) -> Result<Access> {
         match self.clone() {
             Self::Url { server, tls, token } => read(server, tls, token).await,
             Self::Pod { tls, token } => {
-                let directory = Path::new(SERVICE_ACCOUNT);
-                let tls = if tls.ca().is_some() { tls } else { tls.with_ca(directory.join("ca.crt")) };
-                let token = token.unwrap_or_else(|| Password::InFile(directory.join("token")));
+                let tls = if tls.ca().is_some() { tls } else { tls.with_ca(POD_CA) };
+                let token = token.unwrap_or_else(|| Password::InFile(POD_TOKEN.into()));
                 let access = read(pod_server()?, tls, Some(token)).await;
                 access
                     .map_err(|error| error.in_context("the pod has no credentials (see automountServiceAccountToken)"))
             }
-            Self::Kubeconfig { file, context } => {
-                let (context, access) = kubeconfig::load(file.clone(), context).await?;
-                *self = Self::Kubeconfig { file, context: Some(context) };
+            Self::Kubeconfig { mut files, context } => {
+                if files.is_empty() {
+                    files = read_files(kubeconfig::default_files).await?;
+                }
+                let (context, access) = kubeconfig::load(files.clone(), context).await?;
+                *self = Self::Kubeconfig { files, context: Some(context) };
                 Ok(access)
             }
         }
+    }
+
+    /// Returns the options that lead to `server` again, after [`load`](Self::load) has returned it.
+    pub(crate) fn resolved_options(&self, server: &Endpoint) -> ResolvedOptions {
+        let mut resolved = ResolvedOptions::default();
+        match self {
+            Self::Url { .. } => {}
+            Self::Pod { tls, token } => {
+                resolved.for_lockctl.push(("server", server.to_string()));
+                if tls.ca().is_none() {
+                    resolved.for_lockctl.push(("ca", POD_CA.to_owned()));
+                }
+                if token.is_none() {
+                    resolved.for_lockctl.push(("password_file", POD_TOKEN.to_owned()));
+                }
+            }
+            Self::Kubeconfig { files, context } => {
+                resolved.for_any_client.extend(context.clone().map(|name| ("context", name)));
+                // This also covers a file that is overwritten, and a path that no option can express.
+                resolved.for_lockctl.push(("expected_server", server.to_string()));
+                if let [file] = &files[..] {
+                    resolved.for_any_client.extend(file.to_str().map(|file| ("kubeconfig", file.to_owned())));
+                } else if let Ok(list) = env::join_paths(files) {
+                    resolved.for_lockctl.extend(list.to_str().map(|list| ("kubeconfig_list", list.to_owned())));
+                }
+            }
+        }
+        resolved
     }
 }
 

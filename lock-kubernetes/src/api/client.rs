@@ -6,8 +6,8 @@ use std::time::Duration;
 use hyper::StatusCode;
 use hyper::body::Incoming;
 use lock_core::internal::lock;
-use lock_core::{Error, ErrorKind, Finding, Result};
-use lock_net::http::{Reconnected, Rotation, Unauthenticated};
+use lock_core::{Error, ErrorKind, Finding, ResolvedOptions, Result};
+use lock_net::http::{Endpoint, Reconnected, Rotation, Unauthenticated};
 use lock_net::{ConnectionLog, SharedTimeouts, verification_warning};
 use tokio::sync::Notify;
 use tokio::time::Instant;
@@ -30,10 +30,10 @@ pub(crate) struct ApiClient {
 }
 
 impl ApiClient {
-    pub(crate) fn new(source: Source) -> Self {
+    pub(crate) fn new(source: Source, server: Option<Endpoint>) -> Self {
         let timeouts = SharedTimeouts::default();
         Self {
-            rotation: Rotation::new(SessionSource { source, server: None }, timeouts.clone()),
+            rotation: Rotation::new(SessionSource { source, server }, timeouts.clone()),
             timeouts,
             reconnected: Notify::new(),
             unready_since: Mutex::default(),
@@ -72,6 +72,10 @@ impl ApiClient {
         let Some(session) = self.rotation.loaded() else { return Vec::new() };
         let server = Finding::good("connection", format!("the API server is {}", session.pool.endpoint().address));
         [server].into_iter().chain(verification_warning(Some(&session.settings))).collect()
+    }
+
+    pub(crate) fn resolved_options(&self) -> ResolvedOptions {
+        self.rotation.loaded().map(|session| session.resolved.clone()).unwrap_or_default()
     }
 
     pub(crate) fn close(&self) {

@@ -4,7 +4,7 @@ use std::time::Duration;
 use hyper::body::Bytes;
 use hyper::header::{ACCEPT, AUTHORIZATION, CONTENT_TYPE, HeaderValue};
 use lock_core::internal::{MASK, with_causes};
-use lock_core::{Error, ErrorKind, Result, Secret, Tls, read_files};
+use lock_core::{Error, ErrorKind, ResolvedOptions, Result, Secret, Tls, read_files};
 use lock_net::http::{Endpoint, Load, Pool};
 use lock_net::{SharedTimeouts, TlsClient};
 use serde_json::Value;
@@ -14,7 +14,7 @@ use crate::access::{Access, Source};
 
 pub(super) struct SessionSource {
     pub(super) source: Source,
-    /// That of the first session.
+    /// That of the first session, or of an enclosing lockctl.
     pub(super) server: Option<Endpoint>,
 }
 
@@ -24,12 +24,14 @@ impl Load for SessionSource {
     async fn load(&mut self, timeouts: &SharedTimeouts) -> Result<(Session, Duration)> {
         let access = self.source.load().await?;
         if self.server.as_ref().is_some_and(|server| *server != access.server) {
-            let message = "the configuration now names another API server; restart the client to use it";
+            let message = "the configuration now names another API server than at the start of this client, or of \
+                           the enclosing lockctl; restore it, or restart to use the new server";
             return Err(Error::new(ErrorKind::InvalidConfig, message));
         }
+        let resolved = self.source.resolved_options(&access.server);
         let refresh_after = access.refresh_after;
         let timeouts = timeouts.clone();
-        let session = read_files(move || Session::new(access, timeouts)).await?;
+        let session = read_files(move || Session::new(access, resolved, timeouts)).await?;
         self.server = Some(session.pool.endpoint().clone());
         Ok((session, refresh_after))
     }
@@ -38,12 +40,13 @@ impl Load for SessionSource {
 pub(super) struct Session {
     pub(super) pool: Pool,
     pub(super) settings: Tls,
+    pub(super) resolved: ResolvedOptions,
     token: Option<Secret>,
 }
 
 impl Session {
     /// May block to read the system's trust store.
-    fn new(access: Access, timeouts: SharedTimeouts) -> Result<Self> {
+    fn new(access: Access, resolved: ResolvedOptions, timeouts: SharedTimeouts) -> Result<Self> {
         let Access { server, tls: settings, certificates, token, .. } = access;
         let tls = server.has_tls.then(|| TlsClient::from_certificates(&settings, &server.address.host, certificates));
         // Like kubectl, it sends no credentials in plain text.
@@ -52,7 +55,7 @@ impl Session {
         if token.as_ref().is_some_and(|token| !is_valid(token.expose())) {
             return Err(Error::new(ErrorKind::InvalidConfig, "invalid bearer token: expected one word of ASCII"));
         }
-        Ok(Self { pool: Pool::new(server, tls.transpose()?, timeouts), settings, token })
+        Ok(Self { pool: Pool::new(server, tls.transpose()?, timeouts), settings, resolved, token })
     }
 
     pub(super) fn encode(&self, request: &Request) -> Result<hyper::Request<Bytes>> {

@@ -12,6 +12,7 @@ mod leases;
 mod other_servers;
 mod permissions;
 mod restart;
+mod server_times;
 mod support;
 mod watches;
 
@@ -47,6 +48,8 @@ fn main() -> ExitCode {
         other_servers::a_gateway_that_forbids_the_probes_blocks_no_lock,
         permissions::each_missing_verb_is_named,
         permissions::a_role_with_resource_names_suffices_for_those_locks,
+        server_times::a_go_leader_keeps_its_whole_duration_after_a_slow_renewal,
+        server_times::the_first_grant_of_a_name_does_not_count_from_the_date_of_its_404,
         watches::a_watch_that_the_server_ends_is_resumed,
         watches::many_leases_share_a_few_watches,
     ];

@@ -29,7 +29,8 @@ pub(crate) async fn a_version_in_nanoseconds_gives_a_token_and_other_large_ones_
 
 pub(crate) async fn a_stamp_that_renewals_do_not_move_expires_no_foreign_holder() {
     let mut lease = lease("7");
-    lease["metadata"]["managedFields"] = json!([{ "time": "2025-12-31T23:00:00Z", "fieldsV1": { "f:spec": {} } }]);
+    lease["metadata"]["managedFields"] =
+        json!([{ "time": "2025-12-31T23:00:00Z", "fieldsV1": { "f:spec": { "f:renewTime": {} } } }]);
     lease["spec"] =
         json!({ "holderIdentity": "go", "leaseDurationSeconds": 15, "renewTime": "2025-12-31T23:59:59.000000Z" });
     is_refused(&serving(&Namespace::new("stamps").await, lease).await, &mut claim("a")).await;

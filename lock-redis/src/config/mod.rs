@@ -32,6 +32,7 @@ pub struct RedisConfig {
     pub(crate) database: u32,
     pub(crate) prefix: String,
     pub(crate) is_eviction_allowed: bool,
+    pub(crate) deletes_foreign: bool,
     pub(crate) replicas: u32,
     pub(crate) replica_timeout: Duration,
     pub(crate) lock_delay: Option<Duration>,
@@ -202,6 +203,7 @@ impl RedisConfig {
             database: 0,
             prefix: "lock:".to_owned(),
             is_eviction_allowed: false,
+            deletes_foreign: false,
             replicas: 0,
             replica_timeout: Duration::from_secs(1),
             lock_delay: None,
@@ -270,6 +272,16 @@ impl RedisConfig {
     #[must_use]
     pub fn with_eviction_allowed(mut self, is_allowed: bool) -> Self {
         self.is_eviction_allowed = is_allowed;
+        self
+    }
+
+    /// Sets whether a force-release with an empty prefix deletes a key that has no expiry and is not in this crate's
+    /// format. URL option: `delete_foreign`.
+    ///
+    /// By default it fails with [`Denied`](lock_core::ErrorKind::Denied), since that may be an application's data.
+    #[must_use]
+    pub fn with_delete_foreign(mut self, deletes_foreign: bool) -> Self {
+        self.deletes_foreign = deletes_foreign;
         self
     }
 

@@ -79,6 +79,7 @@ impl RedisConfig {
                 return Err(settings.invalid(format!("invalid eviction \"{}\": expected allowed", excerpt(other))));
             }
         };
+        self.deletes_foreign = settings.flag("delete_foreign")?.unwrap_or(false);
         self.is_proxied = settings.flag("proxy")?.unwrap_or(false);
         // Other clients write the bare number.
         self.is_resp2 = match settings.text("protocol").map(str::to_ascii_lowercase).as_deref() {

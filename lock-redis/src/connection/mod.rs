@@ -89,6 +89,12 @@ impl Connection {
         &self.dialer.config
     }
 
+    /// Returns whether a force-release has to start with `keep_data.lua`.
+    #[doc(hidden)]
+    pub fn keeps_foreign_data(&self) -> bool {
+        self.config().prefix.is_empty() && !self.config().deletes_foreign
+    }
+
     pub(crate) fn channels(&self) -> &Channels {
         &self.wire.channels
     }

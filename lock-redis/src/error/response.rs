@@ -126,6 +126,7 @@ impl<'a> ErrorResponse<'a> {
             // The codes of the lock scripts.
             "RELEASED" | "NOTOKEN" => (ErrorKind::Unexpected, ""),
             "NOID" => (ErrorKind::Unsupported, "; this server cannot be used with lock_delay"),
+            "NOTLOCK" => (ErrorKind::Denied, "; to delete it anyway, add delete_foreign=true to the URL"),
             "TOOLONG" => (ErrorKind::InvalidConfig, ""),
             // Only the start of a message identifies it: a proxy's own error can contain the same words.
             "ERR" if self.starts_with(&["max number of clients"]) => TRANSIENT,

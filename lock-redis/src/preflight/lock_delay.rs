@@ -1,44 +1,81 @@
 //! Reports a running lock delay, and what `lock_delay` does not cover.
+//!
+//! A check never starts the delay: on a spare server, it would be over before that server replaces another.
 use std::sync::Arc;
 use std::time::Duration;
 
-use lock_core::{ErrorKind, Finding, Level};
+use lock_core::internal::Lazy;
+use lock_core::{ErrorKind, Finding, Level, Result};
 
 use super::settings::{FAILOVER_RISK, RESTART_RISK};
-use crate::connection::Connection;
 use crate::connection::info::Info;
+use crate::connection::{Connection, STALL_TIMEOUT};
+use crate::error::unexpected;
 use crate::hash_slot::hash_tag;
-use crate::protocol::lock_delay;
+use crate::script::{Script, Word, millis, script};
+
+static READ: Lazy<Script> = script!("../protocol/delay_marker.lua", "lock_delay.lua");
 
 const CHECK: &str = "lock_delay";
 
 const OLD_PRIMARY_RISK: &str = "an old primary can keep granting and extending locks after a failover, which allows \
     two concurrent holders despite lock_delay";
 
-/// Returns the state of the delay, which this starts if it is due. Without the option, a full check reports whether
-/// other clients have it.
-pub(super) async fn state(connection: &Arc<Connection>, is_quick: bool) -> Option<Finding> {
+/// Returns the state of the delay. Without the option, a full check reports whether other clients have it.
+pub(super) async fn state(connection: &Arc<Connection>, is_quick: bool) -> Vec<Finding> {
     match connection.config().lock_delay {
-        Some(delay) => Some(own_delay(connection, delay).await),
-        None if is_quick => None,
-        None => delay_of_others(connection).await,
+        Some(delay) => own_delay(connection, delay).await.unwrap_or_else(|error| match error.kind() {
+            ErrorKind::Unavailable => vec![Finding::note(CHECK, format!("not checked: {error}"), "")],
+            _ => vec![Finding::refused(CHECK, error, "lock_delay needs INFO, and access to its keys")],
+        }),
+        None if is_quick => Vec::new(),
+        None => Vec::from_iter(delay_of_others(connection).await),
     }
 }
 
-async fn own_delay(connection: &Arc<Connection>, delay: Duration) -> Finding {
-    let Err(error) = lock_delay::check(connection, delay).await else {
-        return Finding::good(CHECK, format!("the delay is {delay:?}, and is not running"));
+async fn own_delay(connection: &Arc<Connection>, delay: Duration) -> Result<Vec<Finding>> {
+    let keys: [Word<'_>; 2] = [&connection.keys.delay_marker(), &connection.keys.delay_values()];
+    let response = connection.run(&READ, &keys, &[&millis(delay)], STALL_TIMEOUT).await?;
+    let (is_due, left_ms, values): (bool, u64, Vec<u8>) =
+        redis::from_redis_value_ref(&response).map_err(|_| unexpected(&response))?;
+    let state = if is_due {
+        blocked(&format!("{delay:?} from the next acquire"), "allow for that wait, and leave a spare server unused")
+    } else if left_ms > 0 {
+        blocked(&format!("another {:?}", Duration::from_millis(left_ms)), "wait until it ends")
+    } else {
+        Finding::good(CHECK, format!("the delay is {delay:?}, and is not running"))
     };
-    match (error.retry_after(), error.kind()) {
-        (Some(left), _) => Finding::warning(
-            CHECK,
-            format!("lock_delay blocks new grants for another {left:?} (first use, or a restart, flush or failover)"),
-            "no lock can be acquired meanwhile; holders whose locks survived keep them",
-            "wait until it ends",
-        ),
-        (None, ErrorKind::Unavailable) => Finding::note(CHECK, format!("not checked: {error}"), ""),
-        (None, _) => Finding::refused(CHECK, error, "lock_delay needs INFO, and access to its marker"),
+    let mut findings = vec![state];
+    findings.extend(different_delays(connection, delay, &String::from_utf8_lossy(&values)));
+    Ok(findings)
+}
+
+fn blocked(time: &str, remedy: &str) -> Finding {
+    Finding::warning(
+        CHECK,
+        format!("lock_delay blocks new grants for {time} (first use, or a restart, flush or failover)"),
+        "no lock can be acquired meanwhile; holders whose locks survived keep them",
+        remedy,
+    )
+}
+
+/// Warns unless all stored `values`, which are in milliseconds, equal `delay`.
+fn different_delays(connection: &Connection, delay: Duration, values: &str) -> Option<Finding> {
+    let others: Vec<String> = values
+        .split(' ')
+        .filter_map(|value| value.parse().ok().map(Duration::from_millis))
+        .filter(|other| millis(*other) != millis(delay))
+        .map(|other| format!("{other:?}"))
+        .collect();
+    if others.is_empty() {
+        return None;
     }
+    Some(Finding::warning(
+        CHECK,
+        format!("other clients have used a lock_delay of {}, and this one has {delay:?}", others.join(" and ")),
+        "a client with a shorter delay can acquire a lock that the server has lost, while the holder is still working",
+        format!("give all clients the same lock_delay, and then delete the key \"{}\"", connection.keys.delay_values()),
+    ))
 }
 
 async fn delay_of_others(connection: &Arc<Connection>) -> Option<Finding> {
@@ -74,8 +111,8 @@ pub(super) fn add_coverage(findings: &mut Vec<Finding>, replicas: u32, info: Opt
     }
     findings.push(Finding::note(
         CHECK,
-        "not covered: clients without the same lock_delay, evicted or deleted keys, a forward clock jump, and an old \
-         primary that keeps serving",
+        "not covered: clients without the same lock_delay, evicted or deleted keys, a forward clock jump, an old \
+         primary that keeps serving, and a spare on which a lock was requested before it took over",
         "each of these allows two concurrent holders with different tokens",
     ));
 }

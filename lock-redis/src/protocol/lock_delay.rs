@@ -11,11 +11,9 @@ use lock_core::{Claim, Result};
 use redis::Value;
 
 use crate::config::RedisConfig;
-use crate::connection::{Connection, STALL_TIMEOUT, stall_timeout_for};
+use crate::connection::{Connection, stall_timeout_for};
 use crate::queue::Queues;
-use crate::script::{Script, Word, millis, script};
-
-static CHECK: Lazy<Script> = script!("lock_delay.lua");
+use crate::script::{Script, Word, millis};
 
 /// A script that grants a lock to one claim.
 pub(super) struct GrantScript {
@@ -39,8 +37,9 @@ impl GrantScript {
             return queues.run(connection, &self.plain, keys, args, stall_timeout).await;
         };
         let marker = connection.keys.delay_marker();
+        let values = connection.keys.delay_values();
         let [delay, is_same_run] = arguments(connection, delay);
-        let [with_queue, without] = keys.map(|keys| [keys, &[&marker]].concat());
+        let [with_queue, without] = keys.map(|keys| [keys, &[&marker, &values]].concat());
         let args = [args, &[&delay, &is_same_run]].concat();
         let response = queues.run(connection, &self.delayed, [&with_queue, &without], &args, stall_timeout).await?;
         connection.has_checked_run.store(true, Ordering::Relaxed);
@@ -52,12 +51,6 @@ impl GrantScript {
 /// connection has it compared only until it has matched.
 pub(super) fn arguments(connection: &Connection, delay: Duration) -> [u128; 2] {
     [millis(delay), connection.has_checked_run.load(Ordering::Relaxed).into()]
-}
-
-/// Starts the delay if it is due, and fails like an acquire while it runs.
-pub(crate) async fn check(connection: &Arc<Connection>, delay: Duration) -> Result<()> {
-    let [delay, is_same_run] = arguments(connection, delay);
-    connection.run(&CHECK, &[&connection.keys.delay_marker()], &[&delay, &is_same_run], STALL_TIMEOUT).await.map(drop)
 }
 
 /// Returns how long a holder may rely on a grant that has `left` on the server. That can exceed the TTL, after the

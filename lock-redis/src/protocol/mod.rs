@@ -1,6 +1,6 @@
 //! Acquires, extends and releases locks on one server.
 mod batch;
-pub(crate) mod lock_delay;
+mod lock_delay;
 pub(crate) mod replication;
 pub(crate) mod shared;
 
@@ -26,9 +26,18 @@ use crate::stored_grant::{SHARED, StoredGrant, remaining, values};
 
 static ACQUIRE: GrantScript = GrantScript {
     plain: script!("../require_primary.lua", "token.lua", "../queue/queue.lua", "acquire.lua"),
-    delayed: script!("lock_delay.lua", "../require_primary.lua", "token.lua", "../queue/queue.lua", "acquire.lua"),
+    delayed: script!(
+        "delay_marker.lua",
+        "lock_delay.lua",
+        "../require_primary.lua",
+        "token.lua",
+        "../queue/queue.lua",
+        "acquire.lua"
+    ),
 };
 static RELEASE: Lazy<Script> = script!("../require_primary.lua", "../queue/queue.lua", "release.lua");
+static RELEASE_KEEPING_DATA: Lazy<Script> =
+    script!("../keep_data.lua", "../require_primary.lua", "../queue/queue.lua", "release.lua");
 
 /// One client's state for the locks on one server. It outlives a connection.
 pub(crate) struct Protocol {
@@ -214,7 +223,8 @@ impl Requests<'_> {
         let keys = &self.connection.keys;
         let keys: [Word<'_>; 3] = [&keys.lock(name), &keys.turn(name), &keys.queue(name)];
         let args: [Word<'_>; 4] = [&filter, &0, &"", &""];
-        released(self.queues.run(&self.connection, &RELEASE, [&keys, &keys[..1]], &args, STALL_TIMEOUT).await?)
+        let script = self.release_script(filter);
+        released(self.queues.run(&self.connection, script, [&keys, &keys[..1]], &args, STALL_TIMEOUT).await?)
     }
 
     /// Like a force-release, but uses only the keys of the grant, which works while its slot migrates.
@@ -222,7 +232,15 @@ impl Requests<'_> {
         if let GrantFilter::OfReader(owner) = filter {
             return released(shared::force_release(self.queues, &self.connection, name, owner, false).await?);
         }
-        released(self.connection.run(&RELEASE, &[&self.connection.keys.lock(name)], &[&filter], STALL_TIMEOUT).await?)
+        let script = self.release_script(filter);
+        released(self.connection.run(script, &[&self.connection.keys.lock(name)], &[&filter], STALL_TIMEOUT).await?)
+    }
+
+    fn release_script(&self, filter: GrantFilter) -> &'static Script {
+        match filter {
+            GrantFilter::Any if self.connection.keeps_foreign_data() => &RELEASE_KEEPING_DATA,
+            _ => &RELEASE,
+        }
     }
 
     /// Returns the batch's result for `claim`, or `None` if it has to be sent alone.
@@ -230,8 +248,8 @@ impl Requests<'_> {
         let connection = if operation == Operation::Release { &self.connection } else { self.connection.for_grants() };
         let is_plain = claim.mode == Mode::Exclusive
             && (operation == Operation::Extend || (!claim.unsure && claim.place.is_none()));
-        // A proxy sends a script to the server of its first key.
-        let can_batch = is_plain && !connection.config().is_proxied;
+        // A proxy sends a script to the server of its first key. A test lock must not start a lock delay.
+        let can_batch = is_plain && !connection.config().is_proxied && !claim.is_trial();
         let Some(slot) = connection.keys.shared_slot(&claim.name).filter(|_| can_batch) else { return Ok(None) };
         let group = Group { operation, slot, has_queue: self.queues.are_enabled() };
         self.batches.send(connection, group, claim).await

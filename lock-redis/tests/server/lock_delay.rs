@@ -56,7 +56,7 @@ pub(crate) async fn every_primitive_is_unavailable_and_no_job_is_skipped() {
     let (first, second, third, fourth) = tokio::join!(job(), job(), permit(), permit());
     [first, second].into_iter().for_each(assert_delayed);
     [third, fourth].into_iter().for_each(assert_delayed);
-    assert_eq!(redis.command::<Vec<String>>("KEYS lock:[^h]*").await.len(), 2, "the marker and the highest token");
+    assert_eq!(redis.command::<Vec<String>>("KEYS lock:[^h]*").await.len(), 3, "two for the delay, and the token");
 }
 
 pub(crate) async fn holders_whose_keys_survive_keep_extending() {
@@ -144,7 +144,7 @@ pub(crate) async fn without_info_nothing_is_granted() {
     assert!(error.to_string().contains("lock_delay needs INFO"), "{error}");
 }
 
-pub(crate) async fn the_preflight_starts_and_shows_a_delay() {
+pub(crate) async fn the_preflight_shows_a_delay_and_does_not_start_it() {
     let redis = Redis::start().await;
     let findings = redis.backend().preflight(LONG).await;
     assert!(findings.iter().all(|finding| finding.check != "lock_delay"), "{findings:#?}");
@@ -156,8 +156,13 @@ pub(crate) async fn the_preflight_starts_and_shows_a_delay() {
         assert_eq!(finding(&findings, "rights").level, Level::Good);
         assert!(findings.iter().all(|finding| finding.level != Level::Refused), "{findings:#?}");
     }
+    // Concurrent requests would share a batch.
+    futures_util::future::join_all((0..8).map(|_| backend.preflight(LONG))).await;
+    assert_eq!(redis.query::<Vec<String>>(&["KEYS", "*delay*"]).await, [""; 0]);
     // Only the preflight's own claim is exempt, and not its name.
     assert_delayed(backend.try_acquire(&claim(lock_core::Claim::on_trial().name.as_str())).await);
+    assert!(finding(&backend.quick_preflight(LONG).await, "lock_delay").found.contains("for another"));
+    assert_eq!(redis.query::<String>(&["GET", "lock:\tdelay values"]).await, "600000");
 
     set_marker(&redis, 0).await;
     let findings = backend.preflight(LONG).await;

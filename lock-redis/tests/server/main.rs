@@ -179,7 +179,7 @@ fn main() -> ExitCode {
         lock_delay::a_damaged_or_future_marker_starts_one_delay,
         lock_delay::it_adds_no_round_trip_and_nothing_without_the_option,
         lock_delay::without_info_nothing_is_granted,
-        lock_delay::the_preflight_starts_and_shows_a_delay,
+        lock_delay::the_preflight_shows_a_delay_and_does_not_start_it,
         lock_delay::the_preflight_warns_of_an_old_primary_unless_all_replicas_confirm,
         lock_delay::a_cluster_has_one_marker_and_a_migration_starts_a_delay,
         resp2::a_server_without_hello_names_the_option_and_works_with_it,

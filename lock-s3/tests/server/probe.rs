@@ -138,3 +138,10 @@ pub(crate) async fn replication_and_different_clocks_are_reported() {
         );
     }
 }
+
+pub(crate) async fn the_date_of_an_error_is_not_reported_as_clock_skew() {
+    let mut server = simulate("if-match", Check::Atomic, "");
+    let lagging = "412 X\r\nDate: Thu, 01 Jan 2026 00:00:00 GMT";
+    let (address, _) = intercept(move |request| Some(server(request)?.replace("412 X", lagging))).await;
+    assert_eq!(remarks(backend(&minio_url(address, "ci")).quick_preflight(USUAL_TTL).await), []);
+}

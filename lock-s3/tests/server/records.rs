@@ -1,6 +1,6 @@
 use std::collections::BTreeMap;
 
-use lock_core::{Backend, ErrorKind, Release};
+use lock_core::{Backend, ErrorKind, Mode, Release};
 use lock_lab::{acquires, is_refused, minio_url};
 use object_store::ObjectStoreExt;
 use serde_json::Value;
@@ -80,6 +80,20 @@ pub(crate) async fn each_operation_needs_the_documented_requests() {
     assert_eq!(take_methods(&log), "GET");
     assert_eq!(listed(&backend, "").await, ["held"]);
     assert_eq!(take_methods(&log), "GET GET");
+}
+
+/// On Amazon S3, the `Date` of an error is behind that of a success. Here it is behind by more than the TTL.
+pub(crate) async fn the_first_grant_of_a_name_does_not_count_from_the_date_of_its_404() {
+    let missing = failure("404 X\r\nDate: Thu, 01 Jan 2026 00:00:00 GMT", "NoSuchKey");
+    let (address, _) = intercept(move |it| it.head.starts_with("GET /shop/lag/locks/").then(|| missing.clone())).await;
+    let lagging = backend(&minio_url(address, "lag"));
+    let rival = backend(&minio_url(server().await, "lag"));
+    for (name, mode) in [("writer", Mode::Exclusive), ("reader", Mode::Shared)] {
+        let mut first = claim(name);
+        first.mode = mode;
+        acquires(&lagging, &mut first).await;
+        is_refused(&rival, &mut claim(name)).await;
+    }
 }
 
 pub(crate) async fn a_listing_has_all_pages() {

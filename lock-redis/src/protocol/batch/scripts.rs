@@ -10,7 +10,8 @@ use crate::protocol::lock_delay;
 use crate::script::{CommandWriter, Script, millis, script};
 
 static ACQUIRE: Lazy<Script> = script!("../token.lua", "acquire.lua");
-static DELAYED_ACQUIRE: Lazy<Script> = script!("../lock_delay.lua", "../token.lua", "acquire.lua");
+static DELAYED_ACQUIRE: Lazy<Script> =
+    script!("../delay_marker.lua", "../lock_delay.lua", "../token.lua", "acquire.lua");
 static EXTEND: Lazy<Script> = script!("extend.lua");
 static RELEASE: Lazy<Script> = script!("release.lua");
 
@@ -35,11 +36,14 @@ pub(super) async fn run(
     let delay = connection.config().lock_delay;
     let write = |command: &mut CommandWriter| match operation {
         Operation::Acquire => {
-            command.push(1 + 2 * claims.len() + turns.len() + usize::from(delay.is_some()));
+            command.push(1 + 2 * claims.len() + turns.len() + 2 * usize::from(delay.is_some()));
             command.extend(claims.iter().map(|claim| keys.lock(&claim.name)));
             command.extend(claims.iter().map(|claim| keys.tombstone(&claim.name, claim.owner)));
             command.extend(turns.iter().map(|claim| keys.turn(&claim.name)));
-            command.push(keys.highest_token(&claims[0].name)).extend(delay.map(|_| keys.delay_marker()));
+            command.push(keys.highest_token(&claims[0].name));
+            if delay.is_some() {
+                command.push(keys.delay_marker()).push(keys.delay_values());
+            }
             command.push(claims.iter().filter_map(|claim| claim.above).max().map_or(0, FencingToken::as_u64));
             for claim in claims {
                 command.push(claim.owner).push(millis(claim.ttl)).push(&claim.about);

@@ -19,7 +19,14 @@ pub const READERS_LUA: &str = include_str!("readers.lua");
 
 static ACQUIRE: GrantScript = GrantScript {
     plain: script!("../token.lua", "../../queue/queue.lua", "readers.lua", "acquire.lua"),
-    delayed: script!("../lock_delay.lua", "../token.lua", "../../queue/queue.lua", "readers.lua", "acquire.lua"),
+    delayed: script!(
+        "../delay_marker.lua",
+        "../lock_delay.lua",
+        "../token.lua",
+        "../../queue/queue.lua",
+        "readers.lua",
+        "acquire.lua"
+    ),
 };
 static EXTEND: Lazy<Script> = script!("../../require_primary.lua", "readers.lua", "extend.lua");
 static RELEASE: Lazy<Script> =

@@ -5,7 +5,7 @@ use std::time::Duration;
 use lock_core::Result;
 use lock_core::internal::Lazy;
 use lock_redis::parts::{
-    Connection, Keys, PRIMARY_LUA, READERS_LUA, Script, StoredGrant, Word, millis, patience, unexpected,
+    Connection, KEEP_DATA_LUA, Keys, PRIMARY_LUA, READERS_LUA, Script, StoredGrant, Word, millis, patience, unexpected,
 };
 use redis::Value;
 
@@ -14,6 +14,8 @@ use crate::rules::{Action, FENCE_AHEAD, Grant, TOKEN_WINDOW};
 
 static ACQUIRE: Lazy<Script> = Lazy::new(|| Script::new(with_prelude(&[include_str!("acquire.lua")])));
 static RELEASE: Lazy<Script> = Lazy::new(|| Script::eager(with_prelude(&[include_str!("release.lua")])));
+static RELEASE_KEEPING_DATA: Lazy<Script> =
+    Lazy::new(|| Script::eager(with_prelude(&[KEEP_DATA_LUA, include_str!("release.lua")])));
 static READER: Lazy<Script> = Lazy::new(|| Script::eager(with_prelude(&[READERS_LUA, include_str!("reader.lua")])));
 
 fn with_prelude(files: &[&str]) -> &'static str {
@@ -50,7 +52,11 @@ pub(super) async fn run(
     };
     let granted = granted.as_ref().map_or(&"" as Word<'_>, |token| token);
     let args: [Word<'_>; 5] = [&retention, &pattern, granted, &proposed, &FENCE_AHEAD.as_micros()];
-    parse_release(connection.run(&RELEASE, &keys, &args, stall_timeout).await?)
+    let script = match request.action {
+        Action::TakeAway(None) if connection.keeps_foreign_data() => &RELEASE_KEEPING_DATA,
+        _ => &RELEASE,
+    };
+    parse_release(connection.run(script, &keys, &args, stall_timeout).await?)
 }
 
 /// Like [`run`], for a reader. For `stamp`, see `Instance::ask_shared`.

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use lock_core::{
     Attempt, Backend, Capabilities, Claim, Clock, Extension, FencingToken, Finding, Holder, LockName, Page, Release,
-    Result, Timeouts, Watching, async_trait,
+    ResolvedOptions, Result, Timeouts, Watching, async_trait,
 };
 use tokio::sync::watch;
 
@@ -149,6 +149,10 @@ impl Backend for Instance {
 
     fn needs_connection(&self) -> bool {
         self.backend.needs_connection()
+    }
+
+    fn resolved_options(&self) -> Vec<ResolvedOptions> {
+        self.backend.resolved_options()
     }
 
     fn unresponsive_service(&self) -> Option<&'static str> {

@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use lock_conformance::{Outcome, Service, Suite, cases};
 use lock_core::{
-    Attempt, Backend, Capabilities, Claim, Extension, FencingToken, Finding, Holder, LockName, Page, Release, Result,
-    Timeouts, Watching, async_trait,
+    Attempt, Backend, Capabilities, Claim, Extension, FencingToken, Finding, Holder, LockName, Page, Release,
+    ResolvedOptions, Result, Timeouts, Watching, async_trait,
 };
 
 use crate::remote::{Remote, memory, remote};
@@ -286,6 +286,10 @@ impl Backend for Flawed {
 
     fn needs_connection(&self) -> bool {
         self.remote.needs_connection()
+    }
+
+    fn resolved_options(&self) -> Vec<ResolvedOptions> {
+        Vec::new()
     }
 
     fn unresponsive_service(&self) -> Option<&'static str> {

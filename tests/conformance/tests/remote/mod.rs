@@ -6,7 +6,7 @@ use std::time::Duration;
 use lock_conformance::{Entry, Network, Service};
 use lock_core::{
     Attempt, Backend, Capabilities, Claim, Clock, Error, ErrorKind, Extension, FencingToken, Finding, Holder, LockName,
-    MemoryBackend, Page, Release, Result, Scope, Timeouts, Watching, async_trait,
+    MemoryBackend, Page, Release, ResolvedOptions, Result, Scope, Timeouts, Watching, async_trait,
 };
 use tokio::sync::{oneshot, watch};
 use tokio::time::{Instant, sleep};
@@ -336,6 +336,10 @@ impl Backend for Remote {
 
     fn needs_connection(&self) -> bool {
         self.memory.needs_connection()
+    }
+
+    fn resolved_options(&self) -> Vec<ResolvedOptions> {
+        Vec::new()
     }
 
     fn unresponsive_service(&self) -> Option<&'static str> {

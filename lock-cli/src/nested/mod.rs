@@ -1,0 +1,130 @@
+//! The environment variables through which a lockctl passes its configuration to a lockctl in its command.
+mod options;
+
+use std::collections::BTreeMap;
+use std::env;
+
+use lock_core::{LockUrl, ResolvedOptions};
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+
+use self::options::{absolute, absolute_value, make_paths_absolute, set_option};
+use crate::exit::warn;
+
+/// The URL of the lock service.
+pub(crate) const URL: &str = "LOCK_URL";
+
+/// A whole configuration: a file, or the table itself in JSON.
+pub(crate) const CONFIG: &str = "LOCK_CONFIG";
+
+/// The owner of the lock under which the command runs.
+pub(crate) const OWNER: &str = "LOCK_OWNER";
+
+/// The fingerprint of the exported configuration, which distinguishes it from one that the command has set itself.
+const FINGERPRINT: &str = "LOCK_OUTER_CONFIG";
+
+/// [`Resolutions`] in JSON.
+const OPTIONS: &str = "LOCK_OUTER_OPTIONS";
+
+/// What the enclosing runs have taken from their environment. Each URL is represented by its [`url_key`].
+#[derive(Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+struct Resolutions {
+    /// The [options for lockctl](ResolvedOptions::for_lockctl) of each exported URL.
+    options: BTreeMap<String, BTreeMap<String, String>>,
+    /// The exported URL for each configured one.
+    exported: BTreeMap<String, String>,
+}
+
+impl Resolutions {
+    fn inherited() -> Self {
+        env::var(OPTIONS).ok().and_then(|json| serde_json::from_str(&json).ok()).unwrap_or_default()
+    }
+
+    /// Turns a configured `url` into the one to export.
+    fn export(&mut self, url: &mut String, resolved: ResolvedOptions) {
+        let configured = url_key(url);
+        for (name, value) in &resolved.for_any_client {
+            set_option(url, name, value);
+        }
+        make_paths_absolute(url);
+        let exported = url_key(url);
+        for (name, value) in resolved.for_lockctl {
+            let value = absolute_value(name, &value).unwrap_or(value);
+            self.options.entry(exported.clone()).or_default().insert(name.to_owned(), value);
+        }
+        if resolved.for_any_client.is_empty() {
+            return;
+        }
+        // It is no error, since a command may change its environment in order to lock in a second place.
+        let outer = self.exported.insert(configured, exported.clone());
+        if outer.is_some_and(|outer| outer != exported) {
+            warn(&format!(
+                "this run has the URL of an enclosing one, but another directory or environment, so it may use other \
+                 locks; for the same ones, use the inherited {URL} or {CONFIG}"
+            ));
+        }
+    }
+}
+
+/// Returns the variables to set for the command, with `None` for those to remove.
+pub(crate) fn variables(mut config: Value, resolved: Vec<ResolvedOptions>) -> [(&'static str, Option<String>); 4] {
+    if let Some(file) = config["password_file"].as_str().and_then(absolute) {
+        config["password_file"] = file.into();
+    }
+    let mut resolutions = Resolutions::inherited();
+    let mut resolved = resolved.into_iter();
+    for_each_url(&mut config, |url| resolutions.export(url, resolved.next().unwrap_or_default()));
+    let url = match &config {
+        Value::Object(table) if table.len() == 1 => config["url"].as_str(),
+        other => other.as_str(),
+    };
+    [
+        (URL, url.map(|url| url.trim().to_owned())),
+        (CONFIG, url.is_none().then(|| config.to_string())),
+        (FINGERPRINT, Some(fingerprint(&config))),
+        (OPTIONS, (resolutions != Resolutions::default()).then(|| json!(resolutions).to_string())),
+    ]
+}
+
+/// Returns whether an outer lockctl has exported this table as [`CONFIG`].
+pub(crate) fn is_inherited(table: &Value) -> bool {
+    match env::var(FINGERPRINT) {
+        Ok(exported) => exported == fingerprint(table),
+        // The lockctl of 064b90e exports no fingerprint, and compact JSON with sorted keys.
+        Err(_) => env::var_os(OWNER).is_some() && env::var(CONFIG).ok() == Some(table.to_string()),
+    }
+}
+
+/// Covers the requirements and the address, but no credentials: it remains if the command unsets [`CONFIG`].
+fn fingerprint(table: &Value) -> String {
+    let address = table["url"].as_str().and_then(|url| url.rsplit('@').next()?.split('?').next());
+    let text = format!("{} {}", address.unwrap_or_default(), table["require"]);
+    format!("{:08x}", adler2::adler32_slice(text.as_bytes()))
+}
+
+/// Adds what an outer lockctl has resolved to each URL that it has exported. Any other URL stays as it is.
+pub(crate) fn with_inherited_options(mut config: Value) -> Value {
+    let options = Resolutions::inherited().options;
+    for_each_url(&mut config, |url| {
+        for (name, value) in options.get(&url_key(url)).into_iter().flatten() {
+            set_option(url, name, value);
+        }
+    });
+    config
+}
+
+/// Identifies a URL without its secrets. The checksum covers the options that are masked only in logs.
+fn url_key(url: &str) -> String {
+    let Ok(url) = url.parse::<LockUrl>() else { return String::new() };
+    format!("{url:#} {:08x}", adler2::adler32_slice(url.to_string().as_bytes()))
+}
+
+/// Visits the URL of a configuration, and then that of a migration's new service.
+fn for_each_url(config: &mut Value, mut visit: impl FnMut(&mut String)) {
+    for pointer in ["", "/url", "/migrate_to"] {
+        if let Some(Value::String(url)) = config.pointer_mut(pointer) {
+            visit(url);
+        }
+    }
+}

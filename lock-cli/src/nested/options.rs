@@ -1,0 +1,56 @@
+//! Edits the options in the text of a URL, and leaves the rest as the user has written it.
+use std::path::{self, Path};
+
+use lock_core::LockUrl;
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
+
+/// The URL options whose value is a path, in all their spellings.
+const PATH_OPTIONS: [&[&str]; 5] = [
+    &["password_file", "sentinel_password_file", "kubeconfig"],
+    &["ca", "sslrootcert", "sslca", "ssl-ca", "ssl_ca"],
+    &["cert", "sslcert", "ssl-cert", "ssl_cert"],
+    &["key", "sslkey", "ssl-key", "ssl_key"],
+    &["socket", "socketPath", "unix_socket"],
+];
+
+/// The characters that are encoded in a value.
+const IN_VALUE: &AsciiSet = &NON_ALPHANUMERIC.remove(b'/').remove(b':').remove(b'-').remove(b'.').remove(b'_');
+
+/// Replaces the value of an option, or appends the option.
+pub(super) fn set_option(url: &mut String, name: &str, value: &str) {
+    let (location, query) = url.trim().split_once('?').unwrap_or((url.trim(), ""));
+    let option = format!("{name}={}", utf8_percent_encode(value, IN_VALUE));
+    let mut options: Vec<&str> = query.split('&').filter(|option| !option.is_empty()).collect();
+    let has_name = |option: &&str| percent_decode_str(option).decode_utf8_lossy().split('=').next() == Some(name);
+    match options.iter().position(has_name) {
+        Some(index) => options[index] = &option,
+        None => options.push(&option),
+    }
+    *url = format!("{location}?{}", options.join("&"));
+}
+
+/// Resolves relative paths, since the command may change its working directory.
+pub(super) fn make_paths_absolute(url: &mut String) {
+    let Ok(parsed) = url.parse::<LockUrl>() else { return };
+    for (name, value) in parsed.options() {
+        if let Some(path) = absolute_value(name, value) {
+            set_option(url, name, &path);
+        }
+    }
+}
+
+/// Resolves the value of an option, if it is a relative path.
+pub(super) fn absolute_value(name: &str, value: &str) -> Option<String> {
+    if !PATH_OPTIONS.iter().any(|names| names.contains(&name)) {
+        return None;
+    }
+    // MySQL's socket may be in parentheses.
+    absolute(value).or_else(|| absolute(value.trim_matches(['(', ')'])))
+}
+
+/// Resolves the relative path of an existing file or socket; another backend's `key` need not be a path. Symbolic links
+/// are kept, since a rotation may replace them.
+pub(super) fn absolute(file: &str) -> Option<String> {
+    let file = Some(Path::new(file)).filter(|file| file.is_relative() && file.exists() && !file.is_dir())?;
+    path::absolute(file).ok()?.into_os_string().into_string().ok()
+}
