@@ -20,7 +20,6 @@ pub(crate) fn tests() -> Tests {
         files::every_spelling_gives_the_same_configuration,
         files::an_error_names_the_format_and_the_cause,
         files::durations_in_flags_follow_the_same_rules,
-        files::oversized_input_is_refused_with_a_short_message,
         files::a_misplaced_or_misspelled_field_causes_a_warning,
         secrets::an_ordinary_mistake_is_not_masked,
         records::names_are_readable_in_any_script,
@@ -33,6 +32,7 @@ pub(crate) fn tests() -> Tests {
     ];
     let mut groups = vec![
         needing(None, local, []),
+        needing(None, Extra::SLOW.tests(tests![files::oversized_input_is_refused_with_a_short_message]), []),
         needing(Some(REDIS), on_redis, []),
         needing(
             Some(POSTGRES),
@@ -64,8 +64,8 @@ pub(crate) fn tests() -> Tests {
         };
     }
     on_backends!(File, Redis, Redlock, Etcd, ZooKeeper => urls::reach_the_same_lock_or_are_refused);
-    on_backends!(File, Redis => records::never_cause_a_panic);
-    on_backends!(Redlock, Etcd, ZooKeeper, Postgres => slow records::never_cause_a_panic);
+    on_backends!(File => records::never_cause_a_panic);
+    on_backends!(Redis, Redlock, Etcd, ZooKeeper, Postgres => slow records::never_cause_a_panic);
     on_backends!(Redis, Redlock, Etcd, ZooKeeper, Postgres => secrets::in_files);
     on_backends!(File, Redis, Redlock, Etcd, ZooKeeper => with releases urls::literal_forms_reach_the_old_locks);
     groups.concat()

@@ -36,23 +36,26 @@ pub(crate) fn tests() -> Tests {
         mistakes::busy_clients_cause_no_refusal([ZooKeeper, RedisCluster], 200),
     ];
     let rollouts = tests![rollout::without_faults, rollout::with_kills_and_pauses];
-    macro_rules! on_each {
+    macro_rules! mistakes_on {
+        ($kind:ident) => {
+            calls![
+                mistakes::a_forgotten_standby_is_reported($kind),
+                mistakes::doctor_compares_a_configuration_with_the_record($kind),
+                mistakes::one_service_under_two_names_is_refused($kind),
+            ]
+        };
+    }
+    macro_rules! slow_on_each {
         ($($kind:ident),+) => {
-            [$(needing(
-                $kind.program(),
-                calls![
-                    mistakes::a_forgotten_standby_is_reported($kind),
-                    mistakes::doctor_compares_a_configuration_with_the_record($kind),
-                    mistakes::one_service_under_two_names_is_refused($kind),
-                ],
-                [],
-            )),+].concat()
+            [$(needing($kind.program(), Extra::MIGRATION.tests(mistakes_on!($kind)), [])),+].concat()
         };
     }
     [
         needing(Some(REDIS), tests.into_iter().chain(Extra::MIGRATION.tests(rollouts)), []),
         needing(Some(ETCD), with_etcd.into_iter().chain(Extra::MIGRATION.tests(many_switches)), []),
-        on_each!(File, Redis, RedisCluster, Redlock, Etcd, ZooKeeper, Postgres),
+        needing(None, mistakes_on!(File), []),
+        needing(Some(REDIS), mistakes_on!(Redis), []),
+        slow_on_each!(RedisCluster, Redlock, Etcd, ZooKeeper, Postgres),
     ]
     .concat()
 }
