@@ -3,7 +3,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use hyper::body::Bytes;
-use lock_core::{ResolvedOptions, Result, Secret};
+use lock_core::{Password, ResolvedOptions, Result, Secret};
 use lock_fence::is_conflict;
 use lock_net::SharedTimeouts;
 use lock_net::http::{Load, Pool};
@@ -28,6 +28,7 @@ impl Load for SessionSource {
         let mut transport = Transport::new(&target.bucket, &target.tls, timeouts).await?;
         let keys = target.keys.fetch(timeouts).await?;
         transport.secret = keys.token.clone().map(Secret::new);
+        (_, transport.hint) = Password::Given(Secret::new(&keys.secret_key)).read_with_hint()?;
         let pool = Arc::clone(&transport.pool);
         let mut builder = transport
             .builder()

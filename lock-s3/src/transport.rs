@@ -57,6 +57,8 @@ pub(crate) struct Transport {
     pub(crate) authorization: Option<HeaderValue>,
     /// The token in each request, which an error response may repeat.
     pub(crate) secret: Option<Secret>,
+    /// A probable cause to report if the server rejects the keys.
+    pub(crate) hint: Option<&'static str>,
 }
 
 impl Transport {
@@ -66,6 +68,7 @@ impl Transport {
             pool: Arc::new(Pool::new(endpoint.clone(), tls, timeouts.clone())),
             authorization: None,
             secret: None,
+            hint: None,
         })
     }
 
@@ -97,7 +100,7 @@ impl HttpService for Transport {
         {
             response = response.map(|body| String::from_utf8_lossy(&body).replace(secret.expose(), MASK).into());
         }
-        check(&request, &response).map_err(failed)?;
+        check(&request, &response).map_err(|error| failed(error.with_rejection_hint(self.hint)))?;
         if let Some(Trace(exchanges)) = request.extensions().get() {
             lock(exchanges).push(Exchange {
                 sent,

@@ -1,3 +1,4 @@
+use std::net::SocketAddr;
 use std::sync::Mutex;
 use std::time::Duration;
 
@@ -108,9 +109,23 @@ impl Pool {
     }
 
     async fn connect(&self) -> Result<Connection> {
-        let attempt = |address, _| Stream::connect(address, self.tls.as_ref());
-        let stream =
-            self.host.connect(self.timeouts.connect_deadline(), attempt).await.map_err(Error::without_effect)?;
+        let attempt = |address, has_others: bool| async move {
+            let connection = self.open(address).await?;
+            if self.tls.is_some() || !has_others {
+                return Ok(connection);
+            }
+            // A dead server may still accept connections. Without a TLS handshake, only a response shows that it works.
+            let probe = Request::options("*").body(Bytes::new()).expect("the request is valid");
+            match self.exchange(connection, &probe).await? {
+                (response, Some(connection)) if response.status().is_success() => Ok(connection),
+                _ => self.open(address).await,
+            }
+        };
+        self.host.connect(self.timeouts.connect_deadline(), attempt).await.map_err(Error::without_effect)
+    }
+
+    async fn open(&self, address: SocketAddr) -> Result<Connection> {
+        let stream = Stream::connect(address, self.tls.as_ref()).await?;
         let status = stream.status();
         let (sender, connection) = handshake(TokioIo::new(stream)).await.map_err(|error| unavailable(&error))?;
         tokio::spawn(connection);

@@ -39,7 +39,9 @@ pub struct Rotation<L: Load> {
     /// With the time of the next scheduled reload.
     current: Mutex<Option<(Arc<L::Session>, Instant)>>,
     loader: tokio::sync::Mutex<Loader<L, L::Session>>,
-    authentication: Mutex<Authentication>,
+    /// The session that the server has last accepted.
+    accepted: Mutex<Option<Arc<L::Session>>>,
+    rejected_since: Mutex<Option<Instant>>,
 }
 
 struct Loader<L, S> {
@@ -47,18 +49,17 @@ struct Loader<L, S> {
     last: Option<(Result<Arc<S>>, Instant)>,
 }
 
-enum Authentication {
-    NeverAccepted,
-    Accepted,
-    RejectedSince(Instant),
-}
-
 impl<L: Load> Rotation<L> {
     /// Creates a rotation that loads the credentials on first use.
     pub fn new(source: L, timeouts: SharedTimeouts) -> Arc<Self> {
         let loader = Loader { source, last: None }.into();
-        let authentication = Mutex::new(Authentication::NeverAccepted);
-        Arc::new(Self { timeouts, current: Mutex::default(), loader, authentication })
+        Arc::new(Self {
+            timeouts,
+            current: Mutex::default(),
+            loader,
+            accepted: None.into(),
+            rejected_since: None.into(),
+        })
     }
 
     /// Returns the current session, without loading one.
@@ -82,7 +83,8 @@ impl<L: Load> Rotation<L> {
         self.reload().await
     }
 
-    /// Sends a request, and resends it with reloaded credentials if it fails with [`Unauthenticated`].
+    /// Sends a request. After [`Unauthenticated`], resends it with the last accepted credentials, in case their source
+    /// is ahead of the server, and then with reloaded ones.
     ///
     /// # Errors
     ///
@@ -92,21 +94,35 @@ impl<L: Load> Rotation<L> {
         F: Future<Output = Result<T>>,
     {
         let is_rejection = |error: &Error| error.source().is_some_and(|cause| cause.is::<Unauthenticated>());
-        let mut result = request(self.session().await?).await;
+        let mut session = self.session().await?;
+        let mut result = request(Arc::clone(&session)).await;
+        if result.as_ref().is_err_and(is_rejection)
+            && let Some(accepted) = self.fall_back_from(&session)
+        {
+            session = accepted;
+            result = request(Arc::clone(&session)).await;
+        }
         if result.as_ref().is_err_and(is_rejection) {
-            result = request(self.reload().await.map_err(|error| self.rejection(error))?).await;
+            session = self.reload().await.map_err(|error| self.rejection(error))?;
+            result = request(Arc::clone(&session)).await;
         }
         let response = result.map_err(|error| if is_rejection(&error) { self.rejection(error) } else { error })?;
-        *lock(&self.authentication) = Authentication::Accepted;
+        *lock(&self.accepted) = Some(session);
+        *lock(&self.rejected_since) = None;
         Ok(response)
     }
 
+    /// Makes the last accepted session the current one until the next reload, unless it is the `rejected` one.
+    fn fall_back_from(&self, rejected: &Arc<L::Session>) -> Option<Arc<L::Session>> {
+        let accepted = lock(&self.accepted).clone().filter(|accepted| !Arc::ptr_eq(accepted, rejected))?;
+        *lock(&self.current) = Some((Arc::clone(&accepted), Instant::now() + MIN_INTERVAL));
+        Some(accepted)
+    }
+
     fn rejection(&self, error: Error) -> Error {
-        let mut authentication = lock(&self.authentication);
-        match *authentication {
-            Authentication::Accepted => *authentication = Authentication::RejectedSince(Instant::now()),
-            Authentication::RejectedSince(since) if since.elapsed() < GRACE_PERIOD => {}
-            _ => return error,
+        let was_accepted = lock(&self.accepted).is_some();
+        if !was_accepted || lock(&self.rejected_since).get_or_insert_with(Instant::now).elapsed() >= GRACE_PERIOD {
+            return error;
         }
         Error::new(ErrorKind::Unavailable, format!("{error}; a rotation may be in progress")).without_effect()
     }
