@@ -48,7 +48,7 @@ pub use lock_zookeeper as zookeeper;
 /// [`Schemes::with`], and test it with the `lock-conformance` crate.
 pub mod backend {
     #[doc(inline)]
-    pub use lock_config::Scheme;
+    pub use lock_config::{Scheme, SchemeProperties};
     #[doc(no_inline)]
     pub use lock_core::async_trait;
     #[doc(inline)]

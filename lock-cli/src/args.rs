@@ -12,7 +12,6 @@ use crate::commands::inspect::InspectArgs;
 use crate::commands::list::ListArgs;
 use crate::commands::release::ReleaseArgs;
 use crate::commands::reset::ResetArgs;
-#[cfg(any(feature = "mysql", feature = "postgres"))]
 use crate::commands::schema::SchemaArgs;
 use crate::commands::token_offset::TokenOffsetArgs;
 use crate::exit::STATUSES;
@@ -93,7 +92,6 @@ pub(crate) enum Task {
     Conformance(ConformanceArgs),
     Migrate(MigrateArgs),
     TokenOffset(TokenOffsetArgs),
-    #[cfg(any(feature = "mysql", feature = "postgres"))]
     Schema(SchemaArgs),
     Completions(CompletionsArgs),
     Man(ManArgs),

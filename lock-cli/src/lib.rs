@@ -15,8 +15,8 @@
 //!
 //! All features are enabled by default. Disable them for a faster build that supports only file locks.
 //!
-//! - `etcd`, `kubernetes`, `mysql`, `postgres`, `redis`, `redlock`, `s3`, `zookeeper`: enable the backend of that name
-//!   in [`lock_config`]. Outside the fencelock repository, building `etcd` requires `protoc`.
+//! - The name of a network backend, such as `redis`: enables that backend in [`lock_config`]. Outside the fencelock
+//!   repository, building `etcd` requires `protoc`.
 //! - `conformance`: enables `lockctl conformance`.
 
 mod args;

@@ -15,7 +15,6 @@ use crate::commands::list::list;
 use crate::commands::manual::{completions, help, man};
 use crate::commands::release::release;
 use crate::commands::reset::reset;
-#[cfg(any(feature = "mysql", feature = "postgres"))]
 use crate::commands::schema::schema;
 use crate::commands::token_offset::token_offset;
 use crate::exit::{Failure, Status, say};
@@ -90,7 +89,6 @@ fn perform(
         Task::Doctor(args) => runtime.block_on(doctor(&args, schemes)),
         Task::Migrate(args) => runtime.block_on(migrate(&args, schemes)),
         Task::TokenOffset(args) => runtime.block_on(token_offset(&args, schemes)),
-        #[cfg(any(feature = "mysql", feature = "postgres"))]
         Task::Schema(args) => schema(&args, schemes),
         Task::Completions(args) => completions(&args),
         Task::Man(args) => man(&args),

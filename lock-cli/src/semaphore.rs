@@ -17,8 +17,7 @@ const HINT_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Returns the holders of the permits, by slot. The service does not store the number of permits.
 pub(crate) async fn permits(service: &Service, locks: &LockClient, name: &str) -> Result<Vec<Holder>> {
-    // These list with a few requests. Others read each lock, or on Redis scan the whole database.
-    if ["postgres", "mysql", "mariadb", "etcd", "kubernetes", "s3"].into_iter().any(|scheme| service.uses(scheme)) {
+    if service.properties.iter().any(|scheme| scheme.has_cheap_listing) {
         match list_slots(locks, name).await {
             Err(error) if matches!(error.kind(), ErrorKind::Unsupported | ErrorKind::Denied) => {}
             listed => return listed,

@@ -3,11 +3,10 @@ use std::io::{self, IsTerminal};
 use std::path::Path;
 use std::time::Duration;
 
-use lock_config::{LockConfig, Schemes};
+use lock_config::{LockConfig, SchemeProperties, Schemes};
 use lock_core::internal::{printable, read_text, show_path};
 use lock_core::migration::Migration;
 use lock_core::{Capabilities, Finding, LockClient, LockClientBuilder, LockName, LockUrl, Scope};
-use lock_file::FileConfig;
 use serde::Deserialize;
 use serde_json::{Value, json};
 use tokio::runtime::Handle;
@@ -54,11 +53,19 @@ pub(crate) struct Service {
     config: LockConfig,
     /// The URL or table for a nested lockctl.
     source: Value,
+    /// Those of the URL's scheme, and then those of a migration's new service.
+    pub(crate) properties: Vec<SchemeProperties>,
 }
 
 impl Service {
     /// The service that the options name, or the environment, or else this host.
-    pub(crate) fn find(args: &ServiceArgs) -> Result<Self, Failure> {
+    pub(crate) fn find(args: &ServiceArgs, schemes: &Schemes) -> Result<Self, Failure> {
+        let mut service = Self::select(args)?;
+        service.properties = schemes.describe(&mut service.config);
+        Ok(service)
+    }
+
+    fn select(args: &ServiceArgs) -> Result<Self, Failure> {
         if let Some(url) = &args.url {
             return Self::overriding(url, args);
         }
@@ -118,7 +125,7 @@ impl Service {
     fn of(source: Value) -> Self {
         let resolved = nested::with_inherited_options(source.clone());
         let config = LockConfig::deserialize(&resolved).expect("it accepts every value, and reports errors later");
-        Self { config, source }
+        Self { config, source, properties: Vec::new() }
     }
 
     /// A client, after a check that locks can be taken there. It has to be closed. It runs on this runtime: lockctl
@@ -140,10 +147,10 @@ impl Service {
         reaching_others(builder.lock_name_labels(true).build())
     }
 
-    /// Checks the service for a caller that acquires a lock next. File locks need no check, since acquiring one reports
-    /// the same errors, so it runs only to print their warnings.
+    /// Checks the service for a caller that acquires a lock next. If that reports the same errors, the check runs only
+    /// to print its warnings.
     pub(crate) async fn check(&self, locks: &LockClient) -> Result<(), Failure> {
-        let warnings = if self.config.url()?.scheme() != "file" || self.is_migrating() {
+        let warnings = if !matches!(self.properties[..], [only] if only.checks_on_acquire) {
             Schemes::check(&self.config, locks).await?
         } else if is_verbose() {
             Schemes::check(&self.config, locks).await.unwrap_or_default()
@@ -163,7 +170,6 @@ impl Service {
     }
 
     /// Returns the URL, after checking the whole configuration.
-    #[cfg(any(feature = "mysql", feature = "postgres"))]
     pub(crate) fn validated_url(&self, schemes: &Schemes) -> Result<&LockUrl, Failure> {
         schemes.builder(&self.config).map(drop)?;
         Ok(self.config.url()?)
@@ -177,16 +183,6 @@ impl Service {
                            --config, and without --url";
             Failure::new(Status::CONFIG, message)
         })
-    }
-
-    /// Returns whether the URL, or that of a migration's new service, is one of this backend, with or without TLS.
-    pub(crate) fn uses(&self, backend: &str) -> bool {
-        let new = self.source["migrate_to"].as_str().and_then(|url| url.trim().parse::<LockUrl>().ok());
-        self.config.url().into_iter().chain(&new).any(|url| url.scheme().starts_with(backend))
-    }
-
-    fn is_migrating(&self) -> bool {
-        self.source["migrate_to"].is_string()
     }
 
     /// Compares the configuration with the records of other migrations. `locks` is from [`open`](Self::open).
@@ -218,12 +214,13 @@ impl Service {
         Ok(self.config.address()?)
     }
 
-    /// Warns if the directory for the locks does not exist. It may be a typing error.
-    pub(crate) fn tell_of_missing_directory(&self) {
-        let directory =
-            self.config.url().ok().and_then(|url| FileConfig::from_url(url).ok().filter(|_| url.scheme() == "file"));
-        if let Some(missing) = directory.filter(|config| !config.directory().exists()) {
-            say(format_args!("{} does not exist: no lock has been acquired there", missing.directory().display()));
+    /// Warns if the file or directory for the locks does not exist. It may be a typing error.
+    pub(crate) fn report_missing_path(&self) {
+        if let Some(local_path) = self.properties.first().and_then(|scheme| scheme.local_path)
+            && let Ok(path) = self.config.url().and_then(local_path)
+            && !path.exists()
+        {
+            say(format_args!("{} does not exist: no lock has been acquired there", path.display()));
         }
     }
 

@@ -12,6 +12,8 @@ mod support;
 use std::env;
 use std::process::ExitCode;
 
+use lock_matrix::Tests;
+
 use crate::migration::worker;
 // The frozen files of `compat` import these from here.
 use crate::support::{job, version};
@@ -23,7 +25,12 @@ fn main() -> ExitCode {
     if env::var_os(support::BE_LOCKCTL).is_some() {
         return lock_cli::main_with(backends::schemes());
     }
-    let tests =
-        [backends::tests(), connect::tests(), defaults::tests(), input::tests(), compat::tests(), migration::tests()];
-    lock_lab::run_tests_with(tests.concat())
+    let mut tests = Tests::default();
+    backends::register(&mut tests);
+    connect::register(&mut tests);
+    defaults::register(&mut tests);
+    input::register(&mut tests);
+    compat::register(&mut tests);
+    migration::register(&mut tests);
+    tests.run()
 }

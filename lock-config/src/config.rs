@@ -114,6 +114,10 @@ impl LockConfig {
         FIELDS.split(", ")
     }
 
+    pub(crate) fn urls_mut(&mut self) -> impl Iterator<Item = &mut LockUrl> {
+        self.0.iter_mut().flat_map(|fields| [&mut fields.url].into_iter().chain(&mut fields.migrate_to))
+    }
+
     pub(crate) fn into_fields(self) -> Result<Fields> {
         self.0
     }

@@ -4,7 +4,7 @@
 use lock_core::internal::URL_LIMIT;
 use lock_core::{Error, Host, LockUrl};
 
-use crate::builtin::PathKind;
+use crate::builtin::{Description, descriptions};
 
 /// The longest connection string that is analyzed, in bytes.
 const LIMIT: usize = 4096;
@@ -92,7 +92,9 @@ impl ConnectionString {
         let is_foreign = match parsed.scheme.as_deref() {
             // An HTTP path such as `/v3` is not a namespace.
             Some("http" | "https") => parsed.path.is_empty(),
-            Some(scheme) => PathKind::of(scheme).is_some() && items.len() > 1 && text.parse::<LockUrl>().is_err(),
+            Some(scheme) => {
+                Description::find(scheme)?.port.is_some() && items.len() > 1 && text.parse::<LockUrl>().is_err()
+            }
             None => first.port().is_some() || (parsed.hosts.len() > 1 && !parsed.path.is_empty()),
         };
         is_foreign.then_some(parsed)
@@ -161,14 +163,13 @@ impl ConnectionString {
     /// Returns the equivalent URL, or the alternatives if the string does not identify its service.
     fn urls(&self) -> Option<String> {
         let has_database = self.path.trim_start_matches('/').parse::<u32>().is_ok();
-        let schemes: &[&str] = match (self.scheme.as_deref(), self.hosts.first()?.port()) {
-            (Some("http"), _) | (None, Some(2379)) => &["etcd"],
+        let port = self.hosts.first()?.port();
+        let by_port = descriptions().into_iter().find(|scheme| port.is_some() && scheme.port == port);
+        let schemes: &[&str] = match (self.scheme.as_deref(), by_port) {
+            (Some("http"), _) => &["etcd"],
             (Some("https"), _) => &["etcds"],
             (Some(scheme), _) => &[scheme],
-            (None, Some(6379)) => &["redis"],
-            (None, Some(5432)) => &["postgres"],
-            (None, Some(3306)) => &["mysql"],
-            (None, Some(2181)) => &["zookeeper"],
+            (None, Some(scheme)) => &[scheme.name],
             (None, _) if has_database => &["redis"],
             (None, _) if !self.path.is_empty() => &["zookeeper"],
             (None, _) => &["redis", "etcd", "zookeeper"],

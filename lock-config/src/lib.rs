@@ -39,6 +39,8 @@
 mod builtin;
 mod config;
 mod equivalent;
+mod memory;
+mod properties;
 mod requirement;
 mod scheme;
 mod schemes;
@@ -46,5 +48,6 @@ mod url;
 mod value;
 
 pub use config::LockConfig;
+pub use properties::SchemeProperties;
 pub use scheme::Scheme;
 pub use schemes::{Schemes, connect, connect_blocking};

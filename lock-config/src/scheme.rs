@@ -4,6 +4,8 @@ use std::time::Duration;
 
 use lock_core::{Backend, Capabilities, LockClient, LockClientBuilder, LockUrl, Result};
 
+use crate::properties::SchemeProperties;
+
 /// A URL scheme, such as `redis`, and the function that creates its backend.
 #[derive(Clone)]
 pub struct Scheme {
@@ -12,11 +14,13 @@ pub struct Scheme {
     about: String,
     example: String,
     build: Arc<Build>,
+    has_timeout_options: bool,
+    pub(crate) properties: Option<SchemeProperties>,
     /// Whether it yields to any added scheme with that name or alias, since released programs were free to use it.
     pub(crate) is_weak: bool,
 }
 
-type Build = dyn Fn(&LockUrl) -> Result<LockClientBuilder> + Send + Sync;
+pub(crate) type Build = dyn Fn(&LockUrl) -> Result<LockClientBuilder> + Send + Sync;
 
 impl Scheme {
     /// Creates a scheme that calls `build` to create a backend from a URL.
@@ -27,38 +31,37 @@ impl Scheme {
         name: impl Into<String>,
         build: impl Fn(&LockUrl) -> Result<B> + Send + Sync + 'static,
     ) -> Self {
-        let name = name.into().to_ascii_lowercase();
-        let example = format!("{name}:");
-        let (about, aliases) = Default::default();
-        let build = Arc::new(move |url: &LockUrl| build(url).map(LockClient::builder));
-        Self { name, aliases, about, example, build, is_weak: false }
+        Self::from_build(&name.into().to_ascii_lowercase(), Arc::new(move |url| build(url).map(LockClient::builder)))
     }
 
-    #[cfg(any(feature = "kubernetes-base", feature = "mysql-base", feature = "postgres-base", feature = "s3-base"))]
-    pub(crate) fn weak(self) -> Self {
-        Self { is_weak: true, ..self }
+    pub(crate) fn from_build(name: &str, build: Arc<Build>) -> Self {
+        Self {
+            name: name.to_owned(),
+            aliases: Vec::new(),
+            about: String::new(),
+            example: format!("{name}:"),
+            build,
+            has_timeout_options: false,
+            properties: None,
+            is_weak: false,
+        }
     }
 
-    /// Accepts the client's timeouts as URL options, and hides them from the backend.
-    #[allow(dead_code, reason = "only the network backends use it, and each is a feature")]
-    pub(crate) fn with_timeout_options(self) -> Self {
-        let inner = Arc::clone(&self.build);
-        let build = move |url: &LockUrl| {
-            let mut client = inner(&url.clone().without_option("op_timeout").without_option("connect_timeout"))?;
-            if let Some(timeout) = timeout_option(url, "op_timeout")? {
-                client = client.op_timeout(timeout);
-            }
-            if let Some(timeout) = timeout_option(url, "connect_timeout")? {
-                client = client.connect_timeout(timeout);
-            }
-            Ok(client)
-        };
-        Self { build: Arc::new(build), ..self }
+    /// Accepts the client's `op_timeout` and `connect_timeout` as URL options, and hides them from the backend.
+    #[must_use]
+    pub fn with_timeout_options(self) -> Self {
+        Self { has_timeout_options: true, ..self }
+    }
+
+    /// Sets the properties. Without this call, a scheme that replaces a built-in one keeps that one's properties.
+    #[must_use]
+    pub fn with_properties(self, properties: SchemeProperties) -> Self {
+        Self { properties: Some(properties), ..self }
     }
 
     /// The same scheme, whose URLs `other` turns into backends.
     pub(crate) fn built_as(self, other: &Self) -> Self {
-        Self { build: Arc::clone(&other.build), ..self }
+        Self { build: Arc::clone(&other.build), has_timeout_options: other.has_timeout_options, ..self }
     }
 
     /// Sets a one-line description of the backend.
@@ -114,13 +117,23 @@ impl Scheme {
     }
 
     pub(crate) fn builder(&self, url: &LockUrl) -> Result<LockClientBuilder> {
-        (self.build)(url)
+        if !self.has_timeout_options {
+            return (self.build)(url);
+        }
+        let mut client = (self.build)(&url.clone().without_option("op_timeout").without_option("connect_timeout"))?;
+        let is_sql = self.properties.unwrap_or_default().is_sql;
+        if let Some(timeout) = timeout_option(url, "op_timeout", is_sql)? {
+            client = client.op_timeout(timeout);
+        }
+        if let Some(timeout) = timeout_option(url, "connect_timeout", is_sql)? {
+            client = client.connect_timeout(timeout);
+        }
+        Ok(client)
     }
 }
 
-fn timeout_option(url: &LockUrl, name: &'static str) -> Result<Option<Duration>> {
+fn timeout_option(url: &LockUrl, name: &'static str, is_sql: bool) -> Result<Option<Duration>> {
     let mut settings = url.settings();
-    let is_sql = matches!(url.scheme(), "postgres" | "postgresql" | "mysql" | "mariadb");
     match settings.duration(name)? {
         // In SQL drivers it disables the timeout, so applications' URLs have it. The default applies instead.
         Some(Duration::ZERO) if name == "connect_timeout" && is_sql => Ok(None),

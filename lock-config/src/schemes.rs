@@ -4,10 +4,11 @@ use lock_core::{
     Backend, Capabilities, Error, ErrorKind, Finding, Level, LockClient, LockClientBuilder, LockName, LockUrl, Result,
 };
 
+use crate::builtin::{self, Description};
 use crate::config::{Fields, invalid};
 use crate::equivalent::with_equivalent;
 use crate::requirement::Requirement;
-use crate::{LockConfig, Scheme, builtin};
+use crate::{LockConfig, Scheme, SchemeProperties};
 
 /// A registry of URL schemes, each of which selects a backend.
 ///
@@ -35,7 +36,7 @@ impl Schemes {
 
     /// Returns a registry with the built-in schemes whose cargo features are enabled.
     pub fn builtin() -> Self {
-        Self(builtin::schemes())
+        Self(builtin::descriptions().into_iter().filter_map(Description::into_scheme).collect())
     }
 
     /// Adds a scheme that calls `build` to create a backend from a URL. If a scheme of that name exists, this replaces
@@ -85,6 +86,19 @@ impl Schemes {
         };
         client.check()?;
         Ok(client)
+    }
+
+    /// Returns the properties of the service in `config`, and then those of a migration's new service. Its URLs are
+    /// displayed accordingly from now on.
+    #[doc(hidden)]
+    pub fn describe(&self, config: &mut LockConfig) -> Vec<SchemeProperties> {
+        let describe = |url: &mut LockUrl| {
+            let declared = self.scheme_of(url).ok().and_then(|scheme| scheme.properties);
+            let properties = declared.unwrap_or_else(|| Description::find(url.scheme()).unwrap_or_default().properties);
+            url.show_role(properties.is_sql);
+            properties
+        };
+        config.urls_mut().map(describe).collect()
     }
 
     /// Opens the migration that `config` describes, for lockctl. Returns `None` if it has no `migrate_to`.
@@ -209,7 +223,8 @@ impl Schemes {
         config: impl Into<LockConfig>,
         settings: impl FnOnce(LockClientBuilder) -> LockClientBuilder,
     ) -> Result<LockClient> {
-        let config = config.into();
+        let mut config = config.into();
+        self.describe(&mut config);
         let locks = settings(self.builder(&config)?).build();
         Self::check(&config, &locks).await?;
         Ok(locks)

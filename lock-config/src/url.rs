@@ -1,21 +1,23 @@
 //! Parses a URL with knowledge of the built-in backends.
 use lock_core::{Error, LockUrl, Result};
 
-use crate::builtin::PathKind;
+use crate::builtin::{Description, PathKind};
 use crate::equivalent::with_equivalent;
 
 pub(crate) fn parse_url(text: &str) -> Result<LockUrl> {
-    text.parse().or_else(|error| {
+    let mut url: LockUrl = text.parse().or_else(|error| {
         let trimmed = text.trim_end().parse().ok().filter(ignores_trailing_space);
         trimmed.ok_or_else(|| with_equivalent(invalid_database(text).unwrap_or(error), text))
-    })
+    })?;
+    url.show_role(Description::find(url.scheme()).is_some_and(|scheme| scheme.properties.is_sql));
+    Ok(url)
 }
 
 /// Returns whether the URL ends in a part such as a database number, where no release reads a trailing space as a part
 /// of the namespace.
 fn ignores_trailing_space(url: &LockUrl) -> bool {
-    PathKind::of(url.scheme())
-        .is_some_and(|path| url.options().last().map_or(path != PathKind::Namespace, |(name, _)| name != "prefix"))
+    let Some(scheme) = Description::find(url.scheme()) else { return false };
+    url.options().last().map_or(scheme.path != PathKind::Namespace, |(name, _)| name != "prefix")
 }
 
 /// Returns the error for a Redis URL whose path is not a number. Percent-encoding it would not help.
@@ -24,7 +26,9 @@ fn invalid_database(text: &str) -> Option<Error> {
     let server: LockUrl = text[..slash].parse().ok()?;
     let rest = &text[slash + 1..];
     let is_number = rest.split('?').next()?.chars().all(|c| c.is_ascii_digit());
-    let is_database = PathKind::of(server.scheme())? == PathKind::Database && server.options().next().is_none();
+    let is_database = Description::find(server.scheme())?.path == PathKind::DatabaseNumber
+        && !matches!(server.scheme().split_once('+'), Some((_, "unix" | "sentinel")))
+        && server.options().next().is_none();
     // Before an '@', the slash is a part of a password.
     (is_database && !is_number && !rest.contains('@'))
         .then(|| server.settings().invalid("invalid path: expected a database number, then ?name=value&name=value"))

@@ -7,8 +7,9 @@ mod worker;
 use std::io::Write;
 use std::process::{Command, ExitCode, Stdio};
 
-use lock_config::connect;
-use lock_lab::{ETCD, POSTGRES, REDIS, Server, ZOOKEEPER, etcd, postgres, redis, run_tests_with, tests, zookeeper};
+use lock_config::{Scheme, Schemes, connect};
+use lock_lab::tests;
+use lock_matrix::{Deployment, Kind, Tests};
 
 /// The variable that makes this program the worker.
 const IS_WORKER: &str = "WORKER_TEST_IS_WORKER";
@@ -26,52 +27,22 @@ fn main() -> ExitCode {
             }
         };
     }
-    let [file, redis, redlock, etcd, zookeeper, postgres] =
-        tests![over_a_file, over_one_redis, over_three_redis, over_etcd, over_zookeeper, over_postgres];
-    run_tests_with([
-        (None, file),
-        (Some(REDIS), redis),
-        (Some(REDIS), redlock),
-        (Some(ETCD), etcd),
-        (Some(ZOOKEEPER), zookeeper),
-        (Some(POSTGRES), postgres),
-    ])
+    let mut tests = Tests::default();
+    tests.add(None, tests![the_matrix_has_every_built_in_backend]);
+    tests.on_each(each_job_is_done_once).in_ci(Kind::FAST);
+    tests.run()
 }
 
-async fn over_a_file() {
-    let directory = tempfile::tempdir().unwrap();
-    assert_works(&format!("file:{}", directory.path().join("locks").display())).await;
-}
-
-async fn over_one_redis() {
-    let server = Server::start(redis).await.unwrap();
-    assert_works(&format!("redis://{}", server.address())).await;
-}
-
-async fn over_three_redis() {
-    let servers = Server::start_together(|ports: [_; 3]| ports.map(redis)).await.unwrap();
-    let [a, b, c] = servers.each_ref().map(Server::address);
-    assert_works(&format!("redlock://{a},{b},{c}")).await;
-}
-
-async fn over_etcd() {
-    let [server] = Server::start_together(|[client, peer]| etcd([client], [peer])).await.unwrap();
-    assert_works(&format!("etcd://{}", server.address())).await;
-}
-
-async fn over_zookeeper() {
-    let [server] =
-        Server::start_together(|[client, peer, election]| zookeeper([client], [peer], [election])).await.unwrap();
-    assert_works(&format!("zookeeper://{}", server.address())).await;
-}
-
-async fn over_postgres() {
-    let server = Server::start(postgres).await.unwrap();
-    assert_works(&format!("postgresql://postgres@{}/postgres?connect_timeout=0", server.address())).await;
+async fn the_matrix_has_every_built_in_backend() {
+    let schemes = Schemes::builtin();
+    let built_in = Vec::from_iter(schemes.iter().map(Scheme::name).filter(|name| *name != "memory"));
+    assert_eq!(Vec::from_iter(Kind::ALL.iter().map(|kind| kind.scheme())), built_in);
 }
 
 /// Several workers do each job once and in order, and a holder that came before them is refused.
-async fn assert_works(url: &str) {
+async fn each_job_is_done_once(kind: Kind) {
+    let deployment = Deployment::start(kind).await;
+    let url = &deployment.url();
     let directory = tempfile::tempdir().unwrap();
     let [settings, file] = ["worker.toml", "jobs.db"].map(|name| directory.path().join(name));
     std::fs::write(&settings, format!("queue = {file:?}\nlocks = \"{url}\"\n")).unwrap();

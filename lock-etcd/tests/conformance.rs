@@ -3,86 +3,40 @@ mod common;
 
 use std::net::SocketAddr;
 use std::process::ExitCode;
-use std::sync::Arc;
 use std::time::Duration;
 
 use etcd_client::{Client, ConnectOptions, GetOptions, KeyValue, SortOrder, SortTarget};
 use futures_util::TryFutureExt;
-use futures_util::future::join_all;
 use lock_conformance::{Entry, Service, Suite};
-use lock_core::{LockName, Password, Secret};
+use lock_core::LockName;
 use lock_etcd::{EtcdBackend, EtcdConfig};
-use lock_lab::{Data, ETCD, Extra, Server, ServerError, etcd, link};
-use tokio::runtime::Runtime;
+use lock_lab::{Data, Extra, ServerError};
+use lock_matrix::{Deployment, Kind, Options, Subject};
 
 use crate::common::{PASSWORD, enable_auth};
 
-const EXPECTED_SKIPS: [&str; 0] = [];
+const SUBJECT: Subject<EtcdBackend> =
+    Subject { kind: Kind::Etcd, open: |url| EtcdConfig::from_url(&url.parse()?).map(EtcdBackend::new), lacks: &[] };
 
 fn main() -> ExitCode {
-    let one = || {
-        Runtime::new()
-            .expect("a runtime can be created")
-            .block_on(async { Server::start_together(|[client, peer]| etcd([client], [peer])).await.map(Vec::from) })
-    };
-    let three = || {
-        Runtime::new().expect("a runtime can be created").block_on(async {
-            Server::start_together(|[a, b, c, x, y, z]| etcd([a, b, c], [x, y, z])).await.map(Vec::from)
-        })
-    };
-    let with_auth = || {
-        Runtime::new().expect("a runtime can be created").block_on(async {
-            let setup =
-                |[client, peer]: [_; 2]| etcd([client], [peer]).map(|setup| setup.with_args(["--bcrypt-cost", "4"]));
-            let [server] = Server::start_together(setup).await?;
-            let client = Client::connect([server.address().to_string()], None).await.expect("the address is valid");
-            enable_auth(&client).await.expect("the server is new");
-            Ok(vec![server])
-        })
-    };
-    let mut suites = vec![suite("one server", None, one)];
+    let mut suites = vec![SUBJECT.suite("one server", || start(false, None))];
     if Extra::enabled() {
-        suites.push(suite(&Extra::TOPOLOGIES.tag("three servers"), None, three));
-        suites.push(suite(&Extra::TOPOLOGIES.tag("non-root user"), Some("app"), with_auth));
+        suites.push(SUBJECT.suite(&Extra::TOPOLOGIES.tag("three servers"), || start(true, None)));
+        suites.push(SUBJECT.suite(&Extra::TOPOLOGIES.tag("non-root user"), || start(false, Some("app"))));
     }
     Suite::run_together(suites)
 }
 
-fn suite(
-    name: &str,
-    user: Option<&'static str>,
-    start: impl Fn() -> Result<Vec<Server>, ServerError> + Send + Sync + 'static,
-) -> Suite {
-    let start = move || match ETCD.reason_to_skip() {
-        Some(reason) => Err(reason),
-        None => start().map(|servers| service(user, servers)).map_err(|error| error.to_string()),
-    };
-    Suite::starting(name, start)
-        .with_processes(|text| {
-            let (user, addresses) = text.split_once('@').map_or((None, text), |(user, rest)| (Some(user), rest));
-            backend(user, addresses.split(' ').map(|address| address.parse().expect("the address is valid")))
-        })
-        .with_expected_skips(EXPECTED_SKIPS)
-        .with_version(Suite::VERSION)
-}
-
-fn backend(user: Option<&str>, addresses: impl IntoIterator<Item = SocketAddr>) -> EtcdBackend {
-    let config = EtcdConfig::new(addresses.into_iter().map(|address| (address.ip().to_string(), address.port())));
-    EtcdBackend::new(match user {
-        Some(user) => config.with_login(user, Password::Given(Secret::new(PASSWORD))),
-        None => config,
-    })
-}
-
-/// Describes dedicated servers to the suite, with the operations that inspect and disrupt them.
-fn service(user: Option<&'static str>, servers: Vec<Server>) -> Service {
-    let addresses = servers.iter().map(Server::address).collect::<Vec<_>>();
-    let text = addresses.iter().map(ToString::to_string).collect::<Vec<_>>().join(" ");
-    let address = addresses[0];
-    let linked = addresses.clone();
-    let servers = Arc::new(servers);
-    Service::new(move || backend(user, addresses.clone()))
-        .with_address(user.map(|user| format!("{user}@")).unwrap_or_default() + &text)
+async fn start(is_large: bool, user: Option<&'static str>) -> Result<Service, ServerError> {
+    let mut deployment = Deployment::start_with(Kind::Etcd, Options { is_large, ..Options::default() }).await?;
+    let address = deployment.addresses()[0];
+    if let Some(user) = user {
+        let client = Client::connect([address.to_string()], None).await.expect("the address is valid");
+        enable_auth(&client).await.expect("the server is new");
+        deployment.access.userinfo = Some(format!("{user}:{}@", PASSWORD.replace("/@", "%2F%40")));
+    }
+    Ok(SUBJECT
+        .service(&deployment, "")
         .with_evict(move |name| async move {
             let first = queue(user, address, &name).await.into_iter().next().expect("the lock has a holder");
             request(user, address, |mut client| {
@@ -104,19 +58,7 @@ fn service(user: Option<&'static str>, servers: Vec<Server>) -> Service {
             }
             entries
         })
-        .with_link(move || {
-            let (addresses, networks): (Vec<_>, Vec<_>) = linked.iter().copied().map(link).unzip();
-            (backend(user, addresses), move |network| networks.iter().for_each(|set| set(network)))
-        })
-        .with_restart(move || {
-            let servers = Arc::clone(&servers);
-            async move {
-                servers.iter().for_each(|server| server.kill().expect("the server can be killed"));
-                for restarted in join_all(servers.iter().map(|server| server.restart(Data::Kept))).await {
-                    restarted.expect("the server restarts");
-                }
-            }
-        })
+        .with_restart(move || deployment.restart(Data::Kept)))
 }
 
 /// Returns a lock's keys as the server stores them, in queue order.

@@ -8,46 +8,21 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::Duration;
 
-use lock_conformance::{Entry, Service, Suite};
+use lock_conformance::{Entry, Need, Service, Suite, cases};
 use lock_core::{Clock, LockName};
 use lock_file::{FileBackend, FileConfig};
 
-const EXPECTED_SKIPS: [&str; 13] = [
-    "2_floor::a_grant_to_a_waiter_lives_as_long_as_promised",
-    "3_ceiling::a_place_in_the_queue_ends_of_itself",
-    "3_ceiling::a_place_that_is_asked_for_again_lives_on",
-    "4_idempotence::asking_again_keeps_one_place_in_the_queue",
-    "6_own_only::a_lock_that_is_taken_away_leaves_the_waiters_their_places",
-    "6_own_only::leaving_the_queue_leaves_the_other_waiters_alone",
-    "7_no_trace::a_refused_try_does_not_stand_before_a_waiter",
-    "7_no_trace::a_try_does_not_overtake_a_waiter",
-    "7_no_trace::waiters_are_served_in_order",
-    "7_no_trace::waiters_for_names_that_are_almost_the_same_are_independent",
-    "processes::waiters_of_several_processes_are_served_in_order",
-    "watching::a_place_that_is_gone_calls_at_once",
-    "watching::the_next_in_the_queue_is_called",
-];
-
-/// The portable code polls, so it also skips the cases that need pushed notifications.
-const PORTABLE_SKIPS: [&str; 11] = [
-    "shared_operations::a_force_released_reader_is_notified",
-    "shared_waiting::a_writer_is_notified_when_the_last_reader_leaves",
-    "shared_waiting::all_readers_are_notified_after_a_writer",
-    "shared_waiting::readers_are_notified_when_the_writer_ahead_gives_up",
-    "watching::a_free_lock_calls_at_once",
-    "watching::a_holder_is_called_when_its_lock_is_taken_away",
-    "watching::a_holder_without_a_grant_is_called_at_once",
-    "watching::a_release_calls_a_waiter",
-    "watching::no_release_is_missed",
-    "watching::one_watch_given_up_leaves_the_others",
-    "watching::taking_a_lock_away_calls_a_waiter",
-];
-
+// lock-matrix requires Linux, and this also runs on macOS.
 fn main() -> ExitCode {
-    let portable_skips = PORTABLE_SKIPS.into_iter().filter(|_| cfg!(any(target_os = "macos", fencelock_portable)));
+    let is_missing = |need: &Need| match need {
+        Need::Fifo => true,
+        // The portable code polls.
+        Need::PushedLoss | Need::PushedWakeup => cfg!(any(target_os = "macos", fencelock_portable)),
+        _ => false,
+    };
     Suite::starting("file", start)
         .with_processes(|address| FileBackend::new(FileConfig::new(address)))
-        .with_expected_skips(EXPECTED_SKIPS.into_iter().chain(portable_skips))
+        .with_expected_skips(cases().filter(|case| case.needs().iter().any(is_missing)).map(|case| case.name()))
         .with_version(Suite::VERSION)
         .run()
 }

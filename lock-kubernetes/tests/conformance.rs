@@ -6,17 +6,19 @@ mod common;
 mod names;
 
 use std::process::ExitCode;
-use std::sync::Arc;
 use std::time::{Duration, UNIX_EPOCH};
 
-use lock_conformance::{Entry, Need, Service, Suite, cases};
+use lock_conformance::{Entry, Need, Service, Suite};
 use lock_core::{Clock, LockName};
-use lock_lab::{Extra, KUBE_APISERVER, Kubernetes, link, skip_heavy_cases};
-use lock_record::Kind;
+use lock_kubernetes::KubernetesBackend;
+use lock_lab::{Data, Extra, ServerError, skip_heavy_cases};
+use lock_matrix::{Deployment, Kind, Options, Subject};
 use serde_json::Value;
-use tokio::runtime::Runtime;
 
 use crate::common::{backend, documented_role, leases};
+
+const SUBJECT: Subject<KubernetesBackend> =
+    Subject { kind: Kind::Kubernetes, open: |url| Ok(backend(url)), lacks: &[Need::Fifo] };
 
 fn main() -> ExitCode {
     // One server has no skew, and the cases then wait less for each expiry.
@@ -31,45 +33,32 @@ fn main() -> ExitCode {
 }
 
 fn suite(name: &str, options: &'static str, restarts: bool) -> Suite {
-    Suite::starting(name, move || KUBE_APISERVER.reason_to_skip().map_or_else(|| start(options, restarts), Err))
-        .with_processes(backend)
-        .with_expected_skips(cases().filter(|case| case.needs().contains(&Need::Fifo)).map(|case| case.name()))
-        .with_parallelism(8)
-        .with_version(Suite::VERSION)
+    SUBJECT.suite(name, move || start(options, restarts)).with_parallelism(8)
 }
 
-fn start(options: &'static str, restarts: bool) -> Result<Service, String> {
-    let cluster = Arc::new(Runtime::new().unwrap().block_on(Kubernetes::start()).map_err(|error| error.to_string())?);
-    cluster.create_namespace("shop", documented_role());
-    let address = cluster.api_server.address();
-    let url = cluster.url(address, "shop", "shop") + options;
-    let [linked, evicted, observed] = [(); 3].map(|()| Arc::clone(&cluster));
-    let direct = url.clone();
-    let service = Service::new(move || backend(&direct))
-        .with_address(url)
-        .with_link(move || {
-            let (address, set) = link(address);
-            (backend(&(linked.url(address, "shop", "shop") + options)), set)
-        })
-        .with_evict(move |name| evict(Arc::clone(&evicted), name))
-        .with_look(move |name| entries(Arc::clone(&observed), name));
-    let restart = move || {
-        let cluster = Arc::clone(&cluster);
-        async move { cluster.restart().await.unwrap() }
-    };
-    Ok(if restarts { service.with_restart(restart) } else { service })
+async fn start(options: &'static str, restarts: bool) -> Result<Service, ServerError> {
+    let deployment = Deployment::start_with(Kind::Kubernetes, Options::default()).await?;
+    deployment.kubernetes().create_namespace("shop", documented_role());
+    let address = deployment.addresses()[0];
+    let [linked, evicted, observed] = [(); 3].map(|()| deployment.clone());
+    let url = move |address| linked.kubernetes().url(address, "shop", "shop") + options;
+    let service = SUBJECT
+        .service_at(url(address), move |route| url(route(address)))
+        .with_evict(move |name| evict(evicted.clone(), name))
+        .with_look(move |name| entries(observed.clone(), name));
+    Ok(if restarts { service.with_restart(move || deployment.restart(Data::Kept)) } else { service })
 }
 
 fn path(name: &LockName) -> String {
-    format!("{}/{}", leases("shop"), names::lease_name(&Kind::Lock.key(name)))
+    format!("{}/{}", leases("shop"), names::lease_name(&lock_record::Kind::Lock.key(name)))
 }
 
-async fn evict(cluster: Arc<Kubernetes>, name: LockName) {
-    assert_eq!(cluster.request("DELETE", &path(&name), "").await.0, 200);
+async fn evict(deployment: Deployment, name: LockName) {
+    assert_eq!(deployment.kubernetes().request("DELETE", &path(&name), "").await.0, 200);
 }
 
-async fn entries(cluster: Arc<Kubernetes>, name: LockName) -> Vec<Entry> {
-    let (status, lease) = cluster.request("GET", &path(&name), "").await;
+async fn entries(deployment: Deployment, name: LockName) -> Vec<Entry> {
+    let (status, lease) = deployment.kubernetes().request("GET", &path(&name), "").await;
     if status == 404 {
         return Vec::new();
     }

@@ -3,16 +3,21 @@
 
 use std::net::SocketAddr;
 use std::process::ExitCode;
-use std::sync::Arc;
 use std::time::SystemTime;
 
-use lock_conformance::{Entry, Need, Service, Suite, cases};
+use lock_conformance::{Entry, Need, Service, Suite};
 use lock_core::{Clock, LockName};
-use lock_lab::{Data, Extra, MARIADB, Server, link, mysql, skip_heavy_cases};
+use lock_lab::{Data, Extra, ServerError, skip_heavy_cases};
+use lock_matrix::{Deployment, Kind, Options, Subject};
 use lock_mysql::{MySqlBackend, MySqlConfig};
 use lock_record::Record;
 use sqlx::{Connection, MySqlConnection, query, query_scalar};
-use tokio::runtime::Runtime;
+
+const SUBJECT: Subject<MySqlBackend> = Subject {
+    kind: Kind::MySql,
+    open: |url| MySqlConfig::from_url(&url.parse()?).map(MySqlBackend::new),
+    lacks: &[Need::Fifo, Need::PushedLoss, Need::PushedWakeup],
+};
 
 /// None of these may affect a lock.
 const UNUSUAL_SETTINGS: [&str; 6] = [
@@ -35,41 +40,22 @@ fn main() -> ExitCode {
     Suite::run_together(suites)
 }
 
-fn backend(url: &str) -> MySqlBackend {
-    MySqlBackend::new(MySqlConfig::from_url(&url.parse().unwrap()).unwrap())
-}
-
 fn url(address: SocketAddr) -> String {
     format!("mysql://root@{address}/shop")
 }
 
 fn suite(name: &str, settings: &'static [&str], restarts: bool) -> Suite {
-    let is_missing = |need: &Need| matches!(need, Need::Fifo | Need::PushedLoss | Need::PushedWakeup);
-    Suite::starting(name, move || MARIADB.reason_to_skip().map_or_else(|| start(settings, restarts), Err))
-        .with_processes(backend)
-        .with_expected_skips(cases().filter(|case| case.needs().iter().any(is_missing)).map(|case| case.name()))
-        .with_parallelism(8)
-        .with_version(Suite::VERSION)
+    SUBJECT.suite(name, move || start(settings, restarts)).with_parallelism(8)
 }
 
-fn start(settings: &[&str], restarts: bool) -> Result<Service, String> {
-    let server = Runtime::new().unwrap().block_on(Server::start(|port| mysql(port).with_args(settings)));
-    let server = Arc::new(server.map_err(|error| error.to_string())?);
-    let address = server.address();
-    let running = Arc::clone(&server);
-    let service = Service::new(move || backend(&url(running.address())))
-        .with_address(url(address))
-        .with_link(move || {
-            let (address, set) = link(address);
-            (backend(&url(address)), set)
-        })
+async fn start(settings: &'static [&str], restarts: bool) -> Result<Service, ServerError> {
+    let deployment = Deployment::start_with(Kind::MySql, Options { settings, ..Options::default() }).await?;
+    let address = deployment.addresses()[0];
+    let service = SUBJECT
+        .service(&deployment, "")
         .with_evict(move |name| evict(address, name))
         .with_look(move |name| entries(address, name));
-    let restart = move || {
-        let server = Arc::clone(&server);
-        async move { server.restart(Data::Kept).await.unwrap() }
-    };
-    Ok(if restarts { service.with_restart(restart) } else { service })
+    Ok(if restarts { service.with_restart(move || deployment.restart(Data::Kept)) } else { service })
 }
 
 async fn evict(address: SocketAddr, name: LockName) {

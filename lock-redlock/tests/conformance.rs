@@ -1,24 +1,22 @@
 //! The backend passes the whole suite on real servers, except for the cases that need a FIFO queue.
-mod expected_skips;
-
 use std::net::SocketAddr;
 use std::process::ExitCode;
-use std::sync::Arc;
 use std::time::Duration;
 
-use lock_conformance::{Entry, Service, Suite};
-use lock_lab::{Data, Extra, REDIS, Server, link};
+use lock_conformance::{Entry, Need, Service, Suite};
+use lock_core::{LockUrl, Result};
+use lock_lab::{Data, Extra, ServerError};
+use lock_matrix::{Deployment, Kind, Options, Subject};
 use lock_redis::RedisConfig;
 use lock_redlock::{Redis, RedlockBackend};
-use tokio::runtime::Runtime;
 
-use crate::expected_skips::EXPECTED_SKIPS;
+const SUBJECT: Subject<RedlockBackend> = Subject { kind: Kind::Redlock, open, lacks: &[Need::Fifo] };
 
 /// Shorter than the default of 60 s, because the tests wait this long after each restart.
 const LONGEST_LEASE: Duration = Duration::from_secs(10);
 
 fn main() -> ExitCode {
-    let mut suites = vec![suite("three servers", start::<3>(Fault::None))];
+    let mut suites = vec![SUBJECT.suite("three servers", || start(false, Fault::None))];
     if Extra::enabled() {
         let five = [
             ("five servers", Fault::None),
@@ -27,25 +25,16 @@ fn main() -> ExitCode {
         ];
         // The suites share one pool of threads.
         suites.extend(five.map(|(name, fault)| {
-            let suite = suite(&Extra::TOPOLOGIES.tag(name), start::<5>(fault)).with_parallelism(5);
+            let suite = SUBJECT.suite(&Extra::TOPOLOGIES.tag(name), move || start(true, fault)).with_parallelism(5);
             if fault == Fault::None { suite } else { suite.with_degraded_service() }
         }));
     }
     Suite::run_together(suites)
 }
 
-fn suite(name: &str, start: impl Fn() -> Result<Service, String> + Send + Sync + 'static) -> Suite {
-    Suite::starting(name, start)
-        .with_processes(|addresses| {
-            backend(addresses.split(' ').map(|address| address.parse().expect("the address is valid")))
-        })
-        .with_expected_skips(EXPECTED_SKIPS)
-        .with_version(Suite::VERSION)
-}
-
-fn backend(addresses: impl IntoIterator<Item = SocketAddr>) -> RedlockBackend {
-    let server = |address: SocketAddr| Redis::new(RedisConfig::new(address.ip().to_string(), address.port()));
-    RedlockBackend::over(addresses.into_iter().map(server), LONGEST_LEASE)
+fn open(url: &str) -> Result<RedlockBackend> {
+    let servers = RedisConfig::at_hosts(&mut url.parse::<LockUrl>()?.settings(), false)?;
+    Ok(RedlockBackend::over(servers.into_iter().map(Redis::new), LONGEST_LEASE))
 }
 
 /// A fault that some of the servers have during the whole suite.
@@ -57,42 +46,24 @@ enum Fault {
     OneUnresponsive,
 }
 
-/// Returns a function that starts dedicated servers, and injects `fault`.
-fn start<const SERVERS: usize>(fault: Fault) -> impl Fn() -> Result<Service, String> {
-    move || {
-        if let Some(reason) = REDIS.reason_to_skip() {
-            return Err(reason);
-        }
-        let runtime = Runtime::new().expect("the runtime starts");
-        let servers = runtime.block_on(Server::start_together(|ports: [_; SERVERS]| ports.map(lock_lab::redis)));
-        let servers = servers.map_err(|error| error.to_string())?;
-        let faulty = match fault {
-            Fault::None => 0,
-            Fault::TwoDead => 2,
-            Fault::OneUnresponsive => 1,
-        };
-        for server in &servers[..faulty] {
-            match fault {
-                Fault::OneUnresponsive => server.stop(),
-                _ => server.kill(),
-            }
-            .map_err(|error| error.to_string())?;
-        }
-        runtime.block_on(wait_for_voting_uptime());
-        Ok(service(servers.into(), faulty))
+/// Starts dedicated servers, and injects `fault` into the first ones.
+async fn start(is_large: bool, fault: Fault) -> Result<Service, ServerError> {
+    let deployment = Deployment::start_with(Kind::Redlock, Options { is_large, ..Options::default() }).await?;
+    let faulty = match fault {
+        Fault::None => 0,
+        Fault::TwoDead => 2,
+        Fault::OneUnresponsive => 1,
+    };
+    for server in &deployment.servers()[..faulty] {
+        if fault == Fault::OneUnresponsive { server.stop()? } else { server.kill()? }
     }
-}
-
-/// The first `faulty` servers are dead or unresponsive.
-fn service(servers: Vec<Server>, faulty: usize) -> Service {
-    let addresses = servers.iter().map(Server::address).collect::<Vec<_>>();
-    let healthy = addresses[faulty..].to_vec();
+    wait_for_voting_uptime().await;
+    let healthy = deployment.addresses().split_off(faulty);
     // One client's grant can remain on this many servers without blocking another client.
-    let spare = healthy.len() - (addresses.len() / 2 + 1);
-    let (evicted, inspected, linked, servers) = (healthy.clone(), healthy, addresses.clone(), Arc::new(servers));
-    let text = addresses.iter().map(ToString::to_string).collect::<Vec<_>>().join(" ");
-    Service::new(move || backend(addresses.clone()))
-        .with_address(text)
+    let spare = healthy.len() - (deployment.servers().len() / 2 + 1);
+    let (evicted, inspected) = (healthy.clone(), healthy);
+    Ok(SUBJECT
+        .service(&deployment, "")
         .with_evict(move |name| {
             let servers = evicted.clone();
             async move {
@@ -113,19 +84,15 @@ fn service(servers: Vec<Server>, faulty: usize) -> Service {
                 blocked_for.map(|ttl| Entry::new().with_remaining(Duration::from_millis(ttl))).into_iter().collect()
             }
         })
-        .with_link(move || {
-            let (addresses, networks): (Vec<_>, Vec<_>) = linked.iter().copied().map(link).unzip();
-            (backend(addresses), move |network| networks.iter().for_each(|set| set(network)))
-        })
         .with_restart(move || {
-            let servers = Arc::clone(&servers);
+            let deployment = deployment.clone();
             async move {
-                for server in &servers[faulty..] {
+                for server in &deployment.servers()[faulty..] {
                     server.restart(Data::Lost).await.expect("the server restarts");
                 }
                 wait_for_voting_uptime().await;
             }
-        })
+        }))
 }
 
 /// Waits until the servers have been up long enough for their votes to count.

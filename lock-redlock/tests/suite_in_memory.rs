@@ -1,5 +1,4 @@
 //! The quorum logic passes the conformance suite on servers in memory, in paused time.
-mod expected_skips;
 mod memory;
 
 use std::process::ExitCode;
@@ -7,13 +6,15 @@ use std::process::ExitCode;
 use lock_conformance::{Entry, Service, Suite};
 use lock_redlock::{RedlockBackend, RedlockConfig};
 
-use crate::expected_skips::EXPECTED_SKIPS;
 use crate::memory::MemoryServer;
 
 fn main() -> ExitCode {
     let start = || Ok::<_, String>(three_servers());
     let suite = Suite::starting("redlock in memory", start).with_paused_time();
-    suite.with_expected_skips(EXPECTED_SKIPS).with_version(Suite::VERSION).run()
+    suite
+        .with_expected_skips(lock_matrix::cases_needing(&[lock_conformance::Need::Fifo]))
+        .with_version(Suite::VERSION)
+        .run()
 }
 
 fn three_servers() -> Service {

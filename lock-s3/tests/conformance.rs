@@ -6,25 +6,30 @@ mod common;
 #[path = "../src/layout.rs"]
 mod layout;
 
-use std::net::SocketAddr;
 use std::process::ExitCode;
-use std::sync::Arc;
 use std::time::SystemTime;
 
-use lock_conformance::{Entry, Need, Service, Suite, cases};
+use lock_conformance::{Entry, Need, Service, Suite};
 use lock_core::{Clock, LockName};
-use lock_lab::{Data, Extra, MINIO, Server, link, minio, minio_url, skip_heavy_cases};
-use lock_record::{Kind, Record};
+use lock_lab::{Data, Extra, ServerError, skip_heavy_cases};
+use lock_matrix::{Deployment, Kind, Options, Subject};
+use lock_record::Record;
+use lock_s3::S3Backend;
 use object_store::ObjectStoreExt;
 use object_store::aws::AmazonS3;
 use object_store::path::Path;
-use tokio::runtime::Runtime;
 
 use crate::common::{backend, client_builder};
 
+const SUBJECT: Subject<S3Backend> = Subject {
+    kind: Kind::S3,
+    open: |url| Ok(backend(url)),
+    lacks: &[Need::Fifo, Need::PushedLoss, Need::PushedWakeup],
+};
+
 fn main() -> ExitCode {
     // One server has no skew, and the cases then wait less for each expiry.
-    let mut suites = vec![suite("s3", "&clock_skew=0", false)];
+    let mut suites = vec![suite("s3", "clock_skew=0", false)];
     if Extra::enabled() {
         // On a busy machine, a restart can take longer than the usual TTLs of the suite.
         suites.push(suite(&Extra::S3.tag("default settings"), "", true).with_time_scale(2.0));
@@ -35,39 +40,24 @@ fn main() -> ExitCode {
 }
 
 fn suite(name: &str, options: &'static str, restarts: bool) -> Suite {
-    let is_missing = |need: &Need| matches!(need, Need::Fifo | Need::PushedLoss | Need::PushedWakeup);
-    Suite::starting(name, move || MINIO.reason_to_skip().map_or_else(|| start(options, restarts), Err))
-        .with_processes(backend)
-        .with_expected_skips(cases().filter(|case| case.needs().iter().any(is_missing)).map(|case| case.name()))
-        .with_parallelism(if restarts { 16 } else { 8 })
-        .with_version(Suite::VERSION)
+    SUBJECT.suite(name, move || start(options, restarts)).with_parallelism(if restarts { 16 } else { 8 })
 }
 
-fn start(options: &'static str, restarts: bool) -> Result<Service, String> {
-    let server = Arc::new(Runtime::new().unwrap().block_on(Server::start(minio)).map_err(|error| error.to_string())?);
-    let address = server.address();
-    let url = move |address: SocketAddr| minio_url(address, "ci") + options;
+async fn start(options: &'static str, restarts: bool) -> Result<Service, ServerError> {
+    let deployment = Deployment::start_with(Kind::S3, Options::default()).await?;
+    let address = deployment.addresses()[0];
     // A pooled connection would end with the runtime of the case that has opened it.
     let evicted = client_builder(address).with_config("pool_max_idle_per_host".parse().unwrap(), "0").build().unwrap();
     let observed = evicted.clone();
-    let running = Arc::clone(&server);
-    let service = Service::new(move || backend(&url(running.address())))
-        .with_address(url(address))
-        .with_link(move || {
-            let (address, set) = link(address);
-            (backend(&url(address)), set)
-        })
+    let service = SUBJECT
+        .service(&deployment, options)
         .with_evict(move |name| evict(evicted.clone(), name))
         .with_look(move |name| entries(observed.clone(), name));
-    let restart = move || {
-        let server = Arc::clone(&server);
-        async move { server.restart(Data::Kept).await.unwrap() }
-    };
-    Ok(if restarts { service.with_restart(restart) } else { service })
+    Ok(if restarts { service.with_restart(move || deployment.restart(Data::Kept)) } else { service })
 }
 
 fn path(name: &LockName) -> Path {
-    layout::path(&"ci".into(), &Kind::Lock.key(name))
+    layout::path(&"ci".into(), &lock_record::Kind::Lock.key(name))
 }
 
 async fn read(objects: &AmazonS3, name: &LockName) -> Record {

@@ -12,12 +12,6 @@ use tokio::runtime::Runtime;
 use crate::exit::Failure;
 use crate::service::{CLOSE_WITHIN, Service, ServiceArgs};
 
-/// How many cases run concurrently on services that limit connections, of which one case opens up to 24. By default,
-/// PostgreSQL accepts 100 and MySQL 151, which the application also needs, and ZooKeeper accepts 60 from one address.
-/// A Kubernetes API server also serves its cluster, and S3 throttles bursts of requests.
-const PARALLELISM: [(&str, usize); 7] =
-    [("kubernetes", 8), ("mariadb", 2), ("mysql", 2), ("postgres", 2), ("s3", 8), ("zookeeper", 8), ("zk", 8)];
-
 /// Run the conformance suite against a service
 ///
 /// The suite runs for a minute or two and acquires thousands of locks, whose names contain `conformance-` and random
@@ -77,7 +71,7 @@ pub(crate) fn conformance(args: &ConformanceArgs, schemes: &Schemes, runtime: &R
             let _ = fs::remove_file(file);
         }
     }
-    let service = Service::find(&args.service)?;
+    let service = Service::find(&args.service, schemes)?;
     // Otherwise every case would fail in its own way, where one line would do.
     let locks = runtime.block_on(service.connect(schemes))?;
     runtime.block_on(locks.close(CLOSE_WITHIN));
@@ -90,8 +84,8 @@ pub(crate) fn conformance(args: &ConformanceArgs, schemes: &Schemes, runtime: &R
     }
     arguments.extend(args.more.iter().cloned());
     let mut suite = suite(&service.address()?, &service.to_json(), schemes);
-    if let Some((_, cases)) = PARALLELISM.iter().find(|(backend, _)| service.uses(backend)) {
-        suite = suite.with_parallelism(*cases);
+    if let Some(cases) = service.properties.iter().filter_map(|scheme| scheme.parallelism).min() {
+        suite = suite.with_parallelism(cases.max(1));
     }
     Ok(suite.run_with(arguments))
 }

@@ -29,7 +29,7 @@ pub(crate) struct DoctorArgs {
 
 /// Shows whether a service is fit for locks, and what to do if it is not.
 pub(crate) async fn doctor(args: &DoctorArgs, schemes: &Schemes) -> Result<Status, Failure> {
-    let service = Service::find(&args.service)?;
+    let service = Service::find(&args.service, schemes)?;
     let locks = service.open(schemes)?;
     let mut findings = locks.preflight().await.unwrap_or_else(|error| vec![Finding::refused("connection", error, "")]);
     if findings.is_empty() {

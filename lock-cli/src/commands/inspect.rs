@@ -58,7 +58,7 @@ pub(crate) struct InspectArgs {
 
 /// Shows who holds and awaits a lock. A free lock is not a failure.
 pub(crate) async fn inspect(args: InspectArgs, schemes: &Schemes) -> Result<Status, Failure> {
-    let service = Service::find(&args.service)?;
+    let service = Service::find(&args.service, schemes)?;
     let locks = service.open(schemes)?;
     let lock = job::with_job(locks.lock(args.name.as_str()), args.job.as_deref());
     if args.follow {
@@ -98,7 +98,7 @@ async fn show_all(locks: &LockClient, lock: &Lock, service: &Service, args: &Ins
         tokio::join!(lock.waiters(), semaphore::permits(service, locks, &args.name), lock.last_period());
     let permits = optional("permits", permits).unwrap_or_default();
     if holders.is_empty() && permits.is_empty() {
-        service.tell_of_missing_directory();
+        service.report_missing_path();
         print(&format!("{}\n", describe(&args.name, None)))?;
     }
     print(&describe_waiters(&optional("waiters", waiters).unwrap_or_default()))?;
@@ -173,7 +173,7 @@ fn describe_period(args: &InspectArgs, start: Option<SystemTime>) -> String {
 /// Prints a line for each change, until the reader has gone or an error occurs that a retry cannot fix.
 async fn follow(lock: &Lock, service: &Service, is_json: bool) -> Result<(), Failure> {
     if !is_json {
-        service.tell_of_missing_directory();
+        service.report_missing_path();
     }
     let name = lock.name();
     let mut leaders = lock.observe();

@@ -39,13 +39,13 @@ pub(crate) struct ListArgs {
 
 /// Shows the locks that are held.
 pub(crate) async fn list(args: &ListArgs, schemes: &Schemes) -> Result<Status, Failure> {
-    let service = Service::find(&args.service)?;
+    let service = Service::find(&args.service, schemes)?;
     let locks = service.open(schemes)?;
     let held = holders_by_lock(&locks, &args.prefix).await?;
     if args.json {
         print_json(&Value::from_iter(held.iter().map(|holders| holder::lock_to_json(holders))))?;
     } else if held.is_empty() {
-        service.tell_of_missing_directory();
+        service.report_missing_path();
     } else {
         let holders = held.concat();
         print(&terminal_width().map_or_else(|| full_table(&holders), |width| fitted_table(&holders, width)))?;

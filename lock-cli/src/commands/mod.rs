@@ -10,6 +10,5 @@ pub(crate) mod list;
 pub(crate) mod manual;
 pub(crate) mod release;
 pub(crate) mod reset;
-#[cfg(any(feature = "mysql", feature = "postgres"))]
 pub(crate) mod schema;
 pub(crate) mod token_offset;

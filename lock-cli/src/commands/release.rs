@@ -49,7 +49,7 @@ pub(crate) async fn release(args: ReleaseArgs, schemes: &Schemes) -> Result<Stat
                        concurrently with the next holder";
         return Err(Failure::new(Status::USAGE, message));
     }
-    let service = Service::find(&args.service)?;
+    let service = Service::find(&args.service, schemes)?;
     let locks = service.open(schemes)?;
     let lock = locks.lock(args.name.as_str());
     let removed = force_release(&lock, args.if_token).await?;

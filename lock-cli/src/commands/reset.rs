@@ -27,7 +27,7 @@ pub(crate) struct ResetArgs {
 
 /// Deletes the record of a job's last period. It is not a failure if there is none.
 pub(crate) async fn reset(args: &ResetArgs, schemes: &Schemes) -> Result<Status, Failure> {
-    let locks = Service::find(&args.service)?.open(schemes)?;
+    let locks = Service::find(&args.service, schemes)?.open(schemes)?;
     let lock = job::with_job(locks.lock(args.name.as_str()), args.job.as_deref());
     let outcome = match lock.last_period().await {
         Ok(Some(start)) => format!("was reset; its last period started at {}", format_rfc3339_seconds(start)),

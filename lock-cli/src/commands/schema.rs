@@ -21,19 +21,12 @@ pub(crate) struct SchemaArgs {
 
 /// Prints the SQL that prepares a database for locks. It does not connect.
 pub(crate) fn schema(args: &SchemaArgs, schemes: &Schemes) -> Result<Status, Failure> {
-    let service = Service::find(&args.service)?;
+    let service = Service::find(&args.service, schemes)?;
     let url = service.validated_url(schemes)?.clone().without_option("op_timeout").without_option("connect_timeout");
-    let role = args.role.as_deref();
-    let sql = match url.scheme() {
-        #[cfg(feature = "mysql")]
-        "mysql" | "mariadb" => lock_mysql::MySqlConfig::from_url(&url)?.schema_sql(role),
-        #[cfg(feature = "postgres")]
-        "postgres" | "postgresql" => lock_postgres::PostgresConfig::from_url(&url)?.schema_sql(role),
-        scheme => {
-            let message = format!("{scheme} has no schema to create; set --url to a postgres:// or mysql:// URL");
-            return Err(Failure::new(Status::USAGE, message));
-        }
+    let Some(schema_sql) = service.properties[0].schema_sql else {
+        let message = format!("{} has no schema to create; set --url to the URL of a SQL database", url.scheme());
+        return Err(Failure::new(Status::USAGE, message));
     };
-    print(&sql)?;
+    print(&schema_sql(&url, args.role.as_deref())?)?;
     Ok(Status::DONE)
 }

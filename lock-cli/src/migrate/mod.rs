@@ -26,7 +26,7 @@ pub(crate) async fn migrate(args: &MigrateArgs, schemes: &Schemes) -> Result<Sta
             "only migrate discard takes a record; the configuration needs --config",
         ));
     }
-    let service = Service::find(&args.service)?;
+    let service = Service::find(&args.service, schemes)?;
     if let Some(record) = &args.record {
         return discard(args, &service, schemes, record).await.map(|()| Status::DONE);
     }
@@ -117,7 +117,7 @@ async fn switch(args: &MigrateArgs, service: &Service, migration: &Migration) ->
     if status.phase == Phase::NotSwitched {
         say(format_args!("there is no switch to undo"));
     }
-    let config = FinalConfig::new(service.source(), &status, args.show_secrets);
+    let config = FinalConfig::new(service, &status, args.show_secrets);
     if config.is_masked {
         say(format_args!("replace {MASK} in the printed URL, or run this again with --show-secrets"));
     }

@@ -79,7 +79,7 @@ async fn run_guarded(
     signals: &mut Signals,
     terminal: &mut Terminal,
 ) -> Result<Status, Failure> {
-    let service = Service::find(&args.service)?;
+    let service = Service::find(&args.service, schemes)?;
     // One client for all attempts to connect, so that each benefits from a slow DNS lookup of the one before.
     let locks = service.build(schemes, args.ttl)?;
     // Before connecting, so that the metrics file is complete even if that fails.

@@ -1,14 +1,13 @@
 //! lockctl over a real etcd cluster.
 
-use lock_lab::Server;
+use lock_matrix::{Deployment, Kind};
 
-use super::cluster::{at, start};
+use super::holders::start;
 use crate::support::Locks;
-use crate::support::deployment::{Deployment, Kind};
 
 pub(super) async fn the_doctor_says_what_an_old_version_means() {
-    let servers = start(Kind::Etcd).await;
-    let (finding, status) = at(Kind::Etcd, servers.each_ref().map(Server::address)).diagnosis("version").await;
+    let service = start(Kind::Etcd).await;
+    let (finding, status) = Locks::at(service.url()).diagnosis("version").await;
     // That is Debian's version. A newer one needs no fix.
     let is_old = finding["found"] == "etcd 3.4.23";
     let level = if is_old { "warning" } else { "good" };

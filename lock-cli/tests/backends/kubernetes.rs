@@ -5,17 +5,15 @@ use lock_lab::Kubernetes;
 use serde_json::json;
 
 use super::nested::a_nested_run_stays_in_its_cluster;
-use super::record_stores::migrates_tokens_and_jobs_in_both_directions;
 use crate::support::job::{Job, assert_holders};
 use crate::support::{Locks, done, lockctl};
 
-pub(crate) async fn lockctl_works_from_a_kubeconfig_and_migrates() {
+pub(crate) async fn lockctl_works_from_a_kubeconfig() {
     let cluster = Kubernetes::start().await.unwrap();
     let locks = Locks::at(format!("kubernetes://default?kubeconfig={}", cluster.file("kubeconfig").display()));
     shows_a_holder_and_leaves_no_lease(&cluster, &locks).await;
     never_falls_back_to_another_cluster(&cluster).await;
     merges_kubeconfigs_and_runs_their_plugin(&cluster).await;
-    migrates_tokens_and_jobs_in_both_directions(&locks).await;
     a_nested_run_stays_in_its_cluster(&cluster).await;
 }
 

@@ -2,12 +2,11 @@
 use lock_lab::{Server, mysql, mysql_query};
 
 use super::nested::assert_same_locks;
-use super::record_stores::migrates_tokens_and_jobs_in_both_directions;
 use crate::support::job::{Job, assert_holders};
 use crate::support::shell::Shell;
 use crate::support::{Locks, assert_refused, done};
 
-pub(crate) async fn lockctl_works_with_the_printed_schema_and_migrates() {
+pub(crate) async fn lockctl_works_with_the_printed_schema() {
     let server = Server::start(mysql).await.unwrap();
     let sql = async |sql: &str| mysql_query(server.address(), sql).await.unwrap();
     let root = Locks::at(format!("mysql://root@{}/shop", server.address()));
@@ -30,7 +29,6 @@ pub(crate) async fn lockctl_works_with_the_printed_schema_and_migrates() {
         let setup = format!("ln -s {} link; export LOCK_URL='mysql://app@/shop?{option}'", socket.display());
         assert_same_locks(&Shell::new(), &setup, "cd /").await;
     }
-    migrates_tokens_and_jobs_in_both_directions(&locks).await;
 }
 
 pub(crate) async fn the_connection_strings_of_other_drivers_get_the_right_spelling() {

@@ -2,9 +2,8 @@
 use std::fs;
 
 use lock_lab::{Kubernetes, MINIO_KEYS, Server, minio};
+use lock_matrix::{Certificate, Deployment, Kind};
 
-use crate::support::deployment::Kind;
-use crate::support::service::{Certificate, Service};
 use crate::support::shell::Shell;
 
 /// Asserts that runs at two levels of nesting find the outer lock held. `setup` configures the outer run.
@@ -73,8 +72,8 @@ pub(super) async fn a_nested_run_stays_with_its_s3_endpoint() {
 
 pub(super) async fn a_nested_run_keeps_the_tls_settings_of_postgres() {
     let certificate = Certificate::self_signed(&["subjectAltName=IP:127.0.0.1"]).await;
-    let service = Service::with_tls(Kind::Postgres, &certificate).await;
-    let url = format!("postgres://postgres@{}/postgres", service.servers[0].address());
+    let service = Deployment::with_tls(Kind::Postgres, &certificate).await;
+    let url = format!("postgres://postgres@{}/postgres", service.addresses()[0]);
     let shell = Shell::new();
     shell.write("root.crt", fs::read(certificate.path()).unwrap());
     let strict = format!("export LOCK_URL={url} PGSSLMODE=verify-full PGSSLROOTCERT=root.crt");

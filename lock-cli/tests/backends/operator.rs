@@ -4,15 +4,15 @@ use std::time::Duration;
 use futures_util::TryFutureExt;
 use lock_config::LockConfig;
 use lock_core::{LockClient, Order};
+use lock_matrix::{Deployment, Kind};
 use serde_json::{Value, json};
 
-use crate::support::deployment::{Deployment, Kind};
-use crate::support::version::Version;
+use crate::support::service::lists_waiters;
 use crate::support::{Locks, PATIENCE, done, within};
 
 pub(crate) async fn holders_permits_and_waiters_are_shown(kind: Kind) {
     let deployment = Deployment::start(kind).await;
-    let locks = deployment.lockctl(Version::Current);
+    let locks = Locks::at(deployment.url());
     let client = || LockConfig::from(locks.url()).builder().unwrap().wait(PATIENCE * 3).build();
     shows_waiters(&locks, kind, client).await;
     shows_permits(&locks, kind, client).await;
@@ -41,7 +41,7 @@ async fn with_waiters(locks: &Locks, args: &[&str], count: usize) -> Value {
 
 async fn shows_waiters(locks: &Locks, kind: Kind, client: impl Fn() -> LockClient) {
     let guard = client().lock("job").await.unwrap();
-    if matches!(kind, Kind::File) {
+    if !lists_waiters(kind, locks.url()).await {
         assert_eq!(locks.inspect("job").await["waiters"], Value::Null);
         return;
     }
@@ -69,7 +69,7 @@ async fn shows_permits(locks: &Locks, kind: Kind, client: impl Fn() -> LockClien
     let _permits = [semaphore().await.unwrap(), semaphore().await.unwrap()];
     let _last = client().semaphore("gpu", 256).slot(255).await.unwrap();
     let _waiters = ["a", "b"].map(|label| tokio::spawn(semaphore().label(label).acquire()));
-    let waiters = if matches!(kind, Kind::File) { 1 } else { 2 };
+    let waiters = if lists_waiters(kind, locks.url()).await { 2 } else { 1 };
     let json = with_waiters(locks, &["gpu", "--semaphore"], waiters).await;
     let names = Vec::from_iter(json["permits"].as_array().unwrap().iter().map(|permit| &permit["name"]));
     assert_eq!(names, ["gpu/permit/0", "gpu/permit/1", "gpu/permit/255"]);

@@ -6,14 +6,13 @@ use std::time::Duration;
 
 use lock_core::internal::{stop_margin, tolerated_outage};
 use lock_lab::{Data, Direction, Flow, Relay, Server, USUAL_TTL, redis};
-use rustix::process::Signal;
 use serde_json::json;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
 use crate::support::counter::{PROCESSES, ROUNDS, count};
 use crate::support::service::{assert_failed, assert_ran};
-use crate::support::{Locks, done, finished, pid, send};
+use crate::support::{Locks, done};
 
 async fn start() -> Server {
     Server::start(redis).await.unwrap()
@@ -35,31 +34,6 @@ async fn tell(server: &Server, command: &str) {
 pub(super) async fn processes_that_count_under_a_lock_come_out_right() {
     let server = start().await;
     count(&at(server.address()), "30s", |_| false).await.assert_exclusive(PROCESSES * ROUNDS);
-}
-
-pub(super) async fn the_count_comes_out_right_even_if_holders_are_killed() {
-    let server = start().await;
-    let count = count(&at(server.address()), "1s", |run| run % 20 == 19).await;
-    count.assert_exclusive(PROCESSES * ROUNDS * 19 / 20);
-}
-
-pub(super) async fn the_command_of_a_stopped_holder_is_dead_before_the_next_one_runs() {
-    let server = start().await;
-    let locks = at(server.address());
-    let (holder, members) = locks.holder("a", &["--ttl", "2s"]).await;
-    send(Signal::STOP, pid(&holder));
-    locks.next_runs_alone(members).await;
-    send(Signal::CONT, pid(&holder));
-    assert_eq!(finished(holder).await.status, Some(70));
-}
-
-pub(super) async fn the_command_of_a_holder_that_is_cut_off_is_dead_before_the_next_one_runs() {
-    let server = start().await;
-    let relay = Relay::to(server.address()).await.unwrap();
-    let (holder, members) = at(relay.address()).holder("a", &["--ttl", "2s"]).await;
-    relay.black_hole();
-    at(server.address()).next_runs_alone(members).await;
-    assert_eq!(finished(holder).await.status, Some(70));
 }
 
 pub(super) async fn tokens_rise_over_lost_data() {
@@ -155,11 +129,6 @@ pub(super) async fn fencing_tokens_go_on_rising_when_locks_move_to_another_servi
         let done = done(elsewhere.lockctl(&["token-offset", "--to", next]).args(options)).await;
         offset = done.stdout.trim_end().parse().unwrap_or_else(|_| panic!("{done:?}"));
     }
-}
-
-pub(super) async fn the_suite_runs_on_an_operators_server() {
-    let server = start().await;
-    at(server.address()).conform().await;
 }
 
 pub(super) async fn a_command_always_has_time_for_the_tolerated_outage() {

@@ -4,13 +4,14 @@ use std::cell::Cell;
 use std::time::Duration;
 
 use lock_core::{LockUrl, Result};
-use lock_lab::{Data, Server, redis};
+use lock_lab::Data;
+use lock_matrix::{Deployment, Kind};
 use lock_redis::RedisConfig;
 use lock_redlock::{Redis, RedlockBackend};
 use tokio::time::sleep;
 
+use crate::support::Locks;
 use crate::support::counter::{PROCESSES, ROUNDS, count};
-use crate::support::{Locks, done};
 
 /// Instead of a minute, for which each server would have to be up before the next one may die.
 const LONGEST_LEASE: Duration = Duration::from_secs(3);
@@ -22,18 +23,12 @@ pub(super) fn with_short_leases(url: &LockUrl) -> Result<RedlockBackend> {
     Ok(RedlockBackend::over(servers.into_iter().map(Redis::new), LONGEST_LEASE))
 }
 
-async fn start() -> ([Server; 3], String) {
-    let servers = Server::start_together(|ports: [_; 3]| ports.map(redis)).await.unwrap();
-    let url = format!("redlock://{}", servers.each_ref().map(|server| server.address().to_string()).join(","));
-    (servers, url)
-}
-
 pub(super) async fn the_count_comes_out_right_while_one_server_after_the_other_dies() {
-    let (servers, url) = start().await;
-    let locks = Locks::at(url).by(std::env::current_exe().unwrap());
+    let service = Deployment::start(Kind::Redlock).await;
+    let locks = Locks::at(service.url()).by(std::env::current_exe().unwrap());
     let deaths = Cell::new(0);
     let dying = async {
-        for server in servers.iter().cycle() {
+        for server in service.servers().iter().cycle() {
             // A server's age may be wrong by a second.
             sleep(LONGEST_LEASE + Duration::from_millis(1100)).await;
             server.kill().unwrap();
@@ -51,16 +46,4 @@ pub(super) async fn the_count_comes_out_right_while_one_server_after_the_other_d
         () = counting => {}
         () = dying => unreachable!("they die for ever"),
     }
-}
-
-pub(super) async fn new_servers_are_all_that_it_takes() {
-    let (_servers, url) = start().await;
-    let locks = Locks::at(url);
-    let run = done(&mut locks.run("a", &[], "echo held")).await;
-    assert_eq!((run.status, run.stdout.as_str()), (Some(0), "held\n"), "{run:?}");
-}
-
-pub(super) async fn the_suite_runs_on_an_operators_servers() {
-    let (_servers, url) = start().await;
-    Locks::at(url).conform().await;
 }

@@ -1,14 +1,13 @@
 //! lockctl over a real ZooKeeper ensemble.
 
-use lock_lab::Server;
+use lock_matrix::Kind;
 
-use super::cluster::{at, start};
-use crate::support::deployment::Kind;
-use crate::support::done;
+use super::holders::start;
+use crate::support::{Locks, done};
 
 pub(super) async fn the_doctor_says_what_a_short_session_means() {
-    let servers = start(Kind::ZooKeeper).await;
-    let locks = at(Kind::ZooKeeper, servers.each_ref().map(Server::address));
+    let service = start(Kind::ZooKeeper).await;
+    let locks = Locks::at(service.url());
     // By default the servers allow 24 s.
     let (finding, status) = locks.diagnosis("ttl").await;
     assert_eq!((&finding["level"], status), (&"warning".into(), 1), "{finding}");

@@ -7,6 +7,7 @@ use std::os::unix::fs::MetadataExt;
 use std::time::{Duration, UNIX_EPOCH};
 
 use lock_core::Clock;
+use lock_matrix::{Deployment, Kind};
 use regex::{Captures, Regex};
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -14,10 +15,9 @@ use tokio::time::sleep;
 
 use super::file_store::{PIPE, SLOT, deadline};
 use super::store::{Entries, dump, load, read_fixture};
-use crate::support::deployment::{Deployment, Kind};
 use crate::support::job::{Job, LABEL, assert_holders};
 use crate::support::version::Version;
-use crate::support::{PATIENCE, done};
+use crate::support::{Locks, PATIENCE, done};
 
 /// Returns the formats that `version` only reads, and those that it also writes.
 fn formats(kind: Kind, version: Version) -> [&'static [&'static str]; 2] {
@@ -35,6 +35,7 @@ fn formats(kind: Kind, version: Version) -> [&'static [&'static str]; 2] {
             Kind::Etcd | Kind::ZooKeeper => [&[], &["064b90e", "shared"]],
             Kind::Postgres => [&[], &["schema-1", "shared", "waiter"]],
             Kind::MySql | Kind::Kubernetes | Kind::S3 => [&[], &["format-1"]],
+            _ => unreachable!("it has no released format"),
         },
         Version::Released(commit) => panic!("the formats of {commit} are not listed"),
     }
@@ -78,8 +79,8 @@ fn locks_in(kind: Kind, formats: &[&str]) -> Vec<StoredLock> {
 /// writer that waits blocks new readers.
 pub(crate) async fn are_read(kind: Kind, version: Version) {
     for lock in locks_in(kind, &formats(kind, version).concat()) {
-        let deployment = Deployment::start(kind).await.with_url_suffix(lock.url_suffix.clone());
-        let locks = deployment.lockctl(version);
+        let deployment = Deployment::start(kind).await;
+        let locks = Locks::at(deployment.url() + &lock.url_suffix).by(version.binary());
         let (name, exclusive) = lock.target();
         let token = match kind {
             // A resource version that the server has passed.
@@ -122,8 +123,8 @@ pub(crate) async fn are_read(kind: Kind, version: Version) {
 /// A held lock and its waiter are stored exactly as in the fixtures.
 pub(crate) async fn are_written(kind: Kind, version: Version) {
     for lock in locks_in(kind, formats(kind, version)[1]).into_iter().filter(|lock| !lock.free) {
-        let deployment = Deployment::start(kind).await.with_url_suffix(lock.url_suffix.clone());
-        let locks = deployment.lockctl(version);
+        let deployment = Deployment::start(kind).await;
+        let locks = Locks::at(deployment.url() + &lock.url_suffix).by(version.binary());
         let (name, exclusive) = lock.target();
         let job = Job::start_with(&locks, name, &[if lock.shared { "-s" } else { exclusive }]).await;
         let _waiter = lock.has_waiter.then(|| locks.run(name, &[exclusive, "--ttl", "20s"], "true").spawn().unwrap());

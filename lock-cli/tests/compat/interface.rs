@@ -1,8 +1,8 @@
 //! Runs the commands in `interface_<release>.toml`.
+use lock_matrix::{Deployment, Kind};
 use serde::Deserialize;
 use serde_json::Value;
 
-use crate::support::deployment::{Deployment, Kind};
 use crate::support::shell::Shell;
 use crate::support::version::Version;
 

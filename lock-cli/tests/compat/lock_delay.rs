@@ -2,14 +2,14 @@
 use std::time::{Duration, UNIX_EPOCH};
 
 use lock_core::Clock;
+use lock_matrix::{Deployment, Kind};
 use redis::{Commands, InfoDict};
 use serde::Deserialize;
 
 use super::store::{read_fixture, redis};
-use crate::support::deployment::{Deployment, Kind};
-use crate::support::done;
 use crate::support::service::{assert_failed, assert_ran};
 use crate::support::version::Version;
+use crate::support::{Locks, done};
 
 #[derive(Deserialize)]
 struct Fixture {
@@ -32,8 +32,8 @@ pub(crate) async fn the_marker_is_written_and_read(version: Version) {
     const MINUTE: Duration = Duration::from_secs(60);
     let fixture: Fixture = toml::from_str(&read_fixture(Kind::Redis, "lock-delay")).unwrap();
     for Marker { url_suffix, key, value } in fixture.marker {
-        let deployment = Deployment::start(Kind::Redis).await.with_url_suffix(url_suffix);
-        let locks = deployment.lockctl(version);
+        let deployment = Deployment::start(Kind::Redis).await;
+        let locks = Locks::at(deployment.url() + &url_suffix).by(version.binary());
         let run = async || done(&mut locks.run("a", &["-n"], "echo ran")).await;
         let mut server = redis(deployment.addresses()[0]);
         let info: InfoDict = redis::cmd("INFO").query(&mut server).unwrap();

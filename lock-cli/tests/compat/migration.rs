@@ -1,12 +1,12 @@
 //! The stored format of a migration, and a migration with clients of two versions.
 use std::fs;
 
+use lock_matrix::{Deployment, Kind};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::store::{Entries, load, read_fixture};
 use super::watermarks::stored_watermarks;
-use crate::support::deployment::{Deployment, Kind};
 use crate::support::job::Job;
 use crate::support::version::Version;
 use crate::support::{Locks, assert_refused, done};
@@ -108,7 +108,7 @@ pub(crate) async fn records_are_written(version: Version) {
     let client = Client::migrating(version, &services, fixture.token_offset);
     let _job = client.hold().await;
     for service in &services {
-        assert_eq!(service.lockctl(version).inspect("a").await["label"], fixture.label);
+        assert_eq!(Locks::at(service.url()).by(version.binary()).inspect("a").await["label"], fixture.label);
     }
     for phase in fixture.phase {
         let config = client.json(&Vec::from_iter(phase.command.iter().map(String::as_str))).await;

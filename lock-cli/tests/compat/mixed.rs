@@ -3,16 +3,16 @@ use std::fs;
 use std::time::Duration;
 
 use lock_lab::SentinelGroup;
+use lock_matrix::{Deployment, Kind};
 
-use crate::support::deployment::{Deployment, Kind};
 use crate::support::job::{Job, assert_holders};
 use crate::support::version::Version;
 use crate::support::{Locks, assert_refused, done, finished};
 
 pub(super) async fn start(kind: Kind, release: Version) -> (Deployment, Locks, Locks) {
     let deployment = Deployment::start(kind).await;
-    let old = deployment.lockctl(release);
-    let new = deployment.lockctl(Version::Current);
+    let old = Locks::at(deployment.url()).by(release.binary());
+    let new = Locks::at(deployment.url());
     (deployment, old, new)
 }
 

@@ -11,7 +11,7 @@ pub(crate) async fn load(address: SocketAddr, entries: &BTreeMap<String, String>
     let (create_table, _) = FORMAT_1.split_once(';').unwrap();
     mysql_query(address, create_table).await.unwrap();
     for (key, value) in entries {
-        let columns = Vec::from_iter(key.lines().chain(value.lines())).join("', '");
+        let columns = Vec::from_iter(key.lines().chain(value.lines())).join("', '").replace('\\', r"\\");
         mysql_query(address, &format!("INSERT INTO fencelock_records VALUES ('{columns}')")).await.unwrap();
     }
 }

@@ -2,9 +2,9 @@
 use std::fs;
 
 use futures_util::future::join_all;
+use lock_matrix::Kind;
 
 use super::mixed::start;
-use crate::support::deployment::Kind;
 use crate::support::job::{Job, assert_holders};
 use crate::support::version::Version;
 use crate::support::{Locks, PATIENCE, assert_refused, done, finished, within};

@@ -1,11 +1,9 @@
 //! `lockctl run -s`, alone and beside a release.
-use std::time::Duration;
 
+use lock_matrix::{Deployment, Kind};
 use rustix::process::{Signal, kill_process};
 use serde_json::{Value, json};
-use tokio::time::sleep;
 
-use crate::support::deployment::{Deployment, Kind};
 use crate::support::job::{Job, assert_holders};
 use crate::support::version::Version;
 use crate::support::{Locks, assert_refused, below, done, finished, pid};
@@ -17,8 +15,8 @@ async fn start_readers(locks: &Locks) -> [Job; 2] {
 /// A writer of `version` and the current readers exclude each other in both orders, and wake each other.
 pub(crate) async fn exclude_a_writer(kind: Kind, version: Version) {
     let deployment = Deployment::start(kind).await;
-    let old = deployment.lockctl(version);
-    let new = deployment.lockctl(Version::Current);
+    let old = Locks::at(deployment.url()).by(version.binary());
+    let new = Locks::at(deployment.url());
     let writer = Job::start(&old, "a").await;
     let first_token = writer.token;
     let release = async {
@@ -45,8 +43,8 @@ pub(crate) async fn exclude_a_writer(kind: Kind, version: Version) {
 /// Under contention, no reader sees a writer of `release` at work, and no such writer sees a reader.
 pub(crate) async fn contend(kind: Kind, release: Version) {
     let deployment = Deployment::start(kind).await;
-    let old = deployment.lockctl(release);
-    let new = deployment.lockctl(Version::Current);
+    let old = Locks::at(deployment.url()).by(release.binary());
+    let new = Locks::at(deployment.url());
     let read = "touch read.$$ && sleep 0.02 && test ! -e busy && rm read.$$";
     let write = "mkdir busy && sleep 0.02 && test -z \"$(find . -name 'read.*')\" && rmdir busy";
     let work = async |locks: &Locks, options: &[&str], script| {
@@ -61,8 +59,8 @@ pub(crate) async fn contend(kind: Kind, release: Version) {
 /// A release's force-release ends the first reader on etcd and ZooKeeper, and all of them elsewhere.
 pub(crate) async fn are_force_released_by(kind: Kind, release: Version) {
     let deployment = Deployment::start(kind).await;
-    let old = deployment.lockctl(release);
-    for (index, reader) in start_readers(&deployment.lockctl(Version::Current)).await.into_iter().enumerate() {
+    let old = Locks::at(deployment.url()).by(release.binary());
+    for (index, reader) in start_readers(&Locks::at(deployment.url())).await.into_iter().enumerate() {
         if index == 0 || matches!(kind, Kind::Etcd | Kind::ZooKeeper) {
             assert_refused(&old, &["-n"]).await;
             assert_eq!(old.json(&["release", "a", "--force", "--json"]).await["released"], true);
@@ -75,8 +73,8 @@ pub(crate) async fn are_force_released_by(kind: Kind, release: Version) {
 /// On the file backend, a release waits for the deadline of a reader that has died, and the current version does not.
 pub(crate) async fn a_dead_reader_blocks(kind: Kind, release: Version) {
     let deployment = Deployment::start(kind).await;
-    let old = deployment.lockctl(release);
-    let new = deployment.lockctl(Version::Current);
+    let old = Locks::at(deployment.url()).by(release.binary());
+    let new = Locks::at(deployment.url());
     let kill_reader = async |ttl: &str| {
         let (reader, _) = new.holder("a", &["-s", "--ttl", ttl]).await;
         let processes = [vec![pid(&reader)], below(pid(&reader))].concat();
@@ -84,9 +82,7 @@ pub(crate) async fn a_dead_reader_blocks(kind: Kind, release: Version) {
         for signal in [Signal::STOP, Signal::KILL] {
             processes.iter().for_each(|process| _ = kill_process(*process, signal));
         }
-        while !new.inspect("a").await.is_null() {
-            sleep(Duration::from_millis(20)).await;
-        }
+        lock_matrix::until(async || new.inspect("a").await.is_null()).await;
     };
     kill_reader("1h").await;
     assert_refused(&old, &["-n"]).await;
@@ -101,7 +97,7 @@ pub(crate) async fn a_dead_reader_blocks(kind: Kind, release: Version) {
 /// Between the last reader and a waiting writer, the lock has no holder that could be named.
 pub(crate) async fn are_refused_for_a_paused_writer(kind: Kind) {
     let deployment = Deployment::start(kind).await;
-    let locks = deployment.lockctl(Version::Current);
+    let locks = Locks::at(deployment.url());
     let reader = Job::start_shared(&locks, "a").await;
     let writer = locks.run("a", &[], "true").spawn().unwrap();
     while done(&mut locks.run("a", &["-sn"], "true")).await.status == Some(0) {}
@@ -118,7 +114,7 @@ async fn assert_is_lost(mut job: Job) {
 
 pub(crate) async fn are_shown_and_force_released(kind: Kind) {
     let deployment = Deployment::start(kind).await;
-    let locks = deployment.lockctl(Version::Current);
+    let locks = Locks::at(deployment.url());
     let [one, other] = start_readers(&locks).await;
     let mut readers = [one, other, Job::start_shared(&locks, "a").await];
     // Readers are shown in the order of their tokens, which on Redlock can differ from the order of their grants.
@@ -151,7 +147,7 @@ pub(crate) async fn are_shown_and_force_released(kind: Kind) {
 /// A waiting writer refuses new readers, including a nested one, for which it would wait forever.
 pub(crate) async fn give_way_to_a_writer(kind: Kind) {
     let deployment = Deployment::start(kind).await;
-    let locks = deployment.lockctl(Version::Current);
+    let locks = Locks::at(deployment.url());
     let outer = Job::start_shared(&locks, "a").await;
     let nested = async |options: &[&str]| {
         done(locks.run("a", options, "echo $LOCK_MODE").env("LOCK_OWNER", outer.holder["owner"].as_str().unwrap()))
@@ -161,9 +157,7 @@ pub(crate) async fn give_way_to_a_writer(kind: Kind) {
     assert!(nested(&[]).await.stderr.contains("so waiting would deadlock"));
 
     let writer = locks.run("a", &[], "echo $LOCK_MODE").spawn().unwrap();
-    while done(&mut locks.run("a", &["-sn"], "true")).await.status == Some(0) {
-        sleep(Duration::from_millis(20)).await;
-    }
+    lock_matrix::until(async || done(&mut locks.run("a", &["-sn"], "true")).await.status != Some(0)).await;
     let refused = assert_refused(&locks, &["-sn"]).await;
     assert!(refused.stderr.ends_with(", and a writer is waiting\n"), "{refused:?}");
     let refused = nested(&["-s"]).await;

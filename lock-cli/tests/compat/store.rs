@@ -6,11 +6,11 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
 use etcd_client::{GetOptions, PutOptions};
+use lock_matrix::{Deployment, Kind};
 use redis::Commands;
 use zookeeper_client::{Acls, CreateMode};
 
 use super::{file_store, kubernetes_store, mysql_store, postgres_store, s3_store};
-use crate::support::deployment::{Deployment, Kind};
 
 /// Keys, znodes, rows, Leases, objects or files, with their contents. On Redis, a line feed separates a hash from a
 /// field, and a carriage return a sorted set from a member.
@@ -37,7 +37,7 @@ pub(crate) async fn load(deployment: &Deployment, entries: &Entries) -> Loaded {
     let addresses = deployment.addresses();
     let mut loaded = Loaded::default();
     match deployment.kind {
-        Kind::File => loaded._holder = Some(Box::new(file_store::load(&deployment.directory(), entries))),
+        Kind::File => loaded._holder = Some(Box::new(file_store::load(&directory(deployment), entries))),
         Kind::Postgres => postgres_store::load(addresses[0], entries),
         Kind::MySql => mysql_store::load(addresses[0], entries).await,
         Kind::Kubernetes => kubernetes_store::load(deployment.kubernetes(), entries).await,
@@ -67,6 +67,7 @@ pub(crate) async fn load(deployment: &Deployment, entries: &Entries) -> Loaded {
             }
             loaded._holder = Some(Box::new(client));
         }
+        _ => unreachable!("it has no released format"),
     }
     loaded
 }
@@ -76,7 +77,7 @@ pub(crate) async fn dump(deployment: &Deployment) -> Entries {
     let addresses = deployment.addresses();
     let mut entries = Entries::new();
     match deployment.kind {
-        Kind::File => entries = dump_files(&deployment.directory()),
+        Kind::File => entries = dump_files(&directory(deployment)),
         Kind::Postgres => entries = postgres_store::dump(addresses[0]),
         Kind::MySql => entries = mysql_store::dump(addresses[0]).await,
         Kind::Kubernetes => entries = kubernetes_store::dump(deployment.kubernetes()).await,
@@ -108,10 +109,15 @@ pub(crate) async fn dump(deployment: &Deployment) -> Entries {
                 }
             }
         }
+        _ => unreachable!("it has no released format"),
     }
     // A tombstone depends on timing, and concerns only the client that wrote it.
     entries.retain(|key, _| !key.contains("trial of ") && !key.contains("released"));
     entries
+}
+
+fn directory(deployment: &Deployment) -> PathBuf {
+    deployment.url().trim_start_matches("file:").into()
 }
 
 fn load_key(connection: &mut redis::Connection, key: &str, value: &str) {

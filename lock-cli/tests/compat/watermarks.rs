@@ -1,11 +1,11 @@
 //! The stored format of watermarks, which releases without them ignore.
+use lock_matrix::{Deployment, Kind};
 use serde::Deserialize;
 use serde_json::json;
 
 use super::store::{Entries, dump, read_fixture};
-use crate::support::deployment::{Deployment, Kind};
-use crate::support::done;
 use crate::support::version::Version;
+use crate::support::{Locks, done};
 
 #[derive(Deserialize)]
 struct Fixture {
@@ -20,8 +20,8 @@ pub(super) async fn stored_watermarks(deployment: &Deployment) -> Entries {
 /// A watermark is stored exactly as in the fixture. `version` does not show it, and its locks leave it alone.
 pub(crate) async fn are_stored_apart_from_locks(kind: Kind, version: Version) {
     let deployment = Deployment::start(kind).await;
-    let new = deployment.lockctl(Version::Current);
-    let other = deployment.lockctl(version);
+    let new = Locks::at(deployment.url());
+    let other = Locks::at(deployment.url()).by(version.binary());
     let fixture = read_fixture(kind, "watermark");
     let name = toml::from_str::<Fixture>(&fixture).unwrap().name;
 

@@ -4,14 +4,14 @@ use std::process::Stdio;
 use std::time::Duration;
 
 use lock_lab::Relay;
+use lock_matrix::{Access, Certificate, Deployment, Kind};
 use tempfile::TempDir;
 use tokio::net::TcpListener;
 use tokio::process::{Child, Command};
 use tokio::task::JoinSet;
 use tokio::time::sleep;
 
-use crate::support::deployment::Kind;
-use crate::support::service::{self, Certificate, Service, assert_ran};
+use crate::support::service::{self, assert_ran};
 use crate::support::{Locks, Output, done, finished};
 
 const NAME: &str = "locks.test";
@@ -34,28 +34,29 @@ impl Dns {
         fs::write(self.0.path().join("records"), format!("{delay_ms} {addresses}")).unwrap();
     }
 
-    fn lockctl(&self, service: &Service, options: &str, args: &[&str]) -> Command {
-        let mut lockctl = Locks::at(service.url_at("", NAME, options)).lockctl(args);
+    fn lockctl(&self, service: &Deployment, options: &str, args: &[&str]) -> Command {
+        let url = service.url_for(Access { host: NAME, options: options.into(), ..service.access.clone() });
+        let mut lockctl = Locks::at(url).lockctl(args);
         lockctl.env("LD_PRELOAD", self.0.path().join("resolver.so")).env("TEST_DNS", self.0.path().join("records"));
         lockctl
     }
 
-    async fn assert_runs(&self, service: &Service, options: &str) {
+    async fn assert_runs(&self, service: &Deployment, options: &str) {
         assert_ran(&done(&mut self.lockctl(service, options, &["run", "-n", "a", "echo", "ran"])).await);
     }
 }
 
 /// Listens on the ports of the service at another address, and never accepts.
-async fn listen(service: &Service, ip: &str) -> Vec<TcpListener> {
+async fn listen(service: &Deployment, ip: &str) -> Vec<TcpListener> {
     let mut listeners = Vec::new();
-    for relay in &service.relays {
+    for relay in service.relays.iter() {
         listeners.push(TcpListener::bind((ip, relay.address().port())).await.unwrap());
     }
     listeners
 }
 
 /// Forwards the ports of the service at another address to `targets`, until the result is dropped.
-async fn forward(service: &Service, ip: &str, targets: &Service) -> JoinSet<()> {
+async fn forward(service: &Deployment, ip: &str, targets: &Deployment) -> JoinSet<()> {
     let mut tasks = JoinSet::new();
     for (listener, target) in listen(service, ip).await.into_iter().zip(targets.relays.iter().map(Relay::address)) {
         tasks.spawn(service::forward(listener, target, Duration::ZERO));
@@ -65,8 +66,8 @@ async fn forward(service: &Service, ip: &str, targets: &Service) -> JoinSet<()> 
 
 pub(crate) async fn a_slow_lookup_fits_the_default_timeouts(kind: Kind) {
     let certificate = Certificate::for_names(&format!("DNS:{NAME}")).await;
-    let ca = format!("?ca={}", certificate.path());
-    let (plain, secure) = tokio::join!(Service::start(kind), Service::with_tls(kind, &certificate));
+    let ca = format!("ca={}", certificate.path());
+    let (plain, secure) = tokio::join!(Deployment::relayed(kind), Deployment::with_tls(kind, &certificate));
     // A JVM's first TLS handshake can use up the rest of the timeout on a busy machine.
     Dns::new(0, "127.0.0.1").await.assert_runs(&secure, &format!("{ca}&connect_timeout=60s")).await;
     let dns = Dns::new(5100, "127.0.0.1").await;
@@ -77,13 +78,13 @@ pub(crate) async fn a_slow_lookup_fits_the_default_timeouts(kind: Kind) {
 }
 
 pub(crate) async fn a_lost_query_is_repeated(kind: Kind) {
-    let service = Service::start(kind).await;
+    let service = Deployment::relayed(kind).await;
     let dns = Dns::new(0, "127.0.0.1").await;
     assert_ran(&done(dns.lockctl(&service, "", &["run", "-n", "a", "echo", "ran"]).env("TEST_DNS_LOSS", "")).await);
 }
 
 pub(crate) async fn a_bad_address_is_skipped(kind: Kind) {
-    let service = Service::start(kind).await;
+    let service = Deployment::relayed(kind).await;
     let _unresponsive = listen(&service, "127.0.0.2").await;
     // Nothing listens at the second address.
     let dns = Dns::new(0, "127.0.0.2 127.0.0.3 127.0.0.1").await;
@@ -93,15 +94,15 @@ pub(crate) async fn a_bad_address_is_skipped(kind: Kind) {
 pub(crate) async fn a_bad_address_is_skipped_with_tls(kind: Kind) {
     let names = format!("DNS:{NAME}");
     let (trusted, untrusted) = tokio::join!(Certificate::for_names(&names), Certificate::for_names(&names));
-    let (service, other) = tokio::join!(Service::with_tls(kind, &trusted), Service::with_tls(kind, &untrusted));
+    let (service, other) = tokio::join!(Deployment::with_tls(kind, &trusted), Deployment::with_tls(kind, &untrusted));
     let _wrong_certificate = forward(&service, "127.0.0.2", &other).await;
     let _unresponsive = listen(&service, "127.0.0.3").await;
     let dns = Dns::new(0, "127.0.0.2 127.0.0.3 127.0.0.1").await;
-    dns.assert_runs(&service, &format!("?ca={}", trusted.path())).await;
+    dns.assert_runs(&service, &format!("ca={}", trusted.path())).await;
 }
 
 pub(crate) async fn a_holder_follows_a_change_of_address(kind: Kind) {
-    let service = Service::start(kind).await;
+    let service = Deployment::relayed(kind).await;
     let old_address = forward(&service, "127.0.0.2", &service).await;
     let dns = Dns::new(0, "127.0.0.2").await;
     let holder = hold(&dns, &service, "").await;
@@ -110,7 +111,7 @@ pub(crate) async fn a_holder_follows_a_change_of_address(kind: Kind) {
     assert_outlives_its_ttl(holder).await;
 }
 
-async fn hold(dns: &Dns, service: &Service, options: &str) -> Child {
+async fn hold(dns: &Dns, service: &Deployment, options: &str) -> Child {
     let mut holder = dns.lockctl(service, options, &["run", "--ttl", "5s", "a", "-c", "echo held; cat"]);
     let mut holder = holder.stdin(Stdio::piped()).spawn().unwrap();
     Output::of(&mut holder).line().await;
@@ -124,13 +125,13 @@ async fn assert_outlives_its_ttl(mut holder: Child) {
     assert_eq!((done.status, done.stderr.as_str()), (Some(0), ""));
 }
 
-fn send(service: &Service, command: &str) {
-    let mut redis = redis::Client::open(format!("redis://{}", service.servers[0].address())).unwrap();
+fn send(service: &Deployment, command: &str) {
+    let mut redis = redis::Client::open(format!("redis://{}", service.addresses()[0])).unwrap();
     redis::Cmd::new().arg(Vec::from_iter(command.split(' '))).exec(&mut redis).unwrap();
 }
 
 pub(crate) async fn a_replica_is_skipped_and_a_second_primary_reported() {
-    let (service, other) = tokio::join!(Service::start(Kind::Redis), Service::start(Kind::Redis));
+    let (service, other) = tokio::join!(Deployment::relayed(Kind::Redis), Deployment::relayed(Kind::Redis));
     let _other = forward(&service, "127.0.0.2", &other).await;
     let _same = forward(&service, "127.0.0.3", &service).await;
     let dns = Dns::new(0, "127.0.0.2 127.0.0.1 127.0.0.3").await;
@@ -138,7 +139,7 @@ pub(crate) async fn a_replica_is_skipped_and_a_second_primary_reported() {
     let found = doctor().await;
     assert!(found.status == Some(1) && found.stdout.contains("different primaries"), "{found:?}");
 
-    send(&other, &format!("REPLICAOF 127.0.0.1 {}", service.servers[0].address().port()));
+    send(&other, &format!("REPLICAOF 127.0.0.1 {}", service.addresses()[0].port()));
     dns.assert_runs(&service, "").await;
     assert_eq!(doctor().await.status, Some(0));
     // Without a primary, the replica cannot prove that a lock is free.
@@ -149,13 +150,13 @@ pub(crate) async fn a_replica_is_skipped_and_a_second_primary_reported() {
 }
 
 pub(crate) async fn a_rotation_does_not_wait_for_a_bad_address() {
-    let service = Service::start(Kind::Redis).await;
-    let file = service.servers[0].directory().join("password");
+    let service = Deployment::relayed(Kind::Redis).await;
+    let file = service.servers()[0].directory().join("password");
     fs::write(&file, "first").unwrap();
     send(&service, "CONFIG SET requirepass first");
     let _unresponsive = listen(&service, "127.0.0.2").await;
     let dns = Dns::new(0, "127.0.0.2 127.0.0.1").await;
-    let options = format!("?password_file={}", file.display());
+    let options = format!("password_file={}", file.display());
     let holder = hold(&dns, &service, &options).await;
     fs::write(&file, "second").unwrap();
     service.each_relay(Relay::reset);

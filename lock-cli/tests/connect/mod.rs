@@ -9,12 +9,12 @@ mod tls;
 mod wait;
 
 use lock_lab::{Extra, POSTGRES, REDIS, ZOOKEEPER, tests};
+use lock_matrix::Kind::{self, Etcd, MySql, Postgres, Redis, Redlock, ZooKeeper};
+use lock_matrix::{Tests, calls};
 
-use crate::support::deployment::Kind::{Etcd, Postgres, Redis, Redlock, ZooKeeper};
-use crate::support::registry::{Tests, calls, needing};
 use crate::support::version::Version::{Current, Released};
 
-pub(crate) fn tests() -> Tests {
+pub(crate) fn register(tests: &mut Tests) {
     let local = tests![
         containers::lockctl_is_position_independent,
         credentials::a_provider_is_refused_where_it_would_be_ignored,
@@ -35,12 +35,10 @@ pub(crate) fn tests() -> Tests {
         environment::a_job_is_warned_about_locks_in_another_schema,
         environment::pgsslmode_applies_unless_the_url_overrides_it,
     ];
-    let mut groups = vec![
-        needing(Some(POSTGRES), on_postgres, []),
-        needing(None, local, []),
-        needing(Some(REDIS), on_redis, []),
-        needing(Some(ZOOKEEPER), tests![tls::zookeeper_explains_what_its_client_cannot_do], []),
-    ];
+    tests.add(Some(POSTGRES), on_postgres);
+    tests.add(None, local);
+    tests.add(Some(REDIS), on_redis);
+    tests.add(Some(ZOOKEEPER), tests![tls::zookeeper_explains_what_its_client_cannot_do]);
     if containers::are_permitted() {
         let current = tests![
             containers::readers_share_a_lock_across_time_namespaces,
@@ -49,47 +47,36 @@ pub(crate) fn tests() -> Tests {
             containers::a_sweep_spares_fresh_files_of_other_time_namespaces,
             containers::process_1_reaps_orphans,
         ];
-        groups.push(needing(None, current, []));
-        groups.push(needing(Some(POSTGRES), tests![environment::a_nameless_user_is_asked_for_one], []));
-        groups.push(needing(
-            None,
-            calls![containers::time_namespaces_wait_for_each_other(Current)],
-            calls![
-                containers::time_namespaces_wait_for_each_other(Released("064b90e")),
-                containers::a_release_reads_the_record_of_a_time_namespace(Released("064b90e")),
-            ],
-        ));
+        let with_release = calls![
+            containers::time_namespaces_wait_for_each_other(Released("064b90e")),
+            containers::a_release_reads_the_record_of_a_time_namespace(Released("064b90e")),
+        ];
+        tests.add(None, current);
+        tests.add(None, calls![containers::time_namespaces_wait_for_each_other(Current)]);
+        tests.add(None, Extra::RELEASES.tests(with_release));
+        tests.add(Some(POSTGRES), tests![environment::a_nameless_user_is_asked_for_one]);
     }
-    macro_rules! on_backends {
-        ($($kind:ident),+ => $call:path) => {
-            groups.extend([$(needing($kind.program(), calls![$call($kind)], [])),+])
-        };
-        ($($call:path),+ $(,)?) => {
-            $(on_backends!(Redis, Etcd => $call);)+
-            $(groups.push(needing(Postgres.program(), Extra::SLOW.tests(calls![$call(Postgres)]), []));)+
-            $(groups.push(needing(Redlock.program(), Extra::SLOW.tests(calls![$call(Redlock)]), []));)+
-            $(groups.push(needing(ZooKeeper.program(), Extra::SLOW.tests(calls![$call(ZooKeeper)]), []));)+
-        };
-    }
-    on_backends!(Redis, Redlock, Etcd, Postgres => tls::a_self_signed_certificate_is_trusted);
-    on_backends!(Redis, Redlock, Etcd, Postgres => tls::the_name_can_be_overridden_or_ignored);
-    on_backends!(Redis, Redlock, Etcd, Postgres => dns::a_bad_address_is_skipped_with_tls);
-    on_backends!(Redis, Etcd => tls::a_plain_url_for_a_tls_port_gets_a_hint);
-    on_backends![
-        credentials::a_provider_is_called_for_each_connection,
-        credentials::a_waiter_survives_a_lagging_password_file,
-        dns::a_bad_address_is_skipped,
-        dns::a_holder_follows_a_change_of_address,
-        dns::a_lost_query_is_repeated,
-        dns::a_slow_lookup_fits_the_default_timeouts,
-        timeouts::a_dead_connection_is_replaced_despite_long_timeouts,
-        timeouts::a_long_op_timeout_outlasts_a_stall,
-        timeouts::a_slow_handshake_may_take_the_connect_timeout,
-        timeouts::connect_timeout_limits_connecting,
-        timeouts::defaults_work_over_tls_at_300_ms,
-        tls::errors_are_sentences,
-        wait::a_job_may_start_before_its_service,
-        wait::a_short_wait_acquires_a_free_lock,
-    ];
-    groups.concat()
+    tests.on_servers(credentials::distant_holders_survive_an_early_password_file);
+    tests.on_servers(credentials::a_provider_is_called_for_each_connection).in_ci(&[Redis, Etcd]);
+    tests.on_servers(credentials::a_waiter_survives_a_lagging_password_file).in_ci(&[Redis, Etcd]);
+    tests.on_servers(dns::a_bad_address_is_skipped).in_ci(&[Redis, Etcd]);
+    tests.on_servers(dns::a_holder_follows_a_change_of_address).in_ci(&[Redis, Etcd]);
+    tests.on_servers(dns::a_lost_query_is_repeated).in_ci(&[Redis, Etcd]);
+    tests.on_servers(dns::a_slow_lookup_fits_the_default_timeouts).in_ci(&[Redis, Etcd]);
+    tests.on_servers(timeouts::a_dead_connection_is_replaced_despite_long_timeouts).in_ci(&[Redis, Etcd]);
+    tests.on_servers(timeouts::a_long_op_timeout_outlasts_a_stall).in_ci(&[Redis, Etcd]);
+    tests.on_servers(timeouts::a_slow_handshake_may_take_the_connect_timeout).in_ci(&[Redis, Etcd]);
+    tests.on_servers(timeouts::connect_timeout_limits_connecting).in_ci(&[Redis, Etcd]);
+    tests.on_servers(timeouts::defaults_work_over_tls_at_300_ms).in_ci(&[Redis, Etcd]);
+    tests.on_servers(tls::errors_are_sentences).in_ci(&[Redis, Etcd, ZooKeeper]);
+    tests.on_servers(wait::a_job_may_start_before_its_service).in_ci(&[Redis, Etcd]);
+    tests.on_servers(wait::a_short_wait_acquires_a_free_lock).in_ci(&[Redis, Etcd]);
+    tests
+        .on_servers(tls::a_plain_url_for_a_tls_port_gets_a_hint)
+        .except(&[Postgres, MySql], "it negotiates TLS on its only port")
+        .in_ci(&[Redis, Etcd]);
+    tests.on_servers(dns::a_bad_address_is_skipped_with_tls).in_ci(&[Redis, Redlock, Etcd, Postgres]);
+    let reason = "its client crate does not accept our certificate verifier";
+    tests.on_servers(tls::a_self_signed_certificate_is_trusted).except(&[ZooKeeper], reason).in_ci(Kind::FAST);
+    tests.on_servers(tls::the_name_can_be_overridden_or_ignored).except(&[ZooKeeper], reason).in_ci(Kind::FAST);
 }

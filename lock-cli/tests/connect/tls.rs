@@ -1,67 +1,80 @@
 //! TLS as it is deployed.
 use lock_config::LockConfig;
 use lock_core::ErrorKind;
+use lock_matrix::{Access, Certificate, Deployment, Kind, Options};
 
-use crate::support::deployment::Kind;
-use crate::support::service::{Certificate, Security, Service, assert_failed, assert_ran};
+use crate::support::service::{assert_failed, assert_ran, run_on};
 use crate::support::{Locks, done};
 
 pub(crate) async fn a_self_signed_certificate_is_trusted(kind: Kind) {
     for extensions in [&["subjectAltName=IP:127.0.0.1"][..], &[]] {
         let (certificate, other) =
             tokio::join!(Certificate::self_signed(extensions), Certificate::self_signed(extensions));
-        let service = Service::with_tls(kind, &certificate).await;
-        assert_ran(&service.run(&format!("?ca={}", certificate.path()), &[]).await);
-        assert_failed(&service.run(&format!("?ca={}", other.path()), &[]).await, 77, "set ca= to that certificate");
+        let service = Deployment::with_tls(kind, &certificate).await;
+        assert_ran(&run_on(&service, &format!("ca={}", certificate.path()), &[]).await);
+        assert_failed(&run_on(&service, &format!("ca={}", other.path()), &[]).await, 77, "set ca= to that certificate");
     }
 }
 
 pub(crate) async fn the_name_can_be_overridden_or_ignored(kind: Kind) {
     let certificate = Certificate::self_signed(&["subjectAltName=DNS:db.test"]).await;
-    let service = Service::with_tls(kind, &certificate).await;
-    let ca = format!("?ca={}", certificate.path());
-    assert_ran(&service.run(&format!("{ca}&tls_server_name=db.test"), &[]).await);
-    assert_failed(&service.run(&ca, &[]).await, 77, "is valid for db.test, not for 127.0.0.1");
-    assert_failed(&service.run(&format!("{ca}&tls_server_name=b.test"), &[]).await, 77, "not for b.test");
-    assert_failed(&service.run(&format!("{ca}&tls_verify=true"), &[]).await, 77, "not for 127.0.0.1");
+    let service = Deployment::with_tls(kind, &certificate).await;
+    let ca = format!("ca={}", certificate.path());
+    assert_ran(&run_on(&service, &format!("{ca}&tls_server_name=db.test"), &[]).await);
+    assert_failed(&run_on(&service, &ca, &[]).await, 77, "is valid for db.test, not for 127.0.0.1");
+    assert_failed(&run_on(&service, &format!("{ca}&tls_server_name=b.test"), &[]).await, 77, "not for b.test");
+    assert_failed(&run_on(&service, &format!("{ca}&tls_verify=true"), &[]).await, 77, "not for 127.0.0.1");
 
-    assert_ran(&service.run("?tls_verify=false", &[]).await);
-    let (finding, status) = Locks::at(service.url("?tls_verify=false")).diagnosis("tls").await;
+    assert_ran(&run_on(&service, "tls_verify=false", &[]).await);
+    let (finding, status) = Locks::at(service.url_with("tls_verify=false")).diagnosis("tls").await;
     assert_eq!((finding["level"].as_str(), status), (Some("warning"), 1), "{finding}");
 }
 
 pub(crate) async fn ssl_cert_reqs_has_the_spellings_of_redis_py() {
     let certificate = Certificate::self_signed(&[]).await;
-    let service = Service::with_tls(Kind::Redis, &certificate).await;
+    let service = Deployment::with_tls(Kind::Redis, &certificate).await;
     for value in ["none", "CERT_NONE"] {
-        assert_ran(&service.run(&format!("?ssl_cert_reqs={value}"), &[]).await);
+        assert_ran(&run_on(&service, &format!("ssl_cert_reqs={value}"), &[]).await);
     }
     let other = Certificate::self_signed(&[]).await;
     for value in ["required", "CERT_OPTIONAL"] {
         assert_failed(
-            &service.run(&format!("?ssl_cert_reqs={value}&ca={}", other.path()), &[]).await,
+            &run_on(&service, &format!("ssl_cert_reqs={value}&ca={}", other.path()), &[]).await,
             77,
             "TLS failed",
         );
     }
-    assert_eq!(Locks::at(service.url("?ssl_cert_reqs=none")).diagnosis("tls").await.1, 1);
+    assert_eq!(Locks::at(service.url_with("ssl_cert_reqs=none")).diagnosis("tls").await.1, 1);
 }
 
 pub(crate) async fn errors_are_sentences(kind: Kind) {
-    let (certificate, other) =
-        tokio::join!(Certificate::for_names("IP:127.0.0.1"), Certificate::for_names("DNS:b.test"));
-    let service = Service::start_with(kind, Security::MutualTls(&certificate), |setup| setup).await;
-    let ca = format!("?ca={}", certificate.path());
-    let identity = |of: &Certificate| format!("&cert={}&key={}", of.path(), of.key());
-    assert_ran(&service.run(&(ca.clone() + &identity(&certificate)), &[]).await);
+    let certificate = Certificate::signed();
+    let other = Certificate::for_names("DNS:b.test").await;
+    let options = Options { tls: Some(&certificate), is_mutual: true, ..Options::relayed() };
+    let mut service = Deployment::start_with(kind, options).await.unwrap();
+    if kind == Kind::Kubernetes {
+        // Its token would be enough.
+        service.access.userinfo = Some(String::new());
+    }
+    let ca = format!("ca={}", certificate.ca());
+    assert_ran(&run_on(&service, &format!("{ca}&{}", certificate.identity()), &[]).await);
     for (options, status, message) in [
-        (format!("?ca={}", other.path()), 77, "the server's certificate is not signed by a trusted authority"),
+        (format!("ca={}", other.path()), 77, "the server's certificate is not signed by a trusted authority"),
         (ca.clone(), 77, "client certificate"),
-        (ca.clone() + &identity(&other), 77, "client certificate"),
+        (format!("{ca}&{}", other.identity()), 77, "client certificate"),
         (format!("{ca}&cert={}&key={}", certificate.path(), other.key()), 78, "and its private key"),
-        (format!("?ca={}", certificate.key()), 78, "invalid PEM file"),
+        (format!("ca={}", certificate.key()), 78, "invalid PEM file"),
+        ("ca=/no/such".to_owned(), 78, "No such file"),
+        (format!("tls_verify=true&{}", certificate.identity()), 77, "not signed by a trusted authority"),
     ] {
-        let done = service.run(&options, &[]).await;
+        let message = match (message, kind) {
+            // These servers do not say what is wrong, and MinIO cannot require a certificate.
+            ("client certificate", Kind::MySql) => "Access denied",
+            ("client certificate", Kind::Kubernetes) => "rejected the credentials",
+            ("client certificate", Kind::S3) => continue,
+            _ => message,
+        };
+        let done = run_on(&service, &options, &[]).await;
         assert_failed(&done, status, message);
         assert!(!done.stderr.contains("Error(") && !done.stderr.contains("BadCertificate"), "{done:?}");
     }
@@ -69,17 +82,23 @@ pub(crate) async fn errors_are_sentences(kind: Kind) {
 
 pub(crate) async fn a_plain_url_for_a_tls_port_gets_a_hint(kind: Kind) {
     let certificate = Certificate::self_signed(&[]).await;
-    let service = Service::with_tls(kind, &certificate).await;
-    let locks = Locks::at(service.url("").replace("s://", "://"));
-    assert_failed(&done(&mut locks.run("a", &[], "true")).await, 69, "requires TLS");
+    let service = Deployment::with_tls(kind, &certificate).await;
+    let plain = service.url_for(Access { has_tls: false, options: String::new(), ..service.access.clone() });
+    // An HTTP server responds with an error, where others only close the connection.
+    let (url, status, hint) = match kind {
+        Kind::Kubernetes => (format!("kubernetes://default?server=http://{}", service.access.hosts()), 78, "https://"),
+        Kind::S3 => (plain, 78, "check its scheme"),
+        _ => (plain, 69, "requires TLS"),
+    };
+    assert_failed(&done(&mut Locks::at(url).run("a", &[], "true")).await, status, hint);
 }
 
 pub(crate) async fn zookeeper_explains_what_its_client_cannot_do() {
     let certificate = Certificate::self_signed(&["subjectAltName=IP:127.0.0.1"]).await;
-    let service = Service::with_tls(Kind::ZooKeeper, &certificate).await;
-    assert_failed(&service.run(&format!("?ca={}", certificate.path()), &[]).await, 77, "reissue it with CA:FALSE");
-    for option in ["?tls_verify=false", "?tls_server_name=db.test"] {
-        assert_failed(&service.run(option, &[]).await, 78, "is not supported on ZooKeeper");
+    let service = Deployment::with_tls(Kind::ZooKeeper, &certificate).await;
+    assert_failed(&run_on(&service, &format!("ca={}", certificate.path()), &[]).await, 77, "reissue it with CA:FALSE");
+    for option in ["tls_verify=false", "tls_server_name=db.test"] {
+        assert_failed(&run_on(&service, option, &[]).await, 78, "is not supported on ZooKeeper");
     }
 }
 

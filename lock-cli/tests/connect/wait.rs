@@ -3,20 +3,20 @@ use std::time::Duration;
 
 use lock_core::Clock;
 use lock_lab::Relay;
+use lock_matrix::{Deployment, Kind, Options};
 use serde_json::json;
 use tokio::time::sleep;
 
-use crate::support::deployment::Kind;
-use crate::support::service::{Service, assert_failed, assert_ran};
+use crate::support::service::{assert_failed, assert_ran, run_on};
 use crate::support::{Locks, done};
 
 pub(crate) async fn a_job_may_start_before_its_service(kind: Kind) {
-    let service = Service::start(kind).await;
+    let service = Deployment::relayed(kind).await;
     service.each_relay(Relay::refuse);
     for flags in [&[][..], &["-n"], &["-w", "0"], &["-w", "0.2"]] {
-        assert_failed(&service.run("", flags).await, 69, "onnection refused");
+        assert_failed(&run_on(&service, "", flags).await, 69, "onnection refused");
     }
-    let (done, ()) = tokio::join!(service.run("", &["-w", "1h"]), async {
+    let (done, ()) = tokio::join!(run_on(&service, "", &["-w", "1h"]), async {
         sleep(Duration::from_secs(1)).await;
         service.each_relay(Relay::heal);
     });
@@ -24,10 +24,10 @@ pub(crate) async fn a_job_may_start_before_its_service(kind: Kind) {
 }
 
 pub(crate) async fn a_short_wait_acquires_a_free_lock(kind: Kind) {
-    let service = Service::start(kind).await;
-    service.set_round_trip(Duration::from_millis(100));
-    assert_ran(&service.run("", &["-w", "0.05"]).await);
-    let locks = Locks::at(service.url(""));
+    let options = Options { round_trip: Some(Duration::from_millis(100)), ..Options::default() };
+    let service = Deployment::start_with(kind, options).await.unwrap();
+    assert_ran(&run_on(&service, "", &["-w", "0.05"]).await);
+    let locks = Locks::at(service.url());
     let configured = || {
         let mut run = locks.run("a", &[], "echo ran");
         run.env_remove("LOCK_URL").env("LOCK_CONFIG", json!({ "url": locks.url(), "wait": "50ms" }).to_string());
@@ -39,18 +39,18 @@ pub(crate) async fn a_short_wait_acquires_a_free_lock(kind: Kind) {
 }
 
 pub(crate) async fn a_permanent_error_is_not_retried() {
-    let service = Service::start(Kind::Redis).await;
-    assert_failed(&service.run("/999", &["-w", "1h"]).await, 78, "does not exist");
+    let service = Deployment::relayed(Kind::Redis).await;
+    assert_failed(&run_on(&service, "db=999", &["-w", "1h"]).await, 78, "does not exist");
 }
 
 pub(crate) async fn time_spent_connecting_counts_against_the_wait() {
-    let service = Service::start(Kind::Redis).await;
-    let locks = Locks::at(format!("redis://{}", service.servers[0].address()));
+    let service = Deployment::relayed(Kind::Redis).await;
+    let locks = Locks::at(format!("redis://{}", service.addresses()[0]));
     let _holder = locks.holder("a", &[]).await;
     service.each_relay(Relay::refuse);
     let clock = Clock::system();
     let started = clock.now();
-    let (done, ()) = tokio::join!(service.run("", &["-w", "8"]), async {
+    let (done, ()) = tokio::join!(run_on(&service, "", &["-w", "8"]), async {
         sleep(Duration::from_secs(5)).await;
         service.each_relay(Relay::heal);
     });

@@ -6,11 +6,11 @@ use lock_config::LockConfig;
 use lock_core::internal::stop_margin;
 use lock_core::{Clock, LockGuard};
 use lock_lab::{Data, USUAL_TTL, soon};
+use lock_matrix::Kind;
 use tokio::process::Child;
 use tokio::time::{sleep, timeout};
 
 use super::ensemble::Ensemble;
-use crate::support::deployment::Kind;
 use crate::support::{Locks, Output, finished};
 
 /// The holders' extensions are random, so with less than this, a holder with a worse schedule could have been stopped.

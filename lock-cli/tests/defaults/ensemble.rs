@@ -3,11 +3,10 @@ use std::time::Duration;
 
 use etcd_client::Client;
 use lock_lab::{PeerNetwork, Port, Server, soon};
+use lock_matrix::Kind;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::{sleep, timeout};
-
-use crate::support::deployment::Kind;
 
 /// The timing of `zoo_sample.cfg`, and the session limits that follow from it.
 const ZOO_SAMPLE: &str = "tickTime=2000\ninitLimit=10\nsyncLimit=5\nmaxSessionTimeout=-1\nmaxClientCnxns=60\n";
@@ -45,7 +44,8 @@ impl Ensemble {
     }
 
     pub(crate) fn url(&self) -> String {
-        self.kind.url(false, self.userinfo, &self.servers.each_ref().map(|server| server.address().to_string()))
+        let hosts = self.servers.each_ref().map(|server| server.address().to_string()).join(",");
+        format!("{}://{}{hosts}", self.kind.scheme(), self.userinfo)
     }
 
     pub(crate) async fn etcd_client(&self, server: usize) -> Client {

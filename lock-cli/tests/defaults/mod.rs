@@ -6,10 +6,9 @@ mod logins;
 mod paused_leader;
 
 use lock_lab::{ETCD, Extra, POSTGRES, ZOOKEEPER, tests};
+use lock_matrix::Tests;
 
-use crate::support::registry::{Tests, needing};
-
-pub(crate) fn tests() -> Tests {
+pub(crate) fn register(tests: &mut Tests) {
     let on_etcd = Extra::DEFAULTS.tests(tests![
         elections::etcd_holders_survive_each_failure_of_the_leader,
         elections::etcd_holders_survive_if_their_auth_tokens_have_expired_elsewhere,
@@ -20,10 +19,7 @@ pub(crate) fn tests() -> Tests {
     let on_zookeeper = Extra::DEFAULTS.tests(tests![elections::zookeeper_holders_survive_each_failure_of_the_leader]);
     let on_postgres =
         Extra::DEFAULTS.tests(tests![conformance::the_newest_suite_needs_half_of_the_connections_of_postgres]);
-    [
-        needing(Some(ETCD), on_etcd, []),
-        needing(Some(POSTGRES), on_postgres, []),
-        needing(Some(ZOOKEEPER), on_zookeeper, []),
-    ]
-    .concat()
+    tests.add(Some(ETCD), on_etcd);
+    tests.add(Some(POSTGRES), on_postgres);
+    tests.add(Some(ZOOKEEPER), on_zookeeper);
 }

@@ -7,12 +7,13 @@ mod secrets;
 mod urls;
 
 use lock_lab::{Extra, POSTGRES, REDIS, tests};
+use lock_matrix::Kind::{self, File, Redis, RedisCluster};
+use lock_matrix::{Tests, calls};
 
-use crate::support::deployment::Kind::{Etcd, File, Postgres, Redis, Redlock, ZooKeeper};
-use crate::support::registry::{Tests, calls, needing};
+use crate::compat::{IN_064B90E, IN_B632B36B};
 use crate::support::version::Version::{Current, Released};
 
-pub(crate) fn tests() -> Tests {
+pub(crate) fn register(tests: &mut Tests) {
     let local = tests![
         urls::other_connection_strings_get_an_equivalent_url,
         environment::an_empty_variable_never_selects_local_locks,
@@ -30,43 +31,29 @@ pub(crate) fn tests() -> Tests {
         records::controls_are_escaped_in_json,
         records::a_huge_value_is_truncated,
     ];
-    let mut groups = vec![
-        needing(None, local, []),
-        needing(None, Extra::SLOW.tests(tests![files::oversized_input_is_refused_with_a_short_message]), []),
-        needing(Some(REDIS), on_redis, []),
-        needing(
-            Some(POSTGRES),
-            tests![
-                urls::postgres_urls_reach_the_same_lock_or_are_refused,
-                secrets::a_postgres_role_is_masked_only_if_it_may_be_a_password
-            ],
-            [],
-        ),
-        needing(
-            None,
-            calls![environment::only_inherited_requirements_are_dropped(Current)],
-            calls![
-                environment::only_inherited_requirements_are_dropped(Released("064b90e")),
-                environment::only_inherited_requirements_are_dropped(Released("98077d3")),
-                environment::only_inherited_requirements_are_dropped(Released("b632b36b")),
-            ],
-        ),
+    let on_postgres = tests![
+        urls::postgres_urls_reach_the_same_lock_or_are_refused,
+        secrets::a_postgres_role_is_masked_only_if_it_may_be_a_password,
     ];
-    macro_rules! on_backends {
-        ($($kind:ident),+ => with releases $call:path) => {
-            groups.extend([$(needing($kind.program(), [], calls![$call($kind)])),+])
-        };
-        ($($kind:ident),+ => slow $call:path) => {
-            groups.extend([$(needing($kind.program(), Extra::SLOW.tests(calls![$call($kind)]), [])),+])
-        };
-        ($($kind:ident),+ => $call:path) => {
-            groups.extend([$(needing($kind.program(), calls![$call($kind)], [])),+])
-        };
-    }
-    on_backends!(File, Redis, Redlock, Etcd, ZooKeeper => urls::reach_the_same_lock_or_are_refused);
-    on_backends!(File => records::never_cause_a_panic);
-    on_backends!(Redis, Redlock, Etcd, ZooKeeper, Postgres => slow records::never_cause_a_panic);
-    on_backends!(Redis, Redlock, Etcd, ZooKeeper, Postgres => secrets::in_files);
-    on_backends!(File, Redis, Redlock, Etcd, ZooKeeper => with releases urls::literal_forms_reach_the_old_locks);
-    groups.concat()
+    let with_releases = calls![
+        environment::only_inherited_requirements_are_dropped(Released("064b90e")),
+        environment::only_inherited_requirements_are_dropped(Released("98077d3")),
+        environment::only_inherited_requirements_are_dropped(Released("b632b36b")),
+    ];
+    tests.add(None, local);
+    tests.add(None, Extra::SLOW.tests(tests![files::oversized_input_is_refused_with_a_short_message]));
+    tests.add(None, calls![environment::only_inherited_requirements_are_dropped(Current)]);
+    tests.add(None, Extra::RELEASES.tests(with_releases));
+    tests.add(Some(REDIS), on_redis);
+    tests.add(Some(POSTGRES), on_postgres);
+    tests.on_servers(secrets::in_files).in_ci(Kind::FAST);
+    tests.on_servers(secrets::in_key_files).in_ci(&[Redis]);
+    tests.on_each(urls::surrounding_whitespace_is_ignored).in_ci(&[File, Redis]);
+    tests.on_each(urls::reach_the_same_lock_or_are_refused).only(IN_064B90E).in_ci(Kind::FAST);
+    tests.on_each(urls::literal_forms_reach_the_old_locks).only(IN_064B90E).in_group(Extra::RELEASES);
+    tests
+        .on_each(records::never_cause_a_panic)
+        .only(IN_B632B36B)
+        .except(&[RedisCluster], "its values are those of Redis")
+        .in_ci(&[File]);
 }

@@ -2,12 +2,11 @@
 use std::fs;
 
 use fastrand::Rng;
-use serde_json::Value;
+use lock_matrix::{Deployment, Kind};
+use serde_json::{Value, json};
 
 use crate::compat::store::{self, Entries};
-use crate::support::deployment::{Deployment, Kind};
 use crate::support::shell::Shell;
-use crate::support::version::Version::Current;
 
 const OWNER: &str = "0123456789abcdef0123456789abcdef";
 
@@ -51,7 +50,23 @@ fn damaged_lock(kind: Kind, name: &str, rng: &mut Rng) -> Entries {
             let node = format!("{}-lock-{}", field(OWNER), field("0000000000")).replace(char::is_control, "");
             [(format!("/lock/{name}/{node}"), about)].into()
         }
-        Kind::MySql | Kind::Kubernetes | Kind::S3 => unreachable!("the backend's own tests damage its records"),
+        Kind::MySql | Kind::Kubernetes | Kind::S3 => {
+            // Text that is not JSON would not get past the parser.
+            let [written, highest, token, deadline] = ["1700000000000000", "5", "5", "4000000000000000"]
+                .map(|valid| field(valid).parse::<u64>().unwrap_or(1));
+            let holder =
+                json!({ "owner": field(OWNER), "shared": false, "token": token, "deadline": deadline, "about": about });
+            let record = json!({
+                "format": 1, "name": name, "nonce": OWNER, "written": written, "highest": highest,
+                "holders": Vec::from_iter(is_held.then_some(holder)), "waiter": null,
+            });
+            [match kind {
+                Kind::MySql => (format!("lock\n{name}"), format!("{OWNER}\n{record}\n{0}\n{0}", i64::MAX)),
+                Kind::S3 => (format!("ci/locks/{name}"), record.to_string()),
+                _ => (name.to_owned(), format!("annotations fencelock/record {record}\nlabels fencelock/kind lock")),
+            }]
+            .into()
+        }
         Kind::Postgres => {
             let token = field("5").parse::<i64>().unwrap_or(-1);
             [(format!("lock_claims\n{name}\n{OWNER}"), format!("{token}\n{token}\nfalse\n{about}"))].into()
@@ -68,6 +83,7 @@ fn damaged_lock(kind: Kind, name: &str, rng: &mut Rng) -> Entries {
             );
             [(format!("{name}/0000000000000005"), record)].into()
         }
+        _ => unreachable!("it has no released format"),
     }
 }
 
@@ -78,7 +94,7 @@ pub(crate) async fn never_cause_a_panic(kind: Kind) {
     let names: Vec<_> = (0..400).map(|number| format!("n{number}")).collect();
     let entries = names.iter().flat_map(|name| damaged_lock(kind, name, &mut rng)).collect();
     let _loaded = store::load(&deployment, &entries).await;
-    let url = deployment.lockctl(Current).url().to_owned();
+    let url = deployment.url();
 
     for flag in ["", "--json"] {
         let output = shell.expect(&format!("lockctl list --url $1 {flag}"), &url, 0, "").await;
@@ -96,7 +112,7 @@ pub(crate) async fn never_cause_a_panic(kind: Kind) {
 async fn show(value: String) -> (String, String) {
     let deployment = Deployment::start(Kind::Redis).await;
     store::load(&deployment, &[("lock:job".to_owned(), value)].into()).await;
-    let url = deployment.lockctl(Current).url().to_owned();
+    let url = deployment.url();
     let shell = Shell::new();
     assert!(shell.acquire(&url, 75, "is held by").await.len() < 1000);
     let list = shell.expect("lockctl list --url $1", &url, 0, "job").await;

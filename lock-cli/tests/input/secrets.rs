@@ -1,9 +1,8 @@
 //! Passwords and keys: how their files are read, and that no output contains them.
 use fastrand::Rng;
 use lock_lab::{Server, postgres, redis};
+use lock_matrix::{Certificate, Deployment, Kind, Options, PASSWORD};
 
-use crate::compat::postgres_store::execute;
-use crate::support::deployment::{Deployment, Kind};
 use crate::support::shell::Shell;
 
 /// The places where users put a password. `HOST` requires one, and `ECHO` echoes the arguments of `HELLO`.
@@ -83,36 +82,24 @@ pub(crate) async fn a_planted_secret_never_appears_in_output() {
     shell.acquire(&format!("redis://{}", echo.address()), 64, "does not support HELLO").await;
 }
 
-/// Makes the service require the user `root` with the password `hunter2`.
-async fn require_password(deployment: &Deployment, shell: &Shell) {
-    let script = match deployment.kind {
-        Kind::Etcd => "export ETCDCTL_ENDPOINTS=$1; etcdctl user add root:hunter2 && etcdctl auth enable",
-        // The first client creates the root znode, with its own ACL.
-        Kind::ZooKeeper => "lockctl run job --url zookeeper://root:hunter2@$1 true",
-        Kind::Postgres => {
-            execute(deployment.addresses()[0], "CREATE USER root SUPERUSER PASSWORD 'hunter2'");
-            return;
-        }
-        _ => "redis-cli -u redis://$1 acl setuser root on '>hunter2' '~*' '&*' +@all",
-    };
-    for address in deployment.addresses() {
-        shell.expect(script, &address.to_string(), 0, "").await;
-    }
-}
-
 pub(crate) async fn in_files(kind: Kind) {
-    let deployment = Deployment::start(kind).await;
+    let mut service = Deployment::start_with(kind, Options { has_password: true, ..Options::default() }).await.unwrap();
+    service.access.userinfo = Some("app@".into());
     let shell = Shell::new();
-    require_password(&deployment, &shell).await;
-    let hosts = Vec::from_iter(deployment.addresses().iter().map(ToString::to_string));
-    let base = kind.url(false, "root@", &hosts);
-    let url = format!("{base}?password_file=password");
+    let base = service.url();
+    let url = service.url_with("password_file=password");
     for (contents, status, part) in [
-        ("\n", 77, "the password file is empty"),
-        ("hunter2 \n", 77, "leading or trailing whitespace"),
-        ("hunter2\nhunter2", 77, "line break"),
-        ("\u{feff}hunter2\r\n", 0, ""),
+        ("\n", 77, if kind == Kind::S3 { "the password is empty" } else { "the password file is empty" }),
+        (&format!("{PASSWORD} \n"), 77, "leading or trailing whitespace"),
+        (&format!("{PASSWORD}\n{PASSWORD}"), 77, "line break"),
+        (&format!("\u{feff}{PASSWORD}\r\n"), 0, ""),
     ] {
+        // A bearer token is trimmed as in kubectl, and checked before it is sent.
+        let (status, part) = match kind {
+            Kind::Kubernetes if contents.trim() == PASSWORD => (0, ""),
+            Kind::Kubernetes if status != 0 => (78, "invalid bearer token"),
+            _ => (status, part),
+        };
         shell.write("password", contents);
         assert!(!shell.acquire(&url, status, part).await.contains("hunter2"));
     }
@@ -125,17 +112,21 @@ pub(crate) async fn in_files(kind: Kind) {
         shell.expect(nested, flag, 0, "").await;
     }
 
-    shell.acquire(&format!("{base}?password_file=/dev/zero"), 78, "the limit is 1 MiB").await;
-    assert!(!shell.acquire(&format!("{base}?password_file=hunter2"), 78, "password file").await.contains("hunter2"));
+    shell.acquire(&service.url_with("password_file=/dev/zero"), 78, "the limit is 1 MiB").await;
+    assert!(!shell.acquire(&service.url_with("password_file=hunter2"), 78, "password file").await.contains("hunter2"));
+}
 
+pub(crate) async fn in_key_files(kind: Kind) {
+    let service = Deployment::with_tls(kind, &Certificate::signed()).await;
+    let shell = Shell::new();
     lock_lab::write_certificates(shell.directory()).unwrap();
-    let tls = kind.url(true, "root@", &hosts) + "?password_file=password";
     for files in ["ca=/dev/zero", "ca=ca.pem&cert=/dev/zero&key=key.pem", "ca=ca.pem&cert=cert.pem&key=/dev/zero"] {
-        shell.acquire(&format!("{tls}&{files}"), 78, "the limit is 16 MiB").await;
+        shell.acquire(&service.url_with(files), 78, "the limit is 16 MiB").await;
     }
     // A key whose line breaks were lost. The PEM parser would quote it as decimal bytes.
     shell.write("key.pem", "-----BEGIN PRIVATE KEY----- hunter2 -----END PRIVATE KEY-----\n");
-    let (status, output) = shell.run(r#"lockctl list --url "$1&ca=ca.pem&cert=cert.pem&key=key.pem""#, &tls).await;
+    let url = service.url_with("ca=ca.pem&cert=cert.pem&key=key.pem");
+    let (status, output) = shell.run(r#"lockctl list --url "$1""#, &url).await;
     assert!(status != 0 && !output.contains("hunter2") && !output.contains("104, 117, 110"), "{output}");
 }
 

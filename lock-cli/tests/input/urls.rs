@@ -1,9 +1,10 @@
 //! A pasted URL reaches the same locks as the clean one, or is refused with the correct form.
+use lock_matrix::{Deployment, Kind};
+
 use crate::support::Locks;
-use crate::support::deployment::{Deployment, Kind};
 use crate::support::job::Job;
 use crate::support::shell::Shell;
-use crate::support::version::Version::{Current, Released};
+use crate::support::version::Version::Released;
 
 /// Returns what is appended to a backend's URL, the cause in the error, and the end of the literal form.
 fn ambiguous_suffixes(kind: Kind) -> Vec<(&'static str, &'static str, &'static str)> {
@@ -45,23 +46,28 @@ fn ambiguous_suffixes(kind: Kind) -> Vec<(&'static str, &'static str, &'static s
         ]
         .concat(),
         Kind::ZooKeeper => [&path[..], &hosts].concat(),
-        Kind::Postgres => unreachable!("its path has to name an existing database"),
-        Kind::MySql | Kind::Kubernetes | Kind::S3 => unreachable!("no release has misread its URLs"),
+        _ => unreachable!("no release has misread its URLs"),
+    }
+}
+
+pub(crate) async fn surrounding_whitespace_is_ignored(kind: Kind) {
+    let deployment = Deployment::start(kind).await;
+    let clean = deployment.url();
+    let _holder = Job::start(&Locks::at(&clean), "job").await;
+    let with_option = deployment.url_with(if kind == Kind::File { "shared=false " } else { "op_timeout=9s " });
+    for url in [format!(" {clean}"), format!("{clean}\r\n"), format!("\u{feff}\t{clean} \n"), with_option] {
+        Shell::new().acquire(&url, 75, "is held by").await;
     }
 }
 
 pub(crate) async fn reach_the_same_lock_or_are_refused(kind: Kind) {
     let deployment = Deployment::start(kind).await;
     let shell = Shell::new();
-    let base = deployment.lockctl(Current).url().to_owned();
+    let base = deployment.url();
     let clean = format!("{base}/1");
     let _holder = Job::start(&Locks::at(&clean), "job").await;
 
-    let mut same = vec![format!(" {clean}"), format!("{clean}\r\n"), format!("\u{feff}\t{clean} \n")];
-    same.extend(match kind {
-        Kind::File => vec![format!("{clean}?shared=false ")],
-        Kind::Etcd | Kind::Postgres | Kind::MySql => vec![format!("{clean}? ")],
-        Kind::Kubernetes | Kind::S3 => Vec::new(),
+    let same = match kind {
         Kind::ZooKeeper => vec![clean.replace("zookeeper:", "zk:"), format!("{clean}?acl=open ")],
         Kind::Redis | Kind::RedisCluster | Kind::Redlock => vec![
             clean.replace("redis:", "valkey:"),
@@ -70,7 +76,8 @@ pub(crate) async fn reach_the_same_lock_or_are_refused(kind: Kind) {
             format!("{base}?db=1"),
             format!("{base}/?db=1\u{a0}"),
         ],
-    });
+        _ => vec![format!("{clean}? ")],
+    };
     for url in same {
         shell.acquire(&url, 75, "is held by").await;
     }
@@ -118,7 +125,7 @@ pub(crate) async fn postgres_urls_reach_the_same_lock_or_are_refused() {
 pub(crate) async fn literal_forms_reach_the_old_locks(kind: Kind) {
     let deployment = Deployment::start(kind).await;
     let shell = Shell::new();
-    let base = deployment.lockctl(Current).url().to_owned();
+    let base = deployment.url();
     let old = Released("064b90e").binary();
     for (suffix, _, literal) in ambiguous_suffixes(kind) {
         let new = format!("env -u LOCK_OWNER lockctl run -n job --url '{base}{literal}' true");

@@ -4,15 +4,16 @@ use std::path::PathBuf;
 use std::process::Stdio;
 use std::{env, fs};
 
+use lock_matrix::Kind::{self, Etcd, Kubernetes, Redis};
+use lock_matrix::{Certificate, Deployment};
 use tokio::process::Command;
 
-use crate::support::deployment::Deployment;
-use crate::support::deployment::Kind::{self, Etcd, File, Postgres, Redis, Redlock, ZooKeeper};
-use crate::support::service::{Certificate, Service, assert_failed, assert_ran};
+use crate::support::service::{assert_failed, assert_ran};
 use crate::support::{Done, Locks, done};
 
-const NETWORK: [Kind; 5] = [Redis, Redlock, Etcd, ZooKeeper, Postgres];
-const ALL: [Kind; 6] = [File, Redis, Redlock, Etcd, ZooKeeper, Postgres];
+fn with_servers() -> impl Iterator<Item = Kind> {
+    Kind::ALL.iter().copied().filter(|kind| kind.program().is_some())
+}
 
 fn installed(path: &str) -> PathBuf {
     PathBuf::from(env::var_os("LOCK_TEST_INSTALLED").expect("scripts/test sets it")).join(path)
@@ -36,7 +37,8 @@ async fn job(lockctl: &str, url: &str) -> Done {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "run scripts/test --full install"]
 async fn an_application_acquires_a_lock_through_git_and_through_the_packages() {
-    for kind in ALL {
+    // from-git has no TLS, which an API server requires.
+    for &kind in Kind::ALL.iter().filter(|kind| **kind != Kubernetes) {
         let deployment = Deployment::start(kind).await;
         let url = deployment.url();
         assert!(token("from-git", &url).await < token("from-packages", &url).await, "{url}");
@@ -46,7 +48,7 @@ async fn an_application_acquires_a_lock_through_git_and_through_the_packages() {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "run scripts/test --full install"]
 async fn each_installation_of_lockctl_runs_a_job() {
-    for kind in ALL {
+    for &kind in Kind::ALL {
         let deployment = Deployment::start(kind).await;
         for lockctl in ["bin/lockctl", "deb/usr/bin/lockctl", "tarball/bin/lockctl"] {
             assert_ran(&job(lockctl, &deployment.url()).await);
@@ -93,10 +95,10 @@ async fn a_url_whose_feature_is_disabled_names_the_feature() {
 async fn every_tls_scheme_works_with_either_provider_and_with_both() {
     let certificate = Certificate::for_names("IP:127.0.0.1").await;
     let ca = certificate.path();
-    let own = Service::with_tls(Redis, &certificate).await;
-    for kind in NETWORK {
-        let service = Service::with_tls(kind, &certificate).await;
-        let url = service.url(&format!("?ca={ca}"));
+    let own = Deployment::with_tls(Redis, &certificate).await;
+    for kind in with_servers() {
+        let service = Deployment::with_tls(kind, &certificate).await;
+        let url = service.url();
         assert!(token("from-packages", &url).await < token("both-providers", &url).await, "{url}");
         let on_ring = run("on-ring", &[&ca, &own.relays[0].address().to_string(), &url]).await;
         let words = Vec::from_iter(on_ring.stdout.split_whitespace());
@@ -109,10 +111,10 @@ async fn every_tls_scheme_works_with_either_provider_and_with_both() {
 #[ignore = "run scripts/test --full platforms"]
 async fn a_windows_program_acquires_a_lock_under_wine() {
     let certificate = Certificate::for_names("IP:127.0.0.1").await;
-    for kind in NETWORK {
-        let plain = Service::start(kind).await;
-        let secure = Service::with_tls(kind, &certificate).await;
-        for url in [plain.url(""), secure.url(&format!("?ca=Z:{}", certificate.path()))] {
+    for kind in with_servers() {
+        let plain = Deployment::relayed(kind).await;
+        let secure = Deployment::with_tls(kind, &certificate).await;
+        for url in [plain.url(), secure.url_with(&format!("ca=Z:{}", certificate.path()))] {
             assert!(token("on-windows", &url).await < token("on-windows", &url).await, "{url}");
         }
     }

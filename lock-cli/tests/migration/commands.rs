@@ -2,6 +2,7 @@
 use std::fs;
 
 use lock_lab::{Server, redis};
+use lock_matrix::{Deployment, Kind};
 use rustix::process::Signal;
 use serde_json::{Value, json};
 use tokio::process::Command;
@@ -149,5 +150,22 @@ pub(crate) async fn a_lock_is_kept_in_two_directories() {
     for mode in ["-x", "-s"] {
         // The grants have to be extended, and each is released separately.
         output(&both, &["run", "a", mode, "--ttl", "2s", "sleep", "2.5"]).await;
+    }
+}
+
+pub(crate) async fn tokens_and_jobs_move_in_both_directions(kind: Kind) {
+    let service = Deployment::start(kind).await;
+    let [first, last] = [Locks::new(), Locks::new()];
+    let job = ["run", "--once-per", "366d", "job", "echo", "ran"];
+    let mut config = json!({ "url": first.url() });
+    assert_eq!(output(&config, &job).await, "ran\n");
+    for next in [&service.url(), last.url()] {
+        let before = token(&config).await;
+        config["migrate_to"] = next.into();
+        let during = token(&config).await;
+        config = json(&config, &["migrate", "switch"]).await;
+        assert_eq!(config["url"], next);
+        assert!(before < during && during < token(&config).await);
+        assert_eq!(output(&config, &job).await, "");
     }
 }

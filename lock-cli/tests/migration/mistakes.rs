@@ -4,13 +4,14 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use lock_lab::{Server, redis};
+use lock_matrix::{Deployment, Kind};
 use rustix::process::Signal;
 use serde_json::{Value, json};
 use tokio::time::sleep;
 
 use super::commands::{command, json, output, run, start, token};
-use crate::support::deployment::{Deployment, Kind};
 use crate::support::job::Job;
+use crate::support::service::lists_waiters;
 use crate::support::{Locks, Output, PATIENCE, done, finished, pid, send, within};
 
 fn migrating(old: &str, new: &str) -> Value {
@@ -39,7 +40,7 @@ pub(crate) async fn a_forgotten_standby_is_reported(kind: Kind) {
     let _migrating = command(&both, &["run", "a", "true"]).spawn().unwrap();
     let forgotten = Locks::at(old.url()).run("a", &[], "true").spawn().unwrap();
     let (field, count, status, text) = match kind {
-        Kind::File => ("warnings", 0, 0, "waiters were not checked: old service"),
+        _ if !lists_waiters(kind, &old.url()).await => ("warnings", 0, 0, "waiters were not checked: old service"),
         Kind::Redis | Kind::RedisCluster | Kind::Redlock => ("unidentified_waiters", 2, 0, "does not show its config"),
         _ => ("single_service_waiters", 1, 75, "has a waiter that uses only the old service"),
     };
@@ -52,6 +53,10 @@ pub(crate) async fn a_forgotten_standby_is_reported(kind: Kind) {
         finished(forgotten).await;
         output(&both, &["migrate", "switch"]).await;
     }
+}
+
+pub(crate) async fn busy_clients_permit_20_switches(kind: Kind) {
+    busy_clients_cause_no_refusal([Kind::Redis, kind], 20).await;
 }
 
 pub(crate) async fn busy_clients_cause_no_refusal(kinds: [Kind; 2], switches: usize) {
@@ -156,8 +161,10 @@ pub(crate) async fn reset_refuses_the_record() {
 pub(crate) async fn one_service_under_two_names_is_refused(kind: Kind) {
     let service = Deployment::start(kind).await;
     let url = service.url();
-    let both =
-        migrating(&url, &if matches!(kind, Kind::File) { format!("{url}/.") } else { format!("{url}?op_timeout=9s") });
+    let both = migrating(
+        &url,
+        &if matches!(kind, Kind::File) { format!("{url}/.") } else { service.url_with("op_timeout=9s") },
+    );
     for args in [&["run", "a", "echo", "ran"][..], &["migrate", "switch"], &["doctor"]] {
         assert_says(&both, args, 78, "name the same service").await;
     }
@@ -177,8 +184,11 @@ pub(crate) async fn clients_with_swapped_urls_do_not_deadlock(kind: Kind) {
             .flat_map(|it| status[it].as_array().unwrap());
         waiters.any(|waiter| waiter["service"] == "new")
     };
-    for config in &configs {
-        within(PATIENCE, async { while !is_queued(config).await {} }).await;
+    within(PATIENCE, async { while !is_queued(&configs[0]).await {} }).await;
+    if lists_waiters(kind, &one).await {
+        within(PATIENCE, async { while !is_queued(&configs[1]).await {} }).await;
+    } else {
+        sleep(Duration::from_secs(2)).await;
     }
     join_all(holders.map(Job::finish)).await;
     for waiter in waiters {

@@ -7,12 +7,11 @@ mod rollout;
 pub(crate) mod worker;
 
 use lock_lab::{ETCD, Extra, REDIS, tests};
+use lock_matrix::Kind::{Etcd, File, MySql, Postgres, Redis, RedisCluster, Redlock, ZooKeeper};
+use lock_matrix::{Tests, calls};
 
-use crate::support::deployment::Kind::{Etcd, File, Postgres, Redis, RedisCluster, Redlock, ZooKeeper};
-use crate::support::registry::{Tests, calls, needing};
-
-pub(crate) fn tests() -> Tests {
-    let tests = tests![
+pub(crate) fn register(tests: &mut Tests) {
+    let on_redis = tests![
         commands::a_switch_waits_for_holders_of_one_service,
         commands::the_printed_configurations_continue_the_tokens,
         commands::a_periodic_job_does_not_run_again_on_the_new_service,
@@ -26,36 +25,19 @@ pub(crate) fn tests() -> Tests {
         mistakes::reset_refuses_the_record,
         mistakes::a_refusal_or_a_timeout_names_the_service,
     ];
-    let with_etcd = calls![
-        mistakes::busy_clients_cause_no_refusal([Redis, Etcd], 20),
-        mistakes::clients_with_swapped_urls_do_not_deadlock(Etcd),
-    ];
     let many_switches = calls![
         mistakes::busy_clients_cause_no_refusal([Redis, Etcd], 200),
         mistakes::busy_clients_cause_no_refusal([Redlock, Postgres], 200),
         mistakes::busy_clients_cause_no_refusal([ZooKeeper, RedisCluster], 200),
     ];
     let rollouts = tests![rollout::without_faults, rollout::with_kills_and_pauses];
-    macro_rules! mistakes_on {
-        ($kind:ident) => {
-            calls![
-                mistakes::a_forgotten_standby_is_reported($kind),
-                mistakes::doctor_compares_a_configuration_with_the_record($kind),
-                mistakes::one_service_under_two_names_is_refused($kind),
-            ]
-        };
-    }
-    macro_rules! slow_on_each {
-        ($($kind:ident),+) => {
-            [$(needing($kind.program(), Extra::MIGRATION.tests(mistakes_on!($kind)), [])),+].concat()
-        };
-    }
-    [
-        needing(Some(REDIS), tests.into_iter().chain(Extra::MIGRATION.tests(rollouts)), []),
-        needing(Some(ETCD), with_etcd.into_iter().chain(Extra::MIGRATION.tests(many_switches)), []),
-        needing(None, mistakes_on!(File), []),
-        needing(Some(REDIS), mistakes_on!(Redis), []),
-        slow_on_each!(RedisCluster, Redlock, Etcd, ZooKeeper, Postgres),
-    ]
-    .concat()
+    tests.add(Some(REDIS), on_redis);
+    tests.add(Some(REDIS), Extra::MIGRATION.tests(rollouts));
+    tests.add(Some(ETCD), Extra::MIGRATION.tests(many_switches));
+    tests.on_each(commands::tokens_and_jobs_move_in_both_directions).in_ci(&[MySql]);
+    tests.on_each(mistakes::busy_clients_permit_20_switches).in_ci(&[Etcd]);
+    tests.on_each(mistakes::clients_with_swapped_urls_do_not_deadlock).in_ci(&[Etcd]);
+    tests.on_each(mistakes::a_forgotten_standby_is_reported).and_cluster().in_ci(&[File, Redis]);
+    tests.on_each(mistakes::doctor_compares_a_configuration_with_the_record).and_cluster().in_ci(&[File, Redis]);
+    tests.on_each(mistakes::one_service_under_two_names_is_refused).and_cluster().in_ci(&[File, Redis]);
 }

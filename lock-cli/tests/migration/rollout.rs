@@ -4,7 +4,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use lock_core::Clock;
-use lock_lab::{Server, etcd, postgres, redis};
+use lock_matrix::{Deployment, Kind};
 use rustix::process::{Pid, Signal};
 use serde_json::{Value, json};
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
@@ -128,14 +128,11 @@ fn handle(shared: &mut Shared, index: usize, pid: Pid, request: Request) -> Opti
 }
 
 async fn migrate(has_faults: bool) {
-    let [etcd] = Server::start_together(|[client, peer]| etcd([client], [peer])).await.unwrap();
-    let (redis, postgres) = (Server::start(redis).await.unwrap(), Server::start(postgres).await.unwrap());
-    let redis_url = format!("redis://{}", redis.address());
-    let mut config = json!({ "url": redis_url, "ttl": TTL });
+    let redis = Deployment::start(Kind::Redis).await;
+    let mut config = json!({ "url": redis.url(), "ttl": TTL });
+    let targets = [Deployment::start(Kind::Etcd).await, Deployment::start(Kind::Postgres).await, redis];
     let mut fleet = Fleet::start(&config);
-    for target in
-        [format!("etcd://{}", etcd.address()), format!("postgres://postgres@{}", postgres.address()), redis_url]
-    {
+    for target in targets.iter().map(Deployment::url) {
         config["migrate_to"] = target.into();
         fleet.roll_out(&config, has_faults).await;
         fleet.progresses(100).await;

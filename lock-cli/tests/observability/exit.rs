@@ -3,10 +3,9 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use lock_config::{LockConfig, connect};
+use lock_matrix::{Deployment, Kind};
 use tokio::process::Command;
 
-use crate::support::deployment::{Deployment, Kind};
-use crate::support::service::Service;
 use crate::support::{Output, done, finished};
 
 pub(crate) const SCENARIO: &str = "EXIT_TEST_SCENARIO";
@@ -52,13 +51,13 @@ pub(crate) async fn a_guard_dropped_at_the_end_of_main_is_released(kind: Kind) {
 }
 
 pub(crate) async fn a_held_lock_stays_and_an_outage_does_not_prevent_the_exit() {
-    let service = Service::start(Kind::Redis).await;
-    let lock = connect(&service.url("")).await.unwrap().lock("a");
-    assert_eq!(done(&mut program(&service.url(""), "leak the guard")).await.status, Some(0));
+    let service = Deployment::relayed(Kind::Redis).await;
+    let lock = connect(&service.url()).await.unwrap().lock("a");
+    assert_eq!(done(&mut program(&service.url(), "leak the guard")).await.status, Some(0));
     assert_eq!(lock.force_release(None).await.unwrap(), lock_core::Release::Released);
 
     // The release would wait for an hour.
-    let mut child = program(&service.url("?op_timeout=1h"), "wait for input").spawn().unwrap();
+    let mut child = program(&service.url_with("op_timeout=1h"), "wait for input").spawn().unwrap();
     assert_eq!(Output::of(&mut child).line().await, "held");
     service.relays[0].black_hole();
     drop(child.stdin.take());

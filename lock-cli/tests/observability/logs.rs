@@ -4,11 +4,11 @@ use std::sync::LazyLock;
 use lock_config::connect;
 use lock_core::Lock;
 use lock_lab::Relay;
+use lock_matrix::{Deployment, Kind};
 use serde_json::json;
 
 use crate::captured::CapturedLog;
-use crate::support::deployment::Kind;
-use crate::support::service::Service;
+use crate::support::service::connect_to;
 use crate::support::{PATIENCE, within};
 
 pub(crate) static LOG: LazyLock<CapturedLog> = LazyLock::new(CapturedLog::default);
@@ -30,8 +30,8 @@ async fn until_logged(lock: &Lock, event: &str, relay: &Relay) {
 }
 
 pub(crate) async fn a_reconnect_is_logged(kind: Kind) {
-    let service = Service::start(kind).await;
-    let lock = service.connect(json!({})).await.lock("a");
+    let service = Deployment::relayed(kind).await;
+    let lock = connect_to(&service, json!({})).await.lock("a");
     lock.run(|_| async {}).await.unwrap();
     service.each_relay(take_down);
     until_logged(&lock, "lock.connection_failed", &service.relays[0]).await;
@@ -40,11 +40,12 @@ pub(crate) async fn a_reconnect_is_logged(kind: Kind) {
 }
 
 pub(crate) async fn a_failover_is_logged(kind: Kind) {
-    let mut service = Service::start(kind).await;
-    service.relays.push(Relay::to(service.servers[0].address()).await.unwrap());
-    let [first, second] = &service.relays[..] else { unreachable!() };
+    let mut service = Deployment::relayed(kind).await;
+    let first = &service.relays[0];
+    let second = &Relay::to(service.addresses()[0]).await.unwrap();
+    service.access.ports.push(second.address().port());
     second.refuse();
-    let lock = connect(&service.url("")).await.unwrap().lock("a");
+    let lock = connect(&service.url()).await.unwrap().lock("a");
     lock.run(|_| async {}).await.unwrap();
     second.heal();
     take_down(first);
@@ -54,8 +55,8 @@ pub(crate) async fn a_failover_is_logged(kind: Kind) {
 }
 
 pub(crate) async fn redlock_logs_a_server_that_is_down() {
-    let service = Service::start(Kind::Redlock).await;
-    let lock = service.connect(json!({})).await.lock("a");
+    let service = Deployment::relayed(Kind::Redlock).await;
+    let lock = connect_to(&service, json!({})).await.lock("a");
     take_down(&service.relays[2]);
     until_logged(&lock, "lock.connection_failed", &service.relays[2]).await;
 }

@@ -18,10 +18,9 @@ mod outage;
 
 use std::process::ExitCode;
 
-use lock_lab::{REDIS, run_tests_with, tests};
-
-use crate::support::deployment::Kind::{Etcd, File, Postgres, Redis, Redlock, ZooKeeper};
-use crate::support::registry::{calls, needing};
+use lock_lab::{REDIS, tests};
+use lock_matrix::Kind::{self, Kubernetes, MySql, Redis, Redlock, S3};
+use lock_matrix::Tests;
 
 fn main() -> ExitCode {
     if let Ok(scenario) = std::env::var(exit::SCENARIO) {
@@ -41,17 +40,19 @@ fn main() -> ExitCode {
         metrics_file::a_command_that_an_outage_ends_counts_as_one_loss,
         metrics_file::an_unreachable_service_counts_as_a_failed_acquisition,
     ];
-    let mut groups = vec![needing(None, local, []), needing(Some(REDIS), on_redis, [])];
-    macro_rules! on_backends {
-        ($($kind:ident),+ => $call:path) => {
-            groups.extend([$(needing($kind.program(), calls![$call($kind)], [])),+])
-        };
-    }
-    on_backends!(File, Redis, Redlock, Etcd, ZooKeeper => exit::a_guard_dropped_at_the_end_of_main_is_released);
-    on_backends!(Postgres => exit::a_guard_dropped_at_the_end_of_main_is_released);
-    on_backends!(File, Redis, Redlock, Etcd, ZooKeeper, Postgres => observer::the_backend_announces_a_new_holder);
-    on_backends!(Redis, Redlock, Etcd, ZooKeeper, Postgres => logs::a_reconnect_is_logged);
-    on_backends!(Etcd, ZooKeeper, Postgres => logs::a_failover_is_logged);
-    on_backends!(Redis, Redlock, Etcd, ZooKeeper, Postgres => outage::scraped_metrics_match_the_history);
-    run_tests_with(groups.concat())
+    let mut tests = Tests::default();
+    tests.add(None, local);
+    tests.add(Some(REDIS), on_redis);
+    tests.on_each(exit::a_guard_dropped_at_the_end_of_main_is_released).in_ci(Kind::FAST);
+    tests
+        .on_each(observer::the_backend_announces_a_new_holder)
+        .except(&[MySql, S3], "observers poll")
+        .in_ci(Kind::FAST);
+    tests.on_servers(outage::scraped_metrics_match_the_history).in_ci(Kind::FAST);
+    tests.on_servers(logs::a_reconnect_is_logged).in_ci(Kind::FAST);
+    tests
+        .on_servers(logs::a_failover_is_logged)
+        .except(&[Redis, Redlock, Kubernetes, S3], "its URL has no alternative servers")
+        .in_ci(Kind::FAST);
+    tests.run()
 }

@@ -4,12 +4,11 @@ use std::os::unix::fs::{MetadataExt, PermissionsExt, symlink};
 use std::path::Path;
 
 use lock_lab::Port;
+use lock_matrix::{Deployment, Kind};
 use rustix::process::Signal;
 
 use crate::logs::take_down;
 use crate::scrape::Scrape;
-use crate::support::deployment::Kind;
-use crate::support::service::Service;
 use crate::support::{Done, Locks, done, finished, pid, send, until};
 
 fn read(path: &Path) -> Scrape {
@@ -83,8 +82,8 @@ pub(crate) async fn an_unreachable_service_counts_as_a_failed_acquisition() {
 }
 
 pub(crate) async fn a_command_that_an_outage_ends_counts_as_one_loss() {
-    let service = Service::start(Kind::Redis).await;
-    let locks = Locks::at(service.url(""));
+    let service = Deployment::relayed(Kind::Redis).await;
+    let locks = Locks::at(service.url());
     let path = locks.path("job.prom");
     let (holder, _) = locks.holder("a", &["--ttl", "3s", "--metrics-file", path.to_str().unwrap()]).await;
     service.each_relay(take_down);

@@ -4,12 +4,11 @@ use std::time::Duration;
 use lock_config::Schemes;
 use lock_core::{Backend, Holder, LockName};
 use lock_lab::Relay;
+use lock_matrix::{Deployment, Kind};
 use serde_json::{Value, json};
 use tokio::time::timeout;
 
 use crate::logs::take_down;
-use crate::support::deployment::{Deployment, Kind};
-use crate::support::service::Service;
 use crate::support::{Locks, Output, PATIENCE, within};
 
 /// Checks that `watch_holder` waits until `change` has happened, and that it returns for a stale `seen`.
@@ -54,8 +53,8 @@ pub(crate) async fn the_backend_announces_a_new_holder(kind: Kind) {
 }
 
 pub(crate) async fn follow_reports_an_outage_and_the_recovery() {
-    let service = Service::start(Kind::Redis).await;
-    let mut follower = Locks::at(service.url("")).lockctl(&["inspect", "-f", "--json", "a"]).spawn().unwrap();
+    let service = Deployment::relayed(Kind::Redis).await;
+    let mut follower = Locks::at(service.url()).lockctl(&["inspect", "-f", "--json", "a"]).spawn().unwrap();
     let mut output = Output::of(&mut follower);
     let mut next = async || serde_json::from_str::<Value>(&output.line().await).unwrap();
     assert_eq!(next().await["state"], "free");

@@ -6,6 +6,7 @@ use std::time::Duration;
 use lock_config::LockConfig;
 use lock_core::{ErrorKind, Lock, LockGuard, LossReason};
 use lock_lab::{Port, Relay, USUAL_TTL};
+use lock_matrix::{Deployment, Kind};
 use metrics_exporter_prometheus::PrometheusBuilder;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
@@ -13,8 +14,6 @@ use tokio::task::JoinSet;
 
 use crate::logs::take_down;
 use crate::scrape::Scrape;
-use crate::support::deployment::Kind;
-use crate::support::service::Service;
 use crate::support::{PATIENCE, within};
 
 const TTL: Duration = Duration::from_secs(6);
@@ -79,11 +78,11 @@ impl History {
 }
 
 pub(crate) async fn scraped_metrics_match_the_history(kind: Kind) {
-    let service = Service::start(kind).await;
+    let service = Deployment::relayed(kind).await;
     let port = Port::reserve().unwrap();
     let (recorder, exporter) = PrometheusBuilder::new().with_http_listener(port.address()).build().unwrap();
     tokio::spawn(exporter);
-    let builder = LockConfig::from(&service.url("")).builder().unwrap().ttl(TTL);
+    let builder = LockConfig::from(&service.url()).builder().unwrap().ttl(TTL);
     let locks = metrics::with_local_recorder(&recorder, || builder.build());
     let mut history = History::default();
 

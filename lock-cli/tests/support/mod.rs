@@ -1,11 +1,9 @@
 //! What the test programs share: lockctl as a child process, and services to run it on.
-#![allow(dead_code, unused_imports, unused_macros, reason = "each test program uses a part")]
+#![allow(dead_code, unused_imports, reason = "each test program uses a part")]
 
 pub(crate) mod counter;
-pub(crate) mod deployment;
 pub(crate) mod job;
 pub(crate) mod processes;
-pub(crate) mod registry;
 pub(crate) mod service;
 pub(crate) mod shell;
 pub(crate) mod version;

@@ -225,3 +225,17 @@ fn an_added_scheme_keeps_an_alias_that_became_built_in() {
         assert_eq!(schemes.builder(url).unwrap().capabilities().scope, lock_core::Scope::Process, "{url}");
     }
 }
+
+#[test]
+fn a_lone_user_is_shown_only_if_it_is_a_plain_sql_role() {
+    for (text, shown) in [
+        ("postgres://app_1@h", "postgres://app_1@h"),
+        ("mariadb://5f4dcc3b5aa7@h", "mariadb://***@h"),
+        ("postgres://app%3Apw@h", "postgres://***@h"),
+        ("redis://app@h", "redis://***@h"),
+    ] {
+        let url = lock_config::LockConfig::from(text).url().unwrap().clone();
+        assert_eq!(url.to_string(), shown);
+        assert_eq!(url, text.parse().unwrap());
+    }
+}

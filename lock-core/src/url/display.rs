@@ -59,9 +59,8 @@ impl fmt::Display for LockUrl {
         }
         let has_password = self.password().is_some_and(|password| !password.expose().is_empty())
             || self.options().any(|(name, _)| name == "password_file");
-        let is_sql = matches!(self.scheme(), "postgres" | "postgresql" | "mysql" | "mariadb");
         match &self.user {
-            Some(user) if has_password || (is_sql && is_plain_role(user)) => {
+            Some(user) if has_password || (self.shows_role.0 && is_plain_role(user)) => {
                 write!(f, "{}", utf8_percent_encode(user, IN_USER))?
             }
             // Redis clients read `scheme://word@host` as a password.

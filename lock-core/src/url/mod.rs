@@ -51,6 +51,17 @@ pub struct LockUrl {
     options: Vec<(String, String)>,
     /// The options that the client reads, which an error lists as valid.
     client_options: Vec<&'static str>,
+    shows_role: DisplayFlag,
+}
+
+/// Affects how a URL is formatted, but not which URLs are equal.
+#[derive(Clone, Default, Eq)]
+struct DisplayFlag(bool);
+
+impl PartialEq for DisplayFlag {
+    fn eq(&self, _: &Self) -> bool {
+        true
+    }
 }
 
 /// One host of a [`LockUrl`].
@@ -125,6 +136,12 @@ impl LockUrl {
         self.options.retain(|(given, _)| given != name);
         self.client_options.push(name);
         self
+    }
+
+    /// Sets whether a user without a password is shown, if it is spelled like a database role.
+    #[doc(hidden)]
+    pub fn show_role(&mut self, is_shown: bool) {
+        self.shows_role = DisplayFlag(is_shown);
     }
 
     /// Sets a credentials provider, which replaces a password or `password_file`. Backends without password

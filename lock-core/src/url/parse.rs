@@ -82,6 +82,7 @@ fn parse(text: &str) -> Parsed<(LockUrl, Raw<'_>)> {
     let url = LockUrl {
         provider: None,
         client_options: Vec::new(),
+        shows_role: Default::default(),
         scheme: scheme.to_ascii_lowercase(),
         user: Some(decode("the user", user)?).filter(|user| !user.is_empty()),
         password: password.map(|password| decode("the password", password).map(Secret::new)).transpose()?,

@@ -4,7 +4,8 @@ use std::time::Duration;
 use etcd_client::{AlarmAction, AlarmType};
 use lock_core::{Backend, ErrorKind, Finding, Level, LockClient};
 use lock_etcd::EtcdBackend;
-use lock_lab::{Server, USUAL_TTL, acquires, etcd, is_refused, refusal, soon, write_certificates};
+use lock_lab::{Server, USUAL_TTL, acquires, is_refused, refusal, soon};
+use lock_matrix::{Certificate, Deployment, Kind, Options};
 use tokio::time::sleep;
 
 use crate::common::enable_auth;
@@ -81,55 +82,23 @@ pub(crate) async fn holders_and_waiters_continue_when_they_have_to_authenticate_
     }
 }
 
-/// Starts a server with a second client port for TLS, and returns that port's address.
-async fn start_with_tls(args: &[&str]) -> (Server, String) {
-    let tls = std::sync::Mutex::new(String::new());
-    let server = Server::start_together(|[client, peer, tls_port]| {
-        let urls = format!("http://{},https://{}", client.address(), tls_port.address());
-        *tls.lock().unwrap() = tls_port.address().to_string();
-        etcd([client], [peer])
-            .map(|setup| setup.with_args(["--listen-client-urls", &urls]).with_args(args).with_port(tls_port.clone()))
-    });
-    let [server] = server.await.unwrap();
-    (server, tls.into_inner().unwrap())
-}
-
 pub(crate) async fn with_mutual_tls_both_sides_verify_certificates() {
-    let files = tempfile::TempDir::new().unwrap();
-    write_certificates(files.path()).unwrap();
-    let path = |file: &str| files.path().join(file).to_str().unwrap().to_owned();
-    let (ca, certificate, key) = (path("ca.pem"), path("cert.pem"), path("key.pem"));
-    let (server, address) = start_with_tls(&[
-        "--cert-file",
-        &certificate,
-        "--key-file",
-        &key,
-        "--trusted-ca-file",
-        &ca,
-        "--client-cert-auth",
-    ])
-    .await;
-    let (plain, mut ours) = (EtcdBackend::new(config([server.address()])), claim("a"));
-    acquires(&backend(&format!("etcds://{address}?ca={ca}&cert={certificate}&key={key}")), &mut ours).await;
-    is_refused(&plain, &mut claim("a")).await;
+    let certificate = Certificate::signed();
+    let options = Options { tls: Some(&certificate), ..Options::default() };
+    let mutual = Deployment::start_with(Kind::Etcd, Options { is_mutual: true, ..options }).await.unwrap();
+    let ignoring = Deployment::start_with(Kind::Etcd, Options { has_password: true, ..options }).await.unwrap();
+    let tls = format!("ca={}&{}", certificate.ca(), certificate.identity());
+    let mut ours = claim("a");
+    acquires(&backend(&mutual.url_with(&tls)), &mut ours).await;
     // Calls move on from a member that ignores client certificates, or whose own is for another name. Each backend
     // starts at a random member.
-    let (other, ignoring) = start_with_tls(&["--cert-file", &certificate, "--key-file", &key]).await;
-    enable_auth(&etcd_client::Client::connect([other.address().to_string()], None).await.unwrap()).await.unwrap();
-    let misnamed = address.replace("127.0.0.1", "localhost");
+    let misnamed = format!("localhost:{}", mutual.access.ports[0]);
+    let url = format!("etcds://{},{misnamed},{}?{tls}", ignoring.access.hosts(), mutual.access.hosts());
     for _ in 0..20 {
-        let backend = backend(&format!("etcds://{ignoring},{misnamed},{address}?ca={ca}&cert={certificate}&key={key}"));
-        assert!(backend.inspect(&ours.name).await.unwrap().is_some());
+        assert!(backend(&url).inspect(&ours.name).await.unwrap().is_some());
     }
-    // A server without a trusted certificate, a client without one, and files that contain none.
-    for (options, kind) in [
-        (format!("cert={certificate}&key={key}"), ErrorKind::Denied),
-        (format!("ca={ca}"), ErrorKind::Denied),
-        ("ca=/no/such".to_owned(), ErrorKind::InvalidConfig),
-    ] {
-        let error = backend(&format!("etcds://{address}?{options}")).inspect(&ours.name).await.unwrap_err();
-        assert_eq!(error.kind(), kind, "{options}: {error}");
-    }
+    let without_ca = backend(&mutual.url_with(&certificate.identity()));
+    assert_eq!(without_ca.inspect(&ours.name).await.unwrap_err().kind(), ErrorKind::Denied);
 }
 
 pub(crate) async fn preflight_reports_mixed_clusters_unavailable_members_and_alarms() {

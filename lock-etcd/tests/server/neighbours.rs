@@ -8,7 +8,7 @@ use lock_core::{Backend, Release};
 use rustix::process::{Pid, Signal, kill_process};
 use tokio::io::{AsyncBufReadExt, BufReader, Lines};
 use tokio::process::{Child, ChildStdout, Command};
-use tokio::time::{sleep, timeout};
+use tokio::time::timeout;
 
 use lock_lab::{acquires, is_refused, soon};
 
@@ -131,10 +131,5 @@ pub(crate) async fn a_client_keeps_at_most_1024_unused_leases() {
     let leases = async || etcd.plain.lease_client().leases().await.unwrap().leases().len();
     assert!(leases().await >= guards.len());
     stream::iter(guards).for_each_concurrent(32, async |guard| guard.finish().await.unwrap()).await;
-    soon(async {
-        while leases().await > 1024 {
-            sleep(Duration::from_millis(50)).await;
-        }
-    })
-    .await;
+    lock_matrix::until(async || leases().await <= 1024).await;
 }

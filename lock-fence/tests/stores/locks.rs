@@ -1,21 +1,10 @@
 //! Lock clients, and leases whose tokens a test chooses.
 use std::sync::Arc;
 
-use lock_core::{Error, FencingToken, Lease, LockClient, LockUrl, MemoryBackend, Mode};
+use lock_core::{Error, FencingToken, Lease, LockClient, MemoryBackend, Mode};
 
 pub(crate) fn connect(url: &str) -> Result<LockClient, Error> {
-    let scheme = url.split(':').next().unwrap();
-    let url: &LockUrl = &url.parse()?;
-    Ok(match scheme {
-        "file" => LockClient::new(lock_file::FileBackend::new(lock_file::FileConfig::from_url(url)?)),
-        "redis" => LockClient::new(lock_redis::RedisBackend::new(lock_redis::RedisConfig::from_url(url)?)),
-        "redlock" => LockClient::new(lock_redlock::RedlockBackend::new(lock_redlock::RedlockConfig::from_url(url)?)),
-        "etcd" => LockClient::new(lock_etcd::EtcdBackend::new(lock_etcd::EtcdConfig::from_url(url)?)),
-        "postgres" => {
-            LockClient::new(lock_postgres::PostgresBackend::new(lock_postgres::PostgresConfig::from_url(url)?))
-        }
-        _ => LockClient::new(lock_zookeeper::ZooKeeperBackend::new(lock_zookeeper::ZooKeeperConfig::from_url(url)?)),
-    })
+    Ok(lock_config::LockConfig::from(url).builder()?.build())
 }
 
 /// Returns the lease of a released lock. To a fence, it is the lease of a holder that has not noticed its loss.

@@ -1,7 +1,8 @@
 //! Two processes increment a counter under a lock, which the first one loses after its read.
 use std::time::Duration;
 
-use lock_lab::{Direction, Flow, Relay, Server, etcd, postgres, redis, soon, zookeeper};
+use lock_lab::{Direction, Flow, Relay, soon};
+use lock_matrix::{Deployment, Kind};
 
 use crate::holder::{Holder, SHORT_TTL, Settings};
 use crate::locks::{connect, writer};
@@ -29,23 +30,11 @@ pub(crate) async fn updates_are_lost_only_without_the_fence(store: &Store) {
     }
 }
 
-pub(crate) async fn no_update_is_lost_with_any_lock_backend(kinds: &[&'static str]) {
-    let redis = Server::start_together(|ports: [_; 3]| ports.map(redis)).await.unwrap();
-    let [a, b, c] = redis.each_ref().map(Server::address);
-    let [etcd] = Server::start_together(|[client, peer]| etcd([client], [peer])).await.unwrap();
-    let [zookeeper] = Server::start_together(|[a, b, c]| zookeeper([a], [b], [c])).await.unwrap();
-    let postgres = Server::start(postgres).await.unwrap();
-    for kind in kinds {
-        let store = Store::start(kind).await;
-        for locks in [
-            format!("redis://{a}"),
-            format!("redlock://{a},{b},{c}"),
-            format!("etcd://{}", etcd.address()),
-            format!("zookeeper://{}", zookeeper.address()),
-            format!("postgres://postgres@{}/postgres", postgres.address()),
-        ] {
-            assert_eq!(lost_updates(&store, &locks, Scenario::WriteAfterNextRead, true).await, 0, "{kind}, {locks}");
-        }
+pub(crate) async fn no_update_is_lost_with_any_lock_backend(kind: Kind, stores: &[&'static str]) {
+    let locks = Deployment::start(kind).await;
+    for name in stores {
+        let store = Store::start(name).await;
+        assert_eq!(lost_updates(&store, &locks.url(), Scenario::WriteAfterNextRead, true).await, 0, "{name}");
     }
 }
 

@@ -18,7 +18,8 @@ mod store;
 
 use std::process::ExitCode;
 
-use lock_lab::{ETCD, Extra, MARIADB, PGPOOL, POSTGRES, REDIS, SEAWEEDFS, ZOOKEEPER, run_tests_with, tests};
+use lock_lab::{ETCD, Extra, MARIADB, PGPOOL, POSTGRES, REDIS, SEAWEEDFS, tests};
+use lock_matrix::{Tests, calls};
 
 use crate::lost_updates::{no_update_is_lost_with_any_lock_backend, updates_are_lost_only_without_the_fence};
 use crate::store::Store;
@@ -30,9 +31,6 @@ fn main() -> ExitCode {
         return holder::run(arguments);
     }
     let local = tests![
-        the_shared_test_passes_on_a_file,
-        the_shared_test_passes_on_a_sqlite_fence_table,
-        the_shared_test_passes_on_a_sqlite_data_table,
         formats::are_kept_in_files,
         formats::are_kept_in_objects,
         formats::are_kept_in_sqlite,
@@ -56,8 +54,6 @@ fn main() -> ExitCode {
         sql::sqlite::the_next_holder_waits_for_an_open_transaction,
     ];
     let postgres = tests![
-        the_shared_test_passes_on_a_postgres_fence_table,
-        the_shared_test_passes_on_a_postgres_data_table,
         formats::are_kept_in_postgres,
         sql::postgres::tables_without_written_work_for_writers,
         sql::postgres::unsuitable_rows_are_refused_and_kept,
@@ -70,8 +66,6 @@ fn main() -> ExitCode {
         durability::a_read_on_a_standby_fails,
     ];
     let mysql = tests![
-        the_shared_test_passes_on_a_mysql_fence_table,
-        the_shared_test_passes_on_a_mysql_data_table,
         formats::are_kept_in_mysql,
         mysql::the_fence_holds_at_each_isolation_level_without_autocommit,
         mysql::a_write_logs_a_change_of_the_token_row,
@@ -79,87 +73,36 @@ fn main() -> ExitCode {
     ];
     let pooled = Extra::POSTGRES.tests(tests![durability::reads_reach_the_primary_through_pgpool]);
     let redis = tests![
-        the_shared_test_passes_on_redis,
         formats::are_kept_in_redis,
         redis::the_tokens_have_the_documented_format,
         redis::responses_are_those_of_the_pipeline,
         redis::the_token_survives_commands_that_delete_it_or_fail,
         redis::bad_input_changes_nothing,
     ];
-    let etcd = tests![
-        the_shared_test_passes_on_etcd,
-        formats::are_kept_in_etcd,
-        etcd::the_token_key_is_compatible_and_protected
-    ];
-    let s3 = Extra::S3.tests(tests![
-        the_shared_test_passes_on_s3,
-        every_lock_backend_works_with_s3,
-        object::the_format_is_that_of_other_programs_on_s3,
-    ]);
-    let slow = Extra::SLOW.tests(tests![every_lock_backend_works_with_the_other_stores]);
-    let groups: [(_, Vec<_>); 8] = [
-        (None, local.into()),
-        (Some(POSTGRES), postgres.into()),
-        (Some(PGPOOL), pooled.collect()),
-        (Some(MARIADB), mysql.into()),
-        (Some(REDIS), redis.into()),
-        (Some(ETCD), etcd.into()),
-        (Some(SEAWEEDFS), s3.collect()),
-        (Some(ZOOKEEPER), slow.collect()),
-    ];
-    run_tests_with(groups.into_iter().flat_map(|(program, tests)| tests.into_iter().map(move |test| (program, test))))
+    let etcd = tests![formats::are_kept_in_etcd, etcd::the_token_key_is_compatible_and_protected];
+    let s3 = Extra::S3.tests(tests![object::the_format_is_that_of_other_programs_on_s3,]);
+    let mut tests = Tests::default();
+    tests.add(None, local);
+    tests.add(Some(POSTGRES), postgres);
+    tests.add(Some(PGPOOL), pooled);
+    tests.add(Some(MARIADB), mysql);
+    tests.add(Some(REDIS), redis);
+    tests.add(Some(ETCD), etcd);
+    tests.add(Some(SEAWEEDFS), s3);
+    tests.add(None, calls![shared_test("file"), shared_test("sqlite"), shared_test("sqlite_row")]);
+    tests.add(Some(POSTGRES), calls![shared_test("postgres"), shared_test("postgres_row")]);
+    tests.add(Some(MARIADB), calls![shared_test("mysql"), shared_test("mysql_row")]);
+    tests.add(Some(REDIS), calls![shared_test("redis")]);
+    tests.add(Some(ETCD), calls![shared_test("etcd")]);
+    tests.add(Some(SEAWEEDFS), Extra::S3.tests(calls![shared_test("s3")]));
+    let stores = &["file", "sqlite", "postgres", "mysql", "redis", "etcd"][..];
+    tests.on_each_with(no_update_is_lost_with_any_lock_backend, stores);
+    tests.on_each_with(no_update_is_lost_with_any_lock_backend, &["s3"][..]).in_group(Extra::S3);
+    tests.run()
 }
 
 async fn shared_test(kind: &'static str) {
     let store = Store::start(kind).await;
     updates_are_lost_only_without_the_fence(&store).await;
     rules::check_all(async |name| store.create(name, rules::OLD_DATA).await, !kind.ends_with("_row")).await;
-}
-
-async fn the_shared_test_passes_on_a_file() {
-    shared_test("file").await;
-}
-
-async fn the_shared_test_passes_on_a_sqlite_fence_table() {
-    shared_test("sqlite").await;
-}
-
-async fn the_shared_test_passes_on_a_sqlite_data_table() {
-    shared_test("sqlite_row").await;
-}
-
-async fn the_shared_test_passes_on_a_postgres_fence_table() {
-    shared_test("postgres").await;
-}
-
-async fn the_shared_test_passes_on_a_postgres_data_table() {
-    shared_test("postgres_row").await;
-}
-
-async fn the_shared_test_passes_on_a_mysql_fence_table() {
-    shared_test("mysql").await;
-}
-
-async fn the_shared_test_passes_on_a_mysql_data_table() {
-    shared_test("mysql_row").await;
-}
-
-async fn the_shared_test_passes_on_redis() {
-    shared_test("redis").await;
-}
-
-async fn the_shared_test_passes_on_etcd() {
-    shared_test("etcd").await;
-}
-
-async fn the_shared_test_passes_on_s3() {
-    shared_test("s3").await;
-}
-
-async fn every_lock_backend_works_with_s3() {
-    no_update_is_lost_with_any_lock_backend(&["s3"]).await;
-}
-
-async fn every_lock_backend_works_with_the_other_stores() {
-    no_update_is_lost_with_any_lock_backend(&["file", "sqlite", "postgres", "redis", "etcd"]).await;
 }

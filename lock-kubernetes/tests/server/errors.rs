@@ -1,10 +1,10 @@
 use lock_core::ErrorKind::{Denied, InvalidConfig, Unavailable};
 use lock_core::{Backend, Extension, Release};
 use lock_lab::{acquires, refusal};
+use lock_matrix::interceptor::response;
 
 use crate::common::backend;
-use crate::interceptor::{DATE, intercept, response};
-use crate::support::{Namespace, SECOND, assert_fails, claim, until};
+use crate::support::{DATE, Namespace, SECOND, assert_fails, claim, intercept, until};
 
 pub(crate) async fn a_missing_namespace_is_neither_a_free_lock_nor_a_watermark_of_0() {
     let cluster = Namespace::new("local").await.cluster;
@@ -44,10 +44,10 @@ pub(crate) async fn a_failed_write_reports_whether_it_may_have_had_an_effect() {
         ("422 Unprocessable Entity", Denied, "HTTP 422", true, None),
         ("garbage", Unavailable, "127.0.0.1", false, None),
     ] {
-        let (backend, log) = intercept(&namespace, |it| it.line.starts_with("PUT").then(|| response(head, ""))).await;
+        let (backend, log) = intercept(&namespace, |it| it.head.starts_with("PUT").then(|| response(head, ""))).await;
         let error = assert_fails(backend.try_acquire(&claim("a")).await, kind, text);
         assert_eq!((error.had_no_effect(), error.retry_after()), (had_no_effect, retry_after), "{head}");
-        assert_eq!(log.lock().unwrap().iter().filter(|request| request.line.starts_with("PUT")).count(), 1);
+        assert_eq!(log.lock().unwrap().iter().filter(|request| request.head.starts_with("PUT")).count(), 1);
     }
 }
 
@@ -72,7 +72,7 @@ pub(crate) async fn a_write_that_the_server_alters_is_no_grant() {
     let namespace = Namespace::new("webhook").await;
     for (name, field) in [("a", "fencelock/record"), ("b", "holderIdentity")] {
         let (backend, _) = intercept(&namespace, move |request| {
-            request.body = request.body.replace(field, "renamed");
+            request.body = request.body.replace(field, &"x".repeat(field.len()));
             None
         })
         .await;

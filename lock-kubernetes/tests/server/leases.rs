@@ -5,12 +5,12 @@ use futures_util::future::join_all;
 use lock_core::ErrorKind::{Denied, Unavailable};
 use lock_core::{Attempt, Backend, Mode, Release};
 use lock_lab::{acquires, is_refused};
+use lock_matrix::interceptor::response;
 use serde_json::{Value, json};
 use tokio::time::Instant;
 
 use crate::common::leases;
-use crate::interceptor::{intercept, response};
-use crate::support::{Namespace, SECOND, assert_fails, claim, until};
+use crate::support::{Namespace, SECOND, assert_fails, claim, intercept, until};
 
 /// Every later release has to read these.
 const FORMAT_1: &str = include_str!("format-1.json");
@@ -126,7 +126,7 @@ pub(crate) async fn a_late_acquire_fails_after_a_release_or_a_deletion() {
     for (name, status) in [("released", 409), ("deleted", 409), ("untouched", 200)] {
         let is_first = AtomicBool::new(true);
         let (backend, log) = intercept(&namespace, move |request| {
-            (request.line.starts_with("PUT") && is_first.swap(false, Ordering::Relaxed)).then(String::new)
+            (request.head.starts_with("PUT") && is_first.swap(false, Ordering::Relaxed)).then(String::new)
         })
         .await;
         let mut claim = claim(name);
@@ -150,8 +150,8 @@ pub(crate) async fn a_listing_has_all_pages() {
     }
     let expires = AtomicBool::new(true);
     let (backend, _) = intercept(&namespace, move |request| {
-        request.line = request.line.replace("limit=250", "limit=2");
-        (request.line.contains("continue") && expires.swap(false, Ordering::Relaxed)).then(|| response("410 Gone", ""))
+        request.head = request.head.replace("limit=250", "limit=2");
+        (request.head.contains("continue") && expires.swap(false, Ordering::Relaxed)).then(|| response("410 Gone", ""))
     })
     .await;
     assert_fails(backend.list("", None).await, Unavailable, "the listing has expired");

@@ -7,7 +7,6 @@ mod common;
 mod configuration;
 mod credentials;
 mod errors;
-mod interceptor;
 mod leases;
 mod other_servers;
 mod permissions;

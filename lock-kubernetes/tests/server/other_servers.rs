@@ -1,10 +1,10 @@
 //! Responses that the tests' API server never sends.
 use lock_core::{Backend, ErrorKind};
 use lock_lab::{acquires, is_refused, refusal};
+use lock_matrix::interceptor::response;
 use serde_json::{Value, json};
 
-use crate::interceptor::{DATE, intercept, response};
-use crate::support::{Namespace, SECOND, assert_fails, claim};
+use crate::support::{DATE, Namespace, SECOND, assert_fails, claim, intercept};
 
 /// Returns a backend whose server has `lease`, and accepts every update.
 async fn serving(namespace: &Namespace, lease: Value) -> impl Backend {
@@ -39,6 +39,6 @@ pub(crate) async fn a_stamp_that_renewals_do_not_move_expires_no_foreign_holder(
 pub(crate) async fn a_gateway_that_forbids_the_probes_blocks_no_lock() {
     let is_probe = |line: &str| ["dryRun", "/readyz", "/api/v1"].iter().any(|part| line.contains(part));
     let namespace = Namespace::new("gateway").await;
-    let (backend, _) = intercept(&namespace, move |it| is_probe(&it.line).then(|| response("403 Forbidden", ""))).await;
+    let (backend, _) = intercept(&namespace, move |it| is_probe(&it.head).then(|| response("403 Forbidden", ""))).await;
     assert!(refusal(backend.preflight(SECOND).await).is_none());
 }

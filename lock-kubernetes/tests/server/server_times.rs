@@ -4,10 +4,10 @@ use std::sync::{Arc, Mutex};
 use lock_core::{Attempt, Backend};
 use lock_kubernetes::KubernetesBackend;
 use lock_lab::{acquires, is_refused};
+use lock_matrix::interceptor::{Log, response};
 use serde_json::{Value, json};
 
-use crate::interceptor::{DATE, Log, intercept, response};
-use crate::support::{Namespace, claim};
+use crate::support::{DATE, Namespace, claim, intercept};
 
 /// A simulated server with a Lease whose Go leader has a duration of 30 s. Its last renewal was stamped at second 0.
 struct GoLease {
@@ -48,7 +48,7 @@ impl GoLease {
             if let Attempt::Granted(_) = self.backend.try_acquire(&claim("a")).await.unwrap() {
                 return second;
             }
-            let writes = self.log.lock().unwrap().iter().filter(|request| request.line.starts_with("PUT")).count();
+            let writes = self.log.lock().unwrap().iter().filter(|request| request.head.starts_with("PUT")).count();
             assert_eq!(writes, usize::from(second >= 32), "a write conflicts with the leader's next renewal");
         }
         panic!("the Go leader never expired");
@@ -66,7 +66,7 @@ pub(crate) async fn a_go_leader_keeps_its_whole_duration_after_a_slow_renewal() 
 pub(crate) async fn the_first_grant_of_a_name_does_not_count_from_the_date_of_its_404() {
     let namespace = Namespace::new("lag").await;
     let missing = response(&format!("404 X\r\n{DATE}"), r#"{"details": {"kind": "leases"}}"#);
-    let (lagging, _) = intercept(&namespace, move |it| it.line.starts_with("GET").then(|| missing.clone())).await;
+    let (lagging, _) = intercept(&namespace, move |it| it.head.starts_with("GET").then(|| missing.clone())).await;
     acquires(&lagging, &mut claim("a")).await;
     is_refused(&namespace.backend(), &mut claim("a")).await;
 }

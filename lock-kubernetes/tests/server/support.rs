@@ -1,17 +1,18 @@
 //! One API server for most tests, with a namespace for each.
-use std::fmt::Debug;
 use std::sync::Arc;
 use std::time::Duration;
 
-use lock_core::{Claim, Error, ErrorKind, Result};
+use lock_core::Claim;
 use lock_kubernetes::KubernetesBackend;
-use lock_lab::{Kubernetes, soon};
+use lock_lab::Kubernetes;
+use lock_matrix::interceptor::{self, Log, Request};
+pub(crate) use lock_matrix::{assert_fails, until};
 use serde_json::Value;
 use tokio::sync::Mutex;
-use tokio::time::sleep;
 
 use crate::common::{backend, documented_role, leases};
 
+pub(crate) const DATE: &str = "Date: Thu, 01 Jan 2026 00:00:00 GMT";
 pub(crate) const SECOND: Duration = Duration::from_secs(1);
 
 static CLUSTER: Mutex<Option<Arc<Kubernetes>>> = Mutex::const_new(None);
@@ -64,18 +65,16 @@ pub(crate) fn claim(name: &str) -> Claim {
     Claim::new(name.parse().unwrap(), SECOND * 300)
 }
 
-pub(crate) async fn until(mut condition: impl AsyncFnMut() -> bool) {
-    soon(async {
-        while !condition().await {
-            sleep(SECOND / 10).await;
-        }
-    })
-    .await;
-}
-
-#[track_caller]
-pub(crate) fn assert_fails(result: Result<impl Debug>, kind: ErrorKind, text: &str) -> Error {
-    let error = result.unwrap_err();
-    assert!(error.kind() == kind && error.to_string().contains(text), "expected {kind} with {text:?}: {error:?}");
-    error
+/// Returns a backend whose requests are forwarded unless `rule` returns a response. Its server has a path.
+pub(crate) async fn intercept(
+    namespace: &Namespace,
+    rule: impl Fn(&mut Request) -> Option<String> + Send + 'static,
+) -> (KubernetesBackend, Log) {
+    let without_prefix = move |request: &mut Request| {
+        let (method, rest) = request.head.split_once("/prefix").unwrap();
+        request.head = format!("{method}{rest}");
+        rule(request)
+    };
+    let (address, log) = interceptor::start(namespace.cluster.proxy.address(), without_prefix).await;
+    (backend(&format!("kubernetes://{}?server=http://{address}/prefix/", namespace.name)), log)
 }

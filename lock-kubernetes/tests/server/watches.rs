@@ -5,13 +5,13 @@ use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 use lock_core::{Backend, Claim, Watching};
 use lock_lab::{acquires, soon};
+use lock_matrix::interceptor::Log;
 use serde_json::Value;
 
-use crate::interceptor::{Log, intercept};
-use crate::support::{Namespace, claim, until};
+use crate::support::{Namespace, claim, intercept, until};
 
 fn count(log: &Log, text: &str) -> usize {
-    log.lock().unwrap().iter().filter(|request| request.line.contains(text)).count()
+    log.lock().unwrap().iter().filter(|request| request.head.contains(text)).count()
 }
 
 /// Checks that a watch is still waiting when `is_ready` holds, and returns after the Lease is deleted.
@@ -31,8 +31,8 @@ pub(crate) async fn an_expired_watch_returns_and_the_next_one_works(namespace: N
     acquires(&namespace.backend(), &mut held).await;
     let is_first = AtomicBool::new(true);
     let (backend, log) = intercept(&namespace, move |request| {
-        if request.line.contains("watch=true") && is_first.swap(false, Ordering::Relaxed) {
-            request.line = request.line.replace("resourceVersion=", "resourceVersion=1&ignored=");
+        if request.head.contains("watch=true") && is_first.swap(false, Ordering::Relaxed) {
+            request.head = request.head.replace("resourceVersion=", "resourceVersion=1&ignored=");
         }
         None
     })
@@ -47,7 +47,7 @@ pub(crate) async fn a_watch_that_the_server_ends_is_resumed() {
     let mut held = claim("a");
     acquires(&namespace.backend(), &mut held).await;
     let (backend, log) = intercept(&namespace, |request| {
-        request.line = request.line.replace("watch=true", "watch=true&timeoutSeconds=1");
+        request.head = request.head.replace("watch=true", "watch=true&timeoutSeconds=1");
         None
     })
     .await;

@@ -2,7 +2,7 @@ use std::fmt::Debug;
 use std::time::Duration;
 
 use lock_core::{Backend, Claim, Error, ErrorKind, Extension, Level, Result};
-use lock_lab::{Server, acquires, mysql, mysql_query, soon};
+use lock_lab::{Server, acquires, mysql, mysql_query};
 use lock_mysql::{MySqlBackend, MySqlConfig};
 
 pub(crate) const TTL: Duration = Duration::from_secs(300);
@@ -22,12 +22,7 @@ impl Database {
     }
 
     pub(crate) async fn wait_for(&self, sql: &str, expected: &str) {
-        soon(async {
-            while !mysql_query(self.0.address(), sql).await.is_ok_and(|found| found == expected) {
-                tokio::time::sleep(Duration::from_millis(100)).await;
-            }
-        })
-        .await;
+        lock_matrix::until(async || mysql_query(self.0.address(), sql).await.is_ok_and(|it| it == expected)).await;
     }
 
     pub(crate) async fn is_mariadb(&self) -> bool {
@@ -88,8 +83,7 @@ pub(crate) async fn problems(backend: &MySqlBackend) -> Vec<(Level, &'static str
 
 #[track_caller]
 pub(crate) fn assert_fails(result: Result<impl Debug>, kind: ErrorKind, text: &str) -> Error {
-    let error = result.unwrap_err();
-    assert!(error.kind() == kind && error.to_string().contains(text), "expected {kind} with {text:?}: {error:?}");
+    let error = lock_matrix::assert_fails(result, kind, text);
     assert!(!format!("{error:?}").contains("s3cret"), "{error:?}");
     error
 }

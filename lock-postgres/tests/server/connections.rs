@@ -71,12 +71,7 @@ pub(crate) async fn a_listener_leaves_the_last_connections_to_requests() {
     acquires(&backend, &mut holder).await;
     is_refused(&backend, &mut waiter).await;
     let release = async {
-        soon(async {
-            while !server.output().unwrap().contains("too many connections") {
-                sleep(Duration::from_millis(20)).await;
-            }
-        })
-        .await;
+        lock_matrix::until(async || server.output().unwrap().contains("too many connections")).await;
         sql(&server, "ALTER ROLE app CONNECTION LIMIT 10").await;
         // Longer than the backoff after other failures.
         sleep(Duration::from_millis(2500)).await;

@@ -1,12 +1,10 @@
 use std::net::SocketAddr;
-use std::time::Duration;
 
 use lock_core::{Attempt, Backend, Claim, Error, Finding, Level, LockClient};
-use lock_lab::{Relay, Server, USUAL_TTL, postgres, postgres_standby, psql, soon};
+use lock_lab::{Relay, Server, USUAL_TTL, postgres, postgres_standby, psql};
 use lock_postgres::{PostgresBackend, PostgresConfig};
 use tokio::net::TcpStream;
 use tokio::task::spawn_blocking;
-use tokio::time::sleep;
 use tokio_postgres::{Client, NoTls};
 
 /// Counts the server processes of the clients under test.
@@ -98,10 +96,5 @@ pub(crate) async fn sql(server: &Server, sql: &str) -> String {
 }
 
 pub(crate) async fn until(server: &Server, condition: &str) {
-    soon(async {
-        while sql(server, condition).await != "t" {
-            sleep(Duration::from_millis(20)).await;
-        }
-    })
-    .await;
+    lock_matrix::until(async || sql(server, condition).await == "t").await;
 }

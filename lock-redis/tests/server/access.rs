@@ -2,11 +2,11 @@
 use std::fs;
 
 use lock_core::{Backend, ErrorKind, Finding, Level, LockClient};
-use lock_lab::{Server, redis, refusal, write_certificates};
+use lock_lab::refusal;
+use lock_matrix::{Certificate, Deployment, Kind};
 use lock_redis::RedisBackend;
-use tempfile::TempDir;
 
-use crate::support::{Redis, acquires, backend_at, claim, is_refused, plain};
+use crate::support::{Redis, acquires, backend_at, claim, is_refused};
 
 /// Asserts that a lock acquired through the first URL is held through all of them.
 async fn assert_same_locks(urls: &[String]) {
@@ -41,32 +41,11 @@ pub(crate) async fn every_form_of_url_reaches_the_same_locks() {
     assert_rejected(&format!("redis://app@{address}?password_file=/no/such"), ErrorKind::InvalidConfig).await;
 }
 
-pub(crate) async fn mutual_tls_authenticates_the_server_and_the_client() {
-    let files = TempDir::new().unwrap();
-    write_certificates(files.path()).unwrap();
-    let path = |file: &str| files.path().join(file).to_str().unwrap().to_owned();
-    let (ca, certificate, key) = (path("ca.pem"), path("cert.pem"), path("key.pem"));
-    let [server] = Server::start_together(|[port, tls]| {
-        let tls_args = ["--tls-port".to_owned(), tls.number().to_string(), "--tls-ca-cert-file".to_owned(), ca.clone()];
-        let identity = ["--tls-cert-file", &certificate, "--tls-key-file", &key];
-        [redis(port).with_port(tls).with_args(tls_args).with_args(identity)]
-    })
-    .await
-    .unwrap();
-    let mut operator = plain(server.address()).await;
-    let port: Vec<String> = redis::cmd("CONFIG").arg("GET").arg("tls-port").query_async(&mut operator).await.unwrap();
-    let (address, identity) = (format!("127.0.0.1:{}", port[1]), format!("cert={certificate}&key={key}"));
-    assert_same_locks(&[
-        format!("redis://{}", server.address()),
-        format!("rediss://{address}?ca={ca}&{identity}"),
-        format!("valkeys://{address}?ca={ca}&{identity}"),
-    ])
-    .await;
-    // A server without a trusted certificate, and a client without one.
-    assert_rejected(&format!("rediss://{address}?{identity}"), ErrorKind::Denied).await;
-    assert_rejected(&format!("rediss://{address}?ca={ca}"), ErrorKind::Denied).await;
-    assert_rejected(&format!("rediss://{address}?ca={key}"), ErrorKind::InvalidConfig).await;
-    assert_rejected(&format!("rediss://{address}?ca=/no/such"), ErrorKind::InvalidConfig).await;
+pub(crate) async fn each_tls_scheme_reaches_the_same_locks_and_verifies_the_server() {
+    let service = Deployment::with_tls(Kind::Redis, &Certificate::signed()).await;
+    let plain = format!("redis://{}", service.addresses()[0]);
+    assert_same_locks(&[plain, service.url(), service.url().replace("rediss:", "valkeys:")]).await;
+    assert_rejected(&service.url_with(""), ErrorKind::Denied).await;
 }
 
 pub(crate) async fn an_authentication_error_gives_advice_and_contains_no_secret() {

@@ -7,7 +7,7 @@ use lock_core::{Backend, Error, ErrorKind, Extension, Level, LockClient, Release
 use lock_lab::{link, refusal, soon};
 use tokio::time::sleep;
 
-use crate::support::{LONG, NAMES, SLOT, acquires, backend_at, claim, cluster, is_refused};
+use crate::support::{LONG, NAMES, SLOT, acquires, backend_at, claim, cluster, is_refused, until};
 
 fn assert_unavailable(error: &Error, part: &str, has_no_effect: bool) {
     assert!(error.to_string().contains(part), "{error}");
@@ -175,12 +175,7 @@ pub(crate) async fn clients_leave_a_primary_that_is_unresponsive_or_dead() {
     for node in [1, 2] {
         soon(cluster.wait_until(node, "CLUSTER NODES", |nodes| nodes.matches("master").count() == 4)).await;
     }
-    soon(async {
-        while !idle.needs_connection() {
-            sleep(Duration::from_millis(10)).await;
-        }
-    })
-    .await;
+    until(async || idle.needs_connection()).await;
     // A refused connection had no effect, so the same call continues on the new primary.
     assert_eq!(idle.inspect(&NAMES[0].parse().unwrap()).await.unwrap().unwrap().token, Some(token));
 }

@@ -5,9 +5,8 @@ use futures_util::future::join_all;
 use lock_core::{Backend, Error, ErrorKind, Extension, LockClient, Release};
 use lock_lab::{Relay, Server, redis, refusal, soon};
 use lock_redis::RedisBackend;
-use tokio::time::sleep;
 
-use crate::support::{LONG, Redis, acquires, claim, config, is_refused, plain};
+use crate::support::{LONG, Redis, acquires, claim, config, is_refused, plain, until};
 
 /// A primary and its replica. Pausing the replica stops the confirmations.
 struct Pair {
@@ -35,9 +34,7 @@ impl Pair {
     }
 
     async fn wait_until_blocked(&self) {
-        while !self.primary.command::<String>("INFO clients").await.contains("blocked_clients:1") {
-            sleep(Duration::from_millis(5)).await;
-        }
+        until(async || self.primary.command::<String>("INFO clients").await.contains("blocked_clients:1")).await;
     }
 }
 

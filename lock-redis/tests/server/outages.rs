@@ -9,7 +9,7 @@ use lock_lab::{Data, REDIS_DURABLE, Relay, Server, redis};
 use lock_redis::RedisBackend;
 use tokio::time::{sleep, timeout};
 
-use crate::support::{LONG, Redis, config, plain};
+use crate::support::{LONG, Redis, config, plain, until};
 
 /// Longer than a call may take, on a busy machine.
 const TIMEOUT: Duration = Duration::from_secs(30);
@@ -112,9 +112,7 @@ pub(crate) async fn a_holder_is_notified_immediately_when_a_restart_loses_its_lo
     let redis = Redis::start().await;
     let guard = redis.client().lock("a").ttl(LONG).acquire().await.unwrap();
     // The client begins to watch its lock shortly after the grant.
-    while redis.calls("subscribe").await == 0 {
-        sleep(Duration::from_millis(5)).await;
-    }
+    until(async || redis.calls("subscribe").await != 0).await;
     redis.server.restart(Data::Lost).await.unwrap();
     assert_eq!(timeout(TIMEOUT, guard.lost()).await.unwrap(), LossReason::Gone);
 

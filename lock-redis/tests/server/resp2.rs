@@ -1,11 +1,9 @@
 //! Servers without RESP3.
-use std::time::Duration;
 
 use lock_core::{Backend, ErrorKind, Level, LockClient, Watching};
 use lock_lab::{Server, redis, soon};
-use tokio::time::sleep;
 
-use crate::support::{LONG, Redis, acquires, assert_fails, backend_at, claim, is_refused, sentinel_group};
+use crate::support::{LONG, Redis, acquires, assert_fails, backend_at, claim, is_refused, sentinel_group, until};
 
 async fn start_without_hello() -> (Redis, String) {
     let redis = Redis::start_with(&["--rename-command", "HELLO", ""]).await;
@@ -14,9 +12,7 @@ async fn start_without_hello() -> (Redis, String) {
 }
 
 async fn wait_for_a_subscriber(redis: &Redis) {
-    while redis.command::<(String, u32)>("PUBSUB NUMSUB lock:a").await.1 != 1 {
-        sleep(Duration::from_millis(10)).await;
-    }
+    until(async || redis.command::<(String, u32)>("PUBSUB NUMSUB lock:a").await.1 == 1).await;
 }
 
 pub(crate) async fn a_server_without_hello_names_the_option_and_works_with_it() {
@@ -43,9 +39,7 @@ pub(crate) async fn a_second_connection_is_opened_only_for_subscriptions() {
     for event in ["CLIENT KILL TYPE pubsub", "CLIENT KILL TYPE normal", "release"] {
         let cause = async {
             wait_for_a_subscriber(&redis).await;
-            while redis.calls("get").await == 0 {
-                sleep(Duration::from_millis(10)).await;
-            }
+            until(async || redis.calls("get").await != 0).await;
             assert_eq!(clients().await, 3, "{event}");
             match event {
                 "release" => _ = backend.release(&held).await.unwrap(),
@@ -55,12 +49,7 @@ pub(crate) async fn a_second_connection_is_opened_only_for_subscriptions() {
         let _: () = redis.command("CONFIG RESETSTAT").await;
         soon(async { tokio::join!(backend.watch(&waiting, Watching::Turn), cause) }).await;
         backend.inspect(&held.name).await.unwrap();
-        soon(async {
-            while event != "release" && clients().await > 2 {
-                sleep(Duration::from_millis(10)).await;
-            }
-        })
-        .await;
+        until(async || event == "release" || clients().await <= 2).await;
     }
 }
 

@@ -6,10 +6,10 @@ use lock_core::{Backend, ErrorKind, Level};
 use lock_lab::{Port, Server, redis, redis_sentinel, refusal, soon, write_certificates};
 use lock_redis::{RedisBackend, RedisConfig, SentinelConfig, parts};
 use tempfile::TempDir;
-use tokio::time::sleep;
 
 use crate::support::{
     LONG, Redis, acquires, assert_fails, backend_at, claim, finding, is_refused, plain, sentinel_group, sentinel_of,
+    until,
 };
 
 pub(crate) async fn any_one_sentinel_is_enough_and_the_keys_are_unchanged() {
@@ -112,12 +112,7 @@ pub(crate) async fn a_client_follows_a_sentinel_that_starts_over_at_epoch_0() {
     reconfigure.cmd("SENTINEL").arg(&["REMOVE", "main"]);
     reconfigure.cmd("SENTINEL").arg(&["MONITOR", "main", "127.0.0.1"]).arg(new.server.address().port()).arg(1);
     reconfigure.exec_async(&mut plain(sentinel.address()).await).await.unwrap();
-    soon(async {
-        while !matches!(backend.inspect(&claim("a").name).await, Ok(None)) {
-            sleep(Duration::from_millis(20)).await;
-        }
-    })
-    .await;
+    until(async || matches!(backend.inspect(&claim("a").name).await, Ok(None))).await;
     acquires(&backend, &claim("b")).await;
     assert!(new.command::<bool>("EXISTS lock:b").await);
 }

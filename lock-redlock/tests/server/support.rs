@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use lock_core::{Attempt, Backend, Claim, Clock, FencingToken};
 use lock_lab::{Server, WallClocks};
+pub(crate) use lock_matrix::until;
 use lock_redis::RedisConfig;
 use lock_redlock::instance::{Answer, Instance, Request};
 use lock_redlock::rules::Action;
@@ -67,13 +68,6 @@ pub(crate) async fn query<T: FromRedisValue>(server: &Server, command: &str) -> 
     let mut words = Cmd::new();
     command.split(' ').for_each(|word| _ = words.arg(word));
     words.query_async(&mut raw_connection(server).await).await.unwrap()
-}
-
-/// Polls until `condition` is true.
-pub(crate) async fn until(mut condition: impl AsyncFnMut() -> bool) {
-    while !condition().await {
-        sleep(Duration::from_millis(10)).await;
-    }
 }
 
 pub(crate) fn now() -> u64 {

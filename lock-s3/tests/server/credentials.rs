@@ -4,12 +4,14 @@ use std::sync::{Arc, Mutex};
 use lock_core::ErrorKind::{Denied, Unavailable};
 use lock_core::{Backend, Credentials, Error, Level};
 use lock_lab::{MINIO_KEYS, USUAL_TTL, acquires, soon};
+use lock_matrix::interceptor::{Request, response};
 use serde_json::json;
 use tokio::time::sleep;
 
-use crate::interceptor::{Request, failure, intercept, response};
 use crate::job;
-use crate::support::{SECOND, assert_fails, claim, documented_policy, keys_for, remarks, server, with_provider};
+use crate::support::{
+    SECOND, assert_fails, claim, documented_policy, failure, intercept, keys_for, remarks, server, with_provider,
+};
 
 pub(crate) async fn the_documented_policy_suffices_and_each_of_its_actions_is_needed() {
     let without = async |action| {

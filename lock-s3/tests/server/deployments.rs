@@ -1,9 +1,9 @@
 //! Tests that need a dedicated server.
-use std::fs;
 
 use futures_util::{StreamExt, stream};
 use lock_core::{Backend, ErrorKind, LockClient};
-use lock_lab::{Data, Probe, Server, minio, minio_url, seaweedfs, soon, write_certificates};
+use lock_lab::{Data, Probe, Server, minio, minio_url, seaweedfs, soon};
+use lock_matrix::{Certificate, Deployment, Kind, Options};
 use object_store::ObjectStoreExt;
 use tokio::time::sleep;
 
@@ -12,28 +12,14 @@ use crate::support::{SECOND, assert_fails, claim, objects, remarks};
 use crate::{errors, records};
 
 pub(crate) async fn the_certificate_and_the_region_of_the_server_are_checked() {
-    let files = tempfile::tempdir().unwrap();
-    write_certificates(files.path()).unwrap();
-    let read = |name| fs::read_to_string(files.path().join(name)).unwrap();
-    let server = Server::start(|port| {
-        let setup =
-            minio(port).with_file("certs/public.crt", read("cert.pem")).with_file("certs/private.key", read("key.pem"));
-        setup.with_env("MINIO_SITE_REGION", "eu-west-1").with_probe(Probe::new("GET / HTTP/1.0\r\n\r\n", "HTTPS"))
-    });
-    let server = server.await.unwrap();
-    let plain = minio_url(server.address(), "ci");
-    let untrusted = plain.replace("http:", "https:");
-    let trusted = format!("{untrusted}&ca={}/ca.pem", files.path().display());
-    // This also waits until the server has started.
-    let locks = LockClient::new(backend(&format!("{trusted}&region=eu-west-1")));
-    assert!(soon(locks.lock("a").acquire()).await.unwrap().is_held());
-    for (url, kind, text) in [
-        (plain, ErrorKind::InvalidConfig, "check its scheme"),
-        (untrusted, ErrorKind::Denied, "certificate"),
-        (trusted + "&region=eu-west-2", ErrorKind::InvalidConfig, "set region=eu-west-1"),
-    ] {
-        assert_fails(backend(&url).try_acquire(&claim("b")).await, kind, text);
-    }
+    let certificate = Certificate::signed();
+    let environment = &[("MINIO_SITE_REGION", "eu-west-1")];
+    let options = Options { tls: Some(&certificate), environment, ..Options::default() };
+    let service = Deployment::start_with(Kind::S3, options).await.unwrap();
+    let try_lock = async |url: String| claim("a").try_out(&backend(&url)).await;
+    try_lock(service.url() + "&region=eu-west-1").await.unwrap();
+    assert_fails(try_lock(service.url() + "&region=eu-west-2").await, ErrorKind::InvalidConfig, "set region=eu-west-1");
+    assert_fails(try_lock(service.url_with("")).await, ErrorKind::Denied, "certificate");
 }
 
 pub(crate) async fn more_than_a_page_of_locks_survives_a_restart_with_the_default_settings() {
@@ -61,12 +47,7 @@ pub(crate) async fn seaweedfs_passes_the_probe_keeps_names_apart_and_gets_no_new
     assert!(Probe::new("PUT /shop HTTP/1.0\r\nContent-Length: 0\r\n\r\n", " 200 ").succeeds(server.address()).await);
     // The first write adds seven volumes. On a new server that takes 15 s, and blocks other writes.
     soon(objects(server.address()).put(&"ready".into(), "yes".into())).await.unwrap();
-    soon(async {
-        while !server.output().unwrap().contains("Registered Volume 7") {
-            sleep(SECOND / 10).await;
-        }
-    })
-    .await;
+    lock_matrix::until(async || server.output().unwrap().contains("Registered Volume 7")).await;
     let findings = LockClient::new(backend(&url)).preflight().await.unwrap();
     assert_eq!(remarks(findings.clone()), [], "{findings:?}");
     records::assert_distinct_names(&url).await;

@@ -1,10 +1,10 @@
 use lock_core::ErrorKind::{Denied, InvalidConfig, Unavailable, Unsupported};
 use lock_core::{Backend, Credentials};
 use lock_lab::{USUAL_TTL, acquires, minio_url, refusal};
+use lock_matrix::interceptor::response;
 
 use crate::common::backend;
-use crate::interceptor::{failure, intercept, response};
-use crate::support::{SECOND, assert_fails, claim, server, with_provider};
+use crate::support::{SECOND, assert_fails, claim, failure, intercept, server, with_provider};
 
 pub(crate) async fn a_missing_bucket_is_neither_a_free_lock_nor_a_watermark_of_0() {
     assert_missing(&minio_url(server().await, "ci").replace("@shop", "@typo")).await;

@@ -6,7 +6,6 @@ mod common;
 mod credentials;
 mod deployments;
 mod errors;
-mod interceptor;
 mod job;
 mod probe;
 mod records;

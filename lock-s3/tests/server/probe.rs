@@ -5,12 +5,12 @@ use futures_util::future::join_all;
 use lock_core::ErrorKind::{Unavailable, Unsupported};
 use lock_core::{Backend, Level};
 use lock_lab::{USUAL_TTL, acquires, minio_url, refusal};
+use lock_matrix::interceptor::{Request, response};
 use object_store::ObjectStore;
 use tokio::time::Instant;
 
 use crate::common::backend;
-use crate::interceptor::{Request, failure, intercept, response};
-use crate::support::{admin, assert_fails, claim, objects, remarks, server};
+use crate::support::{admin, assert_fails, claim, failure, intercept, objects, remarks, server};
 
 #[derive(Clone, Copy)]
 enum Check {

@@ -2,12 +2,13 @@ use std::collections::BTreeMap;
 
 use lock_core::{Backend, ErrorKind, Mode, Release};
 use lock_lab::{acquires, is_refused, minio_url};
+use lock_matrix::interceptor::{Log, response};
 use object_store::ObjectStoreExt;
 use serde_json::Value;
+use tokio::io::AsyncReadExt;
 
 use crate::common::backend;
-use crate::interceptor::{Log, failure, intercept, response};
-use crate::support::{SECOND, assert_fails, claim, objects, server};
+use crate::support::{SECOND, assert_fails, claim, failure, intercept, objects, server};
 
 fn take_methods(log: &Log) -> String {
     Vec::from_iter(log.lock().unwrap().drain(..).map(|request| request.method().to_owned())).join(" ")
@@ -123,7 +124,9 @@ pub(crate) async fn a_late_write_fails_after_the_release_of_its_claim() {
         if releases {
             backend.release(&claim).await.unwrap();
         }
-        assert!(late.forward().await.unwrap().starts_with(status));
+        let mut response = String::new();
+        late.forward(server().await).await.unwrap().read_to_string(&mut response).await.unwrap();
+        assert!(response.starts_with(status));
         assert_eq!(backend.inspect(&claim.name).await.unwrap().is_none(), releases);
     }
 }

@@ -1,11 +1,12 @@
 //! One MinIO for most tests, with a prefix for each.
-use std::fmt::Debug;
 use std::net::SocketAddr;
 use std::time::Duration;
 
 use http_body_util::BodyExt;
-use lock_core::{Claim, Credentials, CredentialsProvider, Error, ErrorKind, Finding, Level, LockUrl, Result};
+use lock_core::{Claim, Credentials, CredentialsProvider, Finding, Level, LockUrl, Result};
 use lock_lab::{MINIO_KEYS, Server, minio};
+pub(crate) use lock_matrix::assert_fails;
+use lock_matrix::interceptor::{self, Log, Request};
 use lock_net::http::Pool;
 use lock_s3::{S3Backend, S3Config};
 use object_store::aws::{AmazonS3, AwsAuthorizer, AwsCredential};
@@ -81,9 +82,11 @@ pub(crate) fn remarks(findings: Vec<Finding>) -> Vec<(Level, &'static str)> {
     findings.iter().filter(|finding| finding.level > Level::Good).map(|it| (it.level, it.check)).collect()
 }
 
-#[track_caller]
-pub(crate) fn assert_fails(result: Result<impl Debug>, kind: ErrorKind, text: &str) -> Error {
-    let error = result.unwrap_err();
-    assert!(error.kind() == kind && error.to_string().contains(text), "expected {kind} with {text:?}: {error:?}");
-    error
+pub(crate) fn failure(head: &str, code: &str) -> String {
+    interceptor::response(head, &format!("<Error><Code>{code}</Code></Error>"))
+}
+
+/// Returns an address whose requests go to MinIO unless `rule` returns a response.
+pub(crate) async fn intercept(mut rule: impl FnMut(&Request) -> Option<String> + Send + 'static) -> (SocketAddr, Log) {
+    interceptor::start(server().await, move |request| rule(request)).await
 }

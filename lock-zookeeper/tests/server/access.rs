@@ -1,13 +1,10 @@
 //! Authentication, ACLs and TLS.
-use std::net::SocketAddr;
-use std::path::Path;
 
 use lock_core::{Backend, ErrorKind, Extension};
-use lock_lab::{
-    Port, Relay, Server, USUAL_TTL, acquires, is_refused, refusal, wait_for_tls, write_certificates, zookeeper,
-};
+use lock_lab::{USUAL_TTL, acquires, is_refused, refusal};
+use lock_matrix::{Certificate, Deployment, Kind, Options, PASSWORD};
 
-use crate::support::{Ensemble, backend, claim, from_url};
+use crate::support::{Ensemble, claim, from_url};
 
 /// Field case A15.
 pub(crate) async fn clients_with_the_same_credentials_share_locks() {
@@ -39,38 +36,19 @@ pub(crate) async fn clients_with_the_same_credentials_share_locks() {
     }
 }
 
-/// Starts a server that requires SASL, with the users `app` and `other`.
-async fn sasl_server(app_password: &str, data: &str) -> Server {
-    let module = "org.apache.zookeeper.server.auth.DigestLoginModule";
-    let users = format!(r#"Server {{ {module} required user_app="{app_password}" user_other="hunter3"; }};"#);
-    let lines = format!(
-        "authProvider.1=org.apache.zookeeper.server.auth.SASLAuthenticationProvider\n\
-         sessionRequireClientSASLAuth=true\ndataDir={data}\n"
-    );
-    let server = Server::start_together(|[client, peer, election]| {
-        zookeeper([client], [peer], [election]).map(|setup| {
-            setup
-                .with_file("zoo.cfg", &lines)
-                .with_file("jaas.conf", &users)
-                .with_env("JVMFLAGS", "-Djava.security.auth.login.config=jaas.conf")
-        })
-    });
-    let [server] = server.await.unwrap();
-    server
+async fn sasl_server() -> Deployment {
+    Deployment::start_with(Kind::ZooKeeper, Options { has_password: true, ..Options::relayed() }).await.unwrap()
 }
 
 pub(crate) async fn a_holder_survives_a_rotation_of_its_sasl_password() {
-    let old = sasl_server("old", "data").await;
-    let relay = Relay::to(old.address()).await.unwrap();
-    let file = old.directory().join("password");
-    std::fs::write(&file, "old").unwrap();
-    let backend =
-        from_url(&format!("zookeeper://app@{}?sasl=digest-md5&password_file={}", relay.address(), file.display()));
+    let service = sasl_server().await;
+    let file = service.servers()[0].directory().join("password");
+    std::fs::write(&file, PASSWORD).unwrap();
+    let address = service.access.hosts();
+    let backend = from_url(&format!("zookeeper://app@{address}?sasl=digest-md5&password_file={}", file.display()));
     let mut held = claim("a");
     acquires(&backend, &mut held).await;
-    old.kill().unwrap();
-    let new = sasl_server("new", old.directory().join("data").to_str().unwrap()).await;
-    relay.point_to(new.address());
+    service.set_password("new").await;
     // The file lags behind the server.
     assert_eq!(backend.extend(&held).await.unwrap_err().kind(), ErrorKind::Unavailable);
     std::fs::write(&file, "new").unwrap();
@@ -78,8 +56,9 @@ pub(crate) async fn a_holder_survives_a_rotation_of_its_sasl_password() {
 }
 
 pub(crate) async fn sasl_digest_md5_authenticates_on_every_connection() {
-    let server = sasl_server("s3cret/@", "data").await;
-    let relay = Relay::to(server.address()).await.unwrap();
+    let service = sasl_server().await;
+    service.set_password("s3cret/@").await;
+    let relay = &service.relays[0];
     let connect = |login: &str, options: &str| from_url(&format!("zookeeper://{login}@{}{options}", relay.address()));
     let ours = connect("app:s3cret%2F%40", "?sasl=digest-md5");
     assert!(refusal(ours.preflight(USUAL_TTL).await).is_none());
@@ -106,49 +85,29 @@ pub(crate) async fn sasl_digest_md5_authenticates_on_every_connection() {
     }
 }
 
-/// Starts a server that requires a client certificate from `files`, and offers SASL. Also returns its TLS address.
-async fn tls_server(files: &Path) -> (Server, SocketAddr) {
-    let read = |file: &str| std::fs::read_to_string(files.join(file)).unwrap();
-    let users = r#"Server { org.apache.zookeeper.server.auth.DigestLoginModule required user_app="s3cret"; };"#;
-    let secure = Port::reserve().unwrap();
-    let lines = format!(
-        "serverCnxnFactory=org.apache.zookeeper.server.NettyServerCnxnFactory\nsecureClientPort={}\n\
-         secureClientPortAddress=127.0.0.1\nssl.keyStore.location=store.pem\nssl.trustStore.location=ca.pem\n\
-         authProvider.1=org.apache.zookeeper.server.auth.SASLAuthenticationProvider\n",
-        secure.number()
-    );
-    let server = Server::start_together(|[client, peer, election]| {
-        zookeeper([client], [peer], [election]).map(|setup| {
-            setup
-                .with_port(secure.clone())
-                .with_file("zoo.cfg", lines.as_str())
-                .with_file("store.pem", read("key.pem") + &read("cert.pem"))
-                .with_file("ca.pem", read("ca.pem"))
-                .with_file("jaas.conf", users)
-                .with_env("JVMFLAGS", "-Djava.security.auth.login.config=jaas.conf")
-        })
-    });
-    let [server] = server.await.unwrap();
-    wait_for_tls(secure.address()).await;
-    (server, secure.address())
+/// Starts a server that requires a client certificate, and offers SASL.
+async fn tls_server(certificate: &Certificate) -> Deployment {
+    let settings = &["sessionRequireClientSASLAuth=false"];
+    let options =
+        Options { tls: Some(certificate), is_mutual: true, has_password: true, settings, ..Options::relayed() };
+    Deployment::start_with(Kind::ZooKeeper, options).await.unwrap()
 }
 
 pub(crate) async fn with_tls_an_authenticated_session_survives_reconnects() {
-    let files = tempfile::TempDir::new().unwrap();
-    write_certificates(files.path()).unwrap();
-    let (_server, address) = tls_server(files.path()).await;
-    let relay = Relay::to(address).await.unwrap();
-    let tls = format!("ca={0}/ca.pem&cert={0}/cert.pem&key={0}/key.pem", files.path().display());
+    let certificate = Certificate::signed();
+    let service = tls_server(&certificate).await;
+    let relay = &service.relays[0];
+    let tls = format!("ca={}&{}", certificate.ca(), certificate.identity());
     for options in ["/digest?", "/sasl?sasl=digest-md5&"] {
-        let connect = |login: &str| from_url(&format!("zookeepers://{login}@{}{options}{tls}", relay.address()));
-        let ours = connect("app:s3cret");
+        let connect = || from_url(&format!("zookeepers://app:{PASSWORD}@{}{options}{tls}", relay.address()));
+        let ours = connect();
         let mut held = claim("a");
         acquires(&ours, &mut held).await;
         for _ in 0..3 {
             relay.reset();
             assert_ne!(ours.extend(&held).await.unwrap(), Extension::Lost, "{options}");
         }
-        is_refused(&connect("app:s3cret"), &mut claim("a")).await;
+        is_refused(&connect(), &mut claim("a")).await;
     }
     // Only SASL rejects a password. In the digest scheme, the client certificate alone satisfies the ACL.
     let wrong = from_url(&format!("zookeepers://app:wrong@{}?sasl=digest-md5&{tls}", relay.address()));
@@ -191,35 +150,11 @@ pub(crate) async fn with_tls_a_revoked_server_certificate_is_rejected() {
     ] {
         std::fs::write(files.path().join(file), text).unwrap();
     }
-    let (_server, address) = tls_server(files.path()).await;
-    let trusting = |ca: &str| {
-        from_url(&format!(
-            "zookeepers://{address}?ca={0}/{ca}&cert={0}/cert.pem&key={0}/key.pem",
-            files.path().display()
-        ))
-    };
+    let directory = files.path().display().to_string();
+    let certificate = Certificate(files.into());
+    let service = tls_server(&certificate).await;
+    let trusting = |ca: &str| from_url(&service.url_with(&format!("ca={directory}/{ca}&{}", certificate.identity())));
     acquires(&trusting("other.pem"), &mut claim("a")).await;
     let error = trusting("revoked.pem").try_acquire(&claim("b")).await.unwrap_err();
     assert!(error.kind() == ErrorKind::Denied && error.to_string().contains("is revoked"), "{error}");
-}
-
-pub(crate) async fn with_tls_client_and_server_verify_each_other() {
-    let files = tempfile::TempDir::new().unwrap();
-    write_certificates(files.path()).unwrap();
-    let (server, address) = tls_server(files.path()).await;
-    let [ca, certificate, key] =
-        ["ca.pem", "cert.pem", "key.pem"].map(|file| files.path().join(file).display().to_string());
-    let (plain, mut ours) = (backend([server.address()]), claim("a"));
-    let secure = from_url(&format!("zookeepers://{address}?ca={ca}&cert={certificate}&key={key}"));
-    acquires(&secure, &mut ours).await;
-    is_refused(&plain, &mut claim("a")).await;
-    // A server without a trusted certificate, a client without one, and files that contain none.
-    for (options, kind) in [
-        (format!("cert={certificate}&key={key}"), ErrorKind::Denied),
-        (format!("ca={ca}"), ErrorKind::Denied),
-        ("ca=/no/such".to_owned(), ErrorKind::InvalidConfig),
-    ] {
-        let error = from_url(&format!("zookeepers://{address}?{options}")).inspect(&ours.name).await.unwrap_err();
-        assert_eq!(error.kind(), kind, "{options}: {error}");
-    }
 }

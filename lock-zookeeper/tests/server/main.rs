@@ -51,7 +51,6 @@ fn main() -> ExitCode {
         access::a_holder_survives_a_rotation_of_its_sasl_password,
         access::with_tls_a_revoked_server_certificate_is_rejected,
         access::with_tls_an_authenticated_session_survives_reconnects,
-        access::with_tls_client_and_server_verify_each_other,
         preflight::a_ttl_above_the_servers_limit_is_shortened_and_the_guard_reports_it,
     ];
     let slow = Extra::SLOW.tests(tests![

@@ -14,20 +14,19 @@ use std::time::Duration;
 
 use etcd_client::LockOptions;
 use futures_util::future::join_all;
+use lock_config::LockConfig;
 use lock_core::LockClient;
-use lock_etcd::{EtcdBackend, EtcdConfig};
 use lock_file::{FileBackend, FileConfig};
 use lock_lab::{Server, redis};
+use lock_matrix::Kind;
 use lock_redis::RedisConfig;
 use lock_redlock::{Redis, RedlockBackend};
-use lock_zookeeper::{ZooKeeperBackend, ZooKeeperConfig};
 use tokio::runtime::Runtime;
 use tokio::task::spawn_blocking;
 use zookeeper_client::{Acls, CreateMode, LockPrefix};
 
 use crate::crowd::{CLIENTS, Crowd, compare_crowds, hold, rslock_crowd};
 use crate::cycles::TTL;
-use crate::ensembles::{start_etcd, start_zookeeper};
 
 fn main() {
     entry::run(benchmark);
@@ -76,10 +75,9 @@ async fn on_redlock() {
 }
 
 async fn on_etcd() {
-    let servers = start_etcd().await;
-    let config = EtcdConfig::new(servers.iter().map(host_and_port));
-    let ours = Crowd::of_clients(CLIENTS, || LockClient::new(EtcdBackend::new(config.clone())));
-    let addresses = servers.each_ref().map(|server| server.address().to_string());
+    let service = ensembles::start(Kind::Etcd).await;
+    let ours = Crowd::of_clients(CLIENTS, || LockConfig::from(&service.url()).builder().unwrap().build());
+    let addresses = Vec::from_iter(service.addresses().iter().map(ToString::to_string));
     let sessions = join_all((0..CLIENTS).map(async |_| {
         let client = etcd_client::Client::connect(&addresses, None).await.unwrap();
         (client.lock_client(), client.lease_client().grant(3600, None).await.unwrap().id())
@@ -107,10 +105,9 @@ async fn on_etcd() {
 }
 
 async fn on_zookeeper() {
-    let servers = start_zookeeper().await;
-    let config = ZooKeeperConfig::new(servers.iter().map(host_and_port));
-    let ours = Crowd::of_clients(CLIENTS, || LockClient::new(ZooKeeperBackend::new(config.clone())));
-    let addresses = servers.each_ref().map(|server| server.address().to_string()).join(",");
+    let service = ensembles::start(Kind::ZooKeeper).await;
+    let ours = Crowd::of_clients(CLIENTS, || LockConfig::from(&service.url()).builder().unwrap().build());
+    let addresses = service.access.hosts();
     let connect = async |_| zookeeper_client::Client::connector().with_session_timeout(TTL).connect(&addresses).await;
     let sessions = join_all((0..CLIENTS).map(connect)).await.into_iter().map(Result::unwrap);
     let peer = Crowd::new("the recipe of zookeeper-client", sessions, |client| async move {

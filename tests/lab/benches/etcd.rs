@@ -4,6 +4,7 @@
 #![allow(clippy::unwrap_used, reason = "a benchmark that fails")]
 
 mod cycles;
+mod ensembles;
 mod entry;
 
 use std::process::Stdio;
@@ -14,7 +15,6 @@ use etcd_client::{Client, Compare, CompareOp, LockOptions, PutOptions, Txn, TxnO
 use futures_util::future::join_all;
 use lock_core::{Attempt, Backend, Claim, Clock, LockClient, LockGuard};
 use lock_etcd::{EtcdBackend, EtcdConfig};
-use lock_lab::{Server, etcd};
 use rustix::process::{Pid, Signal, kill_process};
 use tokio::io::{AsyncBufReadExt, BufReader};
 use tokio::process::{Child, Command};
@@ -39,12 +39,9 @@ fn main() {
 
 fn benchmark() {
     Runtime::new().unwrap().block_on(async {
-        let servers = Server::start_together(|[a, b, c, x, y, z]| {
-            // As in production: each write is on disk before it counts.
-            etcd([a, b, c], [x, y, z]).map(|setup| setup.with_args(["--unsafe-no-fsync=false"]))
-        });
-        let running = servers.await.unwrap();
-        let servers = running.each_ref().map(|server| server.address().to_string());
+        let running = ensembles::start(lock_matrix::Kind::Etcd).await;
+        let running = running.servers();
+        let servers = Vec::from_iter(running.iter().map(|server| server.address().to_string()));
         let contestants = [
             servers_lock(&servers).await,
             transactions(&servers).await,

@@ -9,17 +9,14 @@ mod cycles;
 mod entry;
 
 use std::io::{BufRead, BufReader};
-use std::net::SocketAddr;
 use std::process::{Command, Stdio};
 use std::time::Duration;
 use std::{env, fs};
 
 use futures_util::{StreamExt, stream};
-use lock_core::{Clock, LockClient, LockGuard};
-use lock_etcd::{EtcdBackend, EtcdConfig};
-use lock_lab::{Server, etcd, postgres, redis};
-use lock_postgres::{PostgresBackend, PostgresConfig};
-use lock_redis::{RedisBackend, RedisConfig};
+use lock_config::LockConfig;
+use lock_core::{Clock, LockGuard};
+use lock_matrix::{Deployment, Kind, Options};
 use tokio::runtime::Runtime;
 use tokio::time::sleep;
 
@@ -27,13 +24,13 @@ use crate::cycles::{cpu_time, heads_of};
 
 /// The backend, the number of locks, and their TTL in seconds. One etcd server on two CPUs cannot extend 100,000 locks
 /// with the default TTL.
-const CASES: [(&str, u32, u64); 6] = [
-    ("redis", 10_000, 30),
-    ("redis", 100_000, 30),
-    ("postgres", 10_000, 30),
-    ("postgres", 100_000, 30),
-    ("etcd", 10_000, 30),
-    ("etcd", 100_000, 300),
+const CASES: [(Kind, u32, u64); 6] = [
+    (Kind::Redis, 10_000, 30),
+    (Kind::Redis, 100_000, 30),
+    (Kind::Postgres, 10_000, 30),
+    (Kind::Postgres, 100_000, 30),
+    (Kind::Etcd, 10_000, 30),
+    (Kind::Etcd, 100_000, 300),
 ];
 
 const CONCURRENT_ACQUIRES: usize = 256;
@@ -56,19 +53,19 @@ fn main() {
 fn benchmark() {
     let runtime = Runtime::new().unwrap();
     let mut arguments = Vec::from_iter(env::args().skip(1));
-    if let [flag, case, address] = &arguments[..]
+    if let [flag, case, url] = &arguments[..]
         && flag == entry::WORKER
     {
-        return runtime.block_on(hold(CASES[case.parse::<usize>().unwrap()], address.parse().unwrap()));
+        return runtime.block_on(hold(CASES[case.parse::<usize>().unwrap()], url));
     }
     arguments.retain(|argument| !argument.starts_with('-'));
     let heads = ["locks", "TTL", "pause", "acquire", "CPU", "memory per lock", "peak", "lost", "close"];
     println!("{}", heads_of("backend", heads.map(str::to_owned)));
     for (case, (backend, locks, ttl)) in CASES.into_iter().enumerate() {
-        if [backend.to_owned(), locks.to_string()].starts_with(&arguments) {
+        if [backend.scheme(), locks.to_string()].starts_with(&arguments) {
             for pause in [Duration::ZERO, PAUSE] {
                 let columns = runtime.block_on(run(case, pause));
-                println!("| {backend} | {locks} | {ttl} s | {} s {columns}", pause.as_secs_f64());
+                println!("| {} | {locks} | {ttl} s | {} s {columns}", backend.scheme(), pause.as_secs_f64());
             }
         }
     }
@@ -76,18 +73,12 @@ fn benchmark() {
 
 /// Returns the columns that the worker has measured.
 async fn run(case: usize, pause: Duration) -> String {
-    let server = match CASES[case].0 {
-        "redis" => Server::start(redis).await.unwrap(),
-        "postgres" => Server::start(postgres).await.unwrap(),
-        _ => {
-            let setup =
-                |[client, peer]: [_; 2]| etcd([client], [peer]).map(|it| it.with_args(["--unsafe-no-fsync=false"]));
-            let [server] = Server::start_together(setup).await.unwrap();
-            server
-        }
-    };
+    let kind = CASES[case].0;
+    let settings: &[&str] = if kind == Kind::Etcd { &["--unsafe-no-fsync=false"] } else { &[] };
+    let service = Deployment::start_with(kind, Options { settings, ..Options::default() }).await.unwrap();
+    let server = &service.servers()[0];
     let mut worker = Command::new(env::current_exe().unwrap());
-    worker.args([entry::WORKER, &case.to_string(), &server.address().to_string()]);
+    worker.args([entry::WORKER, &case.to_string(), &service.url()]);
     let mut worker = worker.stdout(Stdio::piped()).spawn().unwrap();
     let mut lines = BufReader::new(worker.stdout.take().unwrap()).lines().map(Result::unwrap);
     assert_eq!(lines.next().as_deref(), Some(READY));
@@ -101,17 +92,8 @@ async fn run(case: usize, pause: Duration) -> String {
     columns
 }
 
-async fn hold((backend, locks, ttl): (&str, u32, u64), address: SocketAddr) {
-    let (host, port) = (address.ip().to_string(), address.port());
-    let client = match backend {
-        "redis" => LockClient::builder(RedisBackend::new(RedisConfig::new(host, port))),
-        "etcd" => LockClient::builder(EtcdBackend::new(EtcdConfig::new([(host, port)]))),
-        _ => {
-            let config = PostgresConfig::new([(host, port)], "postgres").with_user("postgres");
-            LockClient::builder(PostgresBackend::new(config))
-        }
-    };
-    let client = client.ttl(Duration::from_secs(ttl)).build();
+async fn hold((_, locks, ttl): (Kind, u32, u64), url: &str) {
+    let client = LockConfig::from(url).builder().unwrap().ttl(Duration::from_secs(ttl)).build();
     client.lock("connect").run(|_| async {}).await.unwrap();
     let clock = Clock::system();
     let baseline = memory("VmRSS");

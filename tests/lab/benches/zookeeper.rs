@@ -4,6 +4,7 @@
 #![allow(clippy::unwrap_used, reason = "a benchmark that fails")]
 
 mod cycles;
+mod ensembles;
 mod entry;
 
 use std::collections::HashMap;
@@ -13,7 +14,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use lock_core::{Backend, LockClient, LockGuard};
-use lock_lab::{Server, python_package, zookeeper};
+use lock_lab::python_package;
 use lock_zookeeper::{ZooKeeperBackend, ZooKeeperConfig};
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 use tokio::process::{Child, ChildStdin, Command};
@@ -34,14 +35,9 @@ fn main() {
 
 fn benchmark() {
     Runtime::new().unwrap().block_on(async {
-        let servers = Server::start_together(|[a, b, c, u, v, w, x, y, z]| {
-            // As in production: each write is on disk before it counts, and Java may optimize fully.
-            zookeeper([a, b, c], [u, v, w], [x, y, z]).map(|setup| {
-                setup.with_file("zoo.cfg", "forceSync=yes\n").with_env("JVMFLAGS", "-XX:TieredStopAtLevel=4 -Xmx512m")
-            })
-        });
-        let running = servers.await.unwrap();
-        let servers = running.each_ref().map(|server| server.address().to_string());
+        let running = ensembles::start(lock_matrix::Kind::ZooKeeper).await;
+        let running = running.servers();
+        let servers = Vec::from_iter(running.iter().map(|server| server.address().to_string()));
         // All talk to the same ones: it makes a difference which of them leads.
         let (one, other) = (&servers[..1], &servers[1..2]);
         let contestants = [

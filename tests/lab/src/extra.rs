@@ -16,6 +16,8 @@ impl Extra {
     pub const INTEROP: Self = Self("interop");
     /// Tests that need a Kubernetes API server for minutes.
     pub const KUBERNETES: Self = Self("kubernetes");
+    /// The combinations of a generic test and a backend that do not run on every change.
+    pub const MATRIX: Self = Self("matrix");
     /// Tests that migrate between several services.
     pub const MIGRATION: Self = Self("migration");
     /// Tests that need MySQL or MariaDB for minutes, or several servers.
@@ -56,6 +58,7 @@ impl Extra {
             Self::DEFAULTS,
             Self::INTEROP,
             Self::KUBERNETES,
+            Self::MATRIX,
             Self::MIGRATION,
             Self::MYSQL,
             Self::POSTGRES,

@@ -43,15 +43,21 @@ impl Kubernetes {
     ///
     /// Dropping the future kills the servers.
     pub async fn start() -> Result<Self, ServerError> {
+        Self::start_with(|setup| setup).await
+    }
+
+    /// Also changes the setup of the API server. The proxy accepts any certificate that this gives it.
+    #[doc(hidden)]
+    pub async fn start_with(change: impl Fn(Setup) -> Setup) -> Result<Self, ServerError> {
         let failed = |source| ServerError::System { program: KUBE_APISERVER.name, task: "write the files of", source };
         let files = TempDir::new().map_err(failed)?;
         write_certificates(files.path()).map_err(failed)?;
         fs::write(files.path().join("admin.token"), ADMIN_TOKEN).map_err(failed)?;
         let [etcd] = Server::start_together(|[client, peer]| etcd([client], [peer])).await?;
-        let api_server = Server::start(|port| api_server(port, etcd.address(), &files)).await?;
+        let api_server = Server::start(|port| change(api_server(port, etcd.address(), &files))).await?;
         fs::write(files.path().join("kubeconfig"), kubeconfig(api_server.address())).map_err(failed)?;
         let proxy = Server::start(|port| {
-            let args = ["proxy".to_owned(), format!("--port={}", port.number())];
+            let args = ["proxy", "--insecure-skip-tls-verify", &format!("--port={}", port.number())];
             Setup::new(KUBECTL, port).with_args(args).with_env("KUBECONFIG", files.path().join("kubeconfig"))
         });
         let cluster = Self { proxy: proxy.await?, api_server, etcd, files };

@@ -81,6 +81,8 @@ pub use server_directory::Data;
 pub use server_error::{Said, ServerError};
 pub use setup::Setup;
 pub use tls_handshake::wait_for_tls;
+#[doc(hidden)]
+pub use trials::trial;
 pub use trials::{Test, run_tests, run_tests_with};
 pub use twemproxy::{TWEMPROXY, twemproxy};
 pub use wall_clocks::WallClocks;

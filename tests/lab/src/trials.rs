@@ -36,20 +36,27 @@ pub fn run_tests(program: Program, tests: impl IntoIterator<Item = (&'static str
 
 /// Runs tests like [`run_tests`], but with a separate, optional program for each test.
 pub fn run_tests_with(tests: impl IntoIterator<Item = (Option<Program>, (&'static str, Test))>) -> ExitCode {
-    let trials = tests.into_iter().map(|(program, (name, test))| {
-        let skipped = Extra::reason_to_skip(name).or_else(|| program?.reason_to_skip());
-        Trial::ignorable_test(name, move || {
-            if let Some(reason) = skipped {
-                return Ok(Completion::ignored_with(reason));
-            }
-            // Two threads: a test may block one, and what it runs in the background goes on.
-            let runtime = Runtime::new()?;
-            let ended = runtime.block_on(async { timeout(PATIENCE, test()).await });
-            runtime.shutdown_background();
-            ended.map(|()| Completion::Completed).map_err(|_| format!("timed out after {PATIENCE:?}").into())
-        })
-    });
+    let trials = tests.into_iter().map(|(program, (name, test))| trial(program, name, test));
     libtest_mimic::run(&Arguments::from_args(), trials.collect()).exit_code()
+}
+
+/// Prepares one test of [`run_tests_with`].
+pub fn trial<F: Future<Output = ()>>(
+    program: Option<Program>,
+    name: &str,
+    test: impl FnOnce() -> F + Send + 'static,
+) -> Trial {
+    let skipped = Extra::reason_to_skip(name).or_else(|| program?.reason_to_skip());
+    Trial::ignorable_test(name, move || {
+        if let Some(reason) = skipped {
+            return Ok(Completion::ignored_with(reason));
+        }
+        // Two threads: a test may block one, and what it runs in the background goes on.
+        let runtime = Runtime::new()?;
+        let ended = runtime.block_on(async { timeout(PATIENCE, test()).await });
+        runtime.shutdown_background();
+        ended.map(|()| Completion::Completed).map_err(|_| format!("timed out after {PATIENCE:?}").into())
+    })
 }
 
 /// Builds the list of named tests for [`run_tests`] from async functions that take no arguments.

@@ -6,10 +6,10 @@ use std::time::Duration;
 
 use lock_core::{Attempt, Backend, Claim, ErrorKind, FencingToken, Finding, LockClient, Mode};
 use lock_lab::{RedisCluster, SentinelGroup, Server, redis, redis_sentinel, soon};
+pub(crate) use lock_matrix::until;
 use lock_redis::{RedisBackend, RedisConfig};
 use redis::aio::MultiplexedConnection;
 use redis::{AsyncConnectionConfig, Cmd, FromRedisValue};
-use tokio::time::sleep;
 
 /// Longer than any test takes.
 pub(crate) const LONG: Duration = Duration::from_secs(600);
@@ -75,13 +75,6 @@ pub(crate) async fn plain(address: SocketAddr) -> MultiplexedConnection {
     // A busy machine can exceed the default response timeout of 500 ms.
     let without_timeouts = AsyncConnectionConfig::new().set_connection_timeout(None).set_response_timeout(None);
     client.get_multiplexed_async_connection_with_config(&without_timeouts).await.unwrap()
-}
-
-/// Waits until `condition` is true.
-pub(crate) async fn until(mut condition: impl AsyncFnMut() -> bool) {
-    while !condition().await {
-        sleep(Duration::from_millis(5)).await;
-    }
 }
 
 pub(crate) fn config(address: SocketAddr) -> RedisConfig {

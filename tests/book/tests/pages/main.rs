@@ -9,7 +9,6 @@ mod jobs;
 mod kubernetes;
 mod links;
 mod markdown;
-mod mysql;
 mod network_backend;
 mod other_tools;
 mod programs;
@@ -23,9 +22,8 @@ mod terminal;
 
 use std::process::ExitCode;
 
-use lock_lab::{
-    ETCD, Extra, KUBE_APISERVER, MARIADB, MINIO, POSTGRES, Program, REDIS, Test, ZOOKEEPER, run_tests_with, tests,
-};
+use lock_lab::{ETCD, Extra, KUBE_APISERVER, MARIADB, MINIO, POSTGRES, REDIS, ZOOKEEPER, tests};
+use lock_matrix::Tests;
 
 use crate::terminal::ACTS_AS;
 
@@ -35,8 +33,6 @@ fn main() -> ExitCode {
         Ok("lock-compare") => return lock_compare::main(),
         _ => {}
     }
-    let needing =
-        |program: Option<Program>, tests: Vec<(&'static str, Test)>| tests.into_iter().map(move |test| (program, test));
     let of_no_service = tests![
         links::every_link_has_a_target,
         links::every_page_is_in_the_summary,
@@ -98,16 +94,16 @@ fn main() -> ExitCode {
         other_tools::redis_py_excludes_and_is_excluded,
     ]);
     let slow = Extra::SLOW.tests(tests![programs::each_program_works_with_the_dependencies_that_it_names]);
-    run_tests_with(
-        needing(None, of_no_service.into())
-            .chain(needing(Some(REDIS), of_redis.into()))
-            .chain(needing(Some(ETCD), of_etcd.into()))
-            .chain(needing(Some(ZOOKEEPER), of_zookeeper.into()))
-            .chain(needing(Some(POSTGRES), of_postgres.into()))
-            .chain(needing(Some(KUBE_APISERVER), tests![kubernetes::the_examples_work_with_the_documented_role].into()))
-            .chain(needing(Some(MARIADB), tests![mysql::the_printed_schema_is_enough_for_doctor].into()))
-            .chain(needing(Some(MINIO), tests![s3::two_runs_of_the_workflow_do_not_overlap].into()))
-            .chain(needing(Some(REDIS), slow.collect()))
-            .chain(needing(None, interop.collect())),
-    )
+    let mut tests = Tests::default();
+    tests.add(None, of_no_service);
+    tests.add(Some(REDIS), of_redis);
+    tests.add(Some(ETCD), of_etcd);
+    tests.add(Some(ZOOKEEPER), of_zookeeper);
+    tests.add(Some(POSTGRES), of_postgres);
+    tests.add(Some(KUBE_APISERVER), tests![kubernetes::the_examples_work_with_the_documented_role]);
+    tests.add(Some(MARIADB), tests![secured::the_printed_mysql_schema_is_enough_for_doctor]);
+    tests.add(Some(MINIO), tests![s3::two_runs_of_the_workflow_do_not_overlap]);
+    tests.add(Some(REDIS), slow);
+    tests.add(None, interop);
+    tests.run()
 }

@@ -4,7 +4,6 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use rslock::LockManager;
 use tokio::process::Command;
-use tokio::time::sleep;
 
 use crate::markdown::{Code, code};
 use crate::terminal::{CONSUL, JAVAC, Terminal};
@@ -38,9 +37,7 @@ async fn assert_both_work_at_once(terminal: &Terminal, first: &Code, second: &Co
     let _ = std::fs::remove_file(terminal.directory.path().join("inside"));
     terminal.write("reindex", MEETS_ANOTHER);
     let second = async {
-        while terminal.noted("inside").is_empty() {
-            sleep(Duration::from_millis(10)).await;
-        }
+        lock_matrix::until(async || !terminal.noted("inside").is_empty()).await;
         terminal.run(&second.language, &second.text).await.well()
     };
     tokio::join!(async { terminal.run(&first.language, &first.text).await.well() }, second);

@@ -124,22 +124,9 @@ fn source_in(path: &Path) -> String {
 }
 
 pub(crate) async fn every_message_in_troubleshooting_is_in_the_source() {
-    let crates = [
-        "cli",
-        "config",
-        "core",
-        "fence",
-        "file",
-        "kubernetes",
-        "mysql",
-        "net",
-        "postgres",
-        "redis",
-        "redlock",
-        "s3",
-        "zookeeper",
-    ];
-    let paths = crates.map(|name| format!("lock-{name}/src")).into_iter().chain(["lock-etcd/protoc-check".into()]);
+    let backends = backends();
+    let crates = backends.iter().map(Scheme::name).chain(["cli", "config", "core", "fence", "net"]);
+    let paths = crates.map(|name| format!("lock-{name}/src")).chain(["lock-etcd/protoc-check".into()]);
     let source = String::from_iter(paths.map(|path| source_in(&project(&path))));
     for message in documented("troubleshooting.md", "Messages", "the message contains", None) {
         assert!(source.contains(&message), "no message contains {message:?}");

@@ -1,13 +1,10 @@
 //! Runs the pages' permission commands and TLS examples on servers that enforce both.
 use std::fs;
 use std::net::SocketAddr;
-use std::path::Path;
 use std::time::Duration;
 
-use lock_lab::{
-    Port, RedisCluster, SentinelGroup, Server, Setup, etcd, postgres, psql, redis, wait_for_tls, write_certificates,
-    zookeeper,
-};
+use lock_lab::{RedisCluster, SentinelGroup, Server, mysql_query, psql};
+use lock_matrix::{Certificate, Deployment, Kind, Options};
 
 use crate::markdown::{blocks, only};
 use crate::terminal::Terminal;
@@ -20,54 +17,47 @@ pub(crate) const UPGRADE: &str = "Upgrading from 98077d3";
 const OTHER_OPERATIONS: &str = "lockctl run held -- sh -ec \
     'lockctl list | grep held; lockctl inspect held; lockctl release --force held; sleep 100'";
 
-/// Returns a terminal with certificates, and with a password in the files that the pages name.
+/// Returns a terminal that has the files which the pages name.
 async fn terminal() -> Terminal {
     let mut terminal = Terminal::for_code("").await;
     let directory = terminal.directory.path().to_owned();
-    write_certificates(&directory).unwrap();
     fs::write(directory.join("password"), "s3cret/p@ss\n").unwrap();
-    for ca in ["/etc/redis/ca.pem", "/etc/etcd/ca.pem", "/etc/zookeeper/ca.pem", "/etc/postgresql/ca.pem"] {
-        terminal.substitute(ca, file(&directory, "ca.pem"));
-    }
     for password in [
         "/run/secrets/redis",
         "/run/secrets/etcd-root",
         "/run/secrets/etcd",
         "/run/secrets/zk",
         "/run/secrets/postgres",
+        "/run/secrets/mysql",
         "/run/secrets/sentinel",
     ] {
-        terminal.substitute(password, file(&directory, "password"));
+        terminal.substitute(password, directory.join("password").display().to_string());
     }
     terminal
 }
 
-fn file(directory: &Path, name: &str) -> String {
-    directory.join(name).display().to_string()
+/// Starts a service with TLS, whose certificate replaces the file `ca` of the pages.
+async fn start(kind: Kind, ca: &'static str, settings: &[&str]) -> (Terminal, Deployment) {
+    let mut terminal = terminal().await;
+    let certificate = Certificate::signed();
+    terminal.substitute(ca, certificate.ca());
+    let deployment = terminal.start(kind, Options { tls: Some(&certificate), settings, ..Options::default() }).await;
+    (terminal, deployment)
 }
 
-/// Starts a server with a second port for TLS. Returns the plain address and the secure one.
-async fn start(terminal: &mut Terminal, setup: impl Fn([Port; 3], SocketAddr, &Path) -> Setup) -> [SocketAddr; 2] {
-    let secure = Port::reserve().unwrap();
-    let directory = terminal.directory.path();
-    let setups = |ports| [setup(ports, secure.address(), directory).with_port(secure.clone())];
-    let [server] = Server::start_together(setups).await.unwrap();
-    wait_for_tls(secure.address()).await;
-    [terminal.keep(server), secure.address()]
+/// Starts Redis servers in place of `hosts`, and creates the page's user on them.
+async fn start_redis(kind: Kind, hosts: &'static str) -> Terminal {
+    let (mut terminal, deployment) = start(kind, "/etc/redis/ca.pem", &[]).await;
+    terminal.substitute(hosts, deployment.access.hosts());
+    create_redis_user(&terminal, &deployment.addresses()).await;
+    terminal
 }
 
-/// Starts a Redis server, creates the page's user on it, and returns its TLS address.
-async fn start_redis(terminal: &mut Terminal) -> String {
-    let [plain, secure] = start(terminal, |[port, ..], secure, directory| {
-        redis(port)
-            .with_args(["--tls-port", &secure.port().to_string(), "--tls-auth-clients", "no"])
-            .with_args(["--tls-cert-file", &file(directory, "cert.pem"), "--tls-key-file", &file(directory, "key.pem")])
-            .with_args(["--tls-ca-cert-file", &file(directory, "ca.pem")])
-    })
-    .await;
-    let grant = only("redis.md", PERMISSIONS, "sh").replace("redis-cli", &format!("redis-cli -p {}", plain.port()));
-    assert_eq!(terminal.run("sh", &grant).await.well(), "OK\n");
-    secure.to_string()
+async fn create_redis_user(terminal: &Terminal, servers: &[SocketAddr]) {
+    for port in servers.iter().map(SocketAddr::port) {
+        let grant = only("redis.md", PERMISSIONS, "sh").replace("redis-cli", &format!("redis-cli -p {port}"));
+        assert_eq!(terminal.run("sh", &grant).await.well(), "OK\n");
+    }
 }
 
 /// Runs the example of `page`, which has to work with the right password and fail with a wrong one.
@@ -87,9 +77,7 @@ async fn assert_example_works(terminal: &Terminal, page: &str) {
 }
 
 pub(crate) async fn the_redis_examples_work_with_tls_and_the_documented_acl() {
-    let mut terminal = terminal().await;
-    let address = start_redis(&mut terminal).await;
-    terminal.substitute("redis.example.com:6380", address);
+    let terminal = start_redis(Kind::Redis, "redis.example.com:6380").await;
 
     // The doc test only compiles the program, so its URL is used here.
     let program = terminal.localize(&only("redis.md", CONNECT, "rust,no_run"));
@@ -107,11 +95,7 @@ pub(crate) async fn the_sentinel_example_works_with_the_documented_acls() {
     let terminal = terminal().await;
     let group = SentinelGroup::start(Duration::from_secs(600), |setup, _| setup).await.unwrap();
     let addresses = Vec::from_iter(group.servers().iter().map(Server::address));
-    for server in &addresses[..3] {
-        let grant =
-            only("redis.md", PERMISSIONS, "sh").replace("redis-cli", &format!("redis-cli -p {}", server.port()));
-        assert_eq!(terminal.run("sh", &grant).await.well(), "OK\n");
-    }
+    create_redis_user(&terminal, &addresses[..3]).await;
     for sentinel in &addresses[3..] {
         let grant = only("redis-sentinel.md", PERMISSIONS, "sh").replace("26379", &sentinel.port().to_string());
         assert_eq!(terminal.run("sh", &grant).await.well(), "OK\n");
@@ -148,30 +132,15 @@ pub(crate) async fn the_cluster_example_works_with_the_documented_acls() {
 }
 
 pub(crate) async fn the_redlock_example_works_with_tls_and_the_documented_acl() {
-    let mut terminal = terminal().await;
-    let mut addresses = Vec::new();
-    for _ in 0..3 {
-        addresses.push(start_redis(&mut terminal).await);
-    }
-    terminal.substitute("one:6380,two:6380,three:6380", addresses.join(","));
+    let terminal = start_redis(Kind::Redlock, "one:6380,two:6380,three:6380").await;
     assert_example_works(&terminal, "redlock.md").await;
 }
 
 pub(crate) async fn the_etcd_example_works_with_tls_and_the_documented_role() {
-    let mut terminal = terminal().await;
-    let [plain, secure] = start(&mut terminal, |[client, peer, _], secure, directory| {
-        let urls = format!("http://{},https://{secure}", client.address());
-        let [setup] = etcd([client], [peer]);
-        setup.with_args(["--listen-client-urls", &urls]).with_args([
-            "--cert-file",
-            &file(directory, "cert.pem"),
-            "--key-file",
-            &file(directory, "key.pem"),
-        ])
-    })
-    .await;
+    let (mut terminal, deployment) = start(Kind::Etcd, "/etc/etcd/ca.pem", &[]).await;
+    let plain = deployment.addresses()[0];
     terminal.substitute("etcdctl", format!("ETCDCTL_API=3 etcdctl --endpoints {plain} --command-timeout 60s"));
-    terminal.substitute("one,two,three", secure.to_string());
+    terminal.substitute("one,two,three", deployment.access.hosts());
     // doctor warns about the version that Debian has.
     terminal.substitute("lockctl doctor", "lockctl doctor || [ $? = 1 ]");
     let [grant, enable] = blocks("etcd.md", PERMISSIONS, "sh").try_into().unwrap();
@@ -180,39 +149,20 @@ pub(crate) async fn the_etcd_example_works_with_tls_and_the_documented_role() {
 }
 
 pub(crate) async fn the_zookeeper_example_works_with_tls_and_the_documented_acl() {
-    let mut terminal = terminal().await;
-    let [plain, secure] = start(&mut terminal, |[client, peer, election], secure, directory| {
-        let [setup] = zookeeper([client], [peer], [election]);
-        let store = ["key.pem", "cert.pem"].map(|name| fs::read_to_string(directory.join(name)).unwrap()).concat();
-        let settings = format!(
-            "serverCnxnFactory=org.apache.zookeeper.server.NettyServerCnxnFactory\nmaxSessionTimeout=50000\n\
-             secureClientPort={}\nsecureClientPortAddress=127.0.0.1\nssl.keyStore.location=store.pem\n\
-             ssl.clientAuth=none\n",
-            secure.port()
-        );
-        setup.with_file("zoo.cfg", settings).with_file("store.pem", store)
-    })
-    .await;
+    let (mut terminal, deployment) =
+        start(Kind::ZooKeeper, "/etc/zookeeper/ca.pem", &["maxSessionTimeout=50000"]).await;
+    let plain = deployment.addresses()[0];
     terminal
         .substitute("zkCli.sh -server localhost:2181", format!("/usr/share/zookeeper/bin/zkCli.sh -server {plain}"));
-    terminal.substitute("one:2281,two:2281,three:2281", secure.to_string());
+    terminal.substitute("one:2281,two:2281,three:2281", deployment.access.hosts());
     let done = terminal.run("sh", &only("zookeeper.md", PERMISSIONS, "sh")).await;
     assert!(done.stderr.contains("Created /lock"), "{done:#?}");
     assert_example_works(&terminal, "zookeeper.md").await;
 }
 
 pub(crate) async fn the_postgres_example_works_with_tls_and_the_printed_sql() {
-    let mut terminal = terminal().await;
-    let read = |name: &str| fs::read_to_string(terminal.directory.path().join(name)).unwrap();
-    let server = Server::start(|port| {
-        postgres(port).with_file("server.crt", read("cert.pem")).with_file("server.key", read("key.pem")).with_args([
-            "--ssl=on",
-            "--ssl-cert-file=../server.crt",
-            "--ssl-key-file=../server.key",
-        ])
-    });
-    let server = server.await.unwrap();
-    let address = terminal.keep(server);
+    let (mut terminal, deployment) = start(Kind::Postgres, "/etc/postgresql/ca.pem", &[]).await;
+    let address = deployment.addresses()[0];
     let mut admin = psql(address);
     admin.args(["-c", "CREATE DATABASE shop", "-c", "CREATE USER app PASSWORD 's3cret/p@ss'"]);
     assert!(admin.args(["-c", "CREATE USER reports PASSWORD 'word'"]).status().unwrap().success());
@@ -234,4 +184,14 @@ pub(crate) async fn the_postgres_example_works_with_tls_and_the_printed_sql() {
     let url = "postgres://app@db.example.com/shop?password_file=/run/secrets/postgres";
     terminal.run("sh", &format!("lockctl run a --once-per 1h --url '{url}' true")).await.well();
     assert_example_works(&terminal, "postgres.md").await;
+}
+
+pub(crate) async fn the_printed_mysql_schema_is_enough_for_doctor() {
+    let (mut terminal, deployment) = start(Kind::MySql, "/etc/mysql/ca.pem", &[]).await;
+    let server = &deployment.servers()[0];
+    mysql_query(server.address(), "CREATE USER app IDENTIFIED BY 's3cret/p@ss' REQUIRE SSL").await.unwrap();
+    terminal.substitute("db.example.com", deployment.access.hosts());
+    let socket = server.directory().join("mysql.sock");
+    terminal.substitute("| mysql", format!("| mariadb --no-defaults -uroot -S {}", socket.display()));
+    terminal.run("sh", &only("mysql.md", PERMISSIONS, "sh")).await.well();
 }

@@ -1,13 +1,13 @@
 //! Where a reader of the book types what is on its pages.
 use std::fs;
 use std::io::Write;
-use std::net::SocketAddr;
 use std::os::unix::fs::symlink;
 use std::path::PathBuf;
 use std::process::Stdio;
 use std::time::Duration;
 
-use lock_lab::{Port, Program, Server, Setup, etcd, python_package, redis, zookeeper};
+use lock_lab::{Port, Program, Server, Setup, python_package};
+use lock_matrix::{Deployment, Kind, Options};
 use tempfile::TempDir;
 use tokio::process::Command;
 use tokio::time::timeout;
@@ -58,7 +58,8 @@ pub(crate) struct Terminal {
     /// What is written on the pages, and where it is in truth.
     places: Vec<(&'static str, String)>,
     env: Vec<(&'static str, String)>,
-    servers: Vec<Server>,
+    deployments: Vec<Deployment>,
+    consul: Option<Server>,
 }
 
 /// What has become of a script.
@@ -82,7 +83,8 @@ impl Terminal {
             ],
             directory,
             places: vec![("/usr/local/bin/", String::new())],
-            servers: Vec::new(),
+            deployments: Vec::new(),
+            consul: None,
         };
         terminal.substitute("/srv/locks", terminal.directory.path().join("shared").display().to_string());
         for program in ["lockctl", "lock-compare"] {
@@ -97,40 +99,35 @@ impl Terminal {
             symlink(&job, terminal.directory.path().join(name)).unwrap();
         }
         if code.contains("redis") {
-            let at = terminal.keep(Server::start(redis).await.unwrap());
+            let at = terminal.start(Kind::Redis, Options::default()).await.addresses()[0];
             terminal.places.push(("redis://localhost", format!("redis://{at}")));
             terminal.places.push(("redis-cli ", format!("redis-cli -p {} ", at.port())));
         }
         if code.contains("etcd") {
-            let [server] = Server::start_together(|[client, peer]| {
-                // Else the doctor has something to say.
-                etcd([client], [peer]).map(|setup| setup.with_args(["--auto-compaction-retention=1"]))
-            })
-            .await
-            .unwrap();
-            let at = terminal.keep(server);
+            // Without compaction, doctor prints a warning.
+            let options = Options { settings: &["--auto-compaction-retention=1"], ..Options::default() };
+            let at = terminal.start(Kind::Etcd, options).await.addresses()[0];
             terminal.places.push(("etcd://localhost", format!("etcd://{at}")));
             terminal.env.extend([("ETCDCTL_API", "3".to_owned()), ("ETCDCTL_ENDPOINTS", at.to_string())]);
         }
         if code.contains("zookeeper") {
-            let [server] = Server::start_together(|[a, b, c]| zookeeper([a], [b], [c])).await.unwrap();
-            let at = terminal.keep(server);
+            let at = terminal.start(Kind::ZooKeeper, Options::default()).await.addresses()[0];
             terminal.places.push(("zookeeper://localhost", format!("zookeeper://{at}")));
             terminal.places.push(("localhost:2181", at.to_string()));
         }
         if code.contains("consul") {
             let [server] = Server::start_together(consul).await.unwrap();
-            let at = terminal.keep(server);
+            let at = terminal.consul.insert(server).address();
             terminal.env.push(("CONSUL_HTTP_ADDR", at.to_string()));
         }
         terminal
     }
 
-    /// Keeps a server running until the terminal is dropped.
-    pub(crate) fn keep(&mut self, server: Server) -> SocketAddr {
-        let address = server.address();
-        self.servers.push(server);
-        address
+    /// Starts a service, which runs until the terminal is dropped.
+    pub(crate) async fn start(&mut self, kind: Kind, options: Options<'_>) -> Deployment {
+        let deployment = Deployment::start_with(kind, options).await.unwrap();
+        self.deployments.push(deployment.clone());
+        deployment
     }
 
     /// Replaces an address or a path of the pages in all code that runs here.

@@ -1,19 +1,12 @@
-//! Three servers of a consensus service, which write to disk as in production.
-use lock_lab::{Server, etcd, zookeeper};
+use lock_matrix::{Deployment, Kind, Options};
 
-pub(crate) async fn start_etcd() -> [Server; 3] {
-    let servers = Server::start_together(|[a, b, c, x, y, z]| {
-        etcd([a, b, c], [x, y, z]).map(|setup| setup.with_args(["--unsafe-no-fsync=false"]))
-    });
-    servers.await.unwrap()
-}
-
-pub(crate) async fn start_zookeeper() -> [Server; 3] {
-    let servers = Server::start_together(|[a, b, c, u, v, w, x, y, z]| {
-        zookeeper([a, b, c], [u, v, w], [x, y, z]).map(|setup| {
-            let setup = setup.with_file("zoo.cfg", "forceSync=yes\nmaxClientCnxns=0\n");
-            setup.with_env("JVMFLAGS", "-XX:TieredStopAtLevel=4 -Xmx512m")
-        })
-    });
-    servers.await.unwrap()
+/// Starts a service. As in production, etcd and ZooKeeper have three servers and sync each write to disk.
+pub(crate) async fn start(kind: Kind) -> Deployment {
+    let settings: &[&str] = match kind {
+        Kind::Etcd => &["--unsafe-no-fsync=false"],
+        Kind::ZooKeeper => &["forceSync=yes"],
+        _ => return Deployment::start(kind).await,
+    };
+    let environment = &[("JVMFLAGS", "-XX:TieredStopAtLevel=4 -Xmx512m")];
+    Deployment::start_with(kind, Options { is_large: true, settings, environment, ..Options::default() }).await.unwrap()
 }

@@ -1,0 +1,24 @@
+use std::path::PathBuf;
+
+use lock_core::{LockUrl, Result};
+
+type SchemaSql = fn(&LockUrl, Option<&str>) -> Result<String>;
+
+/// What clients and lockctl need to know about a [`Scheme`](crate::Scheme), beyond its backend's capabilities.
+#[derive(Clone, Copy, Debug, Default)]
+#[non_exhaustive]
+pub struct SchemeProperties {
+    /// Whether URLs follow the conventions of SQL drivers: a user without a password is a role and no secret, and
+    /// `connect_timeout=0` selects the default.
+    pub is_sql: bool,
+    /// Whether a prefix can be listed with a few requests. Otherwise lockctl reads each permit of a semaphore.
+    pub has_cheap_listing: bool,
+    /// Whether an acquire reports every error that the preflight checks do, so that `lockctl run` can omit them.
+    pub checks_on_acquire: bool,
+    /// The maximum number of concurrent cases in `lockctl conformance`. One case opens up to 24 connections.
+    pub parallelism: Option<usize>,
+    /// Returns the output of `lockctl schema`, for a URL and the value of `--role`.
+    pub schema_sql: Option<SchemaSql>,
+    /// Returns the local file or directory with a URL's locks. lockctl reports it if it does not exist.
+    pub local_path: Option<fn(&LockUrl) -> Result<PathBuf>>,
+}

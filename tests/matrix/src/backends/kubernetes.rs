@@ -1,0 +1,55 @@
+//! An API server always has TLS. Without a certificate in the options, it has the lab's. A password is a bearer token.
+use std::{fs, slice};
+
+use lock_core::async_trait;
+use lock_lab::{Data, Kubernetes, Server, ServerError};
+
+use crate::servers::{Access, Options, PASSWORD, Servers};
+
+pub(super) async fn start(options: Options<'_>) -> Result<Kubernetes, ServerError> {
+    Kubernetes::start_with(|setup| {
+        let setup = setup.with_args(options.settings).with_file("users", user(PASSWORD)).with_persistent_files();
+        let Some(tls) = options.tls else { return setup };
+        let setup = setup.with_args(["--tls-cert-file", &tls.path(), "--tls-private-key-file", &tls.key()]);
+        // This mode admits any user, but no anonymous one.
+        let mutual = ["--client-ca-file", &tls.ca(), "--authorization-mode=AlwaysAllow"];
+        if options.is_mutual { setup.with_args(mutual) } else { setup }
+    })
+    .await
+}
+
+fn user(token: &str) -> String {
+    format!("{token},app,2,system:masters\n")
+}
+
+#[async_trait]
+impl Servers for Kubernetes {
+    fn all(&self) -> &[Server] {
+        slice::from_ref(&self.api_server)
+    }
+
+    fn url(&self, access: &Access) -> String {
+        let token = access.userinfo.as_deref().unwrap_or_default().trim_start_matches("app").trim_start_matches('@');
+        let mut url = format!("kubernetes://{token}default?server=https://{}", access.hosts());
+        if access.userinfo.is_none() {
+            url += &format!("&password_file={}", self.file("admin.token").display());
+        }
+        if !access.has_tls {
+            url += &format!("&ca={}&tls_server_name=127.0.0.1", self.file("ca.pem").display());
+        }
+        url
+    }
+
+    async fn set_password(&self, password: &str) {
+        let file = self.api_server.directory().join("users");
+        let users = fs::read_to_string(&file).unwrap();
+        let administrator = users.lines().next().unwrap();
+        fs::write(file, format!("{administrator}\n{}", user(password))).unwrap();
+        self.restart().await.unwrap();
+    }
+
+    async fn restart(&self, data: Data) {
+        assert_eq!(data, Data::Kept);
+        self.restart().await.unwrap();
+    }
+}

@@ -1,0 +1,75 @@
+//! The list of backends.
+mod etcd;
+mod file;
+mod kubernetes;
+mod mysql;
+mod postgres;
+mod redis;
+mod s3;
+mod zookeeper;
+
+use std::sync::Arc;
+
+use lock_lab::{ETCD, KUBE_APISERVER, MARIADB, MINIO, POSTGRES, Program, REDIS, ServerError, ZOOKEEPER};
+
+use self::Kind::*;
+use crate::servers::{Options, Servers};
+
+/// A backend, or Redis Cluster, which has its own stored format.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[expect(missing_docs, reason = "the variants are the names of schemes")]
+#[non_exhaustive]
+pub enum Kind {
+    File,
+    Redis,
+    RedisCluster,
+    Redlock,
+    Etcd,
+    ZooKeeper,
+    Postgres,
+    MySql,
+    Kubernetes,
+    S3,
+}
+
+impl Kind {
+    /// The backends on which a generic test runs.
+    pub const ALL: &[Self] = &[File, Redis, Redlock, Etcd, ZooKeeper, Postgres, MySql, Kubernetes, S3];
+
+    /// Those on which the second tier runs the short tests.
+    pub const FAST: &[Self] = &[File, Redis, Redlock, Etcd, ZooKeeper, Postgres];
+
+    /// Returns its URL scheme.
+    pub fn scheme(self) -> String {
+        format!("{self:?}").to_lowercase().replace("cluster", "+cluster")
+    }
+
+    /// Returns the program of its servers.
+    pub fn program(self) -> Option<Program> {
+        match self {
+            File => None,
+            Redis | RedisCluster | Redlock => Some(REDIS),
+            Etcd => Some(ETCD),
+            ZooKeeper => Some(ZOOKEEPER),
+            Postgres => Some(POSTGRES),
+            MySql => Some(MARIADB),
+            Kubernetes => Some(KUBE_APISERVER),
+            S3 => Some(MINIO),
+        }
+    }
+
+    pub(crate) async fn start(self, options: Options<'_>) -> Result<Arc<dyn Servers>, ServerError> {
+        Ok(match self {
+            File => Arc::new(tempfile::tempdir().unwrap()),
+            Redis => Arc::new(redis::start(1, options).await?),
+            RedisCluster => Arc::new(redis::start_cluster(options).await?),
+            Redlock => Arc::new(redis::start(if options.is_large { 5 } else { 3 }, options).await?),
+            Etcd => Arc::new(etcd::start(options).await?),
+            ZooKeeper => Arc::new(zookeeper::start(options).await?),
+            Postgres => Arc::new(postgres::start(options).await?),
+            MySql => Arc::new(mysql::start(options).await?),
+            Kubernetes => Arc::new(kubernetes::start(options).await?),
+            S3 => Arc::new(s3::start(options).await?),
+        })
+    }
+}

@@ -1,0 +1,39 @@
+use lock_core::async_trait;
+use lock_lab::{Port, Server, ServerError, Setup, mysql, mysql_query};
+
+use crate::servers::{Access, Options, PASSWORD, Servers};
+
+struct MySql([Server; 1]);
+
+pub(super) async fn start(options: Options<'_>) -> Result<impl Servers + use<>, ServerError> {
+    let server = Server::start(|port| setup(port, options)).await?;
+    if options.has_password {
+        let sql = format!("CREATE USER app IDENTIFIED BY '{PASSWORD}'; GRANT ALL ON shop.* TO app");
+        mysql_query(server.address(), &sql).await.unwrap();
+    }
+    if options.is_mutual {
+        mysql_query(server.address(), "ALTER USER CURRENT_USER() REQUIRE X509").await.unwrap();
+    }
+    Ok(MySql([server]))
+}
+
+fn setup(port: Port, options: Options<'_>) -> Setup {
+    let setup = mysql(port).with_args(options.settings);
+    let Some(tls) = options.tls else { return setup };
+    setup.with_args(["--ssl-cert", &tls.path(), "--ssl-key", &tls.key(), "--ssl-ca", &tls.ca()])
+}
+
+#[async_trait]
+impl Servers for MySql {
+    fn all(&self) -> &[Server] {
+        &self.0
+    }
+
+    fn url(&self, access: &Access) -> String {
+        format!("mysql://{}{}/shop", access.userinfo.as_deref().unwrap_or("root@"), access.hosts())
+    }
+
+    async fn set_password(&self, password: &str) {
+        mysql_query(self.0[0].address(), &format!("ALTER USER app IDENTIFIED BY '{password}'")).await.unwrap();
+    }
+}

@@ -1,0 +1,43 @@
+use lock_core::async_trait;
+use lock_lab::{Port, Server, ServerError, Setup, postgres, psql};
+
+use crate::servers::{Access, Options, PASSWORD, Servers, run};
+
+struct Postgres([Server; 1]);
+
+pub(super) async fn start(options: Options<'_>) -> Result<impl Servers + use<>, ServerError> {
+    let server = Server::start(|port| setup(port, options)).await?;
+    if options.has_password {
+        run(psql(server.address()).args(["-c", &format!("CREATE USER app SUPERUSER PASSWORD '{PASSWORD}'")]));
+    }
+    Ok(Postgres([server]))
+}
+
+fn setup(port: Port, options: Options<'_>) -> Setup {
+    let mut setup = postgres(port).with_args(options.settings);
+    if let Some(tls) = options.tls {
+        setup =
+            setup.with_file("tls.key", tls.bundle()).with_file("ca.pem", std::fs::read_to_string(tls.ca()).unwrap());
+        setup = setup.with_args(["--ssl=on", "--ssl-cert-file=../tls.key", "--ssl-key-file=../tls.key"]);
+    }
+    if options.is_mutual {
+        setup = setup.with_file("tls.conf", "hostssl all all all trust clientcert=verify-ca\nhost all all all trust");
+        setup = setup.with_args(["--hba-file=tls.conf", "--ssl-ca-file=../ca.pem"]);
+    }
+    setup
+}
+
+#[async_trait]
+impl Servers for Postgres {
+    fn all(&self) -> &[Server] {
+        &self.0
+    }
+
+    fn url(&self, access: &Access) -> String {
+        format!("postgres://{}{}/postgres", access.userinfo.as_deref().unwrap_or("postgres@"), access.hosts())
+    }
+
+    async fn set_password(&self, password: &str) {
+        run(psql(self.0[0].address()).args(["-c", &format!("ALTER USER app PASSWORD '{password}'")]));
+    }
+}

@@ -1,0 +1,59 @@
+//! MinIO, whose root user is `app` if there is a password.
+use std::process::Command;
+
+use lock_core::async_trait;
+use lock_lab::{Data, MINIO_KEYS, Port, Probe, Server, ServerError, Setup, minio};
+
+use crate::assertions::until;
+use crate::servers::{Access, Options, PASSWORD, Servers};
+
+struct Minio([Server; 1]);
+
+pub(super) async fn start(options: Options<'_>) -> Result<impl Servers + use<>, ServerError> {
+    let server = Server::start(|port| setup(port, options)).await?;
+    if options.tls.is_some() {
+        let request = r"printf 'GET /minio/health/cluster HTTP/1.0\r\nHost: localhost\r\n\r\n'";
+        let check = format!("{request} | openssl s_client -quiet -connect {} | grep '200 OK'", server.address());
+        until(async || Command::new("sh").args(["-c", &check]).output().unwrap().status.success()).await;
+    }
+    Ok(Minio([server]))
+}
+
+fn setup(port: Port, options: Options<'_>) -> Setup {
+    let (user, password) = if options.has_password { ("app", PASSWORD) } else { MINIO_KEYS };
+    let mut setup = minio(port)
+        .with_args(options.settings)
+        .with_env("MINIO_ROOT_USER", user)
+        .with_env("MINIO_ROOT_PASSWORD_FILE", "root-password")
+        .with_file("root-password", password)
+        .with_persistent_files();
+    for (name, value) in options.environment {
+        setup = setup.with_env(name, value);
+    }
+    let Some(tls) = options.tls else { return setup };
+    setup
+        .with_file("certs/public.crt", std::fs::read_to_string(tls.path()).unwrap())
+        .with_file("certs/private.key", std::fs::read_to_string(tls.key()).unwrap())
+        .with_probe(Probe::new("GET / HTTP/1.0\r\n\r\n", "HTTPS"))
+}
+
+#[async_trait]
+impl Servers for Minio {
+    fn all(&self) -> &[Server] {
+        &self.0
+    }
+
+    fn url(&self, access: &Access) -> String {
+        let location = format!("shop/ci?endpoint={}://{}", access.scheme("http"), access.hosts());
+        let password_file = self.0[0].directory().join("root-password");
+        match &access.userinfo {
+            Some(userinfo) => format!("s3://{userinfo}{location}"),
+            None => format!("s3://{}@{location}&password_file={}", MINIO_KEYS.0, password_file.display()),
+        }
+    }
+
+    async fn set_password(&self, password: &str) {
+        std::fs::write(self.0[0].directory().join("root-password"), password).unwrap();
+        self.restart(Data::Kept).await;
+    }
+}

@@ -1,0 +1,79 @@
+use std::net::SocketAddr;
+
+use lock_core::async_trait;
+use lock_lab::{Data, Port, Server, ServerError, Setup, wait_for_tls, zookeeper};
+
+use crate::servers::{Access, Options, PASSWORD, Servers};
+
+struct ZooKeeper {
+    servers: Vec<Server>,
+    tls_port: Port,
+}
+
+pub(super) async fn start(options: Options<'_>) -> Result<impl Servers + use<>, ServerError> {
+    let tls_port = Port::reserve().unwrap();
+    let configure = |setup| configure(setup, &tls_port, options);
+    let servers = if options.is_large {
+        let ensemble = |[a, b, c, u, v, w, x, y, z]: [Port; 9]| zookeeper([a, b, c], [u, v, w], [x, y, z]);
+        Server::start_together(|ports| ensemble(ports).map(configure)).await?.into()
+    } else {
+        Server::start_together(|[a, b, c]| zookeeper([a], [b], [c]).map(configure)).await?.into()
+    };
+    if options.tls.is_some() {
+        wait_for_tls(tls_port.address()).await;
+    }
+    Ok(ZooKeeper { servers, tls_port })
+}
+
+fn configure(mut setup: Setup, tls_port: &Port, options: Options<'_>) -> Setup {
+    if let Some(tls) = options.tls {
+        let lines = format!(
+            "serverCnxnFactory=org.apache.zookeeper.server.NettyServerCnxnFactory\nsecureClientPort={}\n\
+             secureClientPortAddress=127.0.0.1\nssl.keyStore.location=store.pem\nssl.trustStore.location={}\n\
+             ssl.clientAuth={}\n",
+            tls_port.number(),
+            tls.ca(),
+            if options.is_mutual { "need" } else { "none" },
+        );
+        setup = setup.with_file("zoo.cfg", lines).with_file("store.pem", tls.bundle());
+    }
+    if options.has_password {
+        setup = setup
+            .with_file("zoo.cfg", "authProvider.1=org.apache.zookeeper.server.auth.SASLAuthenticationProvider\n")
+            .with_file("zoo.cfg", "sessionRequireClientSASLAuth=true\n")
+            .with_file("jaas.conf", jaas(PASSWORD))
+            .with_env("JVMFLAGS", "-Djava.security.auth.login.config=jaas.conf")
+            .with_persistent_files();
+    }
+    for (name, value) in options.environment {
+        setup = setup.with_env(name, value);
+    }
+    setup.with_file("zoo.cfg", options.settings.join("\n"))
+}
+
+fn jaas(password: &str) -> String {
+    let module = "org.apache.zookeeper.server.auth.DigestLoginModule";
+    format!(r#"Server {{ {module} required user_app="{password}" user_other="hunter3"; }};"#)
+}
+
+#[async_trait]
+impl Servers for ZooKeeper {
+    fn all(&self) -> &[Server] {
+        &self.servers
+    }
+
+    fn url(&self, access: &Access) -> String {
+        access.url("zookeeper") + if access.userinfo.is_some() { "?sasl=digest-md5&acl=open" } else { "" }
+    }
+
+    async fn set_password(&self, password: &str) {
+        for server in &self.servers {
+            std::fs::write(server.directory().join("jaas.conf"), jaas(password)).unwrap();
+        }
+        self.restart(Data::Kept).await;
+    }
+
+    fn tls_addresses(&self) -> Vec<SocketAddr> {
+        vec![self.tls_port.address()]
+    }
+}

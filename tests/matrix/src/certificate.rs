@@ -1,0 +1,59 @@
+use std::sync::Arc;
+
+use tempfile::TempDir;
+use tokio::process::Command;
+
+/// A directory with `key.pem`, its certificate `cert.pem`, and the issuer's certificate `ca.pem`.
+#[derive(Clone)]
+pub struct Certificate(pub Arc<TempDir>);
+
+impl Certificate {
+    /// Returns one for 127.0.0.1 that an authority has signed.
+    pub fn signed() -> Self {
+        let directory = TempDir::new().unwrap();
+        lock_lab::write_certificates(directory.path()).unwrap();
+        Self(directory.into())
+    }
+
+    /// Runs `openssl req -x509`, which by default marks the certificate as an authority.
+    pub async fn self_signed(extensions: &[&str]) -> Self {
+        let certificate = Self(TempDir::new().unwrap().into());
+        let mut openssl = Command::new("openssl");
+        openssl.args("req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes".split(' '));
+        openssl.args(["-subj", "/CN=other", "-keyout", &certificate.key(), "-out", &certificate.path()]);
+        let output = openssl.args(extensions.iter().flat_map(|text| ["-addext", text])).output().await.unwrap();
+        assert!(output.status.success(), "{output:?}");
+        std::fs::copy(certificate.path(), certificate.ca()).unwrap();
+        certificate
+    }
+
+    /// Returns one that every backend accepts, for these alternative names.
+    pub async fn for_names(names: &str) -> Self {
+        Self::self_signed(&["basicConstraints=critical,CA:FALSE", &format!("subjectAltName={names}")]).await
+    }
+
+    /// Returns the path of the certificate.
+    pub fn path(&self) -> String {
+        self.0.path().join("cert.pem").display().to_string()
+    }
+
+    /// Returns the path of the key.
+    pub fn key(&self) -> String {
+        self.0.path().join("key.pem").display().to_string()
+    }
+
+    /// Returns the path of the issuer's certificate.
+    pub fn ca(&self) -> String {
+        self.0.path().join("ca.pem").display().to_string()
+    }
+
+    /// Returns the URL options with which a client presents it.
+    pub fn identity(&self) -> String {
+        format!("cert={}&key={}", self.path(), self.key())
+    }
+
+    /// Returns the key and the certificate as one PEM text.
+    pub(crate) fn bundle(&self) -> String {
+        [self.key(), self.path()].map(|file| std::fs::read_to_string(file).unwrap()).concat()
+    }
+}

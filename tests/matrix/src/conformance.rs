@@ -1,0 +1,69 @@
+//! What the conformance set-ups of all backends share.
+use std::net::SocketAddr;
+
+use lock_conformance::{Need, Service, Suite, cases};
+use lock_core::{Backend, Result};
+use lock_lab::{ServerError, link};
+use tokio::runtime::Runtime;
+
+use crate::backends::Kind;
+use crate::deployment::Deployment;
+
+/// A backend under the conformance suite.
+pub struct Subject<B> {
+    /// Its server, without which the suite is skipped.
+    pub kind: Kind,
+    /// Creates a client from a URL.
+    pub open: fn(&str) -> Result<B>,
+    /// It has to skip exactly the cases that need one of these.
+    pub lacks: &'static [Need],
+}
+
+impl<B: Backend> Subject<B> {
+    /// Returns the newest suite, which calls `start` before its first case.
+    pub fn suite(
+        &self,
+        name: &str,
+        start: impl AsyncFn() -> Result<Service, ServerError> + Send + Sync + 'static,
+    ) -> Suite {
+        let Self { kind, open, lacks } = *self;
+        let start = move || match kind.program().and_then(|program| program.reason_to_skip()) {
+            Some(reason) => Err(reason),
+            None => Runtime::new().unwrap().block_on(start()).map_err(|error| error.to_string()),
+        };
+        Suite::starting(name, start)
+            .with_processes(move |url| open(url).unwrap())
+            .with_expected_skips(cases_needing(lacks))
+            .with_version(Suite::VERSION)
+    }
+
+    /// Returns a service that supports child processes and network faults. Its URL has these options.
+    pub fn service(&self, deployment: &Deployment, options: &'static str) -> Service {
+        let deployment = deployment.clone();
+        self.service_at(deployment.url_with(options), move |route| deployment.url_via(options, route))
+    }
+
+    /// Does the same for another topology. `url_via` receives a function that puts a relay before an address.
+    pub fn service_at(
+        &self,
+        url: String,
+        url_via: impl Fn(&mut dyn FnMut(SocketAddr) -> SocketAddr) -> String + Send + Sync + 'static,
+    ) -> Service {
+        let open = self.open;
+        let address = url.clone();
+        Service::new(move || open(&url).unwrap()).with_address(address).with_link(move || {
+            let mut links = Vec::new();
+            let url = url_via(&mut |server| {
+                let (address, set) = link(server);
+                links.push(set);
+                address
+            });
+            (open(&url).unwrap(), move |network| links.iter().for_each(|set| set(network)))
+        })
+    }
+}
+
+/// Returns the names of the cases that have one of these needs.
+pub fn cases_needing(needs: &[Need]) -> impl Iterator<Item = String> {
+    cases().filter(|case| needs.iter().any(|need| case.needs().contains(need))).map(|case| case.name())
+}

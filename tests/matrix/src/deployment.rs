@@ -1,0 +1,125 @@
+use std::any::Any;
+use std::net::SocketAddr;
+use std::sync::Arc;
+
+use lock_lab::{Data, Direction, Flow, Kubernetes, Relay, Server, ServerError};
+
+use crate::backends::Kind;
+use crate::certificate::Certificate;
+use crate::servers::{Access, Options, PASSWORD, Servers};
+
+/// An empty lock service, which runs until its last clone is dropped.
+#[derive(Clone)]
+pub struct Deployment {
+    /// The backend.
+    pub kind: Kind,
+    /// One for each server, if the options have a round trip. They run on the runtime that has started them.
+    pub relays: Arc<[Relay]>,
+    /// The parts of [`url`](Self::url).
+    pub access: Access,
+    servers: Arc<dyn Servers>,
+    _certificate: Option<Certificate>,
+}
+
+impl Deployment {
+    /// Starts a service with the default options.
+    pub async fn start(kind: Kind) -> Self {
+        Self::start_with(kind, Options::default()).await.unwrap()
+    }
+
+    /// Starts a service behind relays.
+    pub async fn relayed(kind: Kind) -> Self {
+        Self::start_with(kind, Options::relayed()).await.unwrap()
+    }
+
+    /// Starts a service with TLS, behind relays.
+    pub async fn with_tls(kind: Kind, certificate: &Certificate) -> Self {
+        Self::start_with(kind, Options { tls: Some(certificate), ..Options::relayed() }).await.unwrap()
+    }
+
+    /// Starts a service, and waits until it is ready.
+    pub async fn start_with(kind: Kind, options: Options<'_>) -> Result<Self, ServerError> {
+        let servers = kind.start(options).await?;
+        let mut addresses = match options.tls {
+            Some(_) => servers.tls_addresses(),
+            None => servers.all().iter().map(Server::address).collect(),
+        };
+        let mut relays = Vec::new();
+        if let Some(round_trip) = options.round_trip {
+            for address in &mut addresses {
+                let relay = Relay::to(*address).await.unwrap();
+                if !round_trip.is_zero() {
+                    relay.set(Direction::ToServer, Flow::Delay(round_trip / 2));
+                    relay.set(Direction::ToClient, Flow::Delay(round_trip / 2));
+                }
+                *address = relay.address();
+                relays.push(relay);
+            }
+        }
+        let access = Access {
+            host: "127.0.0.1",
+            ports: addresses.iter().map(SocketAddr::port).collect(),
+            has_tls: options.tls.is_some(),
+            userinfo: options.has_password.then(|| format!("app:{PASSWORD}@")),
+            options: options.tls.map(|certificate| format!("ca={}", certificate.ca())).unwrap_or_default(),
+        };
+        Ok(Self { kind, relays: relays.into(), servers, access, _certificate: options.tls.cloned() })
+    }
+
+    /// Returns the URL, which leads through the relays, and has the password and the option `ca`.
+    pub fn url(&self) -> String {
+        self.url_for(self.access.clone())
+    }
+
+    /// Returns the URL with these options, which replace `ca`.
+    pub fn url_with(&self, options: &str) -> String {
+        self.url_for(Access { options: options.to_owned(), ..self.access.clone() })
+    }
+
+    /// Returns the URL with these options, in which `route` has chosen the address for each server.
+    pub fn url_via(&self, options: &str, route: impl FnMut(SocketAddr) -> SocketAddr) -> String {
+        let ports = self.addresses().into_iter().map(route).map(|address| address.port()).collect();
+        self.url_for(Access { ports, options: options.to_owned(), ..self.access.clone() })
+    }
+
+    /// Returns the URL that has these parts.
+    pub fn url_for(&self, access: Access) -> String {
+        let mut url = self.servers.url(&access);
+        if !access.options.is_empty() {
+            url.push(if url.contains('?') { '&' } else { '?' });
+        }
+        url + &access.options
+    }
+
+    /// Returns the servers.
+    pub fn servers(&self) -> &[Server] {
+        self.servers.all()
+    }
+
+    /// Returns the servers' own addresses, for an administrator.
+    pub fn addresses(&self) -> Vec<SocketAddr> {
+        self.servers().iter().map(Server::address).collect()
+    }
+
+    /// Returns the cluster of [`Kind::Kubernetes`].
+    pub fn kubernetes(&self) -> &Kubernetes {
+        <dyn Any>::downcast_ref(&*self.servers).unwrap()
+    }
+
+    /// Applies a fault to all relays.
+    pub fn each_relay(&self, change: impl Fn(&Relay)) {
+        assert!(!self.relays.is_empty(), "the deployment has no relays");
+        self.relays.iter().for_each(change);
+    }
+
+    /// Changes the password of `app`. Some services restart for that.
+    pub async fn set_password(&self, password: &str) {
+        self.servers.set_password(password).await;
+    }
+
+    /// Kills all servers, and starts them again.
+    pub fn restart(&self, data: Data) -> impl Future<Output = ()> + Send + use<> {
+        let servers = Arc::clone(&self.servers);
+        async move { servers.restart(data).await }
+    }
+}

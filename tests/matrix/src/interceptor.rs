@@ -1,0 +1,93 @@
+//! An HTTP proxy before a real server, in which a test can change a request or respond to it.
+use std::io;
+use std::net::SocketAddr;
+use std::sync::{Arc, Mutex};
+
+use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader, copy_bidirectional};
+use tokio::net::{TcpListener, TcpStream};
+use tokio::time::Instant;
+
+/// An HTTP/1.1 request.
+#[derive(Clone, Debug)]
+pub struct Request {
+    /// The request line and the headers.
+    pub head: String,
+    /// The content. A change has to keep its length.
+    pub body: String,
+    /// When the head had arrived.
+    pub started: Instant,
+}
+
+impl Request {
+    /// Returns the value of a header.
+    pub fn header(&self, name: &str) -> Option<&str> {
+        self.head.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(": "))
+    }
+
+    /// Returns the method.
+    pub fn method(&self) -> &str {
+        self.head.split(' ').next().unwrap()
+    }
+
+    /// Returns whether its body is a lock record with a holder.
+    pub fn grants(&self) -> bool {
+        self.body.contains("\"owner\"")
+    }
+
+    /// Sends it to `server`, and returns the connection, which ends with the response.
+    pub async fn forward(&self, server: SocketAddr) -> io::Result<TcpStream> {
+        let mut stream = TcpStream::connect(server).await?;
+        let text = format!("{}\r\nConnection: close\r\n\r\n{}", self.head.trim_end(), self.body);
+        stream.write_all(text.as_bytes()).await?;
+        Ok(stream)
+    }
+}
+
+/// The requests so far, as the client has sent them.
+pub type Log = Arc<Mutex<Vec<Request>>>;
+
+/// Returns a response. `head` is a status, and optionally headers.
+pub fn response(head: &str, body: &str) -> String {
+    format!("HTTP/1.1 {head}\r\nConnection: close\r\nContent-Length: {}\r\n\r\n{body}", body.len())
+}
+
+/// Returns an address whose requests go to `server` unless `rule` returns a response. An empty one is a reset.
+pub async fn start(
+    server: SocketAddr,
+    rule: impl FnMut(&mut Request) -> Option<String> + Send + 'static,
+) -> (SocketAddr, Log) {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let address = listener.local_addr().unwrap();
+    let log = Log::default();
+    let requests = Arc::clone(&log);
+    let rule = Arc::new(Mutex::new(rule));
+    tokio::spawn(async move {
+        while let Ok((client, _)) = listener.accept().await {
+            tokio::spawn(serve(BufReader::new(client), server, Arc::clone(&requests), Arc::clone(&rule)));
+        }
+    });
+    (address, log)
+}
+
+async fn serve(
+    mut client: BufReader<TcpStream>,
+    server: SocketAddr,
+    log: Log,
+    rule: Arc<Mutex<impl FnMut(&mut Request) -> Option<String>>>,
+) -> io::Result<()> {
+    let mut head = String::new();
+    while client.read_line(&mut head).await? > 2 {}
+    if head.is_empty() {
+        return Ok(());
+    }
+    let mut request = Request { head, body: String::new(), started: Instant::now() };
+    let length = request.header("content-length").map_or(0, |length| length.parse().unwrap());
+    (&mut client).take(length).read_to_string(&mut request.body).await?;
+    log.lock().unwrap().push(request.clone());
+    let response = rule.lock().unwrap()(&mut request);
+    match response.as_deref() {
+        Some("") => client.get_ref().set_zero_linger(),
+        Some(response) => client.write_all(response.as_bytes()).await,
+        None => copy_bidirectional(&mut client, &mut request.forward(server).await?).await.map(drop),
+    }
+}

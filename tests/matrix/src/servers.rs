@@ -1,0 +1,101 @@
+//! What each backend of the matrix has to implement.
+use std::any::Any;
+use std::net::SocketAddr;
+use std::process::Command;
+use std::time::Duration;
+
+use futures_util::future::try_join_all;
+use lock_core::async_trait;
+use lock_lab::{Data, Server};
+
+use crate::certificate::Certificate;
+
+/// The initial password of the user `app`.
+pub const PASSWORD: &str = "hunter2-first";
+
+/// How a backend is deployed. The default is its smallest and least secure form.
+#[derive(Clone, Copy, Default)]
+pub struct Options<'a> {
+    /// Enables TLS with this certificate.
+    pub tls: Option<&'a Certificate>,
+    /// Whether clients have to present that certificate too.
+    pub is_mutual: bool,
+    /// Whether clients authenticate as `app`, with [`PASSWORD`].
+    pub has_password: bool,
+    /// Puts a relay with this round trip before each server.
+    pub round_trip: Option<Duration>,
+    /// Starts three etcd or ZooKeeper servers, which have no TLS, or five for Redlock.
+    pub is_large: bool,
+    /// Arguments for each server, or lines for `zoo.cfg`.
+    pub settings: &'a [&'a str],
+    /// Environment variables for ZooKeeper or MinIO.
+    pub environment: &'a [(&'a str, &'a str)],
+}
+
+impl Options<'_> {
+    /// Returns the default, with relays that add no delay.
+    pub fn relayed() -> Self {
+        Self { round_trip: Some(Duration::ZERO), ..Self::default() }
+    }
+}
+
+/// The parts of a URL, which each backend spells in its own way.
+#[derive(Clone)]
+pub struct Access {
+    /// The name or address of all servers.
+    pub host: &'static str,
+    /// The port of each server.
+    pub ports: Vec<u16>,
+    /// Whether the URL selects TLS, where its scheme can.
+    pub has_tls: bool,
+    /// `app:PASSWORD@`, `app@` or an empty string. `None` selects the administrator.
+    pub userinfo: Option<String>,
+    /// Options, separated by `&`.
+    pub options: String,
+}
+
+impl Access {
+    /// Returns the servers as `HOST:PORT,HOST:PORT`.
+    pub fn hosts(&self) -> String {
+        Vec::from_iter(self.ports.iter().map(|port| format!("{}:{port}", self.host))).join(",")
+    }
+
+    /// Returns `scheme`, with an `s` for TLS.
+    pub(crate) fn scheme(&self, scheme: &str) -> String {
+        if self.has_tls { format!("{scheme}s") } else { scheme.to_owned() }
+    }
+
+    /// Returns the usual form of a URL.
+    pub(crate) fn url(&self, scheme: &str) -> String {
+        format!("{}://{}{}", self.scheme(scheme), self.userinfo.as_deref().unwrap_or_default(), self.hosts())
+    }
+}
+
+/// The running servers of one backend.
+#[async_trait]
+pub(crate) trait Servers: Any + Send + Sync {
+    fn all(&self) -> &[Server];
+
+    /// Returns the URL, without [`Access::options`].
+    fn url(&self, access: &Access) -> String;
+
+    /// Changes the password of `app`.
+    async fn set_password(&self, _password: &str) {
+        panic!("this deployment has no passwords");
+    }
+
+    fn tls_addresses(&self) -> Vec<SocketAddr> {
+        self.all().iter().map(Server::address).collect()
+    }
+
+    async fn restart(&self, data: Data) {
+        self.all().iter().for_each(|server| server.kill().unwrap());
+        try_join_all(self.all().iter().map(|server| server.restart(data))).await.unwrap();
+    }
+}
+
+/// Runs a service's own command-line client.
+pub(crate) fn run(command: &mut Command) {
+    let output = command.output().unwrap();
+    assert!(output.status.success(), "{command:?}: {output:?}");
+}
