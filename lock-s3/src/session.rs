@@ -47,6 +47,10 @@ impl Load for SessionSource {
         let client = builder.build().map_err(|_| invalid("invalid sse_kms_key"))?;
         Ok((Session { client, pool, resolved: target.resolved }, target.keys.refresh_interval()))
     }
+
+    fn close_idle(session: &Session) {
+        session.pool.close_idle();
+    }
 }
 
 pub(crate) struct Session {

@@ -4,7 +4,8 @@ mod options;
 use std::collections::BTreeMap;
 use std::env;
 
-use lock_core::{LockUrl, ResolvedOptions};
+use lock_config::LockConfig;
+use lock_core::ResolvedOptions;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
@@ -116,7 +117,7 @@ pub(crate) fn with_inherited_options(mut config: Value) -> Value {
 
 /// Identifies a URL without its secrets. The checksum covers the options that are masked only in logs.
 fn url_key(url: &str) -> String {
-    let Ok(url) = url.parse::<LockUrl>() else { return String::new() };
+    let Ok(url) = LockConfig::from(url).url().cloned() else { return String::new() };
     format!("{url:#} {:08x}", adler2::adler32_slice(url.to_string().as_bytes()))
 }
 

@@ -26,8 +26,9 @@ pub(crate) async fn the_count_comes_out_right_while_a_server_dies(kind: Kind) {
 
 pub(crate) async fn the_count_comes_out_right_even_if_holders_are_killed(kind: Kind) {
     let service = start(kind).await;
-    let count = count(&Locks::at(service.url()), "2s", |run| run % 50 == 49).await;
-    count.assert_exclusive(PROCESSES * ROUNDS * 49 / 50);
+    let ttl = if kind == Kind::Redis { "1s" } else { "2s" };
+    let count = count(&Locks::at(service.url()), ttl, |run| run % 20 == 19).await;
+    count.assert_exclusive(PROCESSES * ROUNDS * 19 / 20);
 }
 
 pub(crate) async fn the_command_of_a_stopped_holder_is_dead_before_the_next_one_runs(kind: Kind) {

@@ -61,6 +61,7 @@ pub(super) async fn a_nested_run_stays_with_its_s3_endpoint() {
     let change = format!("export AWS_REGION=us-east-2 AWS_ENDPOINT_URL_S3=http://{}", other.address());
     let shell = Shell::new();
     assert_same_locks(&shell, &setup, &change).await;
+    shell.expect(&format!("{setup}; lockctl doctor"), "", 0, "conditions").await;
 
     // A command can still select another service, and gets no copy of the keys.
     let command = format!("{change}; lockctl run --url s3://shop/ci -n outer env | grep ^LOCK_");
@@ -83,5 +84,7 @@ pub(super) async fn a_nested_run_keeps_the_tls_settings_of_postgres() {
 
     let script = format!(r#"{strict}; lockctl run outer -c "$1""#);
     assert_eq!(shell.run(&script, "echo $LOCK_URL").await, (0, format!("{url}\n")));
+    let other_role = format!("unset PGSSLMODE PGSSLROOTCERT; lockctl doctor --url {}", url.replace("postgres@", "b@"));
+    assert!(!shell.expect(&script, &other_role, 77, "postgres://b@").await.contains("sslrootcert"));
     shell.expect(&script, "unset PGSSLMODE; rm root.crt; lockctl run inner true", 78, "root.crt").await;
 }

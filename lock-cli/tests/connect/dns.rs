@@ -4,7 +4,7 @@ use std::process::Stdio;
 use std::time::Duration;
 
 use lock_lab::Relay;
-use lock_matrix::{Access, Certificate, Deployment, Kind};
+use lock_matrix::{Access, Certificate, Deployment, Kind, interceptor};
 use tempfile::TempDir;
 use tokio::net::TcpListener;
 use tokio::process::{Child, Command};
@@ -89,6 +89,14 @@ pub(crate) async fn a_bad_address_is_skipped(kind: Kind) {
     // Nothing listens at the second address.
     let dns = Dns::new(0, "127.0.0.2 127.0.0.3 127.0.0.1").await;
     dns.assert_runs(&service, "").await;
+}
+
+pub(crate) async fn a_proxy_may_drop_the_probe_of_an_address() {
+    let service = Deployment::relayed(Kind::S3).await;
+    let (proxy, _) =
+        interceptor::start(service.addresses()[0], |it| (it.method() == "OPTIONS").then(String::new)).await;
+    service.relays[0].point_to(proxy);
+    Dns::new(0, "127.0.0.2 127.0.0.1").await.assert_runs(&service, "").await;
 }
 
 pub(crate) async fn a_bad_address_is_skipped_with_tls(kind: Kind) {

@@ -8,8 +8,8 @@ mod timeouts;
 mod tls;
 mod wait;
 
-use lock_lab::{Extra, POSTGRES, REDIS, ZOOKEEPER, tests};
-use lock_matrix::Kind::{self, Etcd, MySql, Postgres, Redis, Redlock, ZooKeeper};
+use lock_lab::{Extra, MINIO, POSTGRES, REDIS, ZOOKEEPER, tests};
+use lock_matrix::Kind::{self, Etcd, MySql, Postgres, Redis, Redlock, S3, ZooKeeper};
 use lock_matrix::{Tests, calls};
 
 use crate::support::version::Version::{Current, Released};
@@ -38,6 +38,7 @@ pub(crate) fn register(tests: &mut Tests) {
     tests.add(Some(POSTGRES), on_postgres);
     tests.add(None, local);
     tests.add(Some(REDIS), on_redis);
+    tests.add(Some(MINIO), tests![dns::a_proxy_may_drop_the_probe_of_an_address]);
     tests.add(Some(ZOOKEEPER), tests![tls::zookeeper_explains_what_its_client_cannot_do]);
     if containers::are_permitted() {
         let current = tests![
@@ -59,7 +60,7 @@ pub(crate) fn register(tests: &mut Tests) {
     tests.on_servers(credentials::distant_holders_survive_an_early_password_file);
     tests.on_servers(credentials::a_provider_is_called_for_each_connection).in_ci(&[Redis, Etcd]);
     tests.on_servers(credentials::a_waiter_survives_a_lagging_password_file).in_ci(&[Redis, Etcd]);
-    tests.on_servers(dns::a_bad_address_is_skipped).in_ci(&[Redis, Etcd]);
+    tests.on_servers(dns::a_bad_address_is_skipped).in_ci(&[Redis, Etcd, S3]);
     tests.on_servers(dns::a_holder_follows_a_change_of_address).in_ci(&[Redis, Etcd]);
     tests.on_servers(dns::a_lost_query_is_repeated).in_ci(&[Redis, Etcd]);
     tests.on_servers(dns::a_slow_lookup_fits_the_default_timeouts).in_ci(&[Redis, Etcd]);
@@ -75,7 +76,10 @@ pub(crate) fn register(tests: &mut Tests) {
         .on_servers(tls::a_plain_url_for_a_tls_port_gets_a_hint)
         .except(&[Postgres, MySql], "it negotiates TLS on its only port")
         .in_ci(&[Redis, Etcd]);
-    tests.on_servers(dns::a_bad_address_is_skipped_with_tls).in_ci(&[Redis, Redlock, Etcd, Postgres]);
+    tests
+        .on_servers(dns::a_bad_address_is_skipped_with_tls)
+        .except(&[ZooKeeper], "its client crate skips only an address that refuses the connection")
+        .in_ci(&[Redis, Redlock, Etcd, Postgres]);
     let reason = "its client crate does not accept our certificate verifier";
     tests.on_servers(tls::a_self_signed_certificate_is_trusted).except(&[ZooKeeper], reason).in_ci(Kind::FAST);
     tests.on_servers(tls::the_name_can_be_overridden_or_ignored).except(&[ZooKeeper], reason).in_ci(Kind::FAST);

@@ -69,7 +69,7 @@ pub(crate) async fn errors_are_sentences(kind: Kind) {
     ] {
         let message = match (message, kind) {
             // These servers do not say what is wrong, and MinIO cannot require a certificate.
-            ("client certificate", Kind::MySql) => "Access denied",
+            ("client certificate", Kind::MySql) if options == ca => "Access denied",
             ("client certificate", Kind::Kubernetes) => "rejected the credentials",
             ("client certificate", Kind::S3) => continue,
             _ => message,

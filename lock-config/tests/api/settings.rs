@@ -207,7 +207,10 @@ fn a_requirement_takes_just_the_backends_that_promise_it() {
     let config = json!({ "url": "redlock://a,b,c", "require": "fencing:durable" });
     let error = schemes.builder(serde_json::from_value::<LockConfig>(config).unwrap()).unwrap_err().to_string();
     assert!(error.contains("redlock provides fencing:quorum"), "{error}");
-    assert!(error.contains("use file, etcd, zookeeper, postgres, mysql, kubernetes, s3, "), "{error}");
+    assert!(
+        error.contains("use file, etcd, zookeeper, postgres, mysql, kubernetes, s3, ") && !error.contains("memory"),
+        "{error}"
+    );
 }
 
 #[cfg(feature = "redis")]

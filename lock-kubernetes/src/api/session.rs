@@ -35,6 +35,10 @@ impl Load for SessionSource {
         self.server = Some(session.pool.endpoint().clone());
         Ok((session, refresh_after))
     }
+
+    fn close_idle(session: &Session) {
+        session.pool.close_idle();
+    }
 }
 
 pub(super) struct Session {

@@ -1,5 +1,6 @@
 use std::net::SocketAddr;
 use std::sync::Mutex;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use futures_util::FutureExt;
@@ -109,19 +110,31 @@ impl Pool {
     }
 
     async fn connect(&self) -> Result<Connection> {
-        let attempt = |address, has_others: bool| async move {
-            let connection = self.open(address).await?;
-            if self.tls.is_some() || !has_others {
-                return Ok(connection);
+        let deadline = self.timeouts.connect_deadline();
+        let has_probed = &AtomicBool::new(false);
+        let attempt = |address, has_others| async move {
+            if has_others && self.tls.is_none() {
+                let connection = self.open(address).await?;
+                has_probed.store(true, Ordering::Relaxed);
+                self.probe(connection).await?;
             }
-            // A dead server may still accept connections. Without a TLS handshake, only a response shows that it works.
-            let probe = Request::options("*").body(Bytes::new()).expect("the request is valid");
-            match self.exchange(connection, &probe).await? {
-                (response, Some(connection)) if response.status().is_success() => Ok(connection),
-                _ => self.open(address).await,
-            }
+            self.open(address).await
         };
-        self.host.connect(self.timeouts.connect_deadline(), attempt).await.map_err(Error::without_effect)
+        let mut result = self.host.connect(deadline, attempt).await;
+        if result.is_err() && has_probed.load(Ordering::Relaxed) {
+            // A proxy may drop the probe, and still forward other requests.
+            result = self.host.connect(deadline, |address, _| self.open(address)).await;
+        }
+        result.map_err(Error::without_effect)
+    }
+
+    /// A dead server may still accept connections. Without a TLS handshake, only a response shows that it works.
+    async fn probe(&self, connection: Connection) -> Result<()> {
+        let request = Request::options("*").body(Bytes::new()).expect("the request is valid");
+        match self.exchange(connection, &request).await?.0.status().as_u16() {
+            502..=504 => Err(Error::new(ErrorKind::Unavailable, "the proxy has no server")),
+            _ => Ok(()),
+        }
     }
 
     async fn open(&self, address: SocketAddr) -> Result<Connection> {

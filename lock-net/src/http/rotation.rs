@@ -25,6 +25,9 @@ pub trait Load: Send + 'static {
 
     /// Returns a new session, and the time after which to replace it.
     fn load(&mut self, timeouts: &SharedTimeouts) -> impl Future<Output = Result<(Self::Session, Duration)>> + Send;
+
+    /// Closes the idle connections of a session that is only kept as a fallback.
+    fn close_idle(session: &Self::Session);
 }
 
 /// The cause of an error that other credentials could avoid.
@@ -39,8 +42,9 @@ pub struct Rotation<L: Load> {
     /// With the time of the next scheduled reload.
     current: Mutex<Option<(Arc<L::Session>, Instant)>>,
     loader: tokio::sync::Mutex<Loader<L, L::Session>>,
-    /// The session that the server has last accepted.
-    accepted: Mutex<Option<Arc<L::Session>>>,
+    /// The last two sessions that were not rejected, newest first. One response does not show that credentials work:
+    /// it can come from a gateway, or from the only server that has them yet.
+    accepted: Mutex<Vec<Arc<L::Session>>>,
     rejected_since: Mutex<Option<Instant>>,
 }
 
@@ -57,7 +61,7 @@ impl<L: Load> Rotation<L> {
             timeouts,
             current: Mutex::default(),
             loader,
-            accepted: None.into(),
+            accepted: Mutex::default(),
             rejected_since: None.into(),
         })
     }
@@ -107,20 +111,31 @@ impl<L: Load> Rotation<L> {
             result = request(Arc::clone(&session)).await;
         }
         let response = result.map_err(|error| if is_rejection(&error) { self.rejection(error) } else { error })?;
-        *lock(&self.accepted) = Some(session);
-        *lock(&self.rejected_since) = None;
+        self.accept(session);
         Ok(response)
     }
 
-    /// Makes the last accepted session the current one until the next reload, unless it is the `rejected` one.
+    fn accept(&self, session: Arc<L::Session>) {
+        *lock(&self.rejected_since) = None;
+        let current = self.loaded().expect("a session was loaded");
+        let mut accepted = lock(&self.accepted);
+        accepted.retain(|other| !Arc::ptr_eq(other, &session));
+        accepted.insert(0, session);
+        accepted.truncate(2);
+        for fallback in accepted.iter().filter(|other| !Arc::ptr_eq(other, &current)) {
+            L::close_idle(fallback);
+        }
+    }
+
+    /// Makes the last accepted session other than `rejected` the current one, until the next reload.
     fn fall_back_from(&self, rejected: &Arc<L::Session>) -> Option<Arc<L::Session>> {
-        let accepted = lock(&self.accepted).clone().filter(|accepted| !Arc::ptr_eq(accepted, rejected))?;
+        let accepted = lock(&self.accepted).iter().find(|other| !Arc::ptr_eq(other, rejected)).cloned()?;
         *lock(&self.current) = Some((Arc::clone(&accepted), Instant::now() + MIN_INTERVAL));
         Some(accepted)
     }
 
     fn rejection(&self, error: Error) -> Error {
-        let was_accepted = lock(&self.accepted).is_some();
+        let was_accepted = !lock(&self.accepted).is_empty();
         if !was_accepted || lock(&self.rejected_since).get_or_insert_with(Instant::now).elapsed() >= GRACE_PERIOD {
             return error;
         }
@@ -153,5 +168,36 @@ impl<L: Load> Rotation<L> {
 impl<L: Load> fmt::Debug for Rotation<L> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Rotation").finish_non_exhaustive()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Its tokens are 1, 2, 3 and so on.
+    struct Issuer(u32);
+
+    impl Load for Issuer {
+        type Session = u32;
+
+        async fn load(&mut self, _: &SharedTimeouts) -> Result<(u32, Duration)> {
+            self.0 += 1;
+            Ok((self.0, MIN_INTERVAL))
+        }
+
+        fn close_idle(_: &u32) {}
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn the_old_token_outlasts_a_new_one_that_only_some_servers_accept() {
+        let rotation = Rotation::new(Issuer(0), SharedTimeouts::default());
+        let rejection = || Error::new(ErrorKind::Denied, "wrong token").with_source(Unauthenticated);
+        for is_updated in [false, false, false, true, false, false, true, true] {
+            let request =
+                |token: Arc<u32>| async move { (is_updated == (*token > 1)).then_some(()).ok_or_else(rejection) };
+            rotation.call(request).await.unwrap();
+            tokio::time::sleep(MIN_INTERVAL / 2).await;
+        }
     }
 }
