@@ -1,7 +1,7 @@
 //! Tests that need a dedicated server.
 
 use futures_util::{StreamExt, stream};
-use lock_core::{Backend, ErrorKind, LockClient};
+use lock_core::{ErrorKind, LockClient};
 use lock_lab::{Data, Probe, Server, minio, minio_url, seaweedfs, soon};
 use lock_matrix::{Certificate, Deployment, Kind, Options};
 use object_store::ObjectStoreExt;
