@@ -74,7 +74,13 @@ impl<S: Store> Batcher<S> {
 }
 
 async fn run<S: Store>(driver: Arc<Driver<S>>, key: Key, calls: Vec<Call>) {
-    let lane = if calls.iter().any(|call| call.claim.token.is_some()) { Lane::Holders } else { Lane::Others };
+    let lane = if calls.iter().any(|call| call.operation == Operation::Extend) {
+        Lane::Holders
+    } else if calls.iter().any(|call| call.claim.token.is_some()) {
+        Lane::Releases
+    } else {
+        Lane::Others
+    };
     let outcomes = tokio::select! {
         biased;
         _ = join_all(calls.iter().map(|call| call.reply.closed())) => return,

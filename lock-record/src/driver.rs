@@ -4,9 +4,9 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use futures_util::StreamExt;
-use lock_core::internal::{Backoff, jitter, lock};
+use lock_core::internal::{Backoff, jitter, lock, wait_for_permit};
 use lock_core::{Error, ErrorKind, OwnerId, Result, Timeouts, Watching};
-use tokio::sync::Semaphore;
+use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::{Instant, sleep};
 
 use crate::cleanup::Cleanup;
@@ -22,6 +22,8 @@ const CONFLICT_BACKOFF: Backoff = Backoff::after_immediate_retry(Duration::from_
 #[derive(Clone, Copy)]
 pub(crate) enum Lane {
     Holders,
+    /// A release also needs a permit of `Holders`. So only a few are ever ahead of an extension.
+    Releases,
     Others,
     Watches,
 }
@@ -40,20 +42,20 @@ pub(crate) struct Driver<S: Store> {
     pub(crate) store: Arc<S>,
     pub(crate) cleanup: Cleanup<S>,
     pub(crate) timeouts: Mutex<Timeouts>,
-    lanes: [Semaphore; 3],
+    lanes: [Semaphore; 4],
 }
 
 impl<S: Store> Driver<S> {
     pub(crate) fn new(store: S) -> Self {
         let store = Arc::new(store);
         let cleanup = Cleanup::new(Arc::clone(&store));
-        let lanes =
-            [store.properties().holder_concurrency.max(1), OTHER_CONCURRENCY, WATCH_CONCURRENCY].map(Semaphore::new);
+        let holders = store.properties().holder_concurrency.max(1);
+        let lanes = [holders, holders, OTHER_CONCURRENCY, WATCH_CONCURRENCY].map(Semaphore::new);
         Self { store, cleanup, timeouts: Mutex::default(), lanes }
     }
 
     pub(crate) async fn read(&self, lane: Lane, key: &Key) -> Result<Snapshot<S::Version>> {
-        let _permit = self.lanes[lane as usize].acquire().await;
+        let _permit = self.enter(lane).await?;
         self.store.read(key).await.map_err(Error::without_effect)
     }
 
@@ -68,7 +70,8 @@ impl<S: Store> Driver<S> {
         key: &Key,
         mut decide: impl FnMut(&Snapshot<S::Version>) -> Result<Decision<T>>,
     ) -> Result<T> {
-        let _permit = self.lanes[lane as usize].acquire().await;
+        let _permit = self.enter(lane).await?;
+        let _holder_permit = if let Lane::Releases = lane { Some(self.enter(Lane::Holders).await?) } else { None };
         let mut backoff = CONFLICT_BACKOFF;
         let mut first_conflict = None;
         loop {
@@ -86,6 +89,16 @@ impl<S: Store> Driver<S> {
             }
             sleep(jitter(backoff.advance(), fastrand::f32())).await;
         }
+    }
+
+    async fn enter(&self, lane: Lane) -> Result<SemaphorePermit<'_>> {
+        let permits = &self.lanes[lane as usize];
+        if let Lane::Holders | Lane::Watches = lane {
+            // `op_timeout` does not apply to extensions and watches.
+            return Ok(permits.acquire().await.expect("the semaphore is never closed"));
+        }
+        let timeouts = *lock(&self.timeouts);
+        wait_for_permit(permits, timeouts, self.store.needs_connection()).await
     }
 
     /// Returns `None` after a conflict.

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::sync::oneshot;
+use tokio::task::coop::consume_budget;
 
 use super::gone;
 use super::options::check_ttl;
@@ -24,7 +25,8 @@ impl Lock {
     /// # Errors
     ///
     /// - [`Timeout`](ErrorKind::Timeout) if the lock is still held at the end of the wait.
-    /// - [`Unavailable`](ErrorKind::Unavailable) if the service is unavailable at the end of the wait.
+    /// - [`Unavailable`](ErrorKind::Unavailable) if the service is unavailable at the end of the wait, or the
+    ///   client is overloaded: see `docs/operations.md`.
     /// - [`Denied`](ErrorKind::Denied) or [`Unsupported`](ErrorKind::Unsupported) if the service rejects the request.
     /// - [`InvalidName`](ErrorKind::InvalidName), or [`InvalidConfig`](ErrorKind::InvalidConfig) for an invalid TTL or
     ///   label, or a `min_hold` above `max_hold`.
@@ -164,6 +166,10 @@ impl Lock {
         let spawned = self.spawn_keeper(attempts, ticket);
         let context = Arc::clone(self.client.context());
         async move {
+            if spawned.as_ref().is_err_and(Error::is_retryable) {
+                // A caller that retries without a backoff must not block its runtime.
+                consume_budget().await;
+            }
             let Some(outcome) = spawned? else { return Ok(None) };
             Ok(outcome.await.map_err(|_| gone())??.map(|lease| LockGuard::new(lease, context)))
         }
@@ -192,10 +198,12 @@ impl Lock {
             return Ok(None);
         }
         self.check_options()?;
+        let deadline = if let Attempts::Until(deadline) = attempts { Some(deadline) } else { None };
+        context.check_backlog(&name, deadline, &self.metrics)?;
         let (outcome, receiver) = oneshot::channel();
-        let (deadline, ticket) = match attempts {
-            Attempts::Until(deadline) => (deadline, ticket.unwrap_or_else(|| context.queues.join(&name, mode))),
-            _ => (NEVER, context.queues.bypass(&name, mode)),
+        let (deadline, ticket) = match deadline {
+            Some(deadline) => (deadline, ticket.unwrap_or_else(|| context.queues.join(&name, mode))),
+            None => (NEVER, context.queues.bypass(&name, mode)),
         };
         let mut claim = Claim::of(context.new_owner(), About::of(context.process), name, self.options.ttl());
         claim.mode = mode;

@@ -2,6 +2,7 @@ use std::sync::{Arc, Mutex};
 
 use tokio::sync::oneshot;
 
+use super::admission::AdmissionControl;
 use super::highest_tokens::HighestTokens;
 use super::local_queue::LocalQueues;
 use super::registry::Registry;
@@ -12,8 +13,8 @@ use super::watch_pacer::WatchPacer;
 use crate::inbox::Inbox;
 use crate::internal::lock;
 use crate::lifecycle::Settings;
-use crate::telemetry::{ClientMetrics, FailureLog};
-use crate::{Backend, Clock, Error, ErrorKind, OwnerId, Result, Timeouts};
+use crate::telemetry::{ClientMetrics, FailureLog, Metrics, Operation};
+use crate::{Backend, BootTime, Clock, Error, ErrorKind, LockName, OwnerId, Result, Timeouts};
 
 /// Above this many claims, sending their results together increases throughput. Below, it only adds latency.
 const MANY_CLAIMS: usize = 32;
@@ -25,6 +26,7 @@ pub(crate) struct ClientContext {
     pub(crate) service: Service,
     pub(crate) keepers: Arc<Registry>,
     pub(crate) queues: Arc<LocalQueues>,
+    pub(super) admission: Arc<AdmissionControl>,
     pub(super) inbox: Arc<Inbox>,
     pub(super) highest_tokens: HighestTokens,
     pub(super) pacer: WatchPacer,
@@ -53,6 +55,7 @@ impl ClientContext {
                 has_stop_margin: false,
                 random: fastrand::f32,
             },
+            admission: AdmissionControl::new(&clock, timeouts.op_timeout, service.overdue()),
             service,
             keepers: Arc::default(),
             queues: Arc::new(LocalQueues::new(&inbox)),
@@ -90,6 +93,25 @@ impl ClientContext {
             return Err(Error::new(ErrorKind::Closed, "the client was closed"));
         }
         Ok(())
+    }
+
+    /// Fails with `Unavailable` if too many calls are waiting for admission. A single attempt has no `deadline`.
+    pub(crate) fn check_backlog(&self, name: &LockName, deadline: Option<BootTime>, metrics: &Metrics) -> Result<()> {
+        if !self.admission.is_full_for(|now| deadline.map_or(self.settings.op_timeout, |end| end.since(now))) {
+            return Ok(());
+        }
+        let error = self.not_sent();
+        self.report_shed(metrics, Operation::Acquire, name, &error);
+        Err(error.in_context(format_args!("lock {name:?}")))
+    }
+
+    pub(super) fn not_sent(&self) -> Error {
+        self.admission.not_sent(|| self.service.no_response())
+    }
+
+    pub(super) fn report_shed(&self, metrics: &Metrics, operation: Operation, name: &LockName, error: &Error) {
+        metrics.count_shed(operation);
+        self.log.shed(name, operation, error);
     }
 
     /// It must not be called in a fork, which would return the same IDs as its parent.

@@ -1,3 +1,4 @@
+use std::cell::RefCell;
 use std::future::poll_fn;
 use std::mem::replace;
 use std::panic::{AssertUnwindSafe, resume_unwind};
@@ -11,6 +12,7 @@ use futures_util::future::{Fuse, FusedFuture};
 use tokio::sync::{OwnedSemaphorePermit, oneshot};
 use tokio::task::{JoinHandle, JoinSet};
 
+use super::admission::Slot;
 use super::context::ClientContext;
 use super::local_queue::Ticket;
 use super::outcome::{HeldLease, Outcome, log_release, log_waiting, outcome_of, record};
@@ -78,10 +80,12 @@ impl Keeper {
         let lease_deadline = || driver.ticket.lease().map(|lease| lease.deadline());
         let mut event = if has_panicked { Event::Panicked(lease_deadline()) } else { Event::Wakeup };
         let mut call = pin!(Fuse::terminated());
+        let mut slot = context.admission.slot(&driver.ticket.signal);
         let mut release_permit = None;
         let mut has_released = false;
         loop {
-            let Some(deadline) = driver.deliver(lifecycle, &context, event) else { return };
+            let Some(deadline) = driver.deliver(lifecycle, &context, &mut slot, event) else { return };
+            slot.withdraw_unless_requested();
             if let (Some((operation, timeout)), true) = (&mut driver.io.request, call.is_terminated()) {
                 let is_first_release = matches!(operation, Operation::Release) && !replace(&mut has_released, true);
                 // No caller waits for this release. One could start to wait for a retry, so that is never delayed.
@@ -126,12 +130,21 @@ async fn send(context: &ClientContext, metrics: &Metrics, operation: Operation, 
 }
 
 impl Driver {
-    fn deliver(&mut self, lifecycle: &mut Lifecycle, context: &ClientContext, event: Event) -> Option<BootTime> {
+    fn deliver(
+        &mut self,
+        lifecycle: &mut Lifecycle,
+        context: &ClientContext,
+        slot: &mut Slot<'_>,
+        event: Event,
+    ) -> Option<BootTime> {
         let is_between_attempts = self.io.caller.is_some() && !matches!(event, Event::AcquireResponse(_));
         let (is_at_front, queue_outage) = if is_between_attempts { self.ticket.position() } else { (false, None) };
         self.io.caller.take_if(|caller| caller.is_closed());
         self.io.check.take_if(|_| !matches!(event, Event::Hint));
         let lease = self.io.held.as_ref().map(|held| &held.lease);
+        let slot = RefCell::new(slot);
+        let no_response =
+            || if slot.borrow().is_waiting() { context.not_sent() } else { context.service.no_response() };
         let at = Conditions {
             settings: &context.settings,
             is_closing: context.keepers.is_closing(),
@@ -141,9 +154,18 @@ impl Driver {
             highest_token: is_between_attempts.then(|| context.highest_tokens.get(&self.ticket.name)).flatten(),
             lease: lease.map_or(LeaseStatus::Active, |lease| lease.status()),
             command: lease.and_then(|lease| lease.commands.peek()),
-            no_response: &|| context.service.no_response(),
+            no_response: &no_response,
+            admit: &|class, deadline, now| slot.borrow_mut().request(class, deadline, now),
             now: context.clock.now(),
         };
+        match &event {
+            Event::AcquireResponse(response) => {
+                slot.borrow_mut().finish(response.as_ref().err(), at.is_caller_gone, at.now)
+            }
+            Event::ExtendResponse(request, _) => context.admission.on_extension(*request),
+            Event::ReleaseResponse(response) => slot.borrow_mut().finish(response.as_ref().err(), false, at.now),
+            _ => {}
+        }
         lifecycle.handle(&at, event, &mut |action, claim| self.perform(action, claim, at.now))
     }
 
@@ -223,6 +245,8 @@ impl Driver {
                 log_release(context, claim, &response, will_retry);
                 held.iter().for_each(|held| held.report_release(context, response.clone()));
             }
+            (Action::ShedAcquire(error), _) => context.report_shed(metrics, Operation::Acquire, &claim.name, &error),
+            (Action::ShedRelease(error), _) => context.report_shed(metrics, Operation::Release, &claim.name, &error),
             (Action::LogWaiting, _) => log_waiting(context, claim),
             (Action::LogRetry(error), _) => context.log.acquire_failed(claim, &error),
             (_, None) => unreachable!("the claim has no lease"),

@@ -1,6 +1,7 @@
 //! The I/O of a client. Each claim has a [`Keeper`] task, which performs the actions of its
 //! [lifecycle](crate::lifecycle). A client's keepers run in its [`Background`], and share its [`ClientContext`].
 
+mod admission;
 mod background;
 mod context;
 mod driver;

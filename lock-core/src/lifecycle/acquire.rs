@@ -2,7 +2,7 @@
 use std::ops::ControlFlow::{self, Break, Continue};
 use std::time::Duration;
 
-use super::interface::{Action, Event, Reply, Step};
+use super::interface::{Action, Admission, Class, Event, Reply, Step};
 use super::polling::Polling;
 use crate::clock::NEVER;
 use crate::lease::Validity;
@@ -30,6 +30,8 @@ pub(super) struct Acquisition {
     has_caller: bool,
     /// A wait that ends without a response is an outage, and not a timeout.
     last_response: LastResponse,
+    /// Whether its own last request has failed.
+    is_retry: bool,
     /// Whether the next attempt waits for the release of a replaced claim. Otherwise those would pile up in an outage.
     awaits_old_claim: bool,
     polling: Polling,
@@ -38,6 +40,7 @@ pub(super) struct Acquisition {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum State {
     Queued { has_waited: bool },
+    Delayed { overdue_at: BootTime },
     Acquiring { sent_at: BootTime, is_overdue: bool },
     BackingOff,
     Replacing,
@@ -61,6 +64,7 @@ impl Acquisition {
             next_log: NEVER,
             has_caller: true,
             last_response: if options.follows_response { LastResponse::Contended } else { LastResponse::None },
+            is_retry: false,
             awaits_old_claim: false,
             polling: Polling::new(capabilities.wakeup),
         }
@@ -72,6 +76,9 @@ impl Acquisition {
             step.act(Action::Watch(None));
         }
         if let Break(None) = flow {
+            if matches!(self.state, State::Delayed { .. }) && !step.at.is_closing {
+                step.act(Action::ShedAcquire((step.at.no_response)()));
+            }
             step.act(Action::LeaveQueue(None));
         }
         flow
@@ -86,10 +93,7 @@ impl Acquisition {
             }
             (State::Acquiring { is_overdue, .. }, Event::Overdue) => {
                 *is_overdue = true;
-                if matches!(self.last_response, LastResponse::Contended) {
-                    self.last_response = LastResponse::None;
-                }
-                step.act(Action::ReportOutage(self.outage(step)));
+                self.on_overdue(step);
             }
             (_, Event::Hint) => self.polling.has_hint = true,
             (_, Event::OldClaimDone) => self.awaits_old_claim = false,
@@ -107,7 +111,7 @@ impl Acquisition {
                 }
                 return Continue(());
             }
-            State::BackingOff | State::Replacing => self.end_wait_if_due(step, Self::outage)?,
+            State::BackingOff | State::Replacing | State::Delayed { .. } => self.end_wait_if_due(step, Self::outage)?,
         }
         if self.state == State::BackingOff && !self.polling.is_due(step.at.now) {
             return Continue(());
@@ -119,7 +123,7 @@ impl Acquisition {
         self.send_if_at_front(step, false)
     }
 
-    /// Even the shortest wait sends one request if no other waiter is ahead.
+    /// Even the shortest wait sends one request if no other waiter is ahead, and the request is admitted.
     fn send_if_at_front(&mut self, step: &mut Step<'_>, has_waited: bool) -> Flow {
         if step.remote.claim.may_queue && !step.at.is_at_front {
             self.state = State::Queued { has_waited: true };
@@ -134,6 +138,11 @@ impl Acquisition {
             // The wait may be almost over. If it ends during the first request, the previous waiter's response counts.
             self.last_response = step.at.queue_outage.clone().map_or(LastResponse::Contended, LastResponse::Failed);
         }
+        match self.request_admission(step) {
+            Admission::Granted => {}
+            Admission::Shed if !step.remote.claim.may_queue => return self.fail_unsent(step),
+            Admission::Delayed | Admission::Shed => return self.delay(step),
+        }
         self.state = State::Acquiring { sent_at: step.at.now, is_overdue: false };
         step.remote.on_acquire_sent(step.at.highest_token);
         step.act(Action::SendAcquire);
@@ -141,6 +150,56 @@ impl Acquisition {
             step.act(Action::BeginCleanup);
         }
         Continue(())
+    }
+
+    fn request_admission(&self, step: &Step<'_>) -> Admission {
+        if !step.remote.claim.may_queue {
+            return step.admit(Class::Single, NEVER);
+        }
+        let class = if step.remote.is_stored() { Class::Queued } else { Class::Waiting };
+        step.admit(if self.is_retry { Class::Retry } else { class }, self.options.deadline)
+    }
+
+    fn delay(&mut self, step: &mut Step<'_>) -> Flow {
+        let overdue_at = match self.state {
+            State::Delayed { overdue_at } => overdue_at,
+            _ => self.begin_delay(step),
+        };
+        self.state = State::Delayed { overdue_at };
+        if step.at.now >= overdue_at {
+            if !step.remote.claim.may_queue {
+                return self.fail_unsent(step);
+            }
+            self.state = State::Delayed { overdue_at: NEVER };
+            self.on_overdue(step);
+        }
+        self.end_wait_if_due(step, Self::outage)
+    }
+
+    /// Returns when the request will be overdue.
+    fn begin_delay(&mut self, step: &mut Step<'_>) -> BootTime {
+        self.options.finishes_first_attempt = false;
+        if self.is_retry {
+            // A watch sends requests too.
+            step.act(Action::Watch(None));
+        }
+        match self.last_response {
+            _ if !step.remote.claim.may_queue => step.at.now + step.at.settings.op_timeout,
+            LastResponse::Contended => step.at.now + step.at.settings.overdue,
+            LastResponse::None | LastResponse::Failed(_) => step.at.now,
+        }
+    }
+
+    fn fail_unsent(&mut self, step: &mut Step<'_>) -> Flow {
+        self.reply(step, Reply::Failed((step.at.no_response)()))
+    }
+
+    /// The last response no longer shows that the lock is held.
+    fn on_overdue(&mut self, step: &mut Step<'_>) {
+        if matches!(self.last_response, LastResponse::Contended) {
+            self.last_response = LastResponse::None;
+        }
+        step.act(Action::ReportOutage(self.outage(step)));
     }
 
     fn on_response(&mut self, step: &mut Step<'_>, sent_at: BootTime, response: Result<Attempt>) -> Flow {
@@ -197,6 +256,7 @@ impl Acquisition {
 
     fn back_off(&mut self, step: &mut Step<'_>, response: LastResponse) -> Flow {
         self.state = State::BackingOff;
+        self.is_retry = matches!(response, LastResponse::Failed(_));
         self.last_response = response;
         self.end_wait_if_due(step, Self::outage)
     }
@@ -237,8 +297,12 @@ impl Acquisition {
 
     pub(super) fn next_deadline(&self) -> BootTime {
         let deadline = if self.options.finishes_first_attempt { NEVER } else { self.options.deadline };
-        let next_attempt = if self.state == State::BackingOff { self.polling.next_attempt() } else { NEVER };
-        if self.has_caller { deadline.min(self.next_log).min(next_attempt) } else { NEVER }
+        let next_step = match self.state {
+            State::BackingOff => self.polling.next_attempt(),
+            State::Delayed { overdue_at } => overdue_at,
+            _ => NEVER,
+        };
+        if self.has_caller { deadline.min(self.next_log).min(next_step) } else { NEVER }
     }
 }
 

@@ -36,8 +36,32 @@ pub(crate) struct Conditions<'a> {
     pub(crate) lease: LeaseStatus,
     /// The oldest command for the lease.
     pub(crate) command: Option<CommandKind>,
-    /// Builds the error for a response that is overdue.
+    /// Builds the error for a response that is overdue, or for a request that is delayed.
     pub(crate) no_response: &'a dyn Fn() -> Error,
+    /// Requests admission for a call, given its deadline and the current time. A delayed call keeps its place only if
+    /// this is repeated for each event. An admitted one has to be sent.
+    pub(crate) admit: &'a dyn Fn(Class, BootTime, BootTime) -> Admission,
+}
+
+/// The kinds of calls that need admission.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Class {
+    /// An acquire that is not retried.
+    Single,
+    /// An acquire whose caller can wait.
+    Waiting,
+    /// The same with a place in the service's queue, which may expire or block other clients.
+    Queued,
+    /// An acquire or a release after an error.
+    Retry,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Admission {
+    Granted,
+    Delayed,
+    /// It will not be granted.
+    Shed,
 }
 
 pub(super) type Perform<'a> = &'a mut dyn FnMut(Action, &mut Claim);
@@ -50,6 +74,10 @@ pub(super) struct Step<'a> {
 }
 
 impl Step<'_> {
+    pub(super) fn admit(&self, class: Class, deadline: BootTime) -> Admission {
+        (self.at.admit)(class, deadline, self.at.now)
+    }
+
     pub(super) fn act(&mut self, action: Action) {
         (self.perform)(action, &mut self.remote.claim);
     }
@@ -115,6 +143,9 @@ pub(crate) enum Action {
         response: Result<Release>,
         will_retry: bool,
     },
+    /// Report that a delayed request will not be sent, for this reason.
+    ShedAcquire(Error),
+    ShedRelease(Error),
     LogWaiting,
     LogRetry(Error),
 }

@@ -3,7 +3,8 @@
 //!
 //! | file | state | waits for | next state |
 //! | --- | --- | --- | --- |
-//! | [`acquire`] | `Queued` | the front of the client's queue | `Acquiring` |
+//! | [`acquire`] | `Queued` | the front of the client's queue | `Acquiring`, or `Delayed` |
+//! | | `Delayed` | admission, under overload or in an outage | `Acquiring` |
 //! | | `Acquiring` | the response | `Held` after a grant, otherwise `BackingOff` |
 //! | | `BackingOff` | a hint, or the next poll | `Queued`, or `Replacing` after an error in a migration |
 //! | | `Replacing` | the release of the claim's previous owner ID | `Queued` |
@@ -11,7 +12,8 @@
 //! | | `Extending` | the response, for a part of the TTL | `Held` |
 //! | | `Draining` | responses to earlier extensions, briefly | `Releasing` |
 //! | [`release`] | `Releasing` | the response | `Done`, or `Retrying` after an error |
-//! | | `Retrying` | the backoff, or another call of `release` | `Releasing` |
+//! | | `Retrying` | the backoff, or another call of `release` | `Releasing`, or `Delayed` |
+//! | | `Delayed` | admission, or another call of `release` | `Releasing`, or `Done` once the claim has expired |
 //! | | `Abandoned` | the lease's deadline, since the holder may still be working | `Releasing` |
 //!
 //! - An acquisition that fails, times out or is cancelled first waits for its pending request. It then goes to
@@ -37,7 +39,7 @@ use crate::{BootTime, Capabilities, Claim};
 
 pub(crate) use self::acquire::AcquireOptions;
 pub(crate) use self::hold::HoldOptions;
-pub(crate) use self::interface::{Action, Conditions, Event, ExtendRequest, Reply, Settings};
+pub(crate) use self::interface::{Action, Admission, Class, Conditions, Event, ExtendRequest, Reply, Settings};
 pub(crate) use self::remote_state::RemoteState;
 
 #[derive(Clone, Debug)]
@@ -62,7 +64,7 @@ impl Lifecycle {
 
     /// Returns a claim that only has to be released, for [`Action::ReplaceClaim`].
     pub(crate) fn replaced(remote: RemoteState, now: BootTime) -> Self {
-        Self { phase: Phase::Release(Release::new(release::State::Retrying { until: now })), remote }
+        Self { phase: Phase::Release(Release::new(release::State::Abandoned { until: now })), remote }
     }
 
     /// Passes the actions that follow from `event` to `perform`, in order. Returns when the next [`Event::Wakeup`] is

@@ -2,7 +2,7 @@
 use std::ops::ControlFlow::{self, Break, Continue};
 use std::time::Duration;
 
-use super::interface::{Action, Event, Step};
+use super::interface::{Action, Admission, Class, Event, Step};
 use crate::backoff::{Backoff, jitter};
 use crate::clock::NEVER;
 use crate::{BootTime, ErrorKind, Result};
@@ -22,6 +22,10 @@ pub(super) struct Release {
 pub(super) enum State {
     Releasing,
     Retrying {
+        until: BootTime,
+    },
+    /// The retry waits for admission, until the claim has expired.
+    Delayed {
         until: BootTime,
     },
     /// Without a release, a grant that belongs to a session would last as long as the client's other locks.
@@ -55,13 +59,25 @@ impl Release {
             (_, Event::ReleaseResponse(response)) => return self.on_response(step, response),
             (State::Releasing, _) => false,
             // With a command, a task may be waiting for the result.
-            (State::Retrying { until }, _) => step.at.now >= until || step.at.command.is_some(),
+            (State::Retrying { .. } | State::Delayed { .. }, _) if step.at.command.is_some() => true,
+            (State::Retrying { until }, _) => step.at.now >= until && self.is_admitted(step),
+            (State::Delayed { until }, _) if step.at.now >= until => {
+                step.act(Action::ShedRelease((step.at.no_response)()));
+                return Break(());
+            }
+            (State::Delayed { .. }, _) => self.is_admitted(step),
             (State::Abandoned { until }, _) => step.at.now >= until || step.at.is_closing,
         };
         if is_due {
             self.state = Self::start(step).state;
         }
         Continue(())
+    }
+
+    fn is_admitted(&mut self, step: &Step<'_>) -> bool {
+        let until = step.remote.expires_by(&step.at.settings.capabilities);
+        self.state = State::Delayed { until };
+        step.admit(Class::Retry, until) == Admission::Granted
     }
 
     fn on_response(&mut self, step: &mut Step<'_>, response: Result<crate::Release>) -> ControlFlow<()> {
@@ -85,7 +101,7 @@ impl Release {
     pub(super) fn next_deadline(&self) -> BootTime {
         match self.state {
             State::Releasing => NEVER,
-            State::Retrying { until } | State::Abandoned { until } => until,
+            State::Retrying { until } | State::Delayed { until } | State::Abandoned { until } => until,
         }
     }
 }

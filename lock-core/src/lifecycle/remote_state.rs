@@ -40,6 +40,11 @@ impl RemoteState {
         }
     }
 
+    /// Returns whether a response has shown a grant or a place in the service's queue.
+    pub(super) fn is_stored(&self) -> bool {
+        matches!(self.entry, Entry::Stored)
+    }
+
     /// Returns when the claim expires without a release. A grant that belongs to a session lasts as long as that.
     pub(crate) fn expires_by(&self, capabilities: &Capabilities) -> BootTime {
         if capabilities.ttl_per == TtlPer::Claim { self.expires_by } else { NEVER }

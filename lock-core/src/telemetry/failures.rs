@@ -1,8 +1,8 @@
 //! Logs the failures that an outage repeats.
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use super::log_event;
 use super::rate_limit::RateLimit;
+use super::{Operation, log_event};
 use crate::{Claim, Clock, Error, ErrorKind, LockName};
 
 /// The rate-limited failure events of one client.
@@ -11,14 +11,16 @@ pub(crate) struct FailureLog {
     acquire_requests: RateLimit,
     extensions: RateLimit,
     releases: RateLimit,
+    shed: RateLimit,
     /// Whether an outage was logged, and its end was not.
     is_in_outage: AtomicBool,
 }
 
 impl FailureLog {
     pub(crate) fn new(clock: &Clock) -> Self {
-        let [acquisitions, acquire_requests, extensions, releases] = std::array::from_fn(|_| RateLimit::new(clock));
-        Self { acquisitions, acquire_requests, extensions, releases, is_in_outage: AtomicBool::new(false) }
+        let [acquisitions, acquire_requests, extensions, releases, shed] =
+            std::array::from_fn(|_| RateLimit::new(clock));
+        Self { acquisitions, acquire_requests, extensions, releases, shed, is_in_outage: AtomicBool::new(false) }
     }
 
     pub(crate) fn not_acquired(&self, name: &LockName, error: &Error) {
@@ -44,6 +46,13 @@ impl FailureLog {
             log_event!(
                 WARN, "lock.release_failed", %name, %owner, %error, will_retry, suppressed, "lock release failed"
             );
+        }
+    }
+
+    pub(crate) fn shed(&self, name: &LockName, operation: Operation, error: &Error) {
+        if let Some(suppressed) = self.shed.admit() {
+            let operation = Operation::NAMES[operation as usize];
+            log_event!(WARN, "lock.shed", %name, operation, %error, suppressed, "lock request shed");
         }
     }
 

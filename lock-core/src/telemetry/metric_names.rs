@@ -6,6 +6,7 @@ pub(super) const EXTENSIONS: &str = "lock_extensions_total";
 pub(super) const RELEASES: &str = "lock_releases_total";
 pub(super) const LOSSES: &str = "lock_losses_total";
 pub(super) const BACKEND_ERRORS: &str = "lock_backend_errors_total";
+pub(super) const SHED: &str = "lock_requests_shed_total";
 pub(super) const WAIT_DURATION: &str = "lock_wait_duration_seconds";
 pub(super) const HOLD_DURATION: &str = "lock_hold_duration_seconds";
 pub(super) const BACKEND_DURATION: &str = "lock_backend_request_duration_seconds";
@@ -25,6 +26,7 @@ pub(super) fn describe(recorder: &dyn Recorder) {
         (RELEASES, "Locks that their holder released or dropped, by outcome of the first request."),
         (LOSSES, "Leases that ended before their holder released them, by reason."),
         (BACKEND_ERRORS, "Requests to the lock service that failed or timed out."),
+        (SHED, "Requests that were not sent, because of overload or an outage."),
         (SET_ACQUISITIONS, "Calls that acquire a set of locks, by outcome."),
         (SKIPS, "Runs of periodic jobs that were skipped, by reason."),
         (JOB_FAILURES, "Failed attempts in the loops of periodic jobs, by cause."),

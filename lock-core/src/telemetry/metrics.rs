@@ -6,14 +6,11 @@ use metrics::{Counter, Gauge, Histogram, Label, Level, Metadata, NoopRecorder, R
 
 use super::metric_names::{
     ACQUISITIONS, BACKEND_DURATION, BACKEND_ERRORS, EXTENSIONS, HELD, HOLD_DURATION, JOB_FAILURES, LEADING, LOSSES,
-    OLDEST_AGE, PERMITS_HELD, RELEASES, SET_ACQUISITIONS, SKIPS, WAIT_DURATION, WAITERS, describe,
+    OLDEST_AGE, PERMITS_HELD, RELEASES, SET_ACQUISITIONS, SHED, SKIPS, WAIT_DURATION, WAITERS, describe,
 };
 use super::oldest_hold::{AgeGauge, Entry, refresh_ages};
 use super::{JobFailure, Operation, Role, Skip};
 use crate::{BootTime, Clock, ErrorKind, LockName, LossReason, Release, Result};
-
-/// In the order of [`Operation`].
-const OPERATIONS: [&str; 3] = ["acquire", "extend", "release"];
 
 static METADATA: Metadata<'_> = Metadata::new("lock_core", Level::INFO, Some(module_path!()));
 
@@ -46,6 +43,7 @@ struct Series {
     losses: Losses,
     skips: [Counter; Skip::ALL.len()],
     job_failures: [Counter; 2],
+    shed: Shed,
     backend_errors: [Counter; 3],
     backend_duration: [Histogram; 3],
     wait_duration: Histogram,
@@ -73,6 +71,7 @@ macro_rules! counters {
 counters!(Acquisitions { acquired, contended, timeout, cancelled, unavailable, error });
 counters!(Extensions { extended, lost, failed });
 counters!(Releases { released, not_held, failed });
+counters!(Shed { acquire, release });
 counters!(Losses { expired, gone, max_hold, closed, abandoned });
 
 /// An acquisition in progress. Dropping it records its outcome and its duration.
@@ -165,8 +164,10 @@ impl ClientMetrics {
             losses: Losses::new(|reason| counter(LOSSES, "reason", reason)),
             skips: Skip::ALL.map(|skip| counter(SKIPS, "reason", skip.as_str())),
             job_failures: JobFailure::ALL.map(|failure| counter(JOB_FAILURES, "cause", failure.as_str())),
-            backend_errors: OPERATIONS.map(|operation| counter(BACKEND_ERRORS, "operation", operation)),
-            backend_duration: OPERATIONS.map(|operation| histogram(BACKEND_DURATION, Some(("operation", operation)))),
+            shed: Shed::new(|operation| counter(SHED, "operation", operation)),
+            backend_errors: Operation::NAMES.map(|operation| counter(BACKEND_ERRORS, "operation", operation)),
+            backend_duration: Operation::NAMES
+                .map(|operation| histogram(BACKEND_DURATION, Some(("operation", operation)))),
             wait_duration: histogram(WAIT_DURATION, None),
             hold_duration: histogram(HOLD_DURATION, None),
             held: gauge(HELD),
@@ -219,6 +220,12 @@ impl Metrics {
             Ok(Release::NotHeld) => not_held,
             Err(_) => failed,
         };
+        counter.increment(1);
+    }
+
+    pub(crate) fn count_shed(&self, operation: Operation) {
+        let Shed { acquire, release } = &self.series.shed;
+        let counter = if let Operation::Release = operation { release } else { acquire };
         counter.increment(1);
     }
 

@@ -24,6 +24,11 @@ pub(crate) enum Operation {
     Release,
 }
 
+impl Operation {
+    /// In the order of the variants.
+    const NAMES: [&str; 3] = ["acquire", "extend", "release"];
+}
+
 /// What a lock stands for in a primitive.
 #[derive(Clone, Copy)]
 pub(crate) enum Role {

@@ -58,6 +58,8 @@ impl Metrics {
 
     pub(crate) fn count_release(&self, _: &Result<Release>) {}
 
+    pub(crate) fn count_shed(&self, _: Operation) {}
+
     pub(crate) fn count_skip(&self, _: Skip) {}
 
     pub(crate) fn count_job_failure(&self, _: JobFailure) {}

@@ -14,6 +14,7 @@ mod memory;
 mod migration;
 mod odd_services;
 mod outages;
+mod overload;
 mod own_thread;
 mod primitives;
 mod progress;

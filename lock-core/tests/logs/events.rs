@@ -3,6 +3,7 @@
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use futures_util::future::join_all;
 use lock_core::{ErrorKind, Op, TestLocks};
 use tokio::time::sleep;
 use tracing::field::{Field, Visit};
@@ -98,4 +99,18 @@ async fn a_lock_that_was_not_acquired_is_told_with_the_reason() {
     tokio::time::timeout(TTL, locks.client().lock("a").acquire()).await.unwrap_err();
     sleep(TTL).await;
     assert_eq!(told(), [""; 0]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn shedding_is_logged_with_its_cause_and_rate_limited() {
+    let lines = Lines::default();
+    let _collecting = tracing::subscriber::set_default(lines.clone());
+    let service = TestLocks::new();
+    let locks = service.client();
+    service.hang(Op::TryAcquire);
+    join_all((0..1000).map(|number| locks.lock(number.to_string()).wait(TTL / 10).acquire())).await;
+    let mut lines = lines.0.lock().unwrap();
+    lines.retain(|line| line.starts_with("lock.shed "));
+    assert_eq!(lines.len(), 3, "{lines:#?}");
+    assert!(lines[0].contains("no response from the service; the request was not sent"), "{lines:#?}");
 }

@@ -1,6 +1,7 @@
 //! What each metric counts.
 use std::time::Duration;
 
+use futures_util::future::join_all;
 use lock_core::{ErrorKind, LockClient, Op, TestLocks};
 use metrics::set_default_local_recorder;
 use metrics_exporter_prometheus::{PrometheusBuilder, PrometheusRecorder};
@@ -27,7 +28,7 @@ async fn every_series_starts_at_zero_and_is_documented() {
     let page = include_str!("../../../docs/monitoring.md");
     let text = recorder.handle().render();
     let names = Vec::from_iter(text.lines().filter_map(|line| line.strip_prefix("# HELP ")?.split(' ').next()));
-    assert_eq!(names.len(), 13, "{text}");
+    assert_eq!(names.len(), 14, "{text}");
     for name in names {
         let row = page.lines().find(|line| line.starts_with(&format!("| `{name}` |"))).expect(name);
         for series in text.lines().filter(|line| line.starts_with(&format!("{name}{{")) && !line.contains("quantile")) {
@@ -160,4 +161,18 @@ async fn lock_names_are_labels_only_on_request() {
             assert_eq!(ages, [15.0, 5.0]);
         }
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn each_call_in_an_outage_is_sent_or_counts_as_shed() {
+    let service = TestLocks::new();
+    let (locks, recorder) = recorded(&service);
+    service.hang(Op::TryAcquire);
+    service.hang(Op::Release);
+    join_all((0..1000).map(|number| locks.lock(number.to_string()).wait(SECOND).acquire())).await;
+    let shed = scrape(&recorder).get("lock_requests_shed_total", "acquire");
+    assert!(shed > 700.0, "{shed}");
+    assert_eq!(shed + service.calls(Op::TryAcquire) as f64, 1000.0);
+    sleep(SECOND * 60).await;
+    assert!(scrape(&recorder).get("lock_requests_shed_total", "release") > 0.0);
 }

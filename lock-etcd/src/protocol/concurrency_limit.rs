@@ -39,7 +39,7 @@ impl ConcurrencyLimit {
     pub(crate) async fn acquire(&self, op_timeout: Duration) -> Result<Permit<'_>> {
         let count = self.permits_per_acquire.load(Ordering::Relaxed);
         let permits = timeout(op_timeout * 4 / 5, self.permits.acquire_many(count)).await.map_err(|_| {
-            let message = "request not sent: the cluster is slow, and earlier acquires are still pending";
+            let message = "overloaded: earlier calls have no response yet; the request was not sent";
             Error::new(ErrorKind::Unavailable, message).without_effect()
         })?;
         Ok(Permit {

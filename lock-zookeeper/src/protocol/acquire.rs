@@ -1,6 +1,7 @@
 //! Adds a claim to a lock's queue, and grants the lock once no conflicting claim is ahead of it.
 use std::time::Duration;
 
+use lock_core::internal::wait_for_permit;
 use lock_core::{Attempt, Claim, Contention, Error, ErrorKind, Grant, Result};
 use tokio::sync::Semaphore;
 
@@ -29,7 +30,7 @@ impl Acquirer {
     }
 
     pub(crate) async fn acquire(&self, sessions: &SessionPool, root: &str, claim: &Claim) -> Result<Attempt> {
-        let _permit = self.permits.acquire().await;
+        let _permit = wait_for_permit(&self.permits, sessions.ensemble.timeouts.get(), sessions.is_empty()).await?;
         let path = claim_path(root, claim);
         let (session, is_new) = sessions.reserve(&path, claim.ttl).await?;
         let attempt = self.resume_or_join(&Queue::new(&session, root, &claim.name), claim, is_new).await;

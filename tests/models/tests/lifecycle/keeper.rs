@@ -7,7 +7,7 @@ use lock_core::{BootTime, Claim, Error, ErrorKind, LockName, OwnerId};
 
 use crate::clock::NEVER;
 use crate::lease::{CommandKind, LeaseStatus};
-use crate::lifecycle::{AcquireOptions, Action, Conditions, Event, HoldOptions, Lifecycle};
+use crate::lifecycle::{AcquireOptions, Action, Admission, Conditions, Event, HoldOptions, Lifecycle};
 use crate::scenario::{Scenario, TTL};
 use crate::service::{Request, Response};
 
@@ -20,8 +20,9 @@ pub(crate) struct Snapshot {
     pub(crate) state: usize,
 }
 
-pub(crate) const STATES: [&str; 11] = [
+pub(crate) const STATES: [&str; 12] = [
     "Queued",
+    "Delayed",
     "Acquiring",
     "BackingOff",
     "Replacing",
@@ -64,6 +65,8 @@ pub(crate) struct Keeper {
     /// When it needs a wakeup, or `None` if it is done.
     pub(crate) wakes_at: Option<BootTime>,
     pub(crate) is_closing: bool,
+    /// Whether its requests have to wait for admission.
+    pub(crate) is_overloaded: bool,
     pub(crate) is_caller_gone: bool,
     pub(crate) replies: u8,
     pub(crate) lease: Option<Lease>,
@@ -125,6 +128,7 @@ impl Keeper {
             snapshot: Snapshot::new(lifecycle),
             wakes_at: Some(START),
             is_closing: false,
+            is_overloaded: false,
             is_caller_gone: false,
             replies: 0,
             lease: None,
@@ -181,6 +185,7 @@ impl Keeper {
 
     /// Returns the keeper that the lifecycle has started for its old owner ID, if any.
     pub(crate) fn handle(&mut self, scenario: &Scenario, now: BootTime, event: Event) -> Option<Self> {
+        let admission = if self.is_overloaded { Admission::Delayed } else { Admission::Granted };
         let conditions = Conditions {
             settings: &scenario.settings,
             now,
@@ -192,6 +197,7 @@ impl Keeper {
             lease: self.lease.map_or(LeaseStatus::Active, |lease| lease.status),
             command: self.command,
             no_response: &|| Error::new(ErrorKind::Unavailable, "no response"),
+            admit: &|_, _, _| admission,
         };
         let mut lifecycle = Lifecycle::clone(&self.snapshot.lifecycle);
         let mut old = None;
@@ -209,6 +215,7 @@ impl Keeper {
             // So that equivalent states are equal.
             self.lease.take_if(|lease| lease.status != LeaseStatus::Active);
             (self.command, self.old_claim, self.is_closing) = (None, None, false);
+            self.is_overloaded = false;
         }
         old
     }

@@ -38,6 +38,7 @@ pub(crate) enum Normal {
     /// Moves the call with this index to its next stage.
     Call(usize),
     OldClaimDone,
+    Admit,
     Release,
 }
 
@@ -50,6 +51,7 @@ pub(crate) enum Disturbance {
     Hint,
     Cancel,
     Close,
+    Overload,
     Command(CommandKind),
 }
 
@@ -113,7 +115,7 @@ impl Model for Scenario {
         ];
         properties.extend([reaches::<0>(), reaches::<1>(), reaches::<2>(), reaches::<3>(), reaches::<4>()]);
         properties.extend([reaches::<5>(), reaches::<6>(), reaches::<7>(), reaches::<8>(), reaches::<9>()]);
-        properties.push(reaches::<10>());
+        properties.extend([reaches::<10>(), reaches::<11>()]);
         properties
     }
 }
@@ -146,6 +148,7 @@ impl World {
         let is_old_done = keeper.old_claim.is_some_and(|old| self.keepers[old].wakes_at.is_none());
         let steps = [
             (is_due, Normal::Wakeup),
+            (keeper.is_overloaded && STATES[keeper.snapshot.state] == "Delayed", Normal::Admit),
             (is_old_done && keeper.wakes_at.is_some(), Normal::OldClaimDone),
             (keeper.holds(self.now), Normal::Release),
         ];
@@ -166,6 +169,8 @@ impl World {
         possible.extend(keeper.is_watching.then_some(Disturbance::Hint));
         possible.extend((keeper.replies == 0 && !keeper.is_caller_gone).then_some(Disturbance::Cancel));
         possible.extend((!keeper.is_closing).then_some(Disturbance::Close));
+        let needs_admission = matches!(STATES[keeper.snapshot.state], "Queued" | "BackingOff" | "Retrying");
+        possible.extend((needs_admission && !keeper.is_overloaded).then_some(Disturbance::Overload));
         if keeper.holds(self.now) && keeper.command.is_none() {
             possible.extend([CommandKind::Extend(TTL + TICK), CommandKind::Verify].map(Disturbance::Command));
         }
@@ -177,6 +182,10 @@ impl World {
         match step {
             Normal::Wakeup => return Some(Event::Wakeup),
             Normal::OldClaimDone => return keeper.old_claim.take().map(|_| Event::OldClaimDone),
+            Normal::Admit => {
+                keeper.is_overloaded = false;
+                keeper.signal();
+            }
             Normal::Release => {
                 keeper.command.get_or_insert(CommandKind::Release);
                 keeper.end_lease(LeaseStatus::Released);
@@ -228,6 +237,7 @@ impl World {
                 return Some(Event::Hint);
             }
             Disturbance::Cancel => keeper.is_caller_gone = true,
+            Disturbance::Overload => keeper.is_overloaded = true,
             Disturbance::Close => keeper.is_closing = true,
             Disturbance::Command(command) => keeper.command = Some(command),
         }

@@ -1,0 +1,46 @@
+//! What has happened to the admitted calls since the last response.
+//!
+//! An outage is a time without any response, and not a rate of errors. So one failed shard does not stop the others.
+use std::time::Duration;
+
+use crate::{BootTime, Error, ErrorKind};
+
+#[derive(Default)]
+pub(super) struct Health {
+    /// Since when a response has been expected.
+    waiting_since: Option<BootTime>,
+    pub(super) last_error: Option<Error>,
+    /// How many first attempts have failed, and may need a release.
+    pub(super) calls_in_doubt: usize,
+}
+
+impl Health {
+    pub(super) fn is_silent_for(&self, limit: Duration, now: BootTime) -> bool {
+        self.waiting_since.is_some_and(|since| now.since(since) >= limit)
+    }
+
+    pub(super) fn on_start(&mut self, now: BootTime) {
+        self.waiting_since.get_or_insert(now);
+    }
+
+    pub(super) fn on_response(&mut self, now: BootTime) {
+        *self = Self { waiting_since: Some(now), ..Self::default() };
+    }
+
+    pub(super) fn on_failure(&mut self, error: &Error, is_retry: bool) {
+        self.calls_in_doubt += usize::from(!is_retry && !error.had_no_effect());
+        self.last_error = Some(error.clone());
+    }
+
+    /// Records that no call is in flight.
+    pub(super) fn on_idle(&mut self) {
+        if self.last_error.is_none() {
+            self.waiting_since = None;
+        }
+    }
+}
+
+/// Any other error is a response, which shows that the service is available.
+pub(super) fn is_failure(error: &Error) -> bool {
+    error.kind() == ErrorKind::Unavailable
+}

@@ -1,0 +1,163 @@
+//! Admission control: decides when a client starts an acquire, or retries a release.
+//!
+//! Without it, a backlog outlasts its cause. Calls wait in the backend or the server until they time out, and each
+//! adds a retry and a release. Here they wait before they are sent, so one that is shed leaves nothing behind.
+//!
+//! - [`limit`] keeps the service's queue short, which protects the extensions. Those never wait here.
+//! - [`health`] detects an outage, during which only probes are sent.
+//! - [`scheduler`] divides the calls among the classes, and [`queue`] chooses the next of one class.
+mod health;
+mod limit;
+mod queue;
+mod scheduler;
+
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use self::queue::Entry;
+use self::scheduler::{Call, Scheduler};
+use crate::internal::lock;
+use crate::lease::Signal;
+use crate::lifecycle::{Admission, Class, ExtendRequest};
+use crate::{BootTime, Clock, Error};
+
+/// How often waiting calls are checked for a due probe.
+const TICK: Duration = Duration::from_millis(50);
+
+/// With so many waiting calls, starting and ending their keepers would take most of the client's thread.
+const MAX_BACKLOG: usize = 30_000;
+
+pub(super) struct AdmissionControl {
+    clock: Clock,
+    scheduler: Mutex<Scheduler>,
+    /// Whether the backlog was at its maximum at the last tick. Callers need the mutex only then.
+    is_full: AtomicBool,
+}
+
+impl AdmissionControl {
+    pub(super) fn new(clock: &Clock, op_timeout: Duration, overdue: Duration) -> Arc<Self> {
+        let scheduler = Mutex::new(Scheduler::new(op_timeout, overdue));
+        Arc::new(Self { clock: clock.clone(), scheduler, is_full: AtomicBool::new(false) })
+    }
+
+    /// Returns whether to shed a call before it has a keeper. `wait` returns how long it may wait.
+    ///
+    /// The backlog must also have lasted for a tenth of that, so that a single burst is accepted.
+    pub(super) fn is_full_for(&self, wait: impl FnOnce(BootTime) -> Duration) -> bool {
+        if !self.is_full.load(Ordering::Relaxed) {
+            return false;
+        }
+        let now = self.clock.now();
+        lock(&self.scheduler).longest_delay(now) > wait(now) / 10
+    }
+
+    /// Returns the error for a call that has not been admitted.
+    pub(super) fn not_sent(&self, no_response: impl Fn() -> Error) -> Error {
+        let cause = lock(&self.scheduler).delay_cause(self.clock.now());
+        cause.unwrap_or_else(no_response).followed_by("; ", "the request was not sent").without_effect()
+    }
+
+    /// Records that an extension has ended. If it was slow for its TTL, fewer calls are admitted.
+    pub(super) fn on_extension(&self, request: ExtendRequest) {
+        let now = self.clock.now();
+        let ceiling = request.ttl / 5;
+        if now.since(request.sent_at) > ceiling {
+            lock(&self.scheduler).limit.on_slow_extension(ceiling, now);
+        }
+    }
+
+    pub(super) fn slot(self: &Arc<Self>, signal: &Arc<Signal>) -> Slot<'_> {
+        Slot { control: self, signal: Arc::clone(signal), state: State::Idle, is_requested: false }
+    }
+}
+
+/// A keeper's place in a queue, or its share of the limit. Dropping it frees either.
+pub(super) struct Slot<'a> {
+    control: &'a Arc<AdmissionControl>,
+    signal: Arc<Signal>,
+    state: State,
+    /// Whether `request` was called since `withdraw_unless_requested`.
+    is_requested: bool,
+}
+
+#[derive(Clone, Copy)]
+enum State {
+    Idle,
+    Waiting(Class, u64),
+    InFlight(Call),
+}
+
+impl Slot<'_> {
+    /// Returns whether a call may start. Otherwise the signal is notified when the result has changed.
+    pub(super) fn request(&mut self, class: Class, deadline: BootTime, now: BootTime) -> Admission {
+        self.is_requested = true;
+        let mut scheduler = lock(&self.control.scheduler);
+        let call = match self.state {
+            State::Waiting(class, id) if scheduler.is_waiting(class, id) => return Admission::Delayed,
+            State::Waiting(_, id) => scheduler.take_admitted(id),
+            _ => scheduler.try_start(class, now),
+        };
+        if let Some(call) = call {
+            self.state = State::InFlight(call);
+            return Admission::Granted;
+        }
+        if self.is_waiting() {
+            return Admission::Shed;
+        }
+        let entry = Entry { queued_at: now, deadline, signal: Arc::clone(&self.signal) };
+        self.state = State::Waiting(class, scheduler.enqueue(class, entry));
+        if !std::mem::replace(&mut scheduler.has_ticker, true) {
+            tokio::spawn(tick(Arc::clone(self.control)));
+        }
+        Admission::Delayed
+    }
+
+    /// Leaves the queue if the lifecycle has not repeated its request during the last event.
+    pub(super) fn withdraw_unless_requested(&mut self) {
+        if !std::mem::take(&mut self.is_requested) && self.is_waiting() {
+            self.withdraw();
+        }
+    }
+
+    /// Records the end of the admitted call, if there is one. It `is_wasted` if its caller has stopped waiting.
+    pub(super) fn finish(&mut self, error: Option<&Error>, is_wasted: bool, now: BootTime) {
+        if let State::InFlight(call) = self.state {
+            self.state = State::Idle;
+            lock(&self.control.scheduler).finish(call, error, is_wasted, now);
+        }
+    }
+
+    pub(super) fn is_waiting(&self) -> bool {
+        matches!(self.state, State::Waiting(..))
+    }
+
+    fn withdraw(&mut self) {
+        let AdmissionControl { clock, scheduler, .. } = &**self.control;
+        match std::mem::replace(&mut self.state, State::Idle) {
+            State::Idle => {}
+            State::Waiting(class, id) => lock(scheduler).withdraw(class, id, clock.now()),
+            State::InFlight(_) => lock(scheduler).free_one(clock.now()),
+        }
+    }
+}
+
+impl Drop for Slot<'_> {
+    fn drop(&mut self) {
+        self.withdraw();
+    }
+}
+
+/// Runs while calls wait, since during an outage no response admits the next one.
+async fn tick(control: Arc<AdmissionControl>) {
+    loop {
+        tokio::time::sleep(TICK).await;
+        let mut scheduler = lock(&control.scheduler);
+        scheduler.dispatch(control.clock.now());
+        control.is_full.store(scheduler.backlog() >= MAX_BACKLOG, Ordering::Relaxed);
+        scheduler.has_ticker = scheduler.backlog() > 0;
+        if !scheduler.has_ticker {
+            return;
+        }
+    }
+}

@@ -1,0 +1,195 @@
+//! Decides whether a call may start, and which class has the next turn.
+use std::time::Duration;
+
+use hashbrown::HashMap;
+
+use super::health::{Health, is_failure};
+use super::limit::{Limit, Load};
+use super::queue::{Entry, Queue};
+use crate::lifecycle::Class::{self, Queued, Retry, Single, Waiting};
+use crate::{BootTime, Error, ErrorKind};
+
+/// The turns of the classes. While any other call waits, retries have at most a quarter of them.
+const TURNS: [Class; 10] = [Queued, Single, Waiting, Queued, Single, Waiting, Queued, Single, Waiting, Retry];
+
+/// A retry needs this many earlier responses, unless it is a probe. That bounds retries when errors are fast.
+const RETRY_COST: usize = 4;
+/// A successful retry allows four more, so that the backlog of an idle client drains too.
+const RETRY_REWARD: usize = 4 * RETRY_COST;
+const MAX_RETRY_BUDGET: usize = 64 * RETRY_COST;
+
+/// Once an outage has left this many claims to release, only retries probe the service, which bounds the memory.
+const MAX_IN_DOUBT: usize = 256;
+
+/// An admitted call.
+#[derive(Clone, Copy)]
+pub(super) struct Call {
+    class: Class,
+    started_at: BootTime,
+    load: Load,
+}
+
+pub(super) struct Scheduler {
+    /// In the order of [`Class`].
+    queues: [Queue; 4],
+    /// The calls that have left a queue, and whose keepers have not run yet. They count as in flight.
+    admitted: HashMap<u64, Call>,
+    in_flight: usize,
+    pub(super) limit: Limit,
+    health: Health,
+    overdue: Duration,
+    retry_budget: usize,
+    turn: usize,
+    last_id: u64,
+    pub(super) has_ticker: bool,
+}
+
+impl Scheduler {
+    pub(super) fn new(op_timeout: Duration, overdue: Duration) -> Self {
+        Self {
+            queues: Default::default(),
+            admitted: HashMap::new(),
+            in_flight: 0,
+            limit: Limit::new(op_timeout),
+            health: Health::default(),
+            overdue,
+            retry_budget: MAX_RETRY_BUDGET,
+            turn: 0,
+            last_id: 0,
+            has_ticker: false,
+        }
+    }
+
+    pub(super) fn try_start(&mut self, class: Class, now: BootTime) -> Option<Call> {
+        (self.waiting(class) == 0 && self.take_permission(class, now)).then(|| self.start(class, now))
+    }
+
+    pub(super) fn enqueue(&mut self, class: Class, entry: Entry) -> u64 {
+        self.last_id += 1;
+        self.queues[class as usize].entries.insert(self.last_id, entry);
+        self.last_id
+    }
+
+    pub(super) fn is_waiting(&self, class: Class, id: u64) -> bool {
+        self.queues[class as usize].entries.contains_key(&id)
+    }
+
+    pub(super) fn backlog(&self) -> usize {
+        self.queues.iter().map(|queue| queue.entries.len()).sum()
+    }
+
+    pub(super) fn longest_delay(&self, now: BootTime) -> Duration {
+        let oldest = self.queues.iter().filter_map(|queue| queue.entries.values().next());
+        oldest.map(|entry| now.since(entry.queued_at)).max().unwrap_or_default()
+    }
+
+    pub(super) fn take_admitted(&mut self, id: u64) -> Option<Call> {
+        self.admitted.remove(&id)
+    }
+
+    pub(super) fn withdraw(&mut self, class: Class, id: u64, now: BootTime) {
+        self.queues[class as usize].entries.remove(&id);
+        if self.take_admitted(id).is_some() {
+            self.free_one(now);
+        }
+    }
+
+    pub(super) fn finish(&mut self, call: Call, error: Option<&Error>, is_wasted: bool, now: BootTime) {
+        let has_outage_backlog = self.backlog() > 0 && self.is_outage(now);
+        let queue = &mut self.queues[call.class as usize];
+        if let Some(error) = error.filter(|error| is_failure(error)) {
+            self.health.on_failure(error, call.class == Retry);
+            if has_outage_backlog && call.class == Single {
+                // Their own attempts would have failed too.
+                queue.shed_queued_until(call.started_at);
+            }
+        } else {
+            if is_wasted {
+                queue.on_wasted_call();
+            }
+            if has_outage_backlog {
+                self.limit.reset();
+            }
+            self.health.on_response(now);
+            self.limit.on_response(call.load, now.since(call.started_at), now);
+            let reward = if call.class == Retry && error.is_none() { RETRY_REWARD } else { 1 };
+            self.retry_budget = MAX_RETRY_BUDGET.min(self.retry_budget + reward);
+        }
+        self.free_one(now);
+    }
+
+    pub(super) fn free_one(&mut self, now: BootTime) {
+        self.in_flight -= 1;
+        if self.in_flight == 0 {
+            self.health.on_idle();
+        }
+        self.dispatch(now);
+    }
+
+    /// Admits all waiting calls that may start now.
+    pub(super) fn dispatch(&mut self, now: BootTime) {
+        while self.backlog() > 0
+            && let Some(class) = self.next_turn(now)
+        {
+            // The older calls may all be for a shard that has failed.
+            let prefers_newest = matches!(class, Single | Waiting) && self.is_outage(now);
+            let latency = self.limit.latency.unwrap_or_default();
+            if let Some((id, entry)) = self.queues[class as usize].pop(prefers_newest, latency, now) {
+                let call = self.start(class, now);
+                self.admitted.insert(id, call);
+                entry.signal.notify();
+            }
+        }
+    }
+
+    /// Returns why calls are waiting, or `None` during an outage in which no call has failed yet.
+    pub(super) fn delay_cause(&self, now: BootTime) -> Option<Error> {
+        if self.is_outage(now) {
+            return self.health.last_error.clone();
+        }
+        Some(Error::new(ErrorKind::Unavailable, "overloaded: the client has more calls than the service can handle"))
+    }
+
+    fn next_turn(&mut self, now: BootTime) -> Option<Class> {
+        for _ in TURNS {
+            self.turn = (self.turn + 1) % TURNS.len();
+            let class = TURNS[self.turn];
+            if self.waiting(class) > 0 && self.take_permission(class, now) {
+                return Some(class);
+            }
+        }
+        None
+    }
+
+    /// Returns whether a call may start now, and charges it to the probes or the retry budget if it needs one.
+    fn take_permission(&mut self, class: Class, now: BootTime) -> bool {
+        if self.is_outage(now) {
+            let may_add_claims = self.health.calls_in_doubt < MAX_IN_DOUBT || self.waiting(Retry) < MAX_IN_DOUBT;
+            return (class == Retry || may_add_claims) && self.queues[class as usize].take_probe(now);
+        }
+        if self.in_flight >= self.limit.current {
+            return false;
+        }
+        if class == Retry {
+            if self.retry_budget < RETRY_COST {
+                return self.queues[class as usize].take_probe(now);
+            }
+            self.retry_budget -= RETRY_COST;
+        }
+        true
+    }
+
+    fn start(&mut self, class: Class, now: BootTime) -> Call {
+        self.in_flight += 1;
+        self.health.on_start(now);
+        Call { class, started_at: now, load: Load { in_flight: self.in_flight, target: self.limit.target } }
+    }
+
+    fn is_outage(&self, now: BootTime) -> bool {
+        self.health.is_silent_for(self.overdue.max(self.limit.target), now)
+    }
+
+    fn waiting(&self, class: Class) -> usize {
+        self.queues[class as usize].entries.len()
+    }
+}

@@ -1,0 +1,115 @@
+//! A service that does nothing to protect itself. All requests share one queue, and cancelled ones still run.
+use std::future::pending;
+use std::sync::{Arc, Mutex, MutexGuard};
+use std::time::Duration;
+
+use futures_util::FutureExt;
+use lock_core::{
+    Attempt, Backend, Capabilities, Claim, Clock, Error, ErrorKind, Extension, Holder, LockClient, LockName,
+    MemoryBackend, Release, Result, TtlPer, async_trait,
+};
+use tokio::runtime::Handle;
+use tokio::time::{Instant, sleep_until};
+
+/// In locks per second, each of which needs two requests.
+pub(super) const CAPACITY: u32 = 100;
+
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Fault {
+    /// The request is lost.
+    Silence,
+    Refusal,
+}
+
+#[derive(Clone, Debug)]
+pub(super) struct Service {
+    pub(super) memory: Arc<MemoryBackend>,
+    state: Arc<Mutex<State>>,
+}
+
+#[derive(Debug)]
+pub(super) struct State {
+    pub(super) round_trip: Duration,
+    pub(super) time_per_request: Duration,
+    pub(super) busy_until: Instant,
+    /// It affects the names with this prefix.
+    pub(super) fault: Option<(Fault, &'static str)>,
+    pub(super) ttl_per: TtlPer,
+    pub(super) requests: u32,
+}
+
+impl Service {
+    pub(super) fn new() -> Self {
+        fastrand::seed(1);
+        let state = State {
+            round_trip: Duration::from_millis(70),
+            time_per_request: Duration::from_secs(1) / CAPACITY / 2,
+            busy_until: Instant::now(),
+            fault: None,
+            ttl_per: TtlPer::Claim,
+            requests: 0,
+        };
+        Self { memory: Arc::new(MemoryBackend::with_clock(Clock::tokio())), state: Arc::new(Mutex::new(state)) }
+    }
+
+    pub(super) fn client(&self) -> LockClient {
+        LockClient::builder(self.clone()).clock(Clock::tokio()).on_runtime(Handle::current()).build()
+    }
+
+    pub(super) fn state(&self) -> MutexGuard<'_, State> {
+        self.state.lock().unwrap()
+    }
+
+    async fn serve<T, F>(&self, claim: &Claim, handle: fn(Arc<MemoryBackend>, Claim) -> F) -> Result<T>
+    where
+        T: Send + 'static,
+        F: Future<Output = Result<T>> + Send + 'static,
+    {
+        let scheduled = self.state().schedule(&claim.name);
+        let request = handle(Arc::clone(&self.memory), claim.clone());
+        match scheduled {
+            Err(Fault::Silence) => pending().await,
+            Err(Fault::Refusal) => Err(Error::new(ErrorKind::Unavailable, "connection refused").without_effect()),
+            Ok(at) => tokio::spawn(sleep_until(at).then(|()| request)).await.unwrap(),
+        }
+    }
+}
+
+impl State {
+    /// Returns the time of the response.
+    fn schedule(&mut self, name: &LockName) -> Result<Instant, Fault> {
+        self.requests += 1;
+        if let Some((fault, prefix)) = self.fault
+            && name.as_str().starts_with(prefix)
+        {
+            return Err(fault);
+        }
+        self.busy_until = self.busy_until.max(Instant::now()) + self.time_per_request;
+        Ok(self.busy_until + self.round_trip)
+    }
+}
+
+#[async_trait]
+impl Backend for Service {
+    fn capabilities(&self) -> Capabilities {
+        let mut capabilities = self.memory.capabilities();
+        capabilities.ttl_per = self.state().ttl_per;
+        capabilities
+    }
+
+    async fn try_acquire(&self, claim: &Claim) -> Result<Attempt> {
+        self.serve(claim, |memory, claim| async move { memory.try_acquire(&claim).await }).await
+    }
+
+    async fn extend(&self, claim: &Claim) -> Result<Extension> {
+        self.serve(claim, |memory, claim| async move { memory.extend(&claim).await }).await
+    }
+
+    async fn release(&self, claim: &Claim) -> Result<Release> {
+        self.serve(claim, |memory, claim| async move { memory.release(&claim).await }).await
+    }
+
+    async fn inspect(&self, name: &LockName) -> Result<Option<Holder>> {
+        self.memory.inspect(name).await
+    }
+}
