@@ -15,7 +15,8 @@ use crate::operation::{Operation, Outcome, Status, call, outcomes};
 use crate::session::{Session, SessionStatus};
 use crate::statement::Statement;
 
-/// The most operations in one transaction, which blocks other clients on their stripes until it commits.
+/// The most operations in one transaction, which blocks other clients on their stripes until it commits. After a
+/// turn of the extensions it is twice that, or a few held locks would cost a distant client half of its throughput.
 const MAX_BATCH: usize = 256;
 
 /// How often a client that acquires locks deletes expired rows.
@@ -99,9 +100,10 @@ impl Worker {
                 self.extensions.drain(..).chain(self.others.drain(..)).for_each(|job| job.fail(error.clone()));
                 continue;
             }
+            let max_batch = if has_extended && !self.others.is_empty() { 2 * MAX_BATCH } else { MAX_BATCH };
             has_extended = self.others.is_empty() || !(has_extended || self.extensions.is_empty());
             self.set_busy(!has_extended);
-            self.send_next(has_extended).await;
+            self.send_next(has_extended, max_batch).await;
             self.set_busy(false);
         }
     }
@@ -117,10 +119,10 @@ impl Worker {
     }
 
     /// Sends the first query, or the operations up to the next query.
-    async fn send_next(&mut self, extends: bool) {
+    async fn send_next(&mut self, extends: bool, max_batch: usize) {
         let jobs = if extends { &mut self.extensions } else { &mut self.others };
         let mut batch = Vec::new();
-        while batch.len() < MAX_BATCH {
+        while batch.len() < max_batch {
             match jobs.pop_front() {
                 None => break,
                 Some(job) if job.is_cancelled() => {}

@@ -63,6 +63,7 @@ impl Backend for RedisBackend {
         let notice = if config.is_proxied { Notice::Poll } else { Notice::Push };
         let mut capabilities = Capabilities::new(Scope::Network, assumption(config));
         capabilities.extension_may_block = config.replicas > 0;
+        capabilities.is_sharded = config.is_proxied || matches!(config.endpoint, Endpoint::Cluster { .. });
         capabilities.expiry_clock = ExpiryClock::ServerWall;
         capabilities.ttl_change = TtlChange::Any;
         capabilities.fencing = Fencing::ClockAssisted;

@@ -57,6 +57,9 @@ pub struct Capabilities {
     /// produces no second holder, whatever [`restart`](Self::restart) is. Meanwhile, an acquire fails with
     /// [`Unavailable`](crate::ErrorKind::Unavailable).
     pub has_lock_delay: bool,
+    /// Whether some locks can be unavailable while others work. During an outage, the client then still sends each
+    /// call's first attempt, and not only a few probes.
+    pub is_sharded: bool,
     /// Whether a failed or pending acquire may hold a part of the lock. The core then replaces the claim after an
     /// error, and does not wait for a slow call that no caller needs.
     pub(crate) has_partial_grants: bool,
@@ -89,6 +92,7 @@ impl Capabilities {
             has_watermarks: false,
             extension_may_block: false,
             has_lock_delay: false,
+            is_sharded: false,
             has_partial_grants: false,
         }
     }

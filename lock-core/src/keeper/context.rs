@@ -46,16 +46,17 @@ impl ClientContext {
         let capabilities = backend.capabilities().normalized();
         let service = Service::new(backend, &clock, timeouts);
         let inbox = Arc::default();
+        let settings = Settings {
+            has_partial_grants: capabilities.has_partial_grants,
+            capabilities,
+            op_timeout: timeouts.op_timeout,
+            overdue: service.overdue(),
+            has_stop_margin: false,
+            random: fastrand::f32,
+        };
         Self {
-            settings: Settings {
-                has_partial_grants: capabilities.has_partial_grants,
-                capabilities,
-                op_timeout: timeouts.op_timeout,
-                overdue: service.overdue(),
-                has_stop_margin: false,
-                random: fastrand::f32,
-            },
-            admission: AdmissionControl::new(&clock, timeouts.op_timeout, service.overdue()),
+            admission: AdmissionControl::new(&clock, &settings),
+            settings,
             service,
             keepers: Arc::default(),
             queues: Arc::new(LocalQueues::new(&inbox)),
@@ -97,7 +98,10 @@ impl ClientContext {
 
     /// Fails with `Unavailable` if too many calls are waiting for admission. A single attempt has no `deadline`.
     pub(crate) fn check_backlog(&self, name: &LockName, deadline: Option<BootTime>, metrics: &Metrics) -> Result<()> {
-        if !self.admission.is_full_for(|now| deadline.map_or(self.settings.op_timeout, |end| end.since(now))) {
+        let Some(full_for) = self.admission.backlog.full_for(&self.clock) else { return Ok(()) };
+        let wait = deadline.map_or(self.settings.op_timeout, |deadline| deadline.since(self.clock.now()));
+        // A single burst is accepted.
+        if full_for <= wait / 10 {
             return Ok(());
         }
         let error = self.not_sent();

@@ -66,7 +66,9 @@ impl Keeper {
 
     pub(crate) fn keep(mut self, caller: oneshot::Sender<Outcome>) -> Task {
         self.driver.io.caller = Some(caller);
+        self.driver.context.admission.backlog.add();
         Box::pin(async move {
+            self.driver.context.admission.backlog.remove();
             if AssertUnwindSafe(self.run(false)).catch_unwind().await.is_err() {
                 self.driver.io = Io::default();
                 self.run(true).await;

@@ -138,9 +138,9 @@ impl Acquisition {
             // The wait may be almost over. If it ends during the first request, the previous waiter's response counts.
             self.last_response = step.at.queue_outage.clone().map_or(LastResponse::Contended, LastResponse::Failed);
         }
-        match self.request_admission(step) {
+        match self.request_admission(step, has_waited) {
             Admission::Granted => {}
-            Admission::Shed if !step.remote.claim.may_queue => return self.fail_unsent(step),
+            Admission::Shed if self.is_single(step) => return self.fail_unsent(step),
             Admission::Delayed | Admission::Shed => return self.delay(step),
         }
         self.state = State::Acquiring { sent_at: step.at.now, is_overdue: false };
@@ -152,12 +152,26 @@ impl Acquisition {
         Continue(())
     }
 
-    fn request_admission(&self, step: &Step<'_>) -> Admission {
-        if !step.remote.claim.may_queue {
+    /// Returns whether `op_timeout` limits the wait for admission, in place of the deadline.
+    fn is_single(&self, step: &Step<'_>) -> bool {
+        let AcquireOptions { deadline, finishes_first_attempt, .. } = self.options;
+        !step.remote.claim.may_queue || (finishes_first_attempt && deadline < step.at.now + step.at.settings.op_timeout)
+    }
+
+    fn request_admission(&self, step: &Step<'_>, has_waited: bool) -> Admission {
+        if self.is_single(step) {
             return step.admit(Class::Single, NEVER);
         }
-        let class = if step.remote.is_stored() { Class::Queued } else { Class::Waiting };
-        step.admit(if self.is_retry { Class::Retry } else { class }, self.options.deadline)
+        let class = if step.remote.is_stored() {
+            Class::Blocking
+        } else if self.is_retry {
+            Class::Retry
+        } else if has_waited || self.options.follows_response {
+            Class::Blocking
+        } else {
+            Class::Waiting
+        };
+        step.admit(class, self.options.deadline)
     }
 
     fn delay(&mut self, step: &mut Step<'_>) -> Flow {
@@ -167,7 +181,7 @@ impl Acquisition {
         };
         self.state = State::Delayed { overdue_at };
         if step.at.now >= overdue_at {
-            if !step.remote.claim.may_queue {
+            if self.is_single(step) {
                 return self.fail_unsent(step);
             }
             self.state = State::Delayed { overdue_at: NEVER };
@@ -178,13 +192,13 @@ impl Acquisition {
 
     /// Returns when the request will be overdue.
     fn begin_delay(&mut self, step: &mut Step<'_>) -> BootTime {
-        self.options.finishes_first_attempt = false;
+        self.options.finishes_first_attempt &= self.is_single(step);
         if self.is_retry {
             // A watch sends requests too.
             step.act(Action::Watch(None));
         }
         match self.last_response {
-            _ if !step.remote.claim.may_queue => step.at.now + step.at.settings.op_timeout,
+            _ if self.is_single(step) => step.at.now + step.at.settings.op_timeout,
             LastResponse::Contended => step.at.now + step.at.settings.overdue,
             LastResponse::None | LastResponse::Failed(_) => step.at.now,
         }

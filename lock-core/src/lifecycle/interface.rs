@@ -50,9 +50,10 @@ pub(crate) enum Class {
     Single,
     /// An acquire whose caller can wait.
     Waiting,
-    /// The same with a place in the service's queue, which may expire or block other clients.
-    Queued,
-    /// An acquire or a release after an error.
+    /// A call for which others may be waiting: its claim is stored at the service, has waited in the client's queue,
+    /// or continues a set of locks.
+    Blocking,
+    /// Any other acquire or release after an error.
     Retry,
 }
 

@@ -77,7 +77,8 @@ impl Release {
     fn is_admitted(&mut self, step: &Step<'_>) -> bool {
         let until = step.remote.expires_by(&step.at.settings.capabilities);
         self.state = State::Delayed { until };
-        step.admit(Class::Retry, until) == Admission::Granted
+        let class = if step.remote.is_stored() { Class::Blocking } else { Class::Retry };
+        step.admit(class, until) == Admission::Granted
     }
 
     fn on_response(&mut self, step: &mut Step<'_>, response: Result<crate::Release>) -> ControlFlow<()> {

@@ -30,6 +30,7 @@ pub(super) fn weaker(old: &Capabilities, new: &Capabilities) -> Capabilities {
     both.can_share = old.can_share && new.can_share;
     both.has_watermarks = old.has_watermarks && new.has_watermarks;
     both.extension_may_block = old.extension_may_block || new.extension_may_block;
+    both.is_sharded = old.is_sharded || new.is_sharded;
     both.has_lock_delay = old.has_lock_delay && new.has_lock_delay;
     both.has_partial_grants = true;
     both

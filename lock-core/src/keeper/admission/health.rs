@@ -1,14 +1,18 @@
 //! What has happened to the admitted calls since the last response.
 //!
-//! An outage is a time without any response, and not a rate of errors. So one failed shard does not stop the others.
+//! An outage is a time without any response, and not a rate of errors.
 use std::time::Duration;
 
 use crate::{BootTime, Error, ErrorKind};
+
+/// After this time without a call, earlier failures say nothing about the service.
+const STALE_AFTER: Duration = Duration::from_secs(1);
 
 #[derive(Default)]
 pub(super) struct Health {
     /// Since when a response has been expected.
     waiting_since: Option<BootTime>,
+    idle_since: Option<BootTime>,
     pub(super) last_error: Option<Error>,
     /// How many first attempts have failed, and may need a release.
     pub(super) calls_in_doubt: usize,
@@ -19,8 +23,15 @@ impl Health {
         self.waiting_since.is_some_and(|since| now.since(since) >= limit)
     }
 
+    pub(super) fn forget_if_stale(&mut self, now: BootTime) {
+        if self.idle_since.is_some_and(|since| now.since(since) > STALE_AFTER) {
+            *self = Self::default();
+        }
+    }
+
     pub(super) fn on_start(&mut self, now: BootTime) {
         self.waiting_since.get_or_insert(now);
+        self.idle_since = None;
     }
 
     pub(super) fn on_response(&mut self, now: BootTime) {
@@ -33,9 +44,11 @@ impl Health {
     }
 
     /// Records that no call is in flight.
-    pub(super) fn on_idle(&mut self) {
+    pub(super) fn on_idle(&mut self, now: BootTime) {
         if self.last_error.is_none() {
             self.waiting_since = None;
+        } else {
+            self.idle_since = Some(now);
         }
     }
 }

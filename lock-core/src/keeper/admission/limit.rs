@@ -16,8 +16,8 @@ const MIN: usize = 8;
 /// A new client sends a moderate burst without a delay.
 const INITIAL: usize = 256;
 
-/// Added to the target, since the latency of a nearby server varies by large factors.
-const TOLERANCE: Duration = Duration::from_millis(100);
+/// Added to the target, since the latency of a nearby server varies by large factors, and batches need a queue.
+const TOLERANCE: Duration = Duration::from_millis(250);
 
 /// How long a slow extension lowers the target.
 const CEILING_PERIOD: Duration = Duration::from_secs(10);
@@ -27,6 +27,7 @@ pub(super) struct Limit {
     /// A moving average, once there has been a response.
     pub(super) latency: Option<Duration>,
     unloaded_latency: Duration,
+    lowest_latency: Duration,
     /// Zero until the first response.
     pub(super) target: Duration,
     op_timeout: Duration,
@@ -48,6 +49,7 @@ impl Limit {
             current: INITIAL,
             latency: None,
             unloaded_latency: Duration::MAX,
+            lowest_latency: Duration::MAX,
             target: Duration::ZERO,
             op_timeout,
             ceiling: None,
@@ -72,19 +74,30 @@ impl Limit {
         self.latency = Some(latency);
         if load.in_flight <= MIN || latency < self.unloaded_latency {
             self.unloaded_latency = latency;
+            self.lowest_latency = self.lowest_latency.min(latency);
             self.target = latency * 2 + TOLERANCE;
         }
-        let mut target = self.target.min(self.op_timeout * 3 / 5);
-        if let Some((ceiling, until)) = self.ceiling
-            && now < until
-        {
-            target = target.min(ceiling);
+        if load.in_flight <= MIN && self.current >= 2 * MIN {
+            // Such a call says nothing about the limit.
+            return;
         }
+        let target = self.target.min(self.ceiling(now));
         if latency > target {
             self.current = self.current.min(load.in_flight / 2).max(MIN);
         } else if load.in_flight * 2 > self.current {
             let growth = target.div_duration_f32(latency.max(elapsed)).min(2.0);
             self.current = self.current.max((load.in_flight as f32 * growth) as usize);
         }
+    }
+
+    fn ceiling(&self, now: BootTime) -> Duration {
+        let mut ceiling = self.op_timeout * 3 / 5;
+        if let Some((exceeded, until)) = self.ceiling
+            && now < until
+        {
+            ceiling = ceiling.min(exceeded);
+        }
+        // Fewer calls do not make a distant service any faster.
+        ceiling.max(self.lowest_latency * 5 / 4)
     }
 }

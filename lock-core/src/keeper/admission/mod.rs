@@ -6,50 +6,40 @@
 //! - [`limit`] keeps the service's queue short, which protects the extensions. Those never wait here.
 //! - [`health`] detects an outage, during which only probes are sent.
 //! - [`scheduler`] divides the calls among the classes, and [`queue`] chooses the next of one class.
+//! - [`backlog`] bounds the number of waiting calls.
+mod backlog;
 mod health;
 mod limit;
 mod queue;
 mod scheduler;
 
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use self::backlog::Backlog;
 use self::queue::Entry;
 use self::scheduler::{Call, Scheduler};
 use crate::internal::lock;
 use crate::lease::Signal;
-use crate::lifecycle::{Admission, Class, ExtendRequest};
+use crate::lifecycle::{Admission, Class, ExtendRequest, Settings};
 use crate::{BootTime, Clock, Error};
 
 /// How often waiting calls are checked for a due probe.
 const TICK: Duration = Duration::from_millis(50);
 
-/// With so many waiting calls, starting and ending their keepers would take most of the client's thread.
-const MAX_BACKLOG: usize = 30_000;
-
 pub(super) struct AdmissionControl {
     clock: Clock,
     scheduler: Mutex<Scheduler>,
-    /// Whether the backlog was at its maximum at the last tick. Callers need the mutex only then.
-    is_full: AtomicBool,
+    pub(super) backlog: Backlog,
 }
 
 impl AdmissionControl {
-    pub(super) fn new(clock: &Clock, op_timeout: Duration, overdue: Duration) -> Arc<Self> {
-        let scheduler = Mutex::new(Scheduler::new(op_timeout, overdue));
-        Arc::new(Self { clock: clock.clone(), scheduler, is_full: AtomicBool::new(false) })
-    }
-
-    /// Returns whether to shed a call before it has a keeper. `wait` returns how long it may wait.
-    ///
-    /// The backlog must also have lasted for a tenth of that, so that a single burst is accepted.
-    pub(super) fn is_full_for(&self, wait: impl FnOnce(BootTime) -> Duration) -> bool {
-        if !self.is_full.load(Ordering::Relaxed) {
-            return false;
-        }
-        let now = self.clock.now();
-        lock(&self.scheduler).longest_delay(now) > wait(now) / 10
+    pub(super) fn new(clock: &Clock, settings: &Settings) -> Arc<Self> {
+        Arc::new(Self {
+            clock: clock.clone(),
+            scheduler: Mutex::new(Scheduler::new(settings)),
+            backlog: Backlog::default(),
+        })
     }
 
     /// Returns the error for a call that has not been admitted.
@@ -99,6 +89,9 @@ impl Slot<'_> {
             _ => scheduler.try_start(class, now),
         };
         if let Some(call) = call {
+            if self.is_waiting() {
+                self.control.backlog.remove();
+            }
             self.state = State::InFlight(call);
             return Admission::Granted;
         }
@@ -107,6 +100,7 @@ impl Slot<'_> {
         }
         let entry = Entry { queued_at: now, deadline, signal: Arc::clone(&self.signal) };
         self.state = State::Waiting(class, scheduler.enqueue(class, entry));
+        self.control.backlog.add();
         if !std::mem::replace(&mut scheduler.has_ticker, true) {
             tokio::spawn(tick(Arc::clone(self.control)));
         }
@@ -133,10 +127,13 @@ impl Slot<'_> {
     }
 
     fn withdraw(&mut self) {
-        let AdmissionControl { clock, scheduler, .. } = &**self.control;
+        let AdmissionControl { clock, scheduler, backlog } = &**self.control;
         match std::mem::replace(&mut self.state, State::Idle) {
             State::Idle => {}
-            State::Waiting(class, id) => lock(scheduler).withdraw(class, id, clock.now()),
+            State::Waiting(class, id) => {
+                backlog.remove();
+                lock(scheduler).withdraw(class, id, clock.now());
+            }
             State::InFlight(_) => lock(scheduler).free_one(clock.now()),
         }
     }
@@ -154,8 +151,7 @@ async fn tick(control: Arc<AdmissionControl>) {
         tokio::time::sleep(TICK).await;
         let mut scheduler = lock(&control.scheduler);
         scheduler.dispatch(control.clock.now());
-        control.is_full.store(scheduler.backlog() >= MAX_BACKLOG, Ordering::Relaxed);
-        scheduler.has_ticker = scheduler.backlog() > 0;
+        scheduler.has_ticker = scheduler.has_waiting();
         if !scheduler.has_ticker {
             return;
         }

@@ -38,8 +38,8 @@ pub(super) struct Queue {
 
 impl Queue {
     /// Removes the next call, and sheds those before it that would get no response in time.
-    pub(super) fn pop(&mut self, prefers_newest: bool, latency: Duration, now: BootTime) -> Option<(u64, Entry)> {
-        let is_newest = prefers_newest || self.newest_first > 0;
+    pub(super) fn pop(&mut self, latency: Duration, now: BootTime) -> Option<(u64, Entry)> {
+        let is_newest = self.newest_first > 0;
         self.newest_first = self.newest_first.min(self.entries.len()).saturating_sub(1);
         loop {
             let (id, entry) = if is_newest { self.entries.pop_last() } else { self.entries.pop_first() }?;

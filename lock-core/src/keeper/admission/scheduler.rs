@@ -6,11 +6,12 @@ use hashbrown::HashMap;
 use super::health::{Health, is_failure};
 use super::limit::{Limit, Load};
 use super::queue::{Entry, Queue};
-use crate::lifecycle::Class::{self, Queued, Retry, Single, Waiting};
+use crate::lifecycle::Class::{self, Blocking, Retry, Single, Waiting};
+use crate::lifecycle::Settings;
 use crate::{BootTime, Error, ErrorKind};
 
 /// The turns of the classes. While any other call waits, retries have at most a quarter of them.
-const TURNS: [Class; 10] = [Queued, Single, Waiting, Queued, Single, Waiting, Queued, Single, Waiting, Retry];
+const TURNS: [Class; 10] = [Blocking, Single, Waiting, Blocking, Single, Waiting, Blocking, Single, Waiting, Retry];
 
 /// A retry needs this many earlier responses, unless it is a probe. That bounds retries when errors are fast.
 const RETRY_COST: usize = 4;
@@ -20,6 +21,9 @@ const MAX_RETRY_BUDGET: usize = 64 * RETRY_COST;
 
 /// Once an outage has left this many claims to release, only retries probe the service, which bounds the memory.
 const MAX_IN_DOUBT: usize = 256;
+
+/// On a sharded service, any new call may be for a healthy shard. So this many can be in flight during an outage.
+const MAX_SHARD_PROBES: usize = 1024;
 
 /// An admitted call.
 #[derive(Clone, Copy)]
@@ -38,6 +42,7 @@ pub(super) struct Scheduler {
     pub(super) limit: Limit,
     health: Health,
     overdue: Duration,
+    is_sharded: bool,
     retry_budget: usize,
     turn: usize,
     last_id: u64,
@@ -45,14 +50,15 @@ pub(super) struct Scheduler {
 }
 
 impl Scheduler {
-    pub(super) fn new(op_timeout: Duration, overdue: Duration) -> Self {
+    pub(super) fn new(settings: &Settings) -> Self {
         Self {
             queues: Default::default(),
             admitted: HashMap::new(),
             in_flight: 0,
-            limit: Limit::new(op_timeout),
+            limit: Limit::new(settings.op_timeout),
             health: Health::default(),
-            overdue,
+            overdue: settings.overdue,
+            is_sharded: settings.capabilities.is_sharded,
             retry_budget: MAX_RETRY_BUDGET,
             turn: 0,
             last_id: 0,
@@ -61,6 +67,7 @@ impl Scheduler {
     }
 
     pub(super) fn try_start(&mut self, class: Class, now: BootTime) -> Option<Call> {
+        self.health.forget_if_stale(now);
         (self.waiting(class) == 0 && self.take_permission(class, now)).then(|| self.start(class, now))
     }
 
@@ -74,13 +81,8 @@ impl Scheduler {
         self.queues[class as usize].entries.contains_key(&id)
     }
 
-    pub(super) fn backlog(&self) -> usize {
-        self.queues.iter().map(|queue| queue.entries.len()).sum()
-    }
-
-    pub(super) fn longest_delay(&self, now: BootTime) -> Duration {
-        let oldest = self.queues.iter().filter_map(|queue| queue.entries.values().next());
-        oldest.map(|entry| now.since(entry.queued_at)).max().unwrap_or_default()
+    pub(super) fn has_waiting(&self) -> bool {
+        self.queues.iter().any(|queue| !queue.entries.is_empty())
     }
 
     pub(super) fn take_admitted(&mut self, id: u64) -> Option<Call> {
@@ -95,11 +97,11 @@ impl Scheduler {
     }
 
     pub(super) fn finish(&mut self, call: Call, error: Option<&Error>, is_wasted: bool, now: BootTime) {
-        let has_outage_backlog = self.backlog() > 0 && self.is_outage(now);
+        let has_outage_backlog = self.has_waiting() && self.is_outage(now);
         let queue = &mut self.queues[call.class as usize];
         if let Some(error) = error.filter(|error| is_failure(error)) {
             self.health.on_failure(error, call.class == Retry);
-            if has_outage_backlog && call.class == Single {
+            if has_outage_backlog && call.class == Single && !self.is_sharded {
                 // Their own attempts would have failed too.
                 queue.shed_queued_until(call.started_at);
             }
@@ -121,20 +123,18 @@ impl Scheduler {
     pub(super) fn free_one(&mut self, now: BootTime) {
         self.in_flight -= 1;
         if self.in_flight == 0 {
-            self.health.on_idle();
+            self.health.on_idle(now);
         }
         self.dispatch(now);
     }
 
     /// Admits all waiting calls that may start now.
     pub(super) fn dispatch(&mut self, now: BootTime) {
-        while self.backlog() > 0
+        while self.has_waiting()
             && let Some(class) = self.next_turn(now)
         {
-            // The older calls may all be for a shard that has failed.
-            let prefers_newest = matches!(class, Single | Waiting) && self.is_outage(now);
             let latency = self.limit.latency.unwrap_or_default();
-            if let Some((id, entry)) = self.queues[class as usize].pop(prefers_newest, latency, now) {
+            if let Some((id, entry)) = self.queues[class as usize].pop(latency, now) {
                 let call = self.start(class, now);
                 self.admitted.insert(id, call);
                 entry.signal.notify();
@@ -164,6 +164,9 @@ impl Scheduler {
     /// Returns whether a call may start now, and charges it to the probes or the retry budget if it needs one.
     fn take_permission(&mut self, class: Class, now: BootTime) -> bool {
         if self.is_outage(now) {
+            if self.is_sharded && class != Retry {
+                return self.in_flight < MAX_SHARD_PROBES;
+            }
             let may_add_claims = self.health.calls_in_doubt < MAX_IN_DOUBT || self.waiting(Retry) < MAX_IN_DOUBT;
             return (class == Retry || may_add_claims) && self.queues[class as usize].take_probe(now);
         }

@@ -106,8 +106,11 @@ async fn a_long_outage_does_not_accumulate_releases_that_never_expire() {
 
 #[tokio::test(start_paused = true)]
 async fn a_failed_shard_gets_few_retries_and_does_not_stop_the_others() {
-    for (fault, healthy_rate) in [(Fault::Silence, 50), (Fault::Silence, 10), (Fault::Refusal, 50)] {
+    for (fault, healthy_rate) in [(Fault::Silence, 50), (Fault::Silence, 1), (Fault::Refusal, 50), (Fault::Refusal, 1)]
+    {
         let service = Service::new();
+        // Frequent responses need no declaration.
+        service.state().is_sharded = healthy_rate == 1;
         let client = service.client();
         let _failing = Orders::start(vec![client.clone()], "failed", 100, Caller::Waits);
         let healthy = Orders::start(vec![client], "healthy", healthy_rate, Caller::Waits);
@@ -181,10 +184,63 @@ async fn single_attempts_fail_with_the_next_probe() {
 async fn a_huge_backlog_refuses_further_calls_unless_they_can_wait_long() {
     let client = Service::new().client();
     let lock = |name: &str| client.lock(name).wait(SECOND * 10);
-    let _burst = JoinSet::from_iter((0..31_000).map(|number| lock(&number.to_string()).acquire()));
+    let _burst = JoinSet::from_iter((0..21_000).map(|number| lock(&number.to_string()).acquire()));
     sleep(SECOND / 2).await;
     assert!(timeout(SECOND, lock("end of the burst")).await.is_err());
     let error = timeout(Duration::ZERO, lock("later")).await.unwrap().unwrap_err();
     assert!(error.had_no_effect() && error.to_string().contains("overloaded"), "{error}");
     assert!(timeout(SECOND, client.lock("unlimited")).await.is_err());
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_short_lease_does_not_throttle_a_distant_client() {
+    let service = Service::new();
+    service.state().round_trip = Duration::from_millis(220);
+    let client = service.client();
+    let guards = hold(&client, 1, SECOND).await;
+    let orders = Orders::start(vec![client], "orders", STEADY, Caller::Waits);
+    sleep(SECOND * 5).await;
+    assert!(orders.throughput().await >= STEADY * 95 / 100);
+    assert!(guards[0].is_held());
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_old_error_does_not_delay_a_burst() {
+    let service = Service::new();
+    service.state().time_per_request = Duration::ZERO;
+    service.state().fault = Some((Fault::Refusal, "failed"));
+    let client = service.client();
+    client.lock("failed").try_acquire().await.unwrap_err();
+    sleep(SECOND * 2).await;
+    timeout(SECOND / 10, hold(&client, 200, SECOND * 30)).await.unwrap();
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_hand_off_and_a_set_wait_for_the_backlog_only_once() {
+    let client = Service::new().client();
+    let _orders = Orders::start(vec![client.clone()], "orders", CAPACITY * 2, Caller::Waits);
+    sleep(SECOND * 20).await;
+    let hand_offs = try_join_all((0..4).map(|_| client.lock("busy").run(async |_| {})));
+    timeout(SECOND * 15, hand_offs).await.unwrap().unwrap();
+    drop(
+        timeout(SECOND * 15, client.all(["a", "b", "c"].map(|name| client.lock(name))).acquire())
+            .await
+            .unwrap()
+            .unwrap(),
+    );
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_release_of_a_grant_overtakes_other_retries() {
+    let service = Service::new();
+    let client = service.client();
+    let guards = hold(&client, 1, SECOND * 30).await;
+    service.state().fault = Some((Fault::Refusal, ""));
+    let _waiters = JoinSet::from_iter((0..200).map(|number| client.lock(format!("failed/{number}")).acquire()));
+    sleep(SECOND * 3).await;
+    drop(guards);
+    sleep(SECOND / 100).await;
+    service.state().fault = Some((Fault::Refusal, "failed"));
+    sleep(SECOND / 5).await;
+    assert!(client.lock("held/0").inspect().await.unwrap().is_none());
 }

@@ -35,6 +35,7 @@ pub(super) struct State {
     /// It affects the names with this prefix.
     pub(super) fault: Option<(Fault, &'static str)>,
     pub(super) ttl_per: TtlPer,
+    pub(super) is_sharded: bool,
     pub(super) requests: u32,
 }
 
@@ -47,6 +48,7 @@ impl Service {
             busy_until: Instant::now(),
             fault: None,
             ttl_per: TtlPer::Claim,
+            is_sharded: false,
             requests: 0,
         };
         Self { memory: Arc::new(MemoryBackend::with_clock(Clock::tokio())), state: Arc::new(Mutex::new(state)) }
@@ -94,6 +96,7 @@ impl Backend for Service {
     fn capabilities(&self) -> Capabilities {
         let mut capabilities = self.memory.capabilities();
         capabilities.ttl_per = self.state().ttl_per;
+        capabilities.is_sharded = self.state().is_sharded;
         capabilities
     }
 
