@@ -192,7 +192,8 @@ impl Connection {
     ///
     /// Returns an error if `INFO` fails, or omits `run_id` or `uptime_in_seconds`.
     pub async fn server_run(self: &Arc<Self>) -> Result<&ServerRun> {
-        let read = async || ServerRun::read(&self.info(Some("server")).await?);
+        // Boxed to keep the future of every request small.
+        let read = async || ServerRun::read(&Box::pin(self.info(Some("server"))).await?);
         let run = self.server_run.get_or_try_init(read).await;
         // INFO does not change any lock.
         run.map_err(|error: Error| error.without_effect().in_context(&self.config().endpoint))

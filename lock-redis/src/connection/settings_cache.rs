@@ -1,24 +1,61 @@
 //! Remembers for a few seconds whether the server's settings are safe for locks.
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use lock_core::Result;
-use tokio::sync::Mutex;
+use lock_core::internal::lock;
+use tokio::sync::OnceCell;
 use tokio::time::Instant;
 
 const MAX_AGE: Duration = Duration::from_secs(5);
 
+/// A cell wakes all its waiters together. Behind an async mutex, each would wait for a turn of the client's thread, and
+/// a busy client would never drain that queue.
 #[derive(Default)]
-pub(crate) struct SettingsCache(Mutex<Option<(Instant, Result<()>)>>);
+pub(crate) struct SettingsCache(Mutex<Arc<OnceCell<Verdict>>>);
+
+struct Verdict {
+    result: Result<()>,
+    read_at: Instant,
+}
 
 impl SettingsCache {
     /// Returns a recent verdict, or else that of `check`. A failure to read the settings is not cached.
     pub(crate) async fn get_or_check(&self, check: impl Future<Output = Result<Result<()>>>) -> Result<()> {
-        let mut cached = self.0.lock().await;
-        if let Some((_, verdict)) = cached.as_ref().filter(|(read_at, _)| read_at.elapsed() < MAX_AGE) {
-            return verdict.clone();
+        let read = || async { check.await.map(|result| Verdict { result, read_at: Instant::now() }) };
+        self.current().get_or_try_init(read).await?.result.clone()
+    }
+
+    fn current(&self) -> Arc<OnceCell<Verdict>> {
+        let mut cell = lock(&self.0);
+        if cell.get().is_some_and(|verdict| verdict.read_at.elapsed() >= MAX_AGE) {
+            *cell = Arc::default();
         }
-        let verdict = check.await?;
-        *cached = Some((Instant::now(), verdict.clone()));
-        verdict
+        Arc::clone(&cell)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::future::pending;
+    use std::pin::pin;
+
+    use futures_util::FutureExt;
+    use tokio::sync::oneshot;
+
+    use super::*;
+
+    #[test]
+    fn a_request_does_not_queue_behind_the_waiters_of_a_finished_check() {
+        let cache = SettingsCache::default();
+        let (respond, response) = oneshot::channel();
+        let mut first = pin!(cache.get_or_check(response.map(Result::unwrap)));
+        let mut waiter = pin!(cache.get_or_check(pending()));
+        assert!(first.as_mut().now_or_never().is_none());
+        assert!(waiter.as_mut().now_or_never().is_none());
+        respond.send(Ok(Ok(()))).unwrap();
+        first.now_or_never().unwrap().unwrap();
+        cache.get_or_check(pending()).now_or_never().unwrap().unwrap();
+        waiter.now_or_never().unwrap().unwrap();
     }
 }

@@ -2,6 +2,7 @@
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex};
 
+use futures_util::TryFutureExt;
 use futures_util::future::Either;
 use lock_core::internal::lock;
 use lock_core::{Claim, Mode, OwnerId};
@@ -58,13 +59,11 @@ impl Restores {
             };
             let restore = restore.clone();
             let background = servers.background.clone();
-            async move {
-                let vote = vote.await?;
+            vote.inspect_ok(move |vote| {
                 if !matches!(vote.answer, Answer::Yes(_)) {
                     background.spawn(restore.run(server, vote.answer.clone()));
                 }
-                Ok(vote)
-            }
+            })
         };
         let is_decided = |votes: &[_]| servers.tally(votes).is_decided();
         (servers.broadcast(send, is_decided, |votes| is_usable(servers.tally(votes))).await, RestoreGate(sender))

@@ -5,6 +5,7 @@ mod scripts;
 mod uptime;
 
 use std::fmt;
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -132,7 +133,9 @@ impl Redis {
 impl Instance for Redis {
     async fn ask(self: Arc<Self>, request: Arc<Request>) -> Result<Vote> {
         let connection = self.server.connection().await?;
-        self.vote(&connection, scripts::run(&connection, self.server.keys(), &request, 0, RETENTION)).await
+        // Pinned, or the future of every request would have room for a second copy.
+        let script = pin!(scripts::run(&connection, self.server.keys(), &request, 0, RETENTION));
+        self.vote(&connection, script).await
     }
 
     async fn inspect(self: Arc<Self>, name: LockName) -> Result<Option<StoredGrant>> {
@@ -172,8 +175,8 @@ impl Instance for Redis {
 
     async fn end(self: Arc<Self>, request: Arc<Request>, proposed: u64) -> Result<Vote> {
         let connection = self.server.connection().await?;
-        self.vote_unchecked(&connection, scripts::run(&connection, self.server.keys(), &request, proposed, RETENTION))
-            .await
+        let script = pin!(scripts::run(&connection, self.server.keys(), &request, proposed, RETENTION));
+        self.vote_unchecked(&connection, script).await
     }
 
     fn can_share(&self) -> bool {
