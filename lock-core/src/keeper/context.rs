@@ -26,7 +26,7 @@ pub(crate) struct ClientContext {
     pub(crate) service: Service,
     pub(crate) keepers: Arc<Registry>,
     pub(crate) queues: Arc<LocalQueues>,
-    pub(super) admission: Arc<AdmissionControl>,
+    pub(crate) admission: Arc<AdmissionControl>,
     pub(super) inbox: Arc<Inbox>,
     pub(super) highest_tokens: HighestTokens,
     pub(super) pacer: WatchPacer,
@@ -107,6 +107,11 @@ impl ClientContext {
         let error = self.not_sent();
         self.report_shed(metrics, Operation::Acquire, name, &error);
         Err(error.in_context(format_args!("lock {name:?}")))
+    }
+
+    /// Returns the error for a wait that ends while its request is in flight.
+    pub(crate) fn no_response(&self) -> Error {
+        self.admission.overload().unwrap_or_else(|| self.service.no_response())
     }
 
     pub(super) fn not_sent(&self) -> Error {

@@ -145,8 +145,7 @@ impl Driver {
         self.io.check.take_if(|_| !matches!(event, Event::Hint));
         let lease = self.io.held.as_ref().map(|held| &held.lease);
         let slot = RefCell::new(slot);
-        let no_response =
-            || if slot.borrow().is_waiting() { context.not_sent() } else { context.service.no_response() };
+        let no_response = || if slot.borrow().is_waiting() { context.not_sent() } else { context.no_response() };
         let at = Conditions {
             settings: &context.settings,
             is_closing: context.keepers.is_closing(),

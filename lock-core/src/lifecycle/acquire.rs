@@ -197,6 +197,10 @@ impl Acquisition {
             // A watch sends requests too.
             step.act(Action::Watch(None));
         }
+        if self.state == (State::Queued { has_waited: false }) {
+            // A response to another call does not show that this lock is held.
+            self.last_response = LastResponse::None;
+        }
         match self.last_response {
             _ if self.is_single(step) => step.at.now + step.at.settings.op_timeout,
             LastResponse::Contended => step.at.now + step.at.settings.overdue,

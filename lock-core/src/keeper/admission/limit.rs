@@ -16,6 +16,9 @@ const MIN: usize = 8;
 /// A new client sends a moderate burst without a delay.
 const INITIAL: usize = 256;
 
+/// The highest factor by which one round trip raises the limit.
+const MAX_GROWTH: f32 = 4.0;
+
 /// Added to the target, since the latency of a nearby server varies by large factors, and batches need a queue.
 const TOLERANCE: Duration = Duration::from_millis(250);
 
@@ -84,8 +87,8 @@ impl Limit {
         let target = self.target.min(self.ceiling(now));
         if latency > target {
             self.current = self.current.min(load.in_flight / 2).max(MIN);
-        } else if load.in_flight * 2 > self.current {
-            let growth = target.div_duration_f32(latency.max(elapsed)).min(2.0);
+        } else {
+            let growth = target.div_duration_f32(latency.max(elapsed)).min(MAX_GROWTH);
             self.current = self.current.max((load.in_flight as f32 * growth) as usize);
         }
     }

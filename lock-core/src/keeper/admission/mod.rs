@@ -27,7 +27,7 @@ use crate::{BootTime, Clock, Error};
 /// How often waiting calls are checked for a due probe.
 const TICK: Duration = Duration::from_millis(50);
 
-pub(super) struct AdmissionControl {
+pub(crate) struct AdmissionControl {
     clock: Clock,
     scheduler: Mutex<Scheduler>,
     pub(super) backlog: Backlog,
@@ -46,6 +46,11 @@ impl AdmissionControl {
     pub(super) fn not_sent(&self, no_response: impl Fn() -> Error) -> Error {
         let cause = lock(&self.scheduler).delay_cause(self.clock.now());
         cause.unwrap_or_else(no_response).followed_by("; ", "the request was not sent").without_effect()
+    }
+
+    /// Returns an error if calls are waiting for admission although the service responds.
+    pub(crate) fn overload(&self) -> Option<Error> {
+        lock(&self.scheduler).overload(self.clock.now())
     }
 
     /// Records that an extension has ended. If it was slow for its TTL, fewer calls are admitted.

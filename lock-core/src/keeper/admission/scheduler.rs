@@ -147,7 +147,11 @@ impl Scheduler {
         if self.is_outage(now) {
             return self.health.last_error.clone();
         }
-        Some(Error::new(ErrorKind::Unavailable, "overloaded: the client has more calls than the service can handle"))
+        Some(overloaded())
+    }
+
+    pub(super) fn overload(&self, now: BootTime) -> Option<Error> {
+        (self.has_waiting() && !self.is_outage(now)).then(overloaded)
     }
 
     fn next_turn(&mut self, now: BootTime) -> Option<Class> {
@@ -195,4 +199,8 @@ impl Scheduler {
     fn waiting(&self, class: Class) -> usize {
         self.queues[class as usize].entries.len()
     }
+}
+
+fn overloaded() -> Error {
+    Error::new(ErrorKind::Unavailable, "overloaded: the client has more calls than the service can handle")
 }

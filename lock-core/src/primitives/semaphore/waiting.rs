@@ -104,6 +104,10 @@ async fn search(slots: &Slots, gate: &LockName, deadline: BootTime) -> Result<Pe
     let swept = &Notify::new();
     let backoff = Backoff::new(MIN_BACKOFF, MAX_BACKOFF);
     let mut search = Search { slots, gate, swept, watches: Watches::default(), refusals: 0, backoff, error: None };
+    if let Some(error) = slots.template.client.context().admission.overload() {
+        // Its first request may be delayed, and nothing shows yet that a slot is held.
+        search.set_error(Some(error));
+    }
     let timeout = async {
         if slots.template.options.finishes_first_attempt {
             swept.notified().await;
@@ -133,7 +137,7 @@ struct Search<'a> {
     /// The number of refusals since the last error.
     refusals: usize,
     backoff: Backoff,
-    /// Set if the last request has failed, or the pending one is overdue.
+    /// Set if the last request has failed, or the pending one is overdue or may be delayed.
     error: Option<Error>,
 }
 
@@ -220,7 +224,7 @@ impl Search<'_> {
             biased;
             tried = &mut request => tried,
             () = context.clock.sleep_until(context.clock.now() + context.service.overdue()) => {
-                self.set_error(Some(self.error.clone().unwrap_or_else(|| context.service.no_response())));
+                self.set_error(Some(self.error.clone().unwrap_or_else(|| context.no_response())));
                 request.await
             }
         };

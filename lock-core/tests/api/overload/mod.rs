@@ -140,7 +140,7 @@ async fn the_limit_grows_to_a_burst_and_stays_there() {
     service.state().time_per_request = Duration::ZERO;
     let round_trip = service.state().round_trip;
     let client = service.client();
-    for round_trips in [4, 1] {
+    for round_trips in [3, 1] {
         let started = Instant::now();
         drop(hold(&client, 2000, SECOND * 30).await);
         assert!(started.elapsed() <= round_trip * round_trips, "{:?}", started.elapsed());
@@ -165,6 +165,28 @@ async fn a_free_lock_is_not_reported_as_held_to_any_of_its_delayed_waiters() {
     for result in join_all([2, 1, 3].map(|tenths| client.lock("free").try_acquire_for(SECOND / 10 * tenths))).await {
         assert!(result.unwrap_err().to_string().contains("overloaded"));
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_free_semaphore_is_not_reported_as_full() {
+    let client = Service::new().client();
+    let _orders = Orders::start(vec![client.clone()], "orders", CAPACITY * 2, Caller::Waits);
+    sleep(SECOND * 10).await;
+    for tenths in 1..20 {
+        match client.semaphore(format!("free/{tenths}"), 2).try_acquire_for(SECOND / 10 * tenths).await {
+            Ok(permit) => assert!(permit.is_some(), "{tenths}"),
+            Err(error) => assert!(error.to_string().contains("overloaded"), "{tenths}: {error}"),
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_new_client_serves_a_burst_with_a_short_wait() {
+    let service = Service::new();
+    service.state().time_per_request = Duration::ZERO;
+    let client = service.client();
+    let burst = (0..1000).map(|number| client.lock(number.to_string()).wait(SECOND / 5).acquire());
+    assert!(try_join_all(burst).await.unwrap().iter().all(LockGuard::is_held));
 }
 
 #[tokio::test(start_paused = true)]
