@@ -16,8 +16,12 @@ const MIN: usize = 8;
 /// A new client sends a moderate burst without a delay.
 const INITIAL: usize = 256;
 
-/// The highest factor by which one round trip raises the limit.
-const MAX_GROWTH: f32 = 4.0;
+/// The highest factor by which one round trip raises the limit. With a higher one, it would oscillate on a backend that
+/// sends batches.
+const MAX_GROWTH: f32 = 2.0;
+
+/// The same until a call has missed the target, so that a large first burst needs few round trips.
+const INITIAL_MAX_GROWTH: f32 = 4.0;
 
 /// Added to the target, since the latency of a nearby server varies by large factors, and batches need a queue.
 const TOLERANCE: Duration = Duration::from_millis(250);
@@ -27,6 +31,7 @@ const CEILING_PERIOD: Duration = Duration::from_secs(10);
 
 pub(super) struct Limit {
     pub(super) current: usize,
+    max_growth: f32,
     /// A moving average, once there has been a response.
     pub(super) latency: Option<Duration>,
     unloaded_latency: Duration,
@@ -50,6 +55,7 @@ impl Limit {
     pub(super) fn new(op_timeout: Duration) -> Self {
         Self {
             current: INITIAL,
+            max_growth: INITIAL_MAX_GROWTH,
             latency: None,
             unloaded_latency: Duration::MAX,
             lowest_latency: Duration::MAX,
@@ -87,8 +93,9 @@ impl Limit {
         let target = self.target.min(self.ceiling(now));
         if latency > target {
             self.current = self.current.min(load.in_flight / 2).max(MIN);
+            self.max_growth = MAX_GROWTH;
         } else {
-            let growth = target.div_duration_f32(latency.max(elapsed)).min(MAX_GROWTH);
+            let growth = target.div_duration_f32(latency.max(elapsed)).min(self.max_growth);
             self.current = self.current.max((load.in_flight as f32 * growth) as usize);
         }
     }
