@@ -69,7 +69,6 @@
 // - `backend` has what a service's crate implements, and the contract for it.
 // - `migration` has the backend that holds each lock on two services, and the switch between them.
 // - `telemetry` has the log events and the metrics.
-// - `simulation` tests all of this under random faults.
 // - `url` reads where a service is and how to use it.
 //
 // Beside them is what all of these speak of.
@@ -94,8 +93,6 @@ pub mod migration;
 mod name;
 mod owner;
 mod primitives;
-#[cfg(test)]
-mod simulation;
 mod statics;
 mod telemetry;
 #[cfg(feature = "test-util")]

@@ -56,7 +56,24 @@ impl<S: Store> Batcher<S> {
         };
         let call = Call { operation, claim: claim.clone(), reply };
         lock(&self.queues).entry(claim.name.clone()).or_insert_with(start).push(call);
-        outcome.recv().await.unwrap_or_else(|| Err(Error::new(ErrorKind::Unavailable, "the request was aborted")))
+        let aborted = || Err(Error::new(ErrorKind::Unavailable, "the request was aborted"));
+        // It has an eighth of its TTL, which can be less than `MAX_DELAY`. No other call overtakes a batch sooner: on
+        // a store that is merely slow, the batches would conflict, and each conflict would start more of them.
+        if claim.is_last_retry {
+            match timeout(claim.ttl / 16, outcome.recv()).await {
+                Ok(outcome) => return outcome.unwrap_or_else(aborted),
+                Err(_) => self.start_if_queued(claim),
+            }
+        }
+        outcome.recv().await.unwrap_or_else(aborted)
+    }
+
+    fn start_if_queued(&self, claim: &Claim) {
+        if let Some(calls) = lock(&self.queues).get_mut(&claim.name)
+            && calls.iter().any(|call| call.claim.owner == claim.owner)
+        {
+            tokio::spawn(run(Arc::clone(&self.driver), Kind::Lock.key(&claim.name), std::mem::take(calls)));
+        }
     }
 
     async fn serve(self: Arc<Self>, name: LockName) {

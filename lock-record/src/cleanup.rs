@@ -100,7 +100,9 @@ async fn sweep<S: Store>(store: &S) {
 }
 
 /// Stops at the first error, to spare a server that is overloaded or denies deletions.
-async fn delete<S: Store>(store: &S, records: Vec<(Key, S::Version)>) {
+async fn delete<S: Store>(store: &S, mut records: Vec<(Key, S::Version)>) {
+    // The simulation needs an order that does not depend on a hash map.
+    records.sort_by(|(one, _), (other, _)| one.name.cmp(&other.name));
     let delete = |(key, version): (Key, S::Version)| async move { store.delete(&key, &version).await };
     let _ = stream::iter(records.into_iter().map(Ok)).try_for_each_concurrent(CONCURRENT_DELETIONS, delete).await;
 }

@@ -170,3 +170,6 @@ pub(crate) fn is_abandoned(record: Record, now: ServerTime, tokens: TokenSource)
     let preserves_token = tokens == TokenSource::Clock && record.highest >= cutoff.0;
     record.written <= cutoff && !preserves_token && record.at(cutoff).is_empty()
 }
+
+#[cfg(test)]
+mod tests;

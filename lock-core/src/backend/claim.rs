@@ -35,6 +35,9 @@ pub struct Claim {
     /// Whether the outcome of an earlier call for this claim is unknown: it may have taken effect, or may take effect
     /// later. If so, `place` may be stale, and the backend must look up the claim by its owner.
     pub unsure: bool,
+    /// Set for an extension that is sent in the last eighth of its lease, when there may be no time for another.
+    #[doc(hidden)]
+    pub is_last_retry: bool,
     /// The fencing token, once the lock has been granted.
     pub token: Option<FencingToken>,
     /// The highest fencing token that the client has seen for this name. A new grant must have a higher one.
@@ -60,6 +63,7 @@ impl Claim {
             may_queue: false,
             about,
             unsure: false,
+            is_last_retry: false,
             token: None,
             above: None,
             place: None,

@@ -259,6 +259,23 @@ impl LockClient {
         }
     }
 
+    /// Names something that an idle client should not have, for the simulation.
+    #[cfg(feature = "test-util")]
+    #[doc(hidden)]
+    pub fn leftover(&self) -> Option<&'static str> {
+        use futures_util::FutureExt;
+
+        let context = self.context();
+        let leftovers = [
+            ("a keeper", context.keepers.wait_until_empty().now_or_never().is_none()),
+            ("a local queue", format!("{:?}", context.queues) != "{}"),
+            ("a hold", context.keepers.is_holding()),
+            ("a cleanup", context.keepers.has_pending_cleanups()),
+            ("a slow call", context.service.wait_for_no_slow_calls().now_or_never().is_none()),
+        ];
+        leftovers.into_iter().find_map(|(what, remains)| remains.then_some(what))
+    }
+
     pub(crate) fn context(&self) -> &Arc<ClientContext> {
         &self.inner.background.context
     }

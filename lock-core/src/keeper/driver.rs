@@ -257,7 +257,7 @@ impl Driver {
     /// An extension has a dedicated task, so that its response still counts after the next one was sent.
     fn send_extend(&mut self, request: ExtendRequest, claim: &Claim) {
         let (context, metrics) = (Arc::clone(&self.context), self.metrics.clone());
-        let claim = Claim { ttl: request.ttl, ..claim.clone() };
+        let claim = Claim { ttl: request.ttl, is_last_retry: request.is_last_retry, ..claim.clone() };
         self.io.extensions.get_or_insert_default().spawn(async move {
             let call = context.service.call(request.timeout, context.service.backend.extend(&claim));
             Event::ExtendResponse(request, record(&context, &metrics, Operation::Extend, call).await)

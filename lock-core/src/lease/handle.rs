@@ -314,44 +314,4 @@ impl Drop for PendingLease {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::telemetry::ClientMetrics;
-
-    const TTL: Duration = Duration::from_secs(30);
-
-    fn lease(clock: &Clock) -> Lease {
-        let mut claim = Claim::new(LockName::new("a").unwrap(), TTL);
-        claim.token = Some(FencingToken::MAX);
-        let metrics = ClientMetrics::new(clock, false).for_lock(None);
-        Lease::new(&claim, Validity::new(clock.now(), TTL), clock, std::process::id(), &Arc::default(), metrics)
-    }
-
-    #[test]
-    fn a_fork_has_a_copy_that_is_lost() {
-        let mut lease = lease(&Clock::system());
-        assert!(lease.is_held() && lease.remaining() > Duration::ZERO);
-        lease.process += 1;
-        assert!(!lease.is_held() && lease.remaining().is_zero());
-        assert_eq!((lease.state(), lease.loss()), (LeaseState::Lost, Some(LossReason::Abandoned)));
-    }
-
-    #[test]
-    #[cfg(unix)]
-    fn a_fork_can_drop_a_guard_whose_lease_was_in_use() {
-        let client = crate::LockClient::new(crate::MemoryBackend::new());
-        let guard = client.lock("a").acquire_blocking().unwrap();
-        let lease = guard.lease();
-        crate::in_a_fork::check("whose_lease_was_in_use", || lock(&lease.progress), || drop((guard, client)));
-    }
-
-    #[test]
-    fn a_lease_that_expires_just_before_its_extension_stays_lost() {
-        let clock = Clock::system();
-        let lease = lease(&clock);
-        let extended = Validity::new(clock.now() + TTL / 2, TTL);
-        clock.jump(TTL);
-        lease.extend(extended);
-        assert_eq!((lease.status(), lease.loss()), (LeaseStatus::Lost, Some(LossReason::Expired)));
-    }
-}
+mod tests;

@@ -135,7 +135,8 @@ impl Hold {
 
     /// Sends an extension, and waits for only a part of the TTL, so that there is time for a retry.
     fn send(&mut self, step: &mut Step<'_>, ttl: Duration, moves_deadline: bool) {
-        let request = ExtendRequest { sent_at: step.at.now, ttl, timeout: ttl / 2, moves_deadline };
+        let is_last_retry = step.at.now >= self.last_retry(step);
+        let request = ExtendRequest { sent_at: step.at.now, ttl, timeout: ttl / 2, is_last_retry, moves_deadline };
         let timeout = step.at.settings.op_timeout.min(self.validity.ttl / 4).max(min_interval(step));
         self.state = State::Extending { request, until: self.retry_by(step, request).min(step.at.now + timeout) };
         step.remote.on_extend_sent(ttl);
@@ -225,10 +226,14 @@ impl Hold {
         }
     }
 
-    /// Returns the latest time for the retry of `request`. An outage of half the TTL has ended by then, and its
-    /// requests may never get a response.
+    /// An outage of half the TTL has ended by this time, and its requests may never get a response.
+    fn last_retry(&self, step: &Step<'_>) -> BootTime {
+        self.validity.confirmed_at + self.validity.ttl / 8 * 7 - self.stop_margin(step)
+    }
+
+    /// Returns the latest time for the retry of `request`.
     fn retry_by(&self, step: &Step<'_>, request: ExtendRequest) -> BootTime {
-        let last_retry = self.validity.confirmed_at + self.validity.ttl / 8 * 7 - self.stop_margin(step);
+        let last_retry = self.last_retry(step);
         if self.auto_extend && request.sent_at < last_retry { last_retry } else { NEVER }
     }
 

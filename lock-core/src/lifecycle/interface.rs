@@ -44,7 +44,7 @@ pub(crate) struct Conditions<'a> {
 }
 
 /// The kinds of calls that need admission.
-#[derive(Clone, Copy, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Class {
     /// An acquire that is not retried.
     Single,
@@ -108,10 +108,13 @@ pub(crate) struct ExtendRequest {
     pub(crate) ttl: Duration,
     /// When the call is cancelled. One that hangs may hold what the next one needs, such as a connection or a mutex.
     pub(crate) timeout: Duration,
+    /// See [`Claim::is_last_retry`].
+    pub(crate) is_last_retry: bool,
     /// Otherwise it only checks that the grant exists.
     pub(super) moves_deadline: bool,
 }
 
+#[derive(Debug)]
 pub(crate) enum Action {
     SendAcquire,
     SendExtend(ExtendRequest),
@@ -152,6 +155,7 @@ pub(crate) enum Action {
 }
 
 /// How an acquisition ends without a lease.
+#[derive(Debug)]
 pub(crate) enum Reply {
     /// The single attempt found the lock held.
     Contended,

@@ -28,6 +28,8 @@ mod interface;
 mod polling;
 mod release;
 mod remote_state;
+#[cfg(test)]
+mod tests;
 
 use std::ops::ControlFlow::{Break, Continue};
 

@@ -134,7 +134,7 @@ mod tests {
             assert!(error.to_string().starts_with("invalid period"), "{text}: {error}");
         }
         assert!(Period::at(now, Duration::MAX).is_err());
-        for seconds in [1, 36 * 3600, 30 * DAY, 366 * DAY] {
+        for seconds in [1, 36 * 3600, 28 * DAY - 1, 30 * DAY, 366 * 86_400] {
             Period::at(now, Duration::from_secs(seconds)).unwrap();
         }
     }
@@ -153,5 +153,7 @@ mod tests {
         assert_eq!([MIDNIGHT, MIDNIGHT + 300].map(is_recorded), [Ok(true); 2]);
         assert_eq!([MIDNIGHT + 301, YEAR_9999].map(is_recorded), [Err(ErrorKind::InvalidConfig); 2]);
         assert_eq!(is_recorded(YEAR_9999 + 1), Err(ErrorKind::Denied));
+        let message = period.is_recorded(&name, MIDNIGHT + 301, now).unwrap_err().to_string();
+        assert!(message.contains("at 2024-10-04T00:05:01Z, and this host's time is 2024-10-04T00:00:00Z"), "{message}");
     }
 }

@@ -1,6 +1,7 @@
 //! The protocol on an in-memory store, in paused time.
 #![allow(clippy::unwrap_used, reason = "a test that fails")]
 
+mod driver;
 mod overload;
 mod scenarios;
 mod store;

@@ -31,6 +31,7 @@ pub(crate) enum Mutation {
 #[derive(Debug, Default)]
 pub(crate) struct State {
     pub(crate) revision: u64,
+    pub(crate) conflicts: u32,
     pub(crate) records: HashMap<Key, (u64, String)>,
 }
 
@@ -169,7 +170,11 @@ impl Store for MemoryStore {
         let is_delayed = !record.holders.is_empty() && self.delays_grant.swap(false, Ordering::Relaxed);
         self.request(is_delayed, move |server| {
             let current = server.state.borrow().records.get(&key).map_or(0, |(version, _)| *version);
-            (current == previous).then(|| server.state.send_modify(|state| state.set(&key, record.encode())))?;
+            if current != previous {
+                server.state.send_modify(|state| state.conflicts += 1);
+                return None;
+            }
+            server.state.send_modify(|state| state.set(&key, record.encode()));
             server.state.borrow().get(&key)
         })
         .await

@@ -179,3 +179,6 @@ impl LockState {
         }
     }
 }
+
+#[cfg(test)]
+mod tests;

@@ -1,7 +1,7 @@
 //! Waiting, outages and lost locks in jobs that run once per period. Each test starts on a period's boundary.
 use std::time::Duration;
 
-use lock_core::{ErrorKind, Lock, Op, Result, TestLocks};
+use lock_core::{ErrorKind, Lock, Op, PeriodicRun, Result, TestLocks};
 use tokio::time::{Instant, sleep};
 
 use super::{SECOND, settle};
@@ -85,7 +85,7 @@ async fn a_client_that_lost_its_lock_unnoticed_does_not_repeat_the_run() {
     // The read under the lock finds no record, and its response is delayed until another client has run the job.
     locks.delay_next(Op::ReadWatermark, Duration::ZERO);
     locks.delay_next(Op::ReadWatermark, SECOND / 10);
-    let stale = tokio::spawn(runs(job(&locks)));
+    let stale = tokio::spawn(job(&locks).run_once_per(HOUR, async |_| panic!("the job runs a second time")));
     sleep(SECOND / 20).await;
     locks.evict("job").await;
     assert!(runs(job(&locks)).await.unwrap());
@@ -151,4 +151,37 @@ async fn invalid_job_names_and_the_records_of_migrations_are_refused() {
         assert_eq!(errors.map(|error| error.map(|error| error.kind())), [Some(ErrorKind::InvalidName); 3]);
     }
     assert_eq!([Op::RaiseWatermark, Op::ClearWatermark].map(|op| locks.calls(op)), [0; 2]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_waiter_outlasts_an_outage_of_the_record_and_not_a_rejection() {
+    for (kind, expected) in [(ErrorKind::Unavailable, Ok(true)), (ErrorKind::Denied, Err(ErrorKind::Denied))] {
+        let locks = TestLocks::new();
+        let other = locks.hold_elsewhere("job").await;
+        let waiter = tokio::spawn(runs(job(&locks)));
+        settle().await;
+        locks.fail_next(Op::ReadWatermark, kind);
+        sleep(SECOND).await;
+        drop(other);
+        assert_eq!(waiter.await.unwrap().map_err(|error| error.kind()), expected);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_record_is_retried_for_one_ttl() {
+    let locks = TestLocks::new();
+    locks.hang(Op::RaiseWatermark);
+    // The second request times out just then.
+    let ttl = Duration::from_millis(10_050);
+    assert_eq!(runs(job(&locks).ttl(ttl)).await.unwrap_err().kind(), ErrorKind::Unavailable);
+    assert_eq!(locks.calls(Op::RaiseWatermark), 2);
+}
+
+#[tokio::test(start_paused = true)]
+async fn lockctl_can_limit_the_wait_of_a_run_that_it_has_selected() {
+    let locks = TestLocks::new();
+    let _other = locks.hold_elsewhere("job").await;
+    let started = Instant::now();
+    assert!(PeriodicRun::new(job(&locks), HOUR).unwrap().wait(SECOND).acquire(|_| ()).await.unwrap().is_none());
+    assert_eq!(started.elapsed(), SECOND);
 }

@@ -3,44 +3,44 @@ use std::cell::{Cell, RefCell};
 use std::sync::Arc;
 use std::time::Duration;
 
+use lock_core::migration::Migration;
+use lock_core::{Clock, LockClient, LockClientBuilder};
 use tokio::runtime::Handle;
 
-use super::backend::SimulatedBackend;
-use super::ledger::ClientRecord;
-use super::network::Network;
-use super::safety;
-use super::scenario::up_to;
-use super::service::Service;
-use super::world::World;
-use crate::migration::Migration;
-use crate::{Clock, LockClient, LockClientBuilder};
+use crate::ledger::ClientRecord;
+use crate::observed::Observed;
+use crate::random::up_to;
+use crate::safety;
+use crate::services::{Network, Service};
+use crate::world::World;
 
 /// The configuration of a new client.
 #[derive(Clone, Copy, Debug)]
-pub(super) enum Config {
+pub(crate) enum Config {
     One { service: usize, token_offset: u64 },
     Migrating,
 }
 
 /// A client, with its number in the ledger.
 #[derive(Clone)]
-pub(super) struct Client {
-    pub(super) number: usize,
-    pub(super) locks: LockClient,
+pub(crate) struct Client {
+    pub(crate) number: usize,
+    pub(crate) locks: LockClient,
+    pub(crate) clock: Clock,
 }
 
-pub(super) struct Hosts {
-    pub(super) world: Arc<World>,
-    pub(super) services: Vec<Arc<Service>>,
-    pub(super) config: Cell<Config>,
+pub(crate) struct Hosts {
+    pub(crate) world: Arc<World>,
+    pub(crate) services: Vec<Service>,
+    pub(crate) config: Cell<Config>,
     /// The last one is that of a migration's operator.
     clocks: Vec<Clock>,
     /// Each host's latest client is its current one.
-    pub(super) clients: RefCell<Vec<(usize, Client)>>,
+    pub(crate) clients: RefCell<Vec<(usize, Client)>>,
 }
 
 impl Hosts {
-    pub(super) fn new(world: &Arc<World>) -> Self {
+    pub(crate) fn new(world: &Arc<World>) -> Self {
         let mut rng = world.fork_rng();
         let clocks = (0..=world.scenario.hosts).map(|_| {
             let clock = Clock::tokio();
@@ -51,7 +51,7 @@ impl Hosts {
         let is_migrating = world.scenario.services.len() > 1 && rng.bool();
         let hosts = Self {
             world: Arc::clone(world),
-            services: (0..world.scenario.services.len()).map(|index| Arc::new(Service::new(world, index))).collect(),
+            services: (0..world.scenario.services.len()).map(|index| Service::new(world, index)).collect(),
             config: Cell::new(if is_migrating {
                 Config::Migrating
             } else {
@@ -64,13 +64,13 @@ impl Hosts {
         hosts
     }
 
-    pub(super) fn client(&self, host: usize) -> Client {
+    pub(crate) fn client(&self, host: usize) -> Client {
         let clients = self.clients.borrow();
         clients.iter().rfind(|(of, _)| *of == host).expect("each host has a client").1.clone()
     }
 
     /// Replaces the client of `host`, and closes the old one.
-    pub(super) async fn restart(&self, host: usize, deadline: Duration) {
+    pub(crate) async fn restart(&self, host: usize, deadline: Duration) {
         let world = &self.world;
         let old = self.client(host);
         let started_at = world.now();
@@ -85,12 +85,12 @@ impl Hosts {
         }
     }
 
-    pub(super) fn suspend(&self, length: Duration) {
+    pub(crate) fn suspend(&self, length: Duration) {
         self.clocks.iter().for_each(|clock| clock.jump(length));
         self.world.suspend(length);
     }
 
-    pub(super) fn open_migration(&self) -> Migration {
+    pub(crate) fn open_migration(&self) -> Migration {
         let client = self.register(self.world.scenario.hosts);
         Migration::new([0, 1].map(|service| self.builder(client, service)), "memory", 0).expect("the name is valid")
     }
@@ -102,7 +102,8 @@ impl Hosts {
             Config::Migrating => Migration::builder([0, 1].map(|service| self.builder(number, service)), "memory", 0)
                 .expect("both services have watermarks"),
         };
-        self.clients.borrow_mut().push((host, Client { number, locks: builder.build() }));
+        let client = Client { number, locks: builder.build(), clock: self.clocks[host].clone() };
+        self.clients.borrow_mut().push((host, client));
     }
 
     fn register(&self, host: usize) -> usize {
@@ -113,8 +114,10 @@ impl Hosts {
 
     fn builder(&self, client: usize, service: usize) -> LockClientBuilder {
         let host = self.world.ledger().clients[client].host;
-        let network = Arc::new(Network::new(&self.world, host, service));
-        LockClient::builder(SimulatedBackend { client, network, service: Arc::clone(&self.services[service]) })
+        let network = Arc::new(Network::new(&self.world, client, host, service));
+        let service = self.services[service].clone();
+        let backend = service.connect(Arc::clone(&network));
+        LockClient::builder(Observed { network, service, backend })
             .clock(self.clocks[host].clone())
             .on_runtime(Handle::current())
             .op_timeout(self.world.scenario.op_timeout)

@@ -4,93 +4,113 @@ use std::sync::{Mutex, MutexGuard};
 use std::time::Duration;
 
 use fastrand::Rng;
+use lock_core::Clock;
+use lock_core::internal::lock;
 use tokio::sync::Notify;
 use tokio::time::timeout;
 
-use super::ledger::Ledger;
-use super::scenario::Scenario;
-use super::trace::{Trace, Violation};
-use crate::Clock;
-use crate::internal::lock;
+use crate::families;
+use crate::ledger::Ledger;
+use crate::load::Load;
+use crate::scenario::Scenario;
+use crate::seed::Seed;
+use crate::trace::{Trace, Violation};
 
 /// Everything runs on one thread. The mutexes exist because a backend has to be `Sync`.
-pub(super) struct World {
-    pub(super) scenario: Scenario,
+pub(crate) struct World {
+    pub(crate) scenario: Scenario,
     /// The services' clock. Those of the hosts run at the same rate, with an offset.
-    pub(super) clock: Clock,
+    pub(crate) clock: Clock,
     rng: Mutex<Rng>,
     ledger: Mutex<Ledger>,
+    load: Mutex<Load>,
     trace: Mutex<Trace>,
     resumed: Notify,
-    pub(super) failed: Notify,
+    pub(crate) failed: Notify,
 }
 
 impl World {
-    pub(super) fn new(seed: u64, records_events: bool) -> Self {
-        let mut rng = Rng::with_seed(seed);
+    pub(crate) fn new(seed: Seed, records_events: bool) -> Self {
+        let mut rng = seed.rng();
         // The core takes its jitter from the thread's generator.
         fastrand::seed(rng.u64(..));
         Self {
-            scenario: Scenario::new(&mut rng),
+            scenario: families::scenario(seed.0, &mut rng),
             clock: Clock::tokio(),
             rng: Mutex::new(rng),
             ledger: Mutex::default(),
+            load: Mutex::default(),
             trace: Mutex::new(Trace::new(records_events)),
             resumed: Notify::new(),
             failed: Notify::new(),
         }
     }
 
-    pub(super) fn now(&self) -> Duration {
+    pub(crate) fn now(&self) -> Duration {
         self.clock.now().since_boot()
     }
 
     /// Sleeps until `time`. Unlike for tokio's timers, a suspend counts.
-    pub(super) async fn sleep_until(&self, time: Duration) {
+    pub(crate) async fn sleep_until(&self, time: Duration) {
         while time > self.now() {
             let _ = timeout(time - self.now(), self.resumed.notified()).await;
         }
     }
 
-    pub(super) fn suspend(&self, length: Duration) {
+    pub(crate) fn suspend(&self, length: Duration) {
         self.clock.jump(length);
         self.resumed.notify_waiters();
     }
 
     /// Returns a generator for one task or link, so that its choices do not depend on those of the others.
-    pub(super) fn fork_rng(&self) -> Rng {
+    pub(crate) fn fork_rng(&self) -> Rng {
         lock(&self.rng).fork()
     }
 
-    pub(super) fn ledger(&self) -> MutexGuard<'_, Ledger> {
+    pub(crate) fn ledger(&self) -> MutexGuard<'_, Ledger> {
         lock(&self.ledger)
     }
 
-    pub(super) fn trace(&self) -> MutexGuard<'_, Trace> {
+    pub(crate) fn load(&self) -> MutexGuard<'_, Load> {
+        lock(&self.load)
+    }
+
+    pub(crate) fn trace(&self) -> MutexGuard<'_, Trace> {
         lock(&self.trace)
     }
 
-    pub(super) fn log(&self, locks: &[&str], text: fmt::Arguments<'_>) {
+    pub(crate) fn log(&self, locks: &[&str], text: fmt::Arguments<'_>) {
         self.trace().push(self.now(), locks, text);
     }
 
     /// Ends the run with a violation, unless it already has one.
-    pub(super) fn fail(&self, lock: Option<&str>, message: String) {
+    pub(crate) fn fail(&self, lock: Option<&str>, message: String) {
         let violation = Violation { at: self.now(), lock: lock.map(str::to_owned), message };
         self.trace().violation.get_or_insert(violation);
         self.failed.notify_one();
     }
 
+    /// Records that conflicting writes have starved a client. lock-record does not prevent that, so the run continues.
+    pub(crate) fn report_starvation(&self, lock: &str, message: String) {
+        self.log(&[lock], format_args!("STARVATION: {message}"));
+        self.trace().starvation.get_or_insert(message);
+    }
+
+    pub(crate) fn has_faults_since(&self, since: Duration) -> bool {
+        self.scenario.faults.between(since, self.now()).next().is_some()
+    }
+
     /// Returns whether `host` has had time to recover from all earlier faults by `since`, and has had none since.
-    pub(super) fn is_healthy(&self, host: usize, since: Duration) -> bool {
+    pub(crate) fn is_healthy(&self, host: usize, since: Duration) -> bool {
         let from = since.saturating_sub(self.scenario.recovery_time());
         !self.scenario.faults.between(from, self.now()).any(|episode| episode.affects(host))
+            && !self.load().has_delayed(host, since)
     }
 
     /// Returns whether no fault of any host has had a consequence since `since`.
-    pub(super) fn is_settled(&self, since: Duration) -> bool {
+    pub(crate) fn is_settled(&self, since: Duration) -> bool {
         let from = since.saturating_sub(self.scenario.settling_time());
-        self.scenario.faults.between(from, self.now()).next().is_none()
+        !self.has_faults_since(from) && (0..self.scenario.hosts).all(|host| self.is_healthy(host, since))
     }
 }
 
@@ -103,4 +123,4 @@ macro_rules! check {
         }
     };
 }
-pub(super) use check;
+pub(crate) use check;

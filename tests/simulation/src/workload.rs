@@ -7,23 +7,26 @@ use std::task::Poll;
 use tokio::task::yield_now;
 use tokio::time::{sleep, timeout};
 
-use super::host::Hosts;
-use super::operation::Operation;
-use super::plan::{Interruption, Plan};
-use super::scenario::{chance, skewed};
-use super::usage::perform;
+use crate::host::Hosts;
+use crate::operation::Operation;
+use crate::plan::{CROWD_SPEEDUP, Interruption, Plan};
+use crate::random::{chance, skewed};
+use crate::usage::perform;
 
 /// Runs `count` operations on `host`, one after another.
-pub(super) async fn run_task(hosts: Rc<Hosts>, host: usize, count: usize) {
+pub(crate) async fn run_task(hosts: Rc<Hosts>, host: usize, count: usize) {
     let world = &hosts.world;
     let mut rng = world.fork_rng();
+    let is_in_crowd = world.scenario.is_in_crowd(host);
+    let longest_gap = world.scenario.ttl / if is_in_crowd { CROWD_SPEEDUP } else { 1 };
+    let count = if is_in_crowd { count * 8 } else { count };
     for _ in 0..count {
         if chance(&mut rng, 70) {
-            sleep(skewed(&mut rng, world.scenario.ttl)).await;
+            sleep(skewed(&mut rng, longest_gap)).await;
         }
         let client = hosts.client(host);
-        let operation = Operation::begin(world, client.number, Plan::new(&world.scenario, &mut rng));
-        let result = interrupt(operation.plan.interruption, pin!(perform(&operation, &client.locks, rng.fork()))).await;
+        let operation = Operation::begin(world, client.number, Plan::new(&world.scenario, host, &mut rng));
+        let result = interrupt(operation.plan.interruption, pin!(perform(&operation, &client, rng.fork()))).await;
         operation.end(result);
     }
 }

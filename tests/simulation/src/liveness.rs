@@ -1,19 +1,21 @@
 //! What must happen in time. Most of these checks apply only where no fault explains a delay or a failure.
 use std::time::Duration;
 
-use super::faults::Fault;
-use super::ledger::{ClaimRecord, Ledger, OperationRecord};
-use super::plan::Wait;
-use super::scenario::Kind;
-use super::world::{World, check};
-use crate::internal::tolerated_outage;
-use crate::{Error, ErrorKind, LossReason};
+use lock_core::internal::tolerated_outage;
+use lock_core::{Error, ErrorKind, LossReason};
+
+use crate::faults::Fault;
+use crate::ledger::{ClaimRecord, Ledger, OperationRecord};
+use crate::plan::Wait;
+use crate::scenario::Kind;
+use crate::seed::Family;
+use crate::world::{World, check};
 
 /// How long a client takes to act on a notification. It starts to watch a grant after 100 ms.
 const NOTIFICATION_TIME: Duration = Duration::from_millis(100);
 
 /// The longest interval between two requests of a waiter.
-const POLL_INTERVAL: Duration = Duration::from_secs(2);
+pub(crate) const POLL_INTERVAL: Duration = Duration::from_secs(2);
 
 /// How long a semaphore's waiter may take to find a free slot that the gate's holder does not try.
 const SLOT_SEARCH_TIME: Duration = Duration::from_secs(7);
@@ -22,7 +24,7 @@ const SLOT_SEARCH_TIME: Duration = Duration::from_secs(7);
 const SUSPEND_DETECTION_TIME: Duration = Duration::from_millis(125);
 
 /// Checks how and when an operation's wait has ended: with a lease (`Ok(true)`), without one, or with an error.
-pub(super) fn check_wait(world: &World, number: usize, outcome: Result<bool, &Error>) {
+pub(crate) fn check_wait(world: &World, number: usize, outcome: Result<bool, &Error>) {
     let scenario = &world.scenario;
     let ledger = world.ledger();
     let OperationRecord { plan, client, started_at, .. } = &ledger.operations[number];
@@ -51,6 +53,7 @@ pub(super) fn check_wait(world: &World, number: usize, outcome: Result<bool, &Er
         }
         Err(ErrorKind::Closed | ErrorKind::Lost) if client.closed_at.is_some() => true,
         Err(ErrorKind::Lost) if plan.is_starved() || plan.limits_hold() || may_be_evicted => true,
+        Err(ErrorKind::Denied) if outcome.is_err_and(|error| error.to_string().contains("too many shared")) => true,
         // A grant that arrives too late is not passed on.
         Err(ErrorKind::Lost) if plan.kind != Kind::Set && !plan.kind.is_periodic() => was_paused,
         Err(ErrorKind::Unavailable) if !plan.kind.is_periodic() && !wait.is_zero() && elapsed < wait => false,
@@ -63,6 +66,21 @@ pub(super) fn check_wait(world: &World, number: usize, outcome: Result<bool, &Er
         Err(_) => false,
     };
     check!(world, name, is_explained, "op {number} has ended after {elapsed:?} for no reason, with {outcome:?}");
+}
+
+/// Reports a writer in a crowd whose wait has ended only after many later operations were served.
+pub(crate) fn check_fairness(world: &World, number: usize) {
+    let scenario = &world.scenario;
+    let ledger = world.ledger();
+    let OperationRecord { plan, started_at, .. } = &ledger.operations[number];
+    if scenario.family != Family::Crowd || plan.kind != Kind::Exclusive || plan.is_starved() {
+        return;
+    }
+    let overtaken =
+        ledger.claims.iter().filter(|claim| claim.lease.is_some() && claim.operation > Some(number)).count();
+    if overtaken > 4 * scenario.hosts * scenario.tasks_per_host && !world.has_faults_since(*started_at) {
+        world.report_starvation(plan.names[0], format!("op {number} was overtaken {overtaken} times"));
+    }
 }
 
 /// Returns whether the wait for a lock has ended in an outage that its client must have noticed.
@@ -88,7 +106,7 @@ fn is_in_outage(world: &World, ledger: &Ledger, operation: &OperationRecord) -> 
 }
 
 /// Checks why and when the holder of claim `number` has lost a lease of `ttl`, which was valid until `deadline`.
-pub(super) fn check_loss(world: &World, number: usize, reason: LossReason, ttl: Duration, deadline: Duration) {
+pub(crate) fn check_loss(world: &World, number: usize, reason: LossReason, ttl: Duration, deadline: Duration) {
     let now = world.now();
     let ledger = world.ledger();
     let record = &ledger.claims[number];
@@ -97,11 +115,23 @@ pub(super) fn check_loss(world: &World, number: usize, reason: LossReason, ttl: 
     let client = &ledger.clients[record.client];
     let granted_at = record.first_granted_at.expect("a lease needs a grant");
     let is_explained = match reason {
-        LossReason::Expired => now >= deadline && !(plan.auto_extend && is_tolerated(world, client.host, ttl)),
+        LossReason::Expired if plan.auto_extend && is_tolerated(world, client.host, ttl) => {
+            let since = now.saturating_sub(ttl);
+            let load = world.load();
+            // Conflicts among a client's own writes are no excuse.
+            let is_starved =
+                load.has_conflicted(client.host, since) && load.has_other_writer(name, record.client, since);
+            if is_starved && !world.has_faults_since(since) {
+                world.report_starvation(name, format!("claim {number} has lost its lease to conflicting writes"));
+            }
+            now >= deadline && (is_starved || load.has_queued(client.host, since))
+        }
+        LossReason::Expired => now >= deadline,
         LossReason::Gone => record.force_released_at.is_some(),
         LossReason::MaxHold => plan.max_hold.is_some_and(|max_hold| now >= granted_at + max_hold),
         LossReason::Closed => client.closed_at.is_some(),
         LossReason::Abandoned => record.has_panicked,
+        _ => false,
     };
     check!(world, name, is_explained, "the lease of claim {number} is lost for no reason: {reason:?}");
     let resumed_at = world.scenario.faults.last_pause(granted_at, now);
@@ -120,11 +150,11 @@ fn is_tolerated(world: &World, host: usize, ttl: Duration) -> bool {
     let (Some(start), Some(end)) = (faults().map(|e| e.start).min(), faults().map(|e| e.drained_at()).max()) else {
         return true;
     };
-    end - start + world.scenario.latency * 4 + Duration::from_millis(4) <= tolerated_outage(ttl).min(ttl / 2)
+    end - start + world.scenario.call_time() * 2 + Duration::from_millis(4) <= tolerated_outage(ttl).min(ttl / 2)
 }
 
 /// Checks that nothing is overdue. It runs periodically.
-pub(super) fn check_progress(world: &World) {
+pub(crate) fn check_progress(world: &World) {
     let ledger = world.ledger();
     for (number, record) in ledger.claims.iter().enumerate() {
         if record.stored.iter().any(|stored| stored.exists(world.now())) {
@@ -135,7 +165,8 @@ pub(super) fn check_progress(world: &World) {
         }
     }
     for (number, operation) in ledger.operations.iter().enumerate() {
-        if operation.wait_ended_at.is_none() && operation.plan.kind.acquires() && !operation.plan.is_starved() {
+        let plan = &operation.plan;
+        if operation.wait_ended_at.is_none() && plan.kind.acquires() && !plan.is_starved() && !plan.is_loop {
             check_waiter(world, &ledger, number, operation);
         }
     }
@@ -148,6 +179,7 @@ fn check_cleanup(world: &World, ledger: &Ledger, number: usize, record: &ClaimRe
         (Some(lease), _) => lease.needed_until,
         (None, Kind::Election) => operation.ended_at,
         // A job that is skipped has received its guard.
+        (None, _) if operation.plan.is_loop => operation.ended_at.map(|at| at + operation.plan.min_hold),
         (None, kind) if kind.is_periodic() => operation.wait_ended_at.map(|at| at + operation.plan.min_hold),
         (None, _) => operation.wait_ended_at,
     };

@@ -4,13 +4,18 @@ use std::time::Duration;
 
 use fastrand::Rng;
 
-use super::scenario::{Kind, Scenario, chance, pick, skewed};
+use crate::random::{chance, pick, skewed};
+use crate::scenario::{Kind, Scenario};
+use crate::seed::Family;
 
 const LOCKS: [&str; 3] = ["a", "b", "c"];
-pub(super) const SEMAPHORE: &str = "sem";
+pub(crate) const SEMAPHORE: &str = "sem";
+
+/// How much shorter the work of a crowd is, and its time between two operations.
+pub(crate) const CROWD_SPEEDUP: u32 = 40;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Wait {
+pub(crate) enum Wait {
     /// `try_acquire`.
     None,
     For(Duration),
@@ -19,7 +24,7 @@ pub(super) enum Wait {
 
 /// How a holder ends its hold.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Ending {
+pub(crate) enum Ending {
     Drop,
     Release,
     Finish,
@@ -29,7 +34,7 @@ pub(super) enum Ending {
 
 /// What happens to the operation's future, once it has been polled `polls` times.
 #[derive(Clone, Copy, Debug)]
-pub(super) enum Interruption {
+pub(crate) enum Interruption {
     /// It is dropped after other tasks have had some turns.
     CancelAfterYields { polls: usize, yields: usize },
     /// It is not polled for a while, and then dropped or resumed.
@@ -39,26 +44,28 @@ pub(super) enum Interruption {
 }
 
 #[derive(Clone, Debug)]
-pub(super) struct Plan {
-    pub(super) kind: Kind,
+pub(crate) struct Plan {
+    pub(crate) kind: Kind,
     /// One name, unless this is a set.
-    pub(super) names: Vec<&'static str>,
+    pub(crate) names: Vec<&'static str>,
     /// The number of permits. Clients of one semaphore may disagree about it.
-    pub(super) permits: usize,
-    pub(super) ttl: Duration,
-    pub(super) wait: Wait,
-    pub(super) auto_extend: bool,
-    pub(super) min_hold: Duration,
-    pub(super) max_hold: Option<Duration>,
+    pub(crate) permits: usize,
+    pub(crate) ttl: Duration,
+    pub(crate) wait: Wait,
+    pub(crate) auto_extend: bool,
+    pub(crate) min_hold: Duration,
+    pub(crate) max_hold: Option<Duration>,
     /// How long the holder works, or the observer observes.
-    pub(super) work: Duration,
-    pub(super) manual_extensions: u32,
-    pub(super) ending: Ending,
-    pub(super) interruption: Option<Interruption>,
+    pub(crate) work: Duration,
+    /// Whether a periodic job uses `run_until_stopped`.
+    pub(crate) is_loop: bool,
+    pub(crate) manual_extensions: u32,
+    pub(crate) ending: Ending,
+    pub(crate) interruption: Option<Interruption>,
 }
 
 impl Plan {
-    pub(super) fn new(scenario: &Scenario, rng: &mut Rng) -> Self {
+    pub(crate) fn new(scenario: &Scenario, host: usize, rng: &mut Rng) -> Self {
         let kind = pick(rng, &scenario.kinds);
         let locks = &LOCKS[..scenario.lock_names];
         let names = match kind {
@@ -71,7 +78,7 @@ impl Plan {
         let min_hold = if has_options && chance(rng, 15) { skewed(rng, ttl * 2) } else { Duration::ZERO };
         let max_hold = min_hold + ttl / 4 + skewed(rng, ttl);
         let limited = Wait::For(skewed(rng, ttl * 2));
-        Self {
+        let mut plan = Self {
             kind,
             names,
             permits: pick(rng, &[1, 2, 2, 2, 3]),
@@ -81,19 +88,37 @@ impl Plan {
             min_hold,
             max_hold: (has_options && chance(rng, 15)).then_some(max_hold),
             work: if chance(rng, 15) { ttl * 3 } else { skewed(rng, ttl * 2) },
+            is_loop: false,
             manual_extensions: pick(rng, &[0, 0, 0, 1, 3]),
             ending: pick(rng, &[Ending::Drop, Ending::Release, Ending::Finish, Ending::Run]),
             interruption: (scenario.has_interruptions && chance(rng, 40)).then(|| interruption(rng, ttl)),
+        };
+        if scenario.family != Family::Near {
+            plan.is_loop = kind.is_periodic() && chance(rng, 30);
         }
+        if scenario.is_in_crowd(host) {
+            plan.work /= CROWD_SPEEDUP;
+            plan.min_hold = Duration::ZERO;
+        }
+        plan
+    }
+
+    pub(crate) fn job(&self) -> String {
+        format!("{:?}", self.kind)
+    }
+
+    /// Returns the name of the watermark that records the periods of its job.
+    pub(crate) fn watermark(&self) -> String {
+        format!("{}/job/{}", self.names[0], self.job())
     }
 
     /// Returns whether the task itself may delay the operation.
-    pub(super) fn is_starved(&self) -> bool {
+    pub(crate) fn is_starved(&self) -> bool {
         matches!(self.interruption, Some(Interruption::Starve { .. }))
     }
 
     /// Returns whether a lease can end without a fault, before the holder releases it.
-    pub(super) fn limits_hold(&self) -> bool {
+    pub(crate) fn limits_hold(&self) -> bool {
         !self.auto_extend || self.max_hold.is_some()
     }
 }
@@ -114,6 +139,9 @@ impl fmt::Display for Plan {
             write!(f, " of {}", self.permits)?;
         }
         write!(f, ", ttl {:?}, wait {:?}", self.ttl, self.wait)?;
+        if self.is_loop {
+            f.write_str(", in a loop")?;
+        }
         if !self.auto_extend {
             f.write_str(", no auto_extend")?;
         }

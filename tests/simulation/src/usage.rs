@@ -5,17 +5,16 @@ use std::time::Duration;
 use fastrand::Rng;
 use futures_util::FutureExt;
 use futures_util::future::join;
+use lock_core::{Election, ErrorKind, Leader, Lease, LeaseSet, LockGuard, LockSet, Mode, Permit, Result};
 use tokio::time::{sleep, timeout};
 
-use super::ledger::label;
-use super::operation::Operation;
-use super::plan::{Ending, Wait};
-use super::safety;
-use super::scenario::{Kind, chance, pick, skewed};
-use crate::{
-    Election, ErrorKind, Leader, Lease, LeaseSet, Lock, LockClient, LockGuard, LockSet, Mode, PeriodicRun, Permit,
-    Result,
-};
+use crate::host::Client;
+use crate::jobs::Job;
+use crate::ledger::label;
+use crate::operation::Operation;
+use crate::plan::{Ending, Wait};
+use crate::random::{chance, pick, skewed};
+use crate::scenario::Kind;
 
 /// Applies the plan's options to a lock, a semaphore or a set. They have the same methods, but no common trait.
 macro_rules! configure {
@@ -54,30 +53,33 @@ macro_rules! acquire_and_hold {
     }};
 }
 
-pub(super) async fn perform(op: &Operation, locks: &LockClient, mut rng: Rng) -> Result<()> {
+pub(crate) async fn perform(op: &Operation, Client { locks, clock, .. }: &Client, mut rng: Rng) -> Result<()> {
     let lock = locks.lock(op.name());
     match op.plan.kind {
         Kind::Exclusive | Kind::Shared => {
             let lock = if op.plan.kind == Kind::Shared { lock.shared() } else { lock };
-            acquire_and_hold!(op, rng, lock, |lease| work(op, vec![lease]), |guard: &LockGuard| vec![guard.lease()])
+            acquire_and_hold!(op, rng, lock, |lease| op.work(vec![lease]), |guard: &LockGuard| vec![guard.lease()])
         }
         Kind::Permit => {
             let semaphore = locks.semaphore(op.name(), op.plan.permits);
             let leases = |permit: &Permit| vec![permit.lease()];
-            acquire_and_hold!(op, rng, semaphore, |_, lease| work(op, vec![lease]), leases)
+            acquire_and_hold!(op, rng, semaphore, |_, lease| op.work(vec![lease]), leases)
         }
         Kind::Set => {
             let members = op.plan.names.iter().map(|name| locks.lock(*name));
             let set = locks.all(members.map(|lock| if chance(&mut rng, 30) { lock.shared() } else { lock }));
             let leases = |set: &LockSet| leases_of(op, set);
-            acquire_and_hold!(op, rng, set, |set| work(op, leases_of(op, &set)), leases)
+            acquire_and_hold!(op, rng, set, |set| op.work(leases_of(op, &set)), leases)
         }
         Kind::Election => campaign(op, locks.election(op.name()), rng).await,
         Kind::Observer => {
             observe(op, &locks.election(op.name())).await;
             Ok(())
         }
-        Kind::RunOncePer | Kind::SucceedOncePer => run_job(op, lock, rng.bool()).await,
+        Kind::RunOncePer | Kind::SucceedOncePer => {
+            let job = Job::new(op, configure!(op, lock), clock);
+            if op.plan.is_loop { job.run_loop(rng).await } else { job.run_once(rng.bool()).await }
+        }
         Kind::ForceRelease => {
             let only = if rng.bool() { lock.inspect().await?.and_then(|holder| holder.token) } else { None };
             lock.force_release(only).await.map(drop)
@@ -88,13 +90,6 @@ pub(super) async fn perform(op: &Operation, locks: &LockClient, mut rng: Rng) ->
 fn leases_of(op: &Operation, set: &LeaseSet) -> Vec<Arc<Lease>> {
     op.check(op.plan.names.iter().all(|name| set.token(name).is_some()), "has received only a part of its set");
     set.iter().cloned().collect()
-}
-
-/// Works in a body that is dropped when a lease is lost.
-async fn work(op: &Operation, leases: Vec<Arc<Lease>>) {
-    op.receive(&leases);
-    sleep(op.plan.work).await;
-    op.check(leases.iter().all(|lease| lease.is_held()), "still works after the loss of its lease");
 }
 
 /// Works under a guard, whether or not it is lost.
@@ -134,10 +129,15 @@ fn check_finish(op: &Operation, was_held: bool, result: Result<()>) -> Result<()
 
 async fn campaign(op: &Operation, election: Election, mut rng: Rng) -> Result<()> {
     let election = election.ttl(op.plan.ttl).label(label(op.number));
-    let campaign = election.campaign(|lease| async {
+    let work = |lease| async {
         op.check(election.is_leader(), "works, and is not the leader");
-        work(op, vec![lease]).await;
-    });
+        op.work(vec![lease]).await;
+    };
+    let campaign = if op.uses_alternate_api() {
+        election.campaign_with(work).left_future()
+    } else {
+        election.campaign(work).right_future()
+    };
     let campaign = campaign.inspect(|result| {
         op.end_wait(result.as_ref().map(|_| false));
         op.check(!election.is_leader(), "still leads after its campaign");
@@ -187,25 +187,4 @@ async fn observe(op: &Operation, election: &Election) {
         (None, last) => matches!(last, Some(Leader::Nobody)) || ledger.busy_until(op.name()) >= since,
     };
     op.check(is_current, "has missed a change of the leader");
-}
-
-async fn run_job(op: &Operation, lock: Lock, succeeds: bool) -> Result<()> {
-    let length = Duration::from_secs(op.world.scenario.ttl.as_secs().max(1) * 2);
-    let lock = configure!(op, lock).job(format!("{:?}", op.plan.kind));
-    let period = PeriodicRun::new(lock.clone(), length)?.start();
-    if op.plan.kind == Kind::RunOncePer {
-        let job = async |lease| {
-            safety::check_period(&op.world, op.number, period);
-            work(op, vec![lease]).await;
-        };
-        return lock.run_once_per(length, job).await.map(drop);
-    }
-    let job = async |lease| {
-        work(op, vec![lease]).await;
-        if succeeds { Ok(()) } else { Err(()) }
-    };
-    if lock.succeed_once_per(length, job).await? == Some(Ok(())) && !op.was_force_released() {
-        safety::check_period(&op.world, op.number, period);
-    }
-    Ok(())
 }

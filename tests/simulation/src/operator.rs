@@ -3,17 +3,16 @@ use std::rc::Rc;
 
 use fastrand::Rng;
 use futures_util::future::join_all;
+use lock_core::ErrorKind;
 use tokio::task::spawn_local;
 use tokio::time::{advance, sleep};
 
-use super::faults::Fault;
-use super::host::{Config, Hosts};
-use super::safety;
-use super::scenario::{pick, skewed, up_to};
-use super::service::ready;
-use crate::{Backend, ErrorKind};
+use crate::faults::Fault;
+use crate::host::{Config, Hosts};
+use crate::random::{pick, skewed, up_to};
+use crate::safety;
 
-pub(super) async fn inject_faults(hosts: Rc<Hosts>) {
+pub(crate) async fn inject_faults(hosts: Rc<Hosts>) {
     let world = &hosts.world;
     let mut rng = world.fork_rng();
     let mut restarts = Vec::new();
@@ -33,9 +32,8 @@ pub(super) async fn inject_faults(hosts: Rc<Hosts>) {
             (Fault::Stall, _) => advance(left).await,
             (Fault::ForceRelease, _) => {
                 let service = &hosts.services[rng.usize(..hosts.services.len())];
-                let held = ready(service.memory.list("", None)).expect("the memory backend can list").items;
-                if let Some(holder) = rng.choice(held) {
-                    service.force_release(&holder.name, None).expect("the memory backend can force-release");
+                if let Some(name) = rng.choice(service.held()) {
+                    service.lose_grants(&name);
                 }
             }
             (Fault::Close, Some(host)) => {
@@ -50,7 +48,7 @@ pub(super) async fn inject_faults(hosts: Rc<Hosts>) {
 }
 
 /// Follows the steps of `docs/migration.md`, and may switch back and forth.
-pub(super) async fn migrate(hosts: Rc<Hosts>) {
+pub(crate) async fn migrate(hosts: Rc<Hosts>) {
     let world = &hosts.world;
     let rng = &mut world.fork_rng();
     let deploy = async |config: Config, rng: &mut Rng| {

@@ -6,11 +6,11 @@ use std::time::Duration;
 const EXCERPT_LINES: usize = 30;
 
 #[derive(Debug, PartialEq, Eq)]
-pub(super) struct Violation {
-    pub(super) at: Duration,
+pub(crate) struct Violation {
+    pub(crate) at: Duration,
     /// The lock that it concerns, if any.
-    pub(super) lock: Option<String>,
-    pub(super) message: String,
+    pub(crate) lock: Option<String>,
+    pub(crate) message: String,
 }
 
 #[derive(Debug)]
@@ -22,30 +22,31 @@ struct Event {
 }
 
 #[derive(Debug, Default)]
-pub(super) struct Trace {
+pub(crate) struct Trace {
     /// `None` unless events are recorded. Formatting them would take most of a run's time.
     events: Option<Vec<Event>>,
-    pub(super) violation: Option<Violation>,
+    pub(crate) violation: Option<Violation>,
+    pub(crate) starvation: Option<String>,
 }
 
 impl Trace {
-    pub(super) fn new(records_events: bool) -> Self {
-        Self { events: records_events.then(Vec::new), violation: None }
+    pub(crate) fn new(records_events: bool) -> Self {
+        Self { events: records_events.then(Vec::new), ..Self::default() }
     }
 
-    pub(super) fn push(&mut self, at: Duration, locks: &[impl AsRef<str>], text: fmt::Arguments<'_>) {
+    pub(crate) fn push(&mut self, at: Duration, locks: &[impl AsRef<str>], text: fmt::Arguments<'_>) {
         if let (Some(events), None) = (&mut self.events, &self.violation) {
             let locks = Vec::from_iter(locks.iter().map(|lock| family(lock.as_ref()).to_owned()));
             events.push(Event { at, locks, text: text.to_string() });
         }
     }
 
-    pub(super) fn all(&self) -> String {
+    pub(crate) fn all(&self) -> String {
         self.events.iter().flatten().map(|event| format!("{event}\n")).collect()
     }
 
     /// Returns the last events that concern the lock of the violation.
-    pub(super) fn excerpt(&self) -> String {
+    pub(crate) fn excerpt(&self) -> String {
         let lock = self.violation.as_ref().and_then(|violation| violation.lock.as_deref()).map(family);
         let is_relevant =
             |event: &&Event| lock.is_none_or(|lock| event.locks.is_empty() || event.locks.iter().any(|of| of == lock));

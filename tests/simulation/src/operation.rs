@@ -4,23 +4,24 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::FutureExt;
+use lock_core::{Error, Lease, Result};
 use tokio::task::spawn_local;
+use tokio::time::sleep;
 
-use super::ledger::OperationRecord;
-use super::plan::Plan;
-use super::world::World;
-use super::{liveness, safety};
-use crate::{Error, Lease, Result};
+use crate::ledger::OperationRecord;
+use crate::plan::Plan;
+use crate::world::World;
+use crate::{liveness, safety};
 
-pub(super) struct Operation {
-    pub(super) world: Arc<World>,
-    pub(super) number: usize,
-    pub(super) host: usize,
-    pub(super) plan: Plan,
+pub(crate) struct Operation {
+    pub(crate) world: Arc<World>,
+    pub(crate) number: usize,
+    pub(crate) host: usize,
+    pub(crate) plan: Plan,
 }
 
 impl Operation {
-    pub(super) fn begin(world: &Arc<World>, client: usize, plan: Plan) -> Self {
+    pub(crate) fn begin(world: &Arc<World>, client: usize, plan: Plan) -> Self {
         let mut ledger = world.ledger();
         let number = ledger.operations.len();
         let host = ledger.clients[client].host;
@@ -31,27 +32,33 @@ impl Operation {
             started_at: world.now(),
             wait_ended_at: None,
             ended_at: None,
+            periods: Vec::new(),
         });
         Self { world: Arc::clone(world), number, host, plan }
     }
 
-    pub(super) fn name(&self) -> &'static str {
+    pub(crate) fn name(&self) -> &'static str {
         self.plan.names[0]
     }
 
-    pub(super) fn log(&self, text: fmt::Arguments<'_>) {
+    /// Selects between two methods with the same behavior.
+    pub(crate) fn uses_alternate_api(&self) -> bool {
+        self.number % 2 == 1
+    }
+
+    pub(crate) fn log(&self, text: fmt::Arguments<'_>) {
         self.world.log(&self.plan.names, format_args!("op {}: {text}", self.number));
     }
 
     /// Fails the run unless `condition` is true.
-    pub(super) fn check(&self, condition: bool, violation: &str) {
+    pub(crate) fn check(&self, condition: bool, violation: &str) {
         if !condition {
             self.world.fail(Some(self.name()), format!("op {} {violation}", self.number));
         }
     }
 
     /// Records leases that the API has just returned, and follows them to their end.
-    pub(super) fn receive(&self, leases: &[Arc<Lease>]) {
+    pub(crate) fn receive(&self, leases: &[Arc<Lease>]) {
         for lease in leases {
             let claim = safety::check_new_lease(&self.world, self.number, lease);
             let deadline = safety::check_deadline(&self.world, claim, lease);
@@ -60,17 +67,25 @@ impl Operation {
         self.end_wait(Ok(true));
     }
 
+    /// Works in a body that is dropped when a lease is lost.
+    pub(crate) async fn work(&self, leases: Vec<Arc<Lease>>) {
+        self.receive(&leases);
+        sleep(self.plan.work).await;
+        self.check(leases.iter().all(|lease| lease.is_held()), "still works after the loss of its lease");
+    }
+
     /// Records whether the wait has ended with a lease. Only the first call counts.
-    pub(super) fn end_wait(&self, outcome: Result<bool, &Error>) {
+    pub(crate) fn end_wait(&self, outcome: Result<bool, &Error>) {
         let is_waiting = self.world.ledger().operations[self.number].wait_ended_at.is_none();
         if is_waiting && self.plan.kind.acquires() {
             liveness::check_wait(&self.world, self.number, outcome);
+            liveness::check_fairness(&self.world, self.number);
             self.world.ledger().operations[self.number].wait_ended_at = Some(self.world.now());
         }
     }
 
     /// `result` is `None` after a cancellation.
-    pub(super) fn end(&self, result: Option<Result<()>>) {
+    pub(crate) fn end(&self, result: Option<Result<()>>) {
         match &result {
             Some(Ok(())) => self.log(format_args!("ends")),
             Some(Err(error)) => self.log(format_args!("fails: {}: {error}", error.kind())),
@@ -84,7 +99,7 @@ impl Operation {
         record.ended_at = Some(self.world.now());
     }
 
-    pub(super) fn was_force_released(&self) -> bool {
+    pub(crate) fn was_force_released(&self) -> bool {
         let ledger = self.world.ledger();
         ledger.claims.iter().any(|record| record.operation == Some(self.number) && record.force_released_at.is_some())
     }

@@ -3,29 +3,29 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::FutureExt;
-
-use super::ledger::Ledger;
-use super::scenario::{Behavior, Queue};
-use super::world::World;
-use crate::{
+use lock_core::{
     Attempt, Backend, Capabilities, Claim, Extension, FencingToken, LockName, MemoryBackend, Order, Place, Release,
     Result, TtlPer,
 };
 
-pub(super) struct Service {
-    pub(super) world: Arc<World>,
-    pub(super) index: usize,
-    pub(super) behavior: Behavior,
-    pub(super) memory: MemoryBackend,
+use crate::ledger::Ledger;
+use crate::scenario::{Behavior, Queue};
+use crate::world::World;
+
+pub(crate) struct MemoryServer {
+    pub(crate) world: Arc<World>,
+    index: usize,
+    pub(crate) behavior: Behavior,
+    pub(crate) memory: MemoryBackend,
 }
 
-impl Service {
-    pub(super) fn new(world: &Arc<World>, index: usize) -> Self {
+impl MemoryServer {
+    pub(crate) fn new(world: &Arc<World>, index: usize) -> Self {
         let memory = MemoryBackend::with_clock(world.clock.clone());
         Self { world: Arc::clone(world), index, behavior: world.scenario.services[index], memory }
     }
 
-    pub(super) fn capabilities(&self) -> Capabilities {
+    pub(crate) fn capabilities(&self) -> Capabilities {
         let mut capabilities = self.memory.capabilities();
         capabilities.order = if self.behavior.queue == Queue::None { Order::None } else { Order::Fifo };
         capabilities.wakeup = self.behavior.notice;
@@ -36,7 +36,7 @@ impl Service {
     }
 
     /// Returns `claim` as this service interprets it.
-    pub(super) fn interpret(&self, claim: &Claim) -> Claim {
+    pub(crate) fn interpret(&self, claim: &Claim) -> Claim {
         let mut claim = claim.clone();
         claim.may_queue &= self.behavior.queue != Queue::None;
         if self.behavior.halves_ttl {
@@ -45,7 +45,7 @@ impl Service {
         claim
     }
 
-    pub(super) fn try_acquire(&self, number: usize, claim: &Claim) -> Result<Attempt> {
+    pub(crate) fn try_acquire(&self, number: usize, claim: &Claim) -> Result<Attempt> {
         let mut attempt = ready(self.memory.try_acquire(claim))?;
         let now = self.world.now();
         let mut ledger = self.world.ledger();
@@ -55,7 +55,7 @@ impl Service {
             Attempt::Granted(grant) => {
                 stored.granted_until = Some(now + grant.ttl);
                 stored.queued_until = Duration::ZERO;
-                record.first_granted_at.get_or_insert(now);
+                record.record_grant(now);
                 grant.place = self.place("holding");
             }
             Attempt::Contended(contention) if claim.may_queue => {
@@ -68,10 +68,10 @@ impl Service {
         Ok(attempt)
     }
 
-    pub(super) fn extend(&self, number: usize, claim: &Claim) -> Result<Extension> {
+    pub(crate) fn extend(&self, number: usize, claim: &Claim) -> Result<Extension> {
         let mut extension = ready(self.memory.extend(claim))?;
         let mut ledger = self.world.ledger();
-        if let Extension::Extended { ttl, place } = &mut extension {
+        if let Extension::Extended { ttl, place, .. } = &mut extension {
             ledger.claims[number].stored[self.index].granted_until = Some(self.world.now() + *ttl);
             *place = self.place("holding");
         }
@@ -79,7 +79,7 @@ impl Service {
         Ok(extension)
     }
 
-    pub(super) fn release(&self, number: usize, claim: &Claim) -> Result<Release> {
+    pub(crate) fn release(&self, number: usize, claim: &Claim) -> Result<Release> {
         let mut ledger = self.world.ledger();
         let stored = &mut ledger.claims[number].stored[self.index];
         stored.end_grant(self.world.now());
@@ -88,7 +88,7 @@ impl Service {
         ready(self.memory.release(claim))
     }
 
-    pub(super) fn force_release(&self, name: &LockName, only: Option<FencingToken>) -> Result<Release> {
+    pub(crate) fn force_release(&self, name: &LockName, only: Option<FencingToken>) -> Result<Release> {
         let now = self.world.now();
         let mut ledger = self.world.ledger();
         for holder in ready(self.memory.holders(name))? {
@@ -101,6 +101,15 @@ impl Service {
             }
         }
         ready(self.memory.force_release(name, only))
+    }
+
+    pub(crate) fn held(&self) -> Vec<LockName> {
+        ready(self.memory.list("", None)).unwrap().items.into_iter().map(|holder| holder.name).collect()
+    }
+
+    pub(crate) fn is_unused(&self, name: &LockName) -> bool {
+        ready(self.memory.holders(name)).unwrap().is_empty()
+            && ready(self.memory.queued_claims(name)).unwrap().is_empty()
     }
 
     fn place(&self, text: &str) -> Option<Place> {
@@ -125,6 +134,6 @@ impl Service {
     }
 }
 
-pub(super) fn ready<T>(call: impl Future<Output = T>) -> T {
+pub(crate) fn ready<T>(call: impl Future<Output = T>) -> T {
     call.now_or_never().expect("the memory backend responds immediately")
 }

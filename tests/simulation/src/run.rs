@@ -5,17 +5,15 @@ use std::rc::Rc;
 use std::sync::{Arc, Once};
 use std::time::Duration;
 
-use futures_util::FutureExt;
 use futures_util::future::try_join_all;
 use tokio::runtime::{Builder, Handle};
 use tokio::task::{JoinHandle, LocalSet, spawn_local};
-use tokio::time::{sleep, timeout};
+use tokio::time::{advance, sleep, timeout};
 
-use super::host::Hosts;
-use super::service::ready;
-use super::world::World;
-use super::{liveness, operator, workload};
-use crate::Backend;
+use crate::host::Hosts;
+use crate::seed::Seed;
+use crate::world::World;
+use crate::{liveness, operator, orders, workload};
 
 thread_local! {
     /// The world of the run on this thread.
@@ -23,7 +21,7 @@ thread_local! {
 }
 
 /// Returns the world as the run has left it.
-pub(super) fn run(seed: u64, records_events: bool) -> Arc<World> {
+pub(crate) fn run(seed: Seed, records_events: bool) -> Arc<World> {
     report_panics();
     let runtime = Builder::new_current_thread().enable_time().start_paused(true).build().unwrap();
     LocalSet::new().block_on(&runtime, async {
@@ -60,18 +58,25 @@ async fn run_phases(world: Arc<World>) {
     if scenario.services.len() > 1 {
         tasks.push(spawn_local(operator::migrate(Rc::clone(&hosts))));
     }
+    if let Some(interval) = scenario.order_interval {
+        tasks.push(spawn_local(orders::arrive(Rc::clone(&hosts), interval)));
+    }
     world.sleep_until(scenario.faults.end()).await;
     finish(&world, tasks).await;
 
     sleep(scenario.settling_time()).await;
     world.log(&[], format_args!("all faults have ended"));
+    if scenario.store().is_some() && world.fork_rng().bool() {
+        // Each client then sweeps the unused records, while the next operations use them again.
+        advance(Duration::from_secs(16 * 60)).await;
+    }
     finish(&world, start_tasks(&hosts, 1)).await;
 
     sleep(scenario.settling_time()).await;
     monitor.abort();
     check_nothing_remains(&hosts);
     drop(hosts);
-    sleep(Duration::from_millis(1)).await;
+    sleep(scenario.slack()).await;
     let tasks = Handle::current().metrics().num_alive_tasks();
     if tasks > 0 {
         world.fail(None, format!("{tasks} tasks outlive the clients"));
@@ -107,26 +112,15 @@ fn check_nothing_remains(hosts: &Hosts) {
     let world = &hosts.world;
     for (number, record) in world.ledger().claims.iter().enumerate() {
         let name = Some(record.name().as_str());
-        for service in &hosts.services {
-            let holders = ready(service.memory.holders(record.name())).unwrap();
-            if !holders.is_empty() || !ready(service.memory.queued_claims(record.name())).unwrap().is_empty() {
-                world.fail(name, format!("{} remains in service {}", record.name(), service.index));
-            }
+        if let Some(index) = hosts.services.iter().position(|service| !service.is_unused(record.name())) {
+            world.fail(name, format!("{} remains in service {index}", record.name()));
         }
         if record.lease.as_ref().is_some_and(|lease| lease.lease.strong_count() > 0) {
             world.fail(name, format!("the lease of claim {number} remains in memory"));
         }
     }
     for (host, client) in &*hosts.clients.borrow() {
-        let context = client.locks.context();
-        let leftovers = [
-            ("a keeper", context.keepers.wait_until_empty().now_or_never().is_none()),
-            ("a local queue", format!("{:?}", context.queues) != "{}"),
-            ("a hold", context.keepers.is_holding()),
-            ("a cleanup", context.keepers.has_pending_cleanups()),
-            ("a slow call", context.service.wait_for_no_slow_calls().now_or_never().is_none()),
-        ];
-        if let Some((what, _)) = leftovers.into_iter().find(|(_, remains)| *remains) {
+        if let Some(what) = client.locks.leftover() {
             world.fail(None, format!("{what} remains in a client of host {host}"));
         }
     }

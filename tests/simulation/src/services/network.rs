@@ -5,33 +5,34 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use fastrand::Rng;
+use lock_core::internal::lock;
+use lock_core::{Error, ErrorKind, Result};
 use tokio::sync::oneshot;
 
-use super::faults::Fault;
-use super::scenario::{chance, skewed, up_to};
-use super::world::World;
-use crate::internal::lock;
-use crate::{Error, ErrorKind, Result};
+use crate::faults::Fault;
+use crate::random::{chance, skewed, up_to};
+use crate::world::World;
 
-pub(super) struct Network {
-    pub(super) world: Arc<World>,
-    pub(super) host: usize,
-    service: usize,
+pub(crate) struct Network {
+    pub(crate) world: Arc<World>,
+    pub(crate) client: usize,
+    pub(crate) host: usize,
+    pub(crate) service: usize,
     rng: Mutex<Rng>,
 }
 
 /// What happens to one call.
 #[derive(Clone, Copy)]
-pub(super) struct Fate {
-    pub(super) fault: Option<Fault>,
+pub(crate) struct Fate {
+    pub(crate) fault: Option<Fault>,
     delay: Duration,
     /// Selects between two variants of the fault.
     coin: bool,
 }
 
 impl Network {
-    pub(super) fn new(world: &Arc<World>, host: usize, service: usize) -> Self {
-        Self { world: Arc::clone(world), host, service, rng: Mutex::new(world.fork_rng()) }
+    pub(crate) fn new(world: &Arc<World>, client: usize, host: usize, service: usize) -> Self {
+        Self { world: Arc::clone(world), client, host, service, rng: Mutex::new(world.fork_rng()) }
     }
 
     /// Draws one of the active faults for which `applies` is true.
@@ -43,15 +44,25 @@ impl Network {
         Fate { fault: episode.map(|episode| episode.fault), delay, coin: rng.bool() }
     }
 
-    pub(super) fn fate_of_call(&self) -> Fate {
-        self.draw(|fault| !fault.affects_only_watches() && !fault.is_pause())
+    pub(crate) fn fate_of_call(&self, name: &str) -> Fate {
+        let fate = self.draw(|fault| !fault.affects_only_watches() && !fault.is_pause() && fault != Fault::LostGrant);
+        if let Some(fault) = fate.fault {
+            self.world.log(&[name], format_args!("host {}: [{fault:?}] in a request for {name}", self.host));
+        }
+        fate
+    }
+
+    /// Returns whether the service loses a grant that has just arrived.
+    pub(crate) fn loses_grant(&self) -> bool {
+        let mut active = self.world.scenario.faults.active(self.host, self.service, self.world.now());
+        active.any(|episode| episode.fault == Fault::LostGrant && chance(&mut lock(&self.rng), episode.percent))
     }
 
     /// Makes a call. `handle` runs at the service, even if the call was dropped, and learns whether the call has ended.
     ///
     /// A duplicate arrives after the response only if `is_repeatable`. The contract does not allow that for an acquire,
     /// since the client would not know that it needs a tombstone.
-    pub(super) async fn call<T: Send + 'static>(
+    pub(crate) async fn call<T: Send + 'static>(
         self: &Arc<Self>,
         fate: Fate,
         is_repeatable: bool,
@@ -60,7 +71,7 @@ impl Network {
         let Fate { fault, delay, coin } = fate;
         let unavailable = |message: &str| Error::new(ErrorKind::Unavailable, message);
         match fault {
-            None if self.world.scenario.latency.is_zero() => return handle(false),
+            None if self.world.scenario.latency().is_zero() => return handle(false),
             Some(Fault::LostRequest) => return pending().await,
             Some(Fault::Rejection) => return Err(Error::new(ErrorKind::Denied, "rejected")),
             Some(Fault::Refusal) if coin => return Err(unavailable("refused").without_effect()),
@@ -73,6 +84,7 @@ impl Network {
         tokio::spawn(async move {
             let delay_if = |is_delayed: bool| if is_delayed { delay } else { Duration::ZERO };
             network.transmit(delay_if(fault == Some(Fault::Reset) || (fault == Some(Fault::Delay) && coin))).await;
+            network.wait_for_turn().await;
             let mut response = handle(sender.is_closed());
             if fault == Some(Fault::Duplicate) && !is_repeatable {
                 network.wait(delay).await;
@@ -97,20 +109,25 @@ impl Network {
         }
     }
 
-    /// Runs `watch` at the service, and delivers its notification.
-    pub(super) async fn subscribe(&self, watch: impl Future<Output = ()>) {
+    /// Sends a subscription to the service. Returns `false` if it ends without a change.
+    pub(crate) async fn subscribe(&self) -> bool {
         let breaks = |fault| matches!(fault, Fault::LostRequest | Fault::Refusal | Fault::Panic);
         match self.draw(|fault| breaks(fault) || fault == Fault::SpuriousNotification).fault {
             Some(Fault::SpuriousNotification) => {
                 let delay = skewed(&mut lock(&self.rng), self.world.scenario.ttl / 8);
-                return self.transmit(delay).await;
+                self.transmit(delay).await;
+                return false;
             }
             Some(Fault::Panic) => inject_panic(),
             Some(_) => pending().await,
             None => {}
         }
         self.transmit(Duration::ZERO).await;
-        watch.await;
+        true
+    }
+
+    /// Delivers a notification.
+    pub(crate) async fn notify(&self) {
         match self.draw(|fault| matches!(fault, Fault::LostNotification | Fault::LostResponse | Fault::Delay)) {
             Fate { fault: None | Some(Fault::Delay), delay, .. } => self.transmit(delay).await,
             _ => pending().await,
@@ -119,11 +136,17 @@ impl Network {
 
     /// Waits until a message has arrived.
     async fn transmit(&self, delay: Duration) {
-        let latency = up_to(&mut lock(&self.rng), self.world.scenario.latency);
-        self.wait(delay + latency).await;
+        let jitter = up_to(&mut lock(&self.rng), self.world.scenario.jitter);
+        self.wait(self.world.scenario.distances[self.host] + jitter + delay).await;
         while let Some(end) = self.end_of_partition() {
             self.world.sleep_until(end).await;
         }
+    }
+
+    async fn wait_for_turn(&self) {
+        let world = &self.world;
+        let turn = world.load().enqueue(self.host, self.service, world.now(), world.scenario.time_per_request);
+        world.sleep_until(turn).await;
     }
 
     async fn wait(&self, time: Duration) {

@@ -1,9 +1,10 @@
 //! The faults of a run, as data. All times are measured from the start of the run.
 use std::fmt;
+use std::ops::Range;
 use std::time::Duration;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Fault {
+pub(crate) enum Fault {
     /// The request never arrives, and the call never ends.
     LostRequest,
     /// The request takes effect, and the call never ends.
@@ -34,10 +35,13 @@ pub(super) enum Fault {
     ForceRelease,
     /// A host closes its client, and continues with a new one.
     Close,
+    /// A service loses the grants of a lock just as a client receives one.
+    LostGrant,
 }
 
 impl Fault {
-    pub(super) const ALL: [Self; 16] = [
+    /// Those that start at a random time.
+    pub(crate) const EPISODIC: [Self; 16] = [
         Self::LostRequest,
         Self::LostResponse,
         Self::Reset,
@@ -56,42 +60,47 @@ impl Fault {
         Self::Close,
     ];
 
-    pub(super) fn is_pause(self) -> bool {
+    pub(crate) fn is_pause(self) -> bool {
         matches!(self, Self::Suspend | Self::Stall)
     }
 
-    pub(super) fn is_instant(self) -> bool {
+    pub(crate) fn is_instant(self) -> bool {
         matches!(self, Self::ForceRelease | Self::Close)
     }
 
-    pub(super) fn affects_only_watches(self) -> bool {
+    pub(crate) fn affects_only_watches(self) -> bool {
         matches!(self, Self::LostNotification | Self::SpuriousNotification)
     }
 }
 
 /// A period in which one kind of fault occurs.
 #[derive(Clone, Debug)]
-pub(super) struct Episode {
-    pub(super) fault: Fault,
+pub(crate) struct Episode {
+    pub(crate) fault: Fault,
     /// `None` means all hosts.
-    pub(super) host: Option<usize>,
+    pub(crate) host: Option<usize>,
     /// `None` means both services of a migration.
-    pub(super) service: Option<usize>,
-    pub(super) start: Duration,
-    pub(super) end: Duration,
+    pub(crate) service: Option<usize>,
+    pub(crate) start: Duration,
+    pub(crate) end: Duration,
     /// The percentage of the messages that it affects.
-    pub(super) percent: u8,
+    pub(crate) percent: u8,
     /// The longest delay that it adds to a call.
-    pub(super) delay: Duration,
+    pub(crate) delay: Duration,
 }
 
 impl Episode {
+    /// Returns one that affects all messages.
+    pub(crate) fn everywhere(fault: Fault, Range { start, end }: Range<Duration>) -> Self {
+        Self { fault, host: None, service: None, start, end, percent: 100, delay: Duration::ZERO }
+    }
+
     /// Returns when its last message has arrived.
-    pub(super) fn drained_at(&self) -> Duration {
+    pub(crate) fn drained_at(&self) -> Duration {
         self.end + self.delay
     }
 
-    pub(super) fn affects(&self, host: usize) -> bool {
+    pub(crate) fn affects(&self, host: usize) -> bool {
         self.host.is_none_or(|affected| affected == host)
     }
 }
@@ -113,11 +122,11 @@ impl fmt::Display for Episode {
 
 /// The episodes of a run, sorted by start.
 #[derive(Debug)]
-pub(super) struct Schedule(pub(super) Vec<Episode>);
+pub(crate) struct Schedule(pub(super) Vec<Episode>);
 
 impl Schedule {
     /// Returns the episodes that are in effect on the link between `host` and `service`.
-    pub(super) fn active(&self, host: usize, service: usize, now: Duration) -> impl Iterator<Item = &Episode> {
+    pub(crate) fn active(&self, host: usize, service: usize, now: Duration) -> impl Iterator<Item = &Episode> {
         self.0.iter().filter(move |episode| {
             (episode.start..episode.end).contains(&now)
                 && episode.affects(host)
@@ -126,18 +135,18 @@ impl Schedule {
     }
 
     /// Returns the episodes that may have delayed or failed something between `from` and `to`.
-    pub(super) fn between(&self, from: Duration, to: Duration) -> impl Iterator<Item = &Episode> {
+    pub(crate) fn between(&self, from: Duration, to: Duration) -> impl Iterator<Item = &Episode> {
         self.0
             .iter()
             .filter(move |episode| !episode.fault.is_instant() && episode.start <= to && episode.drained_at() >= from)
     }
 
     /// Returns the end of the last suspend or stall between `from` and `to`.
-    pub(super) fn last_pause(&self, from: Duration, to: Duration) -> Option<Duration> {
+    pub(crate) fn last_pause(&self, from: Duration, to: Duration) -> Option<Duration> {
         self.between(from, to).filter(|episode| episode.fault.is_pause()).map(|episode| episode.end).max()
     }
 
-    pub(super) fn end(&self) -> Duration {
+    pub(crate) fn end(&self) -> Duration {
         self.0.iter().map(Episode::drained_at).max().unwrap_or_default()
     }
 }

@@ -4,15 +4,16 @@ use std::sync::mpsc;
 use std::thread;
 use std::time::Duration;
 
-use super::run::run;
+use crate::run::run;
+use crate::seed::Seed;
 
-pub(super) const SEED_VARIABLE: &str = "LOCK_SIMULATION_SEED";
+pub(crate) const SEED_VARIABLE: &str = "LOCK_SIMULATION_SEED";
 
 /// A run takes milliseconds. One that takes this long has a task that never lets the paused clock advance.
 const HANG_LIMIT: Duration = Duration::from_secs(60);
 
 /// Panics at the first of `seeds` that has a violation.
-pub(super) fn search(seeds: impl IntoIterator<Item = u64>) {
+pub(crate) fn search(seeds: impl IntoIterator<Item = Seed>) {
     let seeds = Vec::from_iter(seeds);
     let threads = thread::available_parallelism().map_or(1, NonZeroUsize::get);
     let results = Vec::from_iter((0..threads).map(|index| {
@@ -31,7 +32,7 @@ pub(super) fn search(seeds: impl IntoIterator<Item = u64>) {
         };
         panic!(
             "seed {seed} fails (run {} of {}): {report}\nfor the whole trace: {SEED_VARIABLE}={seed} cargo test -p \
-             lock-core --lib simulation::replay -- --ignored",
+             lock-simulation replay -- --ignored",
             index + 1,
             seeds.len()
         );
@@ -39,7 +40,7 @@ pub(super) fn search(seeds: impl IntoIterator<Item = u64>) {
 }
 
 /// Repeats a failed run, this time with its events.
-fn explain(seed: u64) -> String {
+fn explain(seed: Seed) -> String {
     let world = run(seed, true);
     let trace = world.trace();
     match &trace.violation {

@@ -2,35 +2,35 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::ledger::LeaseRecord;
-use super::plan::Wait;
-use super::scenario::{Kind, Queue};
-use super::service::Service;
-use super::world::{World, check};
-use crate::{Claim, Lease, LeaseState, LockName};
+use lock_core::{Claim, Lease, LeaseState, LockName};
+
+use crate::ledger::{ClaimRecord, LeaseRecord};
+use crate::plan::Wait;
+use crate::scenario::{Kind, Queue};
+use crate::world::{World, check};
 
 /// No workload needs this many requests. Without the limit, a busy loop would keep the paused clock from advancing.
 const MAX_REQUESTS: usize = 50_000;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Request {
+pub(crate) enum Request {
     Acquire,
     Extend,
     Release,
 }
 
 /// Checks a request for the claim `number` as the client sends it.
-pub(super) fn check_request(service: &Service, number: usize, request: Request, claim: &Claim) {
-    let world = &service.world;
+pub(crate) fn check_request(world: &World, service: usize, number: usize, request: Request, claim: &Claim) {
     let name = claim.name.as_str();
     let ledger = &mut *world.ledger();
     ledger.requests += 1;
+    ledger.claims[number].last_request_at = world.now();
     check!(world, name, ledger.requests <= MAX_REQUESTS, "the clients are in a busy loop");
     let record = &ledger.claims[number];
     if request != Request::Release {
-        let was_released = record.stored[service.index].release_sent_at.is_some();
+        let was_released = record.stored[service].release_sent_at.is_some();
         check!(world, name, !was_released, "claim {number} sends {request:?} after its release");
-        let lacks_place = service.behavior.queue == Queue::ByPlace && claim.place.is_none();
+        let lacks_place = world.scenario.services[service].queue == Queue::ByPlace && claim.place.is_none();
         let is_incomplete = request == Request::Extend && (claim.token.is_none() || lacks_place);
         check!(world, name, !is_incomplete, "claim {number} is extended without its token or place");
         return;
@@ -47,21 +47,33 @@ pub(super) fn check_request(service: &Service, number: usize, request: Request, 
     {
         check!(world, name, world.now() >= granted_at + plan.min_hold, "claim {number} is released before min_hold");
     }
-    ledger.claims[number].stored[service.index].release_sent_at.get_or_insert(world.now());
+    ledger.claims[number].stored[service].release_sent_at.get_or_insert(world.now());
+}
+
+/// Checks a release that the backend has confirmed.
+pub(crate) fn check_released(world: &World, service: usize, number: usize) {
+    let record = &mut world.ledger().claims[number];
+    let stored = &mut record.stored[service];
+    stored.has_release_arrived = true;
+    let remains = stored.exists(world.now()) || stored.blocks_until > world.now();
+    check!(world, record.name().as_str(), !remains, "claim {number} is still stored after its release");
 }
 
 /// Checks a watch as the client starts it.
-pub(super) fn check_watch(service: &Service, claim: &Claim) {
-    let world = &service.world;
+pub(crate) fn check_watch(world: &World, service: usize, claim: &Claim) {
     let ledger = world.ledger();
     if let Some(number) = ledger.number_of(claim.owner) {
-        let was_released = ledger.claims[number].stored[service.index].release_sent_at.is_some();
+        let record = &ledger.claims[number];
+        // In a migration, a failing acquire releases the old service's lock by itself, before the core knows of that.
+        let is_rollback =
+            world.scenario.services.len() > 1 && record.lease.is_none() && record.stored[1].release_sent_at.is_none();
+        let was_released = record.stored[service].release_sent_at.is_some() && !is_rollback;
         check!(world, claim.name.as_str(), !was_released, "claim {number} starts a watch after its release");
     }
 }
 
 /// Checks and records a lease that `operation` has just received. Returns the number of its claim.
-pub(super) fn check_new_lease(world: &World, operation: usize, lease: &Arc<Lease>) -> usize {
+pub(crate) fn check_new_lease(world: &World, operation: usize, lease: &Arc<Lease>) -> usize {
     let name = lease.name().as_str();
     let token = lease.token();
     let ledger = &mut *world.ledger();
@@ -106,7 +118,7 @@ pub(super) fn check_new_lease(world: &World, operation: usize, lease: &Arc<Lease
 }
 
 /// Checks the deadline of a valid lease, whenever it has moved. Returns it in the world's time.
-pub(super) fn check_deadline(world: &World, number: usize, lease: &Lease) -> Duration {
+pub(crate) fn check_deadline(world: &World, number: usize, lease: &Lease) -> Duration {
     let name = lease.name().as_str();
     let deadline = world.now() + lease.remaining();
     let ledger = world.ledger();
@@ -117,7 +129,17 @@ pub(super) fn check_deadline(world: &World, number: usize, lease: &Lease) -> Dur
     let length = deadline - received.received_at;
     check!(world, name, plan.max_hold.is_none_or(|max| length <= max), "claim {number} outlasts its max_hold");
     let may_be_extended = plan.auto_extend || plan.manual_extensions > 0;
-    check!(world, name, may_be_extended || length < plan.ttl, "claim {number} is extended without auto_extend");
+    let longest = plan.ttl + world.scenario.clock_margin() * 2;
+    check!(world, name, may_be_extended || length < longest, "claim {number} is extended without auto_extend");
+    check_within_grant(world, number, record, lease);
+    deadline
+}
+
+/// Checks that a valid lease ends before its grant can, by any server's clock. Mutual exclusion follows from this, so
+/// it runs whenever either of them has changed.
+pub(crate) fn check_within_grant(world: &World, number: usize, record: &ClaimRecord, lease: &Lease) {
+    let name = lease.name().as_str();
+    let deadline = world.now() + lease.remaining();
     let expiry = record.stored.iter().filter_map(|stored| stored.granted_until).min().unwrap_or_default();
     // It would have to hold even if the service's clock ran 0.1 % faster.
     check!(
@@ -126,11 +148,10 @@ pub(super) fn check_deadline(world: &World, number: usize, lease: &Lease) -> Dur
         deadline + lease.remaining() / 1000 < expiry || record.force_released_at.is_some(),
         "the lease of claim {number} is valid until {deadline:?}, and its grant expires at {expiry:?}"
     );
-    deadline
 }
 
 /// Records the leases that expire during a pause of this `length`, which is about to begin.
-pub(super) fn record_pause(world: &World, length: Duration) {
+pub(crate) fn record_pause(world: &World, length: Duration) {
     for record in &mut world.ledger().claims {
         let expires = record.held_lease().is_some_and(|lease| lease.remaining() <= length);
         if let Some(lease) = &mut record.lease {
@@ -139,19 +160,8 @@ pub(super) fn record_pause(world: &World, length: Duration) {
     }
 }
 
-/// Records that `operation` has started its job, or has succeeded if only a success counts.
-pub(super) fn check_period(world: &World, operation: usize, period: u64) {
-    let ledger = &mut *world.ledger();
-    let plan = &ledger.operations[operation].plan;
-    let name = plan.names[0];
-    world.log(&[name], format_args!("op {operation}: has used the period {period}"));
-    if let Some(earlier) = ledger.periods.insert((name, plan.kind, period), operation) {
-        world.fail(Some(name), format!("ops {earlier} and {operation} have both run the period {period}"));
-    }
-}
-
 /// Checks the result of `close`: it reports each lock that still blocks other clients.
-pub(super) fn check_closed(world: &World, client: usize, reported: &[LockName]) {
+pub(crate) fn check_closed(world: &World, client: usize, reported: &[LockName]) {
     let now = world.now();
     for (number, record) in world.ledger().claims.iter().enumerate().filter(|(_, record)| record.client == client) {
         let name = record.name().as_str();

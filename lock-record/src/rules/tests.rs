@@ -1,0 +1,150 @@
+//! What a client cannot observe: when a decision needs a write, and what it stores. All times are in seconds.
+use std::time::Duration;
+
+use super::*;
+use crate::record::ForeignHolder;
+
+const SECOND: Duration = Duration::from_secs(1);
+
+fn at(seconds: u32) -> ServerTime {
+    ServerTime(0) + SECOND * seconds
+}
+
+/// With the margin of 2 s, its deadline is 32 s after its request.
+fn claim(mode: Mode) -> Claim {
+    let mut claim = Claim::new("a".parse().unwrap(), SECOND * 30);
+    claim.mode = mode;
+    claim.may_queue = true;
+    claim
+}
+
+/// Returns the result, and whether it has needed a write.
+fn run<T>(record: &mut Record, now: u32, decide: impl FnOnce(&mut Transaction) -> T) -> (T, bool) {
+    let properties = Properties { clock_skew: SECOND, ..Properties::new("nothing", SECOND) };
+    let mut transaction = Transaction::new(properties, at(now), None, record);
+    let result = decide(&mut transaction);
+    let Some(written) = transaction.finish() else { return (result, false) };
+    *record = written;
+    (result, true)
+}
+
+/// Returns a record that is held from 100 to 132, and its holder.
+fn held(mode: Mode) -> (Record, Claim) {
+    let holder = claim(mode);
+    let mut record = Record::new(holder.name.clone());
+    run(&mut record, 100, |rules| rules.acquire(&holder).unwrap());
+    (record, holder)
+}
+
+/// Returns the time until the retry, and whether the refusal has needed a write.
+fn refuse(record: &mut Record, now: u32, claim: &Claim) -> (Option<u64>, bool) {
+    match run(record, now, |rules| rules.acquire(claim).unwrap()) {
+        (Attempt::Contended(contention), has_written) => (contention.retry_after.map(|it| it.as_secs()), has_written),
+        (granted, _) => panic!("{granted:?}"),
+    }
+}
+
+fn foreign(observe_at: Option<u32>) -> Option<ForeignHolder> {
+    Some(ForeignHolder { identity: "other".to_owned(), deadline: Some(at(200)), observe_at: observe_at.map(at) })
+}
+
+#[test]
+fn an_extension_writes_only_a_later_deadline() {
+    for (now, ttl, has_written, deadline) in [(99, 31, false, 132), (100, 30, false, 132), (101, 30, true, 133)] {
+        let (mut record, holder) = held(Mode::Exclusive);
+        let expected = (Extension::extended(SECOND * ttl), has_written);
+        assert_eq!(run(&mut record, now, |rules| rules.extend(&holder)), expected, "{now}");
+        assert_eq!(record.holders[0].deadline, at(deadline));
+    }
+}
+
+#[test]
+fn a_call_without_a_grant_writes_only_to_remove_an_expired_one() {
+    let (record, _) = held(Mode::Exclusive);
+    let other = claim(Mode::Exclusive);
+    for (now, has_written) in [(131, false), (132, true)] {
+        assert_eq!(run(&mut record.clone(), now, |rules| rules.extend(&other)), (Extension::Lost, has_written));
+        assert_eq!(run(&mut record.clone(), now, |rules| rules.release(&other)), (Release::NotHeld, has_written));
+    }
+}
+
+#[test]
+fn only_a_writer_that_may_queue_waits_for_readers() {
+    let mut single = claim(Mode::Exclusive);
+    single.may_queue = false;
+    assert_eq!(refuse(&mut held(Mode::Shared).0, 110, &single), (Some(22), false));
+    for mode in [Mode::Exclusive, Mode::Shared] {
+        assert_eq!(refuse(&mut held(Mode::Exclusive).0, 110, &claim(mode)), (Some(22), false));
+    }
+}
+
+#[test]
+fn a_waiting_writer_renews_its_entry_after_a_third_of_its_ttl() {
+    let (mut record, _) = held(Mode::Shared);
+    let writer = claim(Mode::Exclusive);
+    assert_eq!(refuse(&mut record, 105, &writer), (Some(27), true));
+    assert_eq!(refuse(&mut record, 114, &writer), (Some(18), false));
+    assert_eq!(refuse(&mut record, 115, &claim(Mode::Exclusive)), (Some(17), false));
+    assert_eq!(refuse(&mut record, 115, &writer), (Some(17), true));
+    assert_eq!(refuse(&mut record, 116, &claim(Mode::Shared)), (Some(31), false));
+    assert_eq!(run(&mut record, 117, |rules| rules.release(&writer)), (Release::NotHeld, true));
+    assert_eq!(record.waiter, None);
+}
+
+#[test]
+fn a_foreign_holder_is_observed_once_that_is_due() {
+    for (observe_at, expected) in [(Some(111), (Some(1), false)), (Some(110), (None, true)), (None, (Some(90), false))]
+    {
+        let (mut record, _) = held(Mode::Shared);
+        record.foreign = foreign(observe_at);
+        assert_eq!(refuse(&mut record, 110, &claim(Mode::Shared)), expected);
+    }
+}
+
+#[test]
+fn a_foreign_holder_ends_a_grant_at_its_extension() {
+    let (mut record, holder) = held(Mode::Exclusive);
+    record.foreign = foreign(None);
+    assert_eq!(run(&mut record, 110, |rules| rules.extend(&holder)), (Extension::Lost, true));
+    assert_eq!(record.holders, []);
+}
+
+#[test]
+fn a_holders_watch_ends_if_its_grant_is_gone_or_overwritten() {
+    let (mut record, holder) = held(Mode::Exclusive);
+    assert!(!ends_watch(&record, &holder, Watching::Grant));
+    assert!(ends_watch(&record, &claim(Mode::Exclusive), Watching::Grant));
+    record.is_overwritten = true;
+    assert!(ends_watch(&record, &holder, Watching::Grant));
+}
+
+#[test]
+fn a_waiters_watch_ends_if_it_can_hold_the_lock_or_has_lost_its_place() {
+    let (record, holder) = held(Mode::Exclusive);
+    assert!(ends_watch(&record, &holder, Watching::Turn));
+
+    let (mut record, _) = held(Mode::Shared);
+    let mut writer = claim(Mode::Exclusive);
+    assert!(ends_watch(&record, &claim(Mode::Shared), Watching::Turn));
+    assert!(!ends_watch(&record, &writer, Watching::Turn));
+    writer.place = Some(Place::new("waiting"));
+    assert!(ends_watch(&record, &writer, Watching::Turn));
+    refuse(&mut record, 110, &writer);
+    assert!(!ends_watch(&record, &writer, Watching::Turn));
+}
+
+#[test]
+fn a_record_is_abandoned_only_long_after_its_write_its_grant_and_its_token() {
+    for (written, token, tokens, last_use) in [
+        (100, 100, TokenSource::Clock, 132),
+        (140, 100, TokenSource::Clock, 140),
+        (100, 150, TokenSource::Clock, 151),
+        (100, 150, TokenSource::Revision, 132),
+    ] {
+        let (mut record, _) = held(Mode::Exclusive);
+        record.written = at(written);
+        record.highest = at(token).0;
+        let results = [last_use - 1, last_use].map(|time| is_abandoned(record.clone(), at(time) + RETENTION, tokens));
+        assert_eq!(results, [false, true], "{written}, {token}, {tokens:?}");
+    }
+}

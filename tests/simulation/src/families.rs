@@ -1,0 +1,174 @@
+//! How each family of seeds chooses its scenario. The others start from that of `Near`.
+use std::time::Duration;
+
+use fastrand::Rng;
+use lock_core::{Notice, Timeouts, TtlPer};
+use lock_record::{Properties, TokenSource};
+
+use crate::faults::{Episode, Fault, Schedule};
+use crate::random::{chance, pick, skewed, subset, up_to};
+use crate::scenario::Kind::{self, Election, Exclusive, Observer, Permit, RunOncePer, Set, Shared, SucceedOncePer};
+use crate::scenario::{Behavior, Queue, Scenario};
+use crate::seed::Family;
+
+const MILLISECOND: Duration = Duration::from_millis(1);
+const SECOND: Duration = Duration::from_secs(1);
+
+pub(crate) fn scenario(family: Family, rng: &mut Rng) -> Scenario {
+    let mut scenario = Scenario { family, ..near(rng) };
+    match family {
+        Family::Near => {}
+        Family::Far => far(&mut scenario, rng),
+        Family::Record => record(&mut scenario, rng),
+        Family::Crowd => crowd(&mut scenario, rng),
+        Family::Busy => busy(&mut scenario, rng),
+    }
+    scenario
+}
+
+/// Each seed enables only some faults and operations, so that no kind always masks another.
+fn near(rng: &mut Rng) -> Scenario {
+    let ttl = Duration::from_millis(pick(rng, &[200, 200, 200, 1000, 1000, 1000, 3000, 3000, 10_000, 30_000]));
+    let latency = Duration::from_millis(pick(rng, &[0, 1, 2]));
+    let service_count = pick(rng, &[1, 1, 1, 1, 2]);
+    let hosts = rng.usize(2..=3);
+    let faults = subset(rng, &Fault::EPISODIC);
+    let mut kinds = subset(rng, &[Exclusive, Shared, Permit, Set, Election, Observer, RunOncePer, SucceedOncePer]);
+    if faults.contains(&Fault::ForceRelease) {
+        kinds.push(Kind::ForceRelease);
+    }
+    let count = pick(rng, &[0, 1, 2, 4, 4, 8, 8, 16]);
+    let mut episodes = Vec::from_iter((0..count).map(|_| episode(rng, &faults, ttl, hosts, service_count)));
+    episodes.sort_by_key(|episode| episode.start);
+    Scenario {
+        ttl,
+        // The default TTL is six times the default timeout. No response may be overdue without a fault.
+        op_timeout: pick(rng, &[Duration::from_secs(5), ttl, ttl / 6]).max(latency * 200),
+        family: Family::Near,
+        jitter: latency,
+        distances: vec![Duration::ZERO; hosts + 1],
+        time_per_request: Duration::ZERO,
+        order_interval: None,
+        services: Vec::from_iter((0..service_count).map(|_| behavior(rng))),
+        hosts,
+        tasks_per_host: pick(rng, &[1, 2, 2, 3]),
+        lock_names: pick(rng, &[1, 2, 2, 3]),
+        kinds,
+        has_interruptions: rng.bool(),
+        faults: Schedule(episodes),
+    }
+}
+
+fn far(scenario: &mut Scenario, rng: &mut Rng) {
+    // A call has to fit into the last eighth of a TTL, which is the time for the last retry of an extension.
+    let farthest = (scenario.ttl / 100).saturating_sub(scenario.latency()).min(MILLISECOND * 100);
+    scenario.distances.fill_with(|| skewed(rng, farthest));
+    scenario.distances[0] = farthest;
+    scenario.op_timeout = scenario.op_timeout.max(scenario.latency() * 200);
+    // Slower calls shorten the longest outage that a holder has to survive.
+    let excess = scenario.call_time() * 2;
+    for episode in scenario.faults.0.iter_mut().filter(|episode| episode.end > episode.start + excess) {
+        episode.end -= excess;
+    }
+    for (fault, percent_of_seeds) in [(Fault::Delay, 30), (Fault::Reset, 10), (Fault::LostGrant, 15)] {
+        if chance(rng, percent_of_seeds) {
+            let episode = Episode {
+                percent: pick(rng, &[10, 30]),
+                delay: scenario.ttl,
+                ..Episode::everywhere(fault, Duration::ZERO..scenario.ttl * 8)
+            };
+            scenario.faults.0.insert(0, episode);
+        }
+    }
+}
+
+fn record(scenario: &mut Scenario, rng: &mut Rng) {
+    let index = rng.usize(..scenario.services.len());
+    scenario.services[index] = store(rng, scenario.ttl);
+    if scenario.ttl >= SECOND && chance(rng, 25) {
+        scenario.time_per_request = scenario.ttl / 1000;
+    }
+    far(scenario, rng);
+}
+
+fn crowd(scenario: &mut Scenario, rng: &mut Rng) {
+    scenario.services.truncate(1);
+    scenario.lock_names = 1;
+    scenario.tasks_per_host = 3;
+    scenario.kinds = pick(rng, &[&[Shared][..], &[Shared, Shared, Shared, Exclusive], &[Exclusive]]).to_vec();
+    scenario.faults.0.retain(|episode| episode.service.is_none());
+    record(scenario, rng);
+}
+
+/// It has the default settings, and a round trip of about 70 ms.
+fn busy(scenario: &mut Scenario, rng: &mut Rng) {
+    scenario.ttl = SECOND * 30;
+    scenario.op_timeout = Timeouts::default().op_timeout;
+    scenario.distances.fill(MILLISECOND * 35);
+    scenario.tasks_per_host = 1;
+    scenario.time_per_request = MILLISECOND * 8;
+    let (service, requests_per_order) = if rng.bool() {
+        (store(rng, scenario.ttl), 6)
+    } else {
+        (Behavior { ttl_per: TtlPer::Claim, ..behavior(rng) }, 2)
+    };
+    scenario.services = vec![service];
+    let percent_of_capacity = pick(rng, &[70, 80]);
+    scenario.order_interval = Some(MILLISECOND * (8 * requests_per_order * 100 / percent_of_capacity));
+    let fault = pick(rng, &[Fault::Partition, Fault::Partition, Fault::LostRequest, Fault::Refusal]);
+    let start = SECOND + up_to(rng, SECOND);
+    scenario.faults.0 = vec![Episode::everywhere(fault, start..start + SECOND * rng.u32(20..=25))];
+}
+
+fn store(rng: &mut Rng, ttl: Duration) -> Behavior {
+    let clock_step = pick(rng, &[Duration::from_micros(1), SECOND.min(ttl)]);
+    let mut properties = Properties::new("the simulated clocks stay within their skew", clock_step);
+    properties.clock_skew = pick(rng, &[Duration::ZERO, ttl / 20, ttl]);
+    properties.tokens = pick(rng, &[TokenSource::Revision, TokenSource::Clock]);
+    properties.max_holders = pick(rng, &[2, 256, 256, 256]);
+    properties.notice = pick(rng, &[Notice::Push, Notice::Poll]);
+    properties.can_delete = chance(rng, 70);
+    Behavior {
+        queue: Queue::None,
+        notice: properties.notice,
+        ttl_per: TtlPer::Claim,
+        halves_ttl: false,
+        extension_may_block: false,
+        store: Some(properties),
+    }
+}
+
+fn behavior(rng: &mut Rng) -> Behavior {
+    Behavior {
+        queue: pick(rng, &[Queue::None, Queue::ByPlace, Queue::ByOwner]),
+        notice: pick(rng, &[Notice::Push, Notice::Push, Notice::Poll]),
+        ttl_per: pick(rng, &[TtlPer::Claim, TtlPer::Claim, TtlPer::Session]),
+        halves_ttl: chance(rng, 15),
+        extension_may_block: chance(rng, 15),
+        store: None,
+    }
+}
+
+fn episode(rng: &mut Rng, faults: &[Fault], ttl: Duration, hosts: usize, services: usize) -> Episode {
+    let fault = pick(rng, faults);
+    let start = up_to(rng, ttl * 4);
+    let length = if fault.is_instant() { Duration::ZERO } else { skewed(rng, ttl * 4) };
+    let is_per_message = !(fault.is_instant() || fault.is_pause() || fault == Fault::Partition);
+    let has_delay = matches!(fault, Fault::Reset | Fault::Delay | Fault::Duplicate | Fault::Refusal);
+    let has_host = fault == Fault::Close || (!fault.is_pause() && fault != Fault::ForceRelease && chance(rng, 60));
+    let episode = Episode {
+        fault,
+        host: has_host.then(|| rng.usize(..hosts)),
+        service: (services > 1 && (is_per_message || fault == Fault::Partition) && rng.bool()).then(|| rng.usize(..2)),
+        start,
+        end: start + length,
+        percent: if is_per_message { pick(rng, &[20, 50, 100]) } else { 100 },
+        delay: if has_delay { skewed(rng, ttl * 4) } else { Duration::ZERO },
+    };
+    if !fault.is_instant() && chance(rng, 25) {
+        // About the longest outage that a holder has to survive.
+        let length = ttl * pick(rng, &[1, 2]) / 2 - Duration::from_millis(12);
+        return Episode { end: start + length, percent: 100, delay: Duration::ZERO, ..episode };
+    }
+    episode
+}

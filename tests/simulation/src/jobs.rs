@@ -1,0 +1,96 @@
+//! Periodic jobs as an application would write them: a single run, or a loop.
+use std::sync::Arc;
+use std::time::Duration;
+
+use fastrand::Rng;
+use lock_core::{Clock, Lease, Lock, PeriodicJob, Result};
+use tokio::time::{sleep, timeout};
+
+use crate::operation::Operation;
+use crate::periods;
+use crate::random::up_to;
+use crate::scenario::Kind;
+
+pub(crate) struct Job<'a> {
+    op: &'a Operation,
+    lock: Lock,
+    clock: &'a Clock,
+    length: Duration,
+}
+
+impl<'a> Job<'a> {
+    pub(crate) fn new(op: &'a Operation, lock: Lock, clock: &'a Clock) -> Self {
+        let length = Duration::from_secs(op.world.scenario.ttl.as_secs().max(1) * 2);
+        Self { op, lock: lock.job(op.plan.job()), clock, length }
+    }
+
+    pub(crate) async fn run_once(&self, succeeds: bool) -> Result<()> {
+        let Self { op, lock, length, .. } = self;
+        let tolerance = (*length / 4).min(Duration::from_secs(15));
+        let period = self.period_in(tolerance);
+        let ends_at = op.world.now() + self.time_left(period);
+        let work = |lease| self.work(period, lease, succeeds);
+        let result = match op.plan.kind {
+            _ if op.uses_alternate_api() => self.every().run_once(work).await?.transpose(),
+            Kind::RunOncePer => lock.run_once_per(*length, work).await?,
+            _ => lock.succeed_once_per(*length, work).await?,
+        };
+        let has_run = !op.world.ledger().operations[op.number].periods.is_empty();
+        op.check(result.map(|result| result.is_ok()) == has_run.then_some(succeeds), "has a wrong result for its job");
+        if !has_run {
+            periods::check_skip(op, period, ends_at - tolerance, ends_at);
+        } else if succeeds && op.plan.kind == Kind::SucceedOncePer && !op.was_force_released() {
+            periods::check_once(op, period);
+        }
+        Ok(())
+    }
+
+    pub(crate) async fn run_loop(&self, mut rng: Rng) -> Result<()> {
+        let job = self.every();
+        let duration = up_to(&mut rng, self.length * 3);
+        let work = async |lease| self.work(self.period_in(Duration::ZERO), lease, rng.bool()).await;
+        let mut running = Box::pin(job.run_until_stopped(work));
+        tokio::select! {
+            biased;
+            result = &mut running => {
+                self.op.check(result.is_err(), "has ended its loop without a stop");
+                return result;
+            }
+            _ = timeout(duration, self.check_each_period()) => job.stop(),
+        }
+        running.await
+    }
+
+    async fn check_each_period(&self) {
+        loop {
+            let period = self.period_in(Duration::ZERO);
+            let start = self.op.world.now();
+            sleep(self.time_left(period)).await;
+            periods::check_loop(self.op, period, start..self.op.world.now());
+        }
+    }
+
+    async fn work(&self, period: u64, lease: Arc<Lease>, succeeds: bool) -> Result<(), &'static str> {
+        self.op.check(!self.time_left(period).is_zero(), "starts its job after the end of its period");
+        periods::check_start(self.op, period, &lease);
+        if self.op.plan.kind == Kind::RunOncePer {
+            periods::check_once(self.op, period);
+        }
+        self.op.work(vec![lease]).await;
+        if succeeds { Ok(()) } else { Err("the job has failed") }
+    }
+
+    fn every(&self) -> PeriodicJob {
+        let job = self.lock.clone().every(self.length);
+        if self.op.plan.kind == Kind::SucceedOncePer { job.record_on_success() } else { job }
+    }
+
+    /// Returns the period that this host's clock will show after `delay`.
+    fn period_in(&self, delay: Duration) -> u64 {
+        (self.clock.unix_time() + delay).as_secs() / self.length.as_secs() * self.length.as_secs()
+    }
+
+    fn time_left(&self, period: u64) -> Duration {
+        (Duration::from_secs(period) + self.length).saturating_sub(self.clock.unix_time())
+    }
+}

@@ -1,0 +1,58 @@
+//! How the clients delay each other without a fault: in a service's queue, and by conflicting writes.
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+/// The number of queued requests that the scenario's latency includes.
+pub(crate) const USUAL_QUEUE: u32 = 2;
+
+/// lock-record's longest backoff after a conflict.
+const CONFLICT_BACKOFF: Duration = Duration::from_millis(200);
+
+#[derive(Default)]
+pub(crate) struct Load {
+    /// When each service has handled all requests that have arrived.
+    busy_until: [Duration; 2],
+    /// By host, until when a queue that was longer than usual has delayed it.
+    queued_until: BTreeMap<usize, Duration>,
+    /// By host, until when a conflict has delayed it.
+    conflicts_until: BTreeMap<usize, Duration>,
+    /// By record and client, the time of the last write.
+    writes: BTreeMap<String, BTreeMap<usize, Duration>>,
+}
+
+impl Load {
+    /// Returns when `service` has handled a request that arrives `now`, and takes `time`.
+    pub(crate) fn enqueue(&mut self, host: usize, service: usize, now: Duration, time: Duration) -> Duration {
+        let done_at = self.busy_until[service].max(now) + time;
+        self.busy_until[service] = done_at;
+        if done_at > now + time * USUAL_QUEUE {
+            let until = self.queued_until.entry(host).or_default();
+            *until = done_at.max(*until);
+        }
+        done_at
+    }
+
+    pub(crate) fn record_conflict(&mut self, host: usize, now: Duration) {
+        self.conflicts_until.insert(host, now + CONFLICT_BACKOFF);
+    }
+
+    pub(crate) fn record_write(&mut self, name: &str, client: usize, now: Duration) {
+        self.writes.entry(name.to_owned()).or_default().insert(client, now);
+    }
+
+    pub(crate) fn has_other_writer(&self, name: &str, client: usize, since: Duration) -> bool {
+        self.writes.get(name).into_iter().flatten().any(|(writer, at)| *writer != client && *at >= since)
+    }
+
+    pub(crate) fn has_queued(&self, host: usize, since: Duration) -> bool {
+        self.queued_until.get(&host).is_some_and(|until| *until >= since)
+    }
+
+    pub(crate) fn has_conflicted(&self, host: usize, since: Duration) -> bool {
+        self.conflicts_until.get(&host).is_some_and(|until| *until >= since)
+    }
+
+    pub(crate) fn has_delayed(&self, host: usize, since: Duration) -> bool {
+        self.has_queued(host, since) || self.has_conflicted(host, since)
+    }
+}

@@ -1,0 +1,150 @@
+//! Shows each call of a client's backend to the checks and the trace.
+use std::fmt;
+use std::sync::Arc;
+
+use lock_core::internal::display_fn;
+use lock_core::{
+    Attempt, Backend, Capabilities, Claim, ErrorKind, Extension, FencingToken, Holder, LockName, Page, Release, Result,
+    Timeouts, Watching, async_trait,
+};
+
+use crate::periods;
+use crate::safety::{self, Request};
+use crate::services::{FORCE_RELEASE, Network, Service};
+
+pub(crate) struct Observed {
+    pub(crate) network: Arc<Network>,
+    pub(crate) service: Service,
+    pub(crate) backend: Box<dyn Backend>,
+}
+
+impl Observed {
+    /// Returns the number of `claim`, and the response to `call`.
+    async fn observe<T: Sync>(
+        &self,
+        request: Request,
+        claim: &Claim,
+        call: impl Future<Output = Result<T>>,
+        describe: fn(&T) -> String,
+    ) -> (usize, Result<T>) {
+        let Network { world, host, service, .. } = &*self.network;
+        let name = claim.name.as_str();
+        let number = world.ledger().register(claim, self.network.client);
+        let operation = world.ledger().claims[number].operation;
+        let log = |text: fmt::Arguments<'_>| {
+            let operation = display_fn(|f| operation.map_or(Ok(()), |operation| write!(f, " op {operation}")));
+            world.log(&[name], format_args!("host {host}{operation} claim {number}: {text}"));
+        };
+        log(format_args!("{request:?} {name} at service {service}"));
+        safety::check_request(world, *service, number, request, claim);
+        let response = call.await;
+        match &response {
+            Ok(response) => log(format_args!("  -> {}", display_fn(|f| f.write_str(&describe(response))))),
+            Err(error) => log(format_args!("  -> {}: {error}", error.kind())),
+        }
+        (number, response)
+    }
+}
+
+#[async_trait]
+impl Backend for Observed {
+    fn capabilities(&self) -> Capabilities {
+        self.backend.capabilities()
+    }
+
+    async fn try_acquire(&self, claim: &Claim) -> Result<Attempt> {
+        let describe = |attempt: &Attempt| match attempt {
+            Attempt::Granted(grant) => format!("granted for {:?}, token {}", grant.ttl, grant.token),
+            Attempt::Contended(_) => "contended".to_owned(),
+        };
+        let (_, response) = self.observe(Request::Acquire, claim, claim.try_acquire_on(&*self.backend), describe).await;
+        if matches!(response, Ok(Attempt::Granted(_))) && self.network.loses_grant() {
+            self.service.lose_grants(&claim.name);
+        }
+        response
+    }
+
+    async fn try_acquire_shared(&self, claim: &Claim) -> Result<Attempt> {
+        self.try_acquire(claim).await
+    }
+
+    async fn extend(&self, claim: &Claim) -> Result<Extension> {
+        let describe = |extension: &Extension| match extension {
+            Extension::Extended { ttl, .. } => format!("extended to {ttl:?}"),
+            Extension::Lost => "lost".to_owned(),
+        };
+        self.observe(Request::Extend, claim, self.backend.extend(claim), describe).await.1
+    }
+
+    async fn release(&self, claim: &Claim) -> Result<Release> {
+        let Network { world, service, .. } = &*self.network;
+        let describe = |release: &Release| format!("{release:?}");
+        let (number, response) = self.observe(Request::Release, claim, self.backend.release(claim), describe).await;
+        match &response {
+            Ok(_) => safety::check_released(world, *service, number),
+            Err(error) => world.ledger().claims[number].is_abandoned |= error.kind() == ErrorKind::Denied,
+        }
+        response
+    }
+
+    async fn inspect(&self, name: &LockName) -> Result<Option<Holder>> {
+        self.backend.inspect(name).await
+    }
+
+    async fn holders(&self, name: &LockName) -> Result<Vec<Holder>> {
+        self.backend.holders(name).await
+    }
+
+    async fn watch(&self, claim: &Claim, what: Watching) {
+        let Network { world, host, service, .. } = &*self.network;
+        safety::check_watch(world, *service, claim);
+        self.backend.watch(claim, what).await;
+        world.log(&[claim.name.as_str()], format_args!("host {host}: notification for {} ({what:?})", claim.name));
+    }
+
+    async fn watch_holder(&self, name: &LockName, seen: Option<&Holder>) {
+        self.backend.watch_holder(name, seen).await;
+    }
+
+    async fn force_release(&self, name: &LockName, only: Option<FencingToken>) -> Result<Release> {
+        FORCE_RELEASE.scope(only, self.backend.force_release(name, only)).await
+    }
+
+    async fn queued_claims(&self, name: &LockName) -> Result<Vec<Holder>> {
+        self.backend.queued_claims(name).await
+    }
+
+    async fn raise_watermark(&self, name: &LockName, to: u64) -> Result<u64> {
+        let Network { world, host, service, .. } = &*self.network;
+        if to == 0 {
+            return self.backend.raise_watermark(name, to).await;
+        }
+        world.log(&[name.as_str()], format_args!("host {host}: raises {name} to {to} at service {service}"));
+        let raise = periods::record_raise(world, self.network.client, name, to);
+        let watermark = self.backend.raise_watermark(name, to).await?;
+        world.ledger().raises[raise].confirmed_at = Some(world.now());
+        Ok(watermark)
+    }
+
+    async fn list_watermarks(&self, after: Option<&LockName>) -> Result<Page<LockName>> {
+        self.backend.list_watermarks(after).await
+    }
+
+    async fn close(&self) {
+        self.backend.close().await;
+    }
+
+    fn set_timeouts(&self, timeouts: Timeouts) {
+        self.backend.set_timeouts(timeouts);
+    }
+
+    fn has_independent_watches(&self) -> bool {
+        self.backend.has_independent_watches()
+    }
+}
+
+impl fmt::Debug for Observed {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Observed").field("client", &self.network.client).finish_non_exhaustive()
+    }
+}

@@ -1,0 +1,112 @@
+//! The checks of periodic jobs: no period runs twice, and none is skipped without a cause.
+//!
+//! A period is identified by its start in Unix time, which is also the watermark that records it.
+use std::ops::Range;
+use std::time::Duration;
+
+use lock_core::{Lease, LockName};
+
+use crate::ledger::{ClaimRecord, Ledger, Raise};
+use crate::liveness::POLL_INTERVAL;
+use crate::operation::Operation;
+use crate::plan::Wait;
+use crate::scenario::Kind;
+use crate::world::World;
+
+/// Records that `client` sends a request to raise a watermark, and returns its number.
+pub(crate) fn record_raise(world: &World, client: usize, name: &LockName, to: u64) -> usize {
+    let ledger = &mut *world.ledger();
+    let name = name.to_string();
+    let is_of_job = |claim: &&ClaimRecord| {
+        claim.client == client && ledger.plan_of(claim).is_some_and(|plan| plan.watermark() == name)
+    };
+    let holders = ledger.claims.iter().filter(|claim| claim.first_granted_at.is_some() && !claim.has_sent_release());
+    let operation = if let [holder] = Vec::from_iter(holders.filter(is_of_job))[..] { holder.operation } else { None };
+    ledger.raises.push(Raise { name, to, operation, sent_at: world.now(), confirmed_at: None });
+    ledger.raises.len() - 1
+}
+
+/// Returns the requests that would record `period`, or a later one, for the job of `op`.
+fn raises<'a>(ledger: &'a Ledger, op: &Operation, period: u64) -> impl Iterator<Item = &'a Raise> {
+    let name = op.plan.watermark();
+    ledger.raises.iter().filter(move |raise| raise.to >= period && raise.name == name)
+}
+
+/// Checks a job that starts under `lease`.
+pub(crate) fn check_start(op: &Operation, period: u64, lease: &Lease) {
+    op.log(format_args!("starts the job of the period {period}"));
+    let ledger = &mut *op.world.ledger();
+    ledger.operations[op.number].periods.push(period);
+    let claim = &ledger.claims[ledger.number_of(lease.owner()).expect("a lease needs a request")];
+    let recorded_at = raises(ledger, op, period).filter_map(|raise| raise.confirmed_at).min();
+    // In a migration, one confirmed request does not yet record a period.
+    if op.world.scenario.services.len() == 1 {
+        op.check(recorded_at.is_none_or(|at| Some(at) >= claim.first_granted_at), "runs a period that was recorded");
+    }
+    if op.plan.kind == Kind::RunOncePer {
+        // Otherwise another holder could have found the period unrecorded too.
+        let lost_at = if claim.was_granted_again { None } else { claim.force_released_at };
+        let is_under_grant = |raise: &Raise| lost_at.is_none_or(|lost_at| raise.sent_at <= lost_at);
+        let is_recorded = raises(ledger, op, period).any(is_under_grant) && recorded_at.is_some();
+        op.check(is_recorded, "starts its job, and has not recorded the period under its grant");
+    }
+}
+
+/// Records that `op` has started its job, or has succeeded if only a success counts.
+pub(crate) fn check_once(op: &Operation, period: u64) {
+    if let Some(earlier) = op.world.ledger().periods.insert((op.name(), op.plan.kind, period), op.number) {
+        op.world.fail(Some(op.name()), format!("ops {earlier} and {} have both run the period {period}", op.number));
+    }
+}
+
+/// Checks a single run that has reported a skip. It may wait for the lock until `waits_until`, and start until `ends_at`.
+pub(crate) fn check_skip(op: &Operation, period: u64, waits_until: Duration, ends_at: Duration) {
+    let ledger = op.world.ledger();
+    let now = op.world.now();
+    let started_at = ledger.operations[op.number].started_at;
+    let waits_until = match op.plan.wait {
+        Wait::None => started_at,
+        Wait::For(wait) => waits_until.min(started_at + wait),
+        Wait::Unlimited => waits_until,
+    };
+    // A waiter that is ahead finds the lock free at its next poll.
+    let was_ahead = |claim: &ClaimRecord| {
+        let waits = claim.first_granted_at.is_none() && claim.claim.may_queue;
+        claim.busy_until() >= started_at || (waits && claim.last_request_at + poll_time(&op.world) >= started_at)
+    };
+    let was_contended = ledger.rivals(op.number).any(was_ahead) || !op.world.is_settled(started_at);
+    let has_cause =
+        is_recorded_by_another(&ledger, op, period) || now >= ends_at || (was_contended && now >= waits_until);
+    op.check(has_cause, "has skipped its period without a cause");
+}
+
+/// Checks a loop at the end of `period`, in which it has run `during` this time.
+pub(crate) fn check_loop(op: &Operation, period: u64, during: Range<Duration>) {
+    let ledger = op.world.ledger();
+    let record = &ledger.operations[op.number];
+    // From then on, it would have had the time to find the lock free, and to record the period.
+    let last_chance = during.end.saturating_sub(poll_time(&op.world) + op.world.scenario.slack());
+    let is_working_or_lost = |claim: &ClaimRecord| {
+        (claim.lease.is_some() && claim.busy_until() >= last_chance) || claim.force_released_at >= Some(during.start)
+    };
+    let has_cause = last_chance <= during.start
+        || is_recorded_by_another(&ledger, op, period)
+        || ledger.rivals(op.number).any(|claim| claim.busy_until() >= last_chance)
+        || ledger.claims.iter().filter(|claim| claim.operation == Some(op.number)).any(is_working_or_lost)
+        || ledger.clients[record.client].closed_at.is_some()
+        || op.plan.is_starved()
+        || !op.world.is_settled(during.start);
+    op.check(
+        record.periods.contains(&period) || has_cause,
+        &format!("has skipped the period {period} without a cause"),
+    );
+}
+
+/// If the other operation has not run the job, it needs a cause of its own.
+fn is_recorded_by_another(ledger: &Ledger, op: &Operation, period: u64) -> bool {
+    raises(ledger, op, period).any(|raise| raise.operation != Some(op.number))
+}
+
+fn poll_time(world: &World) -> Duration {
+    POLL_INTERVAL.min(world.scenario.ttl * 2 / 3) + world.scenario.slack()
+}

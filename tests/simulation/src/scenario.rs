@@ -1,0 +1,150 @@
+//! What a seed chooses before the run starts.
+use std::fmt;
+use std::time::Duration;
+
+use lock_core::{Notice, TtlPer};
+use lock_record::Properties;
+
+use crate::faults::{Fault, Schedule};
+use crate::load::USUAL_QUEUE;
+use crate::seed::Family;
+
+/// The longest backoff of a client, with time for a few round trips.
+const LONGEST_BACKOFF: Duration = Duration::from_millis(2100);
+
+/// What one operation of a task does.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub(crate) enum Kind {
+    Exclusive,
+    Shared,
+    Permit,
+    Set,
+    Election,
+    Observer,
+    RunOncePer,
+    SucceedOncePer,
+    ForceRelease,
+}
+
+impl Kind {
+    pub(crate) fn is_periodic(self) -> bool {
+        matches!(self, Self::RunOncePer | Self::SucceedOncePer)
+    }
+
+    pub(crate) fn acquires(self) -> bool {
+        !matches!(self, Self::Observer | Self::ForceRelease)
+    }
+}
+
+/// How a service treats waiters.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Queue {
+    None,
+    /// FIFO, and each entry and grant has a `Place`.
+    ByPlace,
+    /// FIFO, without places.
+    ByOwner,
+}
+
+/// A legal way for a service to behave.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Behavior {
+    pub(crate) queue: Queue,
+    pub(crate) notice: Notice,
+    pub(crate) ttl_per: TtlPer,
+    pub(crate) halves_ttl: bool,
+    pub(crate) extension_may_block: bool,
+    /// Set if it is a store for lock-record.
+    pub(crate) store: Option<Properties>,
+}
+
+#[derive(Debug)]
+pub(crate) struct Scenario {
+    pub(crate) family: Family,
+    /// The shortest TTL. The durations of the workload and of the faults are proportional to it.
+    pub(crate) ttl: Duration,
+    pub(crate) op_timeout: Duration,
+    /// The shortest time that a message takes, for each host and for a migration's operator.
+    pub(crate) distances: Vec<Duration>,
+    /// How much longer it can take without a fault.
+    pub(crate) jitter: Duration,
+    /// A service handles one request at a time, so this limits its capacity.
+    pub(crate) time_per_request: Duration,
+    pub(crate) order_interval: Option<Duration>,
+    /// Two services mean a migration.
+    pub(crate) services: Vec<Behavior>,
+    pub(crate) hosts: usize,
+    pub(crate) tasks_per_host: usize,
+    pub(crate) lock_names: usize,
+    pub(crate) kinds: Vec<Kind>,
+    /// Whether tasks drop their futures, or stop polling them for a while.
+    pub(crate) has_interruptions: bool,
+    pub(crate) faults: Schedule,
+}
+
+impl Scenario {
+    /// Returns the longest time that a message takes without a fault. If it is zero, such a call does not yield.
+    pub(crate) fn latency(&self) -> Duration {
+        let farthest = self.distances.iter().max().copied().unwrap_or_default();
+        farthest + self.jitter + self.time_per_request * USUAL_QUEUE
+    }
+
+    /// Returns how long a call takes without a fault. On a store it reads and writes, after an earlier batch has.
+    pub(crate) fn call_time(&self) -> Duration {
+        self.latency() * if self.store().is_some() { 8 } else { 2 }
+    }
+
+    pub(crate) fn store(&self) -> Option<Properties> {
+        self.services.iter().find_map(|service| service.store)
+    }
+
+    /// Returns by how much two readings of a service's clock can differ.
+    pub(crate) fn clock_margin(&self) -> Duration {
+        self.store().map_or(Duration::ZERO, |store| store.margin())
+    }
+
+    /// Returns whether the tasks of `host` run many short operations.
+    pub(crate) fn is_in_crowd(&self, host: usize) -> bool {
+        self.family == Family::Crowd && host > 0
+    }
+
+    /// Returns the longest TTL that a task requests.
+    pub(crate) fn longest_ttl(&self) -> Duration {
+        (self.ttl + self.clock_margin()) * 4
+    }
+
+    /// Returns how long a few calls take without a fault. In a migration, an acquire has four round trips.
+    pub(crate) fn slack(&self) -> Duration {
+        self.call_time() * 12 + Duration::from_millis(5)
+    }
+
+    /// Returns how long after a fault a client has timed out its calls and retried them.
+    pub(crate) fn recovery_time(&self) -> Duration {
+        self.op_timeout + LONGEST_BACKOFF
+    }
+
+    /// Returns how long after a fault everything that it has left in a service has expired too.
+    pub(crate) fn settling_time(&self) -> Duration {
+        self.recovery_time() + self.longest_ttl()
+    }
+
+    pub(crate) fn has_force_releases(&self) -> bool {
+        let mut faults = self.faults.0.iter().map(|episode| episode.fault);
+        self.kinds.contains(&Kind::ForceRelease)
+            || faults.any(|fault| matches!(fault, Fault::ForceRelease | Fault::LostGrant))
+    }
+
+    /// Returns whether all services notify waiters and holders.
+    pub(crate) fn has_notifications(&self) -> bool {
+        self.services.iter().all(|service| service.notice == Notice::Push)
+    }
+}
+
+impl fmt::Display for Scenario {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self { hosts, op_timeout, distances, jitter, time_per_request, .. } = self;
+        write!(f, "{hosts} hosts, op_timeout {op_timeout:?}, distances {distances:?} + {jitter:?}")?;
+        write!(f, ", {time_per_request:?} per request")?;
+        self.services.iter().enumerate().try_for_each(|(index, service)| write!(f, "\nservice {index}: {service:?}"))
+    }
+}

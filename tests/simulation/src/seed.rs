@@ -1,0 +1,64 @@
+//! The name of a run, such as `record-7`.
+use std::fmt;
+use std::str::FromStr;
+
+use fastrand::Rng;
+
+/// A kind of scenario. A change to one family leaves the runs of the others, and so their kept seeds, unchanged.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Family {
+    /// All hosts are close to a lock service.
+    Near,
+    /// The hosts are at unequal distances, faults can last for the whole workload, and periodic jobs also run as loops.
+    Far,
+    /// Like `Far`, on lock-record.
+    Record,
+    /// Many short holds of one record, beside a distant host.
+    Crowd,
+    /// Orders arrive at a steady rate, near the service's capacity and through an outage.
+    Busy,
+}
+
+impl Family {
+    pub(crate) const ALL: [Self; 5] = [Self::Near, Self::Far, Self::Record, Self::Crowd, Self::Busy];
+
+    fn name(self) -> String {
+        format!("{self:?}").to_lowercase()
+    }
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Seed(pub(crate) Family, pub(crate) u64);
+
+impl Seed {
+    /// Returns the seed with this number in a search. Families with long runs get few numbers.
+    pub(crate) fn nth(number: u64) -> Self {
+        let family = match number {
+            _ if number % 150 == 149 => Family::Busy,
+            _ if number % 50 == 25 => Family::Crowd,
+            _ => [Family::Near, Family::Far, Family::Record][(number % 3) as usize],
+        };
+        Self(family, number)
+    }
+
+    pub(crate) fn rng(self) -> Rng {
+        Rng::with_seed(self.1)
+    }
+}
+
+impl fmt::Display for Seed {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}-{}", self.0.name(), self.1)
+    }
+}
+
+impl FromStr for Seed {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        let invalid = || format!("invalid seed {text:?}: expected a family and a number, such as record-7");
+        let (name, number) = text.split_once('-').ok_or_else(invalid)?;
+        let family = Family::ALL.into_iter().find(|family| family.name() == name).ok_or_else(invalid)?;
+        Ok(Self(family, number.parse().map_err(|_| invalid())?))
+    }
+}

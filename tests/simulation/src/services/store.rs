@@ -1,0 +1,214 @@
+//! A store for lock-record, with all the weaknesses that its contract allows.
+//!
+//! Each request reaches one of three servers. They share the records, and their clocks span the whole `clock_skew`.
+use std::collections::HashMap;
+use std::pin::pin;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use fastrand::Rng;
+use lock_core::internal::lock;
+use lock_core::{FencingToken, LockName};
+use lock_record::{Key, Kind, Properties, Record, ServerTime, Snapshot, Stored, TokenSource};
+use tokio::sync::Notify;
+
+use crate::random::up_to;
+use crate::safety;
+use crate::world::{World, check};
+
+/// How much further the time can be behind in the response for a missing record.
+const MISSING_RECORD_LAG: Duration = Duration::from_secs(5);
+
+/// The grants that a write may end although their holders rely on them.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Forced {
+    None,
+    Token(FencingToken),
+    All,
+}
+
+pub(crate) struct StoreServer {
+    pub(super) world: Arc<World>,
+    index: usize,
+    pub(super) properties: Properties,
+    /// The time of the slowest clock at the start of the run.
+    epoch: ServerTime,
+    state: Mutex<State>,
+    rng: Mutex<Rng>,
+    changed: Notify,
+}
+
+#[derive(Default)]
+struct State {
+    revision: u64,
+    /// With the revision of the last change. A deleted record is `None`.
+    records: HashMap<Key, (u64, Option<Record>)>,
+}
+
+impl StoreServer {
+    pub(super) fn new(world: &Arc<World>, index: usize, properties: Properties) -> Self {
+        let mut rng = world.fork_rng();
+        Self {
+            world: Arc::clone(world),
+            index,
+            properties,
+            epoch: ServerTime::default() + world.clock.unix_time() + up_to(&mut rng, Duration::from_secs(60)),
+            state: Mutex::default(),
+            rng: Mutex::new(rng),
+            changed: Notify::new(),
+        }
+    }
+
+    pub(super) fn read(&self, key: &Key) -> Snapshot<u64> {
+        let stored = self.get(key);
+        let lag = if stored.is_none() { up_to(&mut lock(&self.rng), MISSING_RECORD_LAG) } else { Duration::ZERO };
+        Snapshot::new(ServerTime::from_micros(self.read_clock().as_micros() - lag.as_micros() as u64), stored)
+    }
+
+    pub(super) fn write(
+        &self,
+        key: &Key,
+        previous: Option<u64>,
+        record: &Record,
+        forced: Forced,
+    ) -> Option<Stored<u64>> {
+        if self.get(key).map(|stored| stored.version) != previous {
+            return None;
+        }
+        self.replace(key, Some(record), forced);
+        Some(self.get(key)?.with_time(self.read_clock()))
+    }
+
+    pub(super) fn delete(&self, key: &Key, version: u64) {
+        if self.get(key).is_some_and(|stored| stored.version == version) {
+            self.replace(key, None, Forced::None);
+        }
+    }
+
+    pub(super) fn list(&self, kind: Kind) -> (ServerTime, Vec<Stored<u64>>) {
+        (self.read_clock(), self.names(kind).iter().filter_map(|name| self.get(&kind.key(name))).collect())
+    }
+
+    /// Waits for a state of `key` that is newer than the revision `seen`.
+    pub(super) async fn next_change(&self, key: &Key, seen: u64) -> Stored<u64> {
+        loop {
+            let mut changed = pin!(self.changed.notified());
+            changed.as_mut().enable();
+            if let Some((revision, record)) = lock(&self.state).records.get(key).filter(|(at, _)| *at > seen) {
+                return self.stored(*revision, record.clone().unwrap_or_else(|| Record::new(key.name.clone())));
+            }
+            changed.await;
+        }
+    }
+
+    pub(super) fn held(&self) -> Vec<LockName> {
+        let is_held = |name: &LockName| self.record(name).holders.iter().any(|entry| self.is_live(entry.deadline));
+        self.names(Kind::Lock).into_iter().filter(is_held).collect()
+    }
+
+    pub(super) fn is_unused(&self, name: &LockName) -> bool {
+        let record = self.record(name);
+        !record.holders.iter().any(|entry| self.is_live(entry.deadline))
+            && !record.waiter.is_some_and(|waiter| self.is_live(waiter.deadline))
+    }
+
+    /// Deletes the record, as an administrator might. Tokens from the clock depend on it, so then it is only emptied.
+    pub(super) fn lose_grants(&self, name: &LockName) {
+        let mut record = self.record(name);
+        record.holders.clear();
+        let is_kept = self.properties.tokens == TokenSource::Clock;
+        self.replace(&Kind::Lock.key(name), is_kept.then_some(&record), Forced::All);
+    }
+
+    fn get(&self, key: &Key) -> Option<Stored<u64>> {
+        let (revision, record) = lock(&self.state).records.get(key)?.clone();
+        Some(self.stored(revision, record?))
+    }
+
+    fn stored(&self, revision: u64, record: Record) -> Stored<u64> {
+        let has_revisions = self.properties.tokens == TokenSource::Revision;
+        Stored::new(revision, Ok(record)).with_revision(has_revisions.then_some(revision))
+    }
+
+    fn record(&self, name: &LockName) -> Record {
+        let stored = self.get(&Kind::Lock.key(name));
+        stored.and_then(|stored| stored.record.ok()).unwrap_or_else(|| Record::new(name.clone()))
+    }
+
+    fn names(&self, kind: Kind) -> Vec<LockName> {
+        let state = lock(&self.state);
+        let mut names = Vec::from_iter(state.records.keys().filter(|key| key.kind == kind).map(|key| key.name.clone()));
+        names.sort();
+        names
+    }
+
+    fn read_clock(&self) -> ServerTime {
+        let ahead = self.properties.clock_skew / 2 * lock(&self.rng).u32(..3);
+        let micros = (self.epoch + self.world.now() + ahead).as_micros();
+        ServerTime::from_micros(micros - micros % self.properties.clock_step.as_micros() as u64)
+    }
+
+    /// Returns when the fastest clock reaches `deadline`.
+    fn earliest(&self, deadline: ServerTime) -> Duration {
+        deadline.since(self.epoch + self.properties.clock_skew)
+    }
+
+    fn is_live(&self, deadline: ServerTime) -> bool {
+        self.earliest(deadline) + self.properties.margin() > self.world.now()
+    }
+
+    /// An unchanged record keeps its version.
+    fn replace(&self, key: &Key, new: Option<&Record>, forced: Forced) {
+        let State { revision, records } = &mut *lock(&self.state);
+        let current = records.entry(key.clone()).or_default();
+        if current.1.as_ref() == new {
+            return;
+        }
+        *revision += 1;
+        let (_, old) = std::mem::replace(current, (*revision, new.cloned()));
+        let verb = if new.is_some() { "writes" } else { "deletes" };
+        self.world.log(&[key.name.as_str()], format_args!("service {}: {verb} {}", self.index, key.name));
+        let empty = Record::new(key.name.clone());
+        self.update_ledger(old.as_ref().unwrap_or(&empty), new.unwrap_or(&empty), forced);
+        self.changed.notify_waiters();
+    }
+
+    fn update_ledger(&self, old: &Record, new: &Record, forced: Forced) {
+        let world = &self.world;
+        let name = new.name.as_str();
+        let now = world.now();
+        let ledger = &mut *world.ledger();
+        check!(world, name, new.holders.len() <= self.properties.max_holders, "{name} has too many holders");
+        for owner in owners(old).chain(owners(new)) {
+            let number = owner.parse().ok().and_then(|owner| ledger.number_of(owner)).expect("it is registered");
+            let claim = &mut ledger.claims[number];
+            let stored = &mut claim.stored[self.index];
+            let [before, after] = [old, new].map(|record| record.holders.iter().find(|entry| entry.owner == *owner));
+            let waiter = new.waiter.as_ref().filter(|waiter| waiter.owner == *owner);
+            stored.queued_until = waiter.map_or(Duration::ZERO, |waiter| self.earliest(waiter.deadline));
+            if let Some(entry) = after {
+                stored.granted_until = Some(self.earliest(entry.deadline));
+                stored.blocks_until = self.earliest(entry.deadline) + self.properties.margin();
+                if before.is_none() {
+                    claim.record_grant(now);
+                }
+            } else if let Some(entry) = before {
+                stored.end_grant(now);
+                if forced == Forced::All || forced == Forced::Token(entry.token) {
+                    claim.force_released_at.get_or_insert(now);
+                    world.log(&[name], format_args!("service {}: force-releases claim {number}", self.index));
+                }
+            }
+            let stored = &claim.stored[self.index];
+            let is_restored = stored.has_release_arrived && stored.exists(now);
+            check!(world, name, !is_restored, "claim {number} is stored again after its release");
+            if let Some(lease) = claim.held_lease() {
+                safety::check_within_grant(world, number, claim, &lease);
+            }
+        }
+    }
+}
+
+fn owners(record: &Record) -> impl Iterator<Item = &String> {
+    record.holders.iter().map(|entry| &entry.owner).chain(record.waiter.iter().map(|waiter| &waiter.owner))
+}

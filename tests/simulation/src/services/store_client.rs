@@ -1,0 +1,111 @@
+//! The `Store` that lock-record runs on. It sends each call to a [`StoreServer`] as one request.
+use std::fmt;
+use std::sync::{Arc, Mutex};
+
+use futures_util::StreamExt;
+use futures_util::stream::{self, BoxStream};
+use lock_core::internal::lock;
+use lock_core::{Error, ErrorKind, FencingToken, Notice, Result, Timeouts, Watching, async_trait};
+use lock_record::{Key, Kind, Properties, Record, ServerTime, Snapshot, Store, Stored};
+use tokio::time::timeout;
+
+use super::network::Network;
+use super::store::{Forced, StoreServer};
+
+tokio::task_local! {
+    /// The argument of the current call of `force_release`. Its write looks like any other.
+    pub(crate) static FORCE_RELEASE: Option<FencingToken>;
+}
+
+pub(super) struct StoreClient {
+    network: Arc<Network>,
+    server: Arc<StoreServer>,
+    timeouts: Mutex<Timeouts>,
+}
+
+impl StoreClient {
+    pub(super) fn new(network: Arc<Network>, server: Arc<StoreServer>) -> Self {
+        Self { network, server, timeouts: Mutex::default() }
+    }
+
+    async fn call<T: Send + 'static>(
+        &self,
+        name: &str,
+        handle: impl Fn(&StoreServer) -> T + Send + 'static,
+    ) -> Result<T> {
+        let server = Arc::clone(&self.server);
+        let limit = lock(&self.timeouts).request_timeout();
+        let call = self.network.call(self.network.fate_of_call(name), true, move |_| Ok(handle(&server)));
+        timeout(limit, call).await.unwrap_or_else(|_| Err(Error::new(ErrorKind::Unavailable, "the request timed out")))
+    }
+}
+
+#[async_trait]
+impl Store for StoreClient {
+    type Version = u64;
+
+    fn properties(&self) -> Properties {
+        self.server.properties
+    }
+
+    async fn read(&self, key: &Key) -> Result<Snapshot<u64>> {
+        let target = key.clone();
+        self.call(key.name.as_str(), move |server| server.read(&target)).await
+    }
+
+    async fn write(&self, key: &Key, previous: Option<&u64>, record: &Record) -> Result<Option<Stored<u64>>> {
+        let Network { world, host, .. } = &*self.network;
+        let name = key.name.as_str();
+        let forced = FORCE_RELEASE.try_with(|only| only.map_or(Forced::All, Forced::Token)).unwrap_or(Forced::None);
+        let (key, previous, record) = (key.clone(), previous.copied(), record.clone());
+        let client = self.network.client;
+        let write = move |server: &StoreServer| {
+            let written = server.write(&key, previous, &record, forced)?;
+            server.world.load().record_write(key.name.as_str(), client, server.world.now());
+            Some(written)
+        };
+        let written = self.call(name, write).await?;
+        if written.is_none() {
+            world.log(&[name], format_args!("host {host}: its write of {name} conflicts"));
+            world.load().record_conflict(*host, world.now());
+        }
+        Ok(written)
+    }
+
+    async fn list(&self, kind: Kind, _: &str) -> Result<(ServerTime, Vec<Stored<u64>>)> {
+        self.call("a listing", move |server| server.list(kind)).await
+    }
+
+    async fn delete(&self, key: &Key, version: &u64) -> Result<()> {
+        assert!(self.server.properties.can_delete);
+        let (target, version) = (key.clone(), *version);
+        self.call(key.name.as_str(), move |server| server.delete(&target, version)).await
+    }
+
+    async fn watch(&self, key: &Key, _: Watching) -> Option<BoxStream<'static, Stored<u64>>> {
+        if self.server.properties.notice == Notice::Poll {
+            return None;
+        }
+        if !self.network.subscribe().await {
+            return Some(stream::empty().boxed());
+        }
+        let start = (Arc::clone(&self.network), Arc::clone(&self.server), key.clone(), 0);
+        let changes = stream::unfold(start, |(network, server, key, seen)| async move {
+            let stored = server.next_change(&key, seen).await;
+            network.notify().await;
+            let seen = stored.version;
+            Some((stored, (network, server, key, seen)))
+        });
+        Some(changes.boxed())
+    }
+
+    fn set_timeouts(&self, timeouts: Timeouts) {
+        *lock(&self.timeouts) = timeouts;
+    }
+}
+
+impl fmt::Debug for StoreClient {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("StoreClient").finish_non_exhaustive()
+    }
+}

@@ -1,0 +1,133 @@
+//! Runs the real client, its primitives and lock-record on paused time, against simulated services behind a faulty
+//! network. One seed chooses everything, so each run can be repeated. See "Simulation" in `docs/testing.md`.
+//!
+//! | modules | job |
+//! | --- | --- |
+//! | `search`, `run` | many seeds, and the phases of one |
+//! | `seed`, `families`, `scenario`, `faults`, `plan`, `random` | a seed's services, faults and operations |
+//! | `host`, `operator`, `workload`, `usage`, `jobs`, `orders`, `operation` | everything above the client |
+//! | `observed`, `services` | everything below it |
+//! | `safety`, `liveness`, `periods` | the checks |
+//! | `world`, `ledger`, `load`, `trace` | the shared state of a run, what is true in it, and its events |
+//!
+//! A run is repeatable only if the core's order of events is. So the core uses only `biased` `select!`s, never acts in
+//! the order of a hash map or of owner IDs, and avoids tokio's `watch`, which wakes its receivers in random order.
+#![cfg(test)]
+
+mod families;
+mod faults;
+mod host;
+mod jobs;
+mod ledger;
+mod liveness;
+mod load;
+mod observed;
+mod operation;
+mod operator;
+mod orders;
+mod periods;
+mod plan;
+mod random;
+mod run;
+mod safety;
+mod scenario;
+mod search;
+mod seed;
+mod services;
+mod trace;
+mod usage;
+mod workload;
+mod world;
+
+use std::env;
+use std::process::Command;
+
+use self::run::run;
+use self::search::{SEED_VARIABLE, search};
+use self::seed::Family::{Crowd, Near, Record};
+use self::seed::Seed;
+
+/// Each of these seeds has found a fault. `scripts/test-mutants` checks that it still does if the fault is restored.
+const KEPT_SEEDS: &[Seed] = &[
+    Seed(Near, 169),                       // no release after a panic
+    Seed(Near, 2736),                      // a timeout is reported as an outage
+    Seed(Near, 24_236),                    // no retry after half a TTL
+    Seed(Near, 41_876),                    // releases pile up in a migration
+    Seed(Near, 74_517),                    // close forgets a lock
+    Seed(Near, 7_869_938_259_501_926_534), // close overlooks a longer grant
+    Seed(Record, 3116),                    // an extension waits for a dead connection
+];
+
+/// In each of these, conflicting writes starve a client of lock-record although there is no fault.
+const STARVING_SEEDS: &[Seed] = &[
+    Seed(Crowd, 292), // other readers make a reader lose its lease
+    Seed(Crowd, 339), // the same, on three hosts
+    Seed(Crowd, 44),  // readers and writers overtake a writer
+    Seed(Crowd, 36),  // writers overtake a writer
+];
+
+#[test]
+fn fixed_seeds() {
+    search((0..900).map(Seed::nth));
+}
+
+#[test]
+fn kept_seeds() {
+    search(KEPT_SEEDS.iter().copied());
+}
+
+#[test]
+#[ignore = "fails: lock-record does not prevent starvation"]
+fn no_client_starves() {
+    let starvation = |seed: &Seed| Some(format!("{seed}: {}", run(*seed, false).trace().starvation.as_ref()?));
+    let found = Vec::from_iter(STARVING_SEEDS.iter().filter_map(starvation));
+    assert!(found.is_empty(), "{}", found.join("\n"));
+}
+
+/// Starts at the seed in the variable, or else at a random one.
+#[test]
+#[ignore = "takes minutes: scripts/test --full simulation"]
+fn new_seeds() {
+    let first = seeds_from_environment().first().map_or_else(|| fastrand::u64(..u64::MAX / 2), |seed| seed.1);
+    println!("starting at seed {}", Seed::nth(first));
+    search((0..100_000).map(|index| Seed::nth(first.wrapping_add(index))));
+}
+
+/// Prints the whole trace of each seed in the variable.
+#[test]
+#[ignore = "needs LOCK_SIMULATION_SEED"]
+fn replay() {
+    let seeds = seeds_from_environment();
+    assert!(!seeds.is_empty(), "{SEED_VARIABLE} is not set");
+    for seed in seeds {
+        let world = run(seed, true);
+        let trace = world.trace();
+        println!("seed {seed}: {}\n{}", world.scenario, trace.all());
+        if let Some(violation) = &trace.violation {
+            panic!("{violation}");
+        }
+    }
+}
+
+#[test]
+fn a_seed_has_the_same_trace_in_two_processes() {
+    let seeds = Vec::from_iter((0..50).map(|number| Seed::nth(number).to_string())).join(",");
+    let [first, second] = [(); 2].map(|()| {
+        let mut command = Command::new(env::current_exe().unwrap());
+        command.args(["--ignored", "--exact", "replay", "--nocapture"]).env(SEED_VARIABLE, &seeds);
+        let output = command.output().unwrap();
+        assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+        // The summary has the duration.
+        String::from_utf8(output.stdout).unwrap().split_once("test result: ").unwrap().0.to_owned()
+    });
+    assert!(first.lines().count() > 5000, "the traces are too short:\n{first}");
+    if let Some((one, other)) = first.lines().zip(second.lines()).find(|(one, other)| one != other) {
+        panic!("the traces first differ at\n{one}\n{other}");
+    }
+    assert_eq!(first.len(), second.len());
+}
+
+fn seeds_from_environment() -> Vec<Seed> {
+    let Ok(text) = env::var(SEED_VARIABLE) else { return Vec::new() };
+    text.split(',').map(|seed| seed.parse().unwrap_or_else(|error| panic!("{SEED_VARIABLE}: {error}"))).collect()
+}
