@@ -59,7 +59,7 @@ pub(crate) fn check_once(op: &Operation, period: u64) {
     }
 }
 
-/// Checks a single run that has reported a skip. It may wait for the lock until `waits_until`, and start until `ends_at`.
+/// Checks a single run that has reported a skip. It may wait until `waits_until`, and start until `ends_at`.
 pub(crate) fn check_skip(op: &Operation, period: u64, waits_until: Duration, ends_at: Duration) {
     let ledger = op.world.ledger();
     let now = op.world.now();
@@ -85,9 +85,11 @@ pub(crate) fn check_loop(op: &Operation, period: u64, during: Range<Duration>) {
     let ledger = op.world.ledger();
     let record = &ledger.operations[op.number];
     // From then on, it would have had the time to find the lock free, and to record the period.
-    let last_chance = during.end.saturating_sub(poll_time(&op.world) + op.world.scenario.slack());
+    let last_chance = during.end.saturating_sub(poll_time(&op.world));
     let is_working_or_lost = |claim: &ClaimRecord| {
-        (claim.lease.is_some() && claim.busy_until() >= last_chance) || claim.force_released_at >= Some(during.start)
+        // `min_hold` also applies to a run that is skipped under the lock.
+        let may_hold = claim.lease.is_some() || !op.plan.min_hold.is_zero();
+        (may_hold && claim.busy_until() >= last_chance) || claim.force_released_at >= Some(during.start)
     };
     let has_cause = last_chance <= during.start
         || is_recorded_by_another(&ledger, op, period)

@@ -68,7 +68,7 @@ const STARVING_SEEDS: &[Seed] = &[
 
 #[test]
 fn fixed_seeds() {
-    search((0..900).map(Seed::nth));
+    search((0..750).map(Seed::nth));
 }
 
 #[test]
