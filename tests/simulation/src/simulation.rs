@@ -44,7 +44,7 @@ use std::process::Command;
 
 use self::run::run;
 use self::search::{SEED_VARIABLE, search};
-use self::seed::Family::{Crowd, Near, Record};
+use self::seed::Family::{Crowd, Far, Near, Record};
 use self::seed::Seed;
 
 /// Each of these seeds has found a fault. `scripts/test-mutants` checks that it still does if the fault is restored.
@@ -56,6 +56,7 @@ const KEPT_SEEDS: &[Seed] = &[
     Seed(Near, 74_517),                    // close forgets a lock
     Seed(Near, 7_869_938_259_501_926_534), // close overlooks a longer grant
     Seed(Record, 3116),                    // an extension waits for a dead connection
+    Seed(Far, 3_703_731_118_900_011_631),  // a slot between two limits stays free
 ];
 
 /// In each of these, conflicting writes starve a client of lock-record although there is no fault.

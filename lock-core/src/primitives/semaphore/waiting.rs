@@ -69,7 +69,7 @@ fn wait_for_untried_slot(slots: &Slots) -> BoxFuture<'_, Permit> {
     let wait = async move {
         loop {
             let tried = match gate::untried(slots).await {
-                Untried::From(first) => wait(&slots.starting_at(first)).await.map(Some),
+                Untried::From(first) => wait_from(slots, first).await.map(Some),
                 Untried::Slot(slot) => slots.try_slot(slot).await,
             };
             match tried {
@@ -80,6 +80,17 @@ fn wait_for_untried_slot(slots: &Slots) -> BoxFuture<'_, Permit> {
         }
     };
     wait.boxed()
+}
+
+/// Waits for the slots from `first` on, and for lower ones if the gate passes to a holder with an even lower limit.
+async fn wait_from(slots: &Slots, first: usize) -> Result<Permit> {
+    let upper = slots.starting_at(first);
+    let lower = Slots { count: first, ..slots.clone() };
+    tokio::select! {
+        biased;
+        permit = wait(&upper) => permit,
+        permit = wait_for_untried_slot(&lower), if lower.count - lower.first > 1 => Ok(permit),
+    }
 }
 
 /// Tries a few slots if the gate is free, since then no client waits. One read replaces the gate's two writes.

@@ -272,6 +272,21 @@ async fn a_higher_limit_applies_whichever_waiter_reaches_the_gate_later() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_waiter_at_a_second_gate_notices_an_even_lower_limit_at_the_first() {
+    let locks = TestLocks::new();
+    let mut held = fill(&locks, 4).await;
+    let mut waiting = Vec::new();
+    for permits in [3, 2, 4] {
+        waiting.push(tokio::spawn(locks.client().semaphore("gpu", permits).acquire()));
+        sleep(SECOND).await;
+    }
+    held.retain(|permit| permit.slot() != 2);
+    for waiter in [0, 2] {
+        assert_eq!(timeout(SECOND * 3, &mut waiting[waiter]).await.unwrap().unwrap().unwrap().slot(), 2);
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_waiter_that_states_no_limit_is_passed_only_for_a_slot_that_it_leaves_free() {
     let locks = TestLocks::new();
     let _gate = locks.hold_elsewhere("gpu/gate").await;
