@@ -6,7 +6,9 @@ use std::time::Duration;
 use futures_util::future::try_join_all;
 use futures_util::stream::{self, BoxStream, StreamExt};
 use lock_conformance::Network;
-use lock_core::{Backend, Claim, Clock, Error, ErrorKind, LockClient, Result, Timeouts, Watching, async_trait};
+use lock_core::{
+    Backend, Claim, Clock, Error, ErrorKind, Extension, LockClient, Mode, Result, Timeouts, Watching, async_trait,
+};
 use lock_record::{Key, Kind, Properties, Record, RecordBackend, ServerTime, Snapshot, Store, Stored, TokenSource};
 use tokio::runtime::Handle;
 use tokio::time::{Instant, sleep, timeout};
@@ -98,15 +100,16 @@ async fn a_watch_ignores_a_state_that_is_not_newer_than_its_read() {
 #[tokio::test(start_paused = true)]
 async fn a_last_retry_waits_only_briefly_for_another_readers_dead_connection() {
     let (backend, set) = Server::new(TokenSource::Revision).link();
-    let lock = client(backend).lock("a").shared().auto_extend(false);
-    let guard = lock.acquire().await.unwrap();
-    sleep(SECOND / 8 * 7).await;
+    let [mut holder, mut other] = [claim(), claim()];
+    [holder.mode, other.mode] = [Mode::Shared; 2];
+    backend.try_acquire_shared(&holder).await.unwrap();
     set(Network::Forgotten);
-    let other = tokio::spawn(lock.acquire());
-    sleep(SECOND / 100).await;
+    let mut hanging = backend.try_acquire_shared(&other);
+    timeout(SECOND / 100, &mut hanging).await.unwrap_err();
+    holder.is_last_retry = true;
     let start = Instant::now();
-    guard.extend(SECOND).await.unwrap();
-    assert!(start.elapsed() >= SECOND / 16 && !other.is_finished());
+    assert_eq!(backend.extend(&holder).await.unwrap(), Extension::extended(SECOND));
+    assert!((SECOND / 16..SECOND / 8).contains(&start.elapsed()), "{:?}", start.elapsed());
 }
 
 #[tokio::test(start_paused = true)]

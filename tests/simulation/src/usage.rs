@@ -162,7 +162,10 @@ async fn observe(op: &Operation, election: &Election) {
                 && holder.token.is_some()
             {
                 op.check(holder.token >= highest, "observes an earlier term after a later one");
-                highest = holder.token;
+                // An earlier reader that has expired by one server's clock can still be live by another's.
+                if holder.mode == Mode::Exclusive || world.scenario.clock_margin().is_zero() {
+                    highest = holder.token;
+                }
             }
             last = Some(leader);
         }
