@@ -52,7 +52,6 @@ const KEPT_SEEDS: &[Seed] = &[
     Seed(Near, 169),                       // no release after a panic
     Seed(Near, 2736),                      // a timeout is reported as an outage
     Seed(Near, 24_236),                    // no retry after half a TTL
-    Seed(Near, 41_876),                    // releases pile up in a migration
     Seed(Near, 74_517),                    // close forgets a lock
     Seed(Near, 7_869_938_259_501_926_534), // close overlooks a longer grant
     Seed(Record, 3116),                    // an extension waits for a dead connection

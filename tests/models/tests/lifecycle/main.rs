@@ -8,7 +8,7 @@
 #[expect(dead_code, unreachable_pub, reason = "the backends use more of it")]
 mod backoff;
 #[path = "../../../../lock-core/src/lifecycle/mod.rs"]
-#[expect(dead_code, unused_imports, reason = "the model needs no errors or logs")]
+#[expect(dead_code, reason = "the model needs no errors or logs")]
 mod lifecycle;
 #[path = "../../../../lock-core/src/lease/lifecycle_input.rs"]
 mod lifecycle_input;
