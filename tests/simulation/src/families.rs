@@ -98,6 +98,11 @@ fn crowd(scenario: &mut Scenario, rng: &mut Rng) {
     scenario.kinds = pick(rng, &[&[Shared][..], &[Shared, Shared, Shared, Exclusive], &[Exclusive]]).to_vec();
     scenario.faults.0.retain(|episode| episode.service.is_none());
     record(scenario, rng);
+    // Only a delayed batch lets the release of a cancelled call overtake it.
+    if let Some(delay) = scenario.faults.0.first().filter(|episode| episode.fault == Fault::Delay) {
+        let cancellations = Episode { fault: Fault::Cancellation, percent: 30, ..delay.clone() };
+        scenario.faults.0.insert(0, cancellations);
+    }
 }
 
 /// It has the default settings, and a round trip of about 70 ms.

@@ -37,6 +37,8 @@ pub(crate) enum Fault {
     Close,
     /// A service loses the grants of a lock just as a client receives one.
     LostGrant,
+    /// An acquire is dropped as after a timeout, while the other calls of its batch continue.
+    Cancellation,
 }
 
 impl Fault {
@@ -66,6 +68,10 @@ impl Fault {
 
     pub(crate) fn is_instant(self) -> bool {
         matches!(self, Self::ForceRelease | Self::Close)
+    }
+
+    pub(crate) fn affects_requests(self) -> bool {
+        !(self.affects_only_watches() || self.is_pause() || matches!(self, Self::LostGrant | Self::Cancellation))
     }
 
     pub(crate) fn affects_only_watches(self) -> bool {

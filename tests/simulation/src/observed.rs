@@ -4,10 +4,12 @@ use std::sync::Arc;
 
 use lock_core::internal::display_fn;
 use lock_core::{
-    Attempt, Backend, Capabilities, Claim, ErrorKind, Extension, FencingToken, Holder, LockName, Page, Release, Result,
-    Timeouts, Watching, async_trait,
+    Attempt, Backend, Capabilities, Claim, Error, ErrorKind, Extension, FencingToken, Holder, LockName, Page, Release,
+    Result, Timeouts, Watching, async_trait,
 };
+use tokio::time::timeout;
 
+use crate::faults::Fault;
 use crate::periods;
 use crate::safety::{self, Request};
 use crate::services::{FORCE_RELEASE, Network, Service};
@@ -44,6 +46,15 @@ impl Observed {
         }
         (number, response)
     }
+
+    async fn acquire_unless_cancelled(&self, claim: &Claim) -> Result<Attempt> {
+        let call = claim.try_acquire_on(&*self.backend);
+        if !self.network.suffers(Fault::Cancellation) {
+            return call.await;
+        }
+        let cancelled = |_| Err(Error::new(ErrorKind::Unavailable, "the call was cancelled"));
+        timeout(self.network.world.scenario.latency(), call).await.unwrap_or_else(cancelled)
+    }
 }
 
 #[async_trait]
@@ -57,8 +68,8 @@ impl Backend for Observed {
             Attempt::Granted(grant) => format!("granted for {:?}, token {}", grant.ttl, grant.token),
             Attempt::Contended(_) => "contended".to_owned(),
         };
-        let (_, response) = self.observe(Request::Acquire, claim, claim.try_acquire_on(&*self.backend), describe).await;
-        if matches!(response, Ok(Attempt::Granted(_))) && self.network.loses_grant() {
+        let (_, response) = self.observe(Request::Acquire, claim, self.acquire_unless_cancelled(claim), describe).await;
+        if matches!(response, Ok(Attempt::Granted(_))) && self.network.suffers(Fault::LostGrant) {
             self.service.lose_grants(&claim.name);
         }
         response

@@ -45,17 +45,17 @@ impl Network {
     }
 
     pub(crate) fn fate_of_call(&self, name: &str) -> Fate {
-        let fate = self.draw(|fault| !fault.affects_only_watches() && !fault.is_pause() && fault != Fault::LostGrant);
+        let fate = self.draw(Fault::affects_requests);
         if let Some(fault) = fate.fault {
             self.world.log(&[name], format_args!("host {}: [{fault:?}] in a request for {name}", self.host));
         }
         fate
     }
 
-    /// Returns whether the service loses a grant that has just arrived.
-    pub(crate) fn loses_grant(&self) -> bool {
+    /// Returns whether `fault` occurs in the current call.
+    pub(crate) fn suffers(&self, fault: Fault) -> bool {
         let mut active = self.world.scenario.faults.active(self.host, self.service, self.world.now());
-        active.any(|episode| episode.fault == Fault::LostGrant && chance(&mut lock(&self.rng), episode.percent))
+        active.any(|episode| episode.fault == fault && chance(&mut lock(&self.rng), episode.percent))
     }
 
     /// Makes a call. `handle` runs at the service, even if the call was dropped, and learns whether the call has ended.
