@@ -64,6 +64,7 @@ impl Store for LeaseStore {
         properties.tokens = TokenSource::Revision;
         properties.notice = Notice::Push;
         properties.can_delete = true;
+        properties.has_cheap_writes = true;
         properties
     }
 

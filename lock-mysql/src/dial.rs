@@ -1,4 +1,6 @@
 //! Opens a session on the primary.
+use std::sync::atomic::{AtomicBool, Ordering};
+
 use lock_core::{Error, ErrorKind, Result, Secret};
 use lock_net::{Authenticator, Login, RemoteHost, SharedTimeouts, Stream, find_writable};
 
@@ -86,13 +88,20 @@ pub(crate) struct Dialer {
     pub(crate) timeouts: SharedTimeouts,
     hosts: Vec<RemoteHost>,
     authenticator: Authenticator,
+    /// Whether replicas execute the statements of any session so far.
+    logs_statements: AtomicBool,
 }
 
 impl Dialer {
     pub(crate) fn new(config: MySqlConfig) -> Self {
         let hosts = config.hosts.iter().cloned().map(RemoteHost::new).collect();
         let authenticator = Authenticator::new(config.user.clone(), config.password.clone());
-        Self { config, timeouts: SharedTimeouts::default(), hosts, authenticator }
+        Self { config, timeouts: SharedTimeouts::default(), hosts, authenticator, logs_statements: false.into() }
+    }
+
+    /// Returns whether a write is conditional on `read_only`. Otherwise only a read checks it for an administrator.
+    pub(crate) fn writes_check_read_only(&self) -> bool {
+        !self.logs_statements.load(Ordering::Relaxed)
     }
 
     pub(crate) async fn dial(&self) -> Result<Session> {
@@ -131,6 +140,7 @@ impl Dialer {
         let mut session =
             Session { connection, server, logs_statements: false, identity: String::new(), is_desynced: false };
         session.prepare(self.config.checks_replication).await?;
+        self.logs_statements.fetch_or(session.logs_statements, Ordering::Relaxed);
         Ok(session)
     }
 }

@@ -47,6 +47,7 @@ impl Store for TableStore {
         properties.clock_skew = self.table.pool.dialer.config.clock_skew;
         // These calls share requests, so they need no more connections.
         properties.holder_concurrency = 128;
+        properties.has_cheap_writes = true;
         properties
     }
 
@@ -80,6 +81,10 @@ impl Store for TableStore {
 
     async fn watch(&self, key: &Key, what: Watching) -> Option<BoxStream<'static, Stored<Version>>> {
         (what == Watching::Turn).then(|| self.watches.subscribe(&self.table, &key.name))
+    }
+
+    fn can_skip_read(&self) -> bool {
+        self.table.pool.dialer.writes_check_read_only()
     }
 
     async fn preflight(&self) -> Vec<Finding> {

@@ -4,8 +4,9 @@ use std::time::Duration;
 
 use lock_core::internal::lock;
 use lock_core::{
-    Attempt, Backend, Capabilities, Claim, ExpiryClock, Extension, Fencing, FencingToken, Finding, Holder, Level,
-    LockName, Mode, Page, Release, ResolvedOptions, Restart, Result, Scope, Timeouts, Watching, async_trait,
+    Attempt, Backend, Capabilities, Claim, Error, ErrorKind, ExpiryClock, Extension, Fencing, FencingToken, Finding,
+    Holder, Level, LockName, Mode, Page, Release, ResolvedOptions, Restart, Result, Scope, Timeouts, Watching,
+    async_trait,
 };
 
 use crate::batch::{Batcher, Operation, Outcome};
@@ -15,6 +16,7 @@ use crate::properties::TokenSource;
 use crate::record::Record;
 use crate::rules::ends_watch;
 use crate::store::{Snapshot, Store};
+use crate::time::ServerTime;
 use crate::watermark;
 
 /// The test lock on a store without `delete`. A migration recognizes it by this form.
@@ -91,10 +93,19 @@ impl<S: Store> Backend for RecordBackend<S> {
         Ok(snapshot.record(&key)?.into_holders(snapshot.now))
     }
 
+    async fn queued_claims(&self, name: &LockName) -> Result<Vec<Holder>> {
+        if !self.driver.store.properties().has_cheap_writes {
+            return Err(Error::new(ErrorKind::Unsupported, "this backend does not support listing waiters"));
+        }
+        let key = Kind::Lock.key(name);
+        let snapshot = self.driver.read(Lane::Others, &key).await?;
+        Ok(snapshot.record(&key)?.into_waiters(snapshot.now))
+    }
+
     async fn watch(&self, claim: &Claim, what: Watching) {
-        self.driver
-            .watch(&Kind::Lock.key(&claim.name), what, |record, now| ends_watch(&record.at(now), claim, what))
-            .await;
+        let condition =
+            |record: Record, now: ServerTime| ends_watch(&record.at(now), claim, self.driver.client(), what);
+        self.driver.watch(&Kind::Lock.key(&claim.name), what, condition).await;
     }
 
     async fn watch_holder(&self, name: &LockName, seen: Option<&Holder>) {
@@ -115,7 +126,7 @@ impl<S: Store> Backend for RecordBackend<S> {
             let release = transaction.force_release(only);
             Ok(Decision::Commit(transaction.finish(), release))
         };
-        self.driver.update(Lane::Others, &key, decide).await
+        self.driver.update(&key, decide).await
     }
 
     async fn list(&self, prefix: &str, after: Option<&LockName>) -> Result<Page<Holder>> {
@@ -164,8 +175,7 @@ impl<S: Store> Backend for RecordBackend<S> {
     }
 
     async fn close(&self) {
-        self.driver.cleanup.close().await;
-        self.driver.store.close();
+        self.driver.close().await;
     }
 
     fn set_timeouts(&self, timeouts: Timeouts) {

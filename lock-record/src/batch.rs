@@ -1,4 +1,6 @@
 //! Merges a client's concurrent calls for one lock into one write, so that its readers do not conflict with each other.
+//!
+//! A batch makes one attempt. After a conflict, its calls join the next batch.
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -7,13 +9,15 @@ use futures_util::future::join_all;
 use lock_core::internal::lock;
 use lock_core::{Attempt, Claim, Error, ErrorKind, Extension, LockName, Release, Result};
 use tokio::sync::mpsc;
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
 
-use crate::driver::{Decision, Driver, Lane};
+use crate::arbiter::max_pause;
+use crate::driver::{Attempted, Decision, Driver, Lane, Plan, Retries};
 use crate::key::{Key, Kind};
 use crate::store::{Snapshot, Store};
 
 /// How long a batch delays the next one. Its connection may be dead, and the next one may be an extension's retry.
+/// A distant client allows two attempts, up to four times this.
 const MAX_DELAY: Duration = Duration::from_millis(500);
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -35,6 +39,24 @@ struct Call {
     claim: Claim,
     /// Closed if the call was cancelled.
     reply: mpsc::Sender<Result<Outcome>>,
+    retries: Retries,
+}
+
+impl Call {
+    fn max_pause(&self) -> Duration {
+        if self.claim.is_last_retry { Duration::ZERO } else { max_pause(self.claim.ttl) }
+    }
+
+    fn finish(self, outcome: Result<Outcome>) {
+        let _ = self.reply.try_send(outcome.map_err(|error| self.retries.fail(error)));
+    }
+}
+
+struct Outcomes {
+    /// For each call, unless it was cancelled.
+    by_call: Vec<Option<Result<Outcome>>>,
+    /// Whether they hold only if the write succeeds.
+    need_write: bool,
 }
 
 pub(crate) struct Batcher<S: Store> {
@@ -50,12 +72,7 @@ impl<S: Store> Batcher<S> {
 
     pub(crate) async fn call(self: &Arc<Self>, operation: Operation, claim: &Claim) -> Result<Outcome> {
         let (reply, mut outcome) = mpsc::channel(1);
-        let start = || {
-            tokio::spawn(Arc::clone(self).serve(claim.name.clone()));
-            Vec::new()
-        };
-        let call = Call { operation, claim: claim.clone(), reply };
-        lock(&self.queues).entry(claim.name.clone()).or_insert_with(start).push(call);
+        self.enqueue(&claim.name, vec![Call { operation, claim: claim.clone(), reply, retries: Retries::default() }]);
         let aborted = || Err(Error::new(ErrorKind::Unavailable, "the request was aborted"));
         // It has an eighth of its TTL, which can be less than `MAX_DELAY`. No other call overtakes a batch sooner: on
         // a store that is merely slow, the batches would conflict, and each conflict would start more of them.
@@ -68,17 +85,31 @@ impl<S: Store> Batcher<S> {
         outcome.recv().await.unwrap_or_else(aborted)
     }
 
-    fn start_if_queued(&self, claim: &Claim) {
+    fn enqueue(self: &Arc<Self>, name: &LockName, calls: Vec<Call>) {
+        let start = || {
+            tokio::spawn(Arc::clone(self).serve(name.clone()));
+            Vec::new()
+        };
+        lock(&self.queues).entry(name.clone()).or_insert_with(start).extend(calls);
+    }
+
+    fn start_if_queued(self: &Arc<Self>, claim: &Claim) {
         if let Some(calls) = lock(&self.queues).get_mut(&claim.name)
             && calls.iter().any(|call| call.claim.owner == claim.owner)
         {
-            tokio::spawn(run(Arc::clone(&self.driver), Kind::Lock.key(&claim.name), std::mem::take(calls)));
+            tokio::spawn(Arc::clone(self).run(Kind::Lock.key(&claim.name), std::mem::take(calls)));
         }
     }
 
     async fn serve(self: Arc<Self>, name: LockName) {
         while let Some(calls) = self.next_batch(&name) {
-            let _ = timeout(MAX_DELAY, tokio::spawn(run(Arc::clone(&self.driver), Kind::Lock.key(&name), calls))).await;
+            let limit = (self.driver.client().attempt_time * 2).clamp(MAX_DELAY, MAX_DELAY * 4);
+            let batch = tokio::spawn(Arc::clone(&self).run(Kind::Lock.key(&name), calls));
+            if let Ok(Ok(Some(delay))) = timeout(limit, batch).await
+                && !delay.is_zero()
+            {
+                sleep(delay).await;
+            }
         }
     }
 
@@ -88,9 +119,64 @@ impl<S: Store> Batcher<S> {
         queues.insert(name.clone(), Vec::new());
         Some(calls)
     }
+
+    /// Returns the delay before the next batch, if the calls need another attempt.
+    async fn run(self: Arc<Self>, key: Key, calls: Vec<Call>) -> Option<Duration> {
+        let attempted = tokio::select! {
+            biased;
+            _ = join_all(calls.iter().map(|call| call.reply.closed())) => return None,
+            attempted = self.driver.attempt(&key, plan(&calls), |snapshot| self.decide(&key, snapshot, &calls)) => attempted,
+        };
+        match attempted {
+            Ok(Attempted::Done(outcomes)) => finish_all(calls, outcomes, None),
+            Ok(Attempted::Retry { delay, unconfirmed: Some(outcomes) }) if !outcomes.need_write => {
+                finish_all(calls, outcomes, Some(delay));
+            }
+            Ok(Attempted::Retry { delay, .. }) => {
+                self.retry(&key.name, calls, delay);
+                return Some(delay);
+            }
+            Err(error) => calls.into_iter().for_each(|call| call.finish(Err(error.clone()))),
+        }
+        None
+    }
+
+    fn retry(self: &Arc<Self>, name: &LockName, calls: Vec<Call>, delay: Duration) {
+        let mut retried = Vec::new();
+        for mut call in calls.into_iter().filter(|call| !call.reply.is_closed()) {
+            let mut limit = self.driver.request_timeout();
+            if call.operation == Operation::Extend {
+                // After that, the core would report a missing response in place of the conflicts.
+                limit = limit.min(call.claim.ttl / 4);
+            }
+            match call.retries.allow_another(limit, delay, self.driver.client().attempt_time) {
+                Ok(()) => retried.push(call),
+                Err(error) => call.finish(Err(error)),
+            }
+        }
+        self.enqueue(name, retried);
+    }
+
+    fn decide(&self, key: &Key, snapshot: &Snapshot<S::Version>, calls: &[Call]) -> Result<Decision<Outcomes>> {
+        // This has to follow the read: the snapshot may already include the release of a cancelled call's claim.
+        let calls = Vec::from_iter(calls.iter().map(|call| (!call.reply.is_closed()).then_some(call)));
+        let exists = snapshot.stored.is_some();
+        if !exists && calls.iter().flatten().any(|call| call.operation == Operation::Acquire) {
+            return Ok(Decision::Create);
+        }
+        let mut transaction = self.driver.transaction(key, snapshot)?;
+        let mut apply = |call: &Call| match call.operation {
+            Operation::Acquire => transaction.acquire(&call.claim).map(Outcome::Acquire),
+            Operation::Extend => Ok(Outcome::Extend(transaction.extend(&call.claim))),
+            Operation::Release => Ok(Outcome::Release(transaction.release(&call.claim))),
+        };
+        let by_call = calls.into_iter().map(|call| call.map(&mut apply)).collect();
+        let outcomes = Outcomes { by_call, need_write: transaction.needs_write };
+        Ok(Decision::Commit(transaction.finish().filter(|_| exists), outcomes))
+    }
 }
 
-async fn run<S: Store>(driver: Arc<Driver<S>>, key: Key, calls: Vec<Call>) {
+fn plan(calls: &[Call]) -> Plan {
     let lane = if calls.iter().any(|call| call.operation == Operation::Extend) {
         Lane::Holders
     } else if calls.iter().any(|call| call.claim.token.is_some()) {
@@ -98,37 +184,25 @@ async fn run<S: Store>(driver: Arc<Driver<S>>, key: Key, calls: Vec<Call>) {
     } else {
         Lane::Others
     };
-    let outcomes = tokio::select! {
-        biased;
-        _ = join_all(calls.iter().map(|call| call.reply.closed())) => return,
-        outcomes = driver.update(lane, &key, |snapshot| decide(&driver, &key, snapshot, &calls)) => outcomes,
+    let releases = match calls {
+        [Call { operation: Operation::Release, claim, .. }] => Some(claim.owner),
+        _ => None,
     };
-    let fail_all = |error: Error| calls.iter().map(|call| (call, Err(error.clone()))).collect();
-    for (call, outcome) in outcomes.unwrap_or_else(fail_all) {
-        let _ = call.reply.try_send(outcome);
-    }
+    Plan { lane, max_pause: calls.iter().map(Call::max_pause).min().unwrap_or_default(), releases }
 }
 
-type Outcomes<'a> = Vec<(&'a Call, Result<Outcome>)>;
-
-fn decide<'a, S: Store>(
-    driver: &Driver<S>,
-    key: &Key,
-    snapshot: &Snapshot<S::Version>,
-    calls: &'a [Call],
-) -> Result<Decision<Outcomes<'a>>> {
-    // This has to follow the read: the snapshot may already include the release of a cancelled call's claim.
-    let calls = Vec::from_iter(calls.iter().filter(|call| !call.reply.is_closed()));
-    let exists = snapshot.stored.is_some();
-    if !exists && calls.iter().any(|call| call.operation == Operation::Acquire) {
-        return Ok(Decision::Create);
+/// `requeue_after` is set if the changes to the queue were not written. The waiters' next requests then repeat them, so
+/// that a wait that ends meanwhile is a timeout, and not an outage.
+fn finish_all(calls: Vec<Call>, outcomes: Outcomes, requeue_after: Option<Duration>) {
+    for (call, outcome) in calls.into_iter().zip(outcomes.by_call) {
+        let Some(mut outcome) = outcome else { continue };
+        if let Ok(Outcome::Acquire(Attempt::Contended(contention))) = &mut outcome
+            && requeue_after.is_some()
+            && call.claim.place.is_some()
+        {
+            contention.retry_after = requeue_after;
+            contention.place.clone_from(&call.claim.place);
+        }
+        call.finish(outcome);
     }
-    let mut transaction = driver.transaction(key, snapshot)?;
-    let mut apply = |call: &Call| match call.operation {
-        Operation::Acquire => transaction.acquire(&call.claim).map(Outcome::Acquire),
-        Operation::Extend => Ok(Outcome::Extend(transaction.extend(&call.claim))),
-        Operation::Release => Ok(Outcome::Release(transaction.release(&call.claim))),
-    };
-    let outcomes = calls.into_iter().map(|call| (call, apply(call))).collect();
-    Ok(Decision::Commit(transaction.finish().filter(|_| exists), outcomes))
 }

@@ -4,19 +4,21 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use futures_util::StreamExt;
-use lock_core::internal::{Backoff, jitter, lock, wait_for_permit};
+use lock_core::internal::{lock, wait_for_permit};
 use lock_core::{Error, ErrorKind, OwnerId, Result, Timeouts, Watching};
 use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::{Instant, sleep};
 
-use crate::cleanup::Cleanup;
+use crate::arbiter::{Arbiter, Contender};
+use crate::capacity::Client;
 use crate::key::Key;
+use crate::last_write::LastWrites;
+use crate::latency::Latency;
 use crate::record::Record;
+use crate::records::Records;
 use crate::rules::Transaction;
-use crate::store::{Snapshot, Store, Stored};
+use crate::store::{Snapshot, Store};
 use crate::time::ServerTime;
-
-const CONFLICT_BACKOFF: Backoff = Backoff::after_immediate_retry(Duration::from_millis(5), Duration::from_millis(200));
 
 /// Calls that share a concurrency limit. Separate limits keep waiters and watches from delaying extensions.
 #[derive(Clone, Copy)]
@@ -31,6 +33,9 @@ pub(crate) enum Lane {
 const OTHER_CONCURRENCY: usize = 16;
 const WATCH_CONCURRENCY: usize = 2;
 
+/// An estimate, with TCP, TLS and authentication.
+const ROUND_TRIPS_WITH_CONNECT: u32 = 5;
+
 pub(crate) enum Decision<T> {
     /// Create an empty record, and decide again. A delayed creation then grants nothing.
     Create,
@@ -38,57 +43,184 @@ pub(crate) enum Decision<T> {
     Commit(Option<Record>, T),
 }
 
+/// How an attempt runs.
+#[derive(Clone, Copy)]
+pub(crate) struct Plan {
+    pub(crate) lane: Lane,
+    /// The longest that it may wait for another client. The request timeout limits that too.
+    pub(crate) max_pause: Duration,
+    /// The owner of a claim whose release is the only change.
+    pub(crate) releases: Option<OwnerId>,
+}
+
+pub(crate) enum Attempted<T> {
+    Done(T),
+    /// The write has conflicted or has to wait. `unconfirmed` would have been the result.
+    Retry {
+        delay: Duration,
+        unconfirmed: Option<T>,
+    },
+}
+
+/// Limits the attempts of one call.
+#[derive(Default)]
+pub(crate) struct Retries {
+    first_at: Option<Instant>,
+}
+
+impl Retries {
+    /// Fails if the attempts would last for more than `limit` with another one after `delay`.
+    pub(crate) fn allow_another(&mut self, limit: Duration, delay: Duration, attempt_time: Duration) -> Result<()> {
+        if self.first_at.get_or_insert_with(Instant::now).elapsed() + delay + attempt_time * 2 < limit {
+            return Ok(());
+        }
+        let message = format!("contention: the writes of other clients prevented a write within {limit:?}");
+        // After a backoff, the client could miss the pause that it has requested.
+        Err(Error::new(ErrorKind::Unavailable, message).with_retry_after(Duration::ZERO))
+    }
+
+    /// Returns the call's error for that of an attempt. A write that a proxy has resent conflicts with itself.
+    pub(crate) fn fail(&self, error: Error) -> Error {
+        if self.first_at.is_some() { error.with_possible_effect() } else { error }
+    }
+}
+
 pub(crate) struct Driver<S: Store> {
     pub(crate) store: Arc<S>,
-    pub(crate) cleanup: Cleanup<S>,
     pub(crate) timeouts: Mutex<Timeouts>,
+    id: u32,
+    records: Arc<Records<S>>,
+    arbiter: Arbiter<S>,
+    latency: Mutex<Latency>,
+    last_writes: Mutex<LastWrites<S::Version>>,
     lanes: [Semaphore; 4],
 }
 
 impl<S: Store> Driver<S> {
     pub(crate) fn new(store: S) -> Self {
         let store = Arc::new(store);
-        let cleanup = Cleanup::new(Arc::clone(&store));
-        let holders = store.properties().holder_concurrency.max(1);
-        let lanes = [holders, holders, OTHER_CONCURRENCY, WATCH_CONCURRENCY].map(Semaphore::new);
-        Self { store, cleanup, timeouts: Mutex::default(), lanes }
+        let records = Arc::new(Records::new(Arc::clone(&store)));
+        let properties = store.properties();
+        let holders = properties.holder_concurrency.max(1);
+        Self {
+            store,
+            timeouts: Mutex::default(),
+            id: fastrand::u32(..),
+            arbiter: Arbiter::new(Arc::clone(&records)),
+            records,
+            latency: Mutex::default(),
+            last_writes: Mutex::new(LastWrites::new(properties.margin())),
+            lanes: [holders, holders, OTHER_CONCURRENCY, WATCH_CONCURRENCY].map(Semaphore::new),
+        }
+    }
+
+    pub(crate) fn client(&self) -> Client {
+        Client { id: self.id, attempt_time: lock(&self.latency).attempt_time() }
+    }
+
+    pub(crate) fn request_timeout(&self) -> Duration {
+        lock(&self.timeouts).request_timeout()
+    }
+
+    pub(crate) async fn close(&self) {
+        self.arbiter.close();
+        self.records.cleanup.close().await;
+        self.store.close();
     }
 
     pub(crate) async fn read(&self, lane: Lane, key: &Key) -> Result<Snapshot<S::Version>> {
         let _permit = self.enter(lane).await?;
-        self.store.read(key).await.map_err(Error::without_effect)
+        self.records.read(key).await
     }
 
     pub(crate) fn transaction(&self, key: &Key, snapshot: &Snapshot<S::Version>) -> Result<Transaction> {
-        Ok(Transaction::new(self.store.properties(), snapshot.now, snapshot.revision(), &snapshot.record(key)?))
+        let record = snapshot.record(key)?;
+        Ok(Transaction::new(self.store.properties(), self.client(), snapshot.now, snapshot.revision(), &record))
     }
 
     /// Calls `decide` with the current state until its decision is stored.
     pub(crate) async fn update<T>(
         &self,
-        lane: Lane,
         key: &Key,
-        mut decide: impl FnMut(&Snapshot<S::Version>) -> Result<Decision<T>>,
+        decide: impl Fn(&Snapshot<S::Version>) -> Result<Decision<T>>,
     ) -> Result<T> {
-        let _permit = self.enter(lane).await?;
-        let _holder_permit = if let Lane::Releases = lane { Some(self.enter(Lane::Holders).await?) } else { None };
-        let mut backoff = CONFLICT_BACKOFF;
-        let mut first_conflict = None;
+        let plan = Plan { lane: Lane::Others, max_pause: Duration::MAX, releases: None };
+        let mut retries = Retries::default();
         loop {
-            match self.attempt(key, &mut decide).await {
-                Ok(Some(result)) => return Ok(result),
-                Ok(None) => {}
-                // A write that a proxy has resent conflicts with itself.
-                Err(error) if first_conflict.is_some() => return Err(error.with_possible_effect()),
-                Err(error) => return Err(error),
+            match self.attempt(key, plan, &decide).await.map_err(|error| retries.fail(error))? {
+                Attempted::Done(result) => return Ok(result),
+                Attempted::Retry { delay, .. } => {
+                    retries.allow_another(self.request_timeout(), delay, self.client().attempt_time)?;
+                    sleep(delay).await;
+                }
             }
-            let limit = lock(&self.timeouts).request_timeout();
-            if first_conflict.get_or_insert_with(Instant::now).elapsed() >= limit {
-                let message = format!("every write for {limit:?} conflicted with that of another client");
-                return Err(Error::new(ErrorKind::Unavailable, message));
-            }
-            sleep(jitter(backoff.advance(), fastrand::f32())).await;
         }
+    }
+
+    /// Calls `decide` with the current state, and tries once to store its decision.
+    pub(crate) async fn attempt<T>(
+        &self,
+        key: &Key,
+        plan: Plan,
+        decide: impl Fn(&Snapshot<S::Version>) -> Result<Decision<T>>,
+    ) -> Result<Attempted<T>> {
+        let _permit = self.enter(plan.lane).await?;
+        let _holder_permit = if let Lane::Releases = plan.lane { Some(self.enter(Lane::Holders).await?) } else { None };
+        let started_at = Instant::now();
+        let last_write = lock(&self.last_writes).take(key, plan.releases);
+        let mut snapshot = match last_write {
+            Some(snapshot) if self.store.can_skip_read() => snapshot,
+            _ => self.measure(Latency::add_read, self.records.read(key)).await?,
+        };
+        let contender = Contender {
+            client: self.client(),
+            is_extension: matches!(plan.lane, Lane::Holders),
+            max_pause: plan.max_pause.min(self.request_timeout() / 4),
+        };
+        let (change, result) = loop {
+            if let Decision::Commit(change, result) = decide(&snapshot)? {
+                break (change, result);
+            }
+            if !self.create(key, &mut snapshot).await? {
+                let delay = self.arbiter.on_conflict(key, None, contender);
+                return Ok(Attempted::Retry { delay, unconfirmed: None });
+            }
+        };
+        if let Some(mut record) = change {
+            let served = record.traffic.served;
+            if let Some(delay) = self.arbiter.before_write(key, &snapshot, &mut record, contender).await {
+                return Ok(Attempted::Retry { delay, unconfirmed: Some(result) });
+            }
+            let Some(stored) = self.measure(Latency::add_write, self.records.write(key, &snapshot, record)).await?
+            else {
+                let delay = self.arbiter.on_conflict(key, served, contender);
+                return Ok(Attempted::Retry { delay, unconfirmed: Some(result) });
+            };
+            if self.store.can_skip_read() {
+                lock(&self.last_writes).insert(key, stored, snapshot.now, started_at);
+            }
+        }
+        self.arbiter.on_success(key);
+        Ok(Attempted::Done(result))
+    }
+
+    /// Creates an empty record, and puts it into `snapshot`. Returns `false` after a conflict.
+    async fn create(&self, key: &Key, snapshot: &mut Snapshot<S::Version>) -> Result<bool> {
+        let created = self.records.write(key, snapshot, Record::new(key.name.clone())).await;
+        let Some(created) = created.map_err(Error::without_effect)? else { return Ok(false) };
+        if let Some(time) = created.time {
+            snapshot.now = snapshot.now.max(time);
+        }
+        snapshot.stored = Some(created);
+        Ok(true)
+    }
+
+    async fn measure<T>(&self, add: fn(&mut Latency, Duration), request: impl Future<Output = Result<T>>) -> Result<T> {
+        let round_trips = if self.store.needs_connection() { ROUND_TRIPS_WITH_CONNECT } else { 1 };
+        let started_at = Instant::now();
+        let response = request.await?;
+        add(&mut lock(&self.latency), started_at.elapsed() / round_trips);
+        Ok(response)
     }
 
     async fn enter(&self, lane: Lane) -> Result<SemaphorePermit<'_>> {
@@ -99,42 +231,6 @@ impl<S: Store> Driver<S> {
         }
         let timeouts = *lock(&self.timeouts);
         wait_for_permit(permits, timeouts, self.store.needs_connection()).await
-    }
-
-    /// Returns `None` after a conflict.
-    async fn attempt<T>(
-        &self,
-        key: &Key,
-        decide: &mut impl FnMut(&Snapshot<S::Version>) -> Result<Decision<T>>,
-    ) -> Result<Option<T>> {
-        let mut snapshot = self.store.read(key).await.map_err(Error::without_effect)?;
-        loop {
-            let created = match decide(&snapshot)? {
-                Decision::Commit(None, result) => return Ok(Some(result)),
-                Decision::Commit(Some(record), result) => {
-                    return Ok(self.write(key, &snapshot, record).await?.map(|_| result));
-                }
-                Decision::Create => self.write(key, &snapshot, Record::new(key.name.clone())).await,
-            };
-            let Some(created) = created.map_err(Error::without_effect)? else { return Ok(None) };
-            if let Some(time) = created.time {
-                snapshot.now = snapshot.now.max(time);
-            }
-            snapshot.stored = Some(created);
-        }
-    }
-
-    async fn write(
-        &self,
-        key: &Key,
-        snapshot: &Snapshot<S::Version>,
-        mut record: Record,
-    ) -> Result<Option<Stored<S::Version>>> {
-        record.nonce = OwnerId::random().to_string();
-        record.written = snapshot.now;
-        let previous = snapshot.stored.as_ref().map(|stored| &stored.version);
-        let written = self.store.write(key, previous, &record).await?;
-        Ok(written.inspect(|stored| self.cleanup.after_write(key, &record, &stored.version)))
     }
 
     /// Waits until the record satisfies `condition`, or the subscription breaks. It does not detect an expiry.

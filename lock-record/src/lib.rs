@@ -6,17 +6,26 @@
 //! Implement [`Store`], and [`RecordBackend`] provides locks, shared locks, periodic jobs and migration on it.
 //! `docs/writing-a-backend.md` has a complete example.
 
-// `rules` makes the decisions, without I/O. `driver` runs them on a `store`, and `batch` merges concurrent calls.
+// `rules` makes the decisions, with `queue` and `capacity`, and without I/O. `driver` runs them on a `store`, `batch`
+// merges concurrent calls, and `arbiter` resolves conflicts with other clients.
+mod arbiter;
 mod backend;
 mod batch;
+mod capacity;
 mod cleanup;
 mod driver;
 mod key;
+mod last_write;
+mod latency;
 mod properties;
+mod queue;
+mod recent;
 mod record;
+mod records;
 mod rules;
 mod store;
 mod time;
+mod traffic;
 mod watermark;
 
 pub use backend::RecordBackend;

@@ -22,6 +22,9 @@ pub struct Properties {
     pub notice: Notice,
     /// Whether the store implements `delete`.
     pub can_delete: bool,
+    /// Whether all waiters queue, and can be listed. That costs each a write per third of its TTL. By default, a waiter
+    /// queues only after another claim was granted the lock.
+    pub has_cheap_writes: bool,
 }
 
 impl Properties {
@@ -36,6 +39,7 @@ impl Properties {
             holder_concurrency: 16,
             notice: Notice::Poll,
             can_delete: false,
+            has_cheap_writes: false,
         }
     }
 

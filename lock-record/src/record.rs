@@ -4,8 +4,11 @@ use std::time::Duration;
 use lock_core::{FencingToken, Holder, LockName, Mode};
 use serde::{Deserialize, Serialize};
 
+use crate::capacity::Load;
 use crate::key::Kind;
+use crate::queue::Queue;
 use crate::time::ServerTime;
+use crate::traffic::{Pause, Traffic};
 
 const FORMAT: u64 = 1;
 
@@ -14,6 +17,7 @@ const FORMAT: u64 = 1;
 pub(crate) const RETENTION: Duration = Duration::from_secs(15 * 60);
 
 /// All that is stored for one lock or watermark.
+// Safety must not depend on an optional field, since a client that does not know it drops it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Record {
@@ -30,6 +34,13 @@ pub struct Record {
     pub holders: Vec<Entry>,
     /// The writer for which new readers are refused.
     pub waiter: Option<WaitingWriter>,
+    #[serde(default, skip_serializing_if = "Queue::is_empty")]
+    pub(crate) queue: Queue,
+    #[serde(default, skip_serializing_if = "Traffic::is_idle")]
+    pub(crate) traffic: Traffic,
+    /// The pause that a client has requested for another lock.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) request: Option<Pause>,
     /// The store derives this from its own fields, and keeps those in a write unless this is `None`.
     #[doc(hidden)]
     #[serde(skip)]
@@ -54,6 +65,17 @@ pub struct Entry {
     pub deadline: ServerTime,
     /// The claim's [`About`](lock_core::About), as text.
     pub about: String,
+    /// When half of its TTL has passed, so that its extension is overdue.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) due: Option<ServerTime>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) load: Option<Load>,
+}
+
+impl Entry {
+    pub(crate) fn ttl(&self, margin: Duration) -> Option<Duration> {
+        Some(self.deadline.since(self.due? + margin) * 2)
+    }
 }
 
 /// A writer that was refused because of readers.
@@ -101,6 +123,9 @@ impl Record {
             highest: 0,
             holders: Vec::new(),
             waiter: None,
+            queue: Queue::default(),
+            traffic: Traffic::default(),
+            request: None,
             foreign: None,
             is_overwritten: false,
         }
@@ -134,15 +159,23 @@ impl Record {
     /// Returns the time after which this state may be deleted, for a store that expires records by itself. It is at
     /// least 15 minutes after the last use, and `None` for a watermark that is set.
     pub fn retain_until(&self, kind: Kind) -> Option<ServerTime> {
-        let deadlines = self.holders.iter().map(|entry| entry.deadline).chain(self.waiter.iter().map(|it| it.deadline));
+        let deadlines = self.holders.iter().map(|entry| entry.deadline).chain(self.waiters().map(|(_, until)| until));
         let last_use = deadlines.fold(self.written.max(ServerTime(self.highest)), ServerTime::max);
         (kind == Kind::Lock || self.highest == 0).then(|| last_use + RETENTION)
+    }
+
+    /// Returns the owner and the deadline of each entry for a waiter.
+    #[doc(hidden)]
+    pub fn waiters(&self) -> impl Iterator<Item = (&String, ServerTime)> {
+        let queued = self.queue.waiters.iter().map(|waiter| (&waiter.owner, waiter.deadline.min(self.queue.turn_ends)));
+        queued.chain(self.waiter.iter().map(|waiter| (&waiter.owner, waiter.deadline)))
     }
 
     /// Removes what has expired by `now`.
     pub(crate) fn at(mut self, now: ServerTime) -> Self {
         self.holders.retain(|entry| entry.deadline > now);
         self.waiter.take_if(|waiter| waiter.deadline <= now);
+        self.queue.remove_expired(now);
         self.foreign.take_if(|foreign| foreign.deadline.is_some_and(|deadline| deadline <= now));
         self
     }
@@ -152,11 +185,16 @@ impl Record {
     }
 
     pub(crate) fn is_empty(&self) -> bool {
-        !self.is_held() && self.waiter.is_none()
+        !self.is_held() && self.waiter.is_none() && self.queue.is_empty()
     }
 
     pub(crate) fn has_readers(&self) -> bool {
         self.foreign.is_none() && self.holders.first().is_some_and(|entry| entry.shared)
+    }
+
+    /// Counts the holders that have not extended in time, or do not state that time.
+    pub(crate) fn overdue_holders(&self, now: ServerTime) -> usize {
+        self.holders.iter().filter(|entry| entry.due <= Some(now) && entry.deadline > now).count()
     }
 
     pub(crate) fn is_held_by(&self, owner: &str) -> bool {
@@ -164,7 +202,13 @@ impl Record {
     }
 
     pub(crate) fn is_awaited_by(&self, owner: &str) -> bool {
-        self.waiter.as_ref().is_some_and(|waiter| waiter.owner == owner)
+        self.waiters().any(|(waiter, _)| waiter == owner)
+    }
+
+    /// Returns the queue at `now`.
+    pub(crate) fn into_waiters(self, now: ServerTime) -> Vec<Holder> {
+        let Self { name, queue, .. } = self.at(now);
+        queue.waiters.into_iter().map(|waiter| describe(&name, waiter.owner, waiter.shared, &waiter.about)).collect()
     }
 
     /// Returns the holders at `now`, as `inspect` reports them.
@@ -176,12 +220,15 @@ impl Record {
             holder
         });
         let own = holders.into_iter().map(|entry| {
-            let holder = Holder::new(name.clone(), entry.owner)
+            describe(&name, entry.owner, entry.shared, &entry.about)
                 .with_token(entry.token)
-                .with_mode(if entry.shared { Mode::Shared } else { Mode::Exclusive })
-                .with_remaining(entry.deadline.since(now));
-            entry.about.parse().iter().fold(holder, Holder::with_about)
+                .with_remaining(entry.deadline.since(now))
         });
         foreign.into_iter().chain(own).collect()
     }
+}
+
+fn describe(name: &LockName, owner: String, is_shared: bool, about: &str) -> Holder {
+    let holder = Holder::new(name.clone(), owner).with_mode(if is_shared { Mode::Shared } else { Mode::Exclusive });
+    about.parse().iter().fold(holder, Holder::with_about)
 }

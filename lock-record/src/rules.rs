@@ -1,43 +1,67 @@
 //! The decisions of the protocol. They depend only on their arguments: there is no I/O, clock or randomness here.
 //!
-//! Waiters have no order, except that one writer at a time keeps new readers out.
+//! A claim is refused if a conflicting one holds the lock, or is ahead of it in the queue. The queue is best effort, so
+//! one writer at a time also keeps new readers out, as the record's `waiter`.
+use std::time::Duration;
+
 use lock_core::{
-    Attempt, Claim, Contention, Error, ErrorKind, Extension, FencingToken, Grant, Mode, Place, Release, Result,
-    Watching,
+    Attempt, Claim, Contention, Error, ErrorKind, Extension, FencingToken, Grant, Mode, Release, Result, Watching,
 };
 
+use crate::capacity::{Client, Load};
 use crate::properties::{Properties, TokenSource};
+use crate::queue::{TURN, Waiter, WaiterState};
 use crate::record::{Entry, RETENTION, Record, WaitingWriter};
 use crate::time::ServerTime;
 
-/// Changes to one state of a lock's record. Their results hold only once [`finish`](Self::finish)'s record is written.
+/// How soon a waiter sends the request that enters the queue. Its first one only reads, so it gets a fast response.
+const QUEUE_DELAY: Duration = Duration::from_millis(20);
+
+/// Changes to one state of a lock's record.
 pub(crate) struct Transaction {
     properties: Properties,
+    client: Client,
     now: ServerTime,
     revision: Option<u64>,
     /// Without its expired entries.
     record: Record,
     has_expired_entries: bool,
-    needs_write: bool,
+    /// Whether the results hold only once [`finish`](Self::finish)'s record is written.
+    pub(crate) needs_write: bool,
+    /// Whether a waiter has entered the queue or renewed its entry. It is refused even if that is not written.
+    has_queued: bool,
 }
 
 impl Transaction {
-    pub(crate) fn new(properties: Properties, now: ServerTime, revision: Option<u64>, stored: &Record) -> Self {
+    pub(crate) fn new(
+        properties: Properties,
+        client: Client,
+        now: ServerTime,
+        revision: Option<u64>,
+        stored: &Record,
+    ) -> Self {
         let record = stored.clone().at(now);
+        let has_expired_entries = record != *stored;
         let needs_write = record.is_overwritten && record.foreign.is_none() && record.is_held();
-        Self { properties, now, revision, has_expired_entries: record != *stored, record, needs_write }
+        Self { properties, client, now, revision, record, has_expired_entries, needs_write, has_queued: false }
     }
 
     /// Returns the record to write, if any.
-    pub(crate) fn finish(self) -> Option<Record> {
-        self.needs_write.then_some(self.record)
+    pub(crate) fn finish(mut self) -> Option<Record> {
+        let turn = TURN + self.properties.margin();
+        self.record.queue.turn_ends = match self.held_until() {
+            _ if self.record.queue.is_empty() => ServerTime::default(),
+            Some(deadline) => deadline + turn,
+            None => self.record.queue.turn_ends.min(self.now + turn),
+        };
+        (self.needs_write || self.has_queued).then_some(self.record)
     }
 
     pub(crate) fn acquire(&mut self, claim: &Claim) -> Result<Attempt> {
         if let Some(grant) = self.renew(claim) {
             return Ok(Attempt::Granted(grant));
         }
-        if !is_available(&self.record, claim.mode) {
+        if !is_available(&self.record, claim, self.client) {
             return Ok(Attempt::Contended(self.refuse(claim)));
         }
         if self.record.holders.len() >= self.properties.max_holders {
@@ -46,14 +70,12 @@ impl Transaction {
         }
         let token = self.next_token(claim.above)?;
         self.record.highest = token.as_u64();
-        self.record.waiter = None;
-        self.record.holders.push(Entry {
-            owner: claim.owner.to_string(),
-            shared: claim.mode == Mode::Shared,
-            token,
-            deadline: self.deadline(claim),
-            about: claim.about.to_string(),
-        });
+        if claim.mode != Mode::Shared {
+            self.record.waiter = None;
+        }
+        let entry = self.entry(claim, token);
+        self.record.queue.remove(&entry.owner);
+        self.record.holders.push(entry);
         self.needs_write = true;
         Ok(Attempt::Granted(Grant::new(token, claim.ttl)))
     }
@@ -68,6 +90,7 @@ impl Transaction {
     pub(crate) fn release(&mut self, claim: &Claim) -> Release {
         let owner = claim.owner.to_string();
         let was_waiting = self.record.waiter.take_if(|waiter| waiter.owner == owner).is_some();
+        self.needs_write |= self.record.queue.remove(&owner);
         // A new version makes the claim's delayed writes fail.
         self.needs_write |= was_waiting || claim.unsure;
         self.end_grants(|entry| entry.owner == owner)
@@ -95,23 +118,33 @@ impl Transaction {
         if self.record.foreign.is_some() && self.record.is_held_by(&owner) {
             self.end_grants(|entry| entry.owner == owner);
         }
-        let deadline = self.deadline(claim);
-        let entry = self.record.holders.iter_mut().find(|entry| entry.owner == owner)?;
-        self.needs_write |= deadline > entry.deadline;
-        entry.deadline = entry.deadline.max(deadline);
+        let index = self.record.holders.iter().position(|entry| entry.owner == owner)?;
+        let Entry { deadline, due, load, .. } = self.entry(claim, self.record.holders[index].token);
+        let entry = &mut self.record.holders[index];
+        if deadline > entry.deadline {
+            entry.deadline = deadline;
+            entry.due = due;
+            entry.load = load;
+            self.needs_write = true;
+        }
         Some(Grant::new(entry.token, claim.ttl + entry.deadline.since(deadline)))
     }
 
-    fn refuse(&mut self, claim: &Claim) -> Contention {
-        let owner = claim.owner.to_string();
-        let deadline = self.deadline(claim);
-        let record = &mut self.record;
-        let is_due = |waiter: &WaitingWriter| waiter.owner == owner && deadline.since(waiter.deadline) >= claim.ttl / 3;
-        let may_wait = claim.may_queue && claim.mode == Mode::Exclusive && record.has_readers();
-        if may_wait && record.waiter.as_ref().is_none_or(is_due) {
-            record.waiter = Some(WaitingWriter { owner: owner.clone(), deadline });
-            self.needs_write = true;
+    fn entry(&self, claim: &Claim, token: FencingToken) -> Entry {
+        let shared = claim.mode == Mode::Shared;
+        Entry {
+            owner: claim.owner.to_string(),
+            shared,
+            token,
+            deadline: self.deadline(claim),
+            about: claim.about.to_string(),
+            due: Some(self.now + claim.ttl / 2),
+            load: shared.then(|| Load::new(self.client, claim.ttl)),
         }
+    }
+
+    fn refuse(&mut self, claim: &Claim) -> Contention {
+        let record = &self.record;
         let blocked_until = match (&record.foreign, &record.waiter) {
             (Some(foreign), _) if foreign.observe_at.is_some_and(|due| due <= self.now) => {
                 self.needs_write = true;
@@ -119,13 +152,68 @@ impl Transaction {
             }
             (Some(foreign), _) => foreign.observe_at.or(foreign.deadline),
             (None, Some(waiter)) if claim.mode == Mode::Shared => Some(waiter.deadline),
-            _ => record.holders.iter().map(|entry| entry.deadline).max(),
+            _ => self.held_until().or(Some(record.queue.turn_ends)),
         };
         let mut contention = Contention::new();
         contention.retry_after = blocked_until.map(|deadline| deadline.since(self.now));
-        contention.token = record.holders.last().map(|entry| entry.token);
-        contention.place = record.is_awaited_by(&owner).then(|| Place::new(owner));
+        contention.token = FencingToken::new(record.highest).ok();
+        if claim.may_queue {
+            let state = self.wait(claim);
+            if claim.place.is_none() && !state.is_stored && self.properties.has_cheap_writes {
+                contention.retry_after = Some(QUEUE_DELAY);
+            }
+            contention.place = Some(state.into_place());
+        }
         contention
+    }
+
+    /// Creates or renews the entries of a refused claim.
+    fn wait(&mut self, claim: &Claim) -> WaiterState {
+        let owner = claim.owner.to_string();
+        let deadline = self.deadline(claim);
+        let ticket = ticket(&self.record, claim);
+        let is_due = |stored: ServerTime| deadline.since(stored) >= claim.ttl / 3;
+        let blocks_readers = claim.mode == Mode::Exclusive
+            && self.record.has_readers()
+            && self.record.waiter.as_ref().is_none_or(|waiter| waiter.owner == owner && is_due(waiter.deadline));
+        if blocks_readers {
+            self.record.waiter = Some(WaitingWriter { owner: owner.clone(), deadline });
+            self.needs_write = true;
+        }
+        let should_queue = match self.record.queue.find(&owner) {
+            Some(position) => is_due(self.record.queue.waiters[position].deadline),
+            None if self.properties.has_cheap_writes => claim.place.is_some(),
+            None => self.record.highest > ticket,
+        };
+        if blocks_readers || (should_queue && !self.has_holder_at_risk()) {
+            let shared = claim.mode == Mode::Shared;
+            self.enqueue(Waiter { owner: owner.clone(), shared, ticket, deadline, about: claim.about.to_string() });
+        }
+        WaiterState { ticket, is_stored: self.record.is_awaited_by(&owner) }
+    }
+
+    fn enqueue(&mut self, waiter: Waiter) {
+        let queue = &mut self.record.queue;
+        let mut position = queue.position(&waiter.owner, waiter.ticket);
+        let is_new = !queue.remove(&waiter.owner);
+        if is_new
+            && waiter.shared
+            && let Some(writer) = &self.record.waiter
+        {
+            // The record's `waiter` does not keep out a reader that is queued ahead of it.
+            let Some(writer) = queue.find(&writer.owner) else { return };
+            position = position.max(writer + 1);
+        }
+        self.has_queued |= queue.insert(position, waiter);
+    }
+
+    /// Returns whether a write for the queue could make a holder lose the lock.
+    fn has_holder_at_risk(&self) -> bool {
+        self.record.foreign.is_some() || self.record.overdue_holders(self.now) > 0
+    }
+
+    fn held_until(&self) -> Option<ServerTime> {
+        self.record.holders.iter().map(|entry| entry.deadline).max()
     }
 
     fn deadline(&self, claim: &Claim) -> ServerTime {
@@ -147,21 +235,31 @@ impl Transaction {
     }
 }
 
-fn is_available(record: &Record, mode: Mode) -> bool {
-    match mode {
-        Mode::Shared => record.waiter.is_none() && (record.has_readers() || !record.is_held()),
-        _ => !record.is_held(),
+fn ticket(record: &Record, claim: &Claim) -> u64 {
+    WaiterState::of(claim).map_or(record.highest, |state| state.ticket)
+}
+
+fn is_available(record: &Record, claim: &Claim, client: Client) -> bool {
+    let owner = claim.owner.to_string();
+    if record.queue.blocks(record.queue.position(&owner, ticket(record, claim)), claim.mode) {
+        return false;
     }
+    if claim.mode != Mode::Shared {
+        return !record.is_held();
+    }
+    (record.has_readers() || !record.is_held())
+        && (record.waiter.is_none() || record.queue.find(&owner).is_some())
+        && Load::new(client, claim.ttl).fits(record.holders.iter().filter_map(|entry| entry.load))
 }
 
 /// Returns whether another request for `claim` could get a different result.
-pub(crate) fn ends_watch(record: &Record, claim: &Claim, what: Watching) -> bool {
+pub(crate) fn ends_watch(record: &Record, claim: &Claim, client: Client, what: Watching) -> bool {
     let owner = claim.owner.to_string();
     if what == Watching::Grant {
         return record.is_overwritten || !record.is_held_by(&owner);
     }
-    let has_lost_place = claim.place.is_some() && !record.is_awaited_by(&owner);
-    has_lost_place || record.is_held_by(&owner) || is_available(record, claim.mode)
+    let has_lost_place = WaiterState::of(claim).is_some_and(|state| state.is_stored) && !record.is_awaited_by(&owner);
+    has_lost_place || record.is_held_by(&owner) || is_available(record, claim, client)
 }
 
 /// Returns whether the record of a lock has been unused for [`RETENTION`].

@@ -63,6 +63,12 @@ pub trait Store: fmt::Debug + Send + Sync + 'static {
         None
     }
 
+    /// Returns whether a release may skip its read, and replace a version that this client has just written. That
+    /// requires `write` to be safe without any check that `read` makes.
+    fn can_skip_read(&self) -> bool {
+        false
+    }
+
     /// Checks permissions and settings when a client connects.
     async fn preflight(&self) -> Vec<Finding> {
         Vec::new()

@@ -2,7 +2,7 @@
 use lock_core::internal::names_after;
 use lock_core::{Error, ErrorKind, LockName, Page, Result};
 
-use crate::driver::{Decision, Driver, Lane};
+use crate::driver::{Decision, Driver};
 use crate::key::Kind;
 use crate::record::Record;
 use crate::store::{Snapshot, Store};
@@ -14,7 +14,7 @@ pub(crate) async fn raise<S: Store>(driver: &Driver<S>, name: &LockName, to: u64
         let stored = std::mem::replace(&mut record.highest, to);
         Ok(Decision::Commit((to > stored).then_some(record), stored.max(to)))
     };
-    driver.update(Lane::Others, &key, decide).await
+    driver.update(&key, decide).await
 }
 
 /// Writes 0, so that it needs no permission to delete.
@@ -24,7 +24,7 @@ pub(crate) async fn clear<S: Store>(driver: &Driver<S>, name: &LockName) -> Resu
         let is_set = snapshot.is_damaged() || snapshot.record(&key)?.highest > 0;
         Ok(Decision::Commit(is_set.then(|| Record::new(name.clone())), ()))
     };
-    driver.update(Lane::Others, &key, decide).await
+    driver.update(&key, decide).await
 }
 
 /// Fails if a record is invalid, since a migration must not skip it.

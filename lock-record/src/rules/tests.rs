@@ -21,7 +21,7 @@ fn claim(mode: Mode) -> Claim {
 /// Returns the result, and whether it has needed a write.
 fn run<T>(record: &mut Record, now: u32, decide: impl FnOnce(&mut Transaction) -> T) -> (T, bool) {
     let properties = Properties { clock_skew: SECOND, ..Properties::new("nothing", SECOND) };
-    let mut transaction = Transaction::new(properties, at(now), None, record);
+    let mut transaction = Transaction::new(properties, Client::default(), at(now), None, record);
     let result = decide(&mut transaction);
     let Some(written) = transaction.finish() else { return (result, false) };
     *record = written;
@@ -112,25 +112,25 @@ fn a_foreign_holder_ends_a_grant_at_its_extension() {
 #[test]
 fn a_holders_watch_ends_if_its_grant_is_gone_or_overwritten() {
     let (mut record, holder) = held(Mode::Exclusive);
-    assert!(!ends_watch(&record, &holder, Watching::Grant));
-    assert!(ends_watch(&record, &claim(Mode::Exclusive), Watching::Grant));
+    assert!(!ends_watch(&record, &holder, Client::default(), Watching::Grant));
+    assert!(ends_watch(&record, &claim(Mode::Exclusive), Client::default(), Watching::Grant));
     record.is_overwritten = true;
-    assert!(ends_watch(&record, &holder, Watching::Grant));
+    assert!(ends_watch(&record, &holder, Client::default(), Watching::Grant));
 }
 
 #[test]
 fn a_waiters_watch_ends_if_it_can_hold_the_lock_or_has_lost_its_place() {
     let (record, holder) = held(Mode::Exclusive);
-    assert!(ends_watch(&record, &holder, Watching::Turn));
+    assert!(ends_watch(&record, &holder, Client::default(), Watching::Turn));
 
     let (mut record, _) = held(Mode::Shared);
     let mut writer = claim(Mode::Exclusive);
-    assert!(ends_watch(&record, &claim(Mode::Shared), Watching::Turn));
-    assert!(!ends_watch(&record, &writer, Watching::Turn));
-    writer.place = Some(Place::new("waiting"));
-    assert!(ends_watch(&record, &writer, Watching::Turn));
+    assert!(ends_watch(&record, &claim(Mode::Shared), Client::default(), Watching::Turn));
+    assert!(!ends_watch(&record, &writer, Client::default(), Watching::Turn));
+    writer.place = Some(WaiterState { ticket: 0, is_stored: true }.into_place());
+    assert!(ends_watch(&record, &writer, Client::default(), Watching::Turn));
     refuse(&mut record, 110, &writer);
-    assert!(!ends_watch(&record, &writer, Watching::Turn));
+    assert!(!ends_watch(&record, &writer, Client::default(), Watching::Turn));
 }
 
 #[test]

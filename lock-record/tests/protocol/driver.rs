@@ -80,8 +80,8 @@ async fn conflicts_are_retried_until_the_request_timeout() {
     let start = Instant::now();
     let error = RecordBackend::<Frozen>::new(Frozen::new([])).try_acquire(&claim()).await.unwrap_err();
     assert_eq!(error.kind(), ErrorKind::Unavailable);
-    let timeouts = Timeouts::default();
-    assert!((timeouts.request_timeout()..timeouts.op_timeout).contains(&start.elapsed()), "{:?}", start.elapsed());
+    let limit = Timeouts::default().request_timeout();
+    assert!((limit - SECOND / 50..=limit).contains(&start.elapsed()), "{:?}", start.elapsed());
 }
 
 #[tokio::test(start_paused = true)]

@@ -102,6 +102,11 @@ fn crowd(scenario: &mut Scenario, rng: &mut Rng) {
     if let Some(delay) = scenario.faults.0.first().filter(|episode| episode.fault == Fault::Delay) {
         let cancellations = Episode { fault: Fault::Cancellation, percent: 30, ..delay.clone() };
         scenario.faults.0.insert(0, cancellations);
+    } else if chance(rng, 25) {
+        // To the others, the holders and waiters of this host have crashed.
+        let start = up_to(rng, scenario.ttl);
+        let crash = Episode::everywhere(Fault::LostRequest, start..start + scenario.longest_ttl());
+        scenario.faults.0 = vec![Episode { host: Some(rng.usize(..scenario.hosts)), ..crash }];
     }
 }
 
@@ -133,6 +138,7 @@ fn store(rng: &mut Rng, ttl: Duration) -> Behavior {
     properties.max_holders = pick(rng, &[2, 256, 256, 256]);
     properties.notice = pick(rng, &[Notice::Push, Notice::Poll]);
     properties.can_delete = chance(rng, 70);
+    properties.has_cheap_writes = rng.bool();
     Behavior {
         queue: Queue::None,
         notice: properties.notice,

@@ -57,6 +57,7 @@ pub(crate) struct ClaimRecord {
     /// By service.
     pub(crate) stored: [Stored; 2],
     pub(crate) lease: Option<LeaseRecord>,
+    pub(crate) first_request_at: Duration,
     pub(crate) last_request_at: Duration,
     pub(crate) first_granted_at: Option<Duration>,
     /// Whether a retry of its acquire was granted after its force-release.
@@ -94,7 +95,7 @@ pub(crate) struct LeaseRecord {
 
 impl Ledger {
     /// Returns the number of `claim`, which is recorded with its first request.
-    pub(crate) fn register(&mut self, claim: &Claim, client: usize) -> usize {
+    pub(crate) fn register(&mut self, claim: &Claim, client: usize, now: Duration) -> usize {
         *self.by_owner.entry(claim.owner).or_insert_with(|| {
             let label = claim.about.label.as_deref().unwrap_or_default();
             self.claims.push(ClaimRecord {
@@ -103,6 +104,7 @@ impl Ledger {
                 operation: label.rsplit_once('#').and_then(|(_, number)| number.parse().ok()),
                 stored: Default::default(),
                 lease: None,
+                first_request_at: now,
                 last_request_at: Duration::ZERO,
                 first_granted_at: None,
                 was_granted_again: false,

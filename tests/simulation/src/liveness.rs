@@ -17,6 +17,9 @@ const NOTIFICATION_TIME: Duration = Duration::from_millis(100);
 /// The longest interval between two requests of a waiter.
 pub(crate) const POLL_INTERVAL: Duration = Duration::from_secs(2);
 
+/// How long lock-record reserves a free lock for waiters that do not respond.
+const TURN: Duration = Duration::from_secs(3);
+
 /// How long a semaphore's waiter may take to find a free slot that the gate's holder does not try.
 const SLOT_SEARCH_TIME: Duration = Duration::from_secs(7);
 
@@ -68,19 +71,22 @@ pub(crate) fn check_wait(world: &World, number: usize, outcome: Result<bool, &Er
     check!(world, name, is_explained, "op {number} has ended after {elapsed:?} for no reason, with {outcome:?}");
 }
 
-/// Reports a writer in a crowd whose wait has ended only after many later operations were served.
+/// Only a limited number of later operations overtake a writer in a crowd.
 pub(crate) fn check_fairness(world: &World, number: usize) {
     let scenario = &world.scenario;
     let ledger = world.ledger();
-    let OperationRecord { plan, started_at, .. } = &ledger.operations[number];
+    let OperationRecord { plan, client, started_at, .. } = &ledger.operations[number];
     if scenario.family != Family::Crowd || plan.kind != Kind::Exclusive || plan.is_starved() {
         return;
     }
+    let Some(claim) = ledger.claims.iter().find(|claim| claim.operation == Some(number)) else { return };
+    // It has to notice that it is overtaken, conflict a few times, and request a pause.
+    let queued_by = claim.first_request_at + POLL_INTERVAL.min(plan.ttl / 3) + scenario.call_time() * 3;
     let overtaken =
-        ledger.claims.iter().filter(|claim| claim.lease.is_some() && claim.operation > Some(number)).count();
-    if overtaken > 4 * scenario.hosts * scenario.tasks_per_host && !world.has_faults_since(*started_at) {
-        world.report_starvation(plan.names[0], format!("op {number} was overtaken {overtaken} times"));
-    }
+        ledger.claims.iter().filter(|claim| claim.lease.is_some() && claim.first_request_at > queued_by).count();
+    let is_fair = overtaken <= 4 * scenario.hosts * scenario.tasks_per_host
+        || world.has_host_faults_since(ledger.clients[*client].host, *started_at);
+    check!(world, plan.names[0], is_fair, "op {number} was overtaken {overtaken} times");
 }
 
 /// Returns whether the wait for a lock has ended in an outage that its client must have noticed.
@@ -118,13 +124,11 @@ pub(crate) fn check_loss(world: &World, number: usize, reason: LossReason, ttl: 
         LossReason::Expired if plan.auto_extend && is_tolerated(world, client.host, ttl) => {
             let since = now.saturating_sub(ttl);
             let load = world.load();
-            // Conflicts among a client's own writes are no excuse.
-            let is_starved =
-                load.has_conflicted(client.host, since) && load.has_other_writer(name, record.client, since);
-            if is_starved && !world.has_faults_since(since) {
-                world.report_starvation(name, format!("claim {number} has lost its lease to conflicting writes"));
-            }
-            now >= deadline && (is_starved || load.has_queued(client.host, since))
+            // An outage can leave time for only one attempt. Conflicts among a client's own writes are no excuse.
+            let has_conflicted_after_fault = world.has_faults_since(since)
+                && load.has_conflicted(client.host, since)
+                && load.has_other_writer(name, record.client, since);
+            now >= deadline && (has_conflicted_after_fault || load.has_queued(client.host, since))
         }
         LossReason::Expired => now >= deadline,
         LossReason::Gone => record.force_released_at.is_some(),
@@ -168,6 +172,7 @@ pub(crate) fn check_progress(world: &World) {
         let plan = &operation.plan;
         if operation.wait_ended_at.is_none() && plan.kind.acquires() && !plan.is_starved() && !plan.is_loop {
             check_waiter(world, &ledger, number, operation);
+            check_reservation(world, &ledger, number, operation);
         }
     }
 }
@@ -240,4 +245,17 @@ fn check_waiter(world: &World, ledger: &Ledger, number: usize, operation: &Opera
     let free_since = free_since.unwrap_or_default();
     let is_overdue = free_since.max(operation.started_at) < since && world.is_settled(since);
     check!(world, name, !is_overdue, "op {number} still waits for {name}, which has been free since {free_since:?}");
+}
+
+/// The waiters of other hosts delay a writer in a crowd by only one turn, whatever has happened to them.
+fn check_reservation(world: &World, ledger: &Ledger, number: usize, operation: &OperationRecord) {
+    let scenario = &world.scenario;
+    if scenario.family != Family::Crowd || operation.plan.kind != Kind::Exclusive {
+        return;
+    }
+    let name = operation.plan.names[0];
+    let since = world.now().saturating_sub(TURN + scenario.clock_margin() * 2 + POLL_INTERVAL + scenario.slack());
+    let is_overdue = ledger.busy_until(name).max(operation.started_at) < since
+        && !world.has_host_faults_since(ledger.clients[operation.client].host, since);
+    check!(world, name, !is_overdue, "op {number} still waits for {name}, which is only reserved");
 }

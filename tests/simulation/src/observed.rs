@@ -31,7 +31,7 @@ impl Observed {
     ) -> (usize, Result<T>) {
         let Network { world, host, service, .. } = &*self.network;
         let name = claim.name.as_str();
-        let number = world.ledger().register(claim, self.network.client);
+        let number = world.ledger().register(claim, self.network.client, world.now());
         let operation = world.ledger().claims[number].operation;
         let log = |text: fmt::Arguments<'_>| {
             let operation = display_fn(|f| operation.map_or(Ok(()), |operation| write!(f, " op {operation}")));

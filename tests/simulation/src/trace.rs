@@ -26,7 +26,6 @@ pub(crate) struct Trace {
     /// `None` unless events are recorded. Formatting them would take most of a run's time.
     events: Option<Vec<Event>>,
     pub(crate) violation: Option<Violation>,
-    pub(crate) starvation: Option<String>,
 }
 
 impl Trace {

@@ -90,21 +90,19 @@ impl World {
         self.failed.notify_one();
     }
 
-    /// Records that conflicting writes have starved a client. lock-record does not prevent that, so the run continues.
-    pub(crate) fn report_starvation(&self, lock: &str, message: String) {
-        self.log(&[lock], format_args!("STARVATION: {message}"));
-        self.trace().starvation.get_or_insert(message);
-    }
-
     pub(crate) fn has_faults_since(&self, since: Duration) -> bool {
         self.scenario.faults.between(since, self.now()).next().is_some()
     }
 
-    /// Returns whether `host` has had time to recover from all earlier faults by `since`, and has had none since.
-    pub(crate) fn is_healthy(&self, host: usize, since: Duration) -> bool {
+    /// Also counts an earlier fault from which `host` may not have recovered by `since`.
+    pub(crate) fn has_host_faults_since(&self, host: usize, since: Duration) -> bool {
         let from = since.saturating_sub(self.scenario.recovery_time());
-        !self.scenario.faults.between(from, self.now()).any(|episode| episode.affects(host))
-            && !self.load().has_delayed(host, since)
+        self.scenario.faults.between(from, self.now()).any(|episode| episode.affects(host))
+    }
+
+    /// Returns whether neither a fault nor another client has delayed `host` since `since`.
+    pub(crate) fn is_healthy(&self, host: usize, since: Duration) -> bool {
+        !self.has_host_faults_since(host, since) && !self.load().has_delayed(host, since)
     }
 
     /// Returns whether no fault of any host has had a consequence since `since`.

@@ -109,7 +109,7 @@ impl StoreServer {
     pub(super) fn is_unused(&self, name: &LockName) -> bool {
         let record = self.record(name);
         !record.holders.iter().any(|entry| self.is_live(entry.deadline))
-            && !record.waiter.is_some_and(|waiter| self.is_live(waiter.deadline))
+            && !record.waiters().any(|(_, deadline)| self.is_live(deadline))
     }
 
     /// Deletes the record, as an administrator might. Tokens from the clock depend on it, so then it is only emptied.
@@ -184,8 +184,8 @@ impl StoreServer {
             let claim = &mut ledger.claims[number];
             let stored = &mut claim.stored[self.index];
             let [before, after] = [old, new].map(|record| record.holders.iter().find(|entry| entry.owner == *owner));
-            let waiter = new.waiter.as_ref().filter(|waiter| waiter.owner == *owner);
-            stored.queued_until = waiter.map_or(Duration::ZERO, |waiter| self.earliest(waiter.deadline));
+            let entries = new.waiters().filter(|(waiter, _)| *waiter == owner);
+            stored.queued_until = entries.map(|(_, deadline)| self.earliest(deadline)).max().unwrap_or_default();
             if let Some(entry) = after {
                 stored.granted_until = Some(self.earliest(entry.deadline));
                 stored.blocks_until = self.earliest(entry.deadline) + self.properties.margin();
@@ -210,5 +210,5 @@ impl StoreServer {
 }
 
 fn owners(record: &Record) -> impl Iterator<Item = &String> {
-    record.holders.iter().map(|entry| &entry.owner).chain(record.waiter.iter().map(|waiter| &waiter.owner))
+    record.holders.iter().map(|entry| &entry.owner).chain(record.waiters().map(|(owner, _)| owner))
 }

@@ -99,6 +99,10 @@ impl Store for StoreClient {
         Some(changes.boxed())
     }
 
+    fn can_skip_read(&self) -> bool {
+        self.network.host.is_multiple_of(2)
+    }
+
     fn set_timeouts(&self, timeouts: Timeouts) {
         *lock(&self.timeouts) = timeouts;
     }

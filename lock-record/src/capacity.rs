@@ -1,0 +1,42 @@
+//! Limits a lock's readers to those whose extensions its record can take, since only one write succeeds at a time.
+use std::collections::HashMap;
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+
+/// The highest total load. A write conflicts only during about half of its attempt, which leaves time for retries.
+const CAPACITY: u64 = 8_000;
+
+/// A client merges the extensions of its readers, so their load has a limit. This many clients always fit.
+const MIN_CLIENTS: u64 = 8;
+
+/// A client, as the other clients of a record see it.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Client {
+    pub(crate) id: u32,
+    /// How long it needs for a read and a write.
+    pub(crate) attempt_time: Duration,
+}
+
+/// How busy the extensions of one reader keep the record.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Load {
+    client: u32,
+    /// In ten-thousandths of the time.
+    share: u32,
+}
+
+impl Load {
+    pub(crate) fn new(client: Client, ttl: Duration) -> Self {
+        Self { client: client.id, share: (client.attempt_time.div_duration_f32(ttl / 3) * 10_000.0) as u32 }
+    }
+
+    /// Returns whether a reader with this load may join `others`.
+    pub(crate) fn fits(self, others: impl Iterator<Item = Self>) -> bool {
+        let mut by_client = HashMap::<u32, u64>::new();
+        for load in others.chain([self]) {
+            *by_client.entry(load.client).or_default() += u64::from(load.share);
+        }
+        by_client.into_values().map(|share| share.min(CAPACITY / MIN_CLIENTS)).sum::<u64>() <= CAPACITY
+    }
+}

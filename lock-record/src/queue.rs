@@ -1,0 +1,88 @@
+//! The best-effort order of a lock's waiters. It can only refuse a claim, so mutual exclusion does not depend on it.
+//!
+//! Waiters are ordered by their *tickets*: the lock's highest token at their first refusal. The client keeps the
+//! ticket, so a waiter that does not fit, or whose entry is dropped, can enter later ahead of newer ones.
+use std::time::Duration;
+
+use lock_core::{Claim, Mode, Place};
+use serde::{Deserialize, Serialize};
+
+use crate::time::ServerTime;
+
+/// This limits the size of a record, and the writes that renew its entries.
+const MAX_WAITERS: usize = 16;
+
+/// How long a free lock is reserved for the queue. A waiter polls at least every 2 s.
+pub(crate) const TURN: Duration = Duration::from_secs(3);
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Queue {
+    pub(crate) waiters: Vec<Waiter>,
+    /// Unless the lock is granted or extended first, all entries expire at this time. So waiters that crash together
+    /// delay the others only once.
+    pub(crate) turn_ends: ServerTime,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Waiter {
+    pub(crate) owner: String,
+    pub(crate) shared: bool,
+    pub(crate) ticket: u64,
+    pub(crate) deadline: ServerTime,
+    pub(crate) about: String,
+}
+
+impl Queue {
+    pub(crate) fn is_empty(&self) -> bool {
+        self.waiters.is_empty()
+    }
+
+    pub(crate) fn find(&self, owner: &str) -> Option<usize> {
+        self.waiters.iter().position(|waiter| waiter.owner == owner)
+    }
+
+    /// Returns the position that a waiter has, or at which it would enter.
+    pub(crate) fn position(&self, owner: &str, ticket: u64) -> usize {
+        self.find(owner).unwrap_or_else(|| self.waiters.iter().take_while(|waiter| waiter.ticket <= ticket).count())
+    }
+
+    /// Returns whether a waiter ahead of `position` conflicts with `mode`.
+    pub(crate) fn blocks(&self, position: usize, mode: Mode) -> bool {
+        self.waiters[..position].iter().any(|waiter| !waiter.shared || mode != Mode::Shared)
+    }
+
+    /// Returns whether the waiter fits. It can displace the last one.
+    pub(crate) fn insert(&mut self, position: usize, waiter: Waiter) -> bool {
+        self.waiters.insert(position, waiter);
+        self.waiters.truncate(MAX_WAITERS);
+        position < MAX_WAITERS
+    }
+
+    /// Returns whether `owner` had an entry.
+    pub(crate) fn remove(&mut self, owner: &str) -> bool {
+        self.find(owner).map(|position| self.waiters.remove(position)).is_some()
+    }
+
+    pub(crate) fn remove_expired(&mut self, now: ServerTime) {
+        self.waiters.retain(|waiter| waiter.deadline.min(self.turn_ends) > now);
+    }
+}
+
+/// What a waiter keeps between its requests, as its [`Place`].
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub(crate) struct WaiterState {
+    pub(crate) ticket: u64,
+    /// Whether the record had an entry for it.
+    pub(crate) is_stored: bool,
+}
+
+impl WaiterState {
+    /// Returns `None` before the claim's first refusal.
+    pub(crate) fn of(claim: &Claim) -> Option<Self> {
+        serde_json::from_slice(claim.place.as_ref()?.as_bytes()).ok()
+    }
+
+    pub(crate) fn into_place(self) -> Place {
+        Place::new(serde_json::to_vec(&self).expect("it has only string keys"))
+    }
+}

@@ -1,0 +1,38 @@
+use std::sync::Arc;
+
+use lock_core::{Error, OwnerId, Result};
+
+use crate::cleanup::Cleanup;
+use crate::key::Key;
+use crate::record::Record;
+use crate::store::{Snapshot, Store, Stored};
+
+/// A store, with the steps that belong to each read and write.
+pub(crate) struct Records<S: Store> {
+    pub(crate) store: Arc<S>,
+    pub(crate) cleanup: Cleanup<S>,
+}
+
+impl<S: Store> Records<S> {
+    pub(crate) fn new(store: Arc<S>) -> Self {
+        Self { cleanup: Cleanup::new(Arc::clone(&store)), store }
+    }
+
+    pub(crate) async fn read(&self, key: &Key) -> Result<Snapshot<S::Version>> {
+        self.store.read(key).await.map_err(Error::without_effect)
+    }
+
+    /// Replaces the state in `snapshot`. Returns `None` after a conflict.
+    pub(crate) async fn write(
+        &self,
+        key: &Key,
+        snapshot: &Snapshot<S::Version>,
+        mut record: Record,
+    ) -> Result<Option<Stored<S::Version>>> {
+        record.nonce = OwnerId::random().to_string();
+        record.written = snapshot.now;
+        let previous = snapshot.stored.as_ref().map(|stored| &stored.version);
+        let written = self.store.write(key, previous, &record).await?;
+        Ok(written.inspect(|stored| self.cleanup.after_write(key, &record, &stored.version)))
+    }
+}

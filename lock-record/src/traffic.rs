@@ -1,0 +1,45 @@
+//! What a record stores about its recent writes, so that its clients can pause for one whose writes keep conflicting.
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+
+/// A time for which the other clients delay their writes. Each counts it from when it first sees the pause.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Pause {
+    pub(crate) id: u32,
+    pub(crate) client: u32,
+    pub(crate) millis: u64,
+}
+
+impl Pause {
+    pub(crate) fn duration(self) -> Duration {
+        Duration::from_millis(self.millis)
+    }
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct Traffic {
+    /// The writes since a client has last checked for a request, or the record was idle.
+    pub(crate) writes: u32,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) pause: Option<Pause>,
+    /// The ID of the last pause, so that each request causes only one.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) served: Option<u32>,
+}
+
+impl Traffic {
+    pub(crate) fn is_idle(&self) -> bool {
+        *self == Self::default()
+    }
+
+    /// Records a check. It ends the current pause, and starts the requested one unless that has already taken place.
+    pub(crate) fn serve(&mut self, request: Option<Pause>) {
+        self.writes = 0;
+        self.pause = request.filter(|request| Some(request.id) != self.served);
+        if let Some(pause) = self.pause {
+            self.served = Some(pause.id);
+        }
+    }
+}
