@@ -64,7 +64,8 @@ async fn entries(deployment: Deployment, name: LockName) -> Vec<Entry> {
     }
     let lease: Value = lease.parse().unwrap();
     let record: Value = lease["metadata"]["annotations"]["fencelock/record"].as_str().unwrap().parse().unwrap();
-    let entries = record["holders"].as_array().unwrap().iter().chain([&record["waiter"]]);
+    let queue = record["queue"]["waiters"].as_array().into_iter().flatten();
+    let entries = record["holders"].as_array().unwrap().iter().chain([&record["waiter"]]).chain(queue);
     let deadlines = entries.filter_map(|entry| Some(UNIX_EPOCH + Duration::from_micros(entry["deadline"].as_u64()?)));
     let remaining = deadlines.filter_map(|deadline| deadline.duration_since(Clock::wall()).ok());
     remaining.map(|remaining| Entry::new().with_remaining(remaining)).collect()

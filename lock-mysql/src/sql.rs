@@ -20,7 +20,10 @@ pub(crate) fn identifier(name: &str) -> String {
 }
 
 fn literal(value: impl AsRef<[u8]>) -> String {
-    format!("X'{}'", hex::encode(value))
+    // `hex::encode` is slower, since it appends each digit as a `char`.
+    let mut digits = vec![0; value.as_ref().len() * 2];
+    hex::encode_to_slice(value, &mut digits).expect("the length fits");
+    format!("X'{}'", str::from_utf8(&digits).expect("they are ASCII"))
 }
 
 fn literals(values: impl IntoIterator<Item = impl AsRef<[u8]>>) -> String {

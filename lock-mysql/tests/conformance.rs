@@ -73,7 +73,7 @@ async fn entries(address: SocketAddr, name: LockName) -> Vec<Entry> {
         Err(error) if error.to_string().contains("doesn't exist") => return Vec::new(),
         text => Record::decode(str::from_utf8(&text.unwrap()).unwrap()).unwrap(),
     };
-    let deadlines = record.holders.iter().map(|entry| entry.deadline).chain(record.waiter.map(|it| it.deadline));
+    let deadlines = record.holders.iter().map(|entry| entry.deadline).chain(record.waiters().map(|(_, end)| end));
     let remaining = deadlines.filter_map(|deadline| SystemTime::from(deadline).duration_since(Clock::wall()).ok());
     remaining.map(|remaining| Entry::new().with_remaining(remaining)).collect()
 }

@@ -59,6 +59,16 @@ impl Contender {
     fn needed_pause(self) -> Duration {
         self.attempt_time() * ATTEMPTS_PER_PAUSE
     }
+
+    /// Returns whether it may replace `stored` with `record` during `pause`.
+    fn is_exempt(self, pause: Pause, stored: &Record, record: &Record, now: ServerTime) -> bool {
+        match stored.overdue_holders(now) {
+            _ if pause.client == self.client.id => true,
+            // Clients of about the same speed have the same chance.
+            0 => self.needed_pause() * 3 / 2 >= pause.duration(),
+            overdue => record.overdue_holders(now) < overdue,
+        }
+    }
 }
 
 /// A client's attempts at one record since the last that has succeeded.
@@ -95,27 +105,24 @@ impl<S: Store> Arbiter<S> {
             record.traffic = Traffic::default();
             return None;
         }
-        if let Some(pause) = record.traffic.pause {
+        if let Some(pause) = record.traffic.pause
+            && !contender.is_exempt(pause, stored, record, snapshot.now)
+            && let Some(waited) = self.with_attempts(key, |attempts| attempts.wait_for(pause, contender))
+        {
             // An extension may request a much longer TTL than its lease has.
             let margin = self.records.store.properties().margin();
             let changed = stored.holders.iter().filter(|entry| !record.holders.contains(entry));
-            let limit =
-                changed.filter_map(|entry| entry.ttl(margin)).map(max_pause).fold(contender.max_pause, Ord::min);
-            let contender = Contender { max_pause: limit, ..contender };
-            // In a large crowd all clients are starving, so that alone would exempt too many.
-            let has_priority = match stored.overdue_holders(snapshot.now) {
-                0 => contender.needed_pause() * 2 >= pause.duration(),
-                overdue => record.overdue_holders(snapshot.now) < overdue,
-            };
-            match self.with_attempts(key, |attempts| attempts.remaining(pause, contender, has_priority)) {
-                None => {}
-                Some(Duration::ZERO) => record.traffic.pause = None,
-                Some(remaining) => return Some(remaining.min(pause.duration() / READS_PER_PAUSE).max(MIN_BACKOFF)),
+            let limits = changed.filter_map(|entry| entry.ttl(margin)).map(max_pause);
+            let duration = limits.fold(pause.duration().min(contender.max_pause), Ord::min);
+            if waited < duration {
+                return Some((duration - waited).min(duration / READS_PER_PAUSE).max(MIN_BACKOFF));
             }
+            record.traffic.pause = None;
         }
         let is_contended = stored.holders.len() + stored.queue.waiters.len() > 1;
+        let interval = if is_contended { WRITES_PER_CHECK } else { UNCONTENDED_WRITES_PER_CHECK };
         record.traffic.writes = record.traffic.writes.saturating_add(1);
-        if record.traffic.writes >= if is_contended { WRITES_PER_CHECK } else { UNCONTENDED_WRITES_PER_CHECK } {
+        if record.traffic.writes >= interval && contender.attempt_time() < contender.max_pause {
             let request = timeout(contender.max_pause, read_request(&self.records, key)).await;
             record.traffic.serve(request.ok().flatten());
         }
@@ -165,15 +172,11 @@ impl Attempts {
         Self { first_conflict: None, conflicts: 0, backoff: BACKOFF, pause: None, request: None }
     }
 
-    /// Returns the rest of `pause`, or `None` if the contender may write during it.
-    fn remaining(&mut self, pause: Pause, contender: Contender, has_priority: bool) -> Option<Duration> {
-        if pause.client == contender.client.id || (self.request.is_some() && has_priority) {
-            return None;
-        }
-        // An extension waits for only one pause.
+    /// Returns how long the contender has waited for `pause`, or `None` if it is an extension's second one.
+    fn wait_for(&mut self, pause: Pause, contender: Contender) -> Option<Duration> {
         self.pause.take_if(|(id, _)| *id != pause.id && !contender.is_extension);
         let (id, seen_at) = *self.pause.get_or_insert((pause.id, Instant::now()));
-        (id == pause.id).then(|| pause.duration().min(contender.max_pause).saturating_sub(seen_at.elapsed()))
+        (id == pause.id).then(|| seen_at.elapsed())
     }
 }
 

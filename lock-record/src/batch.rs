@@ -12,8 +12,9 @@ use tokio::sync::mpsc;
 use tokio::time::{sleep, timeout};
 
 use crate::arbiter::max_pause;
-use crate::driver::{Attempted, Decision, Driver, Lane, Plan, Retries};
+use crate::driver::{Attempted, Decision, Driver, Lane, Plan};
 use crate::key::{Key, Kind};
+use crate::retries::Retries;
 use crate::store::{Snapshot, Store};
 
 /// How long a batch delays the next one. Its connection may be dead, and the next one may be an extension's retry.
@@ -122,10 +123,11 @@ impl<S: Store> Batcher<S> {
 
     /// Returns the delay before the next batch, if the calls need another attempt.
     async fn run(self: Arc<Self>, key: Key, calls: Vec<Call>) -> Option<Duration> {
+        let decide = |snapshot: &Snapshot<S::Version>| self.decide(&key, snapshot, &calls);
         let attempted = tokio::select! {
             biased;
             _ = join_all(calls.iter().map(|call| call.reply.closed())) => return None,
-            attempted = self.driver.attempt(&key, plan(&calls), |snapshot| self.decide(&key, snapshot, &calls)) => attempted,
+            attempted = self.driver.attempt(&key, plan(&calls), decide) => attempted,
         };
         match attempted {
             Ok(Attempted::Done(outcomes)) => finish_all(calls, outcomes, None),

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use futures_util::StreamExt;
 use lock_core::internal::{lock, wait_for_permit};
-use lock_core::{Error, ErrorKind, OwnerId, Result, Timeouts, Watching};
+use lock_core::{Error, OwnerId, Result, Timeouts, Watching};
 use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::{Instant, sleep};
 
@@ -16,6 +16,7 @@ use crate::last_write::LastWrites;
 use crate::latency::Latency;
 use crate::record::Record;
 use crate::records::Records;
+use crate::retries::Retries;
 use crate::rules::Transaction;
 use crate::store::{Snapshot, Store};
 use crate::time::ServerTime;
@@ -60,29 +61,6 @@ pub(crate) enum Attempted<T> {
         delay: Duration,
         unconfirmed: Option<T>,
     },
-}
-
-/// Limits the attempts of one call.
-#[derive(Default)]
-pub(crate) struct Retries {
-    first_at: Option<Instant>,
-}
-
-impl Retries {
-    /// Fails if the attempts would last for more than `limit` with another one after `delay`.
-    pub(crate) fn allow_another(&mut self, limit: Duration, delay: Duration, attempt_time: Duration) -> Result<()> {
-        if self.first_at.get_or_insert_with(Instant::now).elapsed() + delay + attempt_time * 2 < limit {
-            return Ok(());
-        }
-        let message = format!("contention: the writes of other clients prevented a write within {limit:?}");
-        // After a backoff, the client could miss the pause that it has requested.
-        Err(Error::new(ErrorKind::Unavailable, message).with_retry_after(Duration::ZERO))
-    }
-
-    /// Returns the call's error for that of an attempt. A write that a proxy has resent conflicts with itself.
-    pub(crate) fn fail(&self, error: Error) -> Error {
-        if self.first_at.is_some() { error.with_possible_effect() } else { error }
-    }
 }
 
 pub(crate) struct Driver<S: Store> {

@@ -22,6 +22,7 @@ mod queue;
 mod recent;
 mod record;
 mod records;
+mod retries;
 mod rules;
 mod store;
 mod time;

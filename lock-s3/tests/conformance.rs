@@ -75,7 +75,7 @@ async fn evict(objects: AmazonS3, name: LockName) {
 
 async fn entries(objects: AmazonS3, name: LockName) -> Vec<Entry> {
     let record = read(&objects, &name).await;
-    let deadlines = record.holders.iter().map(|entry| entry.deadline).chain(record.waiter.map(|it| it.deadline));
+    let deadlines = record.holders.iter().map(|entry| entry.deadline).chain(record.waiters().map(|(_, end)| end));
     let remaining = deadlines.filter_map(|deadline| SystemTime::from(deadline).duration_since(Clock::wall()).ok());
     remaining.map(|remaining| Entry::new().with_remaining(remaining)).collect()
 }

@@ -33,6 +33,15 @@ macro_rules! configure {
     }};
 }
 
+/// From this number on, MySQL, Kubernetes and S3 can make a new reader wait.
+const LOWEST_READER_LIMIT: usize = 8;
+
+/// A holder that is in the way.
+pub(crate) struct Obstacle {
+    name: LockName,
+    description: String,
+}
+
 impl Target {
     pub(crate) fn new(client: &LockClient, args: &RunArgs) -> Result<Self> {
         if let Some(permits) = args.permits {
@@ -95,23 +104,23 @@ impl Target {
     }
 
     /// Returns a holder in another process that may be in the way. Of a semaphore, it inspects only one slot.
-    pub(crate) async fn other_holder(&self) -> Result<Option<Holder>> {
+    pub(crate) async fn other_holder(&self) -> Result<Option<Obstacle>> {
         let count = if matches!(self, Self::Semaphore(_)) { 1 } else { usize::MAX };
         // Another reader explains a refusal only if no other lock can be the cause.
         let is_relevant = |holder: &Holder| self.conflicts_with(holder.mode) || matches!(self, Self::Lock(_));
         for lock in self.locks().into_iter().take(count) {
             if let Some(holder) = lock.inspect().await?.filter(|holder| !is_this_process(holder) && is_relevant(holder))
             {
-                return Ok(Some(holder));
+                return Ok(Some(self.obstacle(&lock, holder).await));
             }
         }
         Ok(None)
     }
 
     /// Returns the notice for a wait, in which `holder` is the result of [`other_holder`](Self::other_holder).
-    pub(crate) fn waiting_notice(&self, holder: Option<&Holder>) -> String {
+    pub(crate) fn waiting_notice(&self, holder: Option<&Obstacle>) -> String {
         match holder.filter(|_| !matches!(self, Self::Semaphore(_))) {
-            Some(holder) => format!("waiting for lock {:?}, held by {}", holder.name, self.obstacle(holder)),
+            Some(holder) => format!("waiting for lock {:?}, held by {}", holder.name, holder.description),
             None => format!("waiting for {}", self.describe()),
         }
     }
@@ -123,7 +132,7 @@ impl Target {
         }
         let holder = if may_inspect { self.other_holder().await.ok().flatten() } else { None };
         match (holder, self) {
-            (Some(holder), _) => format!("lock {:?} is held by {}", holder.name, self.obstacle(&holder)),
+            (Some(holder), _) => format!("lock {:?} is held by {}", holder.name, holder.description),
             (None, Self::Set(..)) => format!("one of the {} is held by another client", self.describe()),
             (None, _) if may_inspect && !self.conflicts_with(Mode::Shared) => {
                 format!("{} is held by a writer, or reserved for one that is waiting", self.describe())
@@ -133,9 +142,15 @@ impl Target {
     }
 
     /// Describes a holder, and why it is in the way of a reader if it is one itself.
-    fn obstacle(&self, holder: &Holder) -> String {
-        let has_writer = !self.conflicts_with(holder.mode);
-        describe(holder) + if has_writer { ", and a writer is waiting" } else { "" }
+    async fn obstacle(&self, lock: &Lock, holder: Holder) -> Obstacle {
+        let mut description = describe(&holder);
+        if !self.conflicts_with(holder.mode) {
+            description += ", and a writer is waiting";
+            if lock.holders().await.is_ok_and(|readers| readers.len() >= LOWEST_READER_LIMIT) {
+                description += " or the lock has too many readers";
+            }
+        }
+        Obstacle { name: holder.name, description }
     }
 
     pub(crate) fn conflicts_with(&self, mode: Mode) -> bool {

@@ -47,7 +47,6 @@ pub(crate) fn assert_failed(done: &Done, status: i32, message: &str) {
 
 pub(crate) async fn lists_waiters(kind: Kind, url: &str) -> bool {
     let Err(error) = lock_config::connect(url).await.unwrap().lock("any").waiters().await else { return true };
-    let has_queue = matches!(kind, Kind::Redis | Kind::Redlock | Kind::Etcd | Kind::ZooKeeper | Kind::Postgres);
-    assert!(error.kind() == ErrorKind::Unsupported && !has_queue, "{error}");
+    assert!(error.kind() == ErrorKind::Unsupported && matches!(kind, Kind::File | Kind::S3), "{error}");
     false
 }

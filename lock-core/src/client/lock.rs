@@ -228,11 +228,12 @@ impl Lock {
     /// Returns the clients that wait in the service's queue for this lock, first to last.
     ///
     /// A waiter has no token. Redis and Redlock store only its owner ID and mode, and Redlock's readers do not queue.
+    /// MySQL and Kubernetes store the first 16 waiters.
     /// Tasks that wait behind another task of the same client have not reached the service, and are not included.
     ///
     /// # Errors
     ///
-    /// [`Unsupported`](crate::ErrorKind::Unsupported) if the backend has no queue. Otherwise as for
+    /// [`Unsupported`](crate::ErrorKind::Unsupported) if the backend cannot list them. Otherwise as for
     /// [`inspect`](Self::inspect).
     ///
     /// # Cancel safety

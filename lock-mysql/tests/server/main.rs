@@ -23,6 +23,7 @@ fn main() -> ExitCode {
         connections::a_delayed_write_does_not_restore_a_released_grant,
         replicas::not_even_an_administrator_writes_to_a_read_only_server,
         replicas::a_client_follows_a_switchover_with_each_log_format,
+        replicas::a_release_reads_only_if_its_write_cannot_check_read_only,
         settings::the_end_of_daylight_saving_time_moves_no_deadline,
         settings::a_crash_keeps_every_grant_whatever_the_session_defaults,
         settings::preflight_reports_what_can_lose_a_grant,

@@ -72,3 +72,20 @@ pub(crate) async fn a_member_is_refused_until_it_has_joined_its_group() {
     database.wait_for("SELECT @@read_only", "0").await;
     hold(&app, "a").await;
 }
+
+pub(crate) async fn a_release_reads_only_if_its_write_cannot_check_read_only() {
+    let database = Database::start(&["--log-bin=log", "--general-log", "--log-output=TABLE"]).await;
+    let reads = "SELECT COUNT(*) FROM mysql.general_log WHERE argument LIKE 'SELECT TIMESTAMPDIFF%'";
+    for (format, can_skip_read) in [("ROW", true), ("STATEMENT", false)] {
+        database.sql(&format!("SET GLOBAL binlog_format = '{format}', GLOBAL read_only = 0")).await;
+        let root = backend(&database.url("root"));
+        hold(&root, &format!("{format} connects")).await;
+        database.sql("TRUNCATE mysql.general_log").await;
+        root.release(&hold(&root, format).await).await.unwrap();
+        assert_eq!(database.sql(reads).await, if can_skip_read { "1" } else { "2" });
+
+        let held = hold(&root, format).await;
+        database.sql("SET GLOBAL read_only = 1").await;
+        assert_fails(root.release(&held).await, ErrorKind::Unavailable, "read-only");
+    }
+}

@@ -148,3 +148,65 @@ fn a_record_is_abandoned_only_long_after_its_write_its_grant_and_its_token() {
         assert_eq!(results, [false, true], "{written}, {token}, {tokens:?}");
     }
 }
+
+/// Sends a request of a claim that has been overtaken since it got `ticket`. Returns whether it has needed a write.
+fn queue(record: &mut Record, now: u32, claim: &mut Claim, ticket: u64) -> bool {
+    claim.place = Some(WaiterState { ticket, is_stored: false }.into_place());
+    refuse(record, now, claim).1
+}
+
+fn is_granted(record: &mut Record, now: u32, claim: &Claim) -> bool {
+    matches!(run(record, now, |rules| rules.acquire(claim).unwrap()).0, Attempt::Granted(_))
+}
+
+#[test]
+fn a_full_queue_keeps_the_oldest_tickets() {
+    let (mut record, _) = held(Mode::Exclusive);
+    for ticket in (1..=20).rev() {
+        assert!(queue(&mut record, 101, &mut claim(Mode::Exclusive), ticket));
+    }
+    assert!(!queue(&mut record, 101, &mut claim(Mode::Exclusive), 16));
+    assert!(record.queue.waiters.iter().map(|waiter| waiter.ticket).eq(1..=16));
+}
+
+#[test]
+fn the_queue_is_not_written_while_that_could_harm_a_holder() {
+    let (record, _) = held(Mode::Exclusive);
+    let writes = |mut record: Record, now: u32| queue(&mut record, now, &mut claim(Mode::Exclusive), 1);
+    assert_eq!([114, 115].map(|now| writes(record.clone(), now)), [true, false]);
+    let [mut of_old_client, mut of_other_library] = [record.clone(), record];
+    of_old_client.holders[0].due = None;
+    of_other_library.foreign = foreign(None);
+    assert_eq!([of_old_client, of_other_library].map(|record| writes(record, 101)), [false, false]);
+}
+
+#[test]
+fn a_waiting_writer_admits_only_the_readers_that_have_queued_before_it() {
+    let (mut record, holder) = held(Mode::Exclusive);
+    let [mut first, mut second, mut late] = [Mode::Shared; 3].map(claim);
+    let mut writer = claim(Mode::Exclusive);
+    for waiter in [&mut first, &mut second, &mut writer] {
+        queue(&mut record, 101, waiter, 2);
+    }
+    run(&mut record, 102, |rules| rules.release(&holder));
+    assert_eq!([&writer, &first, &writer].map(|claim| is_granted(&mut record, 102, claim)), [false, true, false]);
+    assert!(queue(&mut record, 102, &mut late, 1));
+    assert_eq!([&second, &late].map(|claim| is_granted(&mut record, 102, claim)), [true, false]);
+    // The write of an old client drops the queue.
+    record.queue.waiters.clear();
+    assert!(!queue(&mut record, 103, &mut late, 1));
+}
+
+#[test]
+fn the_queue_expires_one_turn_after_the_lock_has_become_free() {
+    for (is_released, free_at) in [(true, 114), (false, 132)] {
+        let (mut record, holder) = held(Mode::Exclusive);
+        queue(&mut record, 114, &mut claim(Mode::Exclusive), 1);
+        if is_released {
+            run(&mut record, 114, |rules| rules.release(&holder));
+        }
+        assert!(queue(&mut record, free_at + 3, &mut claim(Mode::Exclusive), 2));
+        assert_eq!(refuse(&mut record, free_at + 4, &claim(Mode::Exclusive)), (Some(1), false));
+        assert!(is_granted(&mut record, free_at + 5, &claim(Mode::Exclusive)));
+    }
+}

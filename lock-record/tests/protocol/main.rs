@@ -2,6 +2,7 @@
 #![allow(clippy::unwrap_used, reason = "a test that fails")]
 
 mod driver;
+mod fairness;
 mod overload;
 mod scenarios;
 mod store;

@@ -138,3 +138,31 @@ async fn an_invalid_record_is_refused_and_only_a_damaged_one_can_be_replaced() {
         assert_eq!(backend.raise_watermark(name, 0).await.ok(), is_damaged.then_some(0));
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_release_skips_its_read_only_soon_after_a_write_on_a_store_that_allows_it() {
+    for (can_skip_read, hold, round_trips) in [(true, SECOND / 2, 1), (true, SECOND, 2), (false, SECOND / 2, 2)] {
+        let mut server = Server::new(TokenSource::Clock);
+        server.can_skip_read = can_skip_read;
+        let backend = server.backend();
+        let holder = claim("a", 30);
+        grant(&backend, &holder).await.unwrap();
+        sleep(hold).await;
+        let start = Instant::now();
+        assert_eq!(backend.release(&holder).await.unwrap(), Release::Released);
+        assert_eq!(start.elapsed().as_millis(), round_trips * 2);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_release_without_a_read_leaves_the_next_holder_its_grant() {
+    let mut server = Server::new(TokenSource::Clock);
+    server.can_skip_read = true;
+    let [backend, other] = [server.backend(), server.backend()];
+    let holder = claim("a", 30);
+    grant(&backend, &holder).await.unwrap();
+    other.force_release(&holder.name, None).await.unwrap();
+    let token = grant(&other, &claim("a", 30)).await;
+    assert_eq!(backend.release(&holder).await.unwrap(), Release::NotHeld);
+    assert_eq!(other.inspect(&holder.name).await.unwrap().unwrap().token, token);
+}

@@ -55,6 +55,7 @@ pub(crate) struct Server {
     pub(crate) state: watch::Sender<State>,
     pub(crate) properties: Properties,
     pub(crate) mutation: Option<Mutation>,
+    pub(crate) can_skip_read: bool,
     pub(crate) clock_ahead: Duration,
     started: Instant,
 }
@@ -69,6 +70,7 @@ impl Server {
             state: Default::default(),
             properties,
             mutation: None,
+            can_skip_read: false,
             clock_ahead: Duration::ZERO,
             started: Instant::now(),
         }
@@ -209,6 +211,10 @@ impl Store for MemoryStore {
             Some((stored, (state, key, seen)))
         });
         Some(changes.take_until(async move { network.changed().await }).boxed())
+    }
+
+    fn can_skip_read(&self) -> bool {
+        self.server.can_skip_read
     }
 
     fn set_timeouts(&self, timeouts: Timeouts) {

@@ -10,6 +10,9 @@ fn suite(tokens: TokenSource, mutation: Option<Mutation>) -> Suite {
     let start = move || {
         let mut server = Server::new(tokens);
         server.mutation = mutation;
+        // One of the two suites has the optional features.
+        server.can_skip_read = tokens == TokenSource::Revision;
+        server.properties.has_cheap_writes = tokens == TokenSource::Revision;
         Ok::<_, String>(service(&server))
     };
     Suite::starting("record", start).with_paused_time().with_strict_mode().with_version(Suite::VERSION)
@@ -29,11 +32,7 @@ fn service(server: &Server) -> Service {
         .with_look(move |name| {
             let record = observed.state.borrow().get(&Kind::Lock.key(&name)).map(|stored| stored.record.unwrap());
             let deadlines = record.iter().flat_map(|record| {
-                record
-                    .holders
-                    .iter()
-                    .map(|entry| entry.deadline)
-                    .chain(record.waiter.iter().map(|entry| entry.deadline))
+                record.holders.iter().map(|entry| entry.deadline).chain(record.waiters().map(|(_, deadline)| deadline))
             });
             let remaining = deadlines.map(|deadline| deadline.since(observed.now())).filter(|left| !left.is_zero());
             ready(remaining.map(|remaining| Entry::new().with_remaining(remaining)).collect())

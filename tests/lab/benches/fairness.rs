@@ -1,5 +1,5 @@
 //! The waits of looping contenders on the record stores, beside PostgreSQL's FIFO queue in one run:
-//! `cargo bench -p lock-lab --bench fairness`.
+//! `cargo bench -p lock-lab --bench fairness [BACKEND]`.
 #![allow(clippy::unwrap_used, reason = "a benchmark that fails")]
 
 mod entry;
@@ -34,10 +34,15 @@ struct Wait {
 
 fn main() {
     entry::run(|| {
-        println!("| round trip | backend | grants per second | longest wait | most grants in a wait | reads | writes |");
+        let only = std::env::args().skip(1).find(|argument| !argument.starts_with('-'));
+        println!(
+            "| round trip | backend | grants per second | longest wait | most grants in a wait | reads | writes |"
+        );
         for round_trip in [None, Some(Duration::from_millis(70))] {
             for kind in [Kind::Postgres, Kind::MySql, Kind::Kubernetes, Kind::S3] {
-                Runtime::new().unwrap().block_on(benchmark(kind, round_trip));
+                if only.as_ref().is_none_or(|only| *only == kind.scheme()) {
+                    Runtime::new().unwrap().block_on(benchmark(kind, round_trip));
+                }
             }
         }
     });

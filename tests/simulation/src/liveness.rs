@@ -128,7 +128,11 @@ pub(crate) fn check_loss(world: &World, number: usize, reason: LossReason, ttl: 
             let has_conflicted_after_fault = world.has_faults_since(since)
                 && load.has_conflicted(client.host, since)
                 && load.has_other_writer(name, record.client, since);
-            now >= deadline && (has_conflicted_after_fault || load.has_queued(client.host, since))
+            // An acquire that has waited for a batch on a dead connection can be granted too late for an extension.
+            let was_granted_late = world.scenario.store().is_some()
+                && granted_at > since + ttl / 2
+                && world.has_host_faults_since(client.host, since);
+            now >= deadline && (has_conflicted_after_fault || was_granted_late || load.has_queued(client.host, since))
         }
         LossReason::Expired => now >= deadline,
         LossReason::Gone => record.force_released_at.is_some(),

@@ -153,7 +153,7 @@ pub(crate) async fn the_documented_guarantees_are_the_declared_ones() {
         // A queue that gives no guarantee is declared as no order.
         let order = match (declared.order, name) {
             (Order::Fifo, _) => "FIFO",
-            (_, "redis" | "redlock") => "best effort",
+            (_, "redis" | "redlock" | "mysql" | "kubernetes" | "s3") => "best effort",
             _ => "none",
         };
         let wait = format!("{} s", declared.longest_life(Duration::from_secs(30)).as_millis() as f64 / 1000.0);
