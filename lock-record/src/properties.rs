@@ -14,7 +14,7 @@ pub struct Properties {
     pub clock_skew: Duration,
     /// Where fencing tokens come from.
     pub tokens: TokenSource,
-    /// How many readers fit in a record, by default 256. Each needs up to 1 KiB.
+    /// How many readers fit in a record, by default 256. Each needs up to 1 KiB, and so do up to 16 waiters.
     pub max_holders: usize,
     /// How many extensions and releases a client runs concurrently, by default 16. It runs up to 16 other calls.
     pub holder_concurrency: usize,
