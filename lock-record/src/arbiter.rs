@@ -123,7 +123,8 @@ impl<S: Store> Arbiter<S> {
         let interval = if is_contended { WRITES_PER_CHECK } else { UNCONTENDED_WRITES_PER_CHECK };
         record.traffic.writes = record.traffic.writes.saturating_add(1);
         if record.traffic.writes >= interval && contender.attempt_time() < contender.max_pause {
-            let request = timeout(contender.max_pause, read_request(&self.records, key)).await;
+            let limit = contender.max_pause.min(contender.needed_pause());
+            let request = timeout(limit, read_request(&self.records, key)).await;
             record.traffic.serve(request.ok().flatten());
         }
         None

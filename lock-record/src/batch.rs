@@ -7,13 +7,14 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use lock_core::internal::lock;
-use lock_core::{Attempt, Claim, Error, ErrorKind, Extension, LockName, Release, Result};
+use lock_core::{Attempt, Claim, Contention, Error, ErrorKind, Extension, LockName, Release, Result};
 use tokio::sync::mpsc;
 use tokio::time::{sleep, timeout};
 
 use crate::arbiter::max_pause;
-use crate::driver::{Attempted, Decision, Driver, Lane, Plan};
+use crate::driver::{Attempted, Decision, Driver, Lane, Plan, Retry};
 use crate::key::{Key, Kind};
+use crate::queue::WaiterState;
 use crate::retries::Retries;
 use crate::store::{Snapshot, Store};
 
@@ -48,17 +49,32 @@ impl Call {
         if self.claim.is_last_retry { Duration::ZERO } else { max_pause(self.claim.ttl) }
     }
 
+    /// Returns a refusal for a waiter whose next request can repeat the failed write. A wait that ends meanwhile is then
+    /// a timeout, and not an outage. It has a place, so the core releases the claim even if the write took effect.
+    fn refusal(&self, unconfirmed: Option<Result<Outcome>>, may_end_in_pause: bool) -> Option<Contention> {
+        if self.operation != Operation::Acquire || !self.claim.may_queue {
+            return None;
+        }
+        let place = match unconfirmed {
+            Some(Ok(Outcome::Acquire(Attempt::Contended(contention)))) => contention.place,
+            _ => None,
+        };
+        let state = match (WaiterState::of(&self.claim), place.as_ref().and_then(WaiterState::parse)) {
+            (Some(state), _) => state,
+            (None, Some(state)) if !state.is_stored => state,
+            _ if may_end_in_pause => WaiterState { ticket: u64::MAX, is_stored: false },
+            _ => return None,
+        };
+        Some(Contention::new().with_place(state.into_place()))
+    }
+
     fn finish(self, outcome: Result<Outcome>) {
         let _ = self.reply.try_send(outcome.map_err(|error| self.retries.fail(error)));
     }
 }
 
-struct Outcomes {
-    /// For each call, unless it was cancelled.
-    by_call: Vec<Option<Result<Outcome>>>,
-    /// Whether they hold only if the write succeeds.
-    need_write: bool,
-}
+/// For each call, unless it was cancelled.
+type Outcomes = Vec<Option<Result<Outcome>>>;
 
 pub(crate) struct Batcher<S: Store> {
     driver: Arc<Driver<S>>,
@@ -130,23 +146,30 @@ impl<S: Store> Batcher<S> {
             attempted = self.driver.attempt(&key, plan(&calls), decide) => attempted,
         };
         match attempted {
-            Ok(Attempted::Done(outcomes)) => finish_all(calls, outcomes, None),
-            Ok(Attempted::Retry { delay, unconfirmed: Some(outcomes) }) if !outcomes.need_write => {
-                finish_all(calls, outcomes, Some(delay));
+            Ok(Attempted::Done(outcomes)) => {
+                for (call, outcome) in calls.into_iter().zip(outcomes) {
+                    if let Some(outcome) = outcome {
+                        call.finish(outcome);
+                    }
+                }
             }
-            Ok(Attempted::Retry { delay, .. }) => {
-                self.retry(&key.name, calls, delay);
-                return Some(delay);
-            }
+            Ok(Attempted::Retry(retry)) => return self.retry(&key.name, calls, retry),
             Err(error) => calls.into_iter().for_each(|call| call.finish(Err(error.clone()))),
         }
         None
     }
 
-    fn retry(self: &Arc<Self>, name: &LockName, calls: Vec<Call>, delay: Duration) {
+    fn retry(self: &Arc<Self>, name: &LockName, calls: Vec<Call>, retry: Retry<Outcomes>) -> Option<Duration> {
+        let Retry { delay, is_paused, unconfirmed } = retry;
+        let mut unconfirmed = unconfirmed.into_iter().flatten();
         let mut retried = Vec::new();
-        for mut call in calls.into_iter().filter(|call| !call.reply.is_closed()) {
+        for mut call in calls {
             let mut limit = self.driver.request_timeout();
+            let may_end_in_pause = is_paused && call.claim.remaining_wait < limit;
+            if let Some(refusal) = call.refusal(unconfirmed.next().flatten(), may_end_in_pause) {
+                call.finish(Ok(Outcome::Acquire(Attempt::Contended(refusal.with_retry_after(delay)))));
+                continue;
+            }
             if call.operation == Operation::Extend {
                 // After that, the core would report a missing response in place of the conflicts.
                 limit = limit.min(call.claim.ttl / 4);
@@ -156,7 +179,12 @@ impl<S: Store> Batcher<S> {
                 Err(error) => call.finish(Err(error)),
             }
         }
+        retried.retain(|call| !call.reply.is_closed());
+        if retried.is_empty() {
+            return None;
+        }
         self.enqueue(name, retried);
+        Some(delay)
     }
 
     fn decide(&self, key: &Key, snapshot: &Snapshot<S::Version>, calls: &[Call]) -> Result<Decision<Outcomes>> {
@@ -172,8 +200,7 @@ impl<S: Store> Batcher<S> {
             Operation::Extend => Ok(Outcome::Extend(transaction.extend(&call.claim))),
             Operation::Release => Ok(Outcome::Release(transaction.release(&call.claim))),
         };
-        let by_call = calls.into_iter().map(|call| call.map(&mut apply)).collect();
-        let outcomes = Outcomes { by_call, need_write: transaction.needs_write };
+        let outcomes = calls.into_iter().map(|call| call.map(&mut apply)).collect();
         Ok(Decision::Commit(transaction.finish().filter(|_| exists), outcomes))
     }
 }
@@ -191,20 +218,4 @@ fn plan(calls: &[Call]) -> Plan {
         _ => None,
     };
     Plan { lane, max_pause: calls.iter().map(Call::max_pause).min().unwrap_or_default(), releases }
-}
-
-/// `requeue_after` is set if the changes to the queue were not written. The waiters' next requests then repeat them, so
-/// that a wait that ends meanwhile is a timeout, and not an outage.
-fn finish_all(calls: Vec<Call>, outcomes: Outcomes, requeue_after: Option<Duration>) {
-    for (call, outcome) in calls.into_iter().zip(outcomes.by_call) {
-        let Some(mut outcome) = outcome else { continue };
-        if let Ok(Outcome::Acquire(Attempt::Contended(contention))) = &mut outcome
-            && requeue_after.is_some()
-            && call.claim.place.is_some()
-        {
-            contention.retry_after = requeue_after;
-            contention.place.clone_from(&call.claim.place);
-        }
-        call.finish(outcome);
-    }
 }

@@ -37,6 +37,7 @@ const WATCH_CONCURRENCY: usize = 2;
 /// An estimate, with TCP, TLS and authentication.
 const ROUND_TRIPS_WITH_CONNECT: u32 = 5;
 
+#[expect(clippy::large_enum_variant, reason = "nearly every decision is a commit")]
 pub(crate) enum Decision<T> {
     /// Create an empty record, and decide again. A delayed creation then grants nothing.
     Create,
@@ -56,11 +57,15 @@ pub(crate) struct Plan {
 
 pub(crate) enum Attempted<T> {
     Done(T),
-    /// The write has conflicted or has to wait. `unconfirmed` would have been the result.
-    Retry {
-        delay: Duration,
-        unconfirmed: Option<T>,
-    },
+    Retry(Retry<T>),
+}
+
+pub(crate) struct Retry<T> {
+    pub(crate) delay: Duration,
+    /// Otherwise the write has conflicted.
+    pub(crate) is_paused: bool,
+    /// What the result would have been.
+    pub(crate) unconfirmed: Option<T>,
 }
 
 pub(crate) struct Driver<S: Store> {
@@ -127,7 +132,7 @@ impl<S: Store> Driver<S> {
         loop {
             match self.attempt(key, plan, &decide).await.map_err(|error| retries.fail(error))? {
                 Attempted::Done(result) => return Ok(result),
-                Attempted::Retry { delay, .. } => {
+                Attempted::Retry(Retry { delay, .. }) => {
                     retries.allow_another(self.request_timeout(), delay, self.client().attempt_time)?;
                     sleep(delay).await;
                 }
@@ -161,18 +166,18 @@ impl<S: Store> Driver<S> {
             }
             if !self.create(key, &mut snapshot).await? {
                 let delay = self.arbiter.on_conflict(key, None, contender);
-                return Ok(Attempted::Retry { delay, unconfirmed: None });
+                return Ok(Attempted::Retry(Retry { delay, is_paused: false, unconfirmed: None }));
             }
         };
         if let Some(mut record) = change {
             let served = record.traffic.served;
             if let Some(delay) = self.arbiter.before_write(key, &snapshot, &mut record, contender).await {
-                return Ok(Attempted::Retry { delay, unconfirmed: Some(result) });
+                return Ok(Attempted::Retry(Retry { delay, is_paused: true, unconfirmed: Some(result) }));
             }
             let Some(stored) = self.measure(Latency::add_write, self.records.write(key, &snapshot, record)).await?
             else {
                 let delay = self.arbiter.on_conflict(key, served, contender);
-                return Ok(Attempted::Retry { delay, unconfirmed: Some(result) });
+                return Ok(Attempted::Retry(Retry { delay, is_paused: false, unconfirmed: Some(result) }));
             };
             if self.store.can_skip_read() {
                 lock(&self.last_writes).insert(key, stored, snapshot.now, started_at);

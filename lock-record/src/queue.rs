@@ -4,9 +4,10 @@
 //! ticket, so a waiter that does not fit, or whose entry is dropped, can enter later ahead of newer ones.
 use std::time::Duration;
 
-use lock_core::{Claim, Mode, Place};
+use lock_core::{Claim, Place};
 use serde::{Deserialize, Serialize};
 
+use crate::capacity::Load;
 use crate::time::ServerTime;
 
 /// This limits the size of a record, and the writes that renew its entries.
@@ -14,6 +15,20 @@ const MAX_WAITERS: usize = 16;
 
 /// How long a free lock is reserved for the queue. A waiter polls at least every 2 s.
 pub(crate) const TURN: Duration = Duration::from_secs(3);
+
+/// The longest TTL of an entry. That of a crashed writer keeps new readers out for so long.
+pub(crate) const MAX_TTL: Duration = Duration::from_secs(30);
+
+/// Returns how many waiters may queue if each writes once per `interval`. Their writes have to leave most of the time
+/// to grants, extensions and releases, which take `attempt_time`.
+pub(crate) fn affordable_length(interval: Duration, attempt_time: Duration) -> usize {
+    const ATTEMPTS_PER_WRITE: u32 = 3;
+    const ALWAYS_AFFORDABLE: Duration = Duration::from_secs(5);
+    if interval >= ALWAYS_AFFORDABLE {
+        return usize::MAX;
+    }
+    interval.div_duration_f32(attempt_time * ATTEMPTS_PER_WRITE) as usize
+}
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Queue {
@@ -30,6 +45,9 @@ pub(crate) struct Waiter {
     pub(crate) ticket: u64,
     pub(crate) deadline: ServerTime,
     pub(crate) about: String,
+    /// The load that a reader will have. Later readers leave room for it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) load: Option<Load>,
 }
 
 impl Queue {
@@ -44,11 +62,6 @@ impl Queue {
     /// Returns the position that a waiter has, or at which it would enter.
     pub(crate) fn position(&self, owner: &str, ticket: u64) -> usize {
         self.find(owner).unwrap_or_else(|| self.waiters.iter().take_while(|waiter| waiter.ticket <= ticket).count())
-    }
-
-    /// Returns whether a waiter ahead of `position` conflicts with `mode`.
-    pub(crate) fn blocks(&self, position: usize, mode: Mode) -> bool {
-        self.waiters[..position].iter().any(|waiter| !waiter.shared || mode != Mode::Shared)
     }
 
     /// Returns whether the waiter fits. It can displace the last one.
@@ -79,7 +92,11 @@ pub(crate) struct WaiterState {
 impl WaiterState {
     /// Returns `None` before the claim's first refusal.
     pub(crate) fn of(claim: &Claim) -> Option<Self> {
-        serde_json::from_slice(claim.place.as_ref()?.as_bytes()).ok()
+        Self::parse(claim.place.as_ref()?)
+    }
+
+    pub(crate) fn parse(place: &Place) -> Option<Self> {
+        serde_json::from_slice(place.as_bytes()).ok()
     }
 
     pub(crate) fn into_place(self) -> Place {

@@ -68,6 +68,9 @@ pub struct Entry {
     /// When half of its TTL has passed, so that its extension is overdue.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) due: Option<ServerTime>,
+    /// The milliseconds that its client needs for a read and a write.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) latency: Option<u32>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) load: Option<Load>,
 }

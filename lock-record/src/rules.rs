@@ -10,14 +10,14 @@ use lock_core::{
 
 use crate::capacity::{Client, Load};
 use crate::properties::{Properties, TokenSource};
-use crate::queue::{TURN, Waiter, WaiterState};
+use crate::queue::{self, TURN, Waiter, WaiterState, affordable_length};
 use crate::record::{Entry, RETENTION, Record, WaitingWriter};
 use crate::time::ServerTime;
 
 /// How soon a waiter sends the request that enters the queue. Its first one only reads, so it gets a fast response.
 const QUEUE_DELAY: Duration = Duration::from_millis(20);
 
-/// Changes to one state of a lock's record.
+/// Changes to one state of a lock's record. Their results hold only once [`finish`](Self::finish)'s record is written.
 pub(crate) struct Transaction {
     properties: Properties,
     client: Client,
@@ -26,10 +26,7 @@ pub(crate) struct Transaction {
     /// Without its expired entries.
     record: Record,
     has_expired_entries: bool,
-    /// Whether the results hold only once [`finish`](Self::finish)'s record is written.
-    pub(crate) needs_write: bool,
-    /// Whether a waiter has entered the queue or renewed its entry. It is refused even if that is not written.
-    has_queued: bool,
+    needs_write: bool,
 }
 
 impl Transaction {
@@ -43,7 +40,7 @@ impl Transaction {
         let record = stored.clone().at(now);
         let has_expired_entries = record != *stored;
         let needs_write = record.is_overwritten && record.foreign.is_none() && record.is_held();
-        Self { properties, client, now, revision, record, has_expired_entries, needs_write, has_queued: false }
+        Self { properties, client, now, revision, record, has_expired_entries, needs_write }
     }
 
     /// Returns the record to write, if any.
@@ -54,7 +51,7 @@ impl Transaction {
             Some(deadline) => deadline + turn,
             None => self.record.queue.turn_ends.min(self.now + turn),
         };
-        (self.needs_write || self.has_queued).then_some(self.record)
+        self.needs_write.then_some(self.record)
     }
 
     pub(crate) fn acquire(&mut self, claim: &Claim) -> Result<Attempt> {
@@ -119,27 +116,26 @@ impl Transaction {
             self.end_grants(|entry| entry.owner == owner);
         }
         let index = self.record.holders.iter().position(|entry| entry.owner == owner)?;
-        let Entry { deadline, due, load, .. } = self.entry(claim, self.record.holders[index].token);
+        let renewed = self.entry(claim, self.record.holders[index].token);
+        let deadline = renewed.deadline;
         let entry = &mut self.record.holders[index];
         if deadline > entry.deadline {
-            entry.deadline = deadline;
-            entry.due = due;
-            entry.load = load;
+            *entry = Entry { shared: entry.shared, about: std::mem::take(&mut entry.about), ..renewed };
             self.needs_write = true;
         }
         Some(Grant::new(entry.token, claim.ttl + entry.deadline.since(deadline)))
     }
 
     fn entry(&self, claim: &Claim, token: FencingToken) -> Entry {
-        let shared = claim.mode == Mode::Shared;
         Entry {
             owner: claim.owner.to_string(),
-            shared,
+            shared: claim.mode == Mode::Shared,
             token,
-            deadline: self.deadline(claim),
+            deadline: self.deadline(claim.ttl),
             about: claim.about.to_string(),
             due: Some(self.now + claim.ttl / 2),
-            load: shared.then(|| Load::new(self.client, claim.ttl)),
+            latency: self.client.attempt_time.as_millis().try_into().ok(),
+            load: load(claim, self.client),
         }
     }
 
@@ -170,26 +166,54 @@ impl Transaction {
     /// Creates or renews the entries of a refused claim.
     fn wait(&mut self, claim: &Claim) -> WaiterState {
         let owner = claim.owner.to_string();
-        let deadline = self.deadline(claim);
-        let ticket = ticket(&self.record, claim);
-        let is_due = |stored: ServerTime| deadline.since(stored) >= claim.ttl / 3;
+        let is_due = |waiter: &WaitingWriter| waiter.owner == owner && self.needs_renewal(waiter.deadline, claim.ttl);
         let blocks_readers = claim.mode == Mode::Exclusive
             && self.record.has_readers()
-            && self.record.waiter.as_ref().is_none_or(|waiter| waiter.owner == owner && is_due(waiter.deadline));
+            && self.record.waiter.as_ref().is_none_or(is_due);
         if blocks_readers {
-            self.record.waiter = Some(WaitingWriter { owner: owner.clone(), deadline });
+            self.record.waiter = Some(WaitingWriter { owner: owner.clone(), deadline: self.deadline(claim.ttl) });
             self.needs_write = true;
         }
-        let should_queue = match self.record.queue.find(&owner) {
-            Some(position) => is_due(self.record.queue.waiters[position].deadline),
-            None if self.properties.has_cheap_writes => claim.place.is_some(),
-            None => self.record.highest > ticket,
+        let ticket = ticket(&self.record, claim);
+        let waiter = Waiter {
+            owner: owner.clone(),
+            shared: claim.mode == Mode::Shared,
+            ticket,
+            deadline: self.deadline(claim.ttl.min(queue::MAX_TTL)),
+            about: claim.about.to_string(),
+            load: load(claim, self.client),
         };
-        if blocks_readers || (should_queue && !self.has_holder_at_risk()) {
-            let shared = claim.mode == Mode::Shared;
-            self.enqueue(Waiter { owner: owner.clone(), shared, ticket, deadline, about: claim.about.to_string() });
+        if blocks_readers || self.should_queue(claim, &waiter) {
+            self.enqueue(waiter);
         }
         WaiterState { ticket, is_stored: self.record.is_awaited_by(&owner) }
+    }
+
+    /// Returns whether the entry is worth a write, which can conflict with that of a holder.
+    fn should_queue(&self, claim: &Claim, waiter: &Waiter) -> bool {
+        let Record { queue, holders, foreign, highest, .. } = &self.record;
+        if foreign.is_some() || self.record.overdue_holders(self.now) > 0 {
+            return false;
+        }
+        let ttl = claim.ttl.min(queue::MAX_TTL);
+        let slowest_holder = holders.iter().filter_map(|entry| entry.latency).max().unwrap_or(0);
+        let attempt_time = self.client.attempt_time.max(Duration::from_millis(slowest_holder.into()));
+        let shortest_ttl = holders.iter().filter_map(|entry| entry.ttl(self.properties.margin())).fold(ttl, Ord::min);
+        // With two entries, the queue is not empty after a grant.
+        if queue.position(&waiter.owner, waiter.ticket) >= affordable_length(shortest_ttl / 3, attempt_time).max(2) {
+            return false;
+        }
+        if let Some(position) = queue.find(&waiter.owner) {
+            return self.needs_renewal(queue.waiters[position].deadline, ttl);
+        }
+        let has_waited =
+            if self.properties.has_cheap_writes { claim.place.is_some() } else { *highest > waiter.ticket };
+        // It writes again if it gives up.
+        has_waited && queue.waiters.len() < affordable_length(claim.remaining_wait / 2, attempt_time)
+    }
+
+    fn needs_renewal(&self, deadline: ServerTime, ttl: Duration) -> bool {
+        self.deadline(ttl).since(deadline) >= ttl / 3
     }
 
     fn enqueue(&mut self, waiter: Waiter) {
@@ -204,20 +228,15 @@ impl Transaction {
             let Some(writer) = queue.find(&writer.owner) else { return };
             position = position.max(writer + 1);
         }
-        self.has_queued |= queue.insert(position, waiter);
-    }
-
-    /// Returns whether a write for the queue could make a holder lose the lock.
-    fn has_holder_at_risk(&self) -> bool {
-        self.record.foreign.is_some() || self.record.overdue_holders(self.now) > 0
+        self.needs_write |= queue.insert(position, waiter);
     }
 
     fn held_until(&self) -> Option<ServerTime> {
         self.record.holders.iter().map(|entry| entry.deadline).max()
     }
 
-    fn deadline(&self, claim: &Claim) -> ServerTime {
-        self.now + claim.ttl + self.properties.margin()
+    fn deadline(&self, ttl: Duration) -> ServerTime {
+        self.now + ttl + self.properties.margin()
     }
 
     fn next_token(&self, above: Option<FencingToken>) -> Result<FencingToken> {
@@ -236,20 +255,23 @@ impl Transaction {
 }
 
 fn ticket(record: &Record, claim: &Claim) -> u64 {
-    WaiterState::of(claim).map_or(record.highest, |state| state.ticket)
+    WaiterState::of(claim).map_or(record.highest, |state| state.ticket.min(record.highest))
+}
+
+/// Returns `None` for a writer.
+fn load(claim: &Claim, client: Client) -> Option<Load> {
+    (claim.mode == Mode::Shared).then(|| Load::new(client, claim.ttl))
 }
 
 fn is_available(record: &Record, claim: &Claim, client: Client) -> bool {
     let owner = claim.owner.to_string();
-    if record.queue.blocks(record.queue.position(&owner, ticket(record, claim)), claim.mode) {
-        return false;
-    }
-    if claim.mode != Mode::Shared {
-        return !record.is_held();
-    }
+    let ahead = &record.queue.waiters[..record.queue.position(&owner, ticket(record, claim))];
+    let Some(load) = load(claim, client) else { return !record.is_held() && ahead.is_empty() };
+    let others = record.holders.iter().map(|entry| entry.load).chain(ahead.iter().map(|waiter| waiter.load));
     (record.has_readers() || !record.is_held())
+        && ahead.iter().all(|waiter| waiter.shared)
         && (record.waiter.is_none() || record.queue.find(&owner).is_some())
-        && Load::new(client, claim.ttl).fits(record.holders.iter().filter_map(|entry| entry.load))
+        && load.fits(others.flatten())
 }
 
 /// Returns whether another request for `claim` could get a different result.

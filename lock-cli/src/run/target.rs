@@ -137,7 +137,7 @@ impl Target {
             (None, _) if may_inspect && !self.conflicts_with(Mode::Shared) => {
                 format!("{} is held by a writer, or reserved for one that is waiting", self.describe())
             }
-            (None, _) => format!("{} is held by another client", self.describe()),
+            (None, _) => format!("{} is held by another client, or reserved for one that is waiting", self.describe()),
         }
     }
 

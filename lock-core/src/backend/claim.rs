@@ -38,6 +38,9 @@ pub struct Claim {
     /// Set for an extension that is sent in the last eighth of its lease, when there may be no time for another.
     #[doc(hidden)]
     pub is_last_retry: bool,
+    /// For an acquire that may queue, how much longer its caller waits.
+    #[doc(hidden)]
+    pub remaining_wait: Duration,
     /// The fencing token, once the lock has been granted.
     pub token: Option<FencingToken>,
     /// The highest fencing token that the client has seen for this name. A new grant must have a higher one.
@@ -64,6 +67,7 @@ impl Claim {
             about,
             unsure: false,
             is_last_retry: false,
+            remaining_wait: Duration::MAX,
             token: None,
             above: None,
             place: None,

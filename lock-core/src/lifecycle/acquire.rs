@@ -145,6 +145,9 @@ impl Acquisition {
         }
         self.state = State::Acquiring { sent_at: step.at.now, is_overdue: false };
         step.remote.on_acquire_sent(step.at.highest_token);
+        if self.options.deadline != NEVER {
+            step.remote.claim.remaining_wait = self.options.deadline.since(step.at.now);
+        }
         step.act(Action::SendAcquire);
         if !self.has_caller {
             step.act(Action::BeginCleanup);

@@ -18,7 +18,7 @@ const FORMAT_1: &str = include_str!("format-1.json");
 /// Returns the parts of a Lease that are the same in each run.
 fn layout(lease: &Value) -> Value {
     let record: Value = lease["metadata"]["annotations"]["fencelock/record"].as_str().unwrap().parse().unwrap();
-    let is_required = |key: &&String| !["due", "load", "queue", "traffic"].contains(&key.as_str());
+    let is_required = |key: &&String| !["due", "latency", "load", "queue", "traffic"].contains(&key.as_str());
     let keys = [&record, &record["holders"][0], &record["waiter"]]
         .map(|it| Some(Vec::from_iter(it.as_object()?.keys().filter(is_required))));
     json!([lease["metadata"]["labels"], lease["spec"]["holderIdentity"], record["format"], record["name"], keys])

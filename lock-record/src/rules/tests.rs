@@ -210,3 +210,26 @@ fn the_queue_expires_one_turn_after_the_lock_has_become_free() {
         assert!(is_granted(&mut record, free_at + 5, &claim(Mode::Exclusive)));
     }
 }
+
+#[test]
+fn a_queue_entry_lasts_for_at_most_30_seconds() {
+    let (mut record, _) = held(Mode::Exclusive);
+    let mut waiter = claim(Mode::Exclusive);
+    waiter.ttl = SECOND * 600;
+    queue(&mut record, 101, &mut waiter, 1);
+    assert_eq!(record.queue.waiters[0].deadline, at(133));
+}
+
+#[test]
+fn a_new_reader_leaves_room_for_those_in_the_queue() {
+    let (mut record, holder) = held(Mode::Exclusive);
+    let slow = |id: u32| Client { id, attempt_time: SECOND * 2 };
+    for id in 0..8 {
+        queue(&mut record, 101, &mut claim(Mode::Shared), 1);
+        record.queue.waiters[id as usize].load = Some(Load::new(slow(id), SECOND * 30));
+    }
+    run(&mut record, 102, |rules| rules.release(&holder));
+    assert!(!is_available(&record, &claim(Mode::Shared), slow(8)));
+    record.queue.waiters.pop();
+    assert!(is_available(&record, &claim(Mode::Shared), slow(8)));
+}

@@ -114,7 +114,7 @@ async fn readers_wait_if_the_record_cannot_take_their_extensions() {
         for _ in 0..30 {
             match reader().wait(SECOND * 3).acquire().await {
                 Ok(guard) => guards.push(guard),
-                Err(error) => assert!(matches!(error.kind(), ErrorKind::Timeout | ErrorKind::Unavailable), "{error}"),
+                Err(error) => assert_eq!(error.kind(), ErrorKind::Timeout, "{error}"),
             }
         }
         assert_eq!(guards.len(), limit);
@@ -193,8 +193,49 @@ async fn waits_that_end_during_conflicts_for_the_queue_are_timeouts() {
 
 #[tokio::test(start_paused = true)]
 async fn waiters_that_come_and_go_do_not_end_a_short_distant_lease() {
+    for wait in [HOLD * 5, SECOND * 11] {
+        let server = server(true);
+        let guard = lock(&server, 200).ttl(SECOND * 3).acquire().await.unwrap();
+        let give_up = async |index: u32| {
+            let waiter = lock(&server, 2).wait(wait + HOLD * index);
+            loop {
+                assert_eq!(waiter.acquire().await.unwrap_err().kind(), ErrorKind::Timeout);
+            }
+        };
+        timeout(SECOND * 25, join_all((0..10).map(give_up))).await.unwrap_err();
+        guard.finish().await.unwrap();
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_lock_stays_busy_although_most_waits_time_out() {
     let server = server(true);
-    let guard = lock(&server, 150).ttl(SECOND * 3).acquire().await.unwrap();
-    start_looping(lock(&server, 2).ttl(SECOND).wait(HOLD));
-    assert!(timeout(SECOND * 20, guard.lost()).await.is_err());
+    let grants = Cell::new(0);
+    let contend = async |_| {
+        let lock = lock(&server, 30).wait(HOLD * 5);
+        loop {
+            if lock.run(async |_| sleep(HOLD / 2).await).await.is_ok() {
+                grants.set(grants.get() + 1);
+            }
+        }
+    };
+    timeout(SECOND * 10, join_all((0..8).map(contend))).await.unwrap_err();
+    // A single client would get 58.
+    assert!(grants.get() >= 40, "{} grants", grants.get());
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_wait_that_ends_during_a_pause_is_a_timeout() {
+    let server = server(false);
+    start_looping(lock(&server, 400).shared());
+    let near = lock(&server, 2).shared().wait(HOLD * 3);
+    let mut timeouts = 0;
+    for _ in 0..100 {
+        if let Err(error) = near.acquire().await {
+            assert_eq!(error.kind(), ErrorKind::Timeout, "{error}");
+            timeouts += 1;
+        }
+        sleep(HOLD).await;
+    }
+    assert!(timeouts > 0);
 }

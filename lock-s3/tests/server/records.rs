@@ -37,7 +37,9 @@ pub(crate) async fn the_stored_format_is_read_and_written() {
     backend.release(&claim).await.unwrap();
     let written = objects.get(&"format/locks/free".into()).await.unwrap().bytes().await.unwrap();
     let shape = |text: &[u8]| {
-        (text.len(), Vec::from_iter(serde_json::from_slice::<BTreeMap<String, Value>>(text).unwrap().into_keys()))
+        let mut required: BTreeMap<String, Value> = serde_json::from_slice(text).unwrap();
+        required.remove("traffic");
+        (text.len(), Vec::from_iter(required.into_keys()))
     };
     assert_eq!(shape(&written), shape(stored["locks/free"].as_bytes()));
 }
