@@ -61,11 +61,11 @@ impl Contender {
     }
 
     /// Returns whether it may replace `stored` with `record` during `pause`.
-    fn is_exempt(self, pause: Pause, stored: &Record, record: &Record, now: ServerTime) -> bool {
+    fn is_exempt(self, is_starving: bool, pause: Pause, stored: &Record, record: &Record, now: ServerTime) -> bool {
         match stored.overdue_holders(now) {
             _ if pause.client == self.client.id => true,
-            // Clients of about the same speed have the same chance.
-            0 => self.needed_pause() * 3 / 2 >= pause.duration(),
+            // In a large crowd all clients are starving, so only those of about the requester's speed share its pause.
+            0 => is_starving && self.client.attempt_time * ATTEMPTS_PER_PAUSE * 3 / 2 >= pause.duration(),
             overdue => record.overdue_holders(now) < overdue,
         }
     }
@@ -106,7 +106,8 @@ impl<S: Store> Arbiter<S> {
             return None;
         }
         if let Some(pause) = record.traffic.pause
-            && !contender.is_exempt(pause, stored, record, snapshot.now)
+            && let is_starving = self.with_attempts(key, |attempts| attempts.request.is_some())
+            && !contender.is_exempt(is_starving, pause, stored, record, snapshot.now)
             && let Some(waited) = self.with_attempts(key, |attempts| attempts.wait_for(pause, contender))
         {
             // An extension may request a much longer TTL than its lease has.
