@@ -19,7 +19,7 @@ use crate::retries::Retries;
 use crate::store::{Snapshot, Store};
 
 /// How long a batch delays the next one. Its connection may be dead, and the next one may be an extension's retry.
-/// A distant client allows two attempts, up to four times this.
+/// On a slow link, the limit grows to the time of two attempts, but at most fourfold.
 const MAX_DELAY: Duration = Duration::from_millis(500);
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -49,8 +49,8 @@ impl Call {
         if self.claim.is_last_retry { Duration::ZERO } else { max_pause(self.claim.ttl) }
     }
 
-    /// Returns a refusal for a waiter whose next request can repeat the failed write. A wait that ends meanwhile is then
-    /// a timeout, and not an outage. It has a place, so the core releases the claim even if the write took effect.
+    /// Returns a refusal for a waiter whose next request can repeat the failed write. A wait that ends meanwhile is
+    /// then a timeout, and not an outage. With a place, the core releases the claim even if the write took effect.
     fn refusal(&self, unconfirmed: Option<Result<Outcome>>, may_end_in_pause: bool) -> Option<Contention> {
         if self.operation != Operation::Acquire || !self.claim.may_queue {
             return None;
@@ -62,6 +62,7 @@ impl Call {
         let state = match (WaiterState::of(&self.claim), place.as_ref().and_then(WaiterState::parse)) {
             (Some(state), _) => state,
             (None, Some(state)) if !state.is_stored => state,
+            // Its next refusal gives it a ticket.
             _ if may_end_in_pause => WaiterState { ticket: u64::MAX, is_stored: false },
             _ => return None,
         };

@@ -258,7 +258,7 @@ fn check_reservation(world: &World, ledger: &Ledger, number: usize, operation: &
         return;
     }
     let name = operation.plan.names[0];
-    let since = world.now().saturating_sub(TURN + scenario.clock_margin() * 2 + POLL_INTERVAL + scenario.slack());
+    let since = world.now().saturating_sub(TURN + scenario.clock_margin() * 2 + scenario.call_time() * 4);
     let is_overdue = ledger.busy_until(name).max(operation.started_at) < since
         && !world.has_host_faults_since(ledger.clients[operation.client].host, since);
     check!(world, name, !is_overdue, "op {number} still waits for {name}, which is only reserved");

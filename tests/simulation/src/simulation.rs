@@ -56,8 +56,9 @@ const KEPT_SEEDS: &[Seed] = &[
     Seed(Near, 7_869_938_259_501_926_534), // close overlooks a longer grant
     Seed(Record, 3116),                    // an extension waits for a dead connection
     Seed(Far, 3_703_731_118_900_011_631),  // a slot between two limits stays free
-    Seed(Crowd, 292),                      // other readers make a reader lose its lease
-    Seed(Crowd, 36),                       // writers overtake a writer
+    Seed(Far, 1762),                       // an overtaken response prolongs the lease
+    Seed(Crowd, 131),                      // other readers make a reader lose its lease
+    Seed(Crowd, 142),                      // writers overtake a writer
 ];
 
 #[test]
