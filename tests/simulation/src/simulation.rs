@@ -47,7 +47,7 @@ use self::search::{SEED_VARIABLE, search};
 use self::seed::Family::{Crowd, Far, Near, Record};
 use self::seed::Seed;
 
-/// Each of these seeds has found a fault. `scripts/test-mutants` checks that it still does if the fault is restored.
+/// Each of these seeds finds a rare fault. `scripts/test-mutants` checks that it still does if the fault is restored.
 const KEPT_SEEDS: &[Seed] = &[
     Seed(Near, 169),                       // no release after a panic
     Seed(Near, 2736),                      // a timeout is reported as an outage
@@ -59,6 +59,7 @@ const KEPT_SEEDS: &[Seed] = &[
     Seed(Far, 1762),                       // an overtaken response prolongs the lease
     Seed(Crowd, 131),                      // other readers make a reader lose its lease
     Seed(Crowd, 142),                      // writers overtake a writer
+    Seed(Crowd, 1477),                     // a crashed waiter keeps its turn
 ];
 
 #[test]
