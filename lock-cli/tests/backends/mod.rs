@@ -17,7 +17,7 @@ mod zookeeper;
 
 use lock_config::Schemes;
 use lock_lab::{ETCD, Extra, KUBE_APISERVER, MARIADB, MINIO, POSTGRES, REDIS, ZOOKEEPER, tests};
-use lock_matrix::Kind::{self, Etcd, MySql, Redis, Redlock, S3, ZooKeeper};
+use lock_matrix::Kind::{self, Etcd, Redis, Redlock, S3, ZooKeeper};
 use lock_matrix::Tests;
 
 /// Returns the schemes of this program when it acts as lockctl.
@@ -69,11 +69,11 @@ pub(crate) fn register(tests: &mut Tests) {
     tests.add(Some(POSTGRES), tests![nested::a_nested_run_keeps_the_tls_settings_of_postgres]);
     tests.on_each(operator::holders_permits_and_waiters_are_shown).in_ci(Kind::FAST).in_ci(&[S3]);
     tests.on_each(fairness::a_distant_reader_keeps_its_lock_among_near_ones);
-    tests.on_each(fairness::near_readers_do_not_starve_a_distant_writer).in_ci(&[MySql]);
+    tests.on_each(fairness::near_readers_do_not_starve_a_distant_writer);
     tests
         .on_servers(fairness::no_wait_among_16_contenders_lasts_two_rounds)
         .except(&[Redlock], "a distant waiter can miss its turns");
-    tests.on_each(holders::the_suite_runs_on_an_operators_servers).in_ci(&[Redis, Redlock, Etcd, ZooKeeper]);
+    tests.on_each(holders::the_suite_runs_on_an_operators_servers).in_ci(&[Redis]);
     tests.on_each(holders::the_count_comes_out_right_even_if_holders_are_killed).in_ci(&[Redis]);
     tests.on_each(holders::the_command_of_a_stopped_holder_is_dead_before_the_next_one_runs).in_ci(&[Redis]);
     tests.on_servers(holders::the_command_of_a_holder_that_is_cut_off_is_dead_before_the_next_one_runs).in_ci(&[Redis]);

@@ -23,7 +23,6 @@ fn main() -> ExitCode {
         connections::a_delayed_write_does_not_restore_a_released_grant,
         replicas::not_even_an_administrator_writes_to_a_read_only_server,
         replicas::a_client_follows_a_switchover_with_each_log_format,
-        replicas::a_release_reads_only_if_its_write_cannot_check_read_only,
         settings::the_end_of_daylight_saving_time_moves_no_deadline,
         settings::a_crash_keeps_every_grant_whatever_the_session_defaults,
         settings::preflight_reports_what_can_lose_a_grant,
@@ -34,6 +33,7 @@ fn main() -> ExitCode {
     let slow = tests![
         connections::extra_connections_are_closed_and_a_killed_one_is_replaced,
         connections::five_thousand_locks_survive_a_crash_with_default_settings,
+        replicas::a_release_reads_only_if_its_write_cannot_check_read_only,
     ];
     let is_mysql = std::env::var_os("LOCK_TEST_MYSQLD").is_some_and(|path| !path.is_empty());
     let on_mysql = tests![replicas::a_member_is_refused_until_it_has_joined_its_group].into_iter().filter(|_| is_mysql);

@@ -46,6 +46,7 @@ fn writes(server: &Server) -> u64 {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "takes seconds: scripts/test --full simulation"]
 async fn distant_readers_keep_their_lock_while_near_ones_come_and_go() {
     for (round_trip, ttl) in [(200, 30), (400, 30), (70, 5)] {
         let server = server(false);
@@ -105,6 +106,7 @@ async fn a_pause_does_not_outlast_a_short_lease_that_is_extended_to_a_long_one()
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "takes seconds: scripts/test --full simulation"]
 async fn readers_wait_if_the_record_cannot_take_their_extensions() {
     // The limit is two fifteenths of the TTL per round trip, and at least 8.
     for (ttl, limit) in [(30, 19), (10, 8)] {
@@ -127,6 +129,7 @@ async fn readers_wait_if_the_record_cannot_take_their_extensions() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "takes seconds: scripts/test --full simulation"]
 async fn looping_contenders_take_turns_even_if_not_all_fit_in_the_queue() {
     for (has_cheap_writes, clients) in [(true, 4), (false, 4), (true, 20)] {
         let server = server(has_cheap_writes);
