@@ -14,7 +14,7 @@ const WANTED: u64 = 1024;
 pub(crate) const FOR_RUNTIME: usize = 6;
 
 /// How many descriptors a `run` with file locks opens. With fewer, it would retry its acquisition forever.
-pub(crate) const FOR_RUN: usize = 17;
+pub(crate) const FOR_RUN: usize = 19;
 
 static INHERITED: LazyLock<u64> = LazyLock::new(soft_limit);
 

@@ -6,7 +6,7 @@ use std::time::Duration;
 use lock_config::{LockConfig, SchemeProperties, Schemes};
 use lock_core::internal::{printable, read_text, show_path};
 use lock_core::migration::Migration;
-use lock_core::{Capabilities, Finding, LockClient, LockClientBuilder, LockName, LockUrl, Scope};
+use lock_core::{Capabilities, Error, Finding, LockClient, LockClientBuilder, LockName, LockUrl, Scope};
 use serde::Deserialize;
 use serde_json::{Value, json};
 use tokio::runtime::Handle;
@@ -148,12 +148,17 @@ impl Service {
     }
 
     /// Checks the service for a caller that acquires a lock next. If that reports the same errors, the check runs only
-    /// to print its warnings.
-    pub(crate) async fn check(&self, locks: &LockClient) -> Result<(), Failure> {
+    /// to print its warnings. For the other arguments, see [`Schemes::check`].
+    pub(crate) async fn check(
+        &self,
+        locks: &LockClient,
+        wait: Duration,
+        on_failure: impl FnMut(&Error, Duration),
+    ) -> Result<(), Failure> {
         let warnings = if !matches!(self.properties[..], [only] if only.checks_on_acquire) {
-            Schemes::check(&self.config, locks).await?
+            Schemes::check(&self.config, locks, wait, on_failure).await?
         } else if is_verbose() {
-            Schemes::check(&self.config, locks).await.unwrap_or_default()
+            Schemes::check(&self.config, locks, Duration::ZERO, |_, _| ()).await.unwrap_or_default()
         } else {
             Vec::new()
         };

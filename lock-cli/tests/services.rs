@@ -5,6 +5,7 @@ mod backends;
 mod compat;
 mod connect;
 mod defaults;
+mod hiccups;
 mod input;
 mod migration;
 mod support;
@@ -29,6 +30,7 @@ fn main() -> ExitCode {
     backends::register(&mut tests);
     connect::register(&mut tests);
     defaults::register(&mut tests);
+    hiccups::register(&mut tests);
     input::register(&mut tests);
     compat::register(&mut tests);
     migration::register(&mut tests);

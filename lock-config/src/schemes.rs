@@ -1,3 +1,5 @@
+use std::time::Duration;
+
 use lock_core::internal::{URL_LIMIT, block_on, excerpt, truncate};
 use lock_core::migration::{Migration, check_history, discard};
 use lock_core::{
@@ -183,13 +185,15 @@ impl Schemes {
     /// Connects to the service that a URL or a [`LockConfig`] specifies, runs the preflight checks and returns a
     /// client.
     ///
-    /// Each preflight warning is logged as a `lock.finding` tracing event at level WARN.
+    /// It retries a transient failure, such as throttling or an election, for up to 15 s with the default timeouts. A
+    /// refused connection fails immediately. Each preflight warning is logged as a `lock.finding` tracing event at
+    /// level WARN.
     ///
     /// # Errors
     ///
     /// - [`ErrorKind::InvalidConfig`], or any other error from [`builder`](Self::builder).
     /// - [`ErrorKind::Unavailable`] if the service does not respond within the client's timeouts.
-    /// - The error of the first preflight check that fails, such as [`ErrorKind::Denied`] for missing permissions.
+    /// - The error of the first preflight check that fails, such as [`ErrorKind::Denied`] for wrong credentials.
     ///
     /// # Cancel safety
     ///
@@ -226,27 +230,29 @@ impl Schemes {
         let mut config = config.into();
         self.describe(&mut config);
         let locks = settings(self.builder(&config)?).build();
-        Self::check(&config, &locks).await?;
+        Self::check(&config, &locks, Duration::ZERO, |_, _| ()).await?;
         Ok(locks)
     }
 
-    /// Runs the check of [`connect`](Self::connect) on a client that was built from `config`. Returns the warnings.
+    /// Runs the check of [`connect`](Self::connect) on a client that was built from `config`. Returns the warnings. For
+    /// the other arguments, see [`LockClient::check_with_retries`].
     #[doc(hidden)]
-    pub async fn check(config: &LockConfig, locks: &LockClient) -> Result<Vec<Finding>> {
-        let mut warnings = Vec::new();
+    pub async fn check(
+        config: &LockConfig,
+        locks: &LockClient,
+        wait: Duration,
+        on_failure: impl FnMut(&Error, Duration),
+    ) -> Result<Vec<Finding>> {
         let url = truncate(&config.address()?, URL_LIMIT);
-        for finding in locks.quick_preflight().await.map_err(|error| error.in_context(&url))? {
+        let mut warnings = locks.check_with_retries(wait, on_failure).await.map_err(|error| error.in_context(&url))?;
+        warnings.retain(|finding| finding.level == Level::Warning);
+        for finding in &warnings {
             let (check, found) = (finding.check, finding.found.as_str());
             let (consequence, remedy) = (finding.consequence.as_str(), finding.remedy.as_str());
-            if finding.level == Level::Warning {
-                tracing::event!(
-                    name: "lock.finding", tracing::Level::WARN, event = "lock.finding", %url, check, found, consequence,
-                    remedy, "preflight check reported a warning"
-                );
-                warnings.push(finding);
-            } else if let Some(error) = finding.into_error() {
-                return Err(error.in_context(url));
-            }
+            tracing::event!(
+                name: "lock.finding", tracing::Level::WARN, event = "lock.finding", %url, check, found, consequence,
+                remedy, "preflight check reported a warning"
+            );
         }
         Ok(warnings)
     }

@@ -1,7 +1,8 @@
-use std::fmt;
+use std::error::Error as _;
 use std::ops::Deref;
 use std::sync::Arc;
 use std::time::Duration;
+use std::{fmt, io, iter};
 
 use crate::causes::with_causes;
 
@@ -26,6 +27,7 @@ struct Details {
     /// Whether a retry may also succeed before `retry_after`.
     may_recover_earlier: bool,
     without_effect: bool,
+    is_lasting: bool,
     #[source]
     source: Option<Source>,
 }
@@ -100,8 +102,16 @@ impl Error {
             retry_after: None,
             may_recover_earlier: false,
             without_effect,
+            is_lasting: false,
             source: None,
         }))
+    }
+
+    /// Returns an `Unavailable` error that stands for those of several servers. It is a hiccup if one of them is.
+    #[doc(hidden)]
+    pub fn summary<'a>(message: impl Into<String>, causes: impl IntoIterator<Item = &'a Self>) -> Self {
+        let error = Self::new(ErrorKind::Unavailable, message);
+        if causes.into_iter().any(Self::is_hiccup) { error } else { error.lasting() }
     }
 
     /// Adds the cause. [`source`](std::error::Error::source) returns it, and it can be downcast to its type.
@@ -149,6 +159,22 @@ impl Error {
         self
     }
 
+    /// Marks an `Unavailable` error as no [hiccup](Self::is_hiccup).
+    #[doc(hidden)]
+    #[must_use]
+    pub fn lasting(mut self) -> Self {
+        self.0.is_lasting = true;
+        self
+    }
+
+    /// Replaces the message and drops the cause, which may contain the old one.
+    pub(crate) fn reworded(mut self, message: String) -> Self {
+        self.0.is_lasting = !self.is_hiccup();
+        self.0.message = message;
+        self.0.source = None;
+        self
+    }
+
     /// Prefixes the message with `context` and a colon.
     #[must_use]
     pub fn in_context(mut self, context: impl fmt::Display) -> Self {
@@ -191,6 +217,17 @@ impl Error {
     /// only the release has failed, and the client retries that itself.
     pub fn is_retryable(&self) -> bool {
         matches!(self.0.kind, ErrorKind::Timeout | ErrorKind::Unavailable)
+    }
+
+    /// Returns whether a retry within seconds is likely to help, so that even a caller without a wait should make it.
+    /// That applies to `Unavailable`, unless it is [`lasting`](Self::lasting) or its cause is a refused connection.
+    #[doc(hidden)]
+    pub fn is_hiccup(&self) -> bool {
+        let mut causes = iter::successors(self.source(), |&cause| cause.source());
+        let is_refused = causes.any(|cause| {
+            cause.downcast_ref::<io::Error>().is_some_and(|cause| cause.kind() == io::ErrorKind::ConnectionRefused)
+        });
+        self.0.kind == ErrorKind::Unavailable && !self.0.is_lasting && !is_refused
     }
 
     /// Returns whether the call certainly had no effect at the service.

@@ -368,6 +368,10 @@ impl Backend for TestLocks {
         self.memory.unresponsive_service()
     }
 
+    fn server_addresses(&self) -> Vec<String> {
+        self.memory.server_addresses()
+    }
+
     fn has_independent_watches(&self) -> bool {
         self.memory.has_independent_watches()
     }

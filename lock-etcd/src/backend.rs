@@ -126,6 +126,10 @@ impl Backend for EtcdBackend {
         preflight::preflight(self, &self.store).await
     }
 
+    async fn quick_preflight(&self, _: Duration) -> Vec<Finding> {
+        preflight::essential_checks(&self.store).await
+    }
+
     async fn close(&self) {
         self.leases.close().await;
         self.store.cluster.members.iter().for_each(|member| member.close());
@@ -138,11 +142,15 @@ impl Backend for EtcdBackend {
     fn needs_connection(&self) -> bool {
         self.store.cluster.needs_connection()
     }
+
+    fn server_addresses(&self) -> Vec<String> {
+        self.store.cluster.members.iter().map(|member| member.address.to_string()).collect()
+    }
 }
 
 impl fmt::Debug for EtcdBackend {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let members = Vec::from_iter(self.store.cluster.members.iter().map(|member| member.address.to_string()));
+        let members = self.server_addresses();
         let prefix = &self.store.keys.prefix;
         f.debug_struct("EtcdBackend").field("members", &members).field("prefix", prefix).finish_non_exhaustive()
     }

@@ -5,9 +5,7 @@ use std::time::Duration;
 use futures_util::StreamExt;
 use futures_util::stream::BoxStream;
 use hyper::Method;
-use lock_core::{
-    Error, ErrorKind, Finding, Notice, ResolvedOptions, Result, Timeouts, Watching, async_trait, report_progress,
-};
+use lock_core::{Error, ErrorKind, Finding, Notice, ResolvedOptions, Result, Timeouts, Watching, async_trait};
 use lock_record::{Key, Kind, Properties, Record, RecordBackend, ServerTime, Snapshot, Store, Stored, TokenSource};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 
@@ -115,7 +113,6 @@ impl Store for LeaseStore {
         let now = response.time();
         let mut records = Vec::new();
         loop {
-            report_progress();
             let mut page = response.into_object("LeaseList")?;
             for item in page["items"].as_array_mut().into_iter().flatten() {
                 records.push(self.parse(None, item.take())?);
@@ -142,9 +139,18 @@ impl Store for LeaseStore {
         Some(leases.map(move |lease| lease.into_stored(Some(&key), margin)).boxed())
     }
 
+    fn can_skip_read(&self) -> bool {
+        true
+    }
+
     async fn preflight(&self) -> Vec<Finding> {
         let findings = preflight::check(&self.api, &self.namespace).await;
         findings.unwrap_or_else(|error| vec![Finding::refused("connection", error, "")])
+    }
+
+    async fn diagnose(&self) -> Vec<Finding> {
+        let findings = preflight::permissions(&self.api, &self.namespace.name).await;
+        findings.unwrap_or_else(|error| vec![Finding::note("rights", format!("not checked: {error}"), "")])
     }
 
     fn close(&self) {
@@ -154,6 +160,10 @@ impl Store for LeaseStore {
 
     fn set_timeouts(&self, timeouts: Timeouts) {
         self.api.timeouts.set(timeouts);
+    }
+
+    fn server_addresses(&self) -> Vec<String> {
+        Vec::from_iter(self.api.server_address())
     }
 
     fn resolved_options(&self) -> ResolvedOptions {

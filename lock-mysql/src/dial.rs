@@ -1,8 +1,10 @@
 //! Opens a session on the primary.
+use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use lock_core::internal::lock;
 use lock_core::{Error, ErrorKind, Result, Secret};
-use lock_net::{Authenticator, Login, RemoteHost, SharedTimeouts, Stream, find_writable};
+use lock_net::{Authenticator, Login, RemoteHost, SharedTimeouts, Stream, TlsLoader, find_writable};
 
 use crate::config::MySqlConfig;
 use crate::connection::Connection;
@@ -31,6 +33,7 @@ pub(crate) struct Session {
     identity: String,
     /// Whether it is a Galera node that may not apply writes, as during a backup.
     is_desynced: bool,
+    is_in_cluster: bool,
 }
 
 impl Session {
@@ -62,6 +65,7 @@ impl Session {
         }
         self.logs_statements = variables.is_on("log_bin") && variables.get("binlog_format") == "STATEMENT";
         self.identity = variables.identity();
+        self.is_in_cluster = variables.cluster().is_some();
         Ok(())
     }
 
@@ -88,6 +92,9 @@ pub(crate) struct Dialer {
     pub(crate) timeouts: SharedTimeouts,
     hosts: Vec<RemoteHost>,
     authenticator: Authenticator,
+    tls: TlsLoader,
+    /// The server on which a statement was last blocked.
+    avoided: Mutex<Option<String>>,
     /// Whether replicas execute the statements of any session so far.
     logs_statements: AtomicBool,
 }
@@ -96,7 +103,25 @@ impl Dialer {
     pub(crate) fn new(config: MySqlConfig) -> Self {
         let hosts = config.hosts.iter().cloned().map(RemoteHost::new).collect();
         let authenticator = Authenticator::new(config.user.clone(), config.password.clone());
-        Self { config, timeouts: SharedTimeouts::default(), hosts, authenticator, logs_statements: false.into() }
+        Self {
+            config,
+            timeouts: SharedTimeouts::default(),
+            hosts,
+            authenticator,
+            tls: TlsLoader::default(),
+            avoided: Mutex::default(),
+            logs_statements: false.into(),
+        }
+    }
+
+    /// Makes new sessions prefer another member of a cluster, as after a backup has locked this one's tables. Returns
+    /// whether there may be one.
+    pub(crate) fn avoid(&self, session: &Session) -> bool {
+        let has_peers = session.is_in_cluster && self.hosts.len() > 1;
+        if has_peers {
+            *lock(&self.avoided) = Some(session.server.clone());
+        }
+        has_peers
     }
 
     /// Returns whether a write is conditional on `read_only`. Otherwise only a read checks it for an administrator.
@@ -124,7 +149,8 @@ impl Dialer {
             host.connect(self.timeouts.connect_deadline(), attempt).await.map_err(|it| it.in_context(host.address()))
         };
         let mut writable = find_writable(self.hosts.len(), open).await?;
-        writable.sort_by_key(|session| session.is_desynced);
+        let avoided = lock(&self.avoided).clone();
+        writable.sort_by_key(|session| (session.is_desynced, avoided.as_ref() == Some(&session.server)));
         let first = writable.remove(0);
         let Some(other) = writable.iter().find(|other| other.identity != first.identity) else { return Ok(first) };
         let message = format!("both {} and {} accept writes; set read_only on one", first.server, other.server);
@@ -135,10 +161,17 @@ impl Dialer {
         let user = login.map_or(&self.config.user, |login| &login.user).as_ref().map_or("", Secret::expose);
         let password = login.map_or("", |login| login.password.expose());
         let address = host.map(RemoteHost::address);
-        let connection = handshake(stream, address.map(|it| it.host.as_str()), &self.config, user, password).await?;
+        let connection =
+            handshake(stream, address.map(|it| it.host.as_str()), &self.config, &self.tls, user, password).await?;
         let server = address.map_or_else(|| "the Unix socket".into(), ToString::to_string);
-        let mut session =
-            Session { connection, server, logs_statements: false, identity: String::new(), is_desynced: false };
+        let mut session = Session {
+            connection,
+            server,
+            logs_statements: false,
+            identity: String::new(),
+            is_desynced: false,
+            is_in_cluster: false,
+        };
         session.prepare(self.config.checks_replication).await?;
         self.logs_statements.fetch_or(session.logs_statements, Ordering::Relaxed);
         Ok(session)

@@ -5,7 +5,7 @@ use lock_core::{Error, ErrorKind};
 
 pub(crate) const NO_SUCH_TABLE: u16 = 1146;
 const TABLE_ACCESS_DENIED: u16 = 1142;
-const LOCK_WAIT_TIMEOUT: u16 = 1205;
+pub(crate) const LOCK_WAIT_TIMEOUT: u16 = 1205;
 
 /// A changed row under snapshot isolation, a duplicate key, a deadlock or Galera conflict, and Group Replication's.
 const CONFLICTS: [u16; 4] = [1020, 1062, 1213, 3101];

@@ -1,6 +1,6 @@
 //! Starts TLS and authenticates. mysql_common provides the packets and the authentication methods.
 use lock_core::{Error, ErrorKind, Result};
-use lock_net::Stream;
+use lock_net::{Stream, TlsLoader};
 use mysql_common::auth::plugins::{self, AuthProc, ChallengeResponsePlugin, Context};
 use mysql_common::collations::CollationId;
 use mysql_common::constants::{CapabilityFlags, DEFAULT_MAX_ALLOWED_PACKET};
@@ -32,6 +32,7 @@ pub(crate) async fn handshake(
     stream: Stream,
     host: Option<&str>,
     config: &MySqlConfig,
+    certificates: &TlsLoader,
     user: &str,
     password: &str,
 ) -> Result<Connection> {
@@ -41,7 +42,8 @@ pub(crate) async fn handshake(
     let mut flags = CAPABILITIES;
     let mut exchange = Exchange { password, nonce: greeting.nonce(), is_socket: host.is_none(), has_tls: false };
     if let Some(host) = host
-        && let Some(tls) = config.tls.load(host, greeting.capabilities().contains(CapabilityFlags::CLIENT_SSL)).await?
+        && let Some(tls) =
+            config.tls.load(certificates, host, greeting.capabilities().contains(CapabilityFlags::CLIENT_SSL)).await?
     {
         flags |= CapabilityFlags::CLIENT_SSL;
         connection.send(&encode(&SslRequest::new(flags, MAX_PACKET, CollationId::UTF8MB4_GENERAL_CI as u8))).await?;

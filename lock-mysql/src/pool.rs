@@ -9,7 +9,7 @@ use std::time::Duration;
 use futures_util::FutureExt;
 use futures_util::future::select_ok;
 use lock_core::internal::lock;
-use lock_core::{Error, ErrorKind, Result};
+use lock_core::{Error, ErrorKind, Result, report_progress};
 use lock_net::ConnectionLog;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep, timeout};
@@ -17,7 +17,7 @@ use tokio::time::{Instant, sleep, timeout};
 use crate::abandoned::Abandoned;
 use crate::connection::{Response, Row};
 use crate::dial::{Dialer, Session};
-use crate::error::{concerns_one_statement, invalid_response};
+use crate::error::{LOCK_WAIT_TIMEOUT, code, concerns_one_statement, invalid_response};
 use crate::sql;
 
 /// A resent read may double it, since all others may be dead.
@@ -38,6 +38,7 @@ const MAX_IDLE: Duration = Duration::from_secs(5);
 struct Call {
     sql: String,
     max_connections: usize,
+    timeout: Duration,
     reply: oneshot::Sender<Result<Response>>,
 }
 
@@ -120,8 +121,10 @@ impl Pool {
 
     async fn call(self: &Arc<Self>, sql: &str, max_connections: usize) -> Result<Response> {
         let (reply, response) = oneshot::channel();
-        self.dispatch_after(|state| state.queue.push_back(Call { sql: sql.into(), max_connections, reply }));
-        response.await.unwrap_or_else(|_| Err(Error::new(ErrorKind::Unavailable, "the request was aborted")))
+        let call = Call { sql: sql.into(), max_connections, timeout: self.dialer.timeouts.response(), reply };
+        self.dispatch_after(|state| state.queue.push_back(call));
+        let response = response.await.map_err(|_| Error::new(ErrorKind::Unavailable, "the request was aborted"))?;
+        response.inspect(|_| report_progress())
     }
 
     /// Changes the state, and starts the work that is now possible.
@@ -180,15 +183,22 @@ impl Pool {
     }
 
     async fn serve(self: Arc<Self>, mut session: Session, mut calls: VecDeque<Call>, generation: u64) {
-        let limit = self.dialer.timeouts.request();
+        let limit = calls.iter().map(|call| call.timeout).max().unwrap_or_default();
         let timed_out = |_| Err(Error::new(ErrorKind::Unavailable, format!("no response within {limit:?}")));
         let mut responses = Vec::new();
         let result = timeout(limit, exchange(&mut session, &calls, &mut responses)).await;
         let is_pending = result.is_err();
         let finished = Vec::from_iter(calls.drain(..responses.len()));
         let result = result.unwrap_or_else(timed_out).map_err(|error| error.in_context(&session.server));
+        let errors = responses.iter().filter_map(|response| response.as_ref().err());
+        let is_blocked = errors.filter_map(code).any(|code| code == LOCK_WAIT_TIMEOUT);
+        let changes_member = is_blocked && self.dialer.avoid(&session);
         self.dispatch_after(|state| {
             state.busy -= 1;
+            if changes_member {
+                state.idle.clear();
+                state.generation += 1;
+            }
             if responses.iter().flatten().any(|response| response.affected > 0) {
                 state.abandoned.sessions.clear();
             }
@@ -214,7 +224,7 @@ async fn exchange(session: &mut Session, calls: &VecDeque<Call>, responses: &mut
     while responses.len() < calls.len() && responses.last().is_none_or(Result::is_ok) {
         match session.connection.response().await {
             Err(error) if !concerns_one_statement(&error) => return Err(error),
-            response => responses.push(response.map_err(Error::without_effect)),
+            response => responses.push(response.map_err(|error| error.without_effect().in_context(&session.server))),
         }
     }
     Ok(())

@@ -1,5 +1,5 @@
-//! Checks durability, replication and the table, which it creates if necessary.
-use lock_core::{Error, ErrorKind, Finding, Level, Result, report_progress};
+//! Checks durability, replication and the table.
+use lock_core::{Error, ErrorKind, Finding, Result};
 use lock_net::verification_warning;
 
 use crate::error::SCHEMA_HINT;
@@ -8,15 +8,27 @@ use crate::table::Table;
 use crate::tls::Mode;
 use crate::variables::Variables;
 
+/// Runs the checks on which mutual exclusion depends. They only read, so a backup does not block them.
 pub(crate) async fn check(table: &Table) -> Result<Vec<Finding>> {
-    let [settings, status] = Variables::QUERIES.map(|sql| table.pool.query(sql));
-    let (settings, status) = tokio::try_join!(settings, status)?;
-    report_progress();
+    let [settings, status] = Variables::QUERIES;
+    let engine = format!(
+        "SELECT engine FROM information_schema.tables WHERE table_schema = DATABASE() AND table_name = '{TABLE}'"
+    );
+    // They wait for the same new connection, and so share one request.
+    let (settings, status, engine) =
+        tokio::try_join!(table.pool.query(settings), table.pool.query(status), table.select(&engine))?;
     let variables = Variables::new(&[settings, status].concat());
     let mut findings =
         vec![Finding::good("version", variables.get("version")), durability(&variables), replication(&variables)];
-    if findings.iter().all(|finding| finding.level < Level::Refused) {
-        findings.push(check_table(table).await.unwrap_or_else(|error| Finding::refused("table", error, "")));
+    match &engine[..] {
+        // The first write creates the table, or reports why it cannot.
+        [] => {}
+        [[engine]] if engine == b"InnoDB" => {}
+        _ => {
+            let message = format!("{TABLE} is not an InnoDB table, so a crash can lose grants");
+            let remedy = format!("run ALTER TABLE {TABLE} ENGINE = InnoDB");
+            findings.push(Finding::refused("table", Error::new(ErrorKind::Denied, message), remedy));
+        }
     }
     // Optional TLS is no weaker than plain text, which gets no warning on any backend.
     let tls = &table.pool.dialer.config.tls;
@@ -61,19 +73,11 @@ fn replication(variables: &Variables) -> Finding {
     }
 }
 
-async fn check_table(table: &Table) -> Result<Finding> {
+/// Checks the permissions to write, and creates the table if necessary.
+pub(crate) async fn check_permissions(table: &Table) -> Result<Finding> {
     let [insert, update, delete] = sql::permission_checks();
     table.change(&insert).await?;
-    report_progress();
-    let engine = format!(
-        "SELECT engine FROM information_schema.tables WHERE table_schema = DATABASE() AND table_name = '{TABLE}'"
-    );
-    let (engine, _) = tokio::try_join!(table.select(&engine), table.change(&update))?;
-    if engine != [[b"InnoDB"]] {
-        let error =
-            Error::new(ErrorKind::Denied, format!("{TABLE} is not an InnoDB table, so a crash can lose grants"));
-        return Ok(Finding::refused("table", error, format!("run ALTER TABLE {TABLE} ENGINE = InnoDB")));
-    }
+    table.change(&update).await?;
     match table.change(&delete).await {
         Err(error) if error.kind() == ErrorKind::Denied => {
             Ok(Finding::warning("table", "the user may not delete rows", "the table keeps growing", SCHEMA_HINT))

@@ -3,7 +3,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use futures_util::stream::BoxStream;
-use lock_core::{Finding, Result, Timeouts, Watching, async_trait, report_progress};
+use lock_core::{Finding, Result, Timeouts, Watching, async_trait};
 use lock_record::{Key, Kind, Properties, Record, RecordBackend, ServerTime, Snapshot, Store, Stored};
 
 use crate::config::MySqlConfig;
@@ -71,7 +71,6 @@ impl Store for TableStore {
         let mut records = Vec::new();
         let mut after = Vec::new();
         loop {
-            report_progress();
             let rows = self.table.select(&sql::list(kind, prefix, &after, now)).await?;
             records.extend(rows.iter().map(|[name, version, record]| decode(name, version.clone(), record)));
             let Some([last, ..]) = rows.get(sql::PAGE - 1) else { return Ok((now, records)) };
@@ -91,6 +90,11 @@ impl Store for TableStore {
         preflight::check(&self.table).await.unwrap_or_else(|error| vec![Finding::refused("connection", error, "")])
     }
 
+    async fn diagnose(&self) -> Vec<Finding> {
+        let finding = preflight::check_permissions(&self.table).await;
+        vec![finding.unwrap_or_else(|error| Finding::refused("table", error, ""))]
+    }
+
     fn close(&self) {
         self.table.pool.disconnect();
     }
@@ -101,6 +105,14 @@ impl Store for TableStore {
 
     fn needs_connection(&self) -> bool {
         !self.table.pool.is_connected()
+    }
+
+    fn server_addresses(&self) -> Vec<String> {
+        let config = &self.table.pool.dialer.config;
+        match &config.socket {
+            Some(path) => vec![path.display().to_string()],
+            None => config.hosts.iter().map(ToString::to_string).collect(),
+        }
     }
 }
 

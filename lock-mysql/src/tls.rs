@@ -1,6 +1,6 @@
 //! MySQL's TLS modes, in the spellings of its drivers.
 use lock_core::{Error, ErrorKind, Result, Settings, Tls};
-use lock_net::{HAS_TLS, TlsClient, check_tls};
+use lock_net::{HAS_TLS, TlsClient, TlsLoader, check_tls};
 
 /// From the weakest to the strongest.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -56,13 +56,13 @@ impl TlsPolicy {
     }
 
     /// Reads the certificates, or returns `None` for a connection without TLS.
-    pub(crate) async fn load(&self, host: &str, is_offered: bool) -> Result<Option<TlsClient>> {
+    pub(crate) async fn load(&self, loader: &TlsLoader, host: &str, is_offered: bool) -> Result<Option<TlsClient>> {
         match self.mode {
             Mode::Disabled => Ok(None),
             Mode::Preferred if !(is_offered && HAS_TLS) => Ok(None),
             _ if !is_offered => Err(Error::new(ErrorKind::Denied, "TLS is required, but the server does not offer it")),
-            Mode::VerifyCa => TlsClient::load_for_any_name(Some(&self.settings), host).await,
-            _ => TlsClient::load(Some(&self.settings), host).await,
+            Mode::VerifyCa => loader.load_for_any_name(Some(&self.settings), host).await,
+            _ => loader.load(Some(&self.settings), host).await,
         }
     }
 }

@@ -33,10 +33,16 @@ impl Variables {
         !matches!(self.get(name), "" | "0" | "OFF")
     }
 
+    /// Returns the ID of the server's Galera cluster or replication group.
+    pub(crate) fn cluster(&self) -> Option<&str> {
+        let names = ["wsrep_cluster_state_uuid", "group_replication_group_name"];
+        names.into_iter().find(|name| self.is_on(name)).map(|name| self.get(name))
+    }
+
     /// Returns a value that is equal on servers whose writes conflict with each other.
     pub(crate) fn identity(&self) -> String {
-        match ["wsrep_cluster_state_uuid", "group_replication_group_name"].into_iter().find(|name| self.is_on(name)) {
-            Some(cluster) => self.get(cluster).into(),
+        match self.cluster() {
+            Some(cluster) => cluster.into(),
             None => ["server_uuid", "server_id", "hostname", "datadir"].map(|name| self.get(name)).join(" "),
         }
     }

@@ -1,8 +1,8 @@
 //! Authentication that survives a rotation of the credentials.
-use std::sync::Mutex;
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use lock_core::internal::{lock, scrub};
+use lock_core::internal::{Backoff, lock, scrub};
 use lock_core::{Error, ErrorKind, Password, Result, Secret, read_files};
 use tokio::time::Instant;
 
@@ -11,6 +11,10 @@ use crate::timeouts::SharedTimeouts;
 
 /// How long failures count as a rotation in progress.
 const ROTATION_GRACE: Duration = Duration::from_secs(30);
+
+/// The time between logins with credentials that were rejected. Each can cost the server a password hash, and count
+/// toward a lockout. The limit leaves a holder several attempts within the default TTL.
+const LOGIN_BACKOFF: Backoff = Backoff::new(Duration::from_secs(1), Duration::from_secs(4));
 
 /// The credentials for one connection.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -32,7 +36,18 @@ pub struct Login {
 pub struct Authenticator {
     user: Option<Secret>,
     password: Option<Password>,
-    state: Mutex<State>,
+    state: Arc<Mutex<State>>,
+    rejection: Mutex<Option<Rejection>>,
+}
+
+/// The last attempt, if the server has rejected it.
+#[derive(Debug)]
+struct Rejection {
+    /// The credentials of the source at that time, if it had any.
+    current: Option<Login>,
+    error: Error,
+    retry_at: Instant,
+    backoff: Backoff,
 }
 
 #[derive(Debug, Default)]
@@ -44,11 +59,19 @@ struct State {
 impl Authenticator {
     /// Returns an authenticator for the configured user and password.
     pub fn new(user: Option<Secret>, password: Option<Password>) -> Self {
-        Self { user: user.filter(|user| !user.expose().is_empty()), password, state: Mutex::default() }
+        let user = user.filter(|user| !user.expose().is_empty());
+        Self { user, password, state: Arc::default(), rejection: Mutex::default() }
+    }
+
+    /// Returns an authenticator that shares the accepted credentials, for a server that may have other users.
+    #[must_use]
+    pub fn for_other_server(&self) -> Self {
+        Self { state: Arc::clone(&self.state), ..Self::new(self.user.clone(), self.password.clone()) }
     }
 
     /// Calls `connect` with the current credentials, or `None` if no password is configured. If it returns `Denied`,
-    /// calls it again with the last accepted ones.
+    /// calls it again with the last accepted ones. After a rejection, later calls repeat the error until a backoff has
+    /// elapsed or the credentials have changed.
     ///
     /// # Errors
     ///
@@ -60,12 +83,18 @@ impl Authenticator {
     {
         let Some(password) = &self.password else { return connect(None).await };
         let current = timeouts.connect_deadline().run("the source of the credentials", self.fetch(password)).await;
-        let previous = self.accepted().filter(|previous| current.as_ref().ok() != Some(previous));
         let mut failure = current.as_ref().err().cloned();
-        for login in current.into_iter().chain(previous) {
+        let current = current.ok();
+        if let Some(error) = self.recent_rejection(current.as_ref()) {
+            return Err(self.during_rotation(error));
+        }
+        let previous = self.accepted().filter(|previous| current.as_ref() != Some(previous));
+        let has_login = current.is_some() || previous.is_some();
+        for login in current.clone().into_iter().chain(previous) {
             match connect(Some(login.clone())).await {
                 Ok(connection) => {
                     *lock(&self.state) = State { accepted: Some(login), failing_since: None };
+                    *lock(&self.rejection) = None;
                     return Ok(connection);
                 }
                 Err(error) if error.kind() != ErrorKind::Denied || is_tls_failure(&error) => return Err(error),
@@ -73,12 +102,34 @@ impl Authenticator {
             }
         }
         let error = failure.expect("the source or the server has failed");
-        let mut state = lock(&self.state);
-        let may_rotate = state.accepted.is_some() && !matches!(password, Password::Given(_));
-        if may_rotate && state.failing_since.get_or_insert_with(Instant::now).elapsed() < ROTATION_GRACE {
-            return Err(Error::new(ErrorKind::Unavailable, format!("{error}; a rotation may be in progress")));
+        if has_login {
+            self.record_rejection(current, error.clone());
         }
-        Err(error)
+        Err(self.during_rotation(error))
+    }
+
+    fn recent_rejection(&self, current: Option<&Login>) -> Option<Error> {
+        let rejection = lock(&self.rejection);
+        let rejection = rejection.as_ref()?;
+        let is_recent = rejection.current.as_ref() == current && Instant::now() < rejection.retry_at;
+        is_recent.then(|| rejection.error.clone())
+    }
+
+    fn record_rejection(&self, current: Option<Login>, error: Error) {
+        let mut rejection = lock(&self.rejection);
+        let mut backoff = rejection.as_ref().map_or(LOGIN_BACKOFF, |earlier| earlier.backoff);
+        let retry_at = Instant::now() + backoff.advance();
+        *rejection = Some(Rejection { current, error, retry_at, backoff });
+    }
+
+    /// Makes an error retryable while a rotation may be in progress.
+    fn during_rotation(&self, error: Error) -> Error {
+        let mut state = lock(&self.state);
+        let may_rotate = state.accepted.is_some() && !matches!(self.password, Some(Password::Given(_)));
+        if may_rotate && state.failing_since.get_or_insert_with(Instant::now).elapsed() < ROTATION_GRACE {
+            return Error::new(ErrorKind::Unavailable, format!("{error}; a rotation may be in progress"));
+        }
+        error
     }
 
     /// Returns the credentials that the server has last accepted.
@@ -135,6 +186,8 @@ mod tests {
 
     use super::*;
 
+    const LONGEST_BACKOFF: Duration = Duration::from_secs(4);
+
     /// Authenticates with a server that accepts only `password`.
     async fn kind(authenticator: &Authenticator, password: &str) -> Result<(), ErrorKind> {
         let connect = |login: Option<Login>| async move {
@@ -151,14 +204,37 @@ mod tests {
         let authenticator = Authenticator::new(None, Some(Password::InFile(file.path().into())));
         assert_eq!(kind(&authenticator, "second").await, Err(ErrorKind::Denied));
         for _ in 0..2 {
+            advance(LONGEST_BACKOFF).await;
             assert_eq!(kind(&authenticator, "first").await, Ok(()));
             assert_eq!(kind(&authenticator, "second").await, Err(ErrorKind::Unavailable));
             advance(ROTATION_GRACE).await;
             assert_eq!(kind(&authenticator, "second").await, Err(ErrorKind::Denied));
         }
         file.close().unwrap();
+        advance(LONGEST_BACKOFF).await;
         assert_eq!(kind(&authenticator, "first").await, Ok(()));
         assert_eq!(kind(&authenticator, "second").await, Err(ErrorKind::Unavailable));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn rejected_credentials_back_off_and_new_ones_do_not() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        fs::write(&file, "wrong").unwrap();
+        let authenticator = Authenticator::new(None, Some(Password::InFile(file.path().into())));
+        let started = Instant::now();
+        let logins = Mutex::new(Vec::new());
+        for _ in 0..32 {
+            let reject = |_| async {
+                lock(&logins).push(started.elapsed().as_secs());
+                Err::<(), _>(Error::new(ErrorKind::Denied, "wrong password"))
+            };
+            authenticator.authenticate(&SharedTimeouts::default(), reject).await.unwrap_err();
+            advance(Duration::from_millis(500)).await;
+        }
+        assert_eq!(*lock(&logins), [0, 1, 3, 7, 11, 15]);
+        assert_eq!(kind(&authenticator.for_other_server(), "wrong").await, Ok(()));
+        fs::write(&file, "right").unwrap();
+        assert_eq!(kind(&authenticator, "right").await, Ok(()));
     }
 
     #[tokio::test(start_paused = true)]

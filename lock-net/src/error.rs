@@ -10,7 +10,10 @@ pub(crate) const WRONG_KEY: rustls::CertificateError = rustls::CertificateError:
 pub fn io_error(error: io::Error) -> Error {
     let is_forbidden = error.kind() == io::ErrorKind::PermissionDenied;
     let kind = if is_forbidden { ErrorKind::Denied } else { ErrorKind::Unavailable };
-    Error::new(kind, error.to_string()).with_source(error)
+    // Like a refused connection, a missing Unix socket shows that no server is running.
+    let is_missing = error.kind() == io::ErrorKind::NotFound;
+    let error = Error::new(kind, error.to_string()).with_source(error);
+    if is_missing { error.lasting() } else { error }
 }
 
 /// Returns whether nothing listens at the address.

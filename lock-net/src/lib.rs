@@ -6,6 +6,7 @@ mod error;
 mod host;
 #[cfg(feature = "http")]
 pub mod http;
+mod last_good;
 mod primary;
 mod race;
 mod resolver;
@@ -16,6 +17,7 @@ mod tls;
 pub use auth::{Authenticator, Login};
 pub use error::{io_error, is_bad_signature, is_connection_refused, is_connection_reset, is_tls_failure};
 pub use host::RemoteHost;
+pub use last_good::LastGood;
 pub use lock_core::internal::ConnectionLog;
 pub use primary::find_writable;
 pub use race::first_success;
@@ -24,5 +26,5 @@ pub use timeouts::{Deadline, SharedTimeouts};
 #[cfg(feature = "_tls")]
 pub use tls::ensure_default_provider;
 pub use tls::{
-    Certificates, HAS_TLS, Pem, ServerCertificate, TlsClient, check_tls, tls_settings, verification_warning,
+    Certificates, HAS_TLS, Pem, ServerCertificate, TlsClient, TlsLoader, check_tls, tls_settings, verification_warning,
 };

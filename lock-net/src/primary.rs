@@ -71,6 +71,6 @@ fn summarize(mut errors: Vec<Error>) -> Error {
         Some(index) => errors.swap_remove(index),
         None if errors.is_empty() => Error::new(ErrorKind::InvalidConfig, "no server is configured"),
         None if errors.len() == 1 => errors.swap_remove(0),
-        None => Error::new(ErrorKind::Unavailable, Vec::from_iter(errors.iter().map(Error::to_string)).join("; ")),
+        None => Error::summary(Vec::from_iter(errors.iter().map(Error::to_string)).join("; "), &errors),
     }
 }

@@ -1,4 +1,5 @@
 //! DNS lookups through the system's resolver.
+use std::io;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Mutex;
 use std::time::Duration;
@@ -60,7 +61,15 @@ async fn look_up(Address { host, port }: Address) -> Resolved {
     let addresses = match result.map(Vec::from_iter) {
         Ok(addresses) if addresses.is_empty() => Err(Error::new(ErrorKind::Unavailable, "DNS returned no address")),
         Ok(addresses) => Ok(addresses),
-        Err(error) => Err(Error::new(ErrorKind::Unavailable, error.to_string()).with_source(error)),
+        Err(error) => Err(lookup_error(error)),
     };
     Resolved { addresses, expires_at: Instant::now() + started.elapsed() * 2 }
+}
+
+/// An unknown name is probably a mistake. The standard library exposes `EAI_AGAIN` only as the text of the C library.
+fn lookup_error(cause: io::Error) -> Error {
+    let message = cause.to_string();
+    let is_temporary = ["temporary", "try again"].iter().any(|phrase| message.to_lowercase().contains(phrase));
+    let error = Error::new(ErrorKind::Unavailable, message).with_source(cause);
+    if is_temporary { error } else { error.lasting() }
 }

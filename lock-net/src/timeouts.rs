@@ -1,6 +1,7 @@
 use std::sync::{Arc, PoisonError, RwLock};
 use std::time::Duration;
 
+use lock_core::internal::CallScope;
 use lock_core::{Error, ErrorKind, Result, Timeouts};
 use tokio::time::{Instant, timeout_at};
 
@@ -22,6 +23,11 @@ impl SharedTimeouts {
     /// Returns the timeout for one request.
     pub fn request(&self) -> Duration {
         self.get().request_timeout()
+    }
+
+    /// Returns how long this task waits for a response. Within an extension, that can exceed the timeout of a request.
+    pub fn response(&self) -> Duration {
+        self.request().max(CallScope::extension_timeout())
     }
 
     /// Returns the deadline for opening a connection, starting now.

@@ -6,7 +6,7 @@ use std::process::Command;
 use std::sync::Arc;
 
 use lock_core::{Result, Tls};
-use lock_net::{Stream, TlsClient};
+use lock_net::{Stream, TlsLoader};
 use rcgen::{BasicConstraints, CertificateParams, ExtendedKeyUsagePurpose, IsCa, KeyPair, date_time_ymd};
 use rustls::ServerConfig;
 use rustls::crypto::aws_lc_rs;
@@ -35,7 +35,7 @@ async fn connect_with(tls: &Tls, certificate: &str, key: &KeyPair) -> Vec<Result
     let key = provider.key_provider.load_private_key(PrivateKeyDer::try_from(key.serialize_der()).unwrap()).unwrap();
     let chain = vec![CertificateDer::from_pem_slice(certificate.as_bytes()).unwrap()];
     let identity = Arc::new(SingleCertAndKey::from(CertifiedKey::new(chain, key)));
-    let client = TlsClient::load(Some(tls), "db.test").await.unwrap();
+    let client = TlsLoader::default().load(Some(tls), "db.test").await.unwrap();
     let mut results = Vec::new();
     for version in [&TLS12, &TLS13] {
         let config = ServerConfig::builder_with_provider(Arc::clone(&provider)).with_protocol_versions(&[version]);

@@ -123,7 +123,7 @@ impl Backend for PostgresBackend {
     }
 
     async fn quick_preflight(&self, _: Duration) -> Vec<Finding> {
-        preflight::essential_checks(self, &self.dialer, &self.dispatcher).await
+        preflight::essential_checks(self, &self.dialer, &self.dispatcher, true).await
     }
 
     async fn close(&self) {
@@ -144,6 +144,10 @@ impl Backend for PostgresBackend {
 
     fn needs_connection(&self) -> bool {
         self.dispatcher.server().is_none()
+    }
+
+    fn server_addresses(&self) -> Vec<String> {
+        self.dialer.config.endpoints.iter().map(ToString::to_string).collect()
     }
 }
 

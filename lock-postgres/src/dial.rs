@@ -7,7 +7,8 @@ use std::time::Duration;
 use lock_core::internal::is_plain_role;
 use lock_core::{Error, ErrorKind, Result};
 use lock_net::{
-    Authenticator, ConnectionLog, Deadline, Login, RemoteHost, SharedTimeouts, Stream, is_bad_signature, is_tls_failure,
+    Authenticator, ConnectionLog, Deadline, Login, RemoteHost, SharedTimeouts, Stream, TlsLoader, is_bad_signature,
+    is_tls_failure,
 };
 use tokio::sync::watch;
 use tokio::time::Instant;
@@ -40,6 +41,7 @@ pub(crate) struct Dialer {
     pub(crate) tasks: TaskTracker,
     hosts: Vec<Host>,
     authenticator: Authenticator,
+    tls: TlsLoader,
 }
 
 enum Host {
@@ -78,6 +80,7 @@ impl Dialer {
             tasks: TaskTracker::new(),
             hosts: hosts.collect(),
             authenticator: Authenticator::new(config.user.clone(), config.password.clone()),
+            tls: TlsLoader::default(),
             config,
         }
     }
@@ -122,7 +125,7 @@ impl Dialer {
         let server = &self.config.endpoints[index].to_string();
         let opened = match &self.hosts[index] {
             Host::Tcp(host) => {
-                let handshake = &attempt.tls.load(&host.address().host).await?;
+                let handshake = &attempt.tls.load(&self.tls, &host.address().host).await?;
                 let open = |address, _| self.open_socket(server, Socket::Tcp(address), handshake, attempt);
                 host.connect(attempt.deadline, open).await
             }

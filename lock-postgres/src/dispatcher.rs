@@ -1,7 +1,7 @@
 //! Hands requests to a [`Worker`], and returns their results.
 use std::sync::{Arc, Mutex, Weak};
 
-use lock_core::internal::lock;
+use lock_core::internal::{CallScope, lock};
 use lock_core::{Error, ErrorKind, Result};
 use tokio::sync::oneshot;
 use tokio::time::sleep;
@@ -14,7 +14,7 @@ use crate::layout::Layout;
 use crate::operation::{Operation, Outcome};
 use crate::session::SessionStatus;
 use crate::statement::Statement;
-use crate::worker::{Job, Queue, Reply, Worker, WorkerStatus};
+use crate::worker::{Job, Queue, Reply, Request, Worker, WorkerStatus};
 
 pub(crate) struct Dispatcher {
     dialer: Arc<Dialer>,
@@ -107,7 +107,7 @@ impl Dispatcher {
 
 async fn submit<T>(queue: Arc<Queue>, job: impl FnOnce(Reply<T>) -> Job) -> Result<T> {
     let (reply, response) = oneshot::channel();
-    let _ = queue.send(job(reply));
+    let _ = queue.send(Request { job: job(reply), scope: CallScope::current() });
     let stopped = |_| Error::new(ErrorKind::Unavailable, "the runtime of the connection was shut down");
     response.await.map_err(stopped)?.map_err(with_permission_hint)
 }

@@ -26,24 +26,23 @@ const OLD_SNAPSHOT: &str = "
         WHERE database = current_database()
     ) AS snapshots (age, holder) WHERE age >= 5000 ORDER BY age DESC LIMIT 1";
 
-/// Checks the settings, and acquires, extends and releases a lock, which creates the schema.
-pub(crate) async fn essential_checks(backend: &dyn Backend, dialer: &Dialer, dispatcher: &Dispatcher) -> Vec<Finding> {
+/// Checks the settings, and tries out a lock. A quick check does that only if commits wait for a standby, since a job
+/// would otherwise wait without a limit for one that is missing.
+pub(crate) async fn essential_checks(
+    backend: &dyn Backend,
+    dialer: &Dialer,
+    dispatcher: &Dispatcher,
+    is_quick: bool,
+) -> Vec<Finding> {
     let config = &dialer.config;
     let settings = match Settings::read(dispatcher, &config.schema).await {
         Ok(settings) => settings,
         Err(error) => return vec![Finding::refused("connection", error, "")],
     };
     let mut findings = settings.findings();
-    findings.push(match Claim::on_trial().try_out(backend).await {
-        Ok(()) => Finding::good("rights", format!("a lock in {} was acquired, extended and released", config.schema)),
-        Err(error) if error.kind() == ErrorKind::Unavailable && settings.waits_for_standby => {
-            Finding::refused("standbys", error, "check the standbys in synchronous_standby_names")
-        }
-        Err(error) if error.kind() == ErrorKind::Denied && dispatcher.installer.state().procedure.is_none() => {
-            Finding::refused("rights", error, "an administrator has to prepare the schema")
-        }
-        Err(error) => Finding::refused("rights", error, ""),
-    });
+    if !is_quick || settings.waits_for_standby {
+        findings.push(trial(backend, dialer, dispatcher, &settings).await);
+    }
     findings.extend(installation(config, &dispatcher.installer));
     findings.extend(other_schemas(config, &settings.other_schemas));
     // Optional TLS is no weaker than plain text, which gets no warning on any backend.
@@ -56,6 +55,22 @@ pub(crate) async fn essential_checks(backend: &dyn Backend, dialer: &Dialer, dis
     findings
 }
 
+/// Acquires, extends and releases a lock, which creates the schema.
+async fn trial(backend: &dyn Backend, dialer: &Dialer, dispatcher: &Dispatcher, settings: &Settings) -> Finding {
+    match Claim::on_trial().try_out(backend).await {
+        Ok(()) => {
+            Finding::good("rights", format!("a lock in {} was acquired, extended and released", dialer.config.schema))
+        }
+        Err(error) if error.kind() == ErrorKind::Unavailable && settings.waits_for_standby => {
+            Finding::refused("standbys", error, "check the standbys in synchronous_standby_names")
+        }
+        Err(error) if error.kind() == ErrorKind::Denied && dispatcher.installer.state().procedure.is_none() => {
+            Finding::refused("rights", error, "an administrator has to prepare the schema")
+        }
+        Err(error) => Finding::refused("rights", error, ""),
+    }
+}
+
 /// Also runs the checks that are slow or need other connections.
 pub(crate) async fn all_checks(
     backend: &dyn Backend,
@@ -63,7 +78,7 @@ pub(crate) async fn all_checks(
     dispatcher: &Dispatcher,
     listener: &Listener,
 ) -> Vec<Finding> {
-    let mut findings = essential_checks(backend, dialer, dispatcher).await;
+    let mut findings = essential_checks(backend, dialer, dispatcher, false).await;
     match findings.iter().find(|finding| finding.error.is_some()) {
         Some(refusal) if refusal.check == "connection" && !refusal.found.contains(TWO_PRIMARIES) => {}
         // A second primary may be the cause.

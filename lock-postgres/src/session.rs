@@ -1,9 +1,12 @@
 //! Executes statements on one connection, and replaces it when it fails or stalls.
+use std::pin::pin;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 
+use futures_util::FutureExt;
+use futures_util::future::FusedFuture;
 use lock_core::internal::lock;
-use lock_core::{Error, ErrorKind, Result};
+use lock_core::{Error, ErrorKind, Result, report_progress};
 use lock_net::{StreamStatus, first_success};
 use tokio::time::timeout;
 use tokio_postgres::Row;
@@ -89,12 +92,14 @@ impl Session {
     }
 
     /// Executes a statement. If the connection fails or the response is overdue, sends a copy over a new connection,
-    /// and keeps the one that responds first.
+    /// and keeps the one that responds first. An extension waits for longer than a request's timeout, and gets a new
+    /// copy after each of those.
     pub(crate) async fn execute(&mut self, statement: &Statement) -> Result<Vec<Row>> {
         let first = self.take_connection().await?;
         let server = Arc::clone(&first.server);
         let overdue = statement.resend_after + first.latency.max(first.commit_latency);
-        let limit = self.dialer.timeouts.request();
+        let round = self.dialer.timeouts.request();
+        let limit = self.dialer.timeouts.response();
         let send = async |connection: Option<Connection>| {
             let is_copy = connection.is_none();
             let mut connection = match connection {
@@ -102,7 +107,7 @@ impl Session {
                 None => Box::pin(self.dialer.dial(None)).await?,
             };
             self.resends.fetch_add(u64::from(is_copy), Ordering::Relaxed);
-            let result = connection.execute(statement, limit).await;
+            let result = connection.execute(statement, if is_copy { round } else { limit }).await;
             match result.map_err(|error| error.in_context(context(&connection.server))) {
                 Err(error) if connection.is_closed() || needs_new_connection(&error) => Err(error),
                 // The copy may have failed only because it waited for the original.
@@ -110,16 +115,28 @@ impl Session {
                 result => Ok((connection, is_copy, result)),
             }
         };
-        let result = match timeout(limit, first_success(vec![send(Some(first)), send(None)], overdue)).await {
-            Ok(Ok((connection, is_copy, result))) => {
+        let mut original = pin!(send(Some(first)).fuse());
+        let rounds = async {
+            loop {
+                let attempts = vec![original.as_mut().left_future(), send(None).right_future()];
+                let result = timeout(round, first_success(attempts, overdue)).await;
+                if result.is_ok() || original.is_terminated() || limit == round {
+                    return result.ok();
+                }
+            }
+        };
+        let response = timeout(limit, rounds).await.ok().flatten();
+        let result = match response {
+            Some(Ok((connection, is_copy, result))) => {
+                report_progress();
                 if is_copy {
                     self.log_connected(&connection);
                 }
                 self.connection = Some(connection);
                 result
             }
-            Ok(Err(mut errors)) => Err(errors.swap_remove(0).with_possible_effect()),
-            Err(_) => {
+            Some(Err(mut errors)) => Err(errors.swap_remove(0).with_possible_effect()),
+            None => {
                 let message = format!("{}: no response within {limit:?}", context(&server));
                 Err(Error::new(ErrorKind::Unavailable, message))
             }

@@ -3,7 +3,7 @@ use std::path::PathBuf;
 use std::pin::Pin;
 
 use lock_core::{Error, ErrorKind, Result, Tls};
-use lock_net::{HAS_TLS, TlsClient};
+use lock_net::{HAS_TLS, TlsClient, TlsLoader};
 use tokio_postgres::config::{ChannelBinding, SslNegotiation};
 use tokio_postgres::tls::TlsConnect;
 
@@ -77,11 +77,11 @@ impl TlsPolicy {
     }
 
     /// Reads the certificates for a connection to `host`.
-    pub(crate) async fn load(&self, host: &str) -> Result<Handshake> {
+    pub(crate) async fn load(&self, loader: &TlsLoader, host: &str) -> Result<Handshake> {
         let client = if self.checks_name {
-            TlsClient::load(self.settings.as_ref(), host).await?
+            loader.load(self.settings.as_ref(), host).await?
         } else {
-            TlsClient::load_for_any_name(self.settings.as_ref(), host).await?
+            loader.load_for_any_name(self.settings.as_ref(), host).await?
         };
         Ok(Handshake(client.map(|client| client.with_alpn("postgresql"))))
     }

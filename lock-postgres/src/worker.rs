@@ -4,6 +4,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
+use lock_core::internal::CallScope;
 use lock_core::{Error, Result};
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::Instant;
@@ -25,11 +26,23 @@ const SWEEP_INTERVAL: Duration = Duration::from_secs(10);
 pub(crate) type Reply<T> = oneshot::Sender<Result<T>>;
 
 /// The queue of a worker. Once it is dropped, the worker finishes its jobs and closes its connection.
-pub(crate) type Queue = mpsc::UnboundedSender<Job>;
+pub(crate) type Queue = mpsc::UnboundedSender<Request>;
+
+pub(crate) struct Request {
+    pub(crate) job: Job,
+    pub(crate) scope: CallScope,
+}
 
 pub(crate) enum Job {
     Operation(Operation, Reply<Outcome>),
     Query(Statement, Reply<Vec<Row>>),
+}
+
+/// An operation in a batch.
+struct Member {
+    operation: Operation,
+    reply: Reply<Outcome>,
+    scope: CallScope,
 }
 
 /// What a worker reports about itself.
@@ -46,8 +59,8 @@ pub(crate) struct Worker {
     session: Session,
     is_busy: watch::Sender<bool>,
     /// Extensions have their own batches, which lock no stripe.
-    extensions: VecDeque<Job>,
-    others: VecDeque<Job>,
+    extensions: VecDeque<Request>,
+    others: VecDeque<Request>,
     next_sweep: Instant,
 }
 
@@ -84,20 +97,20 @@ impl Worker {
     }
 
     /// Extensions and other jobs take turns, so that neither can starve.
-    async fn run(mut self, mut queue: mpsc::UnboundedReceiver<Job>) {
+    async fn run(mut self, mut queue: mpsc::UnboundedReceiver<Request>) {
         let mut has_extended = false;
         loop {
             if self.extensions.is_empty() && self.others.is_empty() {
-                let Some(job) = queue.recv().await else { return };
-                self.push(job);
+                let Some(request) = queue.recv().await else { return };
+                self.push(request);
             }
             // Connecting comes first, so that a job that is cancelled meanwhile is not sent.
             let connected = self.session.connect().await;
-            while let Ok(job) = queue.try_recv() {
-                self.push(job);
+            while let Ok(request) = queue.try_recv() {
+                self.push(request);
             }
             if let Err(error) = connected {
-                self.extensions.drain(..).chain(self.others.drain(..)).for_each(|job| job.fail(error.clone()));
+                self.extensions.drain(..).chain(self.others.drain(..)).for_each(|it| it.job.fail(error.clone()));
                 continue;
             }
             let max_batch = if has_extended && !self.others.is_empty() { 2 * MAX_BATCH } else { MAX_BATCH };
@@ -113,30 +126,26 @@ impl Worker {
         self.is_busy.send_if_modified(|current| std::mem::replace(current, is_busy) != is_busy);
     }
 
-    fn push(&mut self, job: Job) {
-        let is_extension = matches!(&job, Job::Operation(operation, _) if operation.is_extension());
-        if is_extension { self.extensions.push_back(job) } else { self.others.push_back(job) }
+    fn push(&mut self, request: Request) {
+        let is_extension = matches!(&request.job, Job::Operation(operation, _) if operation.is_extension());
+        if is_extension { self.extensions.push_back(request) } else { self.others.push_back(request) }
     }
 
     /// Sends the first query, or the operations up to the next query.
     async fn send_next(&mut self, extends: bool, max_batch: usize) {
         let jobs = if extends { &mut self.extensions } else { &mut self.others };
         let mut batch = Vec::new();
-        while batch.len() < max_batch {
-            match jobs.pop_front() {
-                None => break,
-                Some(job) if job.is_cancelled() => {}
-                Some(Job::Operation(operation, reply)) => batch.push((operation, reply)),
-                Some(Job::Query(statement, reply)) if batch.is_empty() => {
-                    let result = if statement.creates_schema {
-                        self.installer.write_watermark(&mut self.session, &statement).await
-                    } else {
-                        self.session.execute(&statement).await
-                    };
-                    return drop(reply.send(result));
+        while batch.len() < max_batch
+            && let Some(Request { job, scope }) = jobs.pop_front()
+        {
+            match job {
+                job if job.is_cancelled() => {}
+                Job::Operation(operation, reply) => batch.push(Member { operation, reply, scope }),
+                Job::Query(statement, reply) if batch.is_empty() => {
+                    return drop(reply.send(scope.run(self.query(&statement)).await));
                 }
-                Some(query) => {
-                    jobs.push_front(query);
+                job => {
+                    jobs.push_front(Request { job, scope });
                     break;
                 }
             }
@@ -146,10 +155,19 @@ impl Worker {
         }
     }
 
-    async fn send_batch(&mut self, mut batch: Vec<(Operation, Reply<Outcome>)>) {
-        batch.sort_by_key(|(operation, _)| operation.stripe);
-        let (operations, replies): (Vec<_>, Vec<_>) = batch.into_iter().unzip();
-        let outcomes = match self.execute(&operations).await {
+    async fn query(&mut self, statement: &Statement) -> Result<Vec<Row>> {
+        if statement.creates_schema {
+            self.installer.write_watermark(&mut self.session, statement).await
+        } else {
+            self.session.execute(statement).await
+        }
+    }
+
+    async fn send_batch(&mut self, mut batch: Vec<Member>) {
+        batch.sort_by_key(|member| member.operation.stripe);
+        let scope = CallScope::from_iter(batch.iter().map(|member| &member.scope));
+        let (operations, replies): (Vec<_>, Vec<_>) = batch.into_iter().map(|it| (it.operation, it.reply)).unzip();
+        let outcomes = match scope.clone().run(self.execute(&operations)).await {
             Ok(outcomes) => outcomes,
             Err(error) => return replies.into_iter().for_each(|reply| drop(reply.send(Err(error.clone())))),
         };
@@ -158,7 +176,9 @@ impl Worker {
                 self.session.record_commit();
             }
             match outcome.status {
-                Status::RowIsLocked => self.extensions.push_back(Job::Operation(operation, reply)),
+                Status::RowIsLocked => {
+                    self.extensions.push_back(Request { job: Job::Operation(operation, reply), scope: scope.clone() });
+                }
                 _ => drop(reply.send(Ok(outcome))),
             }
         }

@@ -215,7 +215,7 @@ async fn write_request<S: Store>(records: Arc<Records<S>>, key: Key, pause: Paus
     let suffices = |other: Pause| Some(other.id) != served && other.millis >= pause.millis;
     if !(record.request.is_some_and(suffices) && is_recent(&records, &record, snapshot.now)) {
         record.request = Some(pause);
-        records.write(&key, &snapshot, record).await?;
+        records.write(&key, &snapshot, &mut record).await?;
     }
     Ok(())
 }

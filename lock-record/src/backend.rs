@@ -155,8 +155,11 @@ impl<S: Store> Backend for RecordBackend<S> {
 
     async fn preflight(&self, ttl: Duration) -> Vec<Finding> {
         let mut findings = self.quick_preflight(ttl).await;
-        if findings.iter().all(|finding| finding.level < Level::Refused) {
+        let has_passed = |findings: &[Finding]| findings.iter().all(|finding| finding.level < Level::Refused);
+        if has_passed(&findings) {
             findings.extend(self.driver.store.diagnose().await);
+        }
+        if has_passed(&findings) {
             let mut claim = Claim::on_trial();
             if !self.driver.store.properties().can_delete {
                 claim.name = LockName::new(SHARED_TRIAL).expect("the name is valid");
@@ -185,6 +188,10 @@ impl<S: Store> Backend for RecordBackend<S> {
 
     fn needs_connection(&self) -> bool {
         self.driver.store.needs_connection()
+    }
+
+    fn server_addresses(&self) -> Vec<String> {
+        self.driver.store.server_addresses()
     }
 
     fn resolved_options(&self) -> Vec<ResolvedOptions> {

@@ -6,15 +6,16 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use lock_core::internal::lock;
+use lock_core::internal::{CallScope, lock};
 use lock_core::{Attempt, Claim, Contention, Error, ErrorKind, Extension, LockName, Release, Result};
 use tokio::sync::mpsc;
 use tokio::time::{sleep, timeout};
 
 use crate::arbiter::max_pause;
-use crate::driver::{Attempted, Decision, Driver, Lane, Plan, Retry};
+use crate::driver::{Attempted, Decision, Driver, Lane, Obstacle, Plan, Retry};
 use crate::key::{Key, Kind};
 use crate::queue::WaiterState;
+use crate::record::Record;
 use crate::retries::Retries;
 use crate::store::{Snapshot, Store};
 
@@ -41,10 +42,23 @@ struct Call {
     claim: Claim,
     /// Closed if the call was cancelled.
     reply: mpsc::Sender<Result<Outcome>>,
+    scope: CallScope,
     retries: Retries,
+    /// Set for a release that has found its grant, but whose write has conflicted.
+    conflict: Option<Obstacle>,
 }
 
 impl Call {
+    /// Returns whether an earlier attempt has shown that the grant lasted until this release, which a proxy may have
+    /// resent. `current` is the stored record.
+    fn was_held(&self, current: Option<&Record>) -> bool {
+        match &self.conflict {
+            Some(Obstacle::Conflict) => true,
+            Some(Obstacle::ConflictWithoutRead { nonce }) => current.is_some_and(|record| record.nonce == *nonce),
+            Some(Obstacle::Pause) | None => false,
+        }
+    }
+
     fn max_pause(&self) -> Duration {
         if self.claim.is_last_retry { Duration::ZERO } else { max_pause(self.claim.ttl) }
     }
@@ -90,7 +104,9 @@ impl<S: Store> Batcher<S> {
 
     pub(crate) async fn call(self: &Arc<Self>, operation: Operation, claim: &Claim) -> Result<Outcome> {
         let (reply, mut outcome) = mpsc::channel(1);
-        self.enqueue(&claim.name, vec![Call { operation, claim: claim.clone(), reply, retries: Retries::default() }]);
+        let scope = CallScope::current();
+        let call = Call { operation, claim: claim.clone(), reply, scope, retries: Retries::default(), conflict: None };
+        self.enqueue(&claim.name, vec![call]);
         let aborted = || Err(Error::new(ErrorKind::Unavailable, "the request was aborted"));
         // It has an eighth of its TTL, which can be less than `MAX_DELAY`. No other call overtakes a batch sooner: on
         // a store that is merely slow, the batches would conflict, and each conflict would start more of them.
@@ -141,10 +157,11 @@ impl<S: Store> Batcher<S> {
     /// Returns the delay before the next batch, if the calls need another attempt.
     async fn run(self: Arc<Self>, key: Key, calls: Vec<Call>) -> Option<Duration> {
         let decide = |snapshot: &Snapshot<S::Version>| self.decide(&key, snapshot, &calls);
+        let scope = CallScope::from_iter(calls.iter().map(|call| &call.scope));
         let attempted = tokio::select! {
             biased;
             _ = join_all(calls.iter().map(|call| call.reply.closed())) => return None,
-            attempted = self.driver.attempt(&key, plan(&calls), decide) => attempted,
+            attempted = scope.run(self.driver.attempt(&key, plan(&calls), decide)) => attempted,
         };
         match attempted {
             Ok(Attempted::Done(outcomes)) => {
@@ -161,13 +178,17 @@ impl<S: Store> Batcher<S> {
     }
 
     fn retry(self: &Arc<Self>, name: &LockName, calls: Vec<Call>, retry: Retry<Outcomes>) -> Option<Duration> {
-        let Retry { delay, is_paused, unconfirmed } = retry;
+        let Retry { delay, obstacle, unconfirmed } = retry;
         let mut unconfirmed = unconfirmed.into_iter().flatten();
         let mut retried = Vec::new();
         for mut call in calls {
             let mut limit = self.driver.request_timeout();
-            let may_end_in_pause = is_paused && call.claim.remaining_wait < limit;
-            if let Some(refusal) = call.refusal(unconfirmed.next().flatten(), may_end_in_pause) {
+            let unconfirmed = unconfirmed.next().flatten();
+            if obstacle != Obstacle::Pause && matches!(unconfirmed, Some(Ok(Outcome::Release(Release::Released)))) {
+                call.conflict = Some(obstacle.clone());
+            }
+            let may_end_in_pause = obstacle == Obstacle::Pause && call.claim.remaining_wait < limit;
+            if let Some(refusal) = call.refusal(unconfirmed, may_end_in_pause) {
                 call.finish(Ok(Outcome::Acquire(Attempt::Contended(refusal.with_retry_after(delay)))));
                 continue;
             }
@@ -175,7 +196,10 @@ impl<S: Store> Batcher<S> {
                 // After that, the core would report a missing response in place of the conflicts.
                 limit = limit.min(call.claim.ttl / 4);
             }
-            match call.retries.allow_another(limit, delay, self.driver.client().attempt_time) {
+            // Even on a slow store, one conflict does not fail a call. An extension is retried by the core.
+            let is_first = call.retries.is_first() && call.operation != Operation::Extend;
+            let attempt_time = if is_first { Duration::ZERO } else { self.driver.client().attempt_time };
+            match call.retries.allow_another(limit, delay, attempt_time) {
                 Ok(()) => retried.push(call),
                 Err(error) => call.finish(Err(error)),
             }
@@ -196,10 +220,14 @@ impl<S: Store> Batcher<S> {
             return Ok(Decision::Create);
         }
         let mut transaction = self.driver.transaction(key, snapshot)?;
+        let current = snapshot.stored.as_ref().and_then(|stored| stored.record.as_ref().ok());
         let mut apply = |call: &Call| match call.operation {
             Operation::Acquire => transaction.acquire(&call.claim).map(Outcome::Acquire),
             Operation::Extend => Ok(Outcome::Extend(transaction.extend(&call.claim))),
-            Operation::Release => Ok(Outcome::Release(transaction.release(&call.claim))),
+            Operation::Release => {
+                let release = transaction.release(&call.claim);
+                Ok(Outcome::Release(if call.was_held(current) { Release::Released } else { release }))
+            }
         };
         let outcomes = calls.into_iter().map(|call| call.map(&mut apply)).collect();
         Ok(Decision::Commit(transaction.finish().filter(|_| exists), outcomes))

@@ -1,5 +1,6 @@
 //! Runs decisions on a store: read, decide, write conditionally, and start again after a conflict.
 use std::future::pending;
+use std::pin::pin;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -7,7 +8,7 @@ use futures_util::StreamExt;
 use lock_core::internal::{lock, wait_for_permit};
 use lock_core::{Error, OwnerId, Result, Timeouts, Watching};
 use tokio::sync::{Semaphore, SemaphorePermit};
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout};
 
 use crate::arbiter::{Arbiter, Contender};
 use crate::capacity::Client;
@@ -60,10 +61,21 @@ pub(crate) enum Attempted<T> {
     Retry(Retry<T>),
 }
 
+/// Why an attempt has not stored its decision.
+#[derive(Clone, PartialEq, Eq)]
+pub(crate) enum Obstacle {
+    Pause,
+    /// The record has changed since the attempt's read. A write that a proxy has resent also conflicts with itself.
+    Conflict,
+    /// The record has changed since this client's last write. If it now has this nonce, the write was resent.
+    ConflictWithoutRead {
+        nonce: String,
+    },
+}
+
 pub(crate) struct Retry<T> {
     pub(crate) delay: Duration,
-    /// Otherwise the write has conflicted.
-    pub(crate) is_paused: bool,
+    pub(crate) obstacle: Obstacle,
     /// What the result would have been.
     pub(crate) unconfirmed: Option<T>,
 }
@@ -147,13 +159,31 @@ impl<S: Store> Driver<S> {
         plan: Plan,
         decide: impl Fn(&Snapshot<S::Version>) -> Result<Decision<T>>,
     ) -> Result<Attempted<T>> {
-        let _permit = self.enter(plan.lane).await?;
-        let _holder_permit = if let Lane::Releases = plan.lane { Some(self.enter(Lane::Holders).await?) } else { None };
+        let permit = self.enter(plan.lane).await?;
+        let holder_permit = if let Lane::Releases = plan.lane { Some(self.enter(Lane::Holders).await?) } else { None };
+        let mut attempt = pin!(self.read_and_write(key, plan, decide));
+        if let Lane::Holders = plan.lane {
+            // An extension waits for longer than a request's timeout. On a dead connection, it must not block others.
+            if let Ok(attempted) = timeout(self.request_timeout(), &mut attempt).await {
+                return attempted;
+            }
+            drop((permit, holder_permit));
+        }
+        attempt.await
+    }
+
+    async fn read_and_write<T>(
+        &self,
+        key: &Key,
+        plan: Plan,
+        decide: impl Fn(&Snapshot<S::Version>) -> Result<Decision<T>>,
+    ) -> Result<Attempted<T>> {
         let started_at = Instant::now();
-        let last_write = lock(&self.last_writes).take(key, plan.releases);
+        let last_write = lock(&self.last_writes).take(key, plan.releases).filter(|_| self.store.can_skip_read());
+        let skips_read = last_write.is_some();
         let mut snapshot = match last_write {
-            Some(snapshot) if self.store.can_skip_read() => snapshot,
-            _ => self.measure(Latency::add_read, self.records.read(key)).await?,
+            Some(snapshot) => snapshot,
+            None => self.measure(Latency::add_read, self.records.read(key)).await?,
         };
         let contender = Contender {
             client: self.client(),
@@ -166,18 +196,20 @@ impl<S: Store> Driver<S> {
             }
             if !self.create(key, &mut snapshot).await? {
                 let delay = self.arbiter.on_conflict(key, None, contender);
-                return Ok(Attempted::Retry(Retry { delay, is_paused: false, unconfirmed: None }));
+                return Ok(Attempted::Retry(Retry { delay, obstacle: Obstacle::Conflict, unconfirmed: None }));
             }
         };
         if let Some(mut record) = change {
             let served = record.traffic.served;
             if let Some(delay) = self.arbiter.before_write(key, &snapshot, &mut record, contender).await {
-                return Ok(Attempted::Retry(Retry { delay, is_paused: true, unconfirmed: Some(result) }));
+                return Ok(Attempted::Retry(Retry { delay, obstacle: Obstacle::Pause, unconfirmed: Some(result) }));
             }
-            let Some(stored) = self.measure(Latency::add_write, self.records.write(key, &snapshot, record)).await?
-            else {
+            let write = self.records.write(key, &snapshot, &mut record);
+            let Some(stored) = self.measure(Latency::add_write, write).await? else {
                 let delay = self.arbiter.on_conflict(key, served, contender);
-                return Ok(Attempted::Retry(Retry { delay, is_paused: false, unconfirmed: Some(result) }));
+                let obstacle =
+                    if skips_read { Obstacle::ConflictWithoutRead { nonce: record.nonce } } else { Obstacle::Conflict };
+                return Ok(Attempted::Retry(Retry { delay, obstacle, unconfirmed: Some(result) }));
             };
             if self.store.can_skip_read() {
                 lock(&self.last_writes).insert(key, stored, snapshot.now, started_at);
@@ -189,7 +221,7 @@ impl<S: Store> Driver<S> {
 
     /// Creates an empty record, and puts it into `snapshot`. Returns `false` after a conflict.
     async fn create(&self, key: &Key, snapshot: &mut Snapshot<S::Version>) -> Result<bool> {
-        let created = self.records.write(key, snapshot, Record::new(key.name.clone())).await;
+        let created = self.records.write(key, snapshot, &mut Record::new(key.name.clone())).await;
         let Some(created) = created.map_err(Error::without_effect)? else { return Ok(false) };
         if let Some(time) = created.time {
             snapshot.now = snapshot.now.max(time);

@@ -1,6 +1,6 @@
 use std::sync::Arc;
 
-use lock_core::{Error, OwnerId, Result};
+use lock_core::{Error, OwnerId, Result, report_progress};
 
 use crate::cleanup::Cleanup;
 use crate::key::Key;
@@ -19,20 +19,23 @@ impl<S: Store> Records<S> {
     }
 
     pub(crate) async fn read(&self, key: &Key) -> Result<Snapshot<S::Version>> {
-        self.store.read(key).await.map_err(Error::without_effect)
+        let snapshot = self.store.read(key).await.map_err(Error::without_effect)?;
+        report_progress();
+        Ok(snapshot)
     }
 
-    /// Replaces the state in `snapshot`. Returns `None` after a conflict.
+    /// Replaces the state in `snapshot` with `record`, which gets a new nonce. Returns `None` after a conflict.
     pub(crate) async fn write(
         &self,
         key: &Key,
         snapshot: &Snapshot<S::Version>,
-        mut record: Record,
+        record: &mut Record,
     ) -> Result<Option<Stored<S::Version>>> {
         record.nonce = OwnerId::random().to_string();
         record.written = snapshot.now;
         let previous = snapshot.stored.as_ref().map(|stored| &stored.version);
-        let written = self.store.write(key, previous, &record).await?;
-        Ok(written.inspect(|stored| self.cleanup.after_write(key, &record, &stored.version)))
+        let written = self.store.write(key, previous, record).await?;
+        report_progress();
+        Ok(written.inspect(|stored| self.cleanup.after_write(key, record, &stored.version)))
     }
 }

@@ -20,6 +20,10 @@ impl Retries {
         Err(Error::new(ErrorKind::Unavailable, message).with_retry_after(Duration::ZERO))
     }
 
+    pub(crate) fn is_first(&self) -> bool {
+        self.first_at.is_none()
+    }
+
     /// Returns the call's error for that of an attempt. A write that a proxy has resent conflicts with itself.
     pub(crate) fn fail(&self, error: Error) -> Error {
         if self.first_at.is_some() { error.with_possible_effect() } else { error }

@@ -69,12 +69,12 @@ pub trait Store: fmt::Debug + Send + Sync + 'static {
         false
     }
 
-    /// Checks permissions and settings when a client connects.
+    /// Checks that the server is reachable and safe for locks, when a client connects. Each short job waits for it.
     async fn preflight(&self) -> Vec<Finding> {
         Vec::new()
     }
 
-    /// Runs the checks that are too expensive for each client, after `preflight` has passed.
+    /// Runs the checks that only give advice, or are too expensive for each client, after `preflight` has passed.
     async fn diagnose(&self) -> Vec<Finding> {
         Vec::new()
     }
@@ -88,6 +88,11 @@ pub trait Store: fmt::Debug + Send + Sync + 'static {
     /// See [`Backend::needs_connection`](lock_core::Backend::needs_connection).
     fn needs_connection(&self) -> bool {
         false
+    }
+
+    /// See [`Backend::server_addresses`](lock_core::Backend::server_addresses).
+    fn server_addresses(&self) -> Vec<String> {
+        Vec::new()
     }
 
     /// See [`Backend::resolved_options`](lock_core::Backend::resolved_options).

@@ -199,6 +199,10 @@ impl Backend for RedisBackend {
         self.router.needs_connection()
     }
 
+    fn server_addresses(&self) -> Vec<String> {
+        vec![self.router.dialer().config.endpoint.to_string()]
+    }
+
     fn has_independent_watches(&self) -> bool {
         true
     }

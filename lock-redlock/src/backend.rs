@@ -186,4 +186,8 @@ impl<I: Instance> Backend for RedlockBackend<I> {
     fn needs_connection(&self) -> bool {
         self.servers.needs_connection()
     }
+
+    fn server_addresses(&self) -> Vec<String> {
+        self.servers.instances.iter().map(ToString::to_string).collect()
+    }
 }

@@ -12,6 +12,14 @@ fn errors<T>(responses: &[Response<T>]) -> impl Iterator<Item = &Error> {
     responses.iter().flatten().filter_map(|result| result.as_ref().err())
 }
 
+/// Returns an error that is a hiccup unless each missing server has failed for longer, as with a refused connection.
+fn unavailable<T>(message: String, responses: &[Response<T>]) -> Error {
+    if responses.iter().any(Option::is_none) || errors(responses).next().is_none() {
+        return Error::new(ErrorKind::Unavailable, message);
+    }
+    Error::summary(message, errors(responses))
+}
+
 /// Returns a permanent error if so many servers report one that no majority is left.
 fn permanent_error<T>(responses: &[Response<T>]) -> Option<&Error> {
     let is_permanent = |error: &&Error| !matches!(error.kind(), ErrorKind::Unavailable | ErrorKind::Unexpected);
@@ -27,7 +35,7 @@ pub(crate) fn require_majority<T>(responses: &[Response<T>]) -> Result<usize> {
     }
     let error = permanent_error(responses).cloned().unwrap_or_else(|| {
         let message = errors(responses).next().map_or_else(|| "no response".to_owned(), Error::to_string);
-        Error::new(ErrorKind::Unavailable, message)
+        unavailable(message, responses)
     });
     Err(error.in_context(format_args!("no quorum: {missing} of {total} servers failed or did not respond")))
 }
@@ -57,7 +65,7 @@ pub(crate) fn no_quorum<I: Instance>(servers: &Servers<I>, responses: &[Response
     let (total, required) = (responses.len(), servers.majority());
     let too_few = |count: usize, verb: &str| {
         let message = format!("no quorum: {count} of {total} servers {verb}, {required} required; missing: {missing}");
-        Error::new(ErrorKind::Unavailable, message)
+        unavailable(message, responses)
     };
     let error = match uptimes.get(required - 1) {
         None => too_few(uptimes.len(), "responded"),
@@ -71,7 +79,7 @@ pub(crate) fn no_quorum<I: Instance>(servers: &Servers<I>, responses: &[Response
                 wait.as_secs_f64().ceil(),
             );
             // The missing servers may return at any time.
-            Error::new(ErrorKind::Unavailable, message).with_retry_within(wait)
+            unavailable(message, responses).with_retry_within(wait)
         }
     };
     let had_no_effect = errors(responses).count() == total && errors(responses).all(Error::had_no_effect);

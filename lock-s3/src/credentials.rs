@@ -92,8 +92,11 @@ impl Issuer {
         if !matches!(self, Self::Instance) {
             return keys.await.map_err(|error| error.in_context(context));
         }
-        let timed_out = |_| Err(Error::new(ErrorKind::Unavailable, format!("no response from {endpoint}")));
-        let explain = |error: Error| Error::new(error.kind(), format!("{context} ({error}); {}", KeySource::ADVICE));
+        let timed_out = |_| Err(Error::new(ErrorKind::Unavailable, format!("no response from {endpoint}")).lasting());
+        let explain = |error: Error| {
+            let explained = Error::new(error.kind(), format!("{context} ({error}); {}", KeySource::ADVICE));
+            if error.is_hiccup() { explained } else { explained.lasting() }
+        };
         timeout(INSTANCE_TIMEOUT, keys).await.unwrap_or_else(timed_out).map_err(explain)
     }
 }

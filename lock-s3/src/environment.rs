@@ -17,6 +17,8 @@ const CONTAINER_HOSTS: [&str; 6] =
 pub(crate) struct Target {
     /// The URL to which a key is appended.
     pub(crate) bucket: Endpoint,
+    /// Whether the server is Amazon S3 itself.
+    pub(crate) is_amazon: bool,
     pub(crate) region: String,
     pub(crate) tls: Tls,
     pub(crate) keys: KeySource,
@@ -60,7 +62,14 @@ impl Environment {
         if server.has_tls && config.tls.ca().is_none() {
             resolved.for_lockctl.extend(self.get("AWS_CA_BUNDLE").map(|file| ("ca", file.to_owned())));
         }
-        Ok(Target { bucket, region: region.to_owned(), tls, keys, resolved })
+        Ok(Target {
+            bucket,
+            is_amazon: is_amazon_s3(&server.address.host),
+            region: region.to_owned(),
+            tls,
+            keys,
+            resolved,
+        })
     }
 
     /// CI systems clear a variable by making it empty.
@@ -128,6 +137,17 @@ impl Environment {
             Some(endpoint) if !is_disabled => Ok((endpoint?, Issuer::Instance)),
             _ => Err(invalid(format!("no credentials; {}", KeySource::ADVICE))),
         }
+    }
+}
+
+/// Returns whether `host` is a public endpoint of S3. Other names in its domain lead to the servers of AWS customers.
+fn is_amazon_s3(host: &str) -> bool {
+    let Some(name) = host.strip_suffix(".cn").unwrap_or(host).strip_suffix(".amazonaws.com") else { return false };
+    let is_region = |label: &str| label.contains('-') && label.ends_with(|last: char| last.is_ascii_digit());
+    match name.split('.').collect::<Vec<_>>()[..] {
+        ["s3"] => true,
+        ["s3" | "s3-fips", region] | ["s3" | "s3-fips", "dualstack", region] => is_region(region),
+        _ => false,
     }
 }
 

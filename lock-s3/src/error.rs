@@ -63,6 +63,11 @@ pub(crate) fn check(request: &Request<Bytes>, response: &Response<Bytes>) -> Res
     Err(if is_unauthenticated { error.with_source(Unauthenticated::default()) } else { error })
 }
 
+/// Returns whether the server has accepted the credentials, and denied the request.
+pub(crate) fn lacks_permission(error: &Error) -> bool {
+    error.kind() == ErrorKind::Denied && error.to_string().contains("AccessDenied")
+}
+
 /// Recovers the transport's error from that of `object_store`.
 pub(crate) fn from_store(error: object_store::Error) -> Error {
     let mut causes = iter::successors(Some(&error as &dyn std::error::Error), |error| error.source());

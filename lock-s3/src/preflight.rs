@@ -4,14 +4,14 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use lock_core::internal::lock;
-use lock_core::{Error, ErrorKind, Finding, Result, report_progress};
+use lock_core::{Error, ErrorKind, Finding, Result};
 use lock_fence::Probe;
 use lock_net::http::Overlap;
 use lock_net::verification_warning;
 use object_store::ObjectStoreExt;
 
 use crate::config::S3Config;
-use crate::error::from_store;
+use crate::error::{from_store, lacks_permission};
 use crate::session::Session;
 use crate::transport::{Exchange, Trace};
 
@@ -21,15 +21,34 @@ pub(crate) const CLOCK_STEP: Duration = Duration::from_secs(1);
 const RACE_BATCHES: usize = 16;
 const CONCURRENT_RACES: usize = 4;
 
+/// Checks what a client has to know before its first write. Amazon documents that its conditional writes are atomic, so
+/// only other servers need the probe.
 pub(crate) async fn check(session: Arc<Session>, config: &S3Config) -> Result<Vec<Finding>> {
+    let mut findings = vec![Finding::good("connection", format!("the bucket is {}", session.pool.endpoint()))];
+    findings.extend(verification_warning(Some(&config.tls)));
     let trace = Trace::default();
     // First, because some servers create a missing bucket for a write.
-    Arc::clone(&session).list(Probe::new(config.prefix.clone()).path.as_ref(), None, &trace).await?;
-    let deletion_error = probe(&session, config, 2, &trace).await?;
-    let mut findings = vec![
-        Finding::good("connection", format!("the bucket is {}", session.pool.endpoint())),
-        Finding::good("conditions", "the conditional writes of one probe object were atomic"),
-    ];
+    match Arc::clone(&session).list(Probe::new(config.prefix.clone()).path.as_ref(), None, &trace).await {
+        Err(error) if session.is_amazon && lacks_permission(&error) => {
+            let consequence = "a lock that was never used cannot be acquired";
+            findings.push(Finding::warning("permissions", error.to_string(), consequence, "allow s3:ListBucket"));
+        }
+        listed => drop(listed?),
+    }
+    if !session.is_amazon {
+        findings.extend(check_conditions(&session, config, trace).await?);
+    }
+    Ok(findings)
+}
+
+/// Runs the probe, and reports what its responses reveal.
+pub(crate) async fn check_conditions(session: &Arc<Session>, config: &S3Config, trace: Trace) -> Result<Vec<Finding>> {
+    let deletion_error = match probe(session, config, 2, &trace).await {
+        // That is also the result if a proxy has resent the one successful write. It is no risk to mutual exclusion.
+        Err(error) if error.to_string().contains(Probe::REJECTS_ALL) => probe(session, config, 2, &trace).await?,
+        result => result?,
+    };
+    let mut findings = vec![Finding::good("conditions", "the conditional writes of one probe object were atomic")];
     findings.extend(deletion_error.map(|error| {
         let found = format!("cannot delete the probe object: {error}");
         Finding::warning(
@@ -39,7 +58,6 @@ pub(crate) async fn check(session: Arc<Session>, config: &S3Config) -> Result<Ve
             "allow s3:DeleteObject on PREFIX/.fence-probe-*",
         )
     }));
-    findings.extend(verification_warning(Some(&config.tls)));
     let exchanges = lock(&trace.0);
     findings.extend(bucket_settings(&exchanges).chain(clocks(&exchanges, config.clock_skew)));
     Ok(findings)
@@ -54,7 +72,6 @@ pub(crate) async fn race_creations(session: Arc<Session>, config: &S3Config) -> 
         if Result::<Vec<_>>::from_iter(results)?.iter().any(Option::is_some) {
             break;
         }
-        report_progress();
     }
     Ok(())
 }

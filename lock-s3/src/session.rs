@@ -45,7 +45,8 @@ impl Load for SessionSource {
             builder = value.iter().fold(builder, |builder, value| builder.with_config(name, value));
         }
         let client = builder.build().map_err(|_| invalid("invalid sse_kms_key"))?;
-        Ok((Session { client, pool, resolved: target.resolved }, target.keys.refresh_interval()))
+        let session = Session { client, pool, is_amazon: target.is_amazon, resolved: target.resolved };
+        Ok((session, target.keys.refresh_interval()))
     }
 
     fn close_idle(session: &Session) {
@@ -56,6 +57,7 @@ impl Load for SessionSource {
 pub(crate) struct Session {
     pub(crate) client: AmazonS3,
     pub(crate) pool: Arc<Pool>,
+    pub(crate) is_amazon: bool,
     pub(crate) resolved: ResolvedOptions,
 }
 

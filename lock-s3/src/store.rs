@@ -4,8 +4,8 @@ use std::sync::{Arc, Mutex};
 
 use futures_util::future::{BoxFuture, Shared};
 use futures_util::{FutureExt, StreamExt, TryStreamExt, stream};
-use lock_core::internal::lock;
-use lock_core::{Error, ErrorKind, Finding, ResolvedOptions, Result, Timeouts, async_trait, report_progress};
+use lock_core::internal::{CallScope, lock};
+use lock_core::{Error, ErrorKind, Finding, ResolvedOptions, Result, Timeouts, async_trait};
 use lock_net::http::Rotation;
 use lock_net::{ConnectionLog, SharedTimeouts};
 use lock_record::{Key, Kind, Properties, Record, RecordBackend, ServerTime, Snapshot, Store, Stored};
@@ -51,7 +51,6 @@ impl BucketStore {
         if !was_connected && result.is_ok() {
             self.sessions.loaded().inspect(|session| self.log.connected(&session.pool.endpoint().address));
         }
-        report_progress();
         result
     }
 
@@ -63,8 +62,8 @@ impl BucketStore {
         let start = || {
             let sessions = Arc::clone(&self.sessions);
             let config = self.config.clone();
-            let check =
-                async move { sessions.call(|session| preflight::check(session, &config)).await }.boxed().shared();
+            let check = async move { sessions.call(|session| preflight::check(session, &config)).await };
+            let check = CallScope::current().run(check).boxed().shared();
             tokio::spawn(check.clone());
             check
         };
@@ -145,8 +144,17 @@ impl Store for BucketStore {
     }
 
     async fn diagnose(&self) -> Vec<Finding> {
+        let mut findings = Vec::new();
+        if self.sessions.loaded().is_some_and(|session| session.is_amazon) {
+            let probe = async |session| preflight::check_conditions(&session, &self.config, Trace::default()).await;
+            match self.call(probe).await {
+                Ok(found) => findings = found,
+                Err(error) => return vec![Finding::refused("bucket", error, "")],
+            }
+        }
         let result = self.call(|session| preflight::race_creations(session, &self.config)).await;
-        Vec::from_iter(result.err().map(|error| Finding::refused("creations", error, "")))
+        findings.extend(result.err().map(|error| Finding::refused("creations", error, "")));
+        findings
     }
 
     fn close(&self) {
@@ -155,6 +163,10 @@ impl Store for BucketStore {
 
     fn set_timeouts(&self, timeouts: Timeouts) {
         self.timeouts.set(timeouts);
+    }
+
+    fn server_addresses(&self) -> Vec<String> {
+        Vec::from_iter(self.sessions.loaded().map(|session| session.pool.endpoint().address.to_string()))
     }
 
     fn resolved_options(&self) -> ResolvedOptions {

@@ -6,9 +6,9 @@ use http_body_util::BodyExt;
 use hyper::header::{AUTHORIZATION, CONTENT_LENGTH, DATE, HeaderValue};
 use hyper::{HeaderMap, Request};
 use lock_core::internal::{MASK, lock};
-use lock_core::{Error, Result, Secret, Tls, async_trait};
+use lock_core::{Error, Result, Secret, Tls, async_trait, report_progress};
 use lock_net::http::{Endpoint, Pool};
-use lock_net::{SharedTimeouts, TlsClient};
+use lock_net::{SharedTimeouts, TlsLoader};
 use lock_record::ServerTime;
 use object_store::aws::AmazonS3Builder;
 use object_store::client::{
@@ -63,7 +63,7 @@ pub(crate) struct Transport {
 
 impl Transport {
     pub(crate) async fn new(endpoint: &Endpoint, tls: &Tls, timeouts: &SharedTimeouts) -> Result<Self> {
-        let tls = TlsClient::load(endpoint.has_tls.then_some(tls), &endpoint.address.host).await?;
+        let tls = TlsLoader::default().load(endpoint.has_tls.then_some(tls), &endpoint.address.host).await?;
         Ok(Self {
             pool: Arc::new(Pool::new(endpoint.clone(), tls, timeouts.clone())),
             authorization: None,
@@ -95,6 +95,7 @@ impl HttpService for Transport {
         let failed = |error: Error| HttpError::new(HttpErrorKind::Unknown, error.in_context(address));
         let sent = Instant::now();
         let mut response = self.pool.send(&request).await.map_err(failed)?;
+        report_progress();
         if let Some(secret) =
             self.secret.as_ref().filter(|it| !response.status().is_success() && !it.expose().is_empty())
         {

@@ -123,6 +123,10 @@ impl Backend for ZooKeeperBackend {
         preflight::preflight(&self.sessions, &self.acquirer, &self.root, ttl).await
     }
 
+    async fn quick_preflight(&self, ttl: Duration) -> Vec<Finding> {
+        preflight::quick_preflight(&self.sessions, &self.acquirer, &self.root, ttl).await
+    }
+
     async fn close(&self) {
         if let Some(session) = self.sessions.connected() {
             let _ = timeout(CLOSE_TIMEOUT, self.acquirer.containers.sweep(&session, usize::MAX)).await;
@@ -136,5 +140,9 @@ impl Backend for ZooKeeperBackend {
 
     fn needs_connection(&self) -> bool {
         self.sessions.is_empty()
+    }
+
+    fn server_addresses(&self) -> Vec<String> {
+        self.sessions.ensemble.servers.iter().map(ToString::to_string).collect()
     }
 }

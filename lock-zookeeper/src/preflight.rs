@@ -16,6 +16,22 @@ use crate::session::max_timeout_survey::gather;
 use crate::session::pool::SessionPool;
 use crate::session::timeout_and_ttl::SessionTimeout;
 
+/// Only opens the session if there is one server. With several, the test lock has to show that they form one ensemble.
+pub(crate) async fn quick_preflight(
+    pool: &SessionPool,
+    acquirer: &Acquirer,
+    root: &str,
+    ttl: Duration,
+) -> Vec<Finding> {
+    if pool.ensemble.servers.len() > 1 {
+        return preflight(pool, acquirer, root, ttl).await;
+    }
+    match pool.any_or_open(SessionTimeout::needed_for(ttl)).await {
+        Ok(session) => vec![ttl_limit(SessionTimeout::ttl_for(session.timeout().duration()), ttl)],
+        Err(error) => vec![Finding::refused("connection", error, "")],
+    }
+}
+
 pub(crate) async fn preflight(pool: &SessionPool, acquirer: &Acquirer, root: &str, ttl: Duration) -> Vec<Finding> {
     let deadline = Instant::now() + pool.ensemble.timeouts.request();
     loop {

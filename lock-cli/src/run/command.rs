@@ -16,7 +16,7 @@ use crate::run::held::Held;
 use crate::run::terminal::{Terminal, is_a_job};
 use crate::signals::Signals;
 use crate::watchdog::handle::Watchdog;
-use crate::watchdog::messages::{Ended, FromWatchdog, Job, ToWatchdog};
+use crate::watchdog::messages::{Deadline, Ended, FromWatchdog, Job, ToWatchdog};
 use crate::watchdog::termination::{Termination, has_come};
 
 /// How long the watchdog may take for its last report, once the command has been killed.
@@ -31,7 +31,8 @@ pub(crate) struct CommandRun {
     /// The lock that was lost, or was not extended in time.
     pub(crate) lost_lock: Option<LockName>,
     cut_short: bool,
-    no_extension: Option<Error>,
+    /// Why the extensions of that lock have failed.
+    last_failure: Option<Error>,
     /// The processes that the command had left behind and the watchdog has ended.
     rest: Option<String>,
     ended: Option<Ended>,
@@ -56,7 +57,7 @@ impl CommandRun {
         let mut stop_was_sent = false;
         // While this process waited for the lock, this signal stopped it. If it can't be caught now, that does no harm.
         let _ = signals.catch_too(Signal::TSTP);
-        command.start(job, ToWatchdog::Until { deadline, ttl: lease.ttl() }).await;
+        command.start(job, Deadline { at: deadline, ttl: lease.ttl() }).await;
         let must_kill = loop {
             tokio::select! {
                 biased;
@@ -100,6 +101,11 @@ impl CommandRun {
                         run.ended = Some(ended);
                         break false;
                     }
+                    Some(FromWatchdog::CutShort) => {
+                        run.cut_short = true;
+                        // An extension may still succeed while the command exits.
+                        run.last_failure = lease.last_failure();
+                    }
                     Some(report) => run.note(report),
                     None => break false,
                 },
@@ -109,7 +115,7 @@ impl CommandRun {
                 }
                 () = lease.deadline_moved(deadline) => {
                     (lease, deadline) = held.first_to_expire();
-                    command.tell(ToWatchdog::Until { deadline, ttl: lease.ttl() });
+                    command.extend(Deadline { at: deadline, ttl: lease.ttl() });
                 }
                 // The command is stopped already, and giving it the terminal would undo a second stop.
                 signal = signals.next() => if signal == Signal::TSTP && awaits_terminal {
@@ -147,10 +153,10 @@ impl CommandRun {
             command.end();
         }
         if run.cut_short && run.lost.is_none() {
-            // It is not known why the extensions failed. One more will tell, and takes no longer than the lease lasts.
             run.lost_lock = Some(lease.name().clone());
-            run.no_extension = lease.extend(lease.ttl()).await.err();
         }
+        let lost_guard = held.guards().iter().find(|guard| Some(guard.name()) == run.lost_lock.as_ref());
+        run.last_failure = lost_guard.and_then(|guard| guard.last_failure()).or(run.last_failure);
         if let Some(group) = group {
             terminal.take_from(group, run.ended == Some(Ended::Killed(Signal::INT.as_raw())));
         }
@@ -198,10 +204,10 @@ impl CommandRun {
             let message = "cannot terminate some of the command's processes; they may keep running without the lock";
             return Err(Failure::new(Status::LOST, message));
         }
+        let why = self.last_failure.map(|error| format!("; the last extension failed: {error}")).unwrap_or_default();
         match (self.lost, self.ended) {
-            (Some(reason), _) => Err(lost(lock, reason)),
+            (Some(reason), _) => Err(lost(lock, format_args!("{reason}{why}"))),
             (None, _) if self.cut_short => {
-                let why = self.no_extension.map(|error| format!(": {error}")).unwrap_or_default();
                 let message =
                     format!("the command was terminated because lock {} was not extended in time{why}", quoted(lock));
                 Err(Failure::new(Status::LOST, message))

@@ -1,20 +1,14 @@
 //! Connects to the service, within the time that `--wait` allows.
 use std::time::Duration;
 
-use lock_core::internal::Backoff;
-use lock_core::{Clock, LockClient};
-use tokio::time::{sleep, timeout};
+use lock_core::{Clock, Error, ErrorKind, LockClient};
 
-use crate::exit::{Failure, Status, say};
+use crate::exit::{Failure, log_step, say};
 use crate::metrics::Connecting;
 use crate::run::waiting::{FIRST_NOTICE, NEXT_NOTICE};
 use crate::service::Service;
 
-const BACKOFF: Backoff = Backoff::new(Duration::from_millis(50), Duration::from_secs(1));
-
-/// Returns what is left of `wait`. An unavailable service is retried only if there is a `wait`.
-///
-/// The first attempt is never cut short, so that a short wait succeeds wherever no wait does.
+/// Returns what is left of `wait`. A hiccup is always retried, and a service that is down only if there is a `wait`.
 pub(crate) async fn connect(
     service: &Service,
     locks: &LockClient,
@@ -25,26 +19,17 @@ pub(crate) async fn connect(
     let started = clock.now();
     let left = || wait.map(|wait| wait.saturating_sub(clock.now().since(started)));
     let mut next_notice = started + FIRST_NOTICE;
-    let mut backoff = BACKOFF;
-    let check = async || {
-        let started = clock.now();
-        service.check(locks).await.inspect_err(|_| metrics.attempt_failed(clock.now().since(started)))
-    };
-    let mut result = check().await;
-    loop {
-        let (failure, left) = match (result, left()) {
-            (Ok(()), left) => return Ok(left),
-            (Err(failure), Some(left)) if failure.status == Status::UNAVAILABLE && !left.is_zero() => (failure, left),
-            (Err(failure), _) => return Err(failure),
-        };
-        if clock.now() >= next_notice {
-            say(format_args!("waiting for the service: {}", failure.message));
+    let on_failure = |error: &Error, duration: Duration| {
+        metrics.attempt_failed(duration);
+        // Without a wait, the retries end soon, and a job that then succeeds should send no mail.
+        let is_waiting = error.kind() == ErrorKind::Unavailable && left().is_some_and(|left| !left.is_zero());
+        if is_waiting && clock.now() >= next_notice {
+            say(format_args!("waiting for the service: {error}"));
             next_notice = clock.now() + NEXT_NOTICE;
+        } else {
+            log_step(|| format!("cannot connect: {error}"));
         }
-        let retry = async {
-            sleep(backoff.advance()).await;
-            check().await
-        };
-        result = timeout(left, retry).await.map_err(|_| failure)?;
-    }
+    };
+    service.check(locks, wait.unwrap_or_default(), on_failure).await?;
+    Ok(left())
 }

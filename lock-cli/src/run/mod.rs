@@ -35,6 +35,10 @@ use crate::signals::{HANDED_ON, Signals};
 use crate::watchdog::handle::Watchdog;
 use crate::watchdog::messages::Job;
 
+/// How long each request may take after a loss. The service is probably unavailable, and a supervisor is waiting to
+/// restart the job.
+const AFTER_LOSS: Duration = Duration::from_secs(1);
+
 /// Runs a command under a lock, with a watchdog that was started before the command line was read.
 pub(crate) async fn run(args: &RunArgs, schemes: &Schemes, command: io::Result<Watchdog>) -> Result<Status, Failure> {
     if args.quiet {
@@ -101,8 +105,9 @@ async fn run_guarded(
     if command.must_keep_lock() {
         return done;
     }
-    let unreleased = locks.close(CLOSE_WITHIN).await;
-    if !done.as_ref().is_err_and(|failure| failure.status == Status::LOST) {
+    let is_lost = done.as_ref().is_err_and(|failure| failure.status == Status::LOST);
+    let unreleased = locks.close(if is_lost { AFTER_LOSS } else { CLOSE_WITHIN }).await;
+    if !is_lost {
         steps.released(&unreleased);
     }
     for name in unreleased {
@@ -137,7 +142,7 @@ async fn run_locked(
     run_of_command.tell_of_the_rest();
     let loss_reason = run_of_command.loss_reason();
     let name = run_of_command.lost_lock.clone().unwrap_or_else(|| held.first_to_expire().0.name().clone());
-    let (name, failure) = match run_of_command.verdict(&job.command, name.as_str()) {
+    let (name, mut failure) = match run_of_command.verdict(&job.command, name.as_str()) {
         Err(failure) if command.must_keep_lock() => {
             std::mem::forget(held);
             return Err(failure);
@@ -156,14 +161,16 @@ async fn run_locked(
         }
     };
     let guard = held.into_guard(&name);
-    let failure = with_next_holder(failure, &target.lock(&name), &guard.owner().to_string()).await;
+    if guard.last_failure().is_none() {
+        failure = with_next_holder(failure, &target.lock(&name), &guard.owner().to_string()).await;
+    }
     guard.drop_as_lost(loss_reason);
     Err(failure)
 }
 
 /// Adds who has the lock now, if the service can tell at once.
 async fn with_next_holder(mut failure: Failure, lock: &Lock, own: &str) -> Failure {
-    if let Ok(Ok(Some(holder))) = timeout(Duration::from_secs(1), lock.inspect()).await
+    if let Ok(Ok(Some(holder))) = timeout(AFTER_LOSS, lock.inspect()).await
         && holder.owner != own
     {
         failure.message += &format!("; it is now held by {}", describe(&holder));

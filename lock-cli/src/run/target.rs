@@ -22,7 +22,7 @@ pub(crate) enum Target {
 /// Applies the options of the command line to a lock or a semaphore.
 macro_rules! configure {
     ($target:expr, $args:expr) => {{
-        let mut target = $target.finish_first_attempt();
+        let mut target = $target.finish_first_attempt().retry_hiccups(true);
         if let Some(ttl) = $args.ttl {
             target = target.ttl(ttl);
         }
@@ -69,6 +69,16 @@ impl Target {
             Self::Set(set, locks) => Self::Set(set.wait(wait), locks),
             Self::Semaphore(semaphore) => Self::Semaphore(semaphore.wait(wait)),
             Self::Periodic(run) => Self::Periodic(run.wait(wait)),
+        }
+    }
+
+    /// Returns a target whose attempts report the first error.
+    pub(crate) fn without_retries(&self) -> Self {
+        match self {
+            Self::Lock(lock) => Self::Lock(lock.clone().retry_hiccups(false)),
+            Self::Set(set, locks) => Self::Set(set.clone().retry_hiccups(false), locks.clone()),
+            Self::Semaphore(semaphore) => Self::Semaphore(semaphore.clone().retry_hiccups(false)),
+            Self::Periodic(run) => Self::Periodic(run.clone().retry_hiccups(false)),
         }
     }
 

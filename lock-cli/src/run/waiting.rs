@@ -32,7 +32,7 @@ pub(crate) async fn tell_of_waiting(target: &Target) -> Held {
                 keep_up_to_date(&mut line, || target.waiting_notice(holder.as_ref())).await;
                 continue;
             }
-            Ok(_) => match target.try_acquire().await {
+            Ok(_) => match target.without_retries().try_acquire().await {
                 Ok(Some(held)) => return held,
                 Ok(None) => None,
                 Err(error) => Some(format!("still waiting, although the lock is free: {error}")),

@@ -17,10 +17,11 @@ use tokio::net::unix::{OwnedReadHalf, OwnedWriteHalf};
 use crate::platform::{
     self, ADOPTS_ORPHANS, SEND_FLAGS, group_exists_below, orphans_remain, own_program, read_process,
 };
+use crate::watchdog::deadlines;
 use crate::watchdog::descendants::{Descendants, adopt_orphans};
 use crate::watchdog::group::signal_group;
 use crate::watchdog::init::{is_init, reap_orphans};
-use crate::watchdog::messages::{FILES, FromWatchdog, Job, ToWatchdog};
+use crate::watchdog::messages::{Deadline, FILES, FromWatchdog, Job, ToWatchdog};
 
 /// The name by which a watchdog knows what it is.
 pub(crate) const NAME: &str = "lock-watchdog";
@@ -34,6 +35,7 @@ pub(crate) struct Watchdog {
     /// None after [`kill`](Self::kill), which reaps the process. Its ID may then belong to another process.
     process: Option<Child>,
     orders: OwnedWriteHalf,
+    deadlines: deadlines::Sender,
     reports: Lines<BufReader<OwnedReadHalf>>,
     /// Whether processes of the command may be running that this one cannot end: their group has not been reported
     /// yet, or they have survived SIGKILL.
@@ -47,6 +49,7 @@ impl Watchdog {
     pub(crate) fn new() -> io::Result<Self> {
         // If the watchdog dies, this process has to end the command.
         adopt_orphans()?;
+        let deadlines = deadlines::Sender::new()?;
         let (ours, theirs) = std::os::unix::net::UnixStream::pair()?;
         ours.set_nonblocking(true)?;
         // In a group of its own: signals for the command's group, or for lockctl's, must not reach it.
@@ -56,12 +59,12 @@ impl Watchdog {
             reap_orphans(Pid::from_child(&process))?;
         }
         let reports = BufReader::new(reports).lines();
-        Ok(Self { process: Some(process), orders, reports, may_have_strays: false })
+        Ok(Self { process: Some(process), orders, deadlines, reports, may_have_strays: false })
     }
 
     /// Tells the watchdog what to run under the lock, and until when. All in one message, or it would fall asleep in
     /// between.
-    pub(crate) async fn start(&mut self, job: &Job, until: ToWatchdog) {
+    pub(crate) async fn start(&mut self, job: &Job, until: Deadline) {
         let message = [FILES, job.to_line().as_bytes(), until.to_line().as_bytes()].concat();
         // If this fails, the end of the reports will show it: a watchdog that hears nothing more ends.
         let sent = self.send_with_files(&message[..message.len().min(WITH_FILES)]);
@@ -72,16 +75,24 @@ impl Watchdog {
         };
     }
 
-    /// Sends the beginning of a message, together with the files that the command has to inherit: the standard input,
+    /// Sends the beginning of a message, together with the standard input for the command, the queue of deadlines,
     /// and the files that keep locks of this host held while anybody works under them.
     fn send_with_files(&self, message: &[u8]) -> io::Result<usize> {
         let (input, life_files) = (io::stdin(), life_files()?);
-        let files: Vec<_> = [input.as_fd()].into_iter().chain(life_files.iter().map(AsFd::as_fd)).collect();
+        let files: Vec<_> = [input.as_fd(), self.deadlines.receiving_end()]
+            .into_iter()
+            .chain(life_files.iter().map(AsFd::as_fd))
+            .collect();
         let files = SendAncillaryMessage::ScmRights(&files);
         let mut space = vec![MaybeUninit::uninit(); files.size()];
         let mut control = SendAncillaryBuffer::new(&mut space);
         control.push(files);
         Ok(sendmsg(self.orders.as_ref(), &[IoSlice::new(message)], &mut control, SEND_FLAGS)?)
+    }
+
+    /// Passes on an extension of the lease.
+    pub(crate) fn extend(&self, deadline: Deadline) {
+        self.deadlines.send(deadline);
     }
 
     /// Tells the watchdog something. If the watchdog is stopped and the socket is full, the message is dropped. Such a

@@ -26,11 +26,16 @@ pub(crate) struct Job {
     pub(crate) open_files: u64,
 }
 
+/// When the lease expires. The first follows the job, and the others have [a queue](super::deadlines) of their own.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Deadline {
+    pub(crate) at: BootTime,
+    pub(crate) ttl: Duration,
+}
+
 /// From lockctl to its watchdog.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum ToWatchdog {
-    /// The lease ends then.
-    Until { deadline: BootTime, ttl: Duration },
     /// Send this to the command.
     Signal(Signal),
     /// The lock is lost: end the command now.
@@ -107,12 +112,21 @@ fn encoded(word: &[u8]) -> String {
     percent_encode(word, ENCODED).to_string()
 }
 
+impl Deadline {
+    pub(crate) fn to_line(self) -> String {
+        format!("until {} {}\n", self.at.since_boot().as_nanos(), self.ttl.as_nanos())
+    }
+
+    pub(crate) fn from_line(line: &str) -> Option<Self> {
+        let (at, ttl) = line.strip_prefix("until ")?.split_once(' ')?;
+        let at = BootTime::from_boot(Duration::from_nanos(at.parse().ok()?));
+        Some(Self { at, ttl: Duration::from_nanos(ttl.parse().ok()?) })
+    }
+}
+
 impl ToWatchdog {
     pub(crate) fn to_line(self) -> String {
         match self {
-            Self::Until { deadline, ttl } => {
-                format!("until {} {}\n", deadline.since_boot().as_nanos(), ttl.as_nanos())
-            }
             Self::Signal(signal) => format!("signal {}\n", signal.as_raw()),
             Self::Lost => "lost\n".to_owned(),
         }
@@ -121,10 +135,6 @@ impl ToWatchdog {
     pub(crate) fn from_line(line: &str) -> Option<Self> {
         let words: Vec<&str> = line.split(' ').collect();
         match *words {
-            ["until", deadline, ttl] => {
-                let [deadline, ttl] = [deadline, ttl].map(|nanos| nanos.parse().map(Duration::from_nanos));
-                Some(Self::Until { deadline: BootTime::from_boot(deadline.ok()?), ttl: ttl.ok()? })
-            }
             ["signal", number] => Signal::from_named_raw(number.parse().ok()?).map(Self::Signal),
             ["lost"] => Some(Self::Lost),
             _ => None,
@@ -172,12 +182,10 @@ mod tests {
 
     #[test]
     fn every_message_survives_its_line() {
-        let deadline = BootTime::from_boot(Duration::from_nanos(86_400_000_000_001));
-        for message in [
-            ToWatchdog::Until { deadline, ttl: Duration::from_millis(1500) },
-            ToWatchdog::Signal(Signal::USR2),
-            ToWatchdog::Lost,
-        ] {
+        let at = BootTime::from_boot(Duration::from_nanos(86_400_000_000_001));
+        let deadline = Deadline { at, ttl: Duration::from_millis(1500) };
+        assert_eq!(Deadline::from_line(deadline.to_line().strip_suffix('\n').unwrap()), Some(deadline));
+        for message in [ToWatchdog::Signal(Signal::USR2), ToWatchdog::Lost] {
             assert_eq!(ToWatchdog::from_line(message.to_line().strip_suffix('\n').unwrap()), Some(message));
         }
         for message in [

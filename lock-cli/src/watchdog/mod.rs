@@ -3,6 +3,7 @@
 //! While the lease is safe, it forwards signals and waits for the command and its [leftovers]. Once the lease is lost
 //! or about to expire, or lockctl is gone, it terminates all descendants on the schedule of a [`Termination`].
 
+mod deadlines;
 mod descendants;
 mod group;
 pub(crate) mod handle;
@@ -54,10 +55,11 @@ pub(crate) fn watch_over() -> io::Result<()> {
     }
     let mut socket = Socket::from_stdin()?;
     let reports = socket.reports()?;
-    let Some(_life_files) = socket.receive_files()? else { return Ok(()) };
+    let Some(files) = socket.receive_files()? else { return Ok(()) };
     let Some(job) = socket.receive_job() else { return Ok(()) };
-    let Some(ToWatchdog::Until { deadline, ttl }) = socket.receive_order() else { return Ok(()) };
-    let termination = Termination::before(deadline, ttl);
+    let Some(first) = socket.receive_deadline() else { return Ok(()) };
+    let deadline = files.deadlines.newest().unwrap_or(first);
+    let termination = Termination::before(deadline.at, deadline.ttl);
     let last_report = if termination.term_at() <= Clock::system().now() {
         FromWatchdog::CutShort
     } else {
@@ -69,7 +71,7 @@ pub(crate) fn watch_over() -> io::Result<()> {
                     // Only now, since the command inherits the signal mask.
                     unblock([Signal::CHILD])?;
                     let runtime = Builder::new_current_thread().enable_all().build()?;
-                    runtime.block_on(supervise(group, job.linger, termination, socket, &reports))
+                    runtime.block_on(supervise(group, job.linger, termination, &files.deadlines, socket, &reports))
                 })?
             }
             Err(error) => FromWatchdog::NotStarted(error.raw_os_error().unwrap_or_default()),
@@ -93,12 +95,13 @@ async fn supervise(
     group: Pid,
     linger: Duration,
     termination: Termination,
+    deadlines: &deadlines::Receiver,
     socket: Socket,
     reports: &Reports,
 ) -> io::Result<FromWatchdog> {
     let mut tree = ProcessTree::new(group, reports.clone())?;
     let forwarded = Forwarded::default();
-    let mut lease = Lease { orders: socket.into_orders()?, termination, group, forwarded: &forwarded };
+    let mut lease = Lease { orders: socket.into_orders()?, deadlines, termination, group, forwarded: &forwarded };
     let exit = async {
         let is_gone = wait_for_all(&mut tree, linger, &forwarded, reports).await;
         if !tree.reap() {
@@ -128,6 +131,7 @@ async fn supervise(
 /// The lease, as lockctl's orders describe it.
 struct Lease<'a> {
     orders: Orders,
+    deadlines: &'a deadlines::Receiver,
     termination: Termination,
     group: Pid,
     forwarded: &'a Forwarded,
@@ -140,20 +144,32 @@ impl Lease<'_> {
         let mut jumps = std::pin::pin!(clock.notice_jumps());
         loop {
             tokio::select! {
-                // Orders come first: after a stop or a sleep of this machine, extensions may be waiting in the socket.
                 biased;
                 order = self.orders.next(), if self.orders.are_open() => match order {
-                    Some(ToWatchdog::Until { deadline, ttl }) => self.termination.extend(deadline, ttl),
                     Some(ToWatchdog::Signal(signal)) => {
                         self.forwarded.add(signal);
                         forward(self.group, signal);
                     }
                     Some(ToWatchdog::Lost) => return self.termination.end_within(Duration::ZERO, clock.now()),
-                    None => self.termination.end_within(ORPHAN_GRACE, clock.now()),
+                    None => {
+                        self.follow_extensions();
+                        self.termination.end_within(ORPHAN_GRACE, clock.now());
+                    }
                 },
-                () = has_come(self.termination.next_step_at(), &clock) => return,
+                () = has_come(self.termination.next_step_at(), &clock) => {
+                    self.follow_extensions();
+                    if self.termination.next_step_at() <= clock.now() {
+                        return;
+                    }
+                }
                 () = &mut jumps => {}
             }
+        }
+    }
+
+    fn follow_extensions(&mut self) {
+        if let Some(deadline) = self.deadlines.newest() {
+            self.termination.extend(deadline.at, deadline.ttl);
         }
     }
 }

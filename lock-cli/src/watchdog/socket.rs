@@ -9,10 +9,17 @@ use rustix::net::{RecvAncillaryBuffer, RecvAncillaryMessage, RecvFlags, SendFlag
 use rustix::stdio::dup2_stdin;
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, BufReader, Chain, Lines};
 
-use crate::watchdog::messages::{FILES, FromWatchdog, Job, ToWatchdog};
+use crate::watchdog::deadlines;
+use crate::watchdog::messages::{Deadline, FILES, FromWatchdog, Job, ToWatchdog};
 
 /// As many files as the kernel passes in one message.
 const MOST_FILES: usize = 253;
+
+pub(super) struct Files {
+    pub(super) deadlines: deadlines::Receiver,
+    /// They keep a lock held while they are open, and the command inherits them.
+    _life_files: Vec<OwnedFd>,
+}
 
 /// The socket before there is an async runtime, which would delay the start of the command.
 pub(super) struct Socket(io::BufReader<UnixStream>);
@@ -23,9 +30,9 @@ impl Socket {
         Ok(Self(io::BufReader::new(io::stdin().as_fd().try_clone_to_owned()?.into())))
     }
 
-    /// Receives the files that the command has to inherit. The first becomes the standard input of this process. The
-    /// others keep a lock held while they are open, and are returned. `None` if lockctl has no command to run.
-    pub(super) fn receive_files(&self) -> io::Result<Option<Vec<OwnedFd>>> {
+    /// Receives the open files. The first becomes the standard input of this process, and so of the command. Returns
+    /// `None` if lockctl has no command to run.
+    pub(super) fn receive_files(&self) -> io::Result<Option<Files>> {
         let mut space = [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(MOST_FILES))];
         let mut message = RecvAncillaryBuffer::new(&mut space);
         recvmsg(self.0.get_ref(), &mut [IoSliceMut::new(&mut [0; FILES.len()])], &mut message, RecvFlags::empty())?;
@@ -36,17 +43,17 @@ impl Socket {
             }
         }
         let mut files = files.into_iter();
-        let Some(input) = files.next() else { return Ok(None) };
+        let (Some(input), Some(deadlines)) = (files.next(), files.next()) else { return Ok(None) };
         dup2_stdin(input)?;
-        Ok(Some(files.collect()))
+        Ok(Some(Files { deadlines: deadlines::Receiver::new(deadlines)?, _life_files: files.collect() }))
     }
 
     pub(super) fn receive_job(&mut self) -> Option<Job> {
         Job::from_line(&self.line()?)
     }
 
-    pub(super) fn receive_order(&mut self) -> Option<ToWatchdog> {
-        ToWatchdog::from_line(&self.line()?)
+    pub(super) fn receive_deadline(&mut self) -> Option<Deadline> {
+        Deadline::from_line(&self.line()?)
     }
 
     fn line(&mut self) -> Option<String> {

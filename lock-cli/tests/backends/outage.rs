@@ -1,4 +1,5 @@
 //! lockctl when its service dies while it waits.
+use std::io;
 use std::process::{Command, Output};
 use std::time::Duration;
 
@@ -7,6 +8,7 @@ use lock_core::{
     Attempt, Backend, Capabilities, Claim, Error, ErrorKind, Extension, Finding, Holder, LockName, LockUrl, Release,
     Result, Scope, async_trait,
 };
+use serde_json::json;
 
 use crate::support::BE_LOCKCTL;
 
@@ -24,7 +26,9 @@ impl Dead {
     fn answer<T>(self) -> Result<T> {
         let error = |message| Error::new(ErrorKind::Unavailable, message);
         Err(match self {
-            Self::Refusing => error("connection refused").without_effect(),
+            Self::Refusing => error("connection refused")
+                .with_source(io::Error::from(io::ErrorKind::ConnectionRefused))
+                .without_effect(),
             Self::Silent => error("no answer"),
             Self::Loading => error("it is loading its data").without_effect(),
         })
@@ -61,7 +65,10 @@ impl Backend for Dead {
 /// A `lockctl run` that waits this long for a lock of the service at this URL.
 fn waits_at(url: &str, wait: &str) -> Output {
     let mut lockctl = Command::new(std::env::current_exe().expect("this program has a path"));
-    lockctl.args(["run", "a", "--wait", wait, "--", "true"]).env("LOCK_URL", url).env(BE_LOCKCTL, "");
+    // It limits the retries of a hiccup.
+    let config = json!({ "url": url, "connect_timeout": "200ms" }).to_string();
+    lockctl.args(["run", "a", "--wait", wait, "--", "true"]).env("LOCK_CONFIG", config).env(BE_LOCKCTL, "");
+    lockctl.env_remove("LOCK_URL");
     lockctl.output().expect("this program can be started again")
 }
 

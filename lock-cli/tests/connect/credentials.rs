@@ -87,7 +87,8 @@ pub(crate) async fn a_provider_is_called_for_each_connection(kind: Kind) {
     });
     let url = service.url_for(Access { userinfo: Some(String::new()), ..service.access.clone() });
     let config = LockConfig::from(&url).with_credentials(provider);
-    let error = config.connect().await.unwrap_err();
+    let schemes = lock_config::Schemes::builtin();
+    let error = schemes.connect_with(&config, |client| client.op_timeout(Duration::from_secs(1))).await.unwrap_err();
     assert!(error.kind() == ErrorKind::Unavailable && error.to_string().contains("the issuer is down"), "{error}");
 
     *token.lock().unwrap() = Some(PASSWORD);

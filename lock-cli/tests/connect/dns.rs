@@ -5,45 +5,27 @@ use std::time::Duration;
 
 use lock_lab::Relay;
 use lock_matrix::{Access, Certificate, Deployment, Kind, interceptor};
-use tempfile::TempDir;
 use tokio::net::TcpListener;
 use tokio::process::{Child, Command};
 use tokio::task::JoinSet;
 use tokio::time::sleep;
 
+use crate::support::dns::Dns;
 use crate::support::service::{self, assert_ran};
-use crate::support::{Locks, Output, done, finished};
+use crate::support::{Output, done, finished};
 
 const NAME: &str = "locks.test";
 
-/// A replacement for the system's resolver.
-struct Dns(TempDir);
+async fn resolver(delay_ms: u32, addresses: &str) -> Dns {
+    Dns::for_name(NAME, delay_ms, addresses).await
+}
 
-impl Dns {
-    async fn new(delay_ms: u32, addresses: &str) -> Self {
-        let dns = Self(TempDir::new().unwrap());
-        fs::write(dns.0.path().join("resolver.c"), include_str!("resolver.c")).unwrap();
-        let mut cc = Command::new("cc");
-        cc.args("-Wall -Werror -shared -fPIC resolver.c -o resolver.so -ldl".split(' ')).current_dir(dns.0.path());
-        assert!(cc.status().await.unwrap().success());
-        dns.set(delay_ms, addresses);
-        dns
-    }
+fn lockctl(dns: &Dns, service: &Deployment, options: &str, args: &[&str]) -> Command {
+    dns.lockctl(&service.url_for(Access { host: NAME, options: options.into(), ..service.access.clone() }), args)
+}
 
-    fn set(&self, delay_ms: u32, addresses: &str) {
-        fs::write(self.0.path().join("records"), format!("{delay_ms} {addresses}")).unwrap();
-    }
-
-    fn lockctl(&self, service: &Deployment, options: &str, args: &[&str]) -> Command {
-        let url = service.url_for(Access { host: NAME, options: options.into(), ..service.access.clone() });
-        let mut lockctl = Locks::at(url).lockctl(args);
-        lockctl.env("LD_PRELOAD", self.0.path().join("resolver.so")).env("TEST_DNS", self.0.path().join("records"));
-        lockctl
-    }
-
-    async fn assert_runs(&self, service: &Deployment, options: &str) {
-        assert_ran(&done(&mut self.lockctl(service, options, &["run", "-n", "a", "echo", "ran"])).await);
-    }
+async fn assert_runs(dns: &Dns, service: &Deployment, options: &str) {
+    assert_ran(&done(&mut lockctl(dns, service, options, &["run", "-n", "a", "echo", "ran"])).await);
 }
 
 /// Listens on the ports of the service at another address, and never accepts.
@@ -69,26 +51,27 @@ pub(crate) async fn a_slow_lookup_fits_the_default_timeouts(kind: Kind) {
     let ca = format!("ca={}", certificate.path());
     let (plain, secure) = tokio::join!(Deployment::relayed(kind), Deployment::with_tls(kind, &certificate));
     // A JVM's first TLS handshake can use up the rest of the timeout on a busy machine.
-    Dns::new(0, "127.0.0.1").await.assert_runs(&secure, &format!("{ca}&connect_timeout=60s")).await;
-    let dns = Dns::new(5100, "127.0.0.1").await;
+    assert_runs(&resolver(0, "127.0.0.1").await, &secure, &format!("{ca}&connect_timeout=60s")).await;
+    let dns = resolver(5100, "127.0.0.1").await;
     // Unlike `run`, this has no check that connects beforehand.
-    let mut list = dns.lockctl(&plain, "", &["list"]);
-    let ((), (), listed) = tokio::join!(dns.assert_runs(&plain, ""), dns.assert_runs(&secure, &ca), done(&mut list));
+    let mut list = lockctl(&dns, &plain, "", &["list"]);
+    let ((), (), listed) =
+        tokio::join!(assert_runs(&dns, &plain, ""), assert_runs(&dns, &secure, &ca), done(&mut list));
     assert_eq!(listed.status, Some(0), "{listed:?}");
 }
 
 pub(crate) async fn a_lost_query_is_repeated(kind: Kind) {
     let service = Deployment::relayed(kind).await;
-    let dns = Dns::new(0, "127.0.0.1").await;
-    assert_ran(&done(dns.lockctl(&service, "", &["run", "-n", "a", "echo", "ran"]).env("TEST_DNS_LOSS", "")).await);
+    let dns = resolver(0, "127.0.0.1").await;
+    assert_ran(&done(lockctl(&dns, &service, "", &["run", "-n", "a", "echo", "ran"]).env("TEST_DNS_LOSS", "")).await);
 }
 
 pub(crate) async fn a_bad_address_is_skipped(kind: Kind) {
     let service = Deployment::relayed(kind).await;
     let _unresponsive = listen(&service, "127.0.0.2").await;
     // Nothing listens at the second address.
-    let dns = Dns::new(0, "127.0.0.2 127.0.0.3 127.0.0.1").await;
-    dns.assert_runs(&service, "").await;
+    let dns = resolver(0, "127.0.0.2 127.0.0.3 127.0.0.1").await;
+    assert_runs(&dns, &service, "").await;
 }
 
 pub(crate) async fn a_proxy_may_drop_the_probe_of_an_address() {
@@ -96,7 +79,7 @@ pub(crate) async fn a_proxy_may_drop_the_probe_of_an_address() {
     let (proxy, _) =
         interceptor::start(service.addresses()[0], |it| (it.method() == "OPTIONS").then(String::new)).await;
     service.relays[0].point_to(proxy);
-    Dns::new(0, "127.0.0.2 127.0.0.1").await.assert_runs(&service, "").await;
+    assert_runs(&resolver(0, "127.0.0.2 127.0.0.1").await, &service, "").await;
 }
 
 pub(crate) async fn a_bad_address_is_skipped_with_tls(kind: Kind) {
@@ -105,14 +88,14 @@ pub(crate) async fn a_bad_address_is_skipped_with_tls(kind: Kind) {
     let (service, other) = tokio::join!(Deployment::with_tls(kind, &trusted), Deployment::with_tls(kind, &untrusted));
     let _wrong_certificate = forward(&service, "127.0.0.2", &other).await;
     let _unresponsive = listen(&service, "127.0.0.3").await;
-    let dns = Dns::new(0, "127.0.0.2 127.0.0.3 127.0.0.1").await;
-    dns.assert_runs(&service, &format!("ca={}", trusted.path())).await;
+    let dns = resolver(0, "127.0.0.2 127.0.0.3 127.0.0.1").await;
+    assert_runs(&dns, &service, &format!("ca={}", trusted.path())).await;
 }
 
 pub(crate) async fn a_holder_follows_a_change_of_address(kind: Kind) {
     let service = Deployment::relayed(kind).await;
     let old_address = forward(&service, "127.0.0.2", &service).await;
-    let dns = Dns::new(0, "127.0.0.2").await;
+    let dns = resolver(0, "127.0.0.2").await;
     let holder = hold(&dns, &service, "").await;
     dns.set(0, "127.0.0.1");
     drop(old_address);
@@ -120,7 +103,7 @@ pub(crate) async fn a_holder_follows_a_change_of_address(kind: Kind) {
 }
 
 async fn hold(dns: &Dns, service: &Deployment, options: &str) -> Child {
-    let mut holder = dns.lockctl(service, options, &["run", "--ttl", "5s", "a", "-c", "echo held; cat"]);
+    let mut holder = lockctl(dns, service, options, &["run", "--ttl", "5s", "a", "-c", "echo held; cat"]);
     let mut holder = holder.stdin(Stdio::piped()).spawn().unwrap();
     Output::of(&mut holder).line().await;
     holder
@@ -142,17 +125,17 @@ pub(crate) async fn a_replica_is_skipped_and_a_second_primary_reported() {
     let (service, other) = tokio::join!(Deployment::relayed(Kind::Redis), Deployment::relayed(Kind::Redis));
     let _other = forward(&service, "127.0.0.2", &other).await;
     let _same = forward(&service, "127.0.0.3", &service).await;
-    let dns = Dns::new(0, "127.0.0.2 127.0.0.1 127.0.0.3").await;
-    let doctor = async || done(&mut dns.lockctl(&service, "", &["doctor"])).await;
+    let dns = resolver(0, "127.0.0.2 127.0.0.1 127.0.0.3").await;
+    let doctor = async || done(&mut lockctl(&dns, &service, "", &["doctor"])).await;
     let found = doctor().await;
     assert!(found.status == Some(1) && found.stdout.contains("different primaries"), "{found:?}");
 
     send(&other, &format!("REPLICAOF 127.0.0.1 {}", service.addresses()[0].port()));
-    dns.assert_runs(&service, "").await;
+    assert_runs(&dns, &service, "").await;
     assert_eq!(doctor().await.status, Some(0));
     // Without a primary, the replica cannot prove that a lock is free.
     dns.set(0, "127.0.0.2 127.0.0.4");
-    let inspected = done(&mut dns.lockctl(&service, "", &["inspect", "a"])).await;
+    let inspected = done(&mut lockctl(&dns, &service, "", &["inspect", "a"])).await;
     let is_explained = ["replica", "LOADING"].iter().any(|reason| inspected.stderr.contains(reason));
     assert!(inspected.status == Some(69) && is_explained, "{inspected:?}");
 }
@@ -163,7 +146,7 @@ pub(crate) async fn a_rotation_does_not_wait_for_a_bad_address() {
     fs::write(&file, "first").unwrap();
     send(&service, "CONFIG SET requirepass first");
     let _unresponsive = listen(&service, "127.0.0.2").await;
-    let dns = Dns::new(0, "127.0.0.2 127.0.0.1").await;
+    let dns = resolver(0, "127.0.0.2 127.0.0.1").await;
     let options = format!("password_file={}", file.display());
     let holder = hold(&dns, &service, &options).await;
     fs::write(&file, "second").unwrap();

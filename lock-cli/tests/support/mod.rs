@@ -2,6 +2,7 @@
 #![allow(dead_code, unused_imports, reason = "each test program uses a part")]
 
 pub(crate) mod counter;
+pub(crate) mod dns;
 pub(crate) mod job;
 pub(crate) mod processes;
 pub(crate) mod service;

@@ -100,6 +100,10 @@ impl<B: Backend + ?Sized> Backend for Arc<B> {
         (**self).unresponsive_service()
     }
 
+    fn server_addresses(&self) -> Vec<String> {
+        (**self).server_addresses()
+    }
+
     fn has_independent_watches(&self) -> bool {
         (**self).has_independent_watches()
     }

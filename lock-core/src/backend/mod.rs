@@ -1,5 +1,6 @@
 //! What the crate of a lock service implements and uses.
 
+mod call_scope;
 mod capabilities;
 mod claim;
 pub mod contract {
@@ -11,7 +12,6 @@ mod finding;
 mod forward;
 mod holder;
 mod memory;
-mod progress;
 mod resolved;
 mod timeouts;
 mod token_offset;
@@ -23,6 +23,8 @@ use async_trait::async_trait;
 
 use crate::{Error, FencingToken, LockName, Result};
 
+pub(crate) use self::call_scope::Progress;
+pub use self::call_scope::{CallScope, report_progress};
 #[expect(deprecated)]
 pub use self::capabilities::Ceiling;
 pub use self::capabilities::{Capabilities, ExpiryClock, Fencing, Notice, Order, Restart, Scope, TtlChange, TtlPer};
@@ -31,8 +33,6 @@ pub use self::claim::{About, Claim, Mode, Place};
 pub use self::finding::{Finding, Level};
 pub use self::holder::Holder;
 pub use self::memory::MemoryBackend;
-pub(crate) use self::progress::PROGRESS;
-pub use self::progress::report_progress;
 pub use self::resolved::ResolvedOptions;
 pub use self::timeouts::Timeouts;
 pub(crate) use self::token_offset::OffsetTokens;
@@ -237,6 +237,11 @@ pub trait Backend: fmt::Debug + Send + Sync + 'static {
     /// each of its two services, and any other backend at most one.
     #[doc(hidden)]
     fn resolved_options(&self) -> Vec<ResolvedOptions> {
+        Vec::new()
+    }
+
+    /// Returns the addresses of the servers, for errors that do not name one. By default there are none.
+    fn server_addresses(&self) -> Vec<String> {
         Vec::new()
     }
 

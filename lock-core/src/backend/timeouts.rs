@@ -33,6 +33,11 @@ impl Timeouts {
     pub fn request_timeout(&self) -> Duration {
         self.op_timeout - (self.op_timeout / 10).min(Duration::from_millis(500))
     }
+
+    /// Returns for how long transient errors are retried at the start of a job, which is 15 s by default.
+    pub(crate) fn retry_period(&self) -> Duration {
+        self.connect_timeout + self.op_timeout.min(self.connect_timeout)
+    }
 }
 
 impl Default for Timeouts {

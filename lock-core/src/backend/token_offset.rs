@@ -168,6 +168,10 @@ impl Backend for OffsetTokens {
         self.backend.unresponsive_service()
     }
 
+    fn server_addresses(&self) -> Vec<String> {
+        self.backend.server_addresses()
+    }
+
     fn has_independent_watches(&self) -> bool {
         self.backend.has_independent_watches()
     }

@@ -209,10 +209,12 @@ impl Lock {
         claim.mode = mode;
         claim.may_queue = matches!(attempts, Attempts::Until(_));
         claim.about.label.clone_from(&self.options.label);
+        let retry_period = context.service.timeouts.retry_period();
         let options = AcquireOptions {
             deadline,
             finishes_first_attempt: self.options.finishes_first_attempt,
             follows_response: self.options.follows_response,
+            retries_until: self.options.retries_hiccups.then(|| context.clock.now() + retry_period),
         };
         let lifecycle = Lifecycle::new(claim, &context.settings.capabilities, options, self.options.hold);
         let keeper = Keeper::new(context, lifecycle, ticket, self.metrics.clone());

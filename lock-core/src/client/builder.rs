@@ -49,7 +49,7 @@ impl LockClientBuilder {
         }
     }
 
-    /// Sets the timeout for one call to the service.
+    /// Sets how long a call waits for each response of the service. An extension is limited by its lease instead.
     ///
     /// The default is 5 s, which is longer than a leader election after a crash in etcd or ZooKeeper, and short enough
     /// for several attempts within the default TTL.

@@ -124,6 +124,14 @@ impl Lock {
         self
     }
 
+    /// Retries the first request after a [hiccup](crate::Error::is_hiccup), for as long as a client that connects. That
+    /// also applies without a wait, which still ends once the lock is found held.
+    #[doc(hidden)]
+    pub fn retry_hiccups(mut self, is_enabled: bool) -> Self {
+        self.options.retries_hiccups = is_enabled;
+        self
+    }
+
     /// Sets a label that is shown when the lock is inspected. It can have at most 256 bytes, and no control characters.
     /// The default is the client's label, if any.
     pub fn label(mut self, label: impl Into<String>) -> Self {

@@ -3,6 +3,7 @@
 mod acquire;
 mod blocking;
 mod builder;
+mod connect;
 mod guard;
 mod lock;
 mod options;
@@ -16,9 +17,9 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use tokio::sync::{Notify, oneshot};
+use tokio::sync::oneshot;
 
-use crate::backend::PROGRESS;
+use crate::backend::{CallScope, Progress};
 use crate::keeper::{Background, ClientContext};
 use crate::{Backend, Capabilities, Error, ErrorKind, Finding, Holder, LockName, Page, ResolvedOptions, Result};
 
@@ -296,13 +297,13 @@ impl LockClient {
         let client = self.clone();
         self.inner.background.spawn(Box::pin(async move {
             let context = client.context();
-            let progress = Arc::new(Notify::new());
-            let mut call = pin!(PROGRESS.scope(Arc::clone(&progress), call));
+            let progress = Progress::new(&context.clock, context.clock.now());
+            let mut call = pin!(CallScope::of(&progress).run(call));
             let result = loop {
                 tokio::select! {
                     biased;
                     result = context.service.admin_call(&mut call) => break result,
-                    () = progress.notified() => match context.check_open() {
+                    () = progress.reported.notified() => match context.check_open() {
                         Err(error) => break Err(error),
                         Ok(()) if reply.is_closed() => return,
                         Ok(()) => {}

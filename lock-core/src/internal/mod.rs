@@ -21,6 +21,7 @@ pub use self::permits::wait_for_permit;
 pub use self::redact::{MASK, URL_LIMIT, excerpt, is_plain_role, scrub, show_path};
 pub use self::text::{is_invisible, printable, quoted, truncate};
 pub use self::watermark::{names_after, parse_watermark};
+pub use crate::backend::CallScope;
 pub use crate::backoff::{Backoff, jitter};
 pub use crate::causes::with_causes;
 pub use crate::statics::{Lazy, OnceBox, PerProcess};

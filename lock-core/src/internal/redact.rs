@@ -119,7 +119,7 @@ pub fn scrub(error: Error, secret: &str) -> Error {
         rest = after;
     }
     scrubbed.push_str(rest);
-    if scrubbed == message { error } else { Error::new(error.kind(), scrubbed) }
+    if scrubbed == message { error } else { error.reworded(scrubbed) }
 }
 
 #[cfg(test)]

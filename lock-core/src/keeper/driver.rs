@@ -20,12 +20,17 @@ use super::registry::Registration;
 use super::service::CallTimeout;
 use super::timer::Timer;
 use super::watch::{Target, Watches};
+use crate::backend::CallScope;
 use crate::clock::NEVER;
 use crate::inbox::Task;
 use crate::lease::{End, LeaseStatus, PendingLease, Validity};
 use crate::lifecycle::{Action, Conditions, Event, ExtendRequest, Lifecycle};
 use crate::telemetry::{Metrics, Operation, log_event};
 use crate::{BootTime, Claim, Clock, FencingToken, Lease, Watching};
+
+/// How many extensions of a claim may wait for longer than `op_timeout`. With the default TTL, that is all of them. With
+/// a long one, the retries of an outage would otherwise pile up.
+const MAX_LONG_EXTENSIONS: usize = 3;
 
 /// The task of one claim. It outlives its caller, so a dropped future or guard leaves no lock behind.
 pub(crate) struct Keeper {
@@ -95,7 +100,8 @@ impl Keeper {
                     release_permit = Some(context.release_limit.acquire().await);
                     timeout.restart(context.clock.now());
                 }
-                call.set(send(&context, &metrics, *operation, lifecycle.remote.claim.clone()).fuse());
+                let request = send(&context, &metrics, *operation, lifecycle.remote.claim.clone());
+                call.set(CallScope::of(&timeout.progress).run(request).fuse());
             }
             event = poll_fn(|cx| match call.poll_unpin(cx) {
                 Poll::Pending => driver.poll_event(cx, deadline),
@@ -200,12 +206,12 @@ impl Driver {
             (Action::SendAcquire, _) => {
                 // If the lock is granted, it has been held since now.
                 claim.about.since = Clock::wall();
-                let timeout = CallTimeout::new(now, context.settings.overdue, context.service.call_timeout());
+                let timeout = CallTimeout::new(&context.service, now, context.settings.overdue, claim.ttl);
                 io.request = Some((Operation::Acquire, timeout));
             }
             (Action::SendRelease, _) => {
-                let limit = context.service.call_timeout();
-                io.request = Some((Operation::Release, CallTimeout::new(now, limit / 10, limit)));
+                let timeout = CallTimeout::new(&context.service, now, context.service.call_timeout() / 10, claim.ttl);
+                io.request = Some((Operation::Release, timeout));
                 self.registration.begin_cleanup();
             }
             (Action::SendExtend(request), _) => self.send_extend(request, claim),
@@ -258,8 +264,11 @@ impl Driver {
     fn send_extend(&mut self, request: ExtendRequest, claim: &Claim) {
         let (context, metrics) = (Arc::clone(&self.context), self.metrics.clone());
         let claim = Claim { ttl: request.ttl, is_last_retry: request.is_last_retry, ..claim.clone() };
-        self.io.extensions.get_or_insert_default().spawn(async move {
-            let call = context.service.call(request.timeout, context.service.backend.extend(&claim));
+        let extensions = self.io.extensions.get_or_insert_default();
+        let timeout = if extensions.len() < MAX_LONG_EXTENSIONS { request.timeout } else { Duration::ZERO };
+        extensions.spawn(async move {
+            let call = CallScope::of_extension(timeout).run(context.service.backend.extend(&claim));
+            let call = context.service.call(request.timeout, call);
             Event::ExtendResponse(request, record(&context, &metrics, Operation::Extend, call).await)
         });
     }

@@ -81,8 +81,9 @@ impl HeldLease {
         let result = match result {
             Some(Ok(())) if loss.is_none() => Ok(()),
             Some(Err(error)) => {
+                let error = context.service.with_server(error);
                 context.log.extension_failed(claim, &error);
-                if self.lease.record_failed_extension() {
+                if self.lease.record_failed_extension(error.clone()) {
                     log_event!(WARN, "lock.at_risk", %name, %owner, %error, "lock at risk");
                 }
                 Err(error.in_context(format_args!("extension of lock {name:?}")))

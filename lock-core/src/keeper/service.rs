@@ -1,12 +1,12 @@
 //! The backend, with timeouts for its calls. A call is slow after a tenth of its timeout. Watches stop meanwhile,
 //! since a watch may hold what the call waits for, such as the last connection of a pool or a mutex.
-use std::pin::pin;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use super::observable::Observable;
 use super::timer::Timer;
-use crate::internal::lock;
+use crate::backend::Progress;
+use crate::internal::{URL_LIMIT, lock, truncate};
 use crate::{Backend, BootTime, Clock, Error, ErrorKind, Result, Timeouts};
 
 /// Long enough for every watch task to be polled, and so to drop its watch.
@@ -15,7 +15,7 @@ const WATCH_INTERRUPTION: Duration = Duration::from_millis(20);
 pub(crate) struct Service {
     pub(crate) backend: Arc<dyn Backend>,
     clock: Clock,
-    timeouts: Timeouts,
+    pub(crate) timeouts: Timeouts,
     /// Only the first and the last one wake the watches.
     slow_calls: Arc<Observable<usize>>,
     /// The earliest time at which [`admin_call`](Self::admin_call) may interrupt the watches again.
@@ -43,24 +43,42 @@ impl Service {
     /// Returns the error while a response is overdue.
     pub(crate) fn no_response(&self) -> Error {
         let service = self.backend.unresponsive_service().unwrap_or("service");
-        Error::new(ErrorKind::Unavailable, format!("no response from the {service}"))
+        let message = match &self.backend.server_addresses()[..] {
+            [] => format!("no response from the {service}"),
+            servers => format!("no response from the {service} at {}", truncate(&servers.join(", "), URL_LIMIT)),
+        };
+        Error::new(ErrorKind::Unavailable, message)
+    }
+
+    /// Prefixes an error with the servers, unless it names one of them.
+    pub(super) fn with_server(&self, error: Error) -> Error {
+        let servers = self.backend.server_addresses();
+        let message = error.to_string();
+        if servers.is_empty() || servers.iter().any(|server| message.contains(server)) {
+            return error;
+        }
+        error.in_context(truncate(&servers.join(", "), URL_LIMIT))
     }
 
     fn timed_out(&self, limit: Duration) -> Error {
         self.no_response().followed_by(" within ", &format!("{limit:?}"))
     }
 
-    /// Limits the time of a backend's call.
+    /// Limits the time of an extension. One that is lost on a dead connection stops the watches for only `op_timeout`.
     pub(super) async fn call<T>(&self, limit: Duration, call: impl Future<Output = Result<T>>) -> Result<T> {
-        let mut call = pin!(call);
+        let started = self.clock.now();
         let mut timer = Timer::new(&self.clock);
-        let mut timeout = CallTimeout::new(self.clock.now(), limit / 10, limit);
-        loop {
-            tokio::select! {
-                biased;
-                response = &mut call => return response,
-                () = timer.at(timeout.next_check()) => timeout.check(self)?,
-            };
+        let timeout = async {
+            timer.sleep_until(started + limit / 10).await;
+            let slow = self.slow_call();
+            timer.sleep_until(started + limit.min(limit / 10 + self.timeouts.op_timeout)).await;
+            drop(slow);
+            timer.sleep_until(started + limit).await;
+        };
+        tokio::select! {
+            biased;
+            response = call => response,
+            () = timeout => Err(self.timed_out(limit)),
         }
     }
 
@@ -120,17 +138,23 @@ impl Service {
     }
 }
 
-/// The timeout of a pending call.
+/// The timeout of a pending acquire or release. It restarts whenever the backend reports progress.
 pub(super) struct CallTimeout {
+    pub(super) progress: Arc<Progress>,
+    /// The last progress that a check has seen.
     started_at: BootTime,
+    /// Later progress does not count, so that a call that keeps getting responses ends too.
+    last_restart: BootTime,
     slow_after: Duration,
     limit: Duration,
     slow: Option<SlowCall>,
 }
 
 impl CallTimeout {
-    pub(super) fn new(now: BootTime, slow_after: Duration, limit: Duration) -> Self {
-        Self { started_at: now, slow_after, limit, slow: None }
+    pub(super) fn new(service: &Service, now: BootTime, slow_after: Duration, ttl: Duration) -> Self {
+        let progress = Progress::new(&service.clock, now);
+        let limit = service.call_timeout();
+        Self { progress, started_at: now, last_restart: now + ttl, slow_after, limit, slow: None }
     }
 
     pub(super) fn restart(&mut self, now: BootTime) {
@@ -143,6 +167,7 @@ impl CallTimeout {
 
     /// Fails if the call has timed out. Otherwise it returns whether the call has just become slow.
     pub(super) fn check(&mut self, service: &Service) -> Result<bool> {
+        self.started_at = self.progress.last().min(self.last_restart).max(self.started_at);
         let elapsed = service.clock.now().since(self.started_at);
         if elapsed >= self.limit {
             return Err(service.timed_out(self.limit));
@@ -175,6 +200,7 @@ impl Drop for SlowCall {
 mod tests {
     use std::cell::Cell;
     use std::future::poll_fn;
+    use std::pin::pin;
 
     use futures_util::stream::FuturesUnordered;
     use futures_util::{FutureExt, StreamExt};

@@ -93,6 +93,14 @@ impl Lease {
         if self.is_same_process() { lock(&self.progress).state(self.clock.now()) } else { LeaseState::Lost }
     }
 
+    /// Returns the error of the last extension, unless one has succeeded since. It names the server, and explains a
+    /// lease that is [at risk](LeaseState::AtRisk) or has [expired](LossReason::Expired).
+    ///
+    /// If a lease has expired without such an error, the process was probably paused, or did not extend it.
+    pub fn last_failure(&self) -> Option<Error> {
+        if self.is_same_process() { lock(&self.progress).last_failure.clone() } else { None }
+    }
+
     /// Waits until the [deadline](Self::deadline) differs from `known`, or the lease has ended.
     ///
     /// Use it to forward the deadline, for example to a child process.
@@ -174,15 +182,16 @@ impl Lease {
         progress.deadline = validity.deadline;
         progress.ttl = validity.ttl;
         progress.longest_ttl = progress.longest_ttl.max(validity.ttl);
-        (progress.extension_failed, progress.was_risk_logged) = (false, false);
+        progress.last_failure = None;
+        progress.was_risk_logged = false;
         drop(progress);
         self.changed.notify_waiters();
     }
 
     /// Returns whether this failure is the first that puts the lease at risk.
-    pub(crate) fn record_failed_extension(&self) -> bool {
+    pub(crate) fn record_failed_extension(&self, error: Error) -> bool {
         let mut progress = lock(&self.progress);
-        progress.extension_failed = true;
+        progress.last_failure = Some(error);
         progress.state(self.clock.now()) == LeaseState::AtRisk
             && !std::mem::replace(&mut progress.was_risk_logged, true)
     }
@@ -236,14 +245,21 @@ impl Lease {
 
     fn log_loss(&self, reason: LossReason) {
         let Self { name, owner, token, .. } = self;
-        log_event!(WARN, "lock.lost", %name, %owner, token = token.as_u64(), %reason, "lock lost");
+        let error = self.last_failure().map(tracing::field::display);
+        log_event!(WARN, "lock.lost", %name, %owner, token = token.as_u64(), %reason, error, "lock lost");
     }
 
     /// Returns the error for a call on a lease that has ended.
     pub(crate) fn ended_error(&self) -> Error {
         let loss = self.loss().or_else(|| self.was_gone_at_release().then_some(LossReason::Gone));
         let why = loss.map_or_else(|| "it was released".to_owned(), |reason| reason.to_string());
-        Error::new(ErrorKind::Lost, format!("lock {:?} is no longer held: {why}", self.name))
+        let error = Error::new(ErrorKind::Lost, format!("lock {:?} is no longer held: {why}", self.name));
+        match (loss, self.last_failure()) {
+            (Some(LossReason::Expired | LossReason::Gone), Some(failure)) => {
+                error.followed_by("; the last extension failed: ", &failure.to_string()).with_source(failure)
+            }
+            _ => error,
+        }
     }
 
     /// Records the response to a release request.

@@ -3,7 +3,7 @@ use std::time::Duration;
 
 use super::validity::Validity;
 use crate::telemetry::Hold;
-use crate::{BootTime, LossReason, Release, Result};
+use crate::{BootTime, Error, LossReason, Release, Result};
 
 /// What changes while a lock is held.
 pub(super) struct Progress {
@@ -13,7 +13,8 @@ pub(super) struct Progress {
     pub(super) longest_ttl: Duration,
     /// When `max_hold` expires.
     limit: BootTime,
-    pub(super) extension_failed: bool,
+    /// The error of the last extension, unless one has succeeded since.
+    pub(super) last_failure: Option<Error>,
     pub(super) was_risk_logged: bool,
     /// Whether the caller has received the guard.
     pub(super) was_received: bool,
@@ -64,7 +65,7 @@ impl Progress {
             ttl: validity.ttl,
             longest_ttl: requested_ttl.max(validity.ttl),
             limit: validity.limit,
-            extension_failed: false,
+            last_failure: None,
             was_risk_logged: false,
             was_received: false,
             hold: None,
@@ -88,7 +89,7 @@ impl Progress {
         match self.end {
             _ if self.loss(now).is_some() => LeaseState::Lost,
             Some(_) => LeaseState::Released,
-            None if self.extension_failed && self.deadline.since(now) < self.ttl / 2 => LeaseState::AtRisk,
+            None if self.last_failure.is_some() && self.deadline.since(now) < self.ttl / 2 => LeaseState::AtRisk,
             None => LeaseState::Held,
         }
     }

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use super::interface::{Action, Admission, Class, Event, Reply, Step};
 use super::polling::Polling;
+use super::rejections::Rejections;
 use crate::clock::NEVER;
 use crate::lease::Validity;
 use crate::{Attempt, BootTime, Capabilities, Error, ErrorKind, Grant, Result};
@@ -19,6 +20,8 @@ pub(crate) struct AcquireOptions {
     pub(crate) finishes_first_attempt: bool,
     /// Whether the service has just responded to the same caller.
     pub(crate) follows_response: bool,
+    /// Until this time, a [hiccup](Error::is_hiccup) does not count as the first response, nor as the single attempt.
+    pub(crate) retries_until: Option<BootTime>,
 }
 
 #[derive(Clone, Debug)]
@@ -34,6 +37,7 @@ pub(super) struct Acquisition {
     is_retry: bool,
     /// Whether the next attempt waits for the release of a replaced claim. Otherwise those would pile up in an outage.
     awaits_old_claim: bool,
+    rejections: Rejections,
     polling: Polling,
 }
 
@@ -66,6 +70,7 @@ impl Acquisition {
             last_response: if options.follows_response { LastResponse::Contended } else { LastResponse::None },
             is_retry: false,
             awaits_old_claim: false,
+            rejections: Rejections::default(),
             polling: Polling::new(capabilities.wakeup),
         }
     }
@@ -225,7 +230,11 @@ impl Acquisition {
 
     fn on_response(&mut self, step: &mut Step<'_>, sent_at: BootTime, response: Result<Attempt>) -> Flow {
         step.remote.on_acquire_response(step.at.now, &step.at.settings.capabilities, &response);
-        self.options.finishes_first_attempt = false;
+        let is_hiccup = response.as_ref().is_err_and(|error| self.retries_hiccup(step.at.now, error));
+        if !is_hiccup {
+            self.options.finishes_first_attempt = false;
+            self.options.retries_until = None;
+        }
         let may_retry = step.remote.claim.may_queue;
         match response {
             Ok(Attempt::Granted(_)) if may_retry && !self.has_caller => Break(None),
@@ -233,6 +242,7 @@ impl Acquisition {
             Ok(Attempt::Contended(_)) if !may_retry => self.reply(step, Reply::Contended),
             Ok(Attempt::Contended(contention)) => {
                 step.act(Action::ReportOutage(None));
+                self.rejections.on_contention();
                 self.back_off(step, LastResponse::Contended)?;
                 self.polling.after_contention(step, contention);
                 Continue(())
@@ -241,7 +251,8 @@ impl Acquisition {
                 if may_retry {
                     step.act(Action::ReportOutage(Some(error.clone())));
                 }
-                if !may_retry || !self.has_caller || error.kind() != ErrorKind::Unavailable {
+                let continues = is_hiccup || (may_retry && self.rejections.tolerates(&error, step.at.now));
+                if !continues || !self.has_caller {
                     return self.reply(step, Reply::Failed(error));
                 }
                 step.act(Action::LogRetry(error.clone().in_context(format_args!("lock {:?}", step.remote.claim.name))));
@@ -249,6 +260,12 @@ impl Acquisition {
                 self.retry_after(step, &error)
             }
         }
+    }
+
+    /// The retry keeps the claim. A new one could find the lock held by this one, whose response was lost.
+    fn retries_hiccup(&self, now: BootTime, error: &Error) -> bool {
+        let retry_at = now + error.retry_delay(Duration::ZERO);
+        error.is_hiccup() && self.options.retries_until.is_some_and(|until| retry_at < until)
     }
 
     fn on_grant(&mut self, step: &mut Step<'_>, sent_at: BootTime, grant: &Grant) -> Flow {

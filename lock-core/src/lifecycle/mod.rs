@@ -26,6 +26,7 @@ mod grant_watch;
 mod hold;
 mod interface;
 mod polling;
+mod rejections;
 mod release;
 mod remote_state;
 #[cfg(test)]
@@ -42,6 +43,7 @@ use crate::{BootTime, Capabilities, Claim};
 pub(crate) use self::acquire::AcquireOptions;
 pub(crate) use self::hold::HoldOptions;
 pub(crate) use self::interface::{Action, Admission, Class, Conditions, Event, ExtendRequest, Reply, Settings};
+pub(crate) use self::rejections::Rejections;
 pub(crate) use self::remote_state::RemoteState;
 
 #[derive(Clone, Debug)]

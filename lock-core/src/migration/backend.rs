@@ -129,6 +129,13 @@ impl Backend for MigrationBackend {
         self.0.both().map(|service| service.backend.resolved_options().pop().unwrap_or_default()).into()
     }
 
+    fn server_addresses(&self) -> Vec<String> {
+        // The one that `unresponsive_service` names, or else both.
+        let unresponsive = self.0.unresponsive();
+        let services = self.0.both().into_iter().filter(|service| unresponsive.is_none_or(|role| role == service.role));
+        services.flat_map(|service| service.backend.server_addresses()).collect()
+    }
+
     fn unresponsive_service(&self) -> Option<&'static str> {
         self.0.unresponsive()
     }

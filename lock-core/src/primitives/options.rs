@@ -17,6 +17,12 @@ macro_rules! lock_options {
             self.map_locks(Lock::finish_first_attempt)
         }
 
+        /// See [`Lock::retry_hiccups`].
+        #[doc(hidden)]
+        pub fn retry_hiccups(self, is_enabled: bool) -> Self {
+            self.map_locks(|lock| lock.retry_hiccups(is_enabled))
+        }
+
         /// Sets the label that is shown with the holder. See [`Lock::label`].
         pub fn label(self, label: impl Into<String>) -> Self {
             let label = label.into();

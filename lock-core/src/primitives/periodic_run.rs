@@ -82,6 +82,12 @@ impl PeriodicRun {
         Self { lock: self.lock.wait(wait), ..self }
     }
 
+    /// See [`Lock::retry_hiccups`].
+    #[must_use]
+    pub fn retry_hiccups(self, is_enabled: bool) -> Self {
+        Self { lock: self.lock.retry_hiccups(is_enabled), ..self }
+    }
+
     /// Returns the lock if the period has not been recorded, or `None` if this run is to be skipped. If a job with
     /// another period or a slow service causes the skip, `warn` receives the message that is also logged.
     ///
@@ -217,7 +223,11 @@ impl PeriodicRun {
         let deadline = self.clock().now() + wait.min(self.remaining());
         match self.recorded().await {
             Ok(Some(watermark)) => return Ok(Outcome::Recorded(watermark)),
-            // The acquisition retries during an outage.
+            // The acquisition retries both of these, and the record is read again under the lock.
+            Err(error) if error.is_hiccup() && self.lock.options.retries_hiccups => {
+                let limit = self.lock.client.context().service.timeouts.retry_period();
+                self.lock.client.sleep(error.retry_delay(Duration::ZERO).min(limit)).await?;
+            }
             Err(error) if !error.is_retryable() || self.clock().now() >= deadline => return Err(error),
             _ => {}
         }
@@ -237,7 +247,8 @@ impl PeriodicRun {
             self.lock.client.sleep(backoff.advance()).await?;
             match self.recorded().await {
                 Ok(Some(watermark)) => return Ok(watermark),
-                Err(error) if !error.is_retryable() => return Err(error),
+                // The acquisition decides how long it tolerates a rejection. A read under the lock reports the others.
+                Err(error) if !error.is_retryable() && !error.kind().is_rejection() => return Err(error),
                 _ => {}
             }
         }
@@ -259,11 +270,12 @@ impl PeriodicRun {
         let deadline = self.clock().now() + guard.ttl();
         let mut backoff = BACKOFF;
         loop {
-            match request().await {
-                Err(error) if error.is_retryable() && guard.is_held() && self.clock().now() < deadline => {}
+            let error = match request().await {
+                Err(error) if error.is_retryable() && guard.is_held() && self.clock().now() < deadline => error,
                 result => return result,
-            }
-            self.lock.client.sleep(backoff.advance()).await?;
+            };
+            let backoff = backoff.advance();
+            self.lock.client.sleep(error.retry_delay(backoff).min(guard.ttl()).max(backoff)).await?;
         }
     }
 

@@ -54,6 +54,13 @@ impl ConnectionLog {
         }
     }
 
+    /// Logs that the files of a connection's settings cannot be used.
+    pub fn stale_settings(&self, error: &Error) {
+        if let Some(suppressed) = self.failures.admit() {
+            log_event!(WARN, "lock.stale_settings", %error, suppressed, "keeping the last valid connection settings");
+        }
+    }
+
     /// Logs that a session could not be resumed after its connection to `server` failed.
     pub fn session_lost(&self, server: &str, error: &Error) {
         if let Some(suppressed) = self.lost_sessions.admit() {

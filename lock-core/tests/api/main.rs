@@ -8,6 +8,7 @@ mod closing;
 mod extending;
 mod finishing;
 mod futures;
+mod hiccups;
 mod holding;
 mod many_locks;
 mod memory;

@@ -193,8 +193,8 @@ async fn a_place_in_the_queue_is_given_back_even_after_a_refusal() {
     let lock = locks.client().lock("a").ttl(TTL);
     let waiter = tokio::spawn(async move { lock.acquire().await });
     sleep(Duration::from_millis(1)).await;
-    locks.fail_next(Op::TryAcquire, ErrorKind::Denied);
-    assert_eq!(waiter.await.unwrap().unwrap_err().kind(), ErrorKind::Denied);
+    locks.fail_next(Op::TryAcquire, ErrorKind::Unsupported);
+    assert_eq!(waiter.await.unwrap().unwrap_err().kind(), ErrorKind::Unsupported);
     elsewhere.release().await.unwrap();
     sleep(Duration::from_millis(1)).await;
     assert!(locks.client().lock("a").try_acquire().await.unwrap().is_some());

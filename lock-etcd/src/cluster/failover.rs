@@ -10,7 +10,7 @@ use crate::error::is_unusable_member;
 #[derive(Default)]
 pub(super) struct Failures {
     member_count: usize,
-    /// The latest error that a retry may fix.
+    /// The latest error that a retry may fix. A refused connection replaces a hiccup only once all members refuse.
     transient: Option<Error>,
     unusable: BTreeMap<usize, Error>,
     /// The members that refused the connection or were unusable, since the last failure of another kind.
@@ -37,7 +37,7 @@ impl Failures {
         }
         if is_unusable {
             self.unusable.insert(member, error);
-        } else {
+        } else if error.is_hiccup() || self.is_final(false) || !self.transient.as_ref().is_some_and(Error::is_hiccup) {
             self.transient = Some(error);
         }
         Ok(())
@@ -60,6 +60,8 @@ impl Failures {
 pub(crate) fn cluster_error(errors: Vec<Error>) -> Error {
     let (mut transient, mut permanent): (Vec<_>, Vec<_>) =
         errors.into_iter().partition(|error| error.kind() == ErrorKind::Unavailable);
+    // A member that refuses connections does not show that the others will stay unavailable.
+    transient.sort_by_key(Error::is_hiccup);
     // An error such as a wrong password applies to the whole cluster.
     let decisive = permanent.iter().find(|error| !is_unusable_member(error)).cloned();
     decisive.unwrap_or_else(|| combine(transient.pop(), permanent.pop()))

@@ -77,6 +77,17 @@ impl<'a, T, F: Future<Output = Result<(T, Duration)>>> Hedging<'a, F> {
         (target, result.map(|(value, _)| value))
     }
 
+    /// Returns the first success of a pending attempt, if there is one by `end`.
+    pub(super) async fn late_response(&mut self, end: Instant) -> Option<T> {
+        while let Ok(Some((_, result))) = timeout_at(end, self.pending.next()).await {
+            if let Ok((value, latency)) = result {
+                self.latency.record(latency);
+                return Some(value);
+            }
+        }
+        None
+    }
+
     /// Notifies the watchers on the unresponsive connections that they get no more events. This waits for the end of
     /// the request: if all members are merely slow, the watchers would add even more requests.
     pub(super) fn end_unresponsive_watches(&self, responded: Option<&SharedConnection>) {

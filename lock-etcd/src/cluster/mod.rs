@@ -3,7 +3,7 @@
 //! Each attempt goes to the preferred member. The next attempt starts when a pending one fails, or when the hedge delay
 //! passes without a response. In both cases the next member becomes the preferred one, for all requests. Earlier
 //! attempts stay pending, and the first successful response wins. The request fails at its timeout, or earlier if
-//! [`Failures`] finds that no retry can help.
+//! [`Failures`] finds that no retry can help. An extension then still waits for its pending attempts.
 mod backoff;
 mod failover;
 mod hedging;
@@ -13,7 +13,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
-use lock_core::{Address, Error, ErrorKind, Result};
+use lock_core::{Address, Error, ErrorKind, Result, report_progress};
 use lock_net::first_success;
 use tokio::time::Instant;
 
@@ -72,6 +72,7 @@ impl Cluster {
     ) -> Result<Response<T>> {
         let timeouts = self.dialer.timeouts.get();
         let deadline = self.prepare(hedge_delay, timeouts.request_timeout()).await?;
+        let last_response_at = deadline + self.dialer.timeouts.response().saturating_sub(timeouts.request_timeout());
         let mut hedging = Hedging::new(hedge_delay, &self.latency, timeouts);
         let mut failures = Failures::new(self.members.len());
         let mut backoff = RoundBackoff::new(self.members.len());
@@ -83,7 +84,10 @@ impl Cluster {
             let (target, result) = hedging.next(latest, delay, deadline).await;
             let member = &self.members[target.index];
             let error = match result {
-                Ok(value) => return Ok(Response { value, was_resent: failures.in_doubt || hedging.has_pending() }),
+                Ok(value) => {
+                    report_progress();
+                    return Ok(Response { value, was_resent: failures.in_doubt || hedging.has_pending() });
+                }
                 Err(error) => member.add_address(error),
             };
             delay = backoff.after(&error);
@@ -92,10 +96,17 @@ impl Cluster {
             // A timeout during the backoff would hide the member's error.
             let needed = if hedging.has_pending() { Duration::ZERO } else { delay * 2 };
             if Instant::now() + needed >= deadline || failures.is_final(hedging.has_pending()) {
-                hedging.end_unresponsive_watches(None);
-                return Err(failures.into_error());
+                break;
             }
         }
+        if last_response_at > deadline
+            && !failures.is_final(hedging.has_pending())
+            && let Some(value) = hedging.late_response(last_response_at).await
+        {
+            return Ok(Response { value, was_resent: true });
+        }
+        hedging.end_unresponsive_watches(None);
+        Err(failures.into_error())
     }
 
     /// Connects if no member is connected, and returns the request's deadline. Success restarts the `timeout`.
@@ -106,7 +117,10 @@ impl Cluster {
         }
         // Boxed to keep the future of every request small.
         match Box::pin(self.connect(hedge_delay)).await {
-            Ok(()) => Ok(Instant::now() + timeout),
+            Ok(()) => {
+                report_progress();
+                Ok(Instant::now() + timeout)
+            }
             // A quick failure may be a restart or an election.
             Err(error) if error.kind() == ErrorKind::Unavailable && Instant::now() < deadline => Ok(deadline),
             Err(error) => Err(error),

@@ -7,7 +7,7 @@ use std::time::Duration;
 use hyper_util::rt::TokioIo;
 use lock_core::internal::ConnectionLog;
 use lock_core::{Error, ErrorKind, Result, Tls};
-use lock_net::{Login, RemoteHost, SharedTimeouts, Stream, TlsClient};
+use lock_net::{Login, RemoteHost, SharedTimeouts, Stream, TlsLoader};
 use tonic::transport::{Channel, Endpoint};
 
 use crate::config::Access;
@@ -28,6 +28,7 @@ pub(crate) struct Dialer {
     pub(crate) timeouts: SharedTimeouts,
     pub(crate) log: ConnectionLog,
     pub(crate) tokens: Arc<AuthTokens>,
+    certificates: TlsLoader,
 }
 
 impl Dialer {
@@ -35,7 +36,7 @@ impl Dialer {
     pub(crate) fn new(access: Arc<Access>, key: String) -> Self {
         let timeouts = SharedTimeouts::default();
         let tokens = Arc::new(AuthTokens::new(&access, timeouts.clone(), key));
-        Self { access, timeouts, log: ConnectionLog::default(), tokens }
+        Self { access, timeouts, log: ConnectionLog::default(), tokens, certificates: TlsLoader::default() }
     }
 
     pub(crate) fn tls(&self) -> Option<&Tls> {
@@ -54,7 +55,7 @@ impl Dialer {
     }
 
     async fn open(&self, host: &RemoteHost, login: Option<Login>) -> Result<Connection> {
-        let tls = &TlsClient::load(self.tls(), &host.address().host).await?.map(|tls| tls.with_alpn("h2"));
+        let tls = &self.certificates.load(self.tls(), &host.address().host).await?.map(|tls| tls.with_alpn("h2"));
         let endpoint = &self.endpoint(host)?;
         let login = login.as_ref();
         let attempt = |address, _| async move {

@@ -22,7 +22,8 @@ const LONG_HISTORY: i64 = 100_000;
 const PROXY_REMEDY: &str = "check the cluster's health; if this is a grpc-proxy, which cannot authenticate \
     keep-alives, connect to the members directly";
 
-pub(crate) async fn preflight(backend: &dyn Backend, store: &Store) -> Vec<Finding> {
+/// Checks what mutual exclusion depends on: that the members form one cluster, and that its data is consistent.
+pub(crate) async fn essential_checks(store: &Store) -> Vec<Finding> {
     let mut findings = reachability::check(&store.cluster, &store.keys.probe()).await;
     if findings.iter().any(|finding| finding.error.is_some()) {
         return findings;
@@ -35,10 +36,18 @@ pub(crate) async fn preflight(backend: &dyn Backend, store: &Store) -> Vec<Findi
     ));
     findings.extend(verification_warning(store.cluster.dialer.tls()));
     report_progress();
-    let (alarms, history) = tokio::join!(alarms(&store.cluster), history(store));
-    report_progress();
+    findings.push(alarms(&store.cluster).await);
+    findings
+}
+
+pub(crate) async fn preflight(backend: &dyn Backend, store: &Store) -> Vec<Finding> {
+    let mut findings = essential_checks(store).await;
+    if findings.iter().any(|finding| finding.error.is_some() && finding.check != "alarms") {
+        return findings;
+    }
+    let history = history(store).await;
     let can_read = history.error.is_none();
-    findings.extend([alarms, history]);
+    findings.push(history);
     if can_read {
         findings.extend(trial(backend, store).await);
     }

@@ -24,6 +24,9 @@ pub struct Probe {
 }
 
 impl Probe {
+    /// The fault of a store that has accepted no write of a round.
+    pub const REJECTS_ALL: &str = "rejects writes whose condition holds";
+
     /// Returns a probe for any HTTP client, with a random name in `directory`.
     pub fn new(directory: Path) -> Self {
         let path = directory.join(format!(".fence-probe-{}", OwnerId::random()));
@@ -49,7 +52,7 @@ impl Probe {
             let later = accepted(vec![write(2, 1, Extensions::new()).await])?;
             version = match (&overlapping[..], &later[..]) {
                 ([only], []) | ([], [only]) => Some(only.clone().into()),
-                ([], []) => return Ok(Err("rejects writes whose condition holds")),
+                ([], []) => return Ok(Err(Self::REJECTS_ALL)),
                 (_, []) => return Ok(Err("accepts overlapping writes that have the same condition")),
                 _ => return Ok(Err("ignores the conditions of writes")),
             };

@@ -6,7 +6,7 @@ use std::time::Duration;
 use hyper::StatusCode;
 use hyper::body::Incoming;
 use lock_core::internal::lock;
-use lock_core::{Error, ErrorKind, Finding, ResolvedOptions, Result};
+use lock_core::{Error, ErrorKind, Finding, ResolvedOptions, Result, report_progress};
 use lock_net::http::{Endpoint, Reconnected, Rotation, Unauthenticated};
 use lock_net::{ConnectionLog, SharedTimeouts, verification_warning};
 use tokio::sync::Notify;
@@ -74,6 +74,10 @@ impl ApiClient {
         [server].into_iter().chain(verification_warning(Some(&session.settings))).collect()
     }
 
+    pub(crate) fn server_address(&self) -> Option<String> {
+        self.rotation.loaded().map(|session| session.pool.endpoint().address.to_string())
+    }
+
     pub(crate) fn resolved_options(&self) -> ResolvedOptions {
         self.rotation.loaded().map(|session| session.resolved.clone()).unwrap_or_default()
     }
@@ -97,6 +101,7 @@ impl ApiClient {
             self.log.connected(address);
             self.reconnected.notify_waiters();
         }
+        report_progress();
         let response = session.decode(response);
         if response.status == StatusCode::UNAUTHORIZED {
             return Err(response.error().with_source(Unauthenticated::default()));

@@ -36,6 +36,10 @@ fn main() -> ExitCode {
         replicas::a_release_reads_only_if_its_write_cannot_check_read_only,
     ];
     let is_mysql = std::env::var_os("LOCK_TEST_MYSQLD").is_some_and(|path| !path.is_empty());
-    let on_mysql = tests![replicas::a_member_is_refused_until_it_has_joined_its_group].into_iter().filter(|_| is_mysql);
+    let groups = tests![
+        replicas::a_member_is_refused_until_it_has_joined_its_group,
+        replicas::a_holder_leaves_a_member_that_a_backup_has_locked,
+    ];
+    let on_mysql = groups.into_iter().filter(|_| is_mysql);
     run_tests(MARIADB, quick.into_iter().chain(Extra::MYSQL.tests(slow)).chain(on_mysql))
 }

@@ -55,22 +55,50 @@ pub(crate) async fn a_client_follows_a_switchover_with_each_log_format() {
     }
 }
 
-pub(crate) async fn a_member_is_refused_until_it_has_joined_its_group() {
+/// Starts a server that is ready to join a group, in which each member accepts writes.
+async fn group_member() -> Database {
     let database =
         Database::start(&["--gtid-mode=ON", "--enforce-gtid-consistency=ON", "--report-host=127.0.0.1"]).await;
     // This stack uses the server's own port. The other one would listen on all interfaces.
     let setup = format!(
-        "INSTALL PLUGIN group_replication SONAME 'group_replication.so';
-         SET GLOBAL group_replication_group_name = UUID(), GLOBAL group_replication_bootstrap_group = ON,
-         GLOBAL group_replication_communication_stack = MYSQL, GLOBAL group_replication_local_address = '{}'",
+        "INSTALL PLUGIN group_replication SONAME 'group_replication.so'; RESET BINARY LOGS AND GTIDS;
+         SET GLOBAL group_replication_group_name = 'aaaaaaaa-aaaa-aaaa-aaaa-aaaaaaaaaaaa',
+         GLOBAL group_replication_single_primary_mode = OFF, GLOBAL group_replication_communication_stack = MYSQL,
+         GLOBAL group_replication_local_address = '{}'",
         database.0.address(),
     );
     database.sql(&setup).await;
+    database
+}
+
+async fn join_group(member: &Database, setting: &str) {
+    member.sql(&format!("SET GLOBAL group_replication_{setting}; START GROUP_REPLICATION USER = 'root'")).await;
+    member.wait_for("SELECT @@read_only", "0").await;
+}
+
+pub(crate) async fn a_member_is_refused_until_it_has_joined_its_group() {
+    let database = group_member().await;
     let app = database.app("");
     assert_fails(app.try_acquire(&claim("a")).await, ErrorKind::Unavailable, "not in its replication group");
-    database.sql("START GROUP_REPLICATION USER = 'root'").await;
-    database.wait_for("SELECT @@read_only", "0").await;
+    join_group(&database, "bootstrap_group = ON").await;
     hold(&app, "a").await;
+}
+
+pub(crate) async fn a_holder_leaves_a_member_that_a_backup_has_locked() {
+    let (first, second) = tokio::join!(group_member(), group_member());
+    join_group(&first, "bootstrap_group = ON").await;
+    let client = backend(&format!("mysql://app:s3cret@{},{}/shop", first.0.address(), second.0.address()));
+    let held = hold(&client, "a").await;
+    join_group(&second, &format!("group_seeds = '{}'", first.0.address())).await;
+    let extensions = async {
+        first.wait_for("SELECT COUNT(*) FROM information_schema.processlist WHERE state = 'User sleep'", "1").await;
+        assert_fails(client.extend(&held).await, ErrorKind::Unavailable, &first.0.address().to_string());
+        extends(&client, &held).await;
+    };
+    tokio::select! {
+        _ = first.sql("FLUSH TABLES WITH READ LOCK; DO SLEEP(60)") => panic!("the backup has ended first"),
+        () = extensions => {}
+    }
 }
 
 pub(crate) async fn a_release_reads_only_if_its_write_cannot_check_read_only() {

@@ -151,7 +151,7 @@ impl Pool {
         mut connection: Connection,
         request: &Request<Bytes>,
     ) -> Result<(Response<Bytes>, Option<Connection>)> {
-        within(self.timeouts.request(), async {
+        within(self.timeouts.response(), async {
             let (head, body) = self.start(&mut connection, request).await?.into_parts();
             let body = Limited::new(body, MAX_RESPONSE_BYTES).collect().await.map_err(|error| unavailable(&*error))?;
             // MinIO closes the connection after this status, without announcing it.

@@ -9,7 +9,7 @@ use tokio::time::Instant;
 
 use crate::timeouts::SharedTimeouts;
 
-/// Requests that are rejected within this time share one reload.
+/// Requests that are rejected within this time share one reload. If that does not help, none is sent for as long.
 const RESULT_REUSE: Duration = Duration::from_secs(1);
 
 /// The shortest time between scheduled reloads. Until one succeeds, the old credentials stay in use.
@@ -46,6 +46,8 @@ pub struct Rotation<L: Load> {
     /// it can come from a gateway, or from the only server that has them yet.
     accepted: Mutex<Vec<Arc<L::Session>>>,
     rejected_since: Mutex<Option<Instant>>,
+    /// The error of the last call whose credentials were all rejected, and its time.
+    last_rejection: Mutex<Option<(Error, Instant)>>,
 }
 
 struct Loader<L, S> {
@@ -63,6 +65,7 @@ impl<L: Load> Rotation<L> {
             loader,
             accepted: Mutex::default(),
             rejected_since: None.into(),
+            last_rejection: Mutex::default(),
         })
     }
 
@@ -98,6 +101,11 @@ impl<L: Load> Rotation<L> {
         F: Future<Output = Result<T>>,
     {
         let is_rejection = |error: &Error| error.source().is_some_and(|cause| cause.is::<Unauthenticated>());
+        if let Some((error, at)) = &*lock(&self.last_rejection)
+            && at.elapsed() < RESULT_REUSE
+        {
+            return Err(error.clone());
+        }
         let mut session = self.session().await?;
         let mut result = request(Arc::clone(&session)).await;
         if result.as_ref().is_err_and(is_rejection)
@@ -117,6 +125,7 @@ impl<L: Load> Rotation<L> {
 
     fn accept(&self, session: Arc<L::Session>) {
         *lock(&self.rejected_since) = None;
+        *lock(&self.last_rejection) = None;
         let current = self.loaded().expect("a session was loaded");
         let mut accepted = lock(&self.accepted);
         accepted.retain(|other| !Arc::ptr_eq(other, &session));
@@ -134,12 +143,14 @@ impl<L: Load> Rotation<L> {
         Some(accepted)
     }
 
-    fn rejection(&self, error: Error) -> Error {
+    fn rejection(&self, mut error: Error) -> Error {
         let was_accepted = !lock(&self.accepted).is_empty();
-        if !was_accepted || lock(&self.rejected_since).get_or_insert_with(Instant::now).elapsed() >= GRACE_PERIOD {
-            return error;
+        if was_accepted && lock(&self.rejected_since).get_or_insert_with(Instant::now).elapsed() < GRACE_PERIOD {
+            error =
+                Error::new(ErrorKind::Unavailable, format!("{error}; a rotation may be in progress")).without_effect();
         }
-        Error::new(ErrorKind::Unavailable, format!("{error}; a rotation may be in progress")).without_effect()
+        *lock(&self.last_rejection) = Some((error.clone(), Instant::now()));
+        error
     }
 
     /// The reload continues if the caller times out.

@@ -20,6 +20,7 @@ use super::pem::{Certificates, Pem};
 use super::provider::provider;
 use super::verifier::{Verifier, signature_algorithm};
 use crate::error::io_error;
+use crate::last_good::LastGood;
 
 type AnyVerifier = Arc<dyn ServerCertVerifier>;
 
@@ -30,14 +31,18 @@ pub struct TlsClient {
     name: ServerName<'static>,
 }
 
-impl TlsClient {
+/// Reads the files of one [`Tls`] for each connection, and keeps the [last valid](LastGood) contents.
+#[derive(Debug, Default)]
+pub struct TlsLoader(LastGood<ClientConfig>);
+
+impl TlsLoader {
     /// Reads the certificates and the key, if TLS is configured.
     ///
     /// # Errors
     ///
     /// `InvalidConfig` if a file or the name is invalid.
-    pub async fn load(tls: Option<&Tls>, host: &str) -> Result<Option<Self>> {
-        Self::load_with(tls, host, |tls, ca| pinning_verifier(tls, ca, true)).await
+    pub async fn load(&self, tls: Option<&Tls>, host: &str) -> Result<Option<TlsClient>> {
+        self.load_with(tls, host, |tls, ca| pinning_verifier(tls, ca, true)).await
     }
 
     /// Loads the configuration like [`load`](Self::load), but accepts a trusted certificate whatever host it names.
@@ -45,8 +50,8 @@ impl TlsClient {
     /// # Errors
     ///
     /// `InvalidConfig` if a file or the name is invalid.
-    pub async fn load_for_any_name(tls: Option<&Tls>, host: &str) -> Result<Option<Self>> {
-        Self::load_with(tls, host, |tls, ca| pinning_verifier(tls, ca, false)).await
+    pub async fn load_for_any_name(&self, tls: Option<&Tls>, host: &str) -> Result<Option<TlsClient>> {
+        self.load_with(tls, host, |tls, ca| pinning_verifier(tls, ca, false)).await
     }
 
     /// Loads the configuration like [`load`](Self::load), but with rustls's standard verification: no pinning, and the
@@ -55,27 +60,30 @@ impl TlsClient {
     /// # Errors
     ///
     /// `InvalidConfig` if a file or the name is invalid.
-    pub async fn load_standard(tls: Option<&Tls>, host: &str) -> Result<Option<Self>> {
-        Self::load_with(tls, host, |_, ca| standard_verifier(ca)).await
+    pub async fn load_standard(&self, tls: Option<&Tls>, host: &str) -> Result<Option<TlsClient>> {
+        self.load_with(tls, host, |_, ca| standard_verifier(ca)).await
     }
 
     async fn load_with(
+        &self,
         tls: Option<&Tls>,
         host: &str,
         verifier: fn(&Tls, Option<&Pem>) -> Result<AnyVerifier>,
-    ) -> Result<Option<Self>> {
+    ) -> Result<Option<TlsClient>> {
         let Some(tls) = tls.cloned() else { return Ok(None) };
         let name = server_name(tls.server_name().unwrap_or(host))?;
         // aws-lc needs about 100 ms of CPU time for its first random byte. This overlaps that with the DNS lookup.
         drop(spawn_blocking(|| provider().secure_random.fill(&mut [0])));
-        read_files(move || {
+        let read = read_files(move || {
             let Certificates { ca, identity } = Certificates::read(&tls)?;
-            Ok(Some(Self { config: config(identity, verifier(&tls, ca.as_ref())?)?, name }))
-        })
-        .await
+            config(identity, verifier(&tls, ca.as_ref())?)
+        });
+        Ok(Some(TlsClient { config: self.0.update(read.await)?, name }))
     }
+}
 
-    /// Builds the configuration like [`load`](Self::load), but from `certificates` instead of the files of `tls`. It
+impl TlsClient {
+    /// Builds the configuration like [`TlsLoader::load`], but from `certificates` instead of the files of `tls`. It
     /// may block to read the system's trust store.
     ///
     /// # Errors

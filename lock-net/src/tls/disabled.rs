@@ -10,14 +10,18 @@ use super::pem::Certificates;
 #[derive(Clone, Debug)]
 pub enum TlsClient {}
 
-impl TlsClient {
+/// Reads nothing in this build.
+#[derive(Debug, Default)]
+pub struct TlsLoader(());
+
+impl TlsLoader {
     /// Returns `None`.
     ///
     /// # Errors
     ///
     /// `InvalidConfig` if TLS is configured.
-    pub async fn load(tls: Option<&Tls>, _host: &str) -> Result<Option<Self>> {
-        tls.map(Self::check).transpose().map(|_| None)
+    pub async fn load(&self, tls: Option<&Tls>, _host: &str) -> Result<Option<TlsClient>> {
+        tls.map(TlsClient::check).transpose().map(|_| None)
     }
 
     /// Returns `None`, like [`load`](Self::load).
@@ -25,8 +29,8 @@ impl TlsClient {
     /// # Errors
     ///
     /// `InvalidConfig` if TLS is configured.
-    pub async fn load_standard(tls: Option<&Tls>, host: &str) -> Result<Option<Self>> {
-        Self::load(tls, host).await
+    pub async fn load_standard(&self, tls: Option<&Tls>, host: &str) -> Result<Option<TlsClient>> {
+        self.load(tls, host).await
     }
 
     /// Returns `None`, like [`load`](Self::load).
@@ -34,10 +38,12 @@ impl TlsClient {
     /// # Errors
     ///
     /// `InvalidConfig` if TLS is configured.
-    pub async fn load_for_any_name(tls: Option<&Tls>, host: &str) -> Result<Option<Self>> {
-        Self::load(tls, host).await
+    pub async fn load_for_any_name(&self, tls: Option<&Tls>, host: &str) -> Result<Option<TlsClient>> {
+        self.load(tls, host).await
     }
+}
 
+impl TlsClient {
     /// Fails.
     ///
     /// # Errors

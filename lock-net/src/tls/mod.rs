@@ -15,11 +15,11 @@ mod verifier;
 
 pub use self::certificate::ServerCertificate;
 #[cfg(feature = "_tls")]
-pub use self::client::TlsClient;
-#[cfg(not(feature = "_tls"))]
-pub use self::disabled::TlsClient;
+pub use self::client::{TlsClient, TlsLoader};
 #[cfg(not(feature = "_tls"))]
 pub(crate) use self::disabled::tls_failure;
+#[cfg(not(feature = "_tls"))]
+pub use self::disabled::{TlsClient, TlsLoader};
 #[cfg(feature = "_tls")]
 pub(crate) use self::explain::tls_failure;
 pub use self::pem::{Certificates, Pem};

@@ -155,6 +155,20 @@ async fn a_release_skips_its_read_only_soon_after_a_write_on_a_store_that_allows
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_release_that_conflicts_with_its_own_copy_has_released() {
+    for can_skip_read in [true, false] {
+        let mut server = Server::new(TokenSource::Clock);
+        server.can_skip_read = can_skip_read;
+        server.resends_releases = true;
+        let backend = server.backend();
+        let holder = claim("a", 30);
+        grant(&backend, &holder).await.unwrap();
+        assert_eq!(backend.release(&holder).await.unwrap(), Release::Released, "{can_skip_read}");
+        assert_eq!(backend.release(&holder).await.unwrap(), Release::NotHeld, "{can_skip_read}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_release_without_a_read_leaves_the_next_holder_its_grant() {
     let mut server = Server::new(TokenSource::Clock);
     server.can_skip_read = true;

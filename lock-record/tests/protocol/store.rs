@@ -56,6 +56,8 @@ pub(crate) struct Server {
     pub(crate) properties: Properties,
     pub(crate) mutation: Option<Mutation>,
     pub(crate) can_skip_read: bool,
+    /// Whether a proxy resends each write that leaves no holder, and returns the second response.
+    pub(crate) resends_releases: bool,
     pub(crate) clock_ahead: Duration,
     started: Instant,
 }
@@ -71,6 +73,7 @@ impl Server {
             properties,
             mutation: None,
             can_skip_read: false,
+            resends_releases: false,
             clock_ahead: Duration::ZERO,
             started: Instant::now(),
         }
@@ -177,7 +180,8 @@ impl Store for MemoryStore {
                 return None;
             }
             server.state.send_modify(|state| state.set(&key, record.encode()));
-            server.state.borrow().get(&key)
+            let is_resent = server.resends_releases && previous != 0 && record.holders.is_empty();
+            if is_resent { None } else { server.state.borrow().get(&key) }
         })
         .await
     }

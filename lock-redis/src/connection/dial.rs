@@ -10,7 +10,7 @@ use futures_util::TryFutureExt;
 use futures_util::future::{BoxFuture, join_all};
 use lock_core::internal::{ConnectionLog, lock};
 use lock_core::{Address, Error, ErrorKind, Result, Secret, Tls};
-use lock_net::{Authenticator, Login, RemoteHost, SharedTimeouts, Stream, TlsClient};
+use lock_net::{Authenticator, Login, RemoteHost, SharedTimeouts, Stream, TlsClient, TlsLoader};
 use redis::aio::PubSub;
 use tokio::time::timeout;
 
@@ -45,7 +45,8 @@ pub(crate) struct Dialer {
     pub(crate) failover_check: Option<FailoverCheck>,
     pub(crate) announcer: Option<Announcer>,
     target: Target,
-    authenticator: Arc<Authenticator>,
+    authenticator: Authenticator,
+    tls: Arc<TlsLoader>,
     is_for_redlock: bool,
 }
 
@@ -67,7 +68,8 @@ impl Dialer {
         };
         Self {
             target: config.conflict().map_or(target, Target::Invalid),
-            authenticator: Arc::new(Authenticator::new(config.user.clone(), config.password.clone())),
+            authenticator: Authenticator::new(config.user.clone(), config.password.clone()),
+            tls: Arc::default(),
             timeouts: SharedTimeouts::default(),
             log: Arc::default(),
             failover_check: None,
@@ -91,7 +93,8 @@ impl Dialer {
             timeouts: self.timeouts.clone(),
             // A shared log reports each other server as a failover.
             log: if role == Role::Primary { Arc::clone(&self.log) } else { Arc::default() },
-            authenticator: Arc::clone(&self.authenticator),
+            authenticator: self.authenticator.for_other_server(),
+            tls: Arc::clone(&self.tls),
             ..Self::new(RedisConfig { endpoint, ..self.config.clone() })
         }
     }
@@ -121,6 +124,7 @@ impl Dialer {
             return error;
         };
         let origin = format!("{name} announced this address; behind NAT or port mapping, {settings}");
+        // Without its cause, even a refused connection is a hiccup: a failover may replace this server.
         Error::new(error.kind(), format!("{error}; {origin}"))
     }
 
@@ -131,7 +135,7 @@ impl Dialer {
             let handshake = self.handshake(login.as_ref());
             match (&self.target, wire.address) {
                 (Target::Tcp(host, tls), Some(address)) => {
-                    let tls = TlsClient::load(tls.as_ref(), &host.address().host).await?;
+                    let tls = self.tls.load(tls.as_ref(), &host.address().host).await?;
                     handshake.pubsub(Stream::connect(address, tls.as_ref()).await?).await
                 }
                 (Target::Unix(path), _) => handshake.pubsub(connect_unix(path).await?).await,
@@ -149,7 +153,7 @@ impl Dialer {
         if addresses.len() == 1 {
             return Ok(Vec::new());
         }
-        let tls = TlsClient::load(tls.as_ref(), &host.address().host).await?;
+        let tls = self.tls.load(tls.as_ref(), &host.address().host).await?;
         let login = self.authenticator.accepted().or_else(|| self.login_without_password());
         let identify = async |address: SocketAddr| {
             let info = self.connect(address, tls.as_ref(), login.as_ref()).await.ok()?.info().await?;
@@ -165,7 +169,7 @@ impl Dialer {
         let login = login.or_else(|| self.login_without_password());
         let login = login.as_ref();
         let (host, tls) = match &self.target {
-            Target::Tcp(host, tls) => (host, &TlsClient::load(tls.as_ref(), &host.address().host).await?),
+            Target::Tcp(host, tls) => (host, &self.tls.load(tls.as_ref(), &host.address().host).await?),
             Target::Unix(path) => {
                 let connect = async { self.handshake(login).wire(connect_unix(path).await?).await };
                 return deadline.run("the server", connect).await;

@@ -19,7 +19,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use lock_core::internal::{URL_LIMIT, quoted, truncate};
-use lock_core::{Error, Result};
+use lock_core::{Error, Result, report_progress};
 use redis::aio::MultiplexedConnection;
 use redis::{Cmd, FromRedisValue, RedisResult, Value};
 use tokio::runtime::Handle;
@@ -252,7 +252,7 @@ impl Connection {
         let _request = Arc::clone(&self.wire.requests);
         let on_cancel = PingOnCancel(self);
         let sent = Instant::now();
-        let limit = self.request_timeout();
+        let limit = self.dialer.timeouts.response();
         let first_check = (self.liveness.expected(sent) + stall_timeout).min(sent + limit);
         let result = match timeout_at(first_check, &mut response).await {
             Ok(result) => Ok(result),
@@ -272,6 +272,10 @@ impl Connection {
             self.end();
         }
         self.liveness.record_response(sent);
+        // After NOSCRIPT the call continues. After any other error it ends, or retries until its timeout.
+        if result.as_ref().err().is_none_or(|error| error.code() == Some("NOSCRIPT")) {
+            report_progress();
+        }
         result.map_err(RequestError::Redis)
     }
 

@@ -93,7 +93,8 @@ impl<'a> ErrorResponse<'a> {
                 "lock_delay blocks new grants for another {left:?}, because the server may have lost locks (first use, \
                  or a restart, flush or failover)"
             );
-            return Error::new(ErrorKind::Unavailable, message).without_effect().with_retry_after(left);
+            // It stands for a holder, for which a job without a wait must not wait.
+            return Error::new(ErrorKind::Unavailable, message).without_effect().with_retry_after(left).lasting();
         }
         let text = self.to_string();
         match self.rejection() {

@@ -5,19 +5,21 @@ mod permissions;
 pub(crate) mod settings;
 
 use std::error::Error as _;
+use std::sync::Arc;
 
 use lock_core::{Claim, ErrorKind, Finding, Level, LockName, Mode, Result};
 use lock_net::verification_warning;
 use tokio::time::timeout;
 
 use crate::config::Role;
+use crate::connection::Connection;
 use crate::connection::dial::Dialer;
 use crate::connection::reconnect::Connector;
 use crate::hash_slot::{hash_tag, tag_for};
 use crate::protocol::Protocol;
 use crate::protocol::replication::Unconfirmed;
 
-/// Checks a server outside a cluster. A quick check probes single commands only to explain a failure of `run_trial`.
+/// Checks a server outside a cluster.
 pub(crate) async fn run(
     connector: &Connector,
     protocol: &Protocol,
@@ -36,6 +38,9 @@ pub(crate) async fn run(
 }
 
 /// Runs the checks. On a cluster node, `slot` is one that it serves.
+///
+/// A quick check runs the trial only where the settings do not show that the server can grant locks, and probes single
+/// commands only to explain its failure.
 pub(crate) async fn check_server(
     connector: &Connector,
     protocol: &Protocol,
@@ -48,6 +53,13 @@ pub(crate) async fn check_server(
         Err(error) => return vec![Finding::refused("connection", error, "")],
     };
     let config = connection.config();
+    let is_plain = !config.is_proxied && config.replicas == 0 && !config.role().is_in_cluster();
+    if is_quick
+        && is_plain
+        && let Some(findings) = check_settings(&connection).await
+    {
+        return findings;
+    }
     // A hash tag in the prefix determines the slot.
     let slot = slot.filter(|_| hash_tag(&config.prefix).is_none());
     let claim = trial_claim(slot);
@@ -58,7 +70,7 @@ pub(crate) async fn check_server(
     let (info, trial, notification, mut commands, queue, addresses, delay) = tokio::join!(
         async { if config.is_proxied { None } else { Some(connection.info(None).await) } },
         run_trial(&claim),
-        permissions::notification(&connection, &unused_key),
+        async { if is_quick { None } else { Some(permissions::notification(&connection, &unused_key).await) } },
         async { if is_quick { None } else { Some(probe_commands().await) } },
         async { if is_quick || config.is_proxied { None } else { Some(probe_queue().await) } },
         async { if is_quick || config.is_proxied { None } else { check_addresses(&connector.dialer).await } },
@@ -104,7 +116,7 @@ pub(crate) async fn check_server(
         }
     });
     findings.extend(commands.map(permissions::Failures::into_finding));
-    findings.push(notification);
+    findings.extend(notification);
     findings.extend(queue);
     findings.extend(verification_warning(config.tls()));
     findings.extend(addresses);
@@ -113,6 +125,30 @@ pub(crate) async fn check_server(
         lock_delay::add_coverage(&mut findings, config.replicas, info.as_ref(), is_quick);
     }
     findings
+}
+
+/// Checks only what mutual exclusion depends on, in one round trip. Returns `None` unless the server is a primary that
+/// has loaded its data.
+async fn check_settings(connection: &Arc<Connection>) -> Option<Vec<Finding>> {
+    let config = connection.config();
+    let (info, delay) = tokio::join!(connection.info(None), lock_delay::state(connection, true));
+    let info = match info {
+        Ok(info) => info,
+        Err(error) if error.is_hiccup() && connection.has_ended() => {
+            return Some(vec![Finding::refused("connection", error, "")]);
+        }
+        Err(_) => return None,
+    };
+    if info.get("role") != Some("master") || info.get("loading") == Some("1") {
+        return None;
+    }
+    let mut findings = settings::findings(&info, config);
+    findings.extend(verification_warning(config.tls()));
+    findings.extend(delay);
+    if config.lock_delay.is_some() {
+        lock_delay::add_coverage(&mut findings, config.replicas, Some(&info), true);
+    }
+    Some(findings)
 }
 
 /// Warns if the host name leads to several primaries.

@@ -72,8 +72,8 @@ impl<I: Instance> Servers<I> {
 
     /// Returns the timeout for a broadcast that starts now.
     pub(crate) fn request_timeout(&self) -> Duration {
-        let timeouts = self.timeouts.get();
-        timeouts.request_timeout() + if self.needs_connection() { timeouts.connect_timeout } else { Duration::ZERO }
+        let to_connect = if self.needs_connection() { self.timeouts.get().connect_timeout } else { Duration::ZERO };
+        to_connect + self.timeouts.response()
     }
 
     pub(crate) fn tally<'a>(&self, responses: &'a [Response<Vote>]) -> Tally<'a> {

@@ -7,6 +7,7 @@ use std::time::Duration;
 use futures_util::stream::FuturesUnordered;
 use futures_util::{FutureExt, StreamExt, TryFutureExt};
 use lock_core::Result;
+use lock_core::internal::CallScope;
 use tokio::runtime::Handle;
 use tokio::time::{Instant, sleep};
 use tokio_util::task::TaskTracker;
@@ -44,7 +45,8 @@ pub(super) async fn collect<T: Send + 'static, F: Future<Output = Result<T>> + S
     while !is_enough(&responses) {
         let pending = || is_slow.iter().zip(&responses).filter(|(_, response)| response.is_none());
         let has_majority = successes(&responses).count() >= majority(responses.len());
-        if has_majority && is_usable(&responses) {
+        let has_result = has_majority && is_usable(&responses);
+        if has_result {
             let deadline = timer.deadline().min(Instant::now() + SLOW_SERVER_TIMEOUT);
             timer.as_mut().reset(deadline);
         }
@@ -58,6 +60,11 @@ pub(super) async fn collect<T: Send + 'static, F: Future<Output = Result<T>> + S
                 None => break,
             },
             () = &mut timer => {
+                // A server may need several requests, each of which has the whole timeout.
+                if !has_result && let Some(idle) = CallScope::idle_time() && idle < timeout {
+                    timer.as_mut().reset(Instant::now() + (timeout - idle));
+                    continue;
+                }
                 pending().for_each(|(is_slow, _)| is_slow.store(true, Ordering::Relaxed));
                 break;
             }

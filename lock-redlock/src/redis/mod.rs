@@ -226,7 +226,14 @@ impl Instance for Redis {
     }
 
     async fn quick_preflight(self: Arc<Self>) -> Vec<Finding> {
-        self.server.run_preflight(true, async |claim| self.run_trial_lock(claim).await).await
+        let checks = self.server.run_preflight(true, async |claim| self.run_trial_lock(claim).await);
+        let (mut findings, distinct) = tokio::join!(checks, self.distinct_server());
+        if let Err(error) = distinct
+            && findings.iter().all(|finding| finding.error.is_none())
+        {
+            findings.push(Finding::refused("connection", error, ""));
+        }
+        findings
     }
 
     async fn time(&self) -> Option<Result<u64>> {

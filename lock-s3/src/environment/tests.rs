@@ -74,3 +74,13 @@ fn an_unusable_configuration_is_refused_without_its_secrets() {
         assert!(error.to_string().contains(expected) && !format!("{error:?}").contains("hunter2"), "{error:?}");
     }
 }
+
+#[test]
+fn only_the_endpoints_of_s3_count_as_amazon() {
+    for host in ["s3.amazonaws.com", "s3.cn-north-1.amazonaws.com.cn", "s3-fips.dualstack.us-east-1.amazonaws.com"] {
+        assert!(super::is_amazon_s3(host), "{host}");
+    }
+    for host in ["s3.elb.amazonaws.com", "s3-1.us-east-1.elb.amazonaws.com", "s3.amazonaws.com.example", "s3.example"] {
+        assert!(!super::is_amazon_s3(host), "{host}");
+    }
+}

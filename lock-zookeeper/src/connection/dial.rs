@@ -2,8 +2,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use lock_core::{Clock, Result, Timeouts};
-use lock_net::{Login, RemoteHost, Stream, TlsClient, first_success};
+use lock_core::{Clock, Error, ErrorKind, Result, Timeouts};
+use lock_net::{Login, RemoteHost, Stream, first_success};
 use tokio::time::{Instant, sleep, timeout};
 use zookeeper_client::{Acls, Client, Connector, SessionInfo};
 
@@ -27,6 +27,7 @@ const LONG_ATTEMPT_DELAY: Duration = Duration::from_secs(1);
 pub(crate) struct Dialer {
     connector: Connector,
     pub(crate) access: Arc<Access>,
+    certificates: Arc<tls::Certificates>,
     connection_timeout: Duration,
     connect_timeout: Duration,
     clock: Clock,
@@ -39,6 +40,7 @@ impl Dialer {
     /// Reads the current certificates, for a session with the `wanted` timeout.
     pub(crate) async fn new(
         access: Arc<Access>,
+        certificates: Arc<tls::Certificates>,
         login: Option<Login>,
         timeouts: Timeouts,
         clock: Clock,
@@ -51,7 +53,8 @@ impl Dialer {
             {
                 lock_net::ensure_default_provider();
                 let tls = tls.clone();
-                connector = connector.with_tls(lock_core::read_files(move || tls::read_options(&tls)).await?);
+                let options = lock_core::read_files(move || tls::read_options(&tls)).await;
+                connector = connector.with_tls(certificates.options.update(options)?);
             }
         }
         if let Some(login) = &login {
@@ -65,6 +68,7 @@ impl Dialer {
             acls: if access.acl() == Acl::Digest { Acls::creator_all() } else { Acls::anyone_all() },
             password_hint: login.and_then(|login| login.hint),
             access,
+            certificates,
             clock,
         })
     }
@@ -141,9 +145,9 @@ impl Dialer {
                 return Ok(connection);
             }
         }
-        let tls = TlsClient::load_standard(self.access.tls.as_ref(), &host.address().host).await;
+        let tls = self.certificates.loader.load_standard(self.access.tls.as_ref(), &host.address().host).await;
         let tls = &tls.map_err(Failure::Rejected)?.map(Arc::new);
-        let addresses = host.resolve().await.map_err(|error| Failure::Unreachable(error.to_string()))?;
+        let addresses = host.resolve().await.map_err(Failure::Unreachable)?;
         let attempts = addresses.into_iter().map(|address| async move {
             let endpoint = match tls {
                 Some(tls) => Endpoint::Tunnel(address, Arc::clone(tls)),
@@ -163,7 +167,7 @@ impl Dialer {
         match self.connect(route, wanted).await {
             Ok(connection) => Ok(Some(connection)),
             Err(zookeeper_client::Error::UnexpectedError(cause)) if cause.starts_with(tls_tunnel::FAILURE) => {
-                Err(Failure::Unreachable(cause))
+                Err(Failure::Unreachable(Error::new(ErrorKind::Unavailable, cause).lasting()))
             }
             Err(error) if !is_retryable(&error) => {
                 Err(Failure::Rejected(classify(error).with_rejection_hint(self.password_hint)))

@@ -11,7 +11,7 @@ use tokio::time::{Instant, timeout};
 /// Why a server provided no usable session.
 #[derive(Clone)]
 pub(crate) enum Failure {
-    Unreachable(String),
+    Unreachable(Error),
     Unresponsive,
     Closed { is_secure: bool },
     TimeoutTooShort,
@@ -22,7 +22,7 @@ impl Failure {
     pub(crate) async fn diagnose(address: SocketAddr, tls: Option<&TlsClient>, limit: Duration) -> Self {
         match timeout(limit, probe(address, tls)).await {
             Ok(Err(error)) if error.kind() != ErrorKind::Unavailable => Self::Rejected(error),
-            Ok(Err(error)) if !is_connection_reset(&error) => Self::Unreachable(error.to_string()),
+            Ok(Err(error)) if !is_connection_reset(&error) => Self::Unreachable(error),
             Ok(_) => Self::Closed { is_secure: tls.is_some() },
             Err(_) => Self::Unresponsive,
         }
@@ -38,12 +38,17 @@ impl Failure {
     pub(crate) fn may_clear_soon(&self) -> bool {
         matches!(self, Self::Unresponsive | Self::Closed { .. } | Self::TimeoutTooShort)
     }
+
+    /// See [`Error::is_hiccup`].
+    pub(crate) fn is_hiccup(&self) -> bool {
+        self.may_clear_soon() || matches!(self, Self::Unreachable(error) if error.is_hiccup())
+    }
 }
 
 impl fmt::Display for Failure {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Unreachable(cause) => f.write_str(cause),
+            Self::Unreachable(error) | Self::Rejected(error) => error.fmt(f),
             Self::Unresponsive => f.write_str("no response"),
             Self::Closed { is_secure } => write!(
                 f,
@@ -52,7 +57,6 @@ impl fmt::Display for Failure {
                 if *is_secure { "it does not use TLS, or rejects the client certificate" } else { "it requires TLS" },
             ),
             Self::TimeoutTooShort => f.write_str("its maxSessionTimeout is too low"),
-            Self::Rejected(error) => error.fmt(f),
         }
     }
 }

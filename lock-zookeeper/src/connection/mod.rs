@@ -78,9 +78,10 @@ impl Connection {
     pub(crate) async fn establish(
         connect: impl Future<Output = Result<Client, Error>>,
         transport: impl Send + 'static,
-        route: Route,
+        mut route: Route,
         requested_at: BootTime,
     ) -> Result<Self, Error> {
+        let started = Instant::now();
         let mut connect = pin!(connect);
         let (client, task) = poll_fn(|context| {
             let spawned = Spawned(Cell::new(None));
@@ -93,6 +94,8 @@ impl Connection {
         let dropped = CancellationToken::new();
         tokio::spawn(drive(task, transport, client.clone(), disconnected.clone(), dropped.clone()));
         let last_response = Mutex::new(Instant::now());
+        // A new session is a write, so later writes may be as slow.
+        route.stall_timeout = route.stall_timeout.map(|limit| limit + started.elapsed());
         Ok(Self { client, route, requested_at, last_response, disconnected, _dropped: dropped.drop_guard() })
     }
 

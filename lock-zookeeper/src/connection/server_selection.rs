@@ -13,6 +13,7 @@ use crate::config::Access;
 use crate::connection::Connection;
 use crate::connection::dial::Dialer;
 use crate::connection::failure::Failure;
+use crate::connection::tls::Certificates;
 
 /// How long one server may take to respond before the client also tries the next one.
 pub(crate) const HEDGE_DELAY: Duration = Duration::from_millis(500);
@@ -33,6 +34,7 @@ pub(crate) struct Ensemble {
     hosts: Vec<RemoteHost>,
     access: Arc<Access>,
     authenticator: Authenticator,
+    certificates: Arc<Certificates>,
     /// For each server, whether its last connection failed or is still pending. Such servers are tried last.
     suspects: Mutex<Vec<bool>>,
 }
@@ -47,6 +49,7 @@ impl Ensemble {
             hosts: servers.iter().cloned().map(RemoteHost::new).collect(),
             access,
             authenticator: Authenticator::new(user.map(Secret::new), password),
+            certificates: Arc::default(),
             suspects: Mutex::new(vec![false; servers.len()]),
             servers,
         }
@@ -63,8 +66,10 @@ impl Ensemble {
         }
         let connect = &connect;
         let attempt = |login| async move {
+            let access = Arc::clone(&self.access);
+            let certificates = Arc::clone(&self.certificates);
             let dialer =
-                Dialer::new(Arc::clone(&self.access), login, self.timeouts.get(), self.clock.clone(), wanted).await?;
+                Dialer::new(access, certificates, login, self.timeouts.get(), self.clock.clone(), wanted).await?;
             Ok((dialer.clone(), connect(dialer).await?))
         };
         self.authenticator.authenticate(&self.timeouts, attempt).await
@@ -142,9 +147,11 @@ impl Ensemble {
                 return Err(error.clone().in_context(&self.servers[*server]));
             }
         }
+        let is_hiccup = failures.iter().any(Failure::is_hiccup);
         let causes = order.iter().zip(failures).map(|(server, cause)| format!("{}: {cause}", self.servers[*server]));
         let message = format!("cannot open a session with {}", Vec::from_iter(causes).join("; "));
-        Err(Error::new(ErrorKind::Unavailable, message))
+        let error = Error::new(ErrorKind::Unavailable, message);
+        Err(if is_hiccup { error } else { error.lasting() })
     }
 
     /// Requests a long timeout only from a server that has just granted a short one in full.

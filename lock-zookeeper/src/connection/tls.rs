@@ -1,5 +1,22 @@
 //! TLS settings. With `tls-aws-lc-rs` zookeeper-client runs TLS, and otherwise a [tunnel](super::tls_tunnel) does.
+use std::fmt;
+
 use lock_core::{Error, ErrorKind, Result, Tls};
+use lock_net::TlsLoader;
+
+/// The last valid contents of a client's certificate files.
+#[derive(Default)]
+pub(crate) struct Certificates {
+    pub(super) loader: TlsLoader,
+    #[cfg(feature = "tls-aws-lc-rs")]
+    pub(super) options: lock_net::LastGood<zookeeper_client::TlsOptions>,
+}
+
+impl fmt::Debug for Certificates {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Certificates").finish_non_exhaustive()
+    }
+}
 
 pub(crate) fn check_supported(tls: &Tls) -> Result<()> {
     let (option, remedy) = if tls.server_name().is_some() {

@@ -75,8 +75,9 @@ fn survey_error(probes: &[Result<Connection>]) -> Option<Error> {
         return Some(fatal.clone());
     }
     let read_only = (errors.len() < probes.len()).then(|| "the reachable servers are read-only: no quorum".to_owned());
-    let causes = Vec::from_iter(read_only.into_iter().chain(errors.iter().map(ToString::to_string)));
-    Some(Error::new(ErrorKind::Unavailable, causes.join("; ")))
+    let read_only = read_only.map(|message| Error::new(ErrorKind::Unavailable, message));
+    let causes = Vec::from_iter(read_only.iter().chain(errors));
+    Some(Error::summary(Vec::from_iter(causes.iter().map(ToString::to_string)).join("; "), causes))
 }
 
 /// Runs one request per server concurrently, and gives up on the slow ones soon after the first usable response. That

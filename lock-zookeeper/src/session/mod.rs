@@ -13,9 +13,9 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use lock_core::internal::lock;
-use lock_core::{BootTime, Clock, Error, ErrorKind, Result};
+use lock_core::{BootTime, Clock, Error, ErrorKind, Result, report_progress};
 use tokio::sync::Semaphore;
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, timeout};
 use tokio_util::task::AbortOnDropHandle;
 use zookeeper_client::{Acls, CreateMode, Error as ClientError, Stat};
 
@@ -140,9 +140,12 @@ impl Session {
                 sleep(BACKOFF).await;
             }
         };
-        let limit = self.request_timeout();
+        let limit = self.reconnector.ensemble.timeouts.response();
         let response = timeout(limit, response).await;
         self.touch();
+        if matches!(response, Ok(Ok(_))) {
+            report_progress();
+        }
         response.unwrap_or_else(|_| {
             let state = if self.is_connected() { "" } else { " while reconnecting" };
             let message = format!("request timed out after {limit:?}{state}{last_error}");
@@ -150,13 +153,18 @@ impl Session {
         })
     }
 
-    /// Retries a read until the session ends. The caller's timeout cancels it earlier.
+    /// Retries a read while the session lives, until it has failed for the timeout of a request.
     pub(crate) async fn retry_until_ended<T, F: Future<Output = Result<T>>>(&self, read: impl Fn() -> F) -> Result<T> {
+        let mut first_failure = None;
         loop {
-            match read().await {
-                Err(error) if error.kind() == ErrorKind::Unavailable && !self.has_ended() => sleep(BACKOFF).await,
+            let error = match read().await {
+                Err(error) if error.kind() == ErrorKind::Unavailable && !self.has_ended() => error,
                 result => return result,
+            };
+            if first_failure.get_or_insert_with(Instant::now).elapsed() >= self.request_timeout() {
+                return Err(error);
             }
+            sleep(BACKOFF).await;
         }
     }
 

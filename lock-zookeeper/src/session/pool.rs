@@ -9,7 +9,7 @@ use std::time::Duration;
 use futures_util::FutureExt;
 use futures_util::future::{BoxFuture, Shared, join_all};
 use lock_core::internal::lock;
-use lock_core::{Error, ErrorKind, Result};
+use lock_core::{Error, ErrorKind, Result, report_progress};
 
 use crate::ZooKeeperConfig;
 use crate::connection::server_selection::Ensemble;
@@ -126,6 +126,7 @@ impl SessionPool {
                 self.open(&mut state, wanted, false)
             };
             opening.await?;
+            report_progress();
         }
     }
 

@@ -17,7 +17,7 @@ use hyper_util::rt::TokioIo;
 use lock_core::{Backend, Claim, LockClient, LockGuard, OwnerId, Tls};
 use lock_kubernetes::{KubernetesBackend, KubernetesConfig};
 use lock_lab::{Kubernetes, acquires};
-use lock_net::{Stream, TlsClient};
+use lock_net::{Stream, TlsClient, TlsLoader};
 use serde_json::{Value, json};
 use tokio::runtime::Runtime;
 use tokio::time::sleep;
@@ -65,7 +65,10 @@ impl PlainClient {
     async fn new(cluster: &Kubernetes) -> Self {
         Self {
             address: cluster.api_server.address(),
-            tls: TlsClient::load(Some(&Tls::new().with_ca(cluster.file("ca.pem"))), "127.0.0.1").await.unwrap(),
+            tls: TlsLoader::default()
+                .load(Some(&Tls::new().with_ca(cluster.file("ca.pem"))), "127.0.0.1")
+                .await
+                .unwrap(),
             authorization: format!("Bearer {}", std::fs::read_to_string(cluster.file("admin.token")).unwrap()),
             idle: Mutex::default(),
         }

@@ -37,9 +37,19 @@ impl Request {
     /// Sends it to `server`, and returns the connection, which ends with the response.
     pub async fn forward(&self, server: SocketAddr) -> io::Result<TcpStream> {
         let mut stream = TcpStream::connect(server).await?;
-        let text = format!("{}\r\nConnection: close\r\n\r\n{}", self.head.trim_end(), self.body);
-        stream.write_all(text.as_bytes()).await?;
+        stream.write_all(self.text().as_bytes()).await?;
         Ok(stream)
+    }
+
+    /// Sends it to `server`, and blocks until the response has ended, as a rule has to.
+    pub fn forward_blocking(&self, server: SocketAddr) -> io::Result<()> {
+        let mut stream = std::net::TcpStream::connect(server)?;
+        io::Write::write_all(&mut stream, self.text().as_bytes())?;
+        io::copy(&mut stream, &mut io::sink()).map(drop)
+    }
+
+    fn text(&self) -> String {
+        format!("{}\r\nConnection: close\r\n\r\n{}", self.head.trim_end(), self.body)
     }
 }
 

@@ -48,8 +48,7 @@ impl Tests {
 
     /// Adds a test for every backend that has servers.
     pub fn on_servers(&mut self, test: impl AsyncFn(Kind) + Copy + Send + Sync + 'static) -> &mut GenericTest {
-        let local = Vec::from_iter(Kind::ALL.iter().copied().filter(|kind| kind.program().is_none()));
-        self.on_each(test).except(&local, "it has no server")
+        self.on_each(test).on_servers()
     }
 
     /// Adds a test with a second argument for every backend.
@@ -80,6 +79,12 @@ impl GenericTest {
             *exception = Some(reason);
         }
         self
+    }
+
+    /// Reports the test as ignored on the backends that have no servers.
+    pub fn on_servers(&mut self) -> &mut Self {
+        let local = Vec::from_iter(Kind::ALL.iter().copied().filter(|kind| kind.program().is_none()));
+        self.except(&local, "it has no server")
     }
 
     /// Replaces the backends, for a test that is about a release, a stored format or a topology.

@@ -47,10 +47,13 @@ async fn a_lease_is_at_risk_after_a_failure_in_the_second_half_of_its_ttl() {
     let clock = Clock::tokio();
     let [failed, other] = [(); 2].map(|()| lease(&clock));
     clock.jump(failed.remaining() - TTL / 2);
-    assert!(!failed.record_failed_extension());
+    assert!(!failed.record_failed_extension(Error::new(ErrorKind::Unavailable, "down")));
     clock.jump(Duration::from_nanos(1));
     assert_eq!([failed.state(), other.state()], [LeaseState::AtRisk, LeaseState::Held]);
-    assert_eq!([(); 2].map(|()| failed.record_failed_extension()), [true, false]);
+    assert_eq!(
+        [(); 2].map(|()| failed.record_failed_extension(Error::new(ErrorKind::Unavailable, "down"))),
+        [true, false]
+    );
     clock.jump(failed.remaining());
     assert_eq!(failed.state(), LeaseState::Lost);
     assert!(!failed.record_received());

@@ -13,7 +13,7 @@ use crate::{
 pub(super) const TTL: u64 = 30_000;
 
 pub(super) const UNLIMITED: AcquireOptions =
-    AcquireOptions { deadline: NEVER, finishes_first_attempt: false, follows_response: false };
+    AcquireOptions { deadline: NEVER, finishes_first_attempt: false, follows_response: false, retries_until: None };
 
 pub(super) fn ms(millis: u64) -> Duration {
     Duration::from_millis(millis)

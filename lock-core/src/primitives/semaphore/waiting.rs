@@ -17,6 +17,7 @@ use super::slot_locks::Slots;
 use crate::backoff::{Backoff, HINT_BACKOFF, jitter};
 use crate::client::Attempts;
 use crate::keeper::{Target, Watches};
+use crate::lifecycle::Rejections;
 use crate::telemetry::log_event;
 use crate::{BootTime, Claim, Error, ErrorKind, Lock, LockName, Notice, Result, Watching};
 
@@ -114,7 +115,9 @@ async fn try_without_gate(slots: &Slots, gate: &mut Lock, deadline: BootTime) ->
 async fn search(slots: &Slots, gate: &LockName, deadline: BootTime) -> Result<Permit> {
     let swept = &Notify::new();
     let backoff = Backoff::new(MIN_BACKOFF, MAX_BACKOFF);
-    let mut search = Search { slots, gate, swept, watches: Watches::default(), refusals: 0, backoff, error: None };
+    let watches = Watches::default();
+    let rejections = Rejections::default();
+    let mut search = Search { slots, gate, swept, watches, refusals: 0, rejections, backoff, error: None };
     if let Some(error) = slots.template.client.context().admission.overload() {
         // Its first request may be delayed, and nothing shows yet that a slot is held.
         search.set_error(Some(error));
@@ -147,6 +150,7 @@ struct Search<'a> {
     watches: Watches<Hint>,
     /// The number of refusals since the last error.
     refusals: usize,
+    rejections: Rejections,
     backoff: Backoff,
     /// Set if the last request has failed, or the pending one is overdue or may be delayed.
     error: Option<Error>,
@@ -166,12 +170,13 @@ impl Search<'_> {
             let mut found = self.sweep().await;
             self.swept.notify_one();
             if matches!(found, Ok(None)) {
+                self.rejections.on_contention();
                 found = self.follow_hints().await;
             }
             match found {
                 Ok(Some(permit)) => return Ok(permit),
                 Ok(None) => {}
-                Err(error) if error.kind().is_transient() => {
+                Err(error) if self.rejections.tolerates(&error, clock.now()) => {
                     // A watch that exists during an outage may never have been armed.
                     self.watches = Watches::default();
                     self.refusals = 0;

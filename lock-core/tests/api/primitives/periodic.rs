@@ -154,8 +154,8 @@ async fn invalid_job_names_and_the_records_of_migrations_are_refused() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_waiter_outlasts_an_outage_of_the_record_and_not_a_rejection() {
-    for (kind, expected) in [(ErrorKind::Unavailable, Ok(true)), (ErrorKind::Denied, Err(ErrorKind::Denied))] {
+async fn a_waiter_outlasts_an_outage_of_the_record_and_not_a_protocol_error() {
+    for (kind, expected) in [(ErrorKind::Unavailable, Ok(true)), (ErrorKind::Unexpected, Err(ErrorKind::Unexpected))] {
         let locks = TestLocks::new();
         let other = locks.hold_elsewhere("job").await;
         let waiter = tokio::spawn(runs(job(&locks)));

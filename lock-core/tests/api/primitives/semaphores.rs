@@ -168,15 +168,18 @@ async fn a_waiter_survives_an_outage_and_the_loss_of_the_gate() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_rejection_or_a_closed_client_ends_the_wait() {
+async fn a_lasting_rejection_or_a_closed_client_ends_the_wait() {
     let locks = TestLocks::new();
     let _held = fill(&locks, 1).await;
     let client = locks.client();
     let waiting = tokio::spawn(client.semaphore("gpu", 1).acquire());
     settle().await;
-    locks.fail_next(Op::TryAcquire, ErrorKind::Denied);
+    (0..1000).for_each(|_| locks.fail_next(Op::TryAcquire, ErrorKind::Denied));
     assert_eq!(waiting.await.unwrap().unwrap_err().kind(), ErrorKind::Denied);
 
+    let locks = TestLocks::new();
+    let _held = fill(&locks, 1).await;
+    let client = locks.client();
     let waiting = tokio::spawn(client.semaphore("gpu", 1).acquire());
     settle().await;
     assert_eq!(client.close(SECOND).await, []);

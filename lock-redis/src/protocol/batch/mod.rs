@@ -6,8 +6,9 @@ mod scripts;
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, Weak};
+use std::time::Duration;
 
-use lock_core::internal::lock;
+use lock_core::internal::{CallScope, lock};
 use lock_core::{Claim, Result};
 use tokio::sync::oneshot;
 use tokio::task::yield_now;
@@ -37,6 +38,8 @@ type Outcome = Result<Option<u64>>;
 struct Batch {
     connection: Arc<Connection>,
     members: Mutex<Vec<(Claim, oneshot::Sender<Outcome>)>>,
+    /// The longest [timeout](CallScope::extension_timeout) of a member.
+    extension_timeout: Mutex<Duration>,
 }
 
 impl Batches {
@@ -55,7 +58,11 @@ impl Batches {
             Some(batch) if Arc::ptr_eq(&batch.connection, connection) => batch,
             None if connection.is_idle() => return None,
             _ => {
-                let batch = Arc::new(Batch { connection: Arc::clone(connection), members: Mutex::default() });
+                let batch = Arc::new(Batch {
+                    connection: Arc::clone(connection),
+                    members: Mutex::default(),
+                    extension_timeout: Mutex::default(),
+                });
                 open.insert(group, Arc::downgrade(&batch));
                 // In a task, since the other members depend on it even if this caller is cancelled.
                 tokio::spawn(Self(Arc::clone(&self.0)).flush(Arc::clone(&batch), group));
@@ -63,6 +70,8 @@ impl Batches {
             }
         };
         let (sender, outcome) = oneshot::channel();
+        let mut extension_timeout = lock(&batch.extension_timeout);
+        *extension_timeout = CallScope::extension_timeout().max(*extension_timeout);
         let mut members = lock(&batch.members);
         members.push((claim.clone(), sender));
         if members.len() == MAX_SIZE {
@@ -81,9 +90,10 @@ impl Batches {
             size = lock(&batch.members).len();
         }
         let (claims, senders): (Vec<_>, Vec<_>) = self.close(&batch, group).into_iter().unzip();
+        let scope = CallScope::of_extension(*lock(&batch.extension_timeout));
         let results = match claims.len() {
             1 => Ok(Vec::new()),
-            _ => scripts::run(&batch.connection, group.operation, group.has_queue, &claims).await,
+            _ => scope.run(scripts::run(&batch.connection, group.operation, group.has_queue, &claims)).await,
         };
         for (index, sender) in senders.into_iter().enumerate() {
             let _ = sender.send(match &results {

@@ -88,6 +88,6 @@ pub(super) fn combine(errors: &[Error]) -> Error {
         rejections[0].clone()
     } else {
         let messages = Vec::from_iter(errors.iter().take(REPORTED_ERRORS).map(ToString::to_string)).join("; ");
-        Error::new(ErrorKind::Unavailable, format!("no node reported the slots: {messages}"))
+        Error::summary(format!("no node reported the slots: {messages}"), errors)
     }
 }

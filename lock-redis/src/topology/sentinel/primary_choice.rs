@@ -98,7 +98,7 @@ impl Reports {
             return rejections.next().cloned();
         }
         let messages = Vec::from_iter(errors.iter().map(ToString::to_string)).join("; ");
-        Some(Error::new(ErrorKind::Unavailable, format!("no sentinel named a primary: {messages}")))
+        Some(Error::summary(format!("no sentinel named a primary: {messages}"), errors))
     }
 
     fn named_now(&self) -> impl Iterator<Item = &Primary> {

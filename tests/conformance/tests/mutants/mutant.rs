@@ -292,6 +292,10 @@ impl Backend for Flawed {
         Vec::new()
     }
 
+    fn server_addresses(&self) -> Vec<String> {
+        Vec::new()
+    }
+
     fn unresponsive_service(&self) -> Option<&'static str> {
         None
     }

@@ -342,6 +342,10 @@ impl Backend for Remote {
         Vec::new()
     }
 
+    fn server_addresses(&self) -> Vec<String> {
+        Vec::new()
+    }
+
     fn unresponsive_service(&self) -> Option<&'static str> {
         None
     }

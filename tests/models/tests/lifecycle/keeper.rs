@@ -118,7 +118,8 @@ impl Keeper {
         claim.may_queue = wait.is_some();
         claim.about.since = SystemTime::UNIX_EPOCH;
         let deadline = wait.map_or(NEVER, |wait| START + wait);
-        let acquire = AcquireOptions { deadline, finishes_first_attempt: false, follows_response: false };
+        let acquire =
+            AcquireOptions { deadline, finishes_first_attempt: false, follows_response: false, retries_until: None };
         let hold = if is_first { scenario.hold } else { HoldOptions { auto_extend: false, ..HoldOptions::default() } };
         Self::of(Lifecycle::new(claim, &scenario.settings.capabilities, acquire, hold))
     }

@@ -8,6 +8,7 @@
 #[expect(dead_code, unreachable_pub, reason = "the backends use more of it")]
 mod backoff;
 #[path = "../../../../lock-core/src/lifecycle/mod.rs"]
+#[expect(unused_imports, reason = "the semaphore uses more of it")]
 #[expect(dead_code, reason = "the model needs no errors or logs")]
 mod lifecycle;
 #[path = "../../../../lock-core/src/lease/lifecycle_input.rs"]

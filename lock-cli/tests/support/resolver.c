@@ -1,5 +1,5 @@
-/* Preloaded into lockctl. Resolves "locks.test" by the file that TEST_DNS names: a delay in milliseconds, and then the
- * addresses in order. With TEST_DNS_LOSS set, the first lookup never returns. */
+/* Preloaded into lockctl. Resolves only TEST_DNS_NAME, by the file that TEST_DNS names: a delay in milliseconds, and
+ * then the addresses in order. With TEST_DNS_LOSS set, the first lookup never returns. */
 #define _GNU_SOURCE
 #include <dlfcn.h>
 #include <netdb.h>
@@ -11,7 +11,7 @@
 
 int getaddrinfo(const char *name, const char *service, const struct addrinfo *hints, struct addrinfo **result) {
     __typeof__(getaddrinfo) *real = dlsym(RTLD_NEXT, "getaddrinfo");
-    FILE *file = strcmp(name, "locks.test") == 0 ? fopen(getenv("TEST_DNS"), "r") : NULL;
+    FILE *file = strcmp(name, getenv("TEST_DNS_NAME")) == 0 ? fopen(getenv("TEST_DNS"), "r") : NULL;
     unsigned delay = 0;
     char address[64];
     struct addrinfo **tail = result;

@@ -1,0 +1,91 @@
+//! The queue in which lockctl passes each new deadline of the lease to its watchdog.
+//!
+//! A watchdog that was stopped has to find the newest one when it resumes. So lockctl keeps the receiving end too, and
+//! discards the oldest deadlines if the queue is full.
+use std::io;
+use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
+use std::os::unix::net::UnixDatagram;
+
+use rustix::io::{FdFlags, fcntl_setfd};
+
+use crate::watchdog::messages::Deadline;
+
+/// Longer than any message.
+const BUFFER_BYTES: usize = 128;
+
+/// lockctl's side.
+#[derive(Debug)]
+pub(super) struct Sender {
+    socket: UnixDatagram,
+    receiver: Receiver,
+}
+
+impl Sender {
+    pub(super) fn new() -> io::Result<Self> {
+        let (socket, receiver) = UnixDatagram::pair()?;
+        socket.set_nonblocking(true)?;
+        Ok(Self { socket, receiver: Receiver::new(receiver.into())? })
+    }
+
+    /// Returns the socket for the watchdog's [`Receiver`].
+    pub(super) fn receiving_end(&self) -> BorrowedFd<'_> {
+        self.receiver.0.as_fd()
+    }
+
+    /// If this fails, the watchdog keeps an earlier deadline, which is safe.
+    pub(super) fn send(&self, deadline: Deadline) {
+        let line = deadline.to_line();
+        while self.socket.send(line.as_bytes()).is_err() {
+            if self.receiver.next().is_none() {
+                // The watchdog has just emptied the queue.
+                let _ = self.socket.send(line.as_bytes());
+                return;
+            }
+        }
+    }
+}
+
+/// The watchdog's side. It never blocks.
+#[derive(Debug)]
+pub(super) struct Receiver(UnixDatagram);
+
+impl Receiver {
+    pub(super) fn new(socket: OwnedFd) -> io::Result<Self> {
+        // The command must not inherit it.
+        fcntl_setfd(&socket, FdFlags::CLOEXEC)?;
+        let socket = UnixDatagram::from(socket);
+        socket.set_nonblocking(true)?;
+        Ok(Self(socket))
+    }
+
+    /// Empties the queue, and returns its last deadline.
+    pub(super) fn newest(&self) -> Option<Deadline> {
+        std::iter::from_fn(|| self.next()).last()
+    }
+
+    fn next(&self) -> Option<Deadline> {
+        let mut buffer = [0; BUFFER_BYTES];
+        let length = self.0.recv(&mut buffer).ok()?;
+        Deadline::from_line(str::from_utf8(&buffer[..length]).ok()?.trim_end())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use lock_core::BootTime;
+
+    use super::*;
+
+    #[test]
+    fn a_full_queue_keeps_the_newest_deadline() {
+        let sender = Sender::new().unwrap();
+        let receiver = Receiver::new(sender.receiving_end().try_clone_to_owned().unwrap()).unwrap();
+        let deadline =
+            |seconds| Deadline { at: BootTime::from_boot(Duration::from_secs(seconds)), ttl: Duration::from_secs(30) };
+        (1..=20_000).for_each(|seconds| sender.send(deadline(seconds)));
+        assert_eq!(receiver.newest(), Some(deadline(20_000)));
+        assert_eq!(receiver.newest(), None);
+    }
+}

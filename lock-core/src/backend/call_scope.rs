@@ -1,0 +1,103 @@
+//! What the client and a backend tell each other about the timeout of a running call.
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use tokio::sync::Notify;
+
+use crate::internal::lock;
+use crate::{BootTime, Clock};
+
+tokio::task_local! {
+    /// A task-local reaches the backend through any wrapper around it.
+    static SCOPE: CallScope;
+}
+
+/// Restarts the client's timeout for the backend call that this task is running.
+///
+/// A backend calls this after each response in a call that takes several requests. The call then times out only if the
+/// service stops responding, or if an acquire or a release outlasts its claim's TTL. It has no effect in a spawned
+/// task, without a client, or in `extend` and the watches.
+pub fn report_progress() {
+    // A backend can also be called without a client.
+    let _ = SCOPE.try_with(CallScope::report_progress);
+}
+
+/// When one call has started, or last reported progress.
+#[derive(Debug)]
+pub(crate) struct Progress {
+    clock: Clock,
+    last: Mutex<BootTime>,
+    pub(crate) reported: Notify,
+}
+
+impl Progress {
+    pub(crate) fn new(clock: &Clock, now: BootTime) -> Arc<Self> {
+        Arc::new(Self { clock: clock.clone(), last: Mutex::new(now), reported: Notify::new() })
+    }
+
+    pub(crate) fn last(&self) -> BootTime {
+        *lock(&self.last)
+    }
+
+    pub(crate) fn report(&self) {
+        *lock(&self.last) = self.clock.now();
+        self.reported.notify_one();
+    }
+}
+
+/// The calls for which a task sends requests. A backend passes it on to a task that works for them. If that task sends
+/// one request for several calls, it collects their scopes into one.
+#[derive(Clone, Debug, Default)]
+pub struct CallScope {
+    calls: Vec<Arc<Progress>>,
+    extension_timeout: Duration,
+}
+
+impl CallScope {
+    pub(crate) fn of(progress: &Arc<Progress>) -> Self {
+        Self { calls: vec![Arc::clone(progress)], extension_timeout: Duration::ZERO }
+    }
+
+    /// Returns the scope of an extension whose response is useful for `timeout`.
+    pub fn of_extension(timeout: Duration) -> Self {
+        Self { calls: Vec::new(), extension_timeout: timeout }
+    }
+
+    /// Returns the scope of this task.
+    pub fn current() -> Self {
+        SCOPE.try_with(Self::clone).unwrap_or_default()
+    }
+
+    /// Returns how long this task has to wait for a response, even if `op_timeout` is shorter. It is zero outside an
+    /// extension. The client retries meanwhile, so the wait must not delay other calls, or keep resending the request.
+    pub fn extension_timeout() -> Duration {
+        SCOPE.try_with(|scope| scope.extension_timeout).unwrap_or_default()
+    }
+
+    /// Returns the time since the call of this task has started, or last reported progress.
+    pub fn idle_time() -> Option<Duration> {
+        let idle_time = |scope: &Self| scope.calls.iter().map(|call| call.clock.now().since(call.last())).min();
+        SCOPE.try_with(idle_time).ok().flatten()
+    }
+
+    /// Runs `requests` for these calls.
+    pub fn run<F: Future>(self, requests: F) -> impl Future<Output = F::Output> {
+        SCOPE.scope(self, requests)
+    }
+
+    /// Restarts the timeouts of these calls.
+    pub fn report_progress(&self) {
+        self.calls.iter().for_each(|call| call.report());
+    }
+}
+
+impl<'a> FromIterator<&'a Self> for CallScope {
+    fn from_iter<I: IntoIterator<Item = &'a Self>>(scopes: I) -> Self {
+        let mut all = Self::default();
+        for scope in scopes {
+            all.calls.extend_from_slice(&scope.calls);
+            all.extension_timeout = all.extension_timeout.max(scope.extension_timeout);
+        }
+        all
+    }
+}

@@ -1,0 +1,35 @@
+//! Lets a waiter outlast a brief rejection, as while its permissions are replaced or a proxy reloads its routes.
+use std::time::Duration;
+
+use crate::{BootTime, Error, ErrorKind};
+
+const GRACE_PERIOD: Duration = Duration::from_secs(30);
+
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) enum Rejections {
+    /// The service has not accepted a request of this waiter, so a rejection is probably a mistake in the setup.
+    #[default]
+    Final,
+    None,
+    Since(BootTime),
+}
+
+impl Rejections {
+    /// Records that the service has accepted a request, and found the lock held.
+    pub(crate) fn on_contention(&mut self) {
+        *self = Self::None;
+    }
+
+    /// Records an error, and returns whether the waiter continues.
+    pub(crate) fn tolerates(&mut self, error: &Error, now: BootTime) -> bool {
+        match (error.kind(), *self) {
+            (ErrorKind::Unavailable, _) => true,
+            (ErrorKind::Denied | ErrorKind::InvalidConfig, Self::None) => {
+                *self = Self::Since(now);
+                true
+            }
+            (ErrorKind::Denied | ErrorKind::InvalidConfig, Self::Since(first)) => now.since(first) < GRACE_PERIOD,
+            _ => false,
+        }
+    }
+}
