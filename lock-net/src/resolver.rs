@@ -67,9 +67,10 @@ async fn look_up(Address { host, port }: Address) -> Resolved {
 }
 
 /// An unknown name is probably a mistake. The standard library exposes `EAI_AGAIN` only as the text of the C library.
+/// Apple's resolver reports any failure as an unknown name.
 fn lookup_error(cause: io::Error) -> Error {
     let message = cause.to_string();
     let is_temporary = ["temporary", "try again"].iter().any(|phrase| message.to_lowercase().contains(phrase));
     let error = Error::new(ErrorKind::Unavailable, message).with_source(cause);
-    if is_temporary { error } else { error.lasting() }
+    if is_temporary || cfg!(target_vendor = "apple") { error } else { error.lasting() }
 }

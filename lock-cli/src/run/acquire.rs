@@ -6,7 +6,7 @@ use crate::run::args::RunArgs;
 use crate::run::held::{Held, owners_around};
 use crate::run::target::Target;
 use crate::run::verbose::report_wait;
-use crate::run::waiting::tell_of_waiting;
+use crate::run::waiting::{FIRST_NOTICE, tell_of_waiting};
 use crate::signals::Signals;
 
 /// The locks, or why the command is not run.
@@ -21,11 +21,13 @@ pub(crate) enum Acquired {
 ///
 /// If a signal interrupts a request, the client cleans up when the caller closes it.
 pub(crate) async fn acquire(args: &RunArgs, target: &Target, signals: &mut Signals) -> Result<Acquired, Failure> {
+    // Otherwise only a hiccup can delay the job, and that should send no mail.
+    let may_wait_long = !args.nonblock && args.wait.is_none_or(|wait| wait > FIRST_NOTICE);
     let acquisition = async {
         let held = tokio::select! {
             biased;
             held = request(args, target) => held?,
-            held = tell_of_waiting(target) => Some(held),
+            never = tell_of_waiting(target), if may_wait_long => match never {},
             never = report_wait(target) => match never {},
         };
         let Some(held) = held else { return Ok(Acquired::Skipped) };

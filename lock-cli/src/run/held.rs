@@ -4,6 +4,7 @@ use std::env;
 use futures_util::future::{join_all, select_all};
 use lock_core::{BootTime, Clock, LockGuard, LockName, LockSet, LossReason, Permit, Release};
 
+use crate::exit::say;
 use crate::nested::OWNER;
 use crate::run::args::RunArgs;
 
@@ -66,8 +67,12 @@ impl Held {
     pub(crate) async fn release(&self) -> Option<LockName> {
         let releases = self.guards.iter().map(async |guard| {
             let deadline = guard.deadline();
+            let released = guard.release().await;
+            if let Some(error) = released.as_ref().err().filter(|error| !error.is_retryable()) {
+                say(error);
+            }
             // After the deadline, this response would say nothing about the time before.
-            let was_gone = matches!(guard.release().await, Ok(Release::NotHeld)) && Clock::system().now() < deadline;
+            let was_gone = matches!(released, Ok(Release::NotHeld)) && Clock::system().now() < deadline;
             was_gone.then(|| guard.name().clone())
         });
         join_all(releases).await.into_iter().flatten().next()

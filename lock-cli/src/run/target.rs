@@ -2,7 +2,7 @@
 use std::time::Duration;
 
 use lock_core::internal::quoted;
-use lock_core::{Holder, Lock, LockClient, LockName, Mode, MultiLock, PeriodicRun, Result, Semaphore};
+use lock_core::{Error, Holder, Lock, LockClient, LockName, Mode, MultiLock, PeriodicRun, Result, Semaphore};
 use rustix::system::uname;
 
 use crate::exit::warn;
@@ -22,7 +22,7 @@ pub(crate) enum Target {
 /// Applies the options of the command line to a lock or a semaphore.
 macro_rules! configure {
     ($target:expr, $args:expr) => {{
-        let mut target = $target.finish_first_attempt().retry_hiccups(true);
+        let mut target = $target.finish_first_attempt().retry_hiccups();
         if let Some(ttl) = $args.ttl {
             target = target.ttl(ttl);
         }
@@ -72,14 +72,9 @@ impl Target {
         }
     }
 
-    /// Returns a target whose attempts report the first error.
-    pub(crate) fn without_retries(&self) -> Self {
-        match self {
-            Self::Lock(lock) => Self::Lock(lock.clone().retry_hiccups(false)),
-            Self::Set(set, locks) => Self::Set(set.clone().retry_hiccups(false), locks.clone()),
-            Self::Semaphore(semaphore) => Self::Semaphore(semaphore.clone().retry_hiccups(false)),
-            Self::Periodic(run) => Self::Periodic(run.clone().retry_hiccups(false)),
-        }
+    /// Returns why the last request of the running [`acquire`](Self::acquire) has failed, if it has.
+    pub(crate) fn wait_error(&self) -> Option<Error> {
+        self.locks().iter().find_map(Lock::wait_error)
     }
 
     /// Returns `None` if a periodic job is to be skipped.

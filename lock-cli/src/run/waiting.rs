@@ -1,3 +1,4 @@
+use std::convert::Infallible;
 use std::fmt;
 use std::io::{self, IsTerminal, Write};
 use std::time::Duration;
@@ -6,7 +7,6 @@ use tokio::time::sleep;
 
 use crate::exit::{is_quiet, say};
 use crate::output::width_of;
-use crate::run::held::Held;
 use crate::run::target::Target;
 
 /// After how long the first notice about waiting comes. A short wait needs no explanation.
@@ -19,24 +19,19 @@ const LOOK: Duration = Duration::from_secs(5);
 pub(super) const NEXT_NOTICE: Duration = Duration::from_secs(60);
 
 /// Shows on a terminal who has the lock. If nobody has it and it is still not granted, says why, on a terminal or not.
-/// Another try finds that out, or gets the lock.
 ///
 /// Somebody else's lock is not worth a line in a log: a job that waits and then succeeds should send no mail.
-pub(crate) async fn tell_of_waiting(target: &Target) -> Held {
+pub(crate) async fn tell_of_waiting(target: &Target) -> Infallible {
     let mut line = Line::on_terminal();
     sleep(FIRST_NOTICE).await;
     loop {
         let trouble = match target.other_holder().await {
-            // A try for a permit would overtake the other waiters.
+            // One free permit does not show that it is this waiter's turn.
             Ok(holder) if holder.is_some() || matches!(target, Target::Semaphore(_)) => {
                 keep_up_to_date(&mut line, || target.waiting_notice(holder.as_ref())).await;
                 continue;
             }
-            Ok(_) => match target.without_retries().try_acquire().await {
-                Ok(Some(held)) => return held,
-                Ok(None) => None,
-                Err(error) => Some(format!("still waiting, although the lock is free: {error}")),
-            },
+            Ok(_) => target.wait_error().map(|error| format!("still waiting, although the lock is free: {error}")),
             Err(error) => Some(format!("waiting for {}: {error}", target.describe())),
         };
         match trouble {

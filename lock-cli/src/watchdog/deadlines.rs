@@ -7,6 +7,7 @@ use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
 use std::os::unix::net::UnixDatagram;
 
 use rustix::io::{FdFlags, fcntl_setfd};
+use tokio::io::Interest;
 
 use crate::watchdog::messages::Deadline;
 
@@ -58,6 +59,10 @@ impl Receiver {
         Ok(Self(socket))
     }
 
+    pub(super) fn into_async(self) -> io::Result<AsyncReceiver> {
+        Ok(AsyncReceiver { readiness: tokio::net::UnixDatagram::from_std(self.0.try_clone()?)?, receiver: self })
+    }
+
     /// Empties the queue, and returns its last deadline.
     pub(super) fn newest(&self) -> Option<Deadline> {
         std::iter::from_fn(|| self.next()).last()
@@ -67,6 +72,20 @@ impl Receiver {
         let mut buffer = [0; BUFFER_BYTES];
         let length = self.0.recv(&mut buffer).ok()?;
         Deadline::from_line(str::from_utf8(&buffer[..length]).ok()?.trim_end())
+    }
+}
+
+/// A [`Receiver`] in a runtime. A deadline can also move closer, if the service grants a shorter TTL.
+pub(super) struct AsyncReceiver {
+    pub(super) receiver: Receiver,
+    readiness: tokio::net::UnixDatagram,
+}
+
+impl AsyncReceiver {
+    /// Waits for a deadline, and returns the newest.
+    pub(super) async fn changed(&self) -> io::Result<Deadline> {
+        let newest = || self.receiver.newest().ok_or_else(|| io::ErrorKind::WouldBlock.into());
+        self.readiness.async_io(Interest::READABLE, newest).await
     }
 }
 

@@ -71,7 +71,7 @@ pub(crate) fn watch_over() -> io::Result<()> {
                     // Only now, since the command inherits the signal mask.
                     unblock([Signal::CHILD])?;
                     let runtime = Builder::new_current_thread().enable_all().build()?;
-                    runtime.block_on(supervise(group, job.linger, termination, &files.deadlines, socket, &reports))
+                    runtime.block_on(supervise(group, job.linger, termination, files.deadlines, socket, &reports))
                 })?
             }
             Err(error) => FromWatchdog::NotStarted(error.raw_os_error().unwrap_or_default()),
@@ -95,12 +95,13 @@ async fn supervise(
     group: Pid,
     linger: Duration,
     termination: Termination,
-    deadlines: &deadlines::Receiver,
+    deadlines: deadlines::Receiver,
     socket: Socket,
     reports: &Reports,
 ) -> io::Result<FromWatchdog> {
     let mut tree = ProcessTree::new(group, reports.clone())?;
     let forwarded = Forwarded::default();
+    let deadlines = deadlines.into_async()?;
     let mut lease = Lease { orders: socket.into_orders()?, deadlines, termination, group, forwarded: &forwarded };
     let exit = async {
         let is_gone = wait_for_all(&mut tree, linger, &forwarded, reports).await;
@@ -131,7 +132,7 @@ async fn supervise(
 /// The lease, as lockctl's orders describe it.
 struct Lease<'a> {
     orders: Orders,
-    deadlines: &'a deadlines::Receiver,
+    deadlines: deadlines::AsyncReceiver,
     termination: Termination,
     group: Pid,
     forwarded: &'a Forwarded,
@@ -156,7 +157,11 @@ impl Lease<'_> {
                         self.termination.end_within(ORPHAN_GRACE, clock.now());
                     }
                 },
+                Ok(deadline) = self.deadlines.changed(), if self.orders.are_open() => {
+                    self.termination.extend(deadline.at, deadline.ttl);
+                }
                 () = has_come(self.termination.next_step_at(), &clock) => {
+                    // After a stop of this process, the timer can be ready before the runtime has seen the queue.
                     self.follow_extensions();
                     if self.termination.next_step_at() <= clock.now() {
                         return;
@@ -168,7 +173,7 @@ impl Lease<'_> {
     }
 
     fn follow_extensions(&mut self) {
-        if let Some(deadline) = self.deadlines.newest() {
+        if let Some(deadline) = self.deadlines.receiver.newest() {
             self.termination.extend(deadline.at, deadline.ttl);
         }
     }

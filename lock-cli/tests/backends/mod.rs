@@ -37,6 +37,7 @@ pub(crate) fn register(tests: &mut Tests) {
     let on_redis = tests![
         redis::a_command_always_has_time_for_the_tolerated_outage,
         redis::tokens_rise_over_lost_data,
+        redis::a_denied_release_names_its_cause,
         redis::each_trouble_has_its_status_and_no_output_has_the_password,
         redis::fencing_tokens_go_on_rising_when_locks_move_to_another_service_and_back,
         redis::the_doctor_says_what_is_wrong_with_a_server_and_what_it_means,

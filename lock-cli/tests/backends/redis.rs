@@ -55,7 +55,7 @@ pub(super) async fn tokens_rise_over_lost_data() {
 pub(super) async fn each_trouble_has_its_status_and_no_output_has_the_password() {
     let server = start().await;
     tell(&server, "ACL SETUSER ann on >hunter2 ~* &* +@all").await;
-    tell(&server, "ACL SETUSER bob on >hunter2 ~* &* +@all -del").await;
+    tell(&server, "ACL SETUSER bob on >hunter2 ~* &* +@all -@scripting").await;
     tell(&server, "ACL SETUSER default off").await;
     let (address, dead) = (server.address(), start().await);
     dead.kill().unwrap();
@@ -75,6 +75,13 @@ pub(super) async fn each_trouble_has_its_status_and_no_output_has_the_password()
             assert!(!done.stderr.contains("hunter2") && !done.stdout.contains("hunter2"), "{url}: {done:?}");
         }
     }
+}
+
+pub(super) async fn a_denied_release_names_its_cause() {
+    let server = start().await;
+    tell(&server, "ACL SETUSER default -del").await;
+    let run = done(&mut Locks::at(format!("redis://{}", server.address())).run("a", &[], "true")).await;
+    assert!(run.status == Some(0) && run.stderr.contains("release") && run.stderr.contains("permission"), "{run:?}");
 }
 
 pub(super) async fn the_doctor_says_what_is_wrong_with_a_server_and_what_it_means() {

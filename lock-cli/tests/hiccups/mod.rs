@@ -15,6 +15,7 @@ pub(crate) fn register(tests: &mut Tests) {
     let on_s3 = tests![
         cost::a_job_on_amazon_s3_sends_no_probe,
         holders::a_resent_write_does_not_fail_a_job,
+        start::a_long_hiccup_neither_skips_a_job_nor_sends_mail,
         start::a_job_waits_as_long_as_the_server_requests,
     ];
     tests.add(Some(MINIO), on_s3);

@@ -1,6 +1,7 @@
 //! A transient failure at the start of a job is retried, also without a wait.
 use std::time::Duration;
 
+use futures_util::future::join_all;
 use lock_lab::{Relay, mysql_query};
 use lock_matrix::{Deployment, Kind, interceptor, until};
 
@@ -34,7 +35,7 @@ pub(super) async fn a_job_runs_once_whichever_request_fails(kind: Kind, fault: F
 pub(super) async fn periodic_jobs_permits_and_sets_survive_any_lost_response(kind: Kind) {
     let service = Deployment::start(kind).await;
     // With such a long period, none ends during the test.
-    let periodic = ["-n", "--once-per", "100000h"];
+    let periodic = ["-n", "--once-per", "366d"];
     for flags in [&periodic[..], &["-w", "0.01", "--permits", "1"], &["-n", "--also", "other"]] {
         fail_each_request(&service, Fault::LoseResponse, flags).await;
     }
@@ -85,6 +86,24 @@ pub(super) async fn a_job_waits_as_long_as_the_server_requests() {
     }
 }
 
+/// The failures end around the time at which lockctl would explain a wait.
+pub(super) async fn a_long_hiccup_neither_skips_a_job_nor_sends_mail() {
+    let service = Deployment::start(Kind::S3).await;
+    let jobs = (0..12).map(async |job| {
+        let mut first_request = None;
+        let rule = move |request: &mut interceptor::Request| {
+            let elapsed = request.started - *first_request.get_or_insert(request.started);
+            let is_throttled = request.grants() && elapsed < Duration::from_millis(1500 + job * 200);
+            is_throttled.then(|| interceptor::response("503 Slow Down", "<Code>SlowDown</Code>"))
+        };
+        let (address, _) = interceptor::start(service.addresses()[0], rule).await;
+        let flags = if job % 2 == 0 { &["-n"][..] } else { &["-w", "0"] };
+        let run = done(&mut Locks::at(service.url_via("", |_| address)).run(&job.to_string(), flags, "echo ran")).await;
+        assert_eq!((run.status, run.stdout.as_str(), run.stderr.as_str()), (Some(0), "ran\n", ""));
+    });
+    join_all(jobs).await;
+}
+
 pub(super) async fn a_job_outlasts_the_lock_of_a_backup() {
     let service = Deployment::start(Kind::MySql).await;
     let server = service.addresses()[0];
@@ -92,7 +111,7 @@ pub(super) async fn a_job_outlasts_the_lock_of_a_backup() {
     let jobs = async {
         until(async || mysql_query(server, "SHOW PROCESSLIST").await.unwrap().contains("DO SLEEP")).await;
         let locks = Locks::at(service.url());
-        let mut periodic = locks.run("b", &["-n", "--once-per", "100000h"], "echo ran");
+        let mut periodic = locks.run("b", &["-n", "--once-per", "366d"], "echo ran");
         tokio::join!(run_on(&service, "", &["-n"]), done(&mut periodic))
     };
     let (backup, (plain, periodic)) =

@@ -217,7 +217,8 @@ async fn whose_lease_can_not_be_extended_is_told_why() {
     let holder = finished(holder).await;
     assert_eq!(holder.status, Some(70), "{holder:?}");
     assert!(
-        holder.stderr.contains("was not extended in time: ") && holder.stderr.contains("Not a directory"),
+        holder.stderr.contains("not extended in time; the last extension failed: ")
+            && holder.stderr.contains("Not a directory"),
         "{holder:?}"
     );
 }

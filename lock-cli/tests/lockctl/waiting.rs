@@ -74,7 +74,7 @@ async fn a_lock_that_is_held_for_the_command_around_is_refused_at_once() {
 async fn whoever_never_had_the_lock_is_not_told_that_it_has_it() {
     let locks = Locks::new();
     let (_holder, _) = locks.holder("a", &["--ttl", "1h"]).await;
-    let waiter = locks.run("a", &["--ttl", "1h"], "true").spawn().unwrap();
+    let waiter = locks.run("a", &["--ttl", "1h", "-w", "5s"], "true").spawn().unwrap();
     until(|| catches(pid(&waiter), Signal::INT)).await;
     // It should have asked by now. If not, it is refused at once.
     tokio::time::sleep(Duration::from_millis(300)).await;

@@ -5,7 +5,7 @@ use std::io::{IoSlice, Write};
 use std::mem::MaybeUninit;
 use std::net::Shutdown;
 use std::os::fd::{AsFd, OwnedFd};
-use std::os::unix::net::UnixStream;
+use std::os::unix::net::{UnixDatagram, UnixStream};
 use std::time::Duration;
 
 use lock_core::{BootTime, Clock};
@@ -24,6 +24,7 @@ struct Watchdog {
     process: Child,
     output: Output,
     orders: Option<UnixStream>,
+    deadlines: UnixDatagram,
     reports: Lines<BufReader<tokio::net::UnixStream>>,
 }
 
@@ -32,11 +33,12 @@ impl Watchdog {
         let (orders, theirs) = UnixStream::pair().unwrap();
         let mut process =
             lockctl().arg0("lock-watchdog").stdin(OwnedFd::from(theirs)).process_group(0).spawn().unwrap();
-        // The first byte comes with the command's standard input.
-        let mut space = [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(1))];
+        // The first byte comes with the command's standard input, and the queue of deadlines.
+        let (deadlines, queue) = UnixDatagram::pair().unwrap();
+        let mut space = [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(2))];
         let mut message = SendAncillaryBuffer::new(&mut space);
         let input = File::open("/dev/null").unwrap();
-        let files = [input.as_fd()];
+        let files = [input.as_fd(), queue.as_fd()];
         assert!(message.push(SendAncillaryMessage::ScmRights(&files)));
         sendmsg(&orders, &[IoSlice::new(b"\n")], &mut message, SendFlags::empty()).unwrap();
         let reports = orders.try_clone().unwrap();
@@ -46,6 +48,7 @@ impl Watchdog {
             output: Output::of(&mut process),
             process,
             orders: Some(orders),
+            deadlines,
             reports: BufReader::new(reports).lines(),
         };
         let words = command.iter().map(|word| word.bytes().map(|byte| format!("%{byte:02x}")).collect::<String>());
@@ -65,7 +68,11 @@ impl Watchdog {
     }
 
     fn until(&mut self, deadline: BootTime, ttl: Duration) {
-        self.tell(&format!("until {} {}", deadline.since_boot().as_nanos(), ttl.as_nanos()));
+        self.tell(&deadline_message(deadline, ttl));
+    }
+
+    fn extend(&self, deadline: BootTime, ttl: Duration) {
+        self.deadlines.send(format!("{}\n", deadline_message(deadline, ttl)).as_bytes()).unwrap();
     }
 
     fn lockctl_ends(&mut self) {
@@ -100,6 +107,10 @@ impl Drop for Watchdog {
             std::thread::park_timeout(Duration::from_millis(10));
         }
     }
+}
+
+fn deadline_message(deadline: BootTime, ttl: Duration) -> String {
+    format!("until {} {}", deadline.since_boot().as_nanos(), ttl.as_nanos())
 }
 
 fn now() -> BootTime {
@@ -177,7 +188,7 @@ async fn everybody_is_asked_once_in_whatever_group() {
         assert_eq!(watchdog.output.line().await, "ready");
     }
     // The moment to ask, and four seconds before the moment to kill.
-    watchdog.until(now() + Duration::from_secs(5), HOUR);
+    watchdog.extend(now() + Duration::from_secs(5), HOUR);
     let mut asked = [watchdog.output.line().await, watchdog.output.line().await];
     asked.sort();
     assert_eq!(asked, ["inner", "outer"]);
@@ -190,7 +201,7 @@ async fn everybody_is_asked_once_in_whatever_group() {
 async fn an_extension_keeps_the_command_running() {
     let start = now();
     let mut watchdog = Watchdog::of_script("sleep 1.5", Duration::from_secs(3), Duration::from_secs(10));
-    watchdog.until(start + HOUR, Duration::from_secs(10));
+    watchdog.extend(start + HOUR, Duration::from_secs(10));
     watchdog.started().await;
     assert_eq!(watchdog.report().await, "exited 0");
     assert!(now() > start + Duration::from_secs(1), "without the extension it would have been asked to end");
@@ -269,7 +280,7 @@ async fn when_the_lock_is_lost_nobody_is_spared_whatever_its_session() {
         let (daemon, rest) = with_daemon(&mut watchdog).await;
         match loss {
             "lost" => watchdog.tell("lost"),
-            "no extension" => watchdog.until(now() + Duration::from_secs(1), HOUR),
+            "no extension" => watchdog.extend(now() + Duration::from_secs(1), HOUR),
             _ => watchdog.lockctl_ends(),
         }
         until(|| !rest.iter().chain([&daemon]).copied().any(lives)).await;

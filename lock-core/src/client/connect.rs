@@ -33,8 +33,11 @@ impl LockClient {
             let left = period.saturating_sub(now.since(started));
             let backoff = jitter(backoff.advance(), fastrand::f32());
             let delay = error.retry_delay(backoff).max(backoff);
-            if error.kind() != ErrorKind::Unavailable || delay >= left {
+            if error.kind() != ErrorKind::Unavailable || backoff >= left {
                 return Err(error);
+            }
+            if delay >= left {
+                return Err(error.followed_by("; the server requests a retry after ", &format!("{delay:.0?}")));
             }
             self.sleep(delay).await?;
             attempt_started = context.clock.now();

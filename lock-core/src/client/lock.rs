@@ -3,7 +3,7 @@ use std::time::Duration;
 
 use super::options::LockOptions;
 use crate::telemetry::{Metrics, Role};
-use crate::{FencingToken, Holder, LockClient, LockName, Mode, Release, Result};
+use crate::{Error, FencingToken, Holder, LockClient, LockName, Mode, Release, Result};
 
 /// A lock's name and settings, from [`LockClient::lock`]. It has no state, and can be acquired any number of times.
 ///
@@ -127,9 +127,16 @@ impl Lock {
     /// Retries the first request after a [hiccup](crate::Error::is_hiccup), for as long as a client that connects. That
     /// also applies without a wait, which still ends once the lock is found held.
     #[doc(hidden)]
-    pub fn retry_hiccups(mut self, is_enabled: bool) -> Self {
-        self.options.retries_hiccups = is_enabled;
+    pub fn retry_hiccups(mut self) -> Self {
+        self.options.retries_hiccups = true;
         self
+    }
+
+    /// Returns why the last request of this client's waiters for the lock has failed, if it has.
+    #[doc(hidden)]
+    pub fn wait_error(&self) -> Option<Error> {
+        let name = self.valid_name().ok()?;
+        Some(self.client.context().queues.outage(&name)?.in_context(format_args!("lock {name:?}")))
     }
 
     /// Sets a label that is shown when the lock is inspected. It can have at most 256 bytes, and no control characters.

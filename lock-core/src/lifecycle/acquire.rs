@@ -217,7 +217,11 @@ impl Acquisition {
     }
 
     fn fail_unsent(&mut self, step: &mut Step<'_>) -> Flow {
-        self.reply(step, Reply::Failed((step.at.no_response)()))
+        let error = (step.at.no_response)();
+        if self.retries_hiccup(step.at.now, &error) {
+            return self.retry_after(step, &error);
+        }
+        self.reply(step, Reply::Failed(error))
     }
 
     /// The last response no longer shows that the lock is held.

@@ -19,8 +19,8 @@ macro_rules! lock_options {
 
         /// See [`Lock::retry_hiccups`].
         #[doc(hidden)]
-        pub fn retry_hiccups(self, is_enabled: bool) -> Self {
-            self.map_locks(|lock| lock.retry_hiccups(is_enabled))
+        pub fn retry_hiccups(self) -> Self {
+            self.map_locks(Lock::retry_hiccups)
         }
 
         /// Sets the label that is shown with the holder. See [`Lock::label`].

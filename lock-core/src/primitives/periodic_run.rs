@@ -82,12 +82,6 @@ impl PeriodicRun {
         Self { lock: self.lock.wait(wait), ..self }
     }
 
-    /// See [`Lock::retry_hiccups`].
-    #[must_use]
-    pub fn retry_hiccups(self, is_enabled: bool) -> Self {
-        Self { lock: self.lock.retry_hiccups(is_enabled), ..self }
-    }
-
     /// Returns the lock if the period has not been recorded, or `None` if this run is to be skipped. If a job with
     /// another period or a slow service causes the skip, `warn` receives the message that is also logged.
     ///

@@ -11,7 +11,7 @@ const SECOND: Duration = Duration::from_secs(1);
 async fn a_retried_single_attempt_finds_its_own_grant() {
     let locks = TestLocks::new();
     locks.lose_reply(Op::TryAcquire);
-    let guard = locks.client().lock("a").retry_hiccups(true).try_acquire().await.unwrap();
+    let guard = locks.client().lock("a").retry_hiccups().try_acquire().await.unwrap();
     assert!(guard.is_some());
     assert_eq!([Op::TryAcquire, Op::Release].map(|op| locks.calls(op)), [2, 0]);
 }
@@ -20,7 +20,7 @@ async fn a_retried_single_attempt_finds_its_own_grant() {
 async fn a_retried_attempt_ends_at_a_holder_or_a_rejection() {
     let locks = TestLocks::new();
     let _holder = locks.hold_elsewhere("a").await;
-    let lock = locks.client().lock("a").finish_first_attempt().retry_hiccups(true);
+    let lock = locks.client().lock("a").finish_first_attempt().retry_hiccups();
     for wait in [Duration::ZERO, SECOND / 1000] {
         locks.fail_next(Op::TryAcquire, ErrorKind::Unavailable);
         let started = Instant::now();
@@ -39,7 +39,7 @@ async fn retries_at_the_start_end_with_the_timeouts() {
     }
     let client = locks.client();
     let started = Instant::now();
-    let error = client.lock("a").retry_hiccups(true).try_acquire().await.unwrap_err();
+    let error = client.lock("a").retry_hiccups().try_acquire().await.unwrap_err();
     assert!(error.kind() == ErrorKind::Unavailable && (15..=17).contains(&started.elapsed().as_secs()));
     for (wait, seconds) in [(Duration::ZERO, 13..15), (SECOND * 60, 58..60)] {
         let started = Instant::now();

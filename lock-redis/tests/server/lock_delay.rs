@@ -153,9 +153,9 @@ pub(crate) async fn the_preflight_shows_a_delay_and_does_not_start_it() {
     for findings in [backend.quick_preflight(LONG).await, backend.preflight(LONG).await] {
         let running = finding(&findings, "lock_delay");
         assert!(running.level == Level::Warning && running.found.starts_with("lock_delay blocks new grants"));
-        assert_eq!(finding(&findings, "rights").level, Level::Good);
         assert!(findings.iter().all(|finding| finding.level != Level::Refused), "{findings:#?}");
     }
+    assert_eq!(finding(&backend.preflight(LONG).await, "rights").level, Level::Good);
     // Concurrent requests would share a batch.
     futures_util::future::join_all((0..8).map(|_| backend.preflight(LONG))).await;
     assert_eq!(redis.query::<Vec<String>>(&["KEYS", "*delay*"]).await, [""; 0]);

@@ -110,6 +110,8 @@ pub(crate) async fn expired_keys_are_replaced_and_a_failing_provider_is_transien
     assert_fails(backend.try_acquire(&claim("rotated")).await, Unavailable, "a rotation may be in progress");
     replace(Err(Error::new(Denied, "sealed"))).await;
     assert_fails(backend.try_acquire(&claim("rotated")).await, Unavailable, "sealed");
+    // After a rejection, no request is sent for this long.
+    sleep(SECOND).await;
     assert_eq!(backend.inspect(&claim("rotated").name).await.unwrap(), None);
     replace(Ok(Credentials::new(MINIO_KEYS.1).with_user(MINIO_KEYS.0))).await;
     acquires(&backend, &mut claim("rotated")).await;

@@ -57,7 +57,9 @@ pub(crate) async fn a_store_that_ignores_a_condition_or_checks_it_early_is_refus
             assert_fails(backend.try_acquire(&claim("a")).await, Unsupported, text);
             assert_fails(refusal(backend.quick_preflight(USUAL_TTL).await).map_or(Ok(()), Err), Unsupported, text);
             let log = log.lock().unwrap();
-            assert_eq!(log.iter().filter(|request| request.method() == "DELETE").count(), 1, "the verdict is final");
+            // One resent write also looks like a server that rejects all, so that result is checked twice.
+            let probes = if matches!(check, Check::AlwaysFails) { 2 } else { 1 };
+            assert_eq!(log.iter().filter(|it| it.method() == "DELETE").count(), probes, "the verdict is final");
             assert!(log.iter().all(|request| !request.head.starts_with("PUT /shop/faulty/locks")));
         }
     }
