@@ -124,7 +124,11 @@ impl Pool {
         let call = Call { sql: sql.into(), max_connections, timeout: self.dialer.timeouts.response(), reply };
         self.dispatch_after(|state| state.queue.push_back(call));
         let response = response.await.map_err(|_| Error::new(ErrorKind::Unavailable, "the request was aborted"))?;
-        response.inspect(|_| report_progress())
+        // A call also continues after some errors, such as that for a missing table.
+        if response.as_ref().err().is_none_or(|error| code(error).is_some()) {
+            report_progress();
+        }
+        response
     }
 
     /// Changes the state, and starts the work that is now possible.

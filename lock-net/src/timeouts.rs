@@ -27,7 +27,7 @@ impl SharedTimeouts {
 
     /// Returns how long this task waits for a response. Within an extension, that can exceed the timeout of a request.
     pub fn response(&self) -> Duration {
-        self.request().max(CallScope::extension_timeout())
+        self.request().max(CallScope::min_timeout())
     }
 
     /// Returns the deadline for opening a connection, starting now.

@@ -64,8 +64,14 @@ pub(super) async fn a_short_job_does_little_more_than_lock(kind: Kind) {
         measure(&kind.scheme(), &service.relays[0], |args| locks.lockctl(args)).await
     };
     let (requests, connections) = match kind {
-        Kind::Kubernetes => (6, 1),
-        _ => (100, 10),
+        Kind::Redis => (5, 1),
+        Kind::Redlock | Kind::Kubernetes => (6, 1),
+        Kind::Postgres => (8, 1),
+        Kind::MySql => (9, 1),
+        Kind::ZooKeeper => (11, 1),
+        Kind::S3 => (18, 5),
+        // HTTP/2 also writes acknowledgements, and frames may or may not share a write.
+        _ => (30, 1),
     };
     assert!(traffic.requests <= requests && traffic.connections <= connections, "{traffic:?}");
 }

@@ -33,7 +33,7 @@ pub(super) async fn a_waiter_outlasts_rejected_logins_and_backs_off(kind: Kind) 
             Kind::Kubernetes | Kind::S3 => (after.to_server.chunks - before.to_server.chunks, (REJECTED_FOR + 1) * 3),
             _ => (after.connections - before.connections, REJECTED_FOR),
         };
-        assert!((1..=limit).contains(&logins), "{logins} logins in {REJECTED_FOR} s");
+        assert!((1..=limit).contains(&logins), "{logins} logins in {REJECTED_FOR} s: {before:?}, {after:?}");
     });
     assert!(acquired.unwrap().is_held());
 }

@@ -50,17 +50,17 @@ impl Progress {
 #[derive(Clone, Debug, Default)]
 pub struct CallScope {
     calls: Vec<Arc<Progress>>,
-    extension_timeout: Duration,
+    min_timeout: Duration,
 }
 
 impl CallScope {
     pub(crate) fn of(progress: &Arc<Progress>) -> Self {
-        Self { calls: vec![Arc::clone(progress)], extension_timeout: Duration::ZERO }
+        Self { calls: vec![Arc::clone(progress)], min_timeout: Duration::ZERO }
     }
 
-    /// Returns the scope of an extension whose response is useful for `timeout`.
-    pub fn of_extension(timeout: Duration) -> Self {
-        Self { calls: Vec::new(), extension_timeout: timeout }
+    /// Returns the scope of requests whose responses are useful for `timeout`, as in an extension or a handshake.
+    pub fn with_min_timeout(timeout: Duration) -> Self {
+        Self { calls: Vec::new(), min_timeout: timeout }
     }
 
     /// Returns the scope of this task.
@@ -68,10 +68,10 @@ impl CallScope {
         SCOPE.try_with(Self::clone).unwrap_or_default()
     }
 
-    /// Returns how long this task has to wait for a response, even if `op_timeout` is shorter. It is zero outside an
-    /// extension. The client retries meanwhile, so the wait must not delay other calls, or keep resending the request.
-    pub fn extension_timeout() -> Duration {
-        SCOPE.try_with(|scope| scope.extension_timeout).unwrap_or_default()
+    /// Returns how long this task has to wait for a response, even if `op_timeout` is shorter. The client retries
+    /// an extension meanwhile, so the wait must not delay other calls, or keep resending the request.
+    pub fn min_timeout() -> Duration {
+        SCOPE.try_with(|scope| scope.min_timeout).unwrap_or_default()
     }
 
     /// Returns the time since the call of this task has started, or last reported progress.
@@ -96,7 +96,7 @@ impl<'a> FromIterator<&'a Self> for CallScope {
         let mut all = Self::default();
         for scope in scopes {
             all.calls.extend_from_slice(&scope.calls);
-            all.extension_timeout = all.extension_timeout.max(scope.extension_timeout);
+            all.min_timeout = all.min_timeout.max(scope.min_timeout);
         }
         all
     }

@@ -267,7 +267,7 @@ impl Driver {
         let extensions = self.io.extensions.get_or_insert_default();
         let timeout = if extensions.len() < MAX_LONG_EXTENSIONS { request.timeout } else { Duration::ZERO };
         extensions.spawn(async move {
-            let call = CallScope::of_extension(timeout).run(context.service.backend.extend(&claim));
+            let call = CallScope::with_min_timeout(timeout).run(context.service.backend.extend(&claim));
             let call = context.service.call(request.timeout, call);
             Event::ExtendResponse(request, record(&context, &metrics, Operation::Extend, call).await)
         });

@@ -45,7 +45,7 @@ impl Service {
         let service = self.backend.unresponsive_service().unwrap_or("service");
         let message = match &self.backend.server_addresses()[..] {
             [] => format!("no response from the {service}"),
-            servers => format!("no response from the {service} at {}", truncate(&servers.join(", "), URL_LIMIT)),
+            servers => format!("no response from the {service} ({})", truncate(&servers.join(", "), URL_LIMIT)),
         };
         Error::new(ErrorKind::Unavailable, message)
     }

@@ -4,7 +4,7 @@ use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex};
 
 use futures_util::future::{BoxFuture, OptionFuture, join_all};
-use lock_core::internal::lock;
+use lock_core::internal::{CallScope, lock};
 use lock_core::{Error, ErrorKind, Result};
 use tokio::sync::{mpsc, watch};
 
@@ -118,7 +118,8 @@ pub(crate) async fn open(dialer: Arc<Dialer>, check: Option<IdentityCheck>) -> R
         let connection = Connection::new(Arc::clone(&dialer), dialer.dial().await?, lingering, for_grants);
         tokio::spawn(subscription::sweep(Arc::downgrade(&connection), to_sweep));
         let identity = OptionFuture::from(check.as_ref().map(|check| check(Arc::clone(&connection))));
-        let (role, identity) = tokio::join!(check_role(&connection), identity);
+        let checks = async { tokio::join!(check_role(&connection), identity) };
+        let (role, identity) = CallScope::with_min_timeout(dialer.timeouts.get().connect_timeout).run(checks).await;
         let result = role.and(identity.unwrap_or(Ok(())));
         result.map(|()| connection).map_err(|error| error.without_effect().in_context(&dialer.config.endpoint))
     };

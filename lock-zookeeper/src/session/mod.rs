@@ -171,18 +171,22 @@ impl Session {
     /// Creates a container znode and its ancestors. Returns its `czxid` if this call created it.
     pub(crate) async fn create_container(&self, path: &str) -> Result<Option<i64>> {
         let options = &CreateMode::Container.with_acls(self.acls);
-        let created = self.request(Retry::Yes, |connection| async move {
-            let mut created = connection.client.create(path, &[], options).await;
-            if let (Err(ClientError::NoNode), Some((parent, _))) = (&created, path.rsplit_once('/')) {
-                connection.client.mkdir(parent, options).await?;
-                created = connection.client.create(path, &[], options).await;
+        let mut missing = vec![path];
+        while let Some(next) = missing.pop() {
+            let created = self.request(Retry::Yes, |connection| async move {
+                match connection.client.create(next, &[], options).await {
+                    Err(ClientError::NodeExists) => Ok(None),
+                    created => created.map(|(stat, _)| Some(stat.czxid)),
+                }
+            });
+            match (created.await?, next.rsplit_once('/')) {
+                (Some(czxid), _) if missing.is_empty() => return Ok(czxid),
+                (Some(_), _) => {}
+                (None, Some((parent, _))) if !parent.is_empty() => missing.extend([next, parent]),
+                (None, _) => break,
             }
-            match created {
-                Err(ClientError::NodeExists) => Ok(None),
-                created => created.map(|(stat, _)| Some(stat.czxid)),
-            }
-        });
-        Ok(created.await?.flatten())
+        }
+        Ok(None)
     }
 
     /// Lists a znode's children. The server may lag behind the others, but not behind this session's earlier requests.

@@ -38,8 +38,8 @@ type Outcome = Result<Option<u64>>;
 struct Batch {
     connection: Arc<Connection>,
     members: Mutex<Vec<(Claim, oneshot::Sender<Outcome>)>>,
-    /// The longest [timeout](CallScope::extension_timeout) of a member.
-    extension_timeout: Mutex<Duration>,
+    /// The longest [timeout](CallScope::min_timeout) of a member.
+    min_timeout: Mutex<Duration>,
 }
 
 impl Batches {
@@ -61,7 +61,7 @@ impl Batches {
                 let batch = Arc::new(Batch {
                     connection: Arc::clone(connection),
                     members: Mutex::default(),
-                    extension_timeout: Mutex::default(),
+                    min_timeout: Mutex::default(),
                 });
                 open.insert(group, Arc::downgrade(&batch));
                 // In a task, since the other members depend on it even if this caller is cancelled.
@@ -70,8 +70,8 @@ impl Batches {
             }
         };
         let (sender, outcome) = oneshot::channel();
-        let mut extension_timeout = lock(&batch.extension_timeout);
-        *extension_timeout = CallScope::extension_timeout().max(*extension_timeout);
+        let mut min_timeout = lock(&batch.min_timeout);
+        *min_timeout = CallScope::min_timeout().max(*min_timeout);
         let mut members = lock(&batch.members);
         members.push((claim.clone(), sender));
         if members.len() == MAX_SIZE {
@@ -90,7 +90,7 @@ impl Batches {
             size = lock(&batch.members).len();
         }
         let (claims, senders): (Vec<_>, Vec<_>) = self.close(&batch, group).into_iter().unzip();
-        let scope = CallScope::of_extension(*lock(&batch.extension_timeout));
+        let scope = CallScope::with_min_timeout(*lock(&batch.min_timeout));
         let results = match claims.len() {
             1 => Ok(Vec::new()),
             _ => scope.run(scripts::run(&batch.connection, group.operation, group.has_queue, &claims)).await,
