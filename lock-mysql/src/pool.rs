@@ -3,11 +3,12 @@
 //! A free connection sends the waiting statements in one request, and each commits on its own. A task owns a busy
 //! connection, so a cancelled call does not close it: the server may have no other to spare.
 use std::collections::VecDeque;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
 
 use futures_util::FutureExt;
-use futures_util::future::select_ok;
+use futures_util::future::select;
 use lock_core::internal::lock;
 use lock_core::{Error, ErrorKind, Result, report_progress};
 use lock_net::ConnectionLog;
@@ -39,6 +40,8 @@ struct Call {
     sql: String,
     max_connections: usize,
     timeout: Duration,
+    /// Shared with the copy of a read. Once either has a response, the other would only occupy a connection.
+    is_answered: Arc<AtomicBool>,
     reply: oneshot::Sender<Result<Response>>,
 }
 
@@ -89,20 +92,24 @@ impl Pool {
 
     /// Runs a statement at most once, and returns the number of rows that it has changed.
     pub(crate) async fn execute(self: &Arc<Self>, sql: &str) -> Result<u64> {
-        Ok(self.call(sql, MAX_CONNECTIONS).await?.affected)
+        Ok(self.call(sql, MAX_CONNECTIONS, &Arc::default()).await?.affected)
     }
 
     /// Runs a read, and resends it if its connection fails or is slow. Every lock operation starts with one.
     pub(crate) async fn query(self: &Arc<Self>, sql: &str) -> Result<Vec<Row>> {
-        let mut first = self.call(sql, MAX_CONNECTIONS).boxed();
+        let is_answered = &Arc::default();
+        let mut first = self.call(sql, MAX_CONNECTIONS, is_answered).boxed();
         let second = async {
             lock(&self.state).idle.clear();
-            self.call(sql, MAX_CONNECTIONS * 2).await
+            self.call(sql, MAX_CONNECTIONS * 2, is_answered).await
         };
         let response = match timeout(HEDGE_DELAY.min(self.dialer.timeouts.request() / 2), &mut first).await {
             Ok(Err(error)) if !error.had_no_effect() => second.await?,
             Ok(result) => result?,
-            Err(_) => select_ok([first, second.boxed()]).await?.0,
+            Err(_) => match select(first, second.boxed()).await.factor_first() {
+                (Err(error), other) if !concerns_one_statement(&error) => other.await?,
+                (result, _) => result?,
+            },
         };
         Ok(response.rows)
     }
@@ -119,13 +126,19 @@ impl Pool {
         state.generation += 1;
     }
 
-    async fn call(self: &Arc<Self>, sql: &str, max_connections: usize) -> Result<Response> {
+    async fn call(
+        self: &Arc<Self>,
+        sql: &str,
+        max_connections: usize,
+        is_answered: &Arc<AtomicBool>,
+    ) -> Result<Response> {
         let (reply, response) = oneshot::channel();
-        let call = Call { sql: sql.into(), max_connections, timeout: self.dialer.timeouts.response(), reply };
+        let timeout = self.dialer.timeouts.response();
+        let call = Call { sql: sql.into(), max_connections, timeout, is_answered: Arc::clone(is_answered), reply };
         self.dispatch_after(|state| state.queue.push_back(call));
         let response = response.await.map_err(|_| Error::new(ErrorKind::Unavailable, "the request was aborted"))?;
         // A call also continues after some errors, such as that for a missing table.
-        if response.as_ref().err().is_none_or(|error| code(error).is_some()) {
+        if response.as_ref().err().is_none_or(concerns_one_statement) {
             report_progress();
         }
         response
@@ -135,7 +148,7 @@ impl Pool {
     fn dispatch_after(self: &Arc<Self>, change: impl FnOnce(&mut State)) {
         let mut state = lock(&self.state);
         change(&mut state);
-        state.queue.retain(|call| !call.reply.is_closed());
+        state.queue.retain(|call| !call.reply.is_closed() && !call.is_answered.load(Ordering::Relaxed));
         while !state.queue.is_empty()
             && let Some((mut session, _)) = state.idle.pop()
         {
@@ -193,6 +206,7 @@ impl Pool {
         let result = timeout(limit, exchange(&mut session, &calls, &mut responses)).await;
         let is_pending = result.is_err();
         let finished = Vec::from_iter(calls.drain(..responses.len()));
+        finished.iter().for_each(|call| call.is_answered.store(true, Ordering::Relaxed));
         let result = result.unwrap_or_else(timed_out).map_err(|error| error.in_context(&session.server));
         let errors = responses.iter().filter_map(|response| response.as_ref().err());
         let is_blocked = errors.filter_map(code).any(|code| code == LOCK_WAIT_TIMEOUT);

@@ -29,9 +29,13 @@ pub(super) async fn a_waiter_outlasts_rejected_logins_and_backs_off(kind: Kind) 
         service.set_password(PASSWORD).await;
         drop(held);
         // Over HTTP, each request is a login, and a call tries up to three sets of credentials.
+        let writes = after.to_server.chunks - before.to_server.chunks;
+        let connections = after.connections - before.connections;
         let (logins, limit) = match kind {
-            Kind::Kubernetes | Kind::S3 => (after.to_server.chunks - before.to_server.chunks, (REJECTED_FOR + 1) * 3),
-            _ => (after.connections - before.connections, REJECTED_FOR),
+            // TLS takes two writes to open a connection, and one to close it.
+            Kind::Kubernetes => (writes.saturating_sub(connections * 3), (REJECTED_FOR + 1) * 3),
+            Kind::S3 => (writes, (REJECTED_FOR + 1) * 3),
+            _ => (connections, REJECTED_FOR),
         };
         assert!((1..=limit).contains(&logins), "{logins} logins in {REJECTED_FOR} s: {before:?}, {after:?}");
     });

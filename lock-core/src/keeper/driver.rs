@@ -28,8 +28,8 @@ use crate::lifecycle::{Action, Conditions, Event, ExtendRequest, Lifecycle};
 use crate::telemetry::{Metrics, Operation, log_event};
 use crate::{BootTime, Claim, Clock, FencingToken, Lease, Watching};
 
-/// How many extensions of a claim may wait for longer than `op_timeout`. With the default TTL, that is all of them. With
-/// a long one, the retries of an outage would otherwise pile up.
+/// How many extensions of a claim may wait for longer than `op_timeout`. With the default TTL, that is all of them.
+/// With a long one, the retries of an outage would otherwise pile up.
 const MAX_LONG_EXTENSIONS: usize = 3;
 
 /// The task of one claim. It outlives its caller, so a dropped future or guard leaves no lock behind.
