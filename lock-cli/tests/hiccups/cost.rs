@@ -68,9 +68,9 @@ pub(super) async fn a_short_job_does_little_more_than_lock(kind: Kind) {
         Kind::Redlock | Kind::Kubernetes => (6, 1),
         Kind::Postgres => (8, 1),
         Kind::MySql => (9, 1),
-        Kind::ZooKeeper => (11, 1),
         Kind::S3 => (18, 5),
-        // HTTP/2 also writes acknowledgements, and frames may or may not share a write.
+        // Pipelined requests and HTTP/2 frames may or may not share a write.
+        Kind::ZooKeeper => (15, 1),
         _ => (30, 1),
     };
     assert!(traffic.requests <= requests && traffic.connections <= connections, "{traffic:?}");
