@@ -1,4 +1,4 @@
-//! What the client and a backend tell each other about the timeout of a running call.
+//! The progress and the timeout of a running call, which the client and a backend share.
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 

@@ -214,7 +214,7 @@ pub trait Backend: fmt::Debug + Send + Sync + 'static {
     }
 
     /// Runs the part of [`preflight`](Self::preflight) that a client waits for when it connects. By default that is all
-    /// of it. A backend may omit checks that cannot refuse the service, such as those of a minority of its servers.
+    /// of it. A backend should omit advice, and the checks whose failure the first acquire would report.
     async fn quick_preflight(&self, ttl: Duration) -> Vec<Finding> {
         self.preflight(ttl).await
     }

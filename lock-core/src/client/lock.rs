@@ -111,7 +111,7 @@ impl Lock {
     /// Sets the total timeout for [`acquire`](Self::acquire). It applies even if the service does not respond.
     ///
     /// The default is the client's wait, which is unlimited unless configured. With a wait of zero, the client makes a
-    /// single attempt, which is limited only by the timeout for one call.
+    /// single attempt, which is limited only by the timeout for each response.
     pub fn wait(mut self, wait: Duration) -> Self {
         self.options.wait = Some(wait);
         self
