@@ -2,6 +2,7 @@
 #![cfg(test)]
 
 mod backends;
+mod clients;
 mod compat;
 mod connect;
 mod defaults;
@@ -28,6 +29,7 @@ fn main() -> ExitCode {
     }
     let mut tests = Tests::default();
     backends::register(&mut tests);
+    clients::register(&mut tests);
     connect::register(&mut tests);
     defaults::register(&mut tests);
     hiccups::register(&mut tests);

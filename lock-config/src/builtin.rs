@@ -13,6 +13,8 @@ pub(crate) struct Description {
     pub(crate) name: &'static str,
     /// Separated by spaces.
     aliases: &'static str,
+    /// The schemes in the URLs of other drivers, separated by spaces. They are accepted, but not listed.
+    driver_schemes: &'static str,
     about: &'static str,
     example: &'static str,
     /// Whether it has no server, and so no timeout options.
@@ -123,6 +125,10 @@ pub(crate) fn descriptions() -> Vec<Description> {
         Description {
             name: "mysql",
             aliases: "mariadb",
+            driver_schemes: "jdbc+mysql jdbc+mariadb mysql2 trilogy mysqlgis mysql-connector mysqli pdo-mysql \
+                             mysql+aiomysql mysql+asyncmy mysql+cymysql mysql+mysqlconnector mysql+mysqldb \
+                             mysql+pymysql mysql+mariadbconnector mariadb+aiomysql mariadb+asyncmy \
+                             mariadb+mariadbconnector mariadb+mysqlconnector mariadb+mysqldb mariadb+pymysql",
             about: "a MySQL or MariaDB database, shared by all its clients",
             example: "mysql://localhost/database",
             port: Some(3306),
@@ -175,7 +181,15 @@ impl Description {
     /// Finds a scheme by its name or an alias, whether or not it is in this build.
     pub(crate) fn find(scheme: &str) -> Option<Self> {
         let has_alias = |description: &Self| description.aliases.split_whitespace().any(|alias| alias == scheme);
-        descriptions().into_iter().find(|description| description.name == scheme || has_alias(description))
+        let found = descriptions().into_iter().find(|description| description.name == scheme || has_alias(description));
+        found.or_else(|| Self::for_driver(scheme))
+    }
+
+    /// Finds the scheme that accepts the URLs of another driver.
+    pub(crate) fn for_driver(scheme: &str) -> Option<Self> {
+        descriptions()
+            .into_iter()
+            .find(|description| description.driver_schemes.split_whitespace().any(|it| it == scheme))
     }
 
     pub(crate) fn into_scheme(self) -> Option<Scheme> {

@@ -53,10 +53,9 @@ fn is_postgres_variant(text: &str) -> bool {
         || text.split(' ').any(|word| word.starts_with("dbname="))
 }
 
-/// Recognizes the URLs of JDBC, SQLAlchemy and Rails, and the connection strings of PDO and Go.
+/// Recognizes the connection string of PDO, and the forms of JDBC, SQLAlchemy and Go that cannot be translated.
 fn is_mysql_variant(text: &str) -> bool {
-    let forms =
-        ["jdbc:mysql:", "jdbc:mariadb:", "mysql+", "mariadb+", "mysql2:", "trilogy:", "mysql:host=", "mysql:db"];
+    let forms = ["jdbc:mysql:", "jdbc:mariadb:", "mysql+", "mariadb+", "mysql:host=", "mysql:db"];
     forms.iter().any(|form| text.starts_with(form)) || text.contains("@tcp(") || text.contains("@unix(")
 }
 

@@ -153,7 +153,14 @@ impl Schemes {
         let by_name = self.iter().find(|scheme| scheme.name() == url.scheme() && !scheme.is_weak);
         let mut by_alias = self.iter().filter(|scheme| scheme.names().any(|name| name == url.scheme()));
         let by_alias = if builtin::is_weak_alias(url.scheme()) { by_alias.last() } else { by_alias.next() };
-        by_name.or(by_alias).ok_or_else(|| with_equivalent(self.unknown(url.scheme()), &url.to_string()))
+        let by_driver = || {
+            let name = Description::for_driver(url.scheme())?.name;
+            self.iter().find(|scheme| scheme.name() == name)
+        };
+        by_name
+            .or(by_alias)
+            .or_else(by_driver)
+            .ok_or_else(|| with_equivalent(self.unknown(url.scheme()), &url.to_string()))
     }
 
     fn check_promise(&self, needed: Requirement, promised: &Capabilities, scheme: &str) -> Result<()> {

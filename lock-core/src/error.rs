@@ -189,7 +189,7 @@ impl Error {
         self
     }
 
-    /// Appends the hint of `Password::read_with_hint` if the server has denied the request.
+    /// Appends a hint, such as that of `Password::read_with_hint`, if the request was denied.
     #[doc(hidden)]
     #[must_use]
     pub fn with_rejection_hint(self, hint: Option<&str>) -> Self {

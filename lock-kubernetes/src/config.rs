@@ -2,11 +2,14 @@ use std::env;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use lock_core::{LockUrl, Result, Settings};
+use hyper::body::{Body, Bytes};
+use hyper::{Request, Response};
+use lock_core::{Error, ErrorKind, LockUrl, Result, Settings};
 use lock_net::http::Endpoint;
 use lock_net::{HAS_TLS, tls_settings};
 
 use crate::access::Source;
+use crate::api::{ExternalClient, Transport};
 use crate::names::is_dns_label;
 
 /// The cluster and namespace of a [`KubernetesBackend`](crate::KubernetesBackend), and its options.
@@ -14,9 +17,9 @@ use crate::names::is_dns_label;
 #[non_exhaustive]
 pub struct KubernetesConfig {
     pub(crate) namespace: String,
-    pub(crate) source: Source,
-    /// The server of an enclosing lockctl. The kubeconfig must still name it.
-    pub(crate) expected_server: Option<Endpoint>,
+    pub(crate) transport: Transport,
+    /// Whether the URL has credentials or an option for the built-in client.
+    configures_client: bool,
     pub(crate) clock_skew: Duration,
 }
 
@@ -25,7 +28,7 @@ impl KubernetesConfig {
     ///
     /// # Errors
     ///
-    /// [`InvalidConfig`](lock_core::ErrorKind::InvalidConfig) if the namespace or an option is invalid.
+    /// [`InvalidConfig`](ErrorKind::InvalidConfig) if the namespace or an option is invalid.
     pub fn from_url(url: &LockUrl) -> Result<Self> {
         let mut settings = url.settings();
         let namespace = match (settings.hosts(), settings.path()) {
@@ -34,13 +37,63 @@ impl KubernetesConfig {
         };
         let source = source(url, &mut settings)?;
         let expected_server = settings.unlisted("expected_server").map(str::parse).transpose()?;
+        let uses_proxy = settings.flag("proxy")?;
+        let has_credentials = matches!(source, Source::Pod { token: Some(_), .. });
+        let configures_client = has_credentials || url.options().any(|(name, _)| name != "clock_skew");
+        let transport = Transport::BuiltIn { source: Box::new(source), expected_server, uses_proxy };
         let clock_skew = lock_record::clock_skew(&mut settings, Duration::from_secs(1))?;
         if url.options().any(|(name, _)| name == "token") {
             return Err(settings.invalid("unknown option \"token\"; put it in a file, and set password_file"));
         }
         settings.refuse_lock_delay("remove it: Kubernetes keeps its Leases across a restart")?;
         settings.finish()?;
-        Ok(Self { namespace, source, expected_server, clock_skew })
+        Ok(Self { namespace, transport, configures_client, clock_skew })
+    }
+
+    /// Sends all requests with the application's own client, such as a `kube::Client` of any version.
+    ///
+    /// `send` receives a clone of `client`, and a request of `http` 1 whose URI has only a path and a query. It adds the
+    /// server and the credentials, and may retry. Its errors are reported and logged, so they must contain no secret.
+    ///
+    /// A `kube::Client` runs on the runtime that has created it, so locks are not extended while that is blocked. The
+    /// repository has a complete program in `examples/operator`.
+    ///
+    /// ```
+    /// # use lock_kubernetes::{KubernetesBackend, KubernetesConfig};
+    /// # use hyper::{Request, Response, body::Bytes};
+    /// # #[derive(Clone)]
+    /// # struct Client;
+    /// # impl Client {
+    /// #     async fn send(&self, _: Request<Bytes>) -> std::io::Result<Response<String>> { Ok(Response::default()) }
+    /// # }
+    /// # let client = Client;
+    /// let config = KubernetesConfig::from_url(&"kubernetes://shop".parse()?)?
+    ///     .with_client(client, async |client, request| client.send(request).await)?;
+    /// let backend = KubernetesBackend::new(config);
+    /// # Ok::<(), lock_core::Error>(())
+    /// ```
+    ///
+    /// # Errors
+    ///
+    /// [`InvalidConfig`](ErrorKind::InvalidConfig) if the URL has credentials, or another option than `clock_skew`.
+    pub fn with_client<C, Q, F, B, E>(
+        self,
+        client: C,
+        send: impl Fn(C, Request<Q>) -> F + Send + Sync + 'static,
+    ) -> Result<Self>
+    where
+        C: Clone + Send + Sync + 'static,
+        Q: From<Bytes>,
+        F: Future<Output = Result<Response<B>, E>> + Send + 'static,
+        B: Body<Data = Bytes, Error: Into<Box<dyn std::error::Error + Send + Sync>>> + Send + 'static,
+        E: Into<Box<dyn std::error::Error + Send + Sync>>,
+    {
+        if self.configures_client {
+            let message = "the application's client selects the cluster and the credentials; remove them from the URL";
+            return Err(Error::new(ErrorKind::InvalidConfig, message));
+        }
+        let client = ExternalClient::new(move |request| send(client.clone(), request.map(Q::from)));
+        Ok(Self { transport: Transport::External(client), ..self })
     }
 }
 

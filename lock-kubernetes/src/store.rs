@@ -9,7 +9,7 @@ use lock_core::{Error, ErrorKind, Finding, Notice, ResolvedOptions, Result, Time
 use lock_record::{Key, Kind, Properties, Record, RecordBackend, ServerTime, Snapshot, Store, Stored, TokenSource};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 
-use crate::api::{ApiClient, Request};
+use crate::api::{ApiClient, Request, Response};
 use crate::config::KubernetesConfig;
 use crate::lease::{KIND_LABEL, Lease};
 use crate::names::lease_name;
@@ -33,7 +33,7 @@ pub struct LeaseStore {
 
 impl From<KubernetesConfig> for LeaseStore {
     fn from(config: KubernetesConfig) -> Self {
-        let api = Arc::new(ApiClient::new(config.source.clone(), config.expected_server.clone()));
+        let api = Arc::new(ApiClient::new(config.transport.clone()));
         let namespace = Namespace::new(&config.namespace);
         Self { watches: Watches::new(Arc::clone(&api), namespace.leases.clone()), config, api, namespace }
     }
@@ -42,6 +42,16 @@ impl From<KubernetesConfig> for LeaseStore {
 impl LeaseStore {
     fn path(&self, key: &Key) -> String {
         format!("{}/{}", self.namespace.leases, lease_name(key))
+    }
+
+    /// Sends a request for the Lease of `key`. A user cannot guess a derived name, so a denial says what to permit.
+    async fn send_for(&self, key: &Key, request: &Request) -> Result<Response> {
+        let response = self.api.send(request).await?;
+        if response.lacks_permission() {
+            let hint = format!("if the Role has resourceNames, add \"{}\"", lease_name(key));
+            return Err(response.error().with_rejection_hint(Some(&hint)));
+        }
+        Ok(response)
     }
 
     fn parse(&self, key: Option<&Key>, object: serde_json::Value) -> Result<Stored<Arc<Lease>>> {
@@ -67,7 +77,7 @@ impl Store for LeaseStore {
     }
 
     async fn read(&self, key: &Key) -> Result<Snapshot<Arc<Lease>>> {
-        let response = self.api.send(&Request::get(self.path(key))).await?;
+        let response = self.send_for(key, &Request::get(self.path(key))).await?;
         let now = response.time();
         let stored = if response.lacks("leases") {
             self.namespace.check_exists(&self.api).await?;
@@ -140,6 +150,10 @@ impl Store for LeaseStore {
     }
 
     fn can_skip_read(&self) -> bool {
+        true
+    }
+
+    fn reuses_test_lock(&self) -> bool {
         true
     }
 

@@ -9,14 +9,13 @@ use std::time::Duration;
 
 use futures_util::{Stream, stream};
 use http_body_util::BodyExt;
-use hyper::body::Incoming;
 use lock_core::internal::lock;
 use serde_json::Value;
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 use tokio_util::task::AbortOnDropHandle;
 
-use crate::api::{ApiClient, Request};
+use crate::api::{ApiClient, Request, StreamedBody};
 use crate::lease::{KIND_LABEL, Lease};
 
 const MAX_NAMED_WATCHES: usize = 8;
@@ -139,7 +138,7 @@ impl WatchTask {
     }
 
     /// Dispatches one event per line. Returns `None` after an error.
-    async fn read(&self, mut body: Incoming, version: &mut String) -> Option<()> {
+    async fn read(&self, mut body: StreamedBody, version: &mut String) -> Option<()> {
         let mut buffer = Vec::new();
         while let Ok(Some(frame)) = timeout(MAX_SILENCE, body.frame()).await {
             for piece in frame.ok()?.data_ref()?.split_inclusive(|byte| *byte == b'\n') {

@@ -5,15 +5,27 @@ use lock_core::{Address, LockUrl, Password, Result, Secret, Settings};
 
 use crate::sql;
 use crate::tls::TlsPolicy;
+use crate::tls_options::{self, aliased_flag};
 
 const DEFAULT_PORT: u16 = 3306;
 
 /// The options of other drivers that concern only an application's own connections.
-const IGNORED: &str = "allowPublicKeyRetrieval autocommit autoReconnect characterEncoding charset collation \
-    connection_limit connectionLimit connectTimeout encoding interpolateParams loc multipleStatements multiStatements \
-    parseTime pool pool_timeout prepared_statements read_timeout readTimeout reconnect rewriteBatchedStatements \
-    serverTimezone serverVersion socket_timeout socketTimeout sql_mode statement-cache-capacity time-zone timeout \
-    timezone useUnicode write_timeout writeTimeout zeroDateTimeBehavior";
+const IGNORED: &str = "allowMultiQueries allowNativePasswords allowPublicKeyRetrieval atomic_requests auth_plugin \
+    autocommit autoReconnect binary_prefix cachePrepStmts characterEncoding characterSetResults charset \
+    checkout_timeout clientFoundRows collation compress conn_max_age connection_limit connectionCollation \
+    connectionLimit connectionTimeZone connectTimeout createDatabaseIfNotExist dateStrings decimalNumbers encoding \
+    idle_timeout init_command interpolateParams loc local_infile max_connections maxAllowedPacket \
+    maxReconnects multipleStatements multiStatements nullCatalogMeansCurrent nullDatabaseMeansCurrent parseTime pool \
+    pool_size pool_timeout prepared_statements prepStmtCacheSize prepStmtCacheSqlLimit queueLimit read_timeout \
+    readTimeout reaping_frequency reconnect rejectReadOnly rewriteBatchedStatements serverTimezone serverVersion \
+    sessionVariables socket_timeout socketTimeout sql_mode statement-cache-capacity supportBigNumbers tcpKeepAlive \
+    time-zone time_zone timeout timezone tinyInt1isBit use_pure use_unicode useCursorFetch \
+    useJDBCCompliantTimezoneShift useLegacyDatetimeCode useServerPrepStmts useUnicode waitForConnections \
+    write_timeout writeTimeout zeroDateTimeBehavior";
+
+/// Our name of the option, and those of Go, Ruby and the `mysql` client.
+const CLEARTEXT: [&str; 4] =
+    ["allow_cleartext", "allowCleartextPasswords", "enable_cleartext_plugin", "enable-cleartext-plugin"];
 
 /// The servers and the database of a [`MySqlBackend`](crate::MySqlBackend), and its options.
 #[derive(Clone, Debug)]
@@ -26,6 +38,8 @@ pub struct MySqlConfig {
     pub(crate) user: Option<Secret>,
     pub(crate) password: Option<Password>,
     pub(crate) tls: TlsPolicy,
+    /// Whether the server may request the password itself over TCP without TLS.
+    pub(crate) allows_cleartext: bool,
     pub(crate) creates_table: bool,
     pub(crate) checks_replication: bool,
     pub(crate) clock_skew: Duration,
@@ -41,7 +55,7 @@ impl MySqlConfig {
     /// option or an invalid value.
     pub fn from_url(url: &LockUrl) -> Result<Self> {
         let mut settings = url.settings();
-        let socket = settings.aliased(&["socket", "socketPath", "unix_socket"])?;
+        let socket = settings.aliased(&["socket", "socketPath", "unix_socket", "localSocket"])?;
         // Prisma allows parentheses.
         let socket = socket.map(|path| PathBuf::from(path.trim_matches(['(', ')'])));
         let hosts = match (settings.hosts(), &socket) {
@@ -60,7 +74,8 @@ impl MySqlConfig {
             database: database.ok_or_else(|| settings.invalid("missing database; expected //HOST/DATABASE"))?.into(),
             user: once(&settings, "user", user)?.map(Secret::new),
             password: once(&settings, "password", password)?,
-            tls: TlsPolicy::from_settings(&mut settings)?,
+            tls: tls_options::policy(url, &mut settings)?,
+            allows_cleartext: aliased_flag(&mut settings, &CLEARTEXT)?.unwrap_or(false),
             creates_table: settings.flag("create_schema")?.unwrap_or(true),
             checks_replication: settings.flag("check_replication")?.unwrap_or(true),
             clock_skew: lock_record::clock_skew(&mut settings, Duration::ZERO)?,

@@ -1,14 +1,16 @@
 //! The packets and the text protocol of one connection.
+use std::collections::VecDeque;
+
 use bytes::BytesMut;
 use futures_util::FutureExt;
 use lock_core::{Error, ErrorKind, Result};
 use lock_net::{Stream, TlsClient, io_error, is_tls_failure};
-use mysql_common::constants::Command;
+use mysql_common::constants::{Command, StatusFlags};
 use mysql_common::io::ParseBuf;
 use mysql_common::proto::codec::PacketCodec;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
-use crate::error::{from_server, invalid_response};
+use crate::error::{from_server, invalid_response, one_statement};
 
 /// The first bytes of packets and values.
 pub(crate) const OK: u8 = 0;
@@ -32,11 +34,25 @@ pub(crate) struct Connection {
     codec: PacketCodec,
     input: BytesMut,
     is_sending: bool,
+    /// Whether a request may have several statements.
+    pub(crate) batches: bool,
+    /// The statements that wait for the response to the previous one, if it may not.
+    unsent: VecDeque<String>,
+    /// How many statements of the last request have no response yet.
+    outstanding: usize,
 }
 
 impl Connection {
     pub(crate) fn new(stream: Stream) -> Self {
-        Self { stream, codec: PacketCodec::default(), input: BytesMut::with_capacity(8192), is_sending: false }
+        Self {
+            stream,
+            codec: PacketCodec::default(),
+            input: BytesMut::with_capacity(8192),
+            is_sending: false,
+            batches: true,
+            unsent: VecDeque::new(),
+            outstanding: 0,
+        }
     }
 
     /// Discards any unread input, which was not encrypted.
@@ -56,14 +72,14 @@ impl Connection {
 
     pub(crate) async fn receive(&mut self) -> Result<Vec<u8>> {
         let mut packet = Vec::new();
-        while !self.codec.decode(&mut self.input, &mut packet).map_err(|_| invalid_response())? {
+        while !self.codec.decode(&mut self.input, &mut packet).map_err(|_| out_of_sequence(&packet))? {
             if self.stream.read_buf(&mut self.input).await.map_err(|error| self.failure(error))? == 0 {
                 return Err(Error::new(ErrorKind::Unavailable, "the server closed the connection"));
             }
         }
-        match packet[..] {
-            [ERROR, low, high, ref text @ ..] => Err(from_server(u16::from_le_bytes([low, high]), text)),
-            _ => Ok(packet),
+        match server_error(&packet) {
+            Some(error) => Err(error),
+            None => Ok(packet),
         }
     }
 
@@ -71,23 +87,47 @@ impl Connection {
         self.stream.status().failure().filter(is_tls_failure).unwrap_or_else(|| io_error(error)).with_possible_effect()
     }
 
-    /// Sends statements in one request. Each has a [`response`](Self::response), up to the first that fails.
+    /// Starts statements, if possible in one request. Each has a [`response`](Self::response), up to the first that
+    /// fails.
     pub(crate) async fn request(&mut self, statements: &[String]) -> Result<()> {
+        if self.batches {
+            return self.send_query(statements).await;
+        }
+        self.unsent = statements.iter().cloned().collect();
+        Ok(())
+    }
+
+    async fn send_query(&mut self, statements: &[String]) -> Result<()> {
+        self.outstanding = statements.len();
         self.codec.reset_seq_id();
         self.send(&[&[Command::COM_QUERY as u8], statements.join(";").as_bytes()].concat()).await
     }
 
     pub(crate) async fn response(&mut self) -> Result<Response> {
-        let mut response = Response::default();
+        if let Some(statement) = self.unsent.pop_front() {
+            self.send_query(&[statement]).await?;
+        }
+        let (response, status) = self.receive_result().await?;
+        self.outstanding -= 1;
+        if self.outstanding > 0 && !status.contains(StatusFlags::SERVER_MORE_RESULTS_EXISTS) {
+            return Err(one_statement());
+        }
+        Ok(response)
+    }
+
+    async fn receive_result(&mut self) -> Result<(Response, StatusFlags)> {
         if let [OK, rest @ ..] = &self.receive().await?[..] {
-            response.affected = ParseBuf(rest).checked_eat_lenenc_int().ok_or_else(invalid_response)?;
-            return Ok(response);
+            return parse_ok(ParseBuf(rest)).ok_or_else(invalid_response);
         }
         // The definitions of the columns are not needed. Only a value of 16 MiB could start like the end marker.
         while self.receive().await?.first() != Some(&END) {}
+        let mut response = Response::default();
         loop {
             match &self.receive().await?[..] {
-                [END, ..] => return Ok(response),
+                // The number of warnings comes before the status.
+                [END, _, _, low, high, ..] => {
+                    return Ok((response, StatusFlags::from_bits_retain(u16::from_le_bytes([*low, *high]))));
+                }
                 packet => response.rows.push(parse_row(ParseBuf(packet)).ok_or_else(invalid_response)?),
             }
         }
@@ -116,6 +156,27 @@ impl Connection {
             self.send(&[Command::COM_QUIT as u8]).now_or_never();
         }
     }
+}
+
+fn server_error(packet: &[u8]) -> Option<Error> {
+    let [ERROR, low, high, text @ ..] = packet else { return None };
+    Some(from_server(u16::from_le_bytes([*low, *high]), text))
+}
+
+/// Servers give some errors a wrong sequence number, such as that for a blocked host. The code is dropped, since the
+/// error may not be the response to a statement.
+fn out_of_sequence(packet: &[u8]) -> Error {
+    match server_error(packet) {
+        Some(error) => Error::new(error.kind(), error.to_string()).with_possible_effect(),
+        None => invalid_response(),
+    }
+}
+
+fn parse_ok(mut packet: ParseBuf<'_>) -> Option<(Response, StatusFlags)> {
+    let affected = packet.checked_eat_lenenc_int()?;
+    let _last_insert_id = packet.checked_eat_lenenc_int()?;
+    let status = StatusFlags::from_bits_retain(packet.checked_eat_u16_le()?);
+    Some((Response { rows: Vec::new(), affected }, status))
 }
 
 fn parse_row(mut packet: ParseBuf<'_>) -> Option<Row> {

@@ -8,7 +8,7 @@ use lock_net::{Authenticator, Login, RemoteHost, SharedTimeouts, Stream, TlsLoad
 
 use crate::config::MySqlConfig;
 use crate::connection::Connection;
-use crate::error::{code, read_only};
+use crate::error::{code, is_one_statement, read_only};
 use crate::handshake::handshake;
 use crate::variables::Variables;
 
@@ -97,6 +97,8 @@ pub(crate) struct Dialer {
     avoided: Mutex<Option<String>>,
     /// Whether replicas execute the statements of any session so far.
     logs_statements: AtomicBool,
+    /// Whether no server has responded to only one of several statements so far.
+    batches: AtomicBool,
 }
 
 impl Dialer {
@@ -111,6 +113,7 @@ impl Dialer {
             tls: TlsLoader::default(),
             avoided: Mutex::default(),
             logs_statements: false.into(),
+            batches: true.into(),
         }
     }
 
@@ -131,7 +134,13 @@ impl Dialer {
 
     pub(crate) async fn dial(&self) -> Result<Session> {
         let connect = |login: Option<Login>| async move {
-            self.find_primary(login.as_ref()).await.map_err(|error| self.authenticator.explain(error, login.as_ref()))
+            let batched = self.batches.load(Ordering::Relaxed);
+            let mut result = self.find_primary(login.as_ref()).await;
+            // It takes a new connection, since further responses could still arrive on the first.
+            if result.is_err() && batched && !self.batches.load(Ordering::Relaxed) {
+                result = self.find_primary(login.as_ref()).await;
+            }
+            result.map_err(|error| self.authenticator.explain(error, login.as_ref()))
         };
         self.authenticator.authenticate(&self.timeouts, connect).await
     }
@@ -161,8 +170,9 @@ impl Dialer {
         let user = login.map_or(&self.config.user, |login| &login.user).as_ref().map_or("", Secret::expose);
         let password = login.map_or("", |login| login.password.expose());
         let address = host.map(RemoteHost::address);
-        let connection =
-            handshake(stream, address.map(|it| it.host.as_str()), &self.config, &self.tls, user, password).await?;
+        let handshake = handshake(stream, address.map(|it| it.host.as_str()), &self.config, &self.tls, user, password);
+        let mut connection = handshake.await.map_err(|error| self.config.tls.explain(error))?;
+        connection.batches &= self.batches.load(Ordering::Relaxed);
         let server = address.map_or_else(|| "the Unix socket".into(), ToString::to_string);
         let mut session = Session {
             connection,
@@ -172,7 +182,11 @@ impl Dialer {
             is_desynced: false,
             is_in_cluster: false,
         };
-        session.prepare(self.config.checks_replication).await?;
+        let prepared = session.prepare(self.config.checks_replication).await;
+        if prepared.as_ref().is_err_and(is_one_statement) {
+            self.batches.store(false, Ordering::Relaxed);
+        }
+        prepared?;
         self.logs_statements.fetch_or(session.logs_statements, Ordering::Relaxed);
         Ok(session)
     }

@@ -3,6 +3,8 @@ use std::error::Error as _;
 
 use lock_core::{Error, ErrorKind};
 
+pub(crate) const ACCESS_DENIED: u16 = 1045;
+pub(crate) const INSECURE_TRANSPORT: u16 = 3159;
 pub(crate) const NO_SUCH_TABLE: u16 = 1146;
 const TABLE_ACCESS_DENIED: u16 = 1142;
 pub(crate) const LOCK_WAIT_TIMEOUT: u16 = 1205;
@@ -15,6 +17,10 @@ pub(crate) const SCHEMA_HINT: &str = "as an administrator, apply the SQL that `l
 #[derive(Debug, thiserror::Error)]
 #[error("error {0}")]
 struct Code(u16);
+
+#[derive(Debug, thiserror::Error)]
+#[error("the server responded to only one of several statements")]
+struct OneStatement;
 
 /// Converts an error packet. Its SQLSTATE is absent before the handshake.
 pub(crate) fn from_server(code: u16, text: &[u8]) -> Error {
@@ -49,6 +55,15 @@ pub(crate) fn is_conflict(error: &Error) -> bool {
 /// Returns whether the connection still works, and the server has certainly skipped the rest of the request.
 pub(crate) fn concerns_one_statement(error: &Error) -> bool {
     is_conflict(error) || matches!(code(error), Some(NO_SUCH_TABLE | TABLE_ACCESS_DENIED | LOCK_WAIT_TIMEOUT))
+}
+
+/// Some proxies run only one statement of a request.
+pub(crate) fn one_statement() -> Error {
+    Error::new(ErrorKind::Unavailable, OneStatement.to_string()).with_source(OneStatement)
+}
+
+pub(crate) fn is_one_statement(error: &Error) -> bool {
+    error.source().is_some_and(|cause| cause.is::<OneStatement>())
 }
 
 pub(crate) fn read_only() -> Error {

@@ -18,6 +18,7 @@ const MORE_DATA: u8 = 1;
 /// Any version that has utf8mb4.
 const VERSION: (u16, u16, u16) = (8, 0, 0);
 
+/// A client may only request those that the server offers.
 const CAPABILITIES: CapabilityFlags = CapabilityFlags::CLIENT_PROTOCOL_41
     .union(CapabilityFlags::CLIENT_LONG_PASSWORD)
     .union(CapabilityFlags::CLIENT_SECURE_CONNECTION)
@@ -39,8 +40,18 @@ pub(crate) async fn handshake(
     let mut connection = Connection::new(stream);
     let packet = connection.receive().await?;
     let greeting: HandshakePacket<'_> = ParseBuf(&packet).parse(()).map_err(|_| invalid_response())?;
-    let mut flags = CAPABILITIES;
-    let mut exchange = Exchange { password, nonce: greeting.nonce(), is_socket: host.is_none(), has_tls: false };
+    let mut flags = CAPABILITIES & greeting.capabilities();
+    if !flags.contains(CapabilityFlags::CLIENT_PROTOCOL_41) {
+        return Err(invalid_response());
+    }
+    connection.batches = flags.contains(CapabilityFlags::CLIENT_MULTI_STATEMENTS);
+    let mut exchange = Exchange {
+        password,
+        nonce: greeting.nonce(),
+        is_socket: host.is_none(),
+        has_tls: false,
+        allows_cleartext: config.allows_cleartext,
+    };
     if let Some(host) = host
         && let Some(tls) =
             config.tls.load(certificates, host, greeting.capabilities().contains(CapabilityFlags::CLIENT_SSL)).await?
@@ -56,7 +67,8 @@ pub(crate) async fn handshake(
     let mut method = exchange.method(&plugin)?;
     let proof = exchange.respond(&mut method, &exchange.nonce)?;
     let [user, database] = [user, &config.database].map(|text| Some(text.as_bytes()));
-    let login = HandshakeResponse::new(proof, VERSION, user, database, Some(plugin), flags, None, MAX_PACKET);
+    let plugin = flags.contains(CapabilityFlags::CLIENT_PLUGIN_AUTH).then_some(plugin);
+    let login = HandshakeResponse::new(proof, VERSION, user, database, plugin, flags, None, MAX_PACKET);
     connection.send(&encode(&login)).await?;
     loop {
         let response = match &connection.receive().await?[..] {
@@ -86,16 +98,21 @@ struct Exchange<'a> {
     nonce: Vec<u8>,
     is_socket: bool,
     has_tls: bool,
+    allows_cleartext: bool,
 }
 
 impl Exchange<'_> {
     fn method(&self, plugin: &AuthPlugin<'_>) -> Result<AuthProc> {
-        use AuthPlugin::{CachingSha2Password, MysqlClearPassword, MysqlNativePassword, Sha256Password};
+        use AuthPlugin::{CachingSha2Password, Ed25519, MysqlClearPassword, MysqlNativePassword, Sha256Password};
 
         let problem = match (plugin, plugin.init()) {
-            (MysqlClearPassword, _) if !self.has_tls && !self.is_socket => "requires TLS",
-            (CachingSha2Password | MysqlClearPassword | MysqlNativePassword | Sha256Password, Ok(it)) => return Ok(it),
-            _ => "is not supported; use caching_sha2_password or mysql_native_password",
+            (MysqlClearPassword, _) if !self.has_tls && !self.is_socket && !self.allows_cleartext => {
+                "requires TLS; for a proxy on this host, such as an IAM sidecar, set allow_cleartext=true"
+            }
+            (CachingSha2Password | Ed25519 | MysqlClearPassword | MysqlNativePassword | Sha256Password, Ok(method)) => {
+                return Ok(method);
+            }
+            _ => "is not supported; use caching_sha2_password, ed25519 or mysql_native_password",
         };
         let name = String::from_utf8_lossy(plugin.as_bytes());
         Err(Error::new(ErrorKind::Denied, format!("the authentication method {name:.64} {problem}")))

@@ -33,6 +33,7 @@ mod sql;
 mod store;
 mod table;
 mod tls;
+mod tls_options;
 mod variables;
 mod watch;
 

@@ -40,6 +40,43 @@ pub fn is_tls_failure(_error: &Error) -> bool {
     false
 }
 
+/// What has failed in TLS, for a backend that has its own settings for it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum TlsFault {
+    /// The server's certificate is trusted, but for another host.
+    Name,
+    /// The server's certificate is not trusted.
+    Trust,
+    /// The client and the server have no version or algorithm in common.
+    Protocol,
+}
+
+/// Classifies a TLS failure.
+#[cfg(feature = "_tls")]
+pub fn tls_fault(error: &Error) -> Option<TlsFault> {
+    use rustls::AlertDescription::{HandshakeFailure, InsufficientSecurity, ProtocolVersion};
+    use rustls::CertificateError::{NotValidForName, NotValidForNameContext};
+    use rustls::Error::{AlertReceived, InvalidCertificate, PeerIncompatible};
+
+    match source(error)? {
+        InvalidCertificate(NotValidForName | NotValidForNameContext { .. }) => Some(TlsFault::Name),
+        // This fails even without verification.
+        InvalidCertificate(defect) if *defect == WRONG_KEY => Some(TlsFault::Protocol),
+        InvalidCertificate(_) => Some(TlsFault::Trust),
+        AlertReceived(HandshakeFailure | InsufficientSecurity | ProtocolVersion) | PeerIncompatible(_) => {
+            Some(TlsFault::Protocol)
+        }
+        _ => None,
+    }
+}
+
+/// Returns `None`, since this build has no TLS.
+#[cfg(not(feature = "_tls"))]
+pub fn tls_fault(_error: &Error) -> Option<TlsFault> {
+    None
+}
+
 /// Returns whether the server has not proved that it has its certificate's key.
 pub fn is_bad_signature(error: &Error) -> bool {
     #[cfg(feature = "_tls")]

@@ -15,7 +15,9 @@ mod timeouts;
 mod tls;
 
 pub use auth::{Authenticator, Login};
-pub use error::{io_error, is_bad_signature, is_connection_refused, is_connection_reset, is_tls_failure};
+pub use error::{
+    TlsFault, io_error, is_bad_signature, is_connection_refused, is_connection_reset, is_tls_failure, tls_fault,
+};
 pub use host::RemoteHost;
 pub use last_good::LastGood;
 pub use lock_core::internal::ConnectionLog;

@@ -19,7 +19,7 @@ use crate::store::{Snapshot, Store};
 use crate::time::ServerTime;
 use crate::watermark;
 
-/// The test lock on a store without `delete`. A migration recognizes it by this form.
+/// The test lock on a store that may be unable to delete it. A migration recognizes it by this form.
 const SHARED_TRIAL: &str = "trial of ffffffffffffffffffffffffffffffff";
 
 /// A lock backend that keeps each lock in one record of the store `S`.
@@ -161,7 +161,7 @@ impl<S: Store> Backend for RecordBackend<S> {
         }
         if has_passed(&findings) {
             let mut claim = Claim::on_trial();
-            if !self.driver.store.properties().can_delete {
+            if !self.driver.store.properties().can_delete || self.driver.store.reuses_test_lock() {
                 claim.name = LockName::new(SHARED_TRIAL).expect("the name is valid");
                 claim.mode = Mode::Shared;
             }

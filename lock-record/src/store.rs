@@ -69,6 +69,13 @@ pub trait Store: fmt::Debug + Send + Sync + 'static {
         false
     }
 
+    /// Returns whether all preflight checks use one test lock, although the store can delete. That suits a store whose
+    /// users often lack the permission to delete, and whose `diagnose` checks the permission to create.
+    #[doc(hidden)]
+    fn reuses_test_lock(&self) -> bool {
+        false
+    }
+
     /// Checks that the server is reachable and safe for locks, when a client connects. Each short job waits for it.
     async fn preflight(&self) -> Vec<Finding> {
         Vec::new()

@@ -19,6 +19,16 @@ const REJECTED_CREDENTIALS: [&str; 6] = [
 /// These come with status 400, but a retry can succeed.
 const TRANSIENT: [&str; 3] = ["IDPCommunicationError", "IncompleteBody", "RequestTimeout"];
 
+/// The cause of an error that says how to change the request.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum Correction {
+    #[error("the bucket is in {0}")]
+    Region(String),
+    /// Object Lock requires it.
+    #[error("writes need a checksum")]
+    Checksum,
+}
+
 /// Accepts a success, a missing key or a conflict. `object_store` alone would take any 404 for a missing key.
 pub(crate) fn check(request: &Request<Bytes>, response: &Response<Bytes>) -> Result<()> {
     if response.status().is_success() {
@@ -27,10 +37,15 @@ pub(crate) fn check(request: &Request<Bytes>, response: &Response<Bytes>) -> Res
     let method = request.method();
     let status = response.status().as_u16();
     let body = String::from_utf8_lossy(response.body());
-    let element = |name: &str| body.split_once(&format!("<{name}>")).and_then(|(_, rest)| rest.split('<').next());
+    let element = |name| element(&body, name);
     let code = element("Code").unwrap_or_default();
     let region = response.headers().get("x-amz-bucket-region").and_then(|it| it.to_str().ok()).or(element("Region"));
     let is_unauthenticated = status == 401 || REJECTED_CREDENTIALS.contains(&code);
+    let is_redirect = matches!(
+        (status, code),
+        (301 | 307, _) | (_, "AuthorizationHeaderMalformed" | "IllegalLocationConstraintException")
+    );
+    let region = region.filter(|_| is_redirect);
     let (kind, summary) = match (status, code) {
         // The server has taken a listing for the read of an object.
         (404, "NoSuchKey") if request.uri().query().is_some() => {
@@ -40,7 +55,7 @@ pub(crate) fn check(request: &Request<Bytes>, response: &Response<Bytes>) -> Res
         (304 | 409 | 412, _) if method == Method::PUT => return Ok(()),
         (_, "NoSuchBucket" | "InvalidBucketName") => (ErrorKind::InvalidConfig, "the bucket does not exist"),
         _ if is_unauthenticated => (ErrorKind::Denied, "the server rejected the credentials"),
-        (301, _) | (_, "AuthorizationHeaderMalformed" | "IllegalLocationConstraintException") if region.is_some() => {
+        _ if region.is_some() && status != 307 => {
             (ErrorKind::InvalidConfig, &*format!("wrong region; set region={}", region.unwrap_or_default()))
         }
         _ if status == 429 || code.contains("SlowDown") || code.contains("Throttl") => {
@@ -60,7 +75,20 @@ pub(crate) fn check(request: &Request<Bytes>, response: &Response<Bytes>) -> Res
     let details = String::from_iter(details.map(|text| format!(", {}", truncate(text, 500))));
     let error = Error::new(kind, format!("{summary} (HTTP {status}{details})"));
     let error = retry_after(response.headers()).into_iter().fold(error, Error::with_retry_after);
-    Err(if is_unauthenticated { error.with_source(Unauthenticated::default()) } else { error })
+    let text = body.to_ascii_lowercase();
+    let lacks_checksum =
+        method == Method::PUT && status == 400 && (text.contains("content-md5") || text.contains("checksum"));
+    Err(match region {
+        _ if is_unauthenticated => error.with_source(Unauthenticated::default()),
+        Some(region) => error.with_source(Correction::Region(region.to_owned())),
+        None if lacks_checksum => error.with_source(Correction::Checksum),
+        None => error,
+    })
+}
+
+/// Returns the text of the first XML element with this name.
+pub(crate) fn element<'a>(body: &'a str, name: &str) -> Option<&'a str> {
+    body.split_once(&format!("<{name}>"))?.1.split('<').next()
 }
 
 /// Returns whether the server has accepted the credentials, and denied the request.

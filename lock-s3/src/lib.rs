@@ -28,9 +28,14 @@ mod crypto;
 mod environment;
 mod error;
 mod layout;
+mod location;
+mod network;
 mod preflight;
+mod profile;
 mod session;
+mod sessions;
 mod store;
+mod target;
 mod transport;
 
 pub use config::S3Config;

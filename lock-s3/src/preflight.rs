@@ -24,18 +24,19 @@ const CONCURRENT_RACES: usize = 4;
 /// Checks what a client has to know before its first write. Amazon documents that its conditional writes are atomic, so
 /// only other servers need the probe.
 pub(crate) async fn check(session: Arc<Session>, config: &S3Config) -> Result<Vec<Finding>> {
-    let mut findings = vec![Finding::good("connection", format!("the bucket is {}", session.pool.endpoint()))];
-    findings.extend(verification_warning(Some(&config.tls)));
+    let mut findings = Vec::from_iter(verification_warning(Some(&config.tls)));
     let trace = Trace::default();
     // First, because some servers create a missing bucket for a write.
     match Arc::clone(&session).list(Probe::new(config.prefix.clone()).path.as_ref(), None, &trace).await {
-        Err(error) if session.is_amazon && lacks_permission(&error) => {
+        Err(error) if session.is_amazon() && lacks_permission(&error) => {
             let consequence = "a lock that was never used cannot be acquired";
             findings.push(Finding::warning("permissions", error.to_string(), consequence, "allow s3:ListBucket"));
         }
         listed => drop(listed?),
     }
-    if !session.is_amazon {
+    let found = format!("the bucket is {}{}", session.pool.endpoint(), session.pool.describe_route());
+    findings.insert(0, Finding::good("connection", found));
+    if !session.is_amazon() {
         findings.extend(check_conditions(&session, config, trace).await?);
     }
     Ok(findings)

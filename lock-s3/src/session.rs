@@ -1,67 +1,93 @@
-//! The requests for objects, with one set of keys.
+//! The requests for objects, with one set of keys and in one region.
 use std::sync::Arc;
-use std::time::Duration;
 
 use hyper::body::Bytes;
-use lock_core::{Password, ResolvedOptions, Result, Secret};
+use lock_core::{Password, Result, Secret};
 use lock_fence::is_conflict;
-use lock_net::SharedTimeouts;
-use lock_net::http::{Load, Pool};
-use object_store::aws::AmazonS3;
+use lock_net::http::Pool;
+use object_store::aws::{AmazonS3, AwsCredential, Checksum};
 use object_store::list::{PaginatedListOptions, PaginatedListResult, PaginatedListStore};
 use object_store::path::Path;
 use object_store::{GetOptions, ObjectStore, PutMode, PutOptions, StaticCredentialProvider, UpdateVersion};
 
 use crate::config::S3Config;
-use crate::environment::Environment;
-use crate::error::{from_store, invalid, malformed};
-use crate::transport::{Trace, Transport};
+use crate::error::{Correction, from_store, invalid, malformed};
+use crate::location::Location;
+use crate::network::Network;
+use crate::transport::Trace;
 
-pub(crate) struct SessionSource(pub(crate) S3Config, pub(crate) Environment);
+/// The settings that a server's response can correct.
+#[derive(Clone)]
+pub(crate) struct Dialect {
+    pub(crate) location: Location,
+    sends_checksum: bool,
+}
 
-impl Load for SessionSource {
-    type Session = Session;
-
-    async fn load(&mut self, timeouts: &SharedTimeouts) -> Result<(Session, Duration)> {
-        let Self(config, environment) = self;
-        let target = environment.resolve(config)?;
-        let mut transport = Transport::new(&target.bucket, &target.tls, timeouts).await?;
-        let keys = target.keys.fetch(timeouts).await?;
-        transport.secret = keys.token.clone().map(Secret::new);
-        (_, transport.hint) = Password::Given(Secret::new(&keys.secret_key)).read_with_hint()?;
-        let pool = Arc::clone(&transport.pool);
-        let mut builder = transport
-            .builder()
-            .with_credentials(Arc::new(StaticCredentialProvider::new(keys)))
-            .with_region(target.region)
-            .with_bucket_name(&config.bucket)
-            // In this mode it uses the endpoint unchanged.
-            .with_virtual_hosted_style_request(true)
-            .with_endpoint(target.bucket.to_string())
-            .with_disable_bulk_delete(true);
-        for (name, value) in [("aws_server_side_encryption", &config.sse), ("aws_sse_kms_key_id", &config.sse_kms_key)]
-        {
-            let name = name.parse().expect("object_store has this setting");
-            builder = value.iter().fold(builder, |builder, value| builder.with_config(name, value));
-        }
-        let client = builder.build().map_err(|_| invalid("invalid sse_kms_key"))?;
-        let session = Session { client, pool, is_amazon: target.is_amazon, resolved: target.resolved };
-        Ok((session, target.keys.refresh_interval()))
+impl Dialect {
+    /// Some other servers than Amazon's reject a checksum header.
+    pub(crate) fn new(location: Location) -> Self {
+        Self { sends_checksum: location.is_amazon(), location }
     }
 
-    fn close_idle(session: &Session) {
-        session.pool.close_idle();
+    /// Returns `None` if that would change nothing, or lead to another bucket.
+    pub(crate) fn corrected(&self, correction: &Correction) -> Option<Self> {
+        match correction {
+            Correction::Region(region) => Some(Self { location: self.location.in_region(region)?, ..*self }),
+            Correction::Checksum if self.sends_checksum => None,
+            Correction::Checksum => Some(Self { sends_checksum: true, ..self.clone() }),
+        }
     }
 }
 
 pub(crate) struct Session {
     pub(crate) client: AmazonS3,
     pub(crate) pool: Arc<Pool>,
-    pub(crate) is_amazon: bool,
-    pub(crate) resolved: ResolvedOptions,
+    pub(crate) dialect: Dialect,
 }
 
 impl Session {
+    /// Creates a session without connecting.
+    pub(crate) async fn new(
+        config: &S3Config,
+        network: &Network,
+        dialect: Dialect,
+        keys: &AwsCredential,
+    ) -> Result<Arc<Self>> {
+        let bucket = dialect.location.bucket(config)?;
+        let mut transport = network.transport(&bucket, config.tls.clone()).await?;
+        transport.secret = keys.token.clone().map(Secret::new);
+        (_, transport.hint) = Password::Given(Secret::new(&keys.secret_key)).read_with_hint()?;
+        let pool = Arc::clone(&transport.pool);
+        let keys = AwsCredential {
+            key_id: keys.key_id.clone(),
+            secret_key: keys.secret_key.clone(),
+            token: keys.token.clone(),
+        };
+        let mut builder = transport
+            .builder()
+            .with_credentials(Arc::new(StaticCredentialProvider::new(keys)))
+            .with_region(&dialect.location.region)
+            .with_bucket_name(&config.bucket)
+            // In this mode it uses the endpoint unchanged.
+            .with_virtual_hosted_style_request(true)
+            .with_endpoint(bucket.to_string())
+            .with_disable_bulk_delete(true);
+        if dialect.sends_checksum {
+            builder = builder.with_checksum_algorithm(Checksum::SHA256);
+        }
+        for (name, value) in [("aws_server_side_encryption", &config.sse), ("aws_sse_kms_key_id", &config.sse_kms_key)]
+        {
+            let name = name.parse().expect("object_store has this setting");
+            builder = value.iter().fold(builder, |builder, value| builder.with_config(name, value));
+        }
+        let client = builder.build().map_err(|_| invalid("invalid sse_kms_key"))?;
+        Ok(Arc::new(Self { client, pool, dialect }))
+    }
+
+    pub(crate) fn is_amazon(&self) -> bool {
+        self.dialect.location.is_amazon()
+    }
+
     /// Returns the ETag and the content, if the object exists.
     pub(crate) async fn get(self: Arc<Self>, path: &Path, trace: &Trace) -> Result<Option<(String, Bytes)>> {
         let options = GetOptions { extensions: trace.extensions(), ..GetOptions::default() };

@@ -6,21 +6,20 @@ use futures_util::future::{BoxFuture, Shared};
 use futures_util::{FutureExt, StreamExt, TryStreamExt, stream};
 use lock_core::internal::{CallScope, lock};
 use lock_core::{Error, ErrorKind, Finding, ResolvedOptions, Result, Timeouts, async_trait};
-use lock_net::http::Rotation;
 use lock_net::{ConnectionLog, SharedTimeouts};
 use lock_record::{Key, Kind, Properties, Record, RecordBackend, ServerTime, Snapshot, Store, Stored};
 use object_store::path::Path;
 
 use crate::config::S3Config;
-use crate::environment::Environment;
-use crate::session::{Session, SessionSource};
+use crate::session::Session;
+use crate::sessions::Sessions;
 use crate::transport::Trace;
 use crate::{layout, preflight};
 
 const CONCURRENT_READS: usize = 16;
 
 /// A lock backend that stores locks in an S3 bucket. `S3Backend::new` takes an [`S3Config`], and reads the AWS
-/// environment variables.
+/// environment variables. It reads `~/.aws` when it connects.
 pub type S3Backend = RecordBackend<BucketStore>;
 
 type Check = Shared<BoxFuture<'static, Result<Vec<Finding>>>>;
@@ -30,7 +29,7 @@ type Check = Shared<BoxFuture<'static, Result<Vec<Finding>>>>;
 pub struct BucketStore {
     config: S3Config,
     timeouts: SharedTimeouts,
-    sessions: Arc<Rotation<SessionSource>>,
+    sessions: Arc<Sessions>,
     check: Mutex<Option<Check>>,
     is_connected: AtomicBool,
     log: ConnectionLog,
@@ -39,7 +38,7 @@ pub struct BucketStore {
 impl From<S3Config> for BucketStore {
     fn from(config: S3Config) -> Self {
         let timeouts = SharedTimeouts::default();
-        let sessions = Rotation::new(SessionSource(config.clone(), Environment::current()), timeouts.clone());
+        let sessions = Arc::new(Sessions::new(config.clone(), timeouts.clone()));
         Self { config, timeouts, sessions, check: None.into(), is_connected: false.into(), log: Default::default() }
     }
 }
@@ -140,12 +139,15 @@ impl Store for BucketStore {
     }
 
     async fn preflight(&self) -> Vec<Finding> {
-        self.check_once().await.unwrap_or_else(|error| vec![Finding::refused("bucket", error, "")])
+        let checked = self.check_once().await;
+        let mut findings = self.sessions.findings();
+        findings.extend(checked.unwrap_or_else(|error| vec![Finding::refused("bucket", error, "")]));
+        findings
     }
 
     async fn diagnose(&self) -> Vec<Finding> {
         let mut findings = Vec::new();
-        if self.sessions.loaded().is_some_and(|session| session.is_amazon) {
+        if self.sessions.loaded().is_some_and(|session| session.is_amazon()) {
             let probe = async |session| preflight::check_conditions(&session, &self.config, Trace::default()).await;
             match self.call(probe).await {
                 Ok(found) => findings = found,
@@ -170,7 +172,7 @@ impl Store for BucketStore {
     }
 
     fn resolved_options(&self) -> ResolvedOptions {
-        self.sessions.loaded().map(|session| session.resolved.clone()).unwrap_or_default()
+        self.sessions.resolved_options()
     }
 
     fn needs_connection(&self) -> bool {

@@ -3,12 +3,12 @@ use std::fmt;
 use std::sync::{Arc, Mutex};
 
 use http_body_util::BodyExt;
+use hyper::body::Bytes;
 use hyper::header::{AUTHORIZATION, CONTENT_LENGTH, DATE, HeaderValue};
-use hyper::{HeaderMap, Request};
+use hyper::{HeaderMap, Request, Response};
 use lock_core::internal::{MASK, lock};
-use lock_core::{Error, Result, Secret, Tls, async_trait, report_progress};
-use lock_net::http::{Endpoint, Pool};
-use lock_net::{SharedTimeouts, TlsLoader};
+use lock_core::{Result, Secret, async_trait, report_progress};
+use lock_net::http::Pool;
 use lock_record::ServerTime;
 use object_store::aws::AmazonS3Builder;
 use object_store::client::{
@@ -62,20 +62,42 @@ pub(crate) struct Transport {
 }
 
 impl Transport {
-    pub(crate) async fn new(endpoint: &Endpoint, tls: &Tls, timeouts: &SharedTimeouts) -> Result<Self> {
-        let tls = TlsLoader::default().load(endpoint.has_tls.then_some(tls), &endpoint.address.host).await?;
-        Ok(Self {
-            pool: Arc::new(Pool::new(endpoint.clone(), tls, timeouts.clone())),
-            authorization: None,
-            secret: None,
-            hint: None,
-        })
+    pub(crate) fn new(pool: Pool) -> Self {
+        Self { pool: Arc::new(pool), authorization: None, secret: None, hint: None }
     }
 
     pub(crate) fn builder(self) -> AmazonS3Builder {
         // A resent write that had succeeded would be reported as a conflict.
         let retry = RetryConfig { max_retries: 0, ..RetryConfig::default() };
         AmazonS3Builder::new().with_http_connector(self).with_crypto_provider(Arc::new(Crypto)).with_retry(retry)
+    }
+
+    /// Returns a success, a missing key or a conflict.
+    pub(crate) async fn send(&self, request: HttpRequest) -> Result<Response<Bytes>> {
+        let (mut head, body) = request.into_parts();
+        head.headers.extend(self.authorization.clone().map(|token| (AUTHORIZATION, token)));
+        let body = body.collect().await.expect("the body is in memory");
+        let request = Request::from_parts(head, body.to_bytes());
+        let address = &self.pool.endpoint().address;
+        let sent = Instant::now();
+        let mut response = self.pool.send(&request).await.map_err(|error| error.in_context(address))?;
+        report_progress();
+        if let Some(secret) =
+            self.secret.as_ref().filter(|it| !response.status().is_success() && !it.expose().is_empty())
+        {
+            response = response.map(|body| String::from_utf8_lossy(&body).replace(secret.expose(), MASK).into());
+        }
+        let server = || format!("{address}{}", self.pool.describe_route());
+        check(&request, &response).map_err(|error| error.with_rejection_hint(self.hint).in_context(server()))?;
+        if let Some(Trace(exchanges)) = request.extensions().get() {
+            lock(exchanges).push(Exchange {
+                sent,
+                received: Instant::now(),
+                is_success: response.status().is_success(),
+                headers: response.headers().clone(),
+            });
+        }
+        Ok(response)
     }
 }
 
@@ -88,28 +110,7 @@ impl HttpConnector for Transport {
 #[async_trait]
 impl HttpService for Transport {
     async fn call(&self, request: HttpRequest) -> Result<HttpResponse, HttpError> {
-        let (mut head, body) = request.into_parts();
-        head.headers.extend(self.authorization.clone().map(|token| (AUTHORIZATION, token)));
-        let request = Request::from_parts(head, body.collect().await?.to_bytes());
-        let address = &self.pool.endpoint().address;
-        let failed = |error: Error| HttpError::new(HttpErrorKind::Unknown, error.in_context(address));
-        let sent = Instant::now();
-        let mut response = self.pool.send(&request).await.map_err(failed)?;
-        report_progress();
-        if let Some(secret) =
-            self.secret.as_ref().filter(|it| !response.status().is_success() && !it.expose().is_empty())
-        {
-            response = response.map(|body| String::from_utf8_lossy(&body).replace(secret.expose(), MASK).into());
-        }
-        check(&request, &response).map_err(|error| failed(error.with_rejection_hint(self.hint)))?;
-        if let Some(Trace(exchanges)) = request.extensions().get() {
-            lock(exchanges).push(Exchange {
-                sent,
-                received: Instant::now(),
-                is_success: response.status().is_success(),
-                headers: response.headers().clone(),
-            });
-        }
+        let mut response = self.send(request).await.map_err(|error| HttpError::new(HttpErrorKind::Unknown, error))?;
         // `object_store` requires it, also after a proxy has sent the body in chunks.
         let length = response.body().len();
         response.headers_mut().insert(CONTENT_LENGTH, length.into());

@@ -9,7 +9,7 @@ use lock_core::ResolvedOptions;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use self::options::{absolute, absolute_value, make_paths_absolute, set_option};
+use self::options::{absolute, absolute_value, make_paths_absolute, set_option, split_query};
 use crate::exit::warn;
 
 /// The URL of the lock service.
@@ -99,7 +99,7 @@ pub(crate) fn is_inherited(table: &Value) -> bool {
 
 /// Covers the requirements and the address, but no credentials: it remains if the command unsets [`CONFIG`].
 fn fingerprint(table: &Value) -> String {
-    let address = table["url"].as_str().and_then(|url| url.rsplit('@').next()?.split('?').next());
+    let address = table["url"].as_str().and_then(|url| split_query(url).0.rsplit('@').next());
     let text = format!("{} {}", address.unwrap_or_default(), table["require"]);
     format!("{:08x}", adler2::adler32_slice(text.as_bytes()))
 }

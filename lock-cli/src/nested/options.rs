@@ -7,18 +7,27 @@ use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, utf8_perc
 /// The URL options whose value is a path, in all their spellings.
 const PATH_OPTIONS: [&[&str]; 5] = [
     &["password_file", "sentinel_password_file", "kubeconfig"],
-    &["ca", "sslrootcert", "sslca", "ssl-ca", "ssl_ca"],
+    &["ca", "sslrootcert", "sslca", "ssl-ca", "ssl_ca", "serverSslCert"],
     &["cert", "sslcert", "ssl-cert", "ssl_cert"],
     &["key", "sslkey", "ssl-key", "ssl_key"],
-    &["socket", "socketPath", "unix_socket"],
+    &["socket", "socketPath", "unix_socket", "localSocket"],
 ];
 
 /// The characters that are encoded in a value.
 const IN_VALUE: &AsciiSet = &NON_ALPHANUMERIC.remove(b'/').remove(b':').remove(b'-').remove(b'.').remove(b'_');
 
+/// Returns the text before the options, and the options. In Go's form for MySQL, the password may have a `?`.
+pub(super) fn split_query(url: &str) -> (&str, &str) {
+    let address = url.rfind("@tcp(").max(url.rfind("@unix(")).unwrap_or(0);
+    match url[address..].find('?') {
+        Some(offset) => (&url[..address + offset], &url[address + offset + 1..]),
+        None => (url, ""),
+    }
+}
+
 /// Replaces the value of an option, or appends the option.
 pub(super) fn set_option(url: &mut String, name: &str, value: &str) {
-    let (location, query) = url.trim().split_once('?').unwrap_or((url.trim(), ""));
+    let (location, query) = split_query(url.trim());
     let option = format!("{name}={}", utf8_percent_encode(value, IN_VALUE));
     let mut options: Vec<&str> = query.split('&').filter(|option| !option.is_empty()).collect();
     let has_name = |option: &&str| percent_decode_str(option).decode_utf8_lossy().split('=').next() == Some(name);

@@ -29,7 +29,7 @@ pub(crate) fn schemes() -> Schemes {
 pub(crate) fn register(tests: &mut Tests) {
     let local = tests![
         added_scheme::lockctl_uses_its_properties,
-        mysql::the_connection_strings_of_other_drivers_get_the_right_spelling,
+        mysql::other_connection_strings_get_the_right_spelling,
         outage::what_was_refused_leaves_nothing_to_be_told,
         outage::what_may_have_happened_is_told,
         outage::whoever_waits_for_a_free_lock_is_told_what_is_in_the_way,
@@ -65,7 +65,10 @@ pub(crate) fn register(tests: &mut Tests) {
     tests.add(Some(ETCD), on_etcd);
     tests.add(Some(ZOOKEEPER), tests![zookeeper::the_doctor_says_what_a_short_session_means]);
     tests.add(Some(KUBE_APISERVER), tests![kubernetes::lockctl_works_from_a_kubeconfig]);
-    tests.add(Some(MARIADB), tests![mysql::lockctl_works_with_the_printed_schema]);
+    tests.add(
+        Some(MARIADB),
+        tests![mysql::lockctl_works_with_the_printed_schema, mysql::the_urls_of_other_drivers_reach_the_same_locks],
+    );
     tests.add(Some(MINIO), tests![nested::a_nested_run_stays_with_its_s3_endpoint]);
     tests.add(Some(POSTGRES), tests![nested::a_nested_run_keeps_the_tls_settings_of_postgres]);
     tests.on_each(operator::holders_permits_and_waiters_are_shown).in_ci(Kind::FAST).in_ci(&[S3]);

@@ -31,14 +31,43 @@ pub(crate) async fn lockctl_works_with_the_printed_schema() {
     }
 }
 
-pub(crate) async fn the_connection_strings_of_other_drivers_get_the_right_spelling() {
+pub(crate) async fn the_urls_of_other_drivers_reach_the_same_locks() {
+    let server = Server::start(mysql).await.unwrap();
+    let grant = "CREATE USER 'app@db'@localhost IDENTIFIED BY 'p@ss'; GRANT ALL ON shop.* TO 'app@db'@localhost";
+    mysql_query(server.address(), grant).await.unwrap();
+    let host = server.address();
+    let job = Job::start(&Locks::at(format!("mysql://root@{host}/shop")), "a").await;
+    let encoded = "app%40db:p%40ss";
     for url in [
-        "jdbc:mysql://127.0.0.1/shop?user=app&password=s3cret",
-        "mysql+pymysql://app:s3cret@127.0.0.1/shop",
-        "mysql2://app:s3cret@127.0.0.1/shop",
+        format!("mysql2://{encoded}@{host}/shop?encoding=utf8mb4&pool=5&checkout_timeout=5"),
+        format!("trilogy://{encoded}@{host}/shop"),
+        format!("mysql+pymysql://{encoded}@{host}/shop?charset=utf8mb4&ssl_disabled=True"),
+        format!("mariadb+mariadbconnector://{encoded}@{host}/shop"),
+        format!("pdo-mysql://{encoded}@{host}/shop?serverVersion=10.11.2-MariaDB"),
+        format!("jdbc:mysql://{host}/shop?user=app@db&password=p@ss&useSSL=false&verifyServerCertificate=false"),
+        format!("jdbc:mariadb://{host}/shop?user=app@db&password=p@ss"),
+        format!("app@db:p@ss@tcp({host})/shop?parseTime=true&loc=Local"),
+        format!("mysql://{encoded}@tcp({host})/shop"),
+        format!("app@db:p@ss@unix({}/mysql.sock)/shop", server.directory().display()),
+    ] {
+        let locks = Locks::at(&url);
+        assert_holders(&locks, &[&job.holder]).await;
+        let nested =
+            done(&mut locks.lockctl(&["run", "-v", "b", env!("CARGO_BIN_EXE_lockctl"), "run", "c", "true"])).await;
+        assert!(
+            nested.status == Some(0) && !nested.stderr.contains("p@ss") && !nested.stderr.contains("%40ss"),
+            "{url}: {nested:?}"
+        );
+    }
+    job.finish().await;
+}
+
+pub(crate) async fn other_connection_strings_get_the_right_spelling() {
+    for url in [
+        "jdbc:mysql:replication://127.0.0.1/shop?user=app&password=s3cret",
+        "mysql+pyodbc://app:s3cret@name",
         "mysql:host=127.0.0.1;dbname=shop",
-        "app:s3cret@tcp(127.0.0.1:1)/shop",
-        "mysql://app:s3cret@tcp(127.0.0.1:1)/shop",
+        "app:s3cret@tcp(127.0.0.1:1)",
     ] {
         let output = done(&mut Locks::at(url.to_owned()).lockctl(&["schema"])).await;
         assert!(output.stderr.contains("write mysql://USER") && !output.stderr.contains("s3cret"), "{output:?}");

@@ -40,7 +40,7 @@ impl Shell {
         let mut shell = Command::new("sh");
         shell.args(["-c", &format!("exec 2>&1; ulimit -v 1000000; {script}"), "sh", argument]);
         shell.env_clear().env("PATH", format!("{}:{}", self.0.path().display(), env::var("PATH").unwrap()));
-        shell.env("LOCAL", self.local_url()).current_dir(&self.0).kill_on_drop(true);
+        shell.env("HOME", self.0.path()).env("LOCAL", self.local_url()).current_dir(&self.0).kill_on_drop(true);
         let output = soon(shell.output()).await.unwrap();
         (output.status.code().unwrap_or(-1), String::from_utf8(output.stdout).unwrap())
     }

@@ -21,6 +21,15 @@ pub fn read_text(path: &Path) -> io::Result<String> {
     String::from_utf8(read(path, TEXT_MIB)?).map_err(|_| invalid_encoding())
 }
 
+/// Reads a configuration that may embed many certificates, such as a kubeconfig.
+///
+/// # Errors
+///
+/// As for [`read_text`].
+pub fn read_large_text(path: &Path) -> io::Result<String> {
+    String::from_utf8(read(path, PEM_MIB)?).map_err(|_| invalid_encoding())
+}
+
 /// Reads a certificate or key file. Comments in it may have any encoding.
 ///
 /// # Errors

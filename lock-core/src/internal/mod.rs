@@ -14,7 +14,7 @@ mod watermark;
 pub use self::backports::{display_fn, pop_front_if};
 pub use self::blocking::block_on;
 pub use self::duration::{DurationError, parse_duration};
-pub use self::file::{read_pem, read_text};
+pub use self::file::{read_large_text, read_pem, read_text};
 pub use self::mutex::lock;
 pub use self::outage::{MIN_EXTENSION_INTERVAL, extension_backoff, stop_margin, tolerated_outage, ttl_for_outage};
 pub use self::permits::wait_for_permit;

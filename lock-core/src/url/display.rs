@@ -22,15 +22,17 @@ pub(super) fn is_secret(option: &str) -> bool {
 fn is_harmless(option: &str, value: &str) -> bool {
     match option {
         "prefix" => true,
+        // As in `kubernetes-admin@kubernetes`. Credentials before an '@' would have a colon.
+        "context" if value.contains('@') => value.chars().all(|c| c.is_ascii_alphanumeric() || "-._@".contains(c)),
         // A cloud provider's contexts have colons and slashes. A URL with credentials has an '@' or a '='.
         "context" | "endpoint" | "server" | "sse" => {
             value.chars().all(|c| c.is_ascii_alphanumeric() || "-._:/[]".contains(c))
         }
-        "acl" | "channel_binding" | "check_replication" | "clock_skew" | "connect_timeout" | "create_schema" | "db"
-        | "dbname" | "delete_foreign" | "drift" | "eviction" | "lock_delay" | "lock_schema" | "notify"
-        | "op_timeout" | "path_style" | "pg_env" | "pgbouncer" | "port" | "private" | "protocol" | "proxy"
-        | "region" | "replica_timeout" | "replicas" | "sasl" | "schema" | "shared" | "ssl-mode" | "ssl_cert_reqs"
-        | "sslmode" | "tls_server_name" | "tls_verify" => {
+        "acl" | "allow_cleartext" | "channel_binding" | "check_replication" | "clock_skew" | "connect_timeout"
+        | "create_schema" | "db" | "dbname" | "delete_foreign" | "drift" | "eviction" | "lock_delay"
+        | "lock_schema" | "notify" | "op_timeout" | "path_style" | "pg_env" | "pgbouncer" | "port" | "private"
+        | "protocol" | "proxy" | "region" | "replica_timeout" | "replicas" | "sasl" | "schema" | "shared"
+        | "ssl-mode" | "ssl_cert_reqs" | "sslmode" | "tls_server_name" | "tls_verify" => {
             value.trim().chars().all(|c| c.is_ascii_alphanumeric() || "-._".contains(c))
         }
         // Any other value could be the contents of the file, or include credentials.

@@ -4,6 +4,7 @@ mod access;
 mod ambiguity;
 mod credentials;
 mod display;
+mod drivers;
 mod parse;
 mod secret;
 mod settings;
@@ -23,7 +24,9 @@ pub use self::settings::Settings;
 /// ```
 ///
 /// The user, password, path and options are percent-decoded. An IPv6 address must be in brackets. `@` and `#` in a
-/// value must be written as `%40` and `%23`, so that a typo cannot turn part of a password into a path.
+/// value must be written as `%40` and `%23`, so that a typo cannot turn part of a password into a path. Only the
+/// options `context`, `user` and `password` may have a plain `@`. The MySQL connection strings of JDBC and Go are
+/// accepted too.
 ///
 /// A path or option that looks like a copy-and-paste mistake, such as a trailing space or a second host, is rejected
 /// unless it is percent-encoded. Other whitespace around the URL is ignored. The maximum length is 64 KiB.

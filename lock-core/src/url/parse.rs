@@ -5,6 +5,7 @@ use std::str::FromStr;
 use percent_encoding::percent_decode_str;
 
 use super::ambiguity::{Ambiguity, QUOTES};
+use super::drivers;
 use crate::internal::is_invisible;
 use crate::{Error, ErrorKind, Host, LockUrl, Result, Secret};
 
@@ -13,6 +14,10 @@ const LIMIT_KIB: usize = 64;
 
 /// The length limit of a DNS name.
 const HOST_LIMIT: usize = 255;
+
+/// The options in which an `@` needs no escape: kubeadm's context has one, and so do the users and passwords of JDBC
+/// URLs. Anywhere else, it may end a password that has an unescaped `?`.
+const MAY_HAVE_AT_SIGN: [&str; 3] = ["context", "password", "user"];
 
 type Parsed<T> = Result<T, String>;
 
@@ -23,6 +28,8 @@ impl FromStr for LockUrl {
     ///
     /// [`ErrorKind::InvalidConfig`] if the URL is malformed. The message identifies the invalid part.
     fn from_str(text: &str) -> Result<Self> {
+        let translated = drivers::translate(text.trim());
+        let text = translated.as_deref().unwrap_or(text);
         // Text that is well-formed as it stands is never trimmed: for released clients, its trailing space is a part of
         // the namespace.
         parse(text)
@@ -71,12 +78,12 @@ fn parse(text: &str) -> Parsed<(LockUrl, Raw<'_>)> {
         return Err("password= follows a host; expected user:password@host, with %3D for '=' in a password".to_owned());
     }
     let (userinfo, hosts) = authority.split_once('@').unwrap_or(("", authority));
-    for (part, text) in [("user or password", userinfo), ("hosts", hosts), ("path", path), ("options", query)] {
-        if text.contains(['@', '#']) {
-            return Err(format!(
-                "unescaped '@' or '#' in the {part}; write %40 and %23, and in a password %2F for '/' and %3F for '?'"
-            ));
-        }
+    for (part, text) in [("user or password", userinfo), ("hosts", hosts), ("path", path)] {
+        check_escapes(part, text, &['@', '#'])?;
+    }
+    for option in query.split('&') {
+        let may_have_at_sign = option.split_once('=').is_some_and(|(name, _)| MAY_HAVE_AT_SIGN.contains(&name));
+        check_escapes("options", option, if may_have_at_sign { &['#'] } else { &['@', '#'] })?;
     }
     let (user, password) = userinfo.split_once(':').map_or((userinfo, None), |(user, password)| (user, Some(password)));
     let url = LockUrl {
@@ -91,6 +98,15 @@ fn parse(text: &str) -> Parsed<(LockUrl, Raw<'_>)> {
         options: parse_options(query)?,
     };
     Ok((url, Raw { path, query }))
+}
+
+fn check_escapes(part: &str, text: &str, reserved: &[char]) -> Parsed<()> {
+    if text.contains(reserved) {
+        return Err(format!(
+            "unescaped '@' or '#' in the {part}; write %40 and %23, and in a password %2F for '/' and %3F for '?'"
+        ));
+    }
+    Ok(())
 }
 
 fn split_scheme(text: &str) -> Parsed<(&str, &str)> {

@@ -1,33 +1,37 @@
-//! Reads one context from kubeconfig files. As in kubectl, the first file that defines a name wins, and a relative
-//! path starts at the file that contains it.
+//! Reads one context from kubeconfig files. As in kubectl, the first file that defines a name wins.
 use std::env;
-use std::path::{self, Path, PathBuf};
+use std::path::{self, PathBuf};
 
 use base64::prelude::{BASE64_STANDARD, Engine};
-use lock_core::internal::{excerpt, read_text, show_path};
-use lock_core::{Password, Result, Secret, Tls, read_files};
-use lock_net::{Certificates, Pem};
+use lock_core::internal::{excerpt, truncate};
+use lock_core::{Password, Result, Secret, read_files};
+use lock_net::Pem;
+use lock_net::http::{Endpoint, Programs};
+use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde_json::{Value, json};
 
 use super::plugin::Plugin;
-use super::server::{Access, FILE_REFRESH, invalid};
+use super::section::Section;
+use super::server::{Access, Authorization, invalid};
 
-/// To ignore one of these would change the route or the identity.
-const UNSUPPORTED: [&str; 4] = ["proxy-url", "auth-provider", "as", "username"];
-
-/// A whole file, or one of its contexts, clusters or users.
-struct Section {
-    file: PathBuf,
-    fields: Value,
+/// A context, before its plugin has run.
+struct Context {
+    name: String,
+    access: Access,
+    plugin: Option<Plugin>,
 }
 
 /// Returns the name of the context, and its configuration.
-pub(super) async fn load(files: Vec<PathBuf>, context: Option<String>) -> Result<(String, Access)> {
-    let (context, mut access, plugin) = read_files(move || select(&read_all(files)?, context)).await?;
+pub(super) async fn load(
+    files: Vec<PathBuf>,
+    context: Option<String>,
+    programs: &Programs,
+) -> Result<(String, Access)> {
+    let Context { name, mut access, plugin } = read_files(move || select(&read_all(files)?, context)).await?;
     if let Some(plugin) = plugin {
-        plugin.authenticate(&mut access).await?;
+        plugin.authenticate(&mut access, programs).await?;
     }
-    Ok((context, access))
+    Ok((name, access))
 }
 
 /// Returns the absolute paths of the files that kubectl would read.
@@ -50,37 +54,102 @@ fn read_all(mut files: Vec<PathBuf>) -> Result<Vec<Section>> {
     files.into_iter().map(Section::read).collect()
 }
 
-fn select(files: &[Section], name: Option<String>) -> Result<(String, Access, Option<Plugin>)> {
+fn select(files: &[Section], name: Option<String>) -> Result<Context> {
     let name = name.or_else(|| files.iter().find_map(|file| file.text("current-context")).map(str::to_owned));
     let name = name.ok_or_else(|| invalid("the kubeconfig has no current-context; add context=NAME to the URL"))?;
     let context = find(files, "context", &name)?;
     let cluster = find(files, "cluster", context.text("cluster").unwrap_or_default())?;
-    let user = match context.text("user") {
-        Some(user) => find(files, "user", user)?,
-        None => Section { file: PathBuf::new(), fields: Value::Null },
-    };
-    let mut tls = cluster.text("tls-server-name").into_iter().fold(Tls::new(), Tls::with_server_name);
-    if cluster.fields["insecure-skip-tls-verify"] == true {
-        tls = tls.without_verification();
+    let user = context.text("user").map_or_else(|| Ok(Section::default()), |user| find(files, "user", user));
+    let mut access = Access::anonymous(server(&cluster)?);
+    access.proxy_url = cluster.text("proxy-url").map(Secret::new);
+    if let Ok(user) = &user {
+        access.impersonation = impersonation(user)?;
     }
-    let identity = match (user.pem("client-certificate")?, user.pem("client-key")?) {
-        (Some(_), None) => return Err(invalid("the kubeconfig has a client-certificate without a client-key")),
-        (certificate, key) => certificate.zip(key),
-    };
+    // kubectl uses no credentials without TLS, as behind `kubectl proxy`.
+    if !access.server.has_tls {
+        return Ok(Context { name, access, plugin: None });
+    }
+    if let Some(name) = cluster.text("tls-server-name") {
+        access.tls = access.tls.with_server_name(name);
+    }
+    if cluster.fields["insecure-skip-tls-verify"] == true {
+        access.tls = access.tls.without_verification();
+    }
+    let user = user?;
+    access.certificates.ca = cluster.pem("certificate-authority")?;
+    access.certificates.identity = identity(&user)?;
+    access.authorization = authorization(&user)?;
+    let mut plugin = None;
+    if user.has("exec") && !access.has_credentials() {
+        plugin = Some(Plugin::new(&user.fields["exec"], &user.file, cluster_info(&cluster, &access))?);
+    }
+    Ok(Context { name, access, plugin })
+}
+
+fn server(cluster: &Section) -> Result<Endpoint> {
+    match cluster.text("server") {
+        Some(server) if !server.contains("://") => format!("http://{server}").parse(),
+        server => server.unwrap_or_default().parse(),
+    }
+}
+
+fn identity(user: &Section) -> Result<Option<(Pem, Pem)>> {
+    let Some(certificate) = user.pem("client-certificate")? else { return Ok(None) };
+    let key = user.pem("client-key")?;
+    Ok(Some((certificate, key.ok_or_else(|| invalid("the kubeconfig has a client-certificate without a client-key"))?)))
+}
+
+fn authorization(user: &Section) -> Result<Option<Authorization>> {
     if user.has("token") && user.text("token").is_none() {
         return Err(invalid("invalid token in the kubeconfig: expected a string in quotes"));
     }
-    let token = user.path("tokenFile").map(|file| Password::InFile(file).read()).transpose()?;
-    let access = Access {
-        server: cluster.text("server").unwrap_or_default().parse()?,
-        tls,
-        certificates: Certificates { ca: cluster.pem("certificate-authority")?, identity },
-        token: token.or_else(|| user.text("token").map(Secret::new)),
-        refresh_after: FILE_REFRESH,
+    let in_file = user.path("tokenFile").map(|file| Password::InFile(file).read());
+    let token = match (in_file, user.text("token")) {
+        (Some(Ok(token)), _) => Some(token),
+        (_, Some(token)) => Some(Secret::new(token)),
+        (Some(Err(error)), None) => return Err(error),
+        (None, None) => provider_token(&user.fields["auth-provider"])?,
     };
-    let needs_plugin = access.token.is_none() && access.certificates.identity.is_none() && user.has("exec");
-    let plugin = needs_plugin.then(|| Plugin::new(&user.fields["exec"], &user.file, cluster_info(&cluster, &access)));
-    Ok((name, access, plugin.transpose()?))
+    if let Some(token) = token {
+        return Ok(Some(Authorization::Bearer(token)));
+    }
+    Ok(user.text("username").map(|name| {
+        let pair = format!("{name}:{}", user.text("password").unwrap_or_default());
+        Authorization::Basic(Secret::new(BASE64_STANDARD.encode(pair)))
+    }))
+}
+
+/// kubectl's only remaining provider is `oidc`, which keeps its current token in the kubeconfig.
+fn provider_token(provider: &Value) -> Result<Option<Secret>> {
+    if provider.is_null() {
+        return Ok(None);
+    }
+    match provider["config"]["id-token"].as_str() {
+        Some(token) if provider["name"] == "oidc" => Ok(Some(Secret::new(token))),
+        _ => {
+            Err(invalid("an \"auth-provider\" is not supported, except for oidc with an id-token; use an exec plugin"))
+        }
+    }
+}
+
+fn impersonation(user: &Section) -> Result<Vec<(String, String)>> {
+    let mut headers = Vec::new();
+    let mut add = |name: &str, values: &Value| {
+        let values = values.as_array().map_or(std::slice::from_ref(values), Vec::as_slice);
+        for value in values.iter().filter(|value| !value.is_null() && *value != "") {
+            let value =
+                value.as_str().ok_or_else(|| invalid("invalid \"as\" fields in the kubeconfig: expected strings"))?;
+            headers.push((format!("impersonate-{name}"), value.to_owned()));
+        }
+        Result::<()>::Ok(())
+    };
+    add("user", &user.fields["as"])?;
+    add("uid", &user.fields["as-uid"])?;
+    add("group", &user.fields["as-groups"])?;
+    for (key, values) in user.fields["as-user-extra"].as_object().into_iter().flatten() {
+        add(&format!("extra-{}", utf8_percent_encode(key, NON_ALPHANUMERIC)), values)?;
+    }
+    Ok(headers)
 }
 
 /// Returns the cluster in the form that a credential plugin can request.
@@ -96,54 +165,10 @@ fn cluster_info(cluster: &Section, access: &Access) -> Value {
 }
 
 fn find(files: &[Section], kind: &str, name: &str) -> Result<Section> {
-    let section = files.iter().find_map(|file| file.entry(kind, name));
-    let section = section.ok_or_else(|| invalid(format!("the kubeconfig has no {kind} \"{}\"", excerpt(name))))?;
-    match UNSUPPORTED.into_iter().find(|field| section.has(field)) {
-        Some(field) => Err(invalid(format!(
-            "the kubeconfig field \"{field}\" is not supported; run `kubectl proxy`, and set server= to its address"
-        ))),
-        None => Ok(section),
-    }
-}
-
-impl Section {
-    fn read(file: PathBuf) -> Result<Self> {
-        let shown = show_path(&file);
-        let text = read_text(&file).map_err(|error| invalid(format!("cannot read the kubeconfig {shown}: {error}")))?;
-        // The parser's message can quote a secret.
-        let documents: Vec<Value> = serde_saphyr::from_multiple(&text).map_err(|error| {
-            let line = error.location().map(|at| format!(" in line {}", at.line())).unwrap_or_default();
-            invalid(format!("the kubeconfig {shown} has invalid YAML{line}"))
-        })?;
-        Ok(Self { file, fields: documents.into_iter().next().unwrap_or_default() })
-    }
-
-    /// Looks up `name` in a list such as `users: [{name: ..., user: ...}]`.
-    fn entry(&self, kind: &str, name: &str) -> Option<Self> {
-        let entry = self.fields[format!("{kind}s")].as_array()?.iter().find(|entry| entry["name"] == name)?;
-        Some(Self { file: self.file.clone(), fields: entry[kind].clone() })
-    }
-
-    fn has(&self, field: &str) -> bool {
-        !self.fields[field].is_null() && self.fields[field] != ""
-    }
-
-    fn text(&self, field: &str) -> Option<&str> {
-        self.fields[field].as_str().filter(|text| !text.is_empty())
-    }
-
-    fn path(&self, field: &str) -> Option<PathBuf> {
-        Some(self.file.parent().unwrap_or(Path::new("")).join(self.text(field)?))
-    }
-
-    /// Returns the embedded form of `field`, or else the file that it names.
-    fn pem(&self, field: &str) -> Result<Option<Pem>> {
-        let Some(data) = self.text(&format!("{field}-data")) else {
-            return self.path(field).as_deref().map(Pem::read).transpose();
-        };
-        let origin = format!("in {field}-data of {}", show_path(&self.file));
-        let bytes = BASE64_STANDARD.decode(data.replace(char::is_whitespace, ""));
-        let bytes = bytes.map_err(|_| invalid(format!("invalid base64 {origin}")))?;
-        Ok(Some(Pem { text: Secret::new(String::from_utf8_lossy(&bytes)), origin }))
-    }
+    files.iter().find_map(|file| file.entry(kind, name)).ok_or_else(|| {
+        // An excerpt would mask `kubernetes-admin@kubernetes`.
+        let is_plain = name.contains('@') && name.chars().all(|c| c.is_ascii_alphanumeric() || "-._@".contains(c));
+        let shown = if is_plain { truncate(name, 200) } else { excerpt(name) };
+        invalid(format!("the kubeconfig has no {kind} \"{shown}\""))
+    })
 }

@@ -6,15 +6,43 @@ use lock_net::Certificates;
 use lock_net::http::Endpoint;
 
 /// The kubelet replaces a pod's token at least two minutes before it expires.
-pub(super) const FILE_REFRESH: Duration = Duration::from_secs(60);
+const FILE_REFRESH: Duration = Duration::from_secs(60);
 
 /// An API server, and the current credentials for it.
 pub(crate) struct Access {
     pub(crate) server: Endpoint,
+    pub(crate) proxy_url: Option<Secret>,
     pub(crate) tls: Tls,
     pub(crate) certificates: Certificates,
-    pub(crate) token: Option<Secret>,
+    pub(crate) authorization: Option<Authorization>,
+    /// The headers with which a request is made on behalf of another user.
+    pub(crate) impersonation: Vec<(String, String)>,
     pub(crate) refresh_after: Duration,
+}
+
+/// The value of the `Authorization` header.
+pub(crate) enum Authorization {
+    Bearer(Secret),
+    /// The user and the password, in base64.
+    Basic(Secret),
+}
+
+impl Access {
+    pub(super) fn anonymous(server: Endpoint) -> Self {
+        Self {
+            server,
+            proxy_url: None,
+            tls: Tls::new(),
+            certificates: Certificates { ca: None, identity: None },
+            authorization: None,
+            impersonation: Vec::new(),
+            refresh_after: FILE_REFRESH,
+        }
+    }
+
+    pub(super) fn has_credentials(&self) -> bool {
+        self.authorization.is_some() || self.certificates.identity.is_some()
+    }
 }
 
 pub(super) fn invalid(message: impl Into<String>) -> Error {

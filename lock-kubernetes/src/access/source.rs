@@ -3,10 +3,10 @@ use std::path::PathBuf;
 
 use lock_core::{Address, Password, ResolvedOptions, Result, Tls, read_files};
 use lock_net::Certificates;
-use lock_net::http::Endpoint;
+use lock_net::http::{Endpoint, Programs};
 
 use super::kubeconfig;
-use super::server::{Access, FILE_REFRESH, invalid};
+use super::server::{Access, Authorization, invalid};
 
 const POD_CA: &str = "/var/run/secrets/kubernetes.io/serviceaccount/ca.crt";
 const POD_TOKEN: &str = "/var/run/secrets/kubernetes.io/serviceaccount/token";
@@ -32,7 +32,7 @@ pub(crate) enum Source {
 
 impl Source {
     /// Reads the current credentials. Later calls keep the kubeconfig files and the context of the first.
-    pub(crate) async fn load(&mut self) -> Result<Access> {
+    pub(crate) async fn load(&mut self, programs: &Programs) -> Result<Access> {
         match self.clone() {
             Self::Url { server, tls, token } => read(server, tls, token).await,
             Self::Pod { tls, token } => {
@@ -46,7 +46,7 @@ impl Source {
                 if files.is_empty() {
                     files = read_files(kubeconfig::default_files).await?;
                 }
-                let (context, access) = kubeconfig::load(files.clone(), context).await?;
+                let (context, access) = kubeconfig::load(files.clone(), context, programs).await?;
                 *self = Self::Kubeconfig { files, context: Some(context) };
                 Ok(access)
             }
@@ -96,8 +96,8 @@ async fn read(server: Endpoint, tls: Tls, token: Option<Password>) -> Result<Acc
         token => token,
     };
     read_files(move || {
-        let token = token.as_ref().map(Password::read).transpose()?;
-        Ok(Access { server, certificates: Certificates::read(&tls)?, tls, token, refresh_after: FILE_REFRESH })
+        let authorization = token.as_ref().map(Password::read).transpose()?.map(Authorization::Bearer);
+        Ok(Access { certificates: Certificates::read(&tls)?, tls, authorization, ..Access::anonymous(server) })
     })
     .await
 }

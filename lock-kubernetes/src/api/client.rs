@@ -1,39 +1,66 @@
 //! Sends a request, and resends it only where that is safe: a read, or a request that the server has rejected.
+use std::fmt::Display;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use http_body_util::BodyExt;
 use hyper::StatusCode;
-use hyper::body::Incoming;
 use lock_core::internal::lock;
 use lock_core::{Error, ErrorKind, Finding, ResolvedOptions, Result, report_progress};
-use lock_net::http::{Endpoint, Reconnected, Rotation, Unauthenticated};
+use lock_net::http::{Endpoint, Reconnected, Rotation, Router, Unauthenticated};
 use lock_net::{ConnectionLog, SharedTimeouts, verification_warning};
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
-use super::message::{Request, Response};
+use super::external::ExternalClient;
+use super::message::{Request, Response, StreamedBody};
 use super::session::{Session, SessionSource};
 use crate::access::Source;
 
 /// How long a denial is attributed to the start of the server.
 const GRACE_PERIOD: Duration = Duration::from_secs(30);
 
+/// The configuration of the HTTP client.
+#[derive(Clone, Debug)]
+pub(crate) enum Transport {
+    BuiltIn {
+        source: Box<Source>,
+        /// The server of an enclosing lockctl. The kubeconfig must still name it.
+        expected_server: Option<Endpoint>,
+        uses_proxy: Option<bool>,
+    },
+    External(ExternalClient),
+}
+
+enum Sender {
+    BuiltIn(Arc<Rotation<SessionSource>>),
+    External(ExternalClient),
+}
+
 pub(crate) struct ApiClient {
     pub(crate) timeouts: SharedTimeouts,
     /// Notified when a new connection works after an old one did not. Those of watches may be dead too.
     pub(crate) reconnected: Notify,
-    rotation: Arc<Rotation<SessionSource>>,
+    sender: Sender,
     unready_since: Mutex<Option<Instant>>,
     is_connected: AtomicBool,
     log: ConnectionLog,
 }
 
 impl ApiClient {
-    pub(crate) fn new(source: Source, server: Option<Endpoint>) -> Self {
+    pub(crate) fn new(transport: Transport) -> Self {
         let timeouts = SharedTimeouts::default();
+        let sender = match transport {
+            Transport::BuiltIn { source, expected_server, uses_proxy } => {
+                let source =
+                    SessionSource { source: *source, server: expected_server, router: Router::from_env(uses_proxy) };
+                Sender::BuiltIn(Rotation::new(source, timeouts.clone()))
+            }
+            Transport::External(client) => Sender::External(client),
+        };
         Self {
-            rotation: Rotation::new(SessionSource { source, server }, timeouts.clone()),
+            sender,
             timeouts,
             reconnected: Notify::new(),
             unready_since: Mutex::default(),
@@ -48,19 +75,29 @@ impl ApiClient {
             return Ok(response);
         }
         // A server that is starting denies every request, even this one, until it has loaded the roles.
-        let readiness = self.send_authenticated(&Request::get("/readyz")).await.map_err(Error::without_effect)?.status;
+        let with_effect = |error: Error| {
+            if response.may_follow_effect { error.with_possible_effect() } else { error.without_effect() }
+        };
+        let readiness = self.send_authenticated(&Request::get("/readyz")).await.map_err(with_effect)?.status;
         if !readiness.is_server_error() && readiness != StatusCode::FORBIDDEN {
             lock(&self.unready_since).take();
         } else if lock(&self.unready_since).get_or_insert_with(Instant::now).elapsed() < GRACE_PERIOD {
             let message = format!("{}; the server may still be starting", response.error());
-            return Err(Error::new(ErrorKind::Unavailable, message).without_effect());
+            return Err(with_effect(Error::new(ErrorKind::Unavailable, message)));
         }
         self.send_authenticated(request).await
     }
 
-    pub(crate) async fn open_stream(&self, request: &Request) -> Result<hyper::Response<Incoming>> {
-        let session = self.rotation.session().await?;
-        session.pool.open_stream(&session.encode(request)?).await
+    pub(crate) async fn open_stream(&self, request: &Request) -> Result<hyper::Response<StreamedBody>> {
+        match &self.sender {
+            Sender::BuiltIn(rotation) => {
+                let session = rotation.session().await?;
+                let response = session.pool.open_stream(&session.encode(request)?).await?;
+                let failure = |error: hyper::Error| Error::new(ErrorKind::Unavailable, error.to_string());
+                Ok(response.map(|body| body.map_err(failure).boxed_unsync()))
+            }
+            Sender::External(client) => client.open_stream(request, &self.timeouts).await,
+        }
     }
 
     pub(crate) fn is_connected(&self) -> bool {
@@ -69,43 +106,68 @@ impl ApiClient {
 
     /// Describes the connection, after a request has succeeded.
     pub(crate) fn findings(&self) -> Vec<Finding> {
-        let Some(session) = self.rotation.loaded() else { return Vec::new() };
-        let server = Finding::good("connection", format!("the API server is {}", session.pool.endpoint().address));
-        [server].into_iter().chain(verification_warning(Some(&session.settings))).collect()
+        let Some(session) = self.session() else {
+            return vec![Finding::good("connection", "the application's client reaches the API server")];
+        };
+        let found = format!("the API server is {}{}", session.pool.endpoint().address, session.pool.describe_route());
+        [Finding::good("connection", found)].into_iter().chain(verification_warning(Some(&session.settings))).collect()
     }
 
     pub(crate) fn server_address(&self) -> Option<String> {
-        self.rotation.loaded().map(|session| session.pool.endpoint().address.to_string())
+        self.session().map(|session| session.pool.endpoint().address.to_string())
     }
 
     pub(crate) fn resolved_options(&self) -> ResolvedOptions {
-        self.rotation.loaded().map(|session| session.resolved.clone()).unwrap_or_default()
+        self.session().map(|session| session.resolved.clone()).unwrap_or_default()
     }
 
     pub(crate) fn close(&self) {
-        self.rotation.loaded().inspect(|session| session.pool.close_idle());
+        self.session().inspect(|session| session.pool.close_idle());
     }
 
     /// Sends a request for which a 403 is an ordinary response.
     pub(crate) async fn send_authenticated(&self, request: &Request) -> Result<Response> {
-        self.rotation.call(|session| self.send_logged(session, request)).await
+        match &self.sender {
+            Sender::BuiltIn(rotation) => rotation.call(|session| self.send_built_in(session, request)).await,
+            Sender::External(client) => {
+                let response = client.send(request, &self.timeouts).await.inspect_err(|error| self.failed(error))?;
+                self.responded("the API server", false);
+                Ok(response)
+            }
+        }
     }
 
-    async fn send_logged(&self, session: Arc<Session>, request: &Request) -> Result<Response> {
+    fn session(&self) -> Option<Arc<Session>> {
+        match &self.sender {
+            Sender::BuiltIn(rotation) => rotation.loaded(),
+            Sender::External(_) => None,
+        }
+    }
+
+    async fn send_built_in(&self, session: Arc<Session>, request: &Request) -> Result<Response> {
         let address = &session.pool.endpoint().address;
         let result = session.pool.send(&session.encode(request)?).await.map_err(|error| error.in_context(address));
-        let was_connected = self.is_connected.swap(result.is_ok(), Ordering::Relaxed);
-        let response = result.inspect_err(|error| self.log.failed(error))?;
-        if !was_connected || response.extensions().get::<Reconnected>().is_some() {
-            lock(&self.unready_since).take();
-            self.log.connected(address);
-            self.reconnected.notify_waiters();
-        }
-        report_progress();
+        let response = result.inspect_err(|error| self.failed(error))?;
+        self.responded(address, response.extensions().get::<Reconnected>().is_some());
         let response = session.decode(response);
         if response.status == StatusCode::UNAUTHORIZED {
             return Err(response.error().with_source(Unauthenticated::default()));
         }
         Ok(response)
+    }
+
+    fn failed(&self, error: &Error) {
+        self.is_connected.store(false, Ordering::Relaxed);
+        self.log.failed(error);
+    }
+
+    fn responded(&self, server: impl Display, has_reconnected: bool) {
+        let was_connected = self.is_connected.swap(true, Ordering::Relaxed);
+        if !was_connected || has_reconnected {
+            lock(&self.unready_since).take();
+            self.log.connected(server);
+            self.reconnected.notify_waiters();
+        }
+        report_progress();
     }
 }

@@ -1,16 +1,21 @@
 //! Requests and responses, and the error for each HTTP status.
-use hyper::header::DATE;
+use http_body_util::combinators::UnsyncBoxBody;
+use hyper::body::Bytes;
+use hyper::header::{ACCEPT, CONTENT_TYPE, DATE};
 use hyper::{HeaderMap, Method, StatusCode};
-use lock_core::internal::truncate;
+use lock_core::internal::{truncate, with_causes};
 use lock_core::{Error, ErrorKind, Result};
 use lock_net::http::retry_after;
 use lock_record::ServerTime;
 use serde_json::Value;
 
+/// The body of a watch.
+pub(crate) type StreamedBody = UnsyncBoxBody<Bytes, Error>;
+
 pub(crate) struct Request {
-    pub(super) method: Method,
-    pub(super) path: String,
-    pub(super) body: String,
+    method: Method,
+    path: String,
+    body: String,
 }
 
 impl Request {
@@ -21,13 +26,38 @@ impl Request {
     pub(crate) fn new(method: Method, path: impl Into<String>, body: &impl serde::Serialize) -> Self {
         Self { method, path: path.into(), body: serde_json::to_string(body).expect("the keys are strings") }
     }
+
+    pub(super) fn is_read(&self) -> bool {
+        self.method == Method::GET
+    }
+
+    /// `base` is the path of the server's URL.
+    pub(super) fn encode(&self, base: &str) -> Result<hyper::Request<Bytes>> {
+        hyper::Request::builder()
+            .method(&self.method)
+            .uri(format!("{base}{}", self.path))
+            .header(ACCEPT, "application/json")
+            .header(CONTENT_TYPE, "application/json")
+            .body(self.body.clone().into())
+            .map_err(|error| Error::new(ErrorKind::Unavailable, with_causes(&error)))
+    }
 }
 
 pub(crate) struct Response {
     pub(crate) status: StatusCode,
-    pub(super) headers: HeaderMap,
+    headers: HeaderMap,
     /// Null if it is not JSON.
     pub(super) body: Value,
+    /// Whether an earlier copy of the request may have taken effect.
+    pub(super) may_follow_effect: bool,
+}
+
+impl From<hyper::Response<Bytes>> for Response {
+    fn from(response: hyper::Response<Bytes>) -> Self {
+        let (head, body) = response.into_parts();
+        let body = serde_json::from_slice(&body).unwrap_or_default();
+        Self { status: head.status, headers: head.headers, body, may_follow_effect: false }
+    }
 }
 
 impl Response {
@@ -43,6 +73,12 @@ impl Response {
 
     pub(crate) fn is_conflict(&self) -> bool {
         self.status == StatusCode::CONFLICT || self.lacks("leases")
+    }
+
+    /// Returns whether RBAC has denied the request, which may be because of the Role's `resourceNames`.
+    pub(crate) fn lacks_permission(&self) -> bool {
+        let is_from_rbac = self.body["message"].as_str().is_some_and(|text| text.contains(" cannot "));
+        self.status == StatusCode::FORBIDDEN && is_from_rbac
     }
 
     pub(crate) fn is_terminating(&self) -> bool {
@@ -72,6 +108,10 @@ impl Response {
         if let Some(delay) = retry_after(&self.headers) {
             error = error.with_retry_after(delay);
         }
-        if self.status == StatusCode::TOO_MANY_REQUESTS { error.without_effect() } else { error }
+        match self.status {
+            _ if self.may_follow_effect => error.with_possible_effect(),
+            StatusCode::TOO_MANY_REQUESTS => error.without_effect(),
+            _ => error,
+        }
     }
 }

@@ -1,28 +1,44 @@
 //! The connections that use one set of credentials.
+use std::net::IpAddr;
 use std::time::Duration;
 
+use hyper::HeaderMap;
 use hyper::body::Bytes;
-use hyper::header::{ACCEPT, AUTHORIZATION, CONTENT_TYPE, HeaderValue};
-use lock_core::internal::{MASK, with_causes};
+use hyper::header::{AUTHORIZATION, HeaderName, HeaderValue};
+use lock_core::internal::MASK;
 use lock_core::{Error, ErrorKind, ResolvedOptions, Result, Secret, Tls, read_files};
-use lock_net::http::{Endpoint, Load, Pool};
+use lock_net::http::{Endpoint, Load, Pool, Programs, Route, Router};
 use lock_net::{SharedTimeouts, TlsClient};
 use serde_json::Value;
 
 use super::message::{Request, Response};
-use crate::access::{Access, Source};
+use crate::access::{Access, Authorization, Source};
 
 pub(super) struct SessionSource {
     pub(super) source: Source,
     /// That of the first session, or of an enclosing lockctl.
     pub(super) server: Option<Endpoint>,
+    pub(super) router: Router,
+}
+
+impl SessionSource {
+    fn route(&self, access: &Access) -> Result<Route> {
+        let host = &access.server.address.host;
+        let is_loopback = host == "localhost" || host.parse::<IpAddr>().is_ok_and(|address| address.is_loopback());
+        match &access.proxy_url {
+            Some(url) => self.router.route_through(url, "proxy-url in the kubeconfig"),
+            // kubectl exempts it from `HTTPS_PROXY`.
+            None if is_loopback => Ok(Route::default()),
+            None => self.router.route(&access.server),
+        }
+    }
 }
 
 impl Load for SessionSource {
     type Session = Session;
 
-    async fn load(&mut self, timeouts: &SharedTimeouts) -> Result<(Session, Duration)> {
-        let access = self.source.load().await?;
+    async fn load(&mut self, timeouts: &SharedTimeouts, programs: &Programs) -> Result<(Session, Duration)> {
+        let access = self.source.load(programs).await?;
         if self.server.as_ref().is_some_and(|server| *server != access.server) {
             let message = "the configuration now names another API server than at the start of this client, or of \
                            the enclosing lockctl; restore it, or restart to use the new server";
@@ -30,8 +46,9 @@ impl Load for SessionSource {
         }
         let resolved = self.source.resolved_options(&access.server);
         let refresh_after = access.refresh_after;
+        let route = self.route(&access)?;
         let timeouts = timeouts.clone();
-        let session = read_files(move || Session::new(access, resolved, timeouts)).await?;
+        let session = read_files(move || Session::new(access, route, resolved, timeouts)).await?;
         self.server = Some(session.pool.endpoint().clone());
         Ok((session, refresh_after))
     }
@@ -45,45 +62,57 @@ pub(super) struct Session {
     pub(super) pool: Pool,
     pub(super) settings: Tls,
     pub(super) resolved: ResolvedOptions,
-    token: Option<Secret>,
+    /// The headers that identify the user.
+    headers: HeaderMap,
+    /// The credentials in those headers, which an error response may repeat.
+    secret: Option<Secret>,
 }
 
 impl Session {
     /// May block to read the system's trust store.
-    fn new(access: Access, resolved: ResolvedOptions, timeouts: SharedTimeouts) -> Result<Self> {
-        let Access { server, tls: settings, certificates, token, .. } = access;
+    fn new(access: Access, route: Route, resolved: ResolvedOptions, timeouts: SharedTimeouts) -> Result<Self> {
+        let Access { server, tls: settings, certificates, authorization, impersonation, .. } = access;
         let tls = server.has_tls.then(|| TlsClient::from_certificates(&settings, &server.address.host, certificates));
-        // Like kubectl, it sends no credentials in plain text.
-        let token = token.filter(|_| server.has_tls).map(|token| Secret::new(token.expose().trim()));
-        let is_valid = |token: &str| !token.is_empty() && token.bytes().all(|byte| byte.is_ascii_graphic());
-        if token.as_ref().is_some_and(|token| !is_valid(token.expose())) {
-            return Err(Error::new(ErrorKind::InvalidConfig, "invalid bearer token: expected one word of ASCII"));
+        let mut headers = HeaderMap::new();
+        for (name, value) in impersonation {
+            let header = HeaderName::try_from(name).ok().zip(HeaderValue::try_from(value).ok());
+            let (name, value) =
+                header.ok_or_else(|| invalid("an \"as\" field of the kubeconfig has a control character"))?;
+            headers.append(name, value);
         }
-        Ok(Self { pool: Pool::new(server, tls.transpose()?, timeouts), settings, resolved, token })
+        let mut secret = None;
+        if let Some(authorization) = authorization {
+            let (scheme, credentials) = match &authorization {
+                Authorization::Bearer(token) => ("Bearer", token.expose().trim()),
+                Authorization::Basic(pair) => ("Basic", pair.expose()),
+            };
+            if credentials.is_empty() || !credentials.bytes().all(|byte| byte.is_ascii_graphic()) {
+                return Err(invalid("invalid bearer token: expected one word of ASCII"));
+            }
+            let mut value = HeaderValue::try_from(format!("{scheme} {credentials}")).expect("it is ASCII");
+            value.set_sensitive(true);
+            headers.insert(AUTHORIZATION, value);
+            secret = Some(Secret::new(credentials));
+        }
+        let pool = Pool::new(server, tls.transpose()?, timeouts).with_route(route);
+        Ok(Self { pool, settings, resolved, headers, secret })
     }
 
     pub(super) fn encode(&self, request: &Request) -> Result<hyper::Request<Bytes>> {
-        let mut message = hyper::Request::builder()
-            .method(&request.method)
-            .uri(format!("{}{}", self.pool.endpoint().path, request.path))
-            .header(ACCEPT, "application/json")
-            .header(CONTENT_TYPE, "application/json");
-        if let Some(token) = &self.token {
-            let mut value = HeaderValue::try_from(format!("Bearer {}", token.expose())).expect("the token is ASCII");
-            value.set_sensitive(true);
-            message = message.header(AUTHORIZATION, value);
-        }
-        message
-            .body(request.body.clone().into())
-            .map_err(|error| Error::new(ErrorKind::Unavailable, with_causes(&error)))
+        let mut message = request.encode(&self.pool.endpoint().path)?;
+        message.headers_mut().extend(self.headers.clone());
+        Ok(message)
     }
 
     pub(super) fn decode(&self, response: hyper::Response<Bytes>) -> Response {
-        let (head, body) = response.into_parts();
-        let mut body: Value = serde_json::from_slice(&body).unwrap_or_default();
-        if let (Some(Value::String(message)), Some(token)) = (body.get_mut("message"), &self.token) {
-            *message = message.replace(token.expose(), MASK);
+        let mut response = Response::from(response);
+        if let (Some(Value::String(message)), Some(secret)) = (response.body.get_mut("message"), &self.secret) {
+            *message = message.replace(secret.expose(), MASK);
         }
-        Response { status: head.status, headers: head.headers, body }
+        response
     }
+}
+
+fn invalid(message: &str) -> Error {
+    Error::new(ErrorKind::InvalidConfig, message)
 }

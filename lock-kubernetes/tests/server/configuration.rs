@@ -40,15 +40,18 @@ pub(crate) async fn an_unusable_kubeconfig_is_explained_without_its_secrets() {
         ("token: [s3cret", InvalidConfig, "invalid YAML in line"),
         ("token: 123456", InvalidConfig, "a string in quotes"),
         ("token: Bearer s3cret", InvalidConfig, "invalid bearer token"),
-        ("token: s3cret, as: root", InvalidConfig, "\"as\" is not supported"),
+        ("token: s3cret, as: 0", InvalidConfig, "expected strings"),
         ("auth-provider: {name: s3cret}", InvalidConfig, "\"auth-provider\" is not supported"),
-        ("client-key-data: s3cret!", InvalidConfig, "invalid base64 in client-key-data"),
+        (
+            "client-certificate-data: czNjcmV0, client-key-data: s3cret!",
+            InvalidConfig,
+            "invalid base64 in client-key-data",
+        ),
         ("client-certificate-data: czNjcmV0", InvalidConfig, "without a client-key"),
         ("client-certificate-data: czNjcmV0, client-key-data: czNjcmV0", InvalidConfig, "in client-key-data"),
         (&exec("command: ./missing, installHint: install it"), InvalidConfig, "install it"),
         (&exec("command: echo, args: s3cret"), InvalidConfig, "invalid exec"),
         (&exec("command: echo, args: [s3cret], env: null"), InvalidConfig, "printed no ExecCredential"),
-        (&exec("command: echo, interactiveMode: Always"), InvalidConfig, "requires a terminal"),
         (&exec("command: 'false', args: [s3cret]"), Denied, "exit status: 1"),
     ] {
         let text = format!(

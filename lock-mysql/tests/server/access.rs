@@ -4,7 +4,7 @@ use lock_core::{Backend, Credentials, CredentialsProvider, Error, ErrorKind, Lev
 use lock_lab::{Relay, write_certificates};
 use lock_mysql::{MySqlBackend, MySqlConfig};
 
-use crate::support::{Database, assert_fails, backend, claim, config, extends, hold, problems};
+use crate::support::{Database, assert_fails, backend, claim, config, extends, hold, official_client, problems};
 
 pub(crate) async fn each_tls_mode_verifies_what_it_names() {
     let directories = [(); 2].map(|()| tempfile::tempdir().unwrap());
@@ -18,11 +18,12 @@ pub(crate) async fn each_tls_mode_verifies_what_it_names() {
     for (options, rejection) in [
         ("", None),
         ("ssl-mode=REQUIRED", None),
-        ("ssl-mode=DISABLED", Some("Access denied")),
-        ("ssl-mode=VERIFY_IDENTITY", Some("certificate")),
+        ("ssl-mode=DISABLED", Some("set ssl-mode=REQUIRED")),
+        ("ssl-mode=VERIFY_IDENTITY", Some("replace the TLS options with ssl-mode=REQUIRED")),
         (&format!("ssl-ca={own}/ca.pem"), None),
         (&format!("ssl-ca={other}/ca.pem"), Some("certificate")),
-        (&format!("ca={own}/ca.pem"), Some("certificate")),
+        (&format!("ca={own}/ca.pem"), Some("only ca= and ssl-mode=VERIFY_CA")),
+        (&format!("ca={own}/ca.pem&ssl-mode=VERIFY_CA"), None),
         (&format!("ca={own}/ca.pem&tls_server_name=127.0.0.1"), None),
     ] {
         let result = backend(&format!("{url}?{options}")).inspect(&claim("a").name).await;
@@ -63,6 +64,24 @@ pub(crate) async fn a_holder_survives_the_rotation_of_its_password() {
     extends(&MySqlBackend::new(MySqlConfig::from_url(&url.with_credentials(provider)).unwrap()), &held).await;
 }
 
+/// The plugin is in Debian's full server package, which `scripts/test-setup` unpacks.
+pub(crate) async fn an_ed25519_account_authenticates_like_the_official_client() {
+    let plugins = std::env::var("LOCK_TEST_MARIADB_PLUGINS").map(|directory| format!("--plugin-dir={directory}"));
+    let database = Database::start(&Vec::from_iter(plugins.as_deref())).await;
+    database.sql("INSTALL SONAME 'auth_ed25519'; ALTER USER app IDENTIFIED VIA ed25519 USING PASSWORD('s3cret')").await;
+    assert!(official_client(database.0.address(), "s3cret").await.status.success());
+    // One challenge in 256 ends with a zero, which a client must not take for a terminator.
+    for _ in 0..1000 {
+        assert_eq!(database.app("").inspect(&claim("a").name).await.unwrap(), None);
+    }
+    assert!(!official_client(database.0.address(), "wrong").await.status.success());
+    assert_fails(
+        backend(&database.url("app:wrong")).inspect(&claim("a").name).await,
+        ErrorKind::Denied,
+        "Access denied",
+    );
+}
+
 pub(crate) async fn the_urls_of_applications_are_accepted_or_explained() {
     for (options, mode) in [
         ("reconnect=true&encoding=utf8mb4&pool=5&timeout=5000", "Preferred"),
@@ -76,9 +95,21 @@ pub(crate) async fn the_urls_of_applications_are_accepted_or_explained() {
         ("ssl_verify_cert=true&ssl_verify_identity=True", "VerifyIdentity"),
         ("sslaccept=strict&connection_limit=1", "VerifyIdentity"),
         ("ssl={\"rejectUnauthorized\":true}", "VerifyIdentity"),
+        ("sslcert=/ca", "VerifyCa"),
+        ("sslcert=/ca&sslaccept=strict", "VerifyIdentity"),
+        ("ssl_ca=/ca&ssl_check_hostname=false", "VerifyCa"),
+        ("ssl_ca=/ca&ssl_verify_cert=false", "Required"),
+        ("useSSL=true", "VerifyIdentity"),
+        ("requireSSL=true", "Required"),
+        ("useSSL=true&requireSSL=true&verifyServerCertificate=true", "VerifyIdentity"),
+        ("useSSL=true&trustServerCertificate=true", "Required"),
+        ("sslMode=VERIFY_IDENTITY&useSSL=false&verifyServerCertificate=false", "VerifyIdentity"),
     ] {
         let found = format!("{:?}", config(&format!("mysql://app:s3cret@db/shop?{options}")).unwrap());
         assert!(found.contains(&format!("mode: {mode}")) && !found.contains("s3cret"), "{options}: {found}");
+    }
+    for (driver, mode) in [("mysql", "mode: Required"), ("mariadb", "mode: VerifyIdentity")] {
+        assert!(format!("{:?}", config(&format!("jdbc:{driver}://db/shop?useSSL=true"))).contains(mode));
     }
     for (rest, message) in [
         ("/shop", "?socket=/PATH"),
@@ -89,9 +120,11 @@ pub(crate) async fn the_urls_of_applications_are_accepted_or_explained() {
         ("db/shop?ssl-mode=DISABLED&ca=/ca", "contradicts"),
         ("db/shop?ssl-mode=VERIFY_IDENTITY&tls_verify=false", "contradicts"),
         ("db/shop?ssl-mode=REQUIRED&ssl=false", "keep one"),
-        ("db/shop?sslcert=server-ca.pem", "ca= for the server"),
-        ("db/shop?ssl_ca=/ca&ssl_check_hostname=false", "ssl-mode=VERIFY_CA"),
-        ("db/shop?requireSSL=true", "ssl-mode"),
+        ("db/shop?cert=server-ca.pem", "ca= for the server"),
+        ("db/shop?ssl-mode=VERIFY_IDENTITY&ssl_check_hostname=false", "contradicts"),
+        ("db/shop?ssl_ca=/ca&ssl_verify_cert=false&ssl_verify_identity=true", "contradicts"),
+        ("db/shop?ssl=Amazon RDS", "expected ssl-mode=DISABLED"),
+        ("db/shop?requireSSL=s3cret", "expected true or false"),
     ] {
         assert_fails(config(&format!("mysql://app:s3cret@{rest}")), ErrorKind::InvalidConfig, message);
     }

@@ -3,6 +3,7 @@
 
 mod access;
 mod connections;
+mod proxies;
 mod replicas;
 mod settings;
 mod support;
@@ -21,6 +22,9 @@ fn main() -> ExitCode {
         connections::a_row_that_a_transaction_blocks_fails_only_its_own_lock,
         connections::commits_that_wait_for_a_replica_do_not_use_up_the_connections,
         connections::a_delayed_write_does_not_restore_a_released_grant,
+        proxies::a_sidecar_gets_the_password_only_after_an_opt_in,
+        proxies::a_proxy_that_runs_one_statement_at_a_time_gets_them_singly,
+        proxies::an_error_with_a_wrong_sequence_number_keeps_its_text,
         replicas::not_even_an_administrator_writes_to_a_read_only_server,
         replicas::a_client_follows_a_switchover_with_each_log_format,
         settings::the_end_of_daylight_saving_time_moves_no_deadline,
@@ -41,5 +45,7 @@ fn main() -> ExitCode {
         replicas::a_holder_leaves_a_member_that_a_backup_has_locked,
     ];
     let on_mysql = groups.into_iter().filter(|_| is_mysql);
-    run_tests(MARIADB, quick.into_iter().chain(Extra::MYSQL.tests(slow)).chain(on_mysql))
+    let plugins = tests![access::an_ed25519_account_authenticates_like_the_official_client];
+    let on_mariadb = Extra::MYSQL.tests(plugins).filter(|_| !is_mysql);
+    run_tests(MARIADB, quick.into_iter().chain(Extra::MYSQL.tests(slow)).chain(on_mysql).chain(on_mariadb))
 }

@@ -1,9 +1,12 @@
 use std::fmt::Debug;
+use std::net::SocketAddr;
+use std::process::Output;
 use std::time::Duration;
 
 use lock_core::{Backend, Claim, Error, ErrorKind, Extension, Level, Result};
-use lock_lab::{Server, acquires, mysql, mysql_query};
+use lock_lab::{Server, acquires, mysql, mysql_query, soon};
 use lock_mysql::{MySqlBackend, MySqlConfig};
+use tokio::process::Command;
 
 pub(crate) const TTL: Duration = Duration::from_secs(300);
 
@@ -51,6 +54,13 @@ impl Database {
         self.sql(&format!("SET GLOBAL init_connect = 'SET timestamp = {seconds}'")).await;
         self.app("")
     }
+}
+
+/// Runs a statement as `app` with the `mariadb` client, without TLS.
+pub(crate) async fn official_client(address: SocketAddr, password: &str) -> Output {
+    let options = format!("--no-defaults --skip-ssl -h{} -P{} -uapp -p{password} shop", address.ip(), address.port());
+    let mut client = Command::new("mariadb");
+    soon(client.args(options.split(' ')).args(["-e", "DO 1"]).kill_on_drop(true).output()).await.unwrap()
 }
 
 pub(crate) fn config(url: &str) -> Result<MySqlConfig> {

@@ -1,10 +1,15 @@
-//! An HTTP/1.1 client for one server, which never resends a write.
+//! An HTTP/1.1 client for one server, which never resends a write that may have taken effect.
 mod endpoint;
 mod overlap;
 mod pool;
+mod program;
+mod proxy;
 mod rotation;
+mod route;
 
 pub use self::endpoint::Endpoint;
 pub use self::overlap::Overlap;
-pub use self::pool::{Pool, Reconnected, retry_after};
+pub use self::pool::{Pool, Reconnected, read_response, retry_after, within};
+pub use self::program::Programs;
 pub use self::rotation::{Load, Rotation, Unauthenticated};
+pub use self::route::{Route, Router};

@@ -16,10 +16,12 @@ use tokio::time::timeout;
 
 use super::endpoint::Endpoint;
 use super::overlap::{Body, Overlap};
+use super::proxy::Proxy;
+use super::route::Route;
 use crate::host::RemoteHost;
 use crate::race::first_success;
 use crate::stream::{Stream, StreamStatus};
-use crate::timeouts::SharedTimeouts;
+use crate::timeouts::{Deadline, SharedTimeouts};
 use crate::tls::TlsClient;
 
 /// Above a page of Kubernetes Leases of the largest size.
@@ -39,6 +41,20 @@ pub struct Reconnected;
 struct Connection {
     sender: SendRequest<Body>,
     status: StreamStatus,
+    is_proxied: bool,
+}
+
+/// A response extension: it has come through a proxy.
+#[derive(Clone, Copy)]
+struct Proxied;
+
+impl Connection {
+    async fn new(stream: Stream) -> Result<Self> {
+        let status = stream.status();
+        let (sender, connection) = handshake(TokioIo::new(stream)).await.map_err(|error| unavailable(&error))?;
+        tokio::spawn(connection);
+        Ok(Self { sender, status, is_proxied: false })
+    }
 }
 
 /// The connections to one server. A cancelled request closes its connection.
@@ -46,6 +62,7 @@ struct Connection {
 pub struct Pool {
     endpoint: Endpoint,
     host: RemoteHost,
+    route: Route,
     tls: Option<TlsClient>,
     timeouts: SharedTimeouts,
     /// The most recently used is last.
@@ -55,7 +72,19 @@ pub struct Pool {
 impl Pool {
     /// Creates a pool without connecting.
     pub fn new(endpoint: Endpoint, tls: Option<TlsClient>, timeouts: SharedTimeouts) -> Self {
-        Self { host: RemoteHost::new(endpoint.address.clone()), endpoint, tls, timeouts, idle: Mutex::default() }
+        let host = RemoteHost::new(endpoint.address.clone());
+        Self { endpoint, host, route: Route::default(), tls, timeouts, idle: Mutex::default() }
+    }
+
+    /// Replaces the direct route.
+    #[must_use]
+    pub fn with_route(self, route: Route) -> Self {
+        Self { route, ..self }
+    }
+
+    /// Returns ", through the proxy ADDRESS" if the last connection had one, and otherwise nothing.
+    pub fn describe_route(&self) -> String {
+        self.route.proxy().map(|proxy| format!(", through {proxy}")).unwrap_or_default()
     }
 
     /// Returns the server that gets all requests, whatever host their URIs name.
@@ -69,12 +98,25 @@ impl Pool {
     }
 
     /// Returns the whole response. Only a GET is resent if an old connection fails or is slow. Every lock operation
-    /// starts with one, so its write gets a connection that has just worked.
+    /// starts with one, so its write gets a connection that has just worked. A 403 can end the use of a proxy.
     ///
     /// # Errors
     ///
     /// `Denied` if TLS fails, and `Unavailable` if there is no response.
     pub async fn send(&self, request: &Request<Bytes>) -> Result<Response<Bytes>> {
+        let response = self.send_once(request).await?;
+        if response.status() != StatusCode::FORBIDDEN || response.extensions().get::<Proxied>().is_none() {
+            return Ok(response);
+        }
+        // The caller's timeout has to leave time for the request.
+        let direct = within(self.timeouts.request() / 2, self.connect_directly(self.timeouts.connect_deadline()));
+        let Some(connection) = self.route.reconsider(direct).await else { return Ok(response) };
+        let (response, connection) = self.exchange(connection, request).await?;
+        lock(&self.idle).extend(connection);
+        Ok(response)
+    }
+
+    async fn send_once(&self, request: &Request<Bytes>) -> Result<Response<Bytes>> {
         let on_new = async { self.exchange(self.connect().await?, request).await };
         let (response, connection) = match self.take_idle() {
             None => on_new.await?,
@@ -104,13 +146,28 @@ impl Pool {
     }
 
     fn take_idle(&self) -> Option<Connection> {
+        let uses_proxy = self.route.proxy().is_some();
         let mut idle = lock(&self.idle);
-        idle.retain(|connection| !connection.sender.is_closed());
+        idle.retain(|connection| !connection.sender.is_closed() && connection.is_proxied == uses_proxy);
         idle.pop()
     }
 
     async fn connect(&self) -> Result<Connection> {
         let deadline = self.timeouts.connect_deadline();
+        let connected =
+            self.route.connect(self.connect_directly(deadline), |proxy| self.connect_through(proxy, deadline));
+        connected.await.map_err(Error::without_effect)
+    }
+
+    async fn connect_through(&self, proxy: &Proxy, deadline: Deadline) -> Result<Connection> {
+        let mut stream = proxy.tunnel(&self.endpoint.address, deadline).await?;
+        if let Some(tls) = &self.tls {
+            (stream, _) = deadline.run("the server", stream.start_tls(tls)).await?;
+        }
+        Ok(Connection { is_proxied: true, ..Connection::new(stream).await? })
+    }
+
+    async fn connect_directly(&self, deadline: Deadline) -> Result<Connection> {
         let has_probed = &AtomicBool::new(false);
         let attempt = |address, has_others| async move {
             if has_others && self.tls.is_none() {
@@ -125,7 +182,7 @@ impl Pool {
             // A proxy may drop the probe, and still forward other requests.
             result = self.host.connect(deadline, |address, _| self.open(address)).await;
         }
-        result.map_err(Error::without_effect)
+        result
     }
 
     /// A dead server may still accept connections. Without a TLS handshake, only a response shows that it works.
@@ -138,11 +195,7 @@ impl Pool {
     }
 
     async fn open(&self, address: SocketAddr) -> Result<Connection> {
-        let stream = Stream::connect(address, self.tls.as_ref()).await?;
-        let status = stream.status();
-        let (sender, connection) = handshake(TokioIo::new(stream)).await.map_err(|error| unavailable(&error))?;
-        tokio::spawn(connection);
-        Ok(Connection { sender, status })
+        Connection::new(Stream::connect(address, self.tls.as_ref()).await?).await
     }
 
     /// Also returns the connection if it can be reused.
@@ -152,11 +205,14 @@ impl Pool {
         request: &Request<Bytes>,
     ) -> Result<(Response<Bytes>, Option<Connection>)> {
         within(self.timeouts.response(), async {
-            let (head, body) = self.start(&mut connection, request).await?.into_parts();
-            let body = Limited::new(body, MAX_RESPONSE_BYTES).collect().await.map_err(|error| unavailable(&*error))?;
+            let mut response = read_response(self.start(&mut connection, request).await?).await?;
+            if connection.is_proxied {
+                response.extensions_mut().insert(Proxied);
+            }
             // MinIO closes the connection after this status, without announcing it.
-            let is_reusable = head.status != StatusCode::PRECONDITION_FAILED && connection.sender.ready().await.is_ok();
-            Ok((Response::from_parts(head, body.to_bytes()), is_reusable.then_some(connection)))
+            let is_reusable =
+                response.status() != StatusCode::PRECONDITION_FAILED && connection.sender.ready().await.is_ok();
+            Ok((response, is_reusable.then_some(connection)))
         })
         .await
     }
@@ -188,7 +244,26 @@ pub fn retry_after(headers: &HeaderMap) -> Option<Duration> {
     Some(Duration::from_secs(seconds).min(MAX_RETRY_AFTER))
 }
 
-async fn within<T>(limit: Duration, request: impl Future<Output = Result<T>>) -> Result<T> {
+/// Reads the whole body, up to a size limit.
+///
+/// # Errors
+///
+/// `Unavailable` if the body is incomplete or too large.
+pub async fn read_response<B>(response: Response<B>) -> Result<Response<Bytes>>
+where
+    B: hyper::body::Body<Error: Into<Box<dyn std::error::Error + Send + Sync>>>,
+{
+    let (head, body) = response.into_parts();
+    let body = Limited::new(body, MAX_RESPONSE_BYTES).collect().await.map_err(|error| unavailable(&*error))?;
+    Ok(Response::from_parts(head, body.to_bytes()))
+}
+
+/// Limits the time of a request.
+///
+/// # Errors
+///
+/// That of the request, or `Unavailable` after `limit`.
+pub async fn within<T>(limit: Duration, request: impl Future<Output = Result<T>>) -> Result<T> {
     let timed_out = |_| Err(Error::new(ErrorKind::Unavailable, format!("no response within {limit:?}")));
     timeout(limit, request).await.unwrap_or_else(timed_out)
 }

@@ -1,12 +1,16 @@
 use std::error::Error as _;
 use std::fmt;
+use std::io::{self, IsTerminal};
+use std::pin::pin;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use futures_util::FutureExt;
 use lock_core::internal::lock;
-use lock_core::{Error, ErrorKind, Result};
+use lock_core::{Error, ErrorKind, Result, report_progress};
 use tokio::time::Instant;
 
+use super::program::Programs;
 use crate::timeouts::SharedTimeouts;
 
 /// Requests that are rejected within this time share one reload. If that does not help, none is sent for as long.
@@ -24,7 +28,11 @@ pub trait Load: Send + 'static {
     type Session: Send + Sync;
 
     /// Returns a new session, and the time after which to replace it.
-    fn load(&mut self, timeouts: &SharedTimeouts) -> impl Future<Output = Result<(Self::Session, Duration)>> + Send;
+    fn load(
+        &mut self,
+        timeouts: &SharedTimeouts,
+        programs: &Programs,
+    ) -> impl Future<Output = Result<(Self::Session, Duration)>> + Send;
 
     /// Closes the idle connections of a session that is only kept as a fallback.
     fn close_idle(session: &Self::Session);
@@ -39,6 +47,7 @@ pub struct Unauthenticated;
 /// Keeps credentials current. They are reloaded in the background, so that a slow source delays no extension.
 pub struct Rotation<L: Load> {
     timeouts: SharedTimeouts,
+    programs: Programs,
     /// With the time of the next scheduled reload.
     current: Mutex<Option<(Arc<L::Session>, Instant)>>,
     loader: tokio::sync::Mutex<Loader<L, L::Session>>,
@@ -61,6 +70,7 @@ impl<L: Load> Rotation<L> {
         let loader = Loader { source, last: None }.into();
         Arc::new(Self {
             timeouts,
+            programs: Programs::default(),
             current: Mutex::default(),
             loader,
             accepted: Mutex::default(),
@@ -153,10 +163,34 @@ impl<L: Load> Rotation<L> {
         error
     }
 
-    /// The reload continues if the caller times out.
+    /// The reload continues if the caller times out, and the next caller waits for the same one.
     async fn reload(self: &Arc<Self>) -> Result<Arc<L::Session>> {
-        let result = tokio::spawn(Arc::clone(self).load_once()).await;
-        result.map_err(|error| Error::new(ErrorKind::Unavailable, error.to_string()))?.map_err(Error::without_effect)
+        let task = tokio::spawn(Arc::clone(self).load_once());
+        let load = async { task.await.map_err(|error| Error::new(ErrorKind::Unavailable, error.to_string()))? };
+        // A user who sees the prompt can also interrupt the process.
+        let is_attended = self.loaded().is_none() && io::stderr().is_terminal();
+        let session = self.with_timeout(load, is_attended).await.map_err(Error::without_effect)?;
+        report_progress();
+        Ok(session)
+    }
+
+    /// Applies `connect_timeout`. With `waits_for_program`, it starts again if a program was running.
+    async fn with_timeout<T>(&self, load: impl Future<Output = Result<T>>, waits_for_program: bool) -> Result<T> {
+        let mut load = pin!(load.map(Ok));
+        loop {
+            let started = Instant::now();
+            let timed_out = match self.timeouts.connect_deadline().run("the source of the credentials", &mut load).await
+            {
+                Ok(result) => return result,
+                Err(timed_out) => timed_out,
+            };
+            let Some(program) = self.programs.active_since(started) else { return Err(timed_out) };
+            if !waits_for_program {
+                let message = format!("{program} has not finished; to sign in, use a terminal or a longer wait");
+                return Err(Error::new(ErrorKind::Unavailable, message));
+            }
+            report_progress();
+        }
     }
 
     async fn load_once(self: Arc<Self>) -> Result<Arc<L::Session>> {
@@ -164,8 +198,7 @@ impl<L: Load> Rotation<L> {
         if let Some((result, _)) = loader.last.as_ref().filter(|(_, at)| at.elapsed() < RESULT_REUSE) {
             return result.clone();
         }
-        let deadline = self.timeouts.connect_deadline();
-        let loaded = deadline.run("the source of the credentials", loader.source.load(&self.timeouts)).await;
+        let loaded = self.with_timeout(loader.source.load(&self.timeouts, &self.programs), true).await;
         let result = loaded.map(|(session, lifetime)| {
             let session = Arc::new(session);
             *lock(&self.current) = Some((Arc::clone(&session), Instant::now() + lifetime.max(MIN_INTERVAL)));
@@ -192,7 +225,7 @@ mod tests {
     impl Load for Issuer {
         type Session = u32;
 
-        async fn load(&mut self, _: &SharedTimeouts) -> Result<(u32, Duration)> {
+        async fn load(&mut self, _: &SharedTimeouts, _: &Programs) -> Result<(u32, Duration)> {
             self.0 += 1;
             Ok((self.0, MIN_INTERVAL))
         }

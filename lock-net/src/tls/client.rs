@@ -8,6 +8,7 @@ use rustls::client::WebPkiServerVerifier;
 use rustls::client::danger::ServerCertVerifier;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
+use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use rustls::{ClientConfig, RootCertStore};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::task::spawn_blocking;
@@ -18,7 +19,7 @@ use super::certificate::ServerCertificate;
 use super::explain::tls_failure;
 use super::pem::{Certificates, Pem};
 use super::provider::provider;
-use super::verifier::{Verifier, signature_algorithm};
+use super::verifier::{Verifier, public_key, signature_algorithm};
 use crate::error::io_error;
 use crate::last_good::LastGood;
 
@@ -42,7 +43,7 @@ impl TlsLoader {
     ///
     /// `InvalidConfig` if a file or the name is invalid.
     pub async fn load(&self, tls: Option<&Tls>, host: &str) -> Result<Option<TlsClient>> {
-        self.load_with(tls, host, |tls, ca| pinning_verifier(tls, ca, true)).await
+        self.load_with(tls, host, |tls, ca| Ok(Arc::new(pinning_verifier(tls, ca, true)?))).await
     }
 
     /// Loads the configuration like [`load`](Self::load), but accepts a trusted certificate whatever host it names.
@@ -51,7 +52,7 @@ impl TlsLoader {
     ///
     /// `InvalidConfig` if a file or the name is invalid.
     pub async fn load_for_any_name(&self, tls: Option<&Tls>, host: &str) -> Result<Option<TlsClient>> {
-        self.load_with(tls, host, |tls, ca| pinning_verifier(tls, ca, false)).await
+        self.load_with(tls, host, |tls, ca| Ok(Arc::new(pinning_verifier(tls, ca, false)?))).await
     }
 
     /// Loads the configuration like [`load`](Self::load), but with rustls's standard verification: no pinning, and the
@@ -62,6 +63,22 @@ impl TlsLoader {
     /// `InvalidConfig` if a file or the name is invalid.
     pub async fn load_standard(&self, tls: Option<&Tls>, host: &str) -> Result<Option<TlsClient>> {
         self.load_with(tls, host, |_, ca| standard_verifier(ca)).await
+    }
+
+    /// Loads the configuration like [`load`](Self::load), but trusts the system's certificates beside those of `ca`.
+    ///
+    /// # Errors
+    ///
+    /// `InvalidConfig` if a file or the name is invalid.
+    pub async fn load_with_system_roots(&self, tls: Option<&Tls>, host: &str) -> Result<Option<TlsClient>> {
+        self.load_with(tls, host, |tls, ca| {
+            let mut verifier = pinning_verifier(tls, ca, true)?;
+            if let Some(roots) = &mut verifier.roots {
+                Arc::make_mut(roots).add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
+            }
+            Ok(Arc::new(verifier))
+        })
+        .await
     }
 
     async fn load_with(
@@ -92,7 +109,7 @@ impl TlsClient {
     pub fn from_certificates(tls: &Tls, host: &str, certificates: Certificates) -> Result<Self> {
         let name = server_name(tls.server_name().unwrap_or(host))?;
         let verifier = pinning_verifier(tls, certificates.ca.as_ref(), true)?;
-        Ok(Self { config: config(certificates.identity, verifier)?, name })
+        Ok(Self { config: config(certificates.identity, Arc::new(verifier))?, name })
     }
 
     /// Checks what can be checked without reading a file.
@@ -131,13 +148,13 @@ fn server_name(name: &str) -> Result<ServerName<'static>> {
     })
 }
 
-fn pinning_verifier(tls: &Tls, ca: Option<&Pem>, checks_name: bool) -> Result<AnyVerifier> {
+fn pinning_verifier(tls: &Tls, ca: Option<&Pem>, checks_name: bool) -> Result<Verifier> {
     let algorithms = provider().signature_verification_algorithms;
     if !tls.verifies_server() {
-        return Ok(Arc::new(Verifier { roots: None, pinned: Vec::new(), checks_name, algorithms }));
+        return Ok(Verifier { roots: None, pinned: Vec::new(), checks_name, algorithms });
     }
     let pinned = ca.map(parse_all).transpose()?.unwrap_or_default();
-    Ok(Arc::new(Verifier { roots: Some(roots(ca, pinned.clone())?), pinned, checks_name, algorithms }))
+    Ok(Verifier { roots: Some(roots(ca, pinned.clone())?), pinned, checks_name, algorithms })
 }
 
 fn standard_verifier(ca: Option<&Pem>) -> Result<AnyVerifier> {
@@ -170,10 +187,24 @@ fn config(identity: Option<(Pem, Pem)>, verifier: AnyVerifier) -> Result<ClientC
         .with_custom_certificate_verifier(verifier);
     let Some((certificate, key)) = &identity else { return Ok(builder.with_no_client_auth()) };
     let private = PrivateKeyDer::from_pem_slice(key.text.expose().as_bytes()).map_err(|_| invalid_pem(key))?;
-    builder.with_client_auth_cert(parse_all(certificate)?, private).map_err(|_| {
+    let Some(identity) = certified_key(parse_all(certificate)?, private) else {
         let files = format!("{} with key {}", certificate.origin, key.origin);
-        invalid(format!("invalid client certificate {files}: expected an X.509 v3 certificate and its private key"))
-    })
+        return Err(invalid(format!("invalid client certificate {files}: expected a certificate and its private key")));
+    };
+    Ok(builder.with_client_cert_resolver(Arc::new(SingleCertAndKey::from(identity))))
+}
+
+/// Checks that the key belongs to the certificate. The check of rustls fails for X.509 version 1, which servers accept
+/// and OpenSSL writes by default before version 3.2.
+fn certified_key(chain: Vec<CertificateDer<'static>>, key: PrivateKeyDer<'static>) -> Option<CertifiedKey> {
+    let identity = CertifiedKey::new(chain, provider().key_provider.load_private_key(key).ok()?);
+    let certified = public_key(identity.cert.first()?);
+    let is_match = match (identity.key.public_key(), certified) {
+        (None, _) => true,
+        (Some(own), Some(certified)) if *own == *certified => true,
+        (Some(_), _) => identity.keys_match().is_ok(),
+    };
+    is_match.then_some(identity)
 }
 
 fn parse_all<T: PemObject>(file: &Pem) -> Result<Vec<T>> {

@@ -38,6 +38,15 @@ impl TlsLoader {
     /// # Errors
     ///
     /// `InvalidConfig` if TLS is configured.
+    pub async fn load_with_system_roots(&self, tls: Option<&Tls>, host: &str) -> Result<Option<TlsClient>> {
+        self.load(tls, host).await
+    }
+
+    /// Returns `None`, like [`load`](Self::load).
+    ///
+    /// # Errors
+    ///
+    /// `InvalidConfig` if TLS is configured.
     pub async fn load_for_any_name(&self, tls: Option<&Tls>, host: &str) -> Result<Option<TlsClient>> {
         self.load(tls, host).await
     }

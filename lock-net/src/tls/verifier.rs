@@ -8,8 +8,8 @@ use rustls::pki_types::{CertificateDer, ServerName, SignatureVerificationAlgorit
 use rustls::server::ParsedCertificate;
 use rustls::{CertificateError, DigitallySignedStruct, Error, RootCertStore, SignatureScheme};
 use x509_cert::certificate::{CertificateInner, Raw};
-use x509_cert::der::Decode;
 use x509_cert::der::oid::db::rfc5280::ID_KP_SERVER_AUTH;
+use x509_cert::der::{Decode, Encode};
 use x509_cert::ext::pkix::{ExtendedKeyUsage, SubjectAltName};
 
 use crate::error::WRONG_KEY;
@@ -103,6 +103,11 @@ fn verify_pinned(
 /// Returns the object identifier of the algorithm that signed a certificate.
 pub(super) fn signature_algorithm(der: &CertificateDer<'_>) -> Option<String> {
     Some(Certificate::from_der(der).ok()?.signature_algorithm().oid.to_string())
+}
+
+/// Returns the certificate's `SubjectPublicKeyInfo` in DER.
+pub(super) fn public_key(der: &CertificateDer<'_>) -> Option<Vec<u8>> {
+    Certificate::from_der(der).ok()?.tbs_certificate().subject_public_key_info().to_der().ok()
 }
 
 impl ServerCertVerifier for Verifier {

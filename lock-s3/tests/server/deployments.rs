@@ -11,14 +11,14 @@ use crate::common::backend;
 use crate::support::{SECOND, assert_fails, claim, objects, remarks};
 use crate::{errors, records};
 
-pub(crate) async fn the_certificate_and_the_region_of_the_server_are_checked() {
+pub(crate) async fn the_servers_certificate_is_checked_and_its_region_is_followed() {
     let certificate = Certificate::signed();
     let environment = &[("MINIO_SITE_REGION", "eu-west-1")];
     let options = Options { tls: Some(&certificate), environment, ..Options::default() };
     let service = Deployment::start_with(Kind::S3, options).await.unwrap();
     let try_lock = async |url: String| claim("a").try_out(&backend(&url)).await;
     try_lock(service.url() + "&region=eu-west-1").await.unwrap();
-    assert_fails(try_lock(service.url() + "&region=eu-west-2").await, ErrorKind::InvalidConfig, "set region=eu-west-1");
+    try_lock(service.url() + "&region=eu-west-2").await.unwrap();
     assert_fails(try_lock(service.url_with("")).await, ErrorKind::Denied, "certificate");
 }
 

@@ -39,7 +39,7 @@ pub(crate) async fn a_failed_read_is_never_a_free_lock() {
         (response("200 X", "<html>"), Unavailable, "check the endpoint"),
         (response("302 X\r\nLocation: /login", ""), InvalidConfig, "wrong endpoint"),
         (failure("404 X", "NoSuchKey"), Unavailable, "no Date header"),
-        (failure("301 X\r\nx-amz-bucket-region: eu-west-1", "PermanentRedirect"), InvalidConfig, "region=eu-west-1"),
+        (failure("301 X\r\nx-amz-bucket-region: us-east-1", "PermanentRedirect"), InvalidConfig, "wrong region"),
         (failure("307 X", "TemporaryRedirect"), Unavailable, "check the region"),
         (failure("403 X", "AccessDenied"), Denied, "no permission to read or to list"),
         (failure("403 X", "RequestTimeTooSkewed"), Denied, "RequestTimeTooSkewed"),

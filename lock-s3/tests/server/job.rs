@@ -19,7 +19,7 @@ pub(crate) const FLAG: &str = "--job";
 /// Every service of AWS, including that for instance metadata, is at `address`.
 pub(crate) fn command(address: SocketAddr, name: &str) -> Command {
     let mut command = Command::new(std::env::current_exe().unwrap());
-    command.args([FLAG, name]).env_clear().kill_on_drop(true);
+    command.args([FLAG, name]).env_clear().env("HOME", "/nonexistent").kill_on_drop(true);
     command.envs(
         ["AWS_ENDPOINT_URL", "AWS_EC2_METADATA_SERVICE_ENDPOINT"].map(|name| (name, format!("http://{address}"))),
     );

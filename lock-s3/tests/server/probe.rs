@@ -111,7 +111,7 @@ pub(crate) async fn versioning_and_the_expiry_of_current_objects_are_reported() 
     admin("PUT", "/versioned", xml, "").await;
     let versioning = "<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>";
     admin("PUT", "/versioned?versioning=", xml, versioning).await;
-    // The first is the manual's rule.
+    // The first is like the manual's rules.
     let rules = "<LifecycleConfiguration><Rule><Status>Enabled</Status><Filter><Prefix>ci/</Prefix></Filter>\
                  <NoncurrentVersionExpiration><NoncurrentDays>1</NoncurrentDays></NoncurrentVersionExpiration>\
                  <Expiration><ExpiredObjectDeleteMarker>true</ExpiredObjectDeleteMarker></Expiration></Rule>\

@@ -6,8 +6,8 @@ use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, 
 
 /// Writes TLS test certificates to `directory`.
 ///
-/// `ca.pem` is a self-signed CA certificate. `cert.pem` and `key.pem` are a certificate signed by that CA and its key,
-/// usable by a server at 127.0.0.1 or by a client.
+/// `ca.pem` is a self-signed CA certificate, with the key `ca.key`. `cert.pem` and `key.pem` are a certificate signed by
+/// that CA and its key, usable by a server at 127.0.0.1 or by a client.
 ///
 /// # Errors
 ///
@@ -22,6 +22,7 @@ pub fn write_certificates(directory: &Path) -> io::Result<()> {
     let (mut params, key) = (CertificateParams::default(), pair()?);
     params.subject_alt_names = vec![SanType::IpAddress(IpAddr::V4(Ipv4Addr::LOCALHOST))];
     let certificate = params.signed_by(&key, &ca).map_err(io::Error::other)?;
+    fs::write(directory.join("ca.key"), ca.key().serialize_pem())?;
     for (file, text) in [("ca.pem", ca.pem()), ("cert.pem", certificate.pem()), ("key.pem", key.serialize_pem())] {
         fs::write(directory.join(file), text)?;
     }

@@ -42,7 +42,7 @@ const DEDICATED: &[(&str, &str, &[&str])] = &[
     ("redis.md", CONNECT, &["sh"]),
     ("redis.md", PERMISSIONS, &["sh"]),
     ("redlock.md", CONNECT, &["sh"]),
-    ("s3.md", "Bucket settings", &["json"]),
+    ("s3.md", "Bucket settings", &["sh"]),
     ("s3.md", "GitHub Actions", &["yaml"]),
     ("s3.md", PERMISSIONS, &["json"]),
     ("zookeeper.md", CONNECT, &["sh"]),

@@ -68,7 +68,9 @@ pub(crate) async fn every_link_has_a_target() {
             check(page, link);
         }
     }
-    for page in ["README.md", "CONTRIBUTING.md", "CHANGELOG.md", "examples/orders/README.md"] {
+    for page in
+        ["README.md", "CONTRIBUTING.md", "CHANGELOG.md", "examples/operator/README.md", "examples/orders/README.md"]
+    {
         let targets = Links::of(page).targets;
         let in_book = targets.iter().filter_map(|link| link.trim_start_matches("../").strip_prefix("docs/"));
         in_book.for_each(|link| check(page, link));

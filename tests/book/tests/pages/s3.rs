@@ -1,6 +1,5 @@
-//! The workflow for S3, on MinIO. The tests of lock-s3 apply the policy and the lifecycle rule.
+//! The workflow for S3, on MinIO. The tests of lock-s3 apply the policy, and those of lockctl the lifecycle rules.
 use lock_lab::{MINIO_KEYS, Server, minio};
-use serde_json::Value;
 
 use crate::markdown::only;
 use crate::terminal::Terminal;
@@ -19,7 +18,4 @@ pub(crate) async fn two_runs_of_the_workflow_do_not_overlap() {
     terminal.run("sh", &script).await.well();
     assert_eq!(terminal.noted("runs"), ["deploy", "deploy"]);
     assert_eq!(terminal.noted("overlaps"), [""; 0]);
-
-    let lifecycle: Value = only("s3.md", "Bucket settings", "json").parse().unwrap();
-    assert_eq!(lifecycle["Rules"][0]["Filter"]["Prefix"], "ci/");
 }

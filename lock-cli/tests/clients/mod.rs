@@ -1,0 +1,65 @@
+//! Where `aws` and `kubectl` connect, lockctl connects as the same identity. The tests run both in one environment.
+//!
+//! The AWS CLI is slow to install and to start, so only the part `s3` runs the scenarios with it.
+mod aws;
+mod aws_buckets;
+mod aws_profiles;
+mod home;
+mod kubeconfigs;
+mod kubernetes_access;
+mod tunnel;
+
+use lock_lab::{Extra, MINIO, Program, tests};
+use lock_matrix::Tests;
+
+use self::aws::Client;
+
+const AWS_CLI: Program = Program { name: "aws", package: "awscli" };
+
+pub(crate) fn register(tests: &mut Tests) {
+    let on_s3 = tests![
+        lockctl_selects_the_identity_of_the_aws_cli,
+        lockctl_reaches_the_buckets_of_the_aws_cli,
+        aws_profiles::an_unsupported_source_is_named_and_a_supported_one_is_shown,
+        aws_profiles::a_holder_refreshes_the_keys_of_its_profile_and_keeps_its_server,
+        aws_buckets::keys_in_variables_keep_their_server_and_warn_of_their_expiry,
+        aws_buckets::a_direct_connection_keeps_working_beside_a_proxy,
+        aws_buckets::a_denial_through_the_proxy_leads_back_to_a_direct_connection,
+    ];
+    let with_cli =
+        tests![the_aws_cli_passes_the_same_scenarios, aws_buckets::the_manuals_lifecycle_rules_keep_the_others];
+    tests.add(Some(MINIO), on_s3);
+    tests.add(Some(AWS_CLI), Extra::S3.tests(with_cli));
+    tests.add(Some(lock_lab::KUBE_APISERVER), tests![lockctl_connects_where_kubectl_does]);
+}
+
+async fn lockctl_selects_the_identity_of_the_aws_cli() {
+    aws_profiles::each_source_has_its_place_in_the_order(Client::Lockctl).await;
+    aws_profiles::a_failing_source_is_not_replaced(Client::Lockctl).await;
+    aws_profiles::a_refreshed_sso_token_is_stored(Client::Lockctl).await;
+}
+
+async fn lockctl_reaches_the_buckets_of_the_aws_cli() {
+    aws_buckets::the_region_and_a_checksum_are_corrected(Client::Lockctl).await;
+    aws_buckets::a_proxy_leads_to_the_server(Client::Lockctl).await;
+    aws_buckets::the_ca_bundle_of_the_profile_applies_to_any_keys(Client::Lockctl).await;
+}
+
+async fn the_aws_cli_passes_the_same_scenarios() {
+    aws_profiles::each_source_has_its_place_in_the_order(Client::AwsCli).await;
+    aws_profiles::a_failing_source_is_not_replaced(Client::AwsCli).await;
+    aws_profiles::a_refreshed_sso_token_is_stored(Client::AwsCli).await;
+    aws_buckets::the_region_and_a_checksum_are_corrected(Client::AwsCli).await;
+    aws_buckets::a_proxy_leads_to_the_server(Client::AwsCli).await;
+    aws_buckets::the_ca_bundle_of_the_profile_applies_to_any_keys(Client::AwsCli).await;
+}
+
+/// The checks share one server, which takes seconds to start.
+async fn lockctl_connects_where_kubectl_does() {
+    let cluster = lock_lab::Kubernetes::start().await.unwrap();
+    kubeconfigs::each_shape_gives_the_identity_that_kubectl_has(&cluster).await;
+    kubeconfigs::a_context_may_have_an_at_sign(&cluster).await;
+    kubernetes_access::each_proxy_setting_leads_to_the_server(&cluster).await;
+    kubernetes_access::a_slow_sign_in_runs_once(&cluster).await;
+    kubernetes_access::doctor_reuses_its_leases_and_a_denial_names_the_lease_of_a_job(&cluster).await;
+}

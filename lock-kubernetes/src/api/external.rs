@@ -1,0 +1,69 @@
+//! Sends requests with the application's own client, which knows the server and the credentials.
+use std::fmt;
+use std::panic::AssertUnwindSafe;
+use std::sync::Arc;
+
+use futures_util::FutureExt;
+use futures_util::future::BoxFuture;
+use http_body_util::BodyExt;
+use hyper::body::{Body, Bytes};
+use lock_core::internal::with_causes;
+use lock_core::{Error, ErrorKind, Result};
+use lock_net::SharedTimeouts;
+use lock_net::http::{read_response, within};
+
+use super::message::{Request, Response, StreamedBody};
+
+type BoxError = Box<dyn std::error::Error + Send + Sync>;
+type Sender = dyn Fn(hyper::Request<Bytes>) -> BoxFuture<'static, Result<hyper::Response<StreamedBody>>> + Send + Sync;
+
+// The assertion keeps the configuration unwind safe.
+pub(crate) struct ExternalClient(AssertUnwindSafe<Arc<Sender>>);
+
+impl ExternalClient {
+    pub(crate) fn new<F, B, E>(send: impl Fn(hyper::Request<Bytes>) -> F + Send + Sync + 'static) -> Self
+    where
+        F: Future<Output = Result<hyper::Response<B>, E>> + Send + 'static,
+        B: Body<Data = Bytes, Error: Into<BoxError>> + Send + 'static,
+        E: Into<BoxError>,
+    {
+        let convert = |result: Result<hyper::Response<B>, E>| match result {
+            Ok(response) => Ok(response.map(|body| body.map_err(|error| failure(error.into())).boxed_unsync())),
+            Err(error) => Err(failure(error.into())),
+        };
+        Self(AssertUnwindSafe(Arc::new(move |request| send(request).map(convert).boxed())))
+    }
+
+    pub(super) async fn send(&self, request: &Request, timeouts: &SharedTimeouts) -> Result<Response> {
+        let exchange = async { read_response((self.0.0)(request.encode("")?).await?).await };
+        let mut response = Response::from(within(timeouts.response(), exchange).await?);
+        // kube resends a request after 429, 503 and 504, by default.
+        response.may_follow_effect = !request.is_read();
+        Ok(response)
+    }
+
+    pub(super) async fn open_stream(
+        &self,
+        request: &Request,
+        timeouts: &SharedTimeouts,
+    ) -> Result<hyper::Response<StreamedBody>> {
+        within(timeouts.request(), (self.0.0)(request.encode("")?)).await
+    }
+}
+
+fn failure(error: BoxError) -> Error {
+    Error::new(ErrorKind::Unavailable, format!("the application's client failed: {}", with_causes(&*error)))
+        .with_source(error)
+}
+
+impl Clone for ExternalClient {
+    fn clone(&self) -> Self {
+        Self(AssertUnwindSafe(Arc::clone(&self.0)))
+    }
+}
+
+impl fmt::Debug for ExternalClient {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("ExternalClient").finish_non_exhaustive()
+    }
+}

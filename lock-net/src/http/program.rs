@@ -1,0 +1,84 @@
+//! Runs a program that prints credentials, such as a kubeconfig's plugin. It may wait for the user to sign in.
+use std::io::{self, IsTerminal};
+use std::process::{Command, Stdio};
+use std::sync::Mutex;
+use std::time::Duration;
+
+use lock_core::internal::lock;
+use lock_core::{Error, ErrorKind, Result};
+use serde_json::Value;
+use tokio::io::AsyncReadExt;
+use tokio::process::Child;
+use tokio::time::{Instant, timeout};
+
+use crate::error::io_error;
+
+/// A device code is usually valid for this long.
+const FIRST_TIMEOUT: Duration = Duration::from_secs(10 * 60);
+
+/// A later run that hangs has to be replaced before the current credentials expire.
+const LATER_TIMEOUT: Duration = Duration::from_secs(2 * 60);
+
+const MAX_OUTPUT_BYTES: u64 = 1 << 20;
+
+/// Runs the credential programs of one client, one at a time.
+#[derive(Debug, Default)]
+pub struct Programs(Mutex<Option<LastRun>>);
+
+#[derive(Debug)]
+struct LastRun {
+    name: String,
+    ended: Option<Instant>,
+}
+
+impl Programs {
+    /// Returns whether the next program can read from the terminal. Only the first can: later, the terminal may belong
+    /// to a command that holds a lock.
+    pub fn has_terminal(&self) -> bool {
+        lock(&self.0).is_none() && io::stdin().is_terminal()
+    }
+
+    /// Returns the JSON that `command` prints, or null if there is none. Its standard error is that of this process,
+    /// since it may have a prompt or a secret.
+    ///
+    /// # Errors
+    ///
+    /// `InvalidConfig` if it cannot start, `Denied` if it fails, and `Unavailable` if it takes too long.
+    pub async fn run(&self, name: &str, command: Command, wants_terminal: bool) -> Result<Value> {
+        let input = if wants_terminal && self.has_terminal() { Stdio::inherit() } else { Stdio::null() };
+        let mut command = tokio::process::Command::from(command);
+        let child = command.stdin(input).stdout(Stdio::piped()).kill_on_drop(true).spawn();
+        let child =
+            child.map_err(|error| Error::new(ErrorKind::InvalidConfig, format!("cannot run {name}: {error}")))?;
+        let previous = lock(&self.0).replace(LastRun { name: name.to_owned(), ended: None });
+        let limit = if previous.is_none() { FIRST_TIMEOUT } else { LATER_TIMEOUT };
+        let result = timeout(limit, output(name, child)).await;
+        *lock(&self.0) = Some(LastRun { name: name.to_owned(), ended: Some(Instant::now()) });
+        result.unwrap_or_else(|_| {
+            Err(Error::new(ErrorKind::Unavailable, format!("{name} did not finish within {limit:?}")))
+        })
+    }
+
+    /// Returns the name of the program that is running, or has ended after `time`.
+    pub(super) fn active_since(&self, time: Instant) -> Option<String> {
+        let last = lock(&self.0);
+        let last = last.as_ref()?;
+        last.ended.is_none_or(|ended| ended > time).then(|| last.name.clone())
+    }
+}
+
+async fn output(name: &str, mut child: Child) -> Result<Value> {
+    let mut output = Vec::new();
+    let mut stdout = child.stdout.take().expect("it is piped").take(MAX_OUTPUT_BYTES);
+    // A browser or an agent that the program has started can keep the pipe open.
+    while serde_json::from_slice::<Value>(&output).is_err() {
+        if stdout.read_buf(&mut output).await.map_err(io_error)? == 0 {
+            break;
+        }
+    }
+    // There is no status if the process ignores SIGCHLD, or reaps all children as process 1.
+    match child.wait().await {
+        Ok(status) if !status.success() => Err(Error::new(ErrorKind::Denied, format!("{name} failed ({status})"))),
+        _ => Ok(serde_json::from_slice(&output).unwrap_or_default()),
+    }
+}

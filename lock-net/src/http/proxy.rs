@@ -1,0 +1,116 @@
+//! Opens a tunnel through an HTTP or SOCKS5 proxy. TLS to the server runs within it, so the proxy can neither cache nor
+//! resend a request.
+use std::fmt;
+use std::future::ready;
+use std::io;
+
+use http_body_util::Empty;
+use hyper::body::Bytes;
+use hyper::client::conn::http1::handshake;
+use hyper::header::{HOST, PROXY_AUTHORIZATION};
+use hyper::{Request, StatusCode, Uri};
+use hyper_util::client::legacy::connect::proxy::SocksV5;
+use hyper_util::client::proxy::matcher::{Intercept, Matcher};
+use hyper_util::rt::TokioIo;
+use lock_core::internal::with_causes;
+use lock_core::{Address, Error, ErrorKind, Result, Tls};
+use tower::{ServiceExt, service_fn};
+
+use crate::host::RemoteHost;
+use crate::stream::Stream;
+use crate::timeouts::Deadline;
+use crate::tls::TlsLoader;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Protocol {
+    Http,
+    Https,
+    Socks5,
+}
+
+/// A proxy. `Display` and `Debug` omit its credentials.
+#[derive(Debug)]
+pub(super) struct Proxy {
+    protocol: Protocol,
+    host: RemoteHost,
+    url: Intercept,
+    tls: TlsLoader,
+}
+
+impl Proxy {
+    /// Parses the URL of a proxy. `setting` names its origin.
+    pub(super) fn parse(url: &str, setting: &str) -> Result<Self> {
+        let invalid = || {
+            let expected = "http://, https:// or socks5://, and then [USER:PASSWORD@]HOST[:PORT] with %40 for '@'";
+            Error::new(ErrorKind::InvalidConfig, format!("invalid {setting}: expected {expected}"))
+        };
+        let any_server = Uri::from_static("https://server");
+        let url = Matcher::builder().https(url).build().intercept(&any_server).ok_or_else(invalid)?;
+        let (protocol, default_port) = match url.uri().scheme_str() {
+            Some("http") => (Protocol::Http, 80),
+            Some("https") => (Protocol::Https, 443),
+            Some("socks5" | "socks5h") => (Protocol::Socks5, 1080),
+            _ => return Err(invalid()),
+        };
+        let host = url.uri().host().ok_or_else(invalid)?.trim_matches(['[', ']']);
+        let address = Address::from((host, url.uri().port_u16().unwrap_or(default_port)));
+        Ok(Self { protocol, host: RemoteHost::new(address), url, tls: TlsLoader::default() })
+    }
+
+    /// Returns a connection to `server`, whose name the proxy resolves.
+    pub(super) async fn tunnel(&self, server: &Address, deadline: Deadline) -> Result<Stream> {
+        let settings = (self.protocol == Protocol::Https).then(Tls::new);
+        let tls = self.tls.load(settings.as_ref(), &self.host.address().host).await?;
+        let attempt = async |address, _| {
+            let stream = Stream::connect(address, tls.as_ref()).await?;
+            match self.protocol {
+                Protocol::Http | Protocol::Https => self.send_connect(stream, server).await,
+                Protocol::Socks5 => self.negotiate_socks(stream, server).await,
+            }
+        };
+        self.host.connect(deadline, attempt).await
+    }
+
+    async fn send_connect(&self, stream: Stream, server: &Address) -> Result<Stream> {
+        let mut request = Request::connect(server.to_string()).header(HOST, server.to_string());
+        if let Some(credentials) = self.url.basic_auth() {
+            request = request.header(PROXY_AUTHORIZATION, credentials);
+        }
+        let request = request.body(Empty::<Bytes>::new()).map_err(unavailable)?;
+        let (mut sender, connection) = handshake(TokioIo::new(stream)).await.map_err(unavailable)?;
+        tokio::spawn(connection.with_upgrades());
+        let response = sender.send_request(request).await.map_err(unavailable)?;
+        let (kind, summary) = match response.status() {
+            status if status.is_success() => {
+                let tunnel = hyper::upgrade::on(response).await.map_err(unavailable)?;
+                return Ok(tunnel.downcast::<TokioIo<Stream>>().expect("it is the same stream").io.into_inner());
+            }
+            StatusCode::PROXY_AUTHENTICATION_REQUIRED => (ErrorKind::Denied, "it requires a valid user and password"),
+            StatusCode::FORBIDDEN => (ErrorKind::Denied, "it denied the connection"),
+            _ => (ErrorKind::Unavailable, "it did not connect to the server"),
+        };
+        Err(Error::new(kind, format!("{summary} (HTTP {})", response.status().as_u16())))
+    }
+
+    async fn negotiate_socks(&self, stream: Stream, server: &Address) -> Result<Stream> {
+        let mut stream = Some(TokioIo::new(stream));
+        let connected =
+            service_fn(move |_: Uri| ready(stream.take().ok_or(io::ErrorKind::NotConnected).map_err(io::Error::from)));
+        let mut socks = SocksV5::new(self.url.uri().clone(), connected);
+        if let Some((user, password)) = self.url.raw_auth() {
+            socks = socks.with_auth(user.to_owned(), password.to_owned());
+        }
+        let server = format!("https://{server}").parse::<Uri>().map_err(unavailable)?;
+        Ok(socks.oneshot(server).await.map_err(unavailable)?.into_inner())
+    }
+}
+
+impl fmt::Display for Proxy {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "the proxy {}", self.host.address())
+    }
+}
+
+fn unavailable(error: impl std::error::Error + 'static) -> Error {
+    Error::new(ErrorKind::Unavailable, with_causes(&error))
+}

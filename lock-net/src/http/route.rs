@@ -1,0 +1,227 @@
+//! Decides whether a connection goes through a proxy.
+//!
+//! `HTTPS_PROXY` is often set for other hosts than the lock server, and that proxy may be unable to reach the server,
+//! or the server may deny what comes through it. So by default a client tries a direct connection first, and never
+//! uses the proxy once that has worked.
+use std::collections::HashMap;
+use std::env;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use futures_util::FutureExt;
+use hyper::Uri;
+use hyper_util::client::proxy::matcher::Matcher;
+use lock_core::internal::lock;
+use lock_core::{Address, Error, ErrorKind, Result, Secret};
+
+use super::endpoint::Endpoint;
+use super::proxy::Proxy;
+use crate::race::first_success;
+
+/// How long the preferred way is tried alone. A firewall often drops a direct connection without a response.
+const HEAD_START: Duration = Duration::from_secs(1);
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Way {
+    Direct,
+    Proxied,
+    /// Through the proxy, and a second direct attempt has failed too.
+    OnlyProxied,
+}
+
+/// The way of the last connection to a server.
+type LastWay = Arc<Mutex<Option<Way>>>;
+
+/// The proxy settings of one client, and what it has learned about each server.
+#[derive(Clone, Debug)]
+pub struct Router {
+    /// The URL option `proxy`.
+    uses_proxy: Option<bool>,
+    https_proxy: Option<Secret>,
+    no_proxy: String,
+    /// By address. It outlives the pools, which are replaced together with the credentials.
+    last_ways: Arc<Mutex<HashMap<String, LastWay>>>,
+}
+
+impl Router {
+    /// Reads `HTTPS_PROXY` and `NO_PROXY`. With `Some(true)` the proxy is the only way to the servers that they do not
+    /// exempt, and with `Some(false)` no proxy is used.
+    pub fn from_env(uses_proxy: Option<bool>) -> Self {
+        let variable =
+            |names: [&str; 2]| names.into_iter().filter_map(|name| env::var(name).ok()).find(|it| !it.is_empty());
+        Self {
+            uses_proxy,
+            https_proxy: variable(["HTTPS_PROXY", "https_proxy"]).map(|url| Secret::new(url.trim())),
+            // kubectl prefers the first spelling, and the AWS CLI the second.
+            no_proxy: ["NO_PROXY", "no_proxy"].map(|name| env::var(name).unwrap_or_default()).join(","),
+            last_ways: Arc::default(),
+        }
+    }
+
+    /// Returns the route that the variables select.
+    ///
+    /// # Errors
+    ///
+    /// `InvalidConfig` if the proxy is the only way, and its URL is invalid.
+    pub fn route(&self, server: &Endpoint) -> Result<Route> {
+        let Some(url) = &self.https_proxy else { return Ok(Route::default()) };
+        if !server.has_tls || is_exempt(&self.no_proxy, &server.address) {
+            return Ok(Route::default());
+        }
+        let proxy = Proxy::parse(url.expose(), "HTTPS_PROXY");
+        match self.uses_proxy {
+            Some(false) => Ok(Route::default()),
+            Some(true) => Ok(Route(Plan::Proxied(proxy?))),
+            None => {
+                let last_way = Arc::clone(lock(&self.last_ways).entry(server.address.to_string()).or_default());
+                Ok(Route(Plan::Either { proxy, last_way }))
+            }
+        }
+    }
+
+    /// Returns the route to a server that has its own proxy, such as the `proxy-url` of a kubeconfig.
+    ///
+    /// # Errors
+    ///
+    /// `InvalidConfig` if the URL is invalid.
+    pub fn route_through(&self, url: &Secret, setting: &str) -> Result<Route> {
+        if self.uses_proxy == Some(false) {
+            return Ok(Route::default());
+        }
+        Ok(Route(Plan::Proxied(Proxy::parse(url.expose(), setting)?)))
+    }
+}
+
+/// hyper-util matches domains, addresses and networks. kubectl also accepts wildcards and ports.
+fn is_exempt(no_proxy: &str, server: &Address) -> bool {
+    let port = format!(":{}", server.port);
+    let entries = no_proxy.split(',').map(str::trim);
+    if entries.clone().any(|entry| entry == "*") {
+        return true;
+    }
+    let hosts = entries.map(|entry| entry.strip_suffix(&port).unwrap_or(entry).trim_matches(['*', '[', ']']));
+    let matcher = Matcher::builder().https("proxy").no(Vec::from_iter(hosts).join(",")).build();
+    format!("https://{server}").parse::<Uri>().is_ok_and(|uri| matcher.intercept(&uri).is_none())
+}
+
+/// How to reach one server. The default is a direct connection.
+#[derive(Debug, Default)]
+pub struct Route(Plan);
+
+#[derive(Debug, Default)]
+enum Plan {
+    #[default]
+    Direct,
+    Proxied(Proxy),
+    /// An invalid proxy is only reported if a direct connection fails.
+    Either {
+        proxy: Result<Proxy>,
+        last_way: LastWay,
+    },
+}
+
+impl Route {
+    /// Returns the proxy of the last connection, if it had one.
+    pub(super) fn proxy(&self) -> Option<&Proxy> {
+        match &self.0 {
+            Plan::Proxied(proxy) => Some(proxy),
+            Plan::Either { proxy, last_way } if *lock(last_way) >= Some(Way::Proxied) => proxy.as_ref().ok(),
+            Plan::Direct | Plan::Either { .. } => None,
+        }
+    }
+
+    /// Opens a connection in one of the two ways.
+    pub(super) async fn connect<'a, T: Send, F: Future<Output = Result<T>> + Send>(
+        &'a self,
+        direct: impl Future<Output = Result<T>> + Send,
+        through: impl FnOnce(&'a Proxy) -> F + Send,
+    ) -> Result<T> {
+        let through =
+            async |proxy: &'a Proxy| through(proxy).await.map_err(|error| error.in_context(format!("through {proxy}")));
+        let (proxy, last_way) = match &self.0 {
+            Plan::Direct => return direct.await,
+            Plan::Proxied(proxy) => return through(proxy).await,
+            Plan::Either { proxy, last_way } => (proxy, last_way),
+        };
+        let preferred = *lock(last_way);
+        if preferred == Some(Way::Direct) {
+            return direct.await;
+        }
+        let proxied = async { through(proxy.as_ref().map_err(Error::clone)?).await };
+        let mut attempts = vec![tagged(Way::Direct, direct).boxed(), tagged(Way::Proxied, proxied).boxed()];
+        if preferred >= Some(Way::Proxied) {
+            attempts.reverse();
+        }
+        let (way, connection) = first_success(attempts, HEAD_START).await.map_err(both_failed)?;
+        let mut last_way = lock(last_way);
+        if way == Way::Direct || last_way.is_none() {
+            *last_way = Some(way);
+        }
+        Ok(connection)
+    }
+
+    /// Tries a direct connection again after the server has denied a request through the proxy, which may have been
+    /// chosen only because one attempt was slow.
+    pub(super) async fn reconsider<T>(&self, direct: impl Future<Output = Result<T>>) -> Option<T> {
+        let Plan::Either { last_way, .. } = &self.0 else { return None };
+        if *lock(last_way) == Some(Way::OnlyProxied) {
+            return None;
+        }
+        let connection = direct.await.ok();
+        let mut last_way = lock(last_way);
+        if connection.is_some() {
+            *last_way = Some(Way::Direct);
+        } else if *last_way == Some(Way::Proxied) {
+            *last_way = Some(Way::OnlyProxied);
+        }
+        connection
+    }
+}
+
+async fn tagged<T>(way: Way, attempt: impl Future<Output = Result<T>>) -> Result<(Way, T), (Way, Error)> {
+    attempt.await.map(|connection| (way, connection)).map_err(|error| (way, error))
+}
+
+/// The direct attempt decides the kind, so that a proxy's denial does not end the wait for a server that is down.
+fn both_failed(mut failures: Vec<(Way, Error)>) -> Error {
+    failures.sort_by_key(|(way, _)| *way);
+    let [(_, direct), (_, proxied)] = &failures[..] else { unreachable!("there are two attempts") };
+    let message = format!("{direct}; {proxied}");
+    match direct.kind() {
+        ErrorKind::Unavailable => Error::summary(message, [direct, proxied]),
+        kind => Error::new(kind, message),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::future::{pending, ready};
+
+    use super::*;
+
+    #[test]
+    fn no_proxy_has_domains_wildcards_ports_and_networks() {
+        let list = "example.com, *.corp,.svc,api:6443,10.0.0.0/8,[fd00::1]:6443";
+        for host in ["example.com", "a.EXAMPLE.com", "a.corp", "a.b.svc", "api", "10.1.2.3", "fd00::1"] {
+            assert!(is_exempt(list, &(host, 6443).into()), "{host}");
+        }
+        for host in ["anexample.com", "api", "11.0.0.1", "fd00::1"] {
+            assert!(!is_exempt(list, &(host, 443).into()), "{host}");
+            assert!(is_exempt("*", &(host, 443).into()), "{host}");
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn the_proxy_replaces_only_a_direct_connection_that_has_never_worked() {
+        let route = Route(Plan::Either { proxy: Proxy::parse("proxy:3128", ""), last_way: LastWay::default() });
+        let failure = |kind| ready(Err(Error::new(kind, "failed")));
+        let error = route.connect(failure(ErrorKind::Unavailable), |_| failure(ErrorKind::Denied)).await.unwrap_err();
+        assert_eq!(error.kind(), ErrorKind::Unavailable);
+        assert_eq!(error.to_string(), "failed; through the proxy proxy:3128: failed");
+
+        assert_eq!(route.connect(pending(), |_| ready(Ok("proxy"))).await.unwrap(), "proxy");
+        assert_eq!(route.connect(ready(Ok("direct")), |_| ready(Ok("proxy"))).await.unwrap(), "proxy");
+        assert_eq!(route.connect(ready(Ok("direct")), |_| failure(ErrorKind::Denied)).await.unwrap(), "direct");
+        assert!(route.connect(failure(ErrorKind::Unavailable), |_| ready(Ok("proxy"))).await.is_err());
+    }
+}

@@ -1,0 +1,185 @@
+//! Gets the keys of a profile, which may assume a role with those of another one.
+use std::process::Command;
+
+use lock_core::Result;
+use lock_core::internal::show_path;
+
+use super::issuer::Issuer;
+use super::keys::{Keys, Services, parse_time};
+use super::role;
+use super::sso::Sso;
+use crate::error::invalid;
+use crate::profile::Profile;
+
+const KEY_ID: &str = "aws_access_key_id";
+const SECRET_KEY: &str = "aws_secret_access_key";
+
+/// How a profile gets its keys.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Step {
+    Role,
+    WebIdentity,
+    Sso,
+    Stored,
+    ConsoleSignIn,
+    Process,
+}
+
+impl Step {
+    pub(super) fn of(profile: &Profile<'_>) -> Option<Self> {
+        let is_role = profile.get("role_arn").is_some() && profile.get("web_identity_token_file").is_none();
+        if is_role { Some(Self::Role) } else { Self::without_role(profile) }
+    }
+
+    /// The order is that of the AWS CLI.
+    fn without_role(profile: &Profile<'_>) -> Option<Self> {
+        let has = |key| profile.get(key).is_some();
+        let candidates = [
+            (has("web_identity_token_file"), Self::WebIdentity),
+            (has("sso_account_id") || has("sso_role_name"), Self::Sso),
+            (has(KEY_ID) && profile.credentials.is_some_and(|section| section.contains_key(KEY_ID)), Self::Stored),
+            (has("login_session"), Self::ConsoleSignIn),
+            (has("credential_process"), Self::Process),
+            (has(KEY_ID), Self::Stored),
+        ];
+        candidates.into_iter().find_map(|(applies, step)| applies.then_some(step))
+    }
+}
+
+pub(super) async fn fetch(selected: Profile<'_>, services: &Services<'_>, sso: &Sso) -> Result<Keys> {
+    if let (None, Some(boto)) = (Step::of(&selected), &selected.files.boto) {
+        let get = |key| boto.get(key).map_or("", String::as_str);
+        return Keys::new(get(KEY_ID), get(SECRET_KEY), None, "boto's configuration file");
+    }
+    let name = selected.describe();
+    let chain = Chain::starting_at(selected)?;
+    let sources = Sources { selected: chain.roles.first().unwrap_or(&chain.last), services, sso };
+    let keys = sources.fetch(&chain.last, chain.step).await;
+    let mut keys = keys.map_err(|error| error.in_context(chain.last.describe()))?;
+    for profile in chain.roles.iter().rev() {
+        let assumed = role::assume(profile, &keys, &services.sts(Some(sources.selected))?, services).await;
+        keys =
+            assumed.map_err(|error| error.in_context(format!("cannot assume the role of {}", profile.describe())))?;
+    }
+    keys.origin = format!("{name}: {}", keys.origin);
+    Ok(keys)
+}
+
+/// The profiles that lead to a source of keys.
+struct Chain<'a> {
+    /// Each gets its keys from the next.
+    roles: Vec<Profile<'a>>,
+    last: Profile<'a>,
+    /// It is `Role` for a `credential_source`.
+    step: Option<Step>,
+}
+
+impl<'a> Chain<'a> {
+    fn starting_at(mut profile: Profile<'a>) -> Result<Self> {
+        let mut roles: Vec<Profile<'a>> = Vec::new();
+        let mut step = Step::of(&profile);
+        while step == Some(Step::Role) {
+            let refuse = |why: &str| Err(invalid(format!("{} {why}", profile.describe())));
+            if roles.iter().any(|role| role.name == profile.name) {
+                return refuse("is part of a cycle of source_profile settings");
+            }
+            if profile.get("mfa_serial").is_some() {
+                return refuse(&unsupported("mfa_serial"));
+            }
+            roles.push(profile.clone());
+            match (profile.get("source_profile"), profile.get("credential_source")) {
+                (Some(source), None) => profile = profile.files.profile(source)?,
+                (None, Some(_)) => break,
+                _ => return refuse("has a role_arn, so it needs either source_profile or credential_source"),
+            }
+            // A source's own keys come before its role, so that a profile can be its own source.
+            let has_keys = profile.get(KEY_ID).or(profile.get(SECRET_KEY)).is_some();
+            step = if has_keys { Step::without_role(&profile) } else { Step::of(&profile) };
+        }
+        Ok(Self { roles, last: profile, step })
+    }
+}
+
+struct Sources<'a> {
+    /// Its endpoints apply to the whole chain.
+    selected: &'a Profile<'a>,
+    services: &'a Services<'a>,
+    sso: &'a Sso,
+}
+
+impl Sources<'_> {
+    async fn fetch(&self, profile: &Profile<'_>, step: Option<Step>) -> Result<Keys> {
+        let require = |key| profile.get(key).ok_or_else(|| invalid(format!("{key} is not set")));
+        match step.ok_or_else(|| invalid("it has no credentials"))? {
+            Step::Role => self.named_source(require("credential_source")?).await,
+            Step::WebIdentity => self.web_identity(profile).await,
+            Step::Sso => self.sso.fetch(profile, self.selected, self.services).await,
+            Step::Stored => {
+                // The three values come from one file.
+                let profile = profile.in_file_with(KEY_ID);
+                let secret = profile.get(SECRET_KEY).ok_or_else(|| invalid(format!("{SECRET_KEY} is not set")))?;
+                let token = profile.get("aws_security_token").or(profile.get("aws_session_token"));
+                Keys::new(require(KEY_ID)?, secret, token, KEY_ID)
+            }
+            Step::ConsoleSignIn => Err(invalid(format!("it {}", unsupported("login_session")))),
+            Step::Process => self.run_process(require("credential_process")?).await,
+        }
+    }
+
+    async fn web_identity(&self, profile: &Profile<'_>) -> Result<Keys> {
+        // The variables override the selected profile, but not a source.
+        let get = |key: &str| match self.services.environment.get(&format!("AWS_{}", key.to_uppercase())) {
+            Some(value) if profile.name == self.selected.name => Some(value.to_owned()),
+            _ => profile.get(key).map(str::to_owned),
+        };
+        let issuer = Issuer::WebIdentity {
+            token_file: get("web_identity_token_file").unwrap_or_default(),
+            role: get("role_arn").ok_or_else(|| invalid("role_arn is not set"))?,
+            session: get("role_session_name").unwrap_or_else(|| "fencelock".into()),
+        };
+        issuer.fetch(self.services, Some(self.selected)).await
+    }
+
+    async fn named_source(&self, name: &str) -> Result<Keys> {
+        let environment = self.services.environment;
+        let issuer = match name.to_ascii_lowercase().as_str() {
+            "ecscontainer" => Issuer::container(environment)?,
+            "ec2instancemetadata" => Issuer::instance(environment, true)?,
+            // Keys in the variables come before any profile, so there are none.
+            "environment" => None,
+            _ => return Err(invalid("invalid credential_source: expected EcsContainer or Ec2InstanceMetadata")),
+        };
+        let issuer = issuer.ok_or_else(|| invalid(format!("credential_source {name} has no credentials here")))?;
+        issuer.fetch(self.services, None).await
+    }
+
+    async fn run_process(&self, command_line: &str) -> Result<Keys> {
+        // Windows paths have backslashes.
+        let command_line = if cfg!(windows) { command_line.replace('\\', r"\\") } else { command_line.to_owned() };
+        // shlex would take a word that starts with `#` for a comment. A command cannot contain a NUL.
+        let words = shlex::split(&command_line.replace('#', "\0")).unwrap_or_default();
+        let words = Vec::from_iter(words.iter().map(|word| word.replace('\0', "#")));
+        let [program, arguments @ ..] = &words[..] else {
+            return Err(invalid("invalid credential_process: expected a command with balanced quotes"));
+        };
+        let name = format!("the credential_process {}", show_path(program.as_ref()));
+        let mut command = Command::new(program);
+        command.args(arguments);
+        let output = self.services.programs.run(&name, command, true).await?;
+        let field = |name: &str| output[name].as_str().filter(|text| !text.is_empty());
+        match (output["Version"].as_u64(), field("AccessKeyId"), field("SecretAccessKey")) {
+            (Some(1), Some(id), Some(secret)) => {
+                let keys = Keys::new(id, secret, field("SessionToken"), "credential_process")?;
+                Ok(keys.expiring(field("Expiration").and_then(parse_time)))
+            }
+            _ => Err(invalid(format!("{name} printed no JSON with Version 1, AccessKeyId and SecretAccessKey"))),
+        }
+    }
+}
+
+fn unsupported(setting: &str) -> String {
+    format!(
+        "has {setting}, which is not supported; use a second profile with \
+         credential_process = aws configure export-credentials --profile NAME"
+    )
+}

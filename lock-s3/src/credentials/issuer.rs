@@ -1,0 +1,135 @@
+//! The services that issue keys for a web identity, a container or an instance.
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+
+use hyper::header::HeaderValue;
+use lock_core::{Error, ErrorKind, Password, Result, Secret, read_files};
+use lock_net::http::Endpoint;
+use object_store::aws::{AmazonS3ConfigKey as Setting, AwsCredential};
+use tokio::time::timeout;
+use url::Position;
+
+use super::keys::{Keys, Services};
+use crate::environment::{Environment, parse_url};
+use crate::error::{from_store, invalid};
+use crate::profile::Profile;
+use crate::transport::Transport;
+
+/// Outside EC2, requests for instance metadata often get no response at all.
+const INSTANCE_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// Where a container's token may go without TLS: to the agents of ECS and EKS, and to this host.
+const CONTAINER_HOSTS: [&str; 6] =
+    ["169.254.170.2", "169.254.170.23", "[fd00:ec2::23]", "localhost", "127.0.0.1", "[::1]"];
+
+pub(crate) enum Issuer {
+    WebIdentity { token_file: String, role: String, session: String },
+    Container { endpoint: Endpoint, path: String, token: Option<Password> },
+    Instance(Endpoint),
+}
+
+impl Issuer {
+    pub(super) const ADVICE: &str = "set AWS_PROFILE, or AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY";
+
+    pub(crate) fn web_identity(environment: &Environment) -> Result<Option<Self>> {
+        let Some(token_file) = environment.get("AWS_WEB_IDENTITY_TOKEN_FILE") else { return Ok(None) };
+        let role = environment.require("AWS_ROLE_ARN")?.to_owned();
+        let session = environment.get("AWS_ROLE_SESSION_NAME").unwrap_or("fencelock").to_owned();
+        Ok(Some(Self::WebIdentity { token_file: token_file.to_owned(), role, session }))
+    }
+
+    pub(crate) fn container(environment: &Environment) -> Result<Option<Self>> {
+        let relative = environment
+            .get("AWS_CONTAINER_CREDENTIALS_RELATIVE_URI")
+            .map(|path| format!("http://{}/{}", CONTAINER_HOSTS[0], path.trim_start_matches('/')));
+        let Some(url) = relative.as_deref().or(environment.get("AWS_CONTAINER_CREDENTIALS_FULL_URI")) else {
+            return Ok(None);
+        };
+        let url = parse_url(url, "the URI of the container's credentials")?;
+        if url.scheme() != "https" && !CONTAINER_HOSTS.contains(&url.host_str().unwrap_or_default()) {
+            return Err(invalid("AWS_CONTAINER_CREDENTIALS_FULL_URI needs https:// for this host"));
+        }
+        let file = environment.get("AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE").map(|file| Password::InFile(file.into()));
+        let token = file.or(environment.get("AWS_CONTAINER_AUTHORIZATION_TOKEN").map(Secret::new).map(Password::Given));
+        let endpoint = url[..Position::BeforePath].parse()?;
+        Ok(Some(Self::Container { endpoint, path: url[Position::BeforePath..].to_owned(), token }))
+    }
+
+    /// A server outside AWS must not receive the instance's session token by default.
+    pub(crate) fn instance(environment: &Environment, is_for_aws: bool) -> Result<Option<Self>> {
+        if environment.get("AWS_EC2_METADATA_DISABLED").is_some_and(|it| !it.eq_ignore_ascii_case("false")) {
+            return Ok(None);
+        }
+        match environment.endpoint("AWS_EC2_METADATA_SERVICE_ENDPOINT")? {
+            Some(endpoint) => Ok(Some(Self::Instance(endpoint))),
+            None if is_for_aws => Ok(Some(Self::Instance("http://169.254.169.254".parse()?))),
+            None => Ok(None),
+        }
+    }
+
+    /// `profile` can set the endpoint of STS.
+    pub(super) async fn fetch(&self, services: &Services<'_>, profile: Option<&Profile<'_>>) -> Result<Keys> {
+        let convert = |keys: Arc<AwsCredential>, origin: &str| {
+            Keys::new(&keys.key_id, &keys.secret_key, keys.token.as_deref(), origin)
+        };
+        match self {
+            Self::WebIdentity { token_file, role, session } => {
+                let endpoint = services.sts(profile)?;
+                let mut transport = services.transport(&endpoint).await?;
+                // `object_store` reads it again, but its errors cannot be shown.
+                let token = read(Password::InFile(PathBuf::from(token_file))).await;
+                transport.secret = Some(token.map_err(|error| error.in_context("the web identity's token"))?);
+                let endpoint = endpoint.to_string();
+                let settings = [
+                    (Setting::StsEndpoint, endpoint.as_str()),
+                    (Setting::WebIdentityTokenFile, token_file),
+                    (Setting::RoleArn, role),
+                    (Setting::RoleSessionName, session),
+                ];
+                let keys = request(transport, &settings).await;
+                let keys = keys.map_err(|error| error.in_context("cannot assume the web identity's role"))?;
+                Ok(convert(keys, &format!("a web identity, as the role {role}"))?.expiring(None))
+            }
+            Self::Container { endpoint, path, token } => {
+                let mut transport = services.network.local_transport(endpoint).await?;
+                if let Some(token) = token {
+                    let token = read(token.clone()).await?;
+                    let header = HeaderValue::from_str(token.expose());
+                    transport.authorization =
+                        Some(header.map_err(|_| invalid("invalid container authorization token"))?);
+                    transport.secret = Some(token);
+                }
+                let keys = request(transport, &[(Setting::ContainerCredentialsRelativeUri, path)]).await;
+                convert(keys.map_err(|error| error.in_context("no container credentials"))?, "the container's role")
+            }
+            Self::Instance(endpoint) => {
+                let url = endpoint.to_string();
+                let settings = [(Setting::MetadataEndpoint, url.as_str())];
+                let keys =
+                    timeout(INSTANCE_TIMEOUT, request(services.network.local_transport(endpoint).await?, &settings))
+                        .await;
+                let timed_out =
+                    |_| Err(Error::new(ErrorKind::Unavailable, format!("no response from {endpoint}")).lasting());
+                convert(keys.unwrap_or_else(timed_out).map_err(no_instance_role)?, "the instance's role")
+            }
+        }
+    }
+}
+
+/// `object_store` implements each protocol, but `transport` alone decides which server gets the requests.
+async fn request(transport: Transport, settings: &[(Setting, &str)]) -> Result<Arc<AwsCredential>> {
+    let builder = settings.iter().fold(transport.builder(), |it, (name, value)| it.with_config(*name, *value));
+    let client = builder.with_bucket_name("unused").build().map_err(from_store)?;
+    client.credentials().get_credential().await.map_err(from_store)
+}
+
+fn no_instance_role(error: Error) -> Error {
+    let message = format!("no credentials, and no instance role ({error}); {}", Issuer::ADVICE);
+    let explained = Error::new(error.kind(), message);
+    if error.is_hiccup() { explained } else { explained.lasting() }
+}
+
+async fn read(password: Password) -> Result<Secret> {
+    read_files(move || password.read()).await
+}

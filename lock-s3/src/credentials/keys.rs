@@ -1,0 +1,81 @@
+//! What every source of keys needs and yields.
+use std::sync::Arc;
+use std::time::{Duration, SystemTime};
+
+use lock_core::{Clock, Credentials, Result, Secret, Tls};
+use lock_net::http::{Endpoint, Programs};
+use object_store::aws::AwsCredential;
+use reqsign_core::time::Timestamp;
+
+use crate::environment::Environment;
+use crate::error::invalid;
+use crate::location::aws_endpoint;
+use crate::network::Network;
+use crate::profile::Profile;
+use crate::transport::Transport;
+
+/// Files may change, and the platforms replace their keys several minutes before they expire.
+const REREAD_INTERVAL: Duration = Duration::from_secs(60);
+
+/// Temporary keys last an hour by default.
+const MAX_REFRESH_INTERVAL: Duration = Duration::from_secs(30 * 60);
+
+pub(crate) struct Keys {
+    pub(crate) credential: Arc<AwsCredential>,
+    /// Completes the sentence "the keys are from".
+    pub(crate) origin: String,
+    pub(crate) refresh_after: Duration,
+}
+
+impl Keys {
+    /// `object_store` panics on a value that is invalid in a header.
+    pub(super) fn new(id: &str, secret: &str, token: Option<&str>, origin: impl Into<String>) -> Result<Self> {
+        if id.is_empty() || !id.bytes().chain(token.unwrap_or_default().bytes()).all(|byte| byte.is_ascii_graphic()) {
+            return Err(invalid("invalid access key ID or session token: expected one word of ASCII"));
+        }
+        let credential = AwsCredential { key_id: id.into(), secret_key: secret.into(), token: token.map(Into::into) };
+        Ok(Self { credential: Arc::new(credential), origin: origin.into(), refresh_after: REREAD_INTERVAL })
+    }
+
+    pub(super) fn from_credentials(keys: &Credentials, default_id: &str, origin: &str) -> Result<Self> {
+        let token = keys.session_token.as_ref().map(Secret::expose);
+        Self::new(keys.user.as_deref().unwrap_or(default_id), keys.password.expose(), token, origin)
+    }
+
+    /// Schedules the refresh for half of the remaining time.
+    pub(super) fn expiring(self, expiry: Option<SystemTime>) -> Self {
+        let left = expiry.map_or(Duration::MAX, |time| time.duration_since(Clock::wall()).unwrap_or_default());
+        Self { refresh_after: MAX_REFRESH_INTERVAL.min(left / 2), ..self }
+    }
+}
+
+/// What a source needs to reach the services that issue keys.
+pub(crate) struct Services<'a> {
+    pub(crate) environment: &'a Environment,
+    pub(crate) region: &'a str,
+    pub(crate) network: &'a Network,
+    pub(crate) programs: &'a Programs,
+}
+
+impl Services<'_> {
+    /// Returns the endpoint that the variables or the profile set for a service.
+    pub(super) fn configured(&self, service: &str, profile: Option<&Profile<'_>>) -> Result<Option<Endpoint>> {
+        match (self.environment.service_endpoint(service)?, profile) {
+            (None, Some(profile)) => profile.endpoint(service, self.environment),
+            (endpoint, _) => Ok(endpoint),
+        }
+    }
+
+    pub(super) fn sts(&self, profile: Option<&Profile<'_>>) -> Result<Endpoint> {
+        self.configured("sts", profile)?.map_or_else(|| aws_endpoint("sts", self.region), Ok)
+    }
+
+    pub(super) async fn transport(&self, endpoint: &Endpoint) -> Result<Transport> {
+        self.network.transport(endpoint, Tls::new()).await
+    }
+}
+
+/// Parses a time in RFC 3339, with any offset.
+pub(crate) fn parse_time(text: &str) -> Option<SystemTime> {
+    text.parse().ok().map(Timestamp::as_system_time)
+}

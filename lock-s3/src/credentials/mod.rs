@@ -1,0 +1,13 @@
+//! Fetches the keys that sign requests. If the selected source fails, no other one is tried.
+mod chain;
+mod issuer;
+mod keys;
+mod role;
+mod source;
+mod sso;
+mod sso_cache;
+
+pub(crate) use self::issuer::Issuer;
+pub(crate) use self::keys::{Keys, Services, parse_time};
+pub(crate) use self::source::KeySource;
+pub(crate) use self::sso::Sso;

@@ -1,0 +1,66 @@
+use lock_core::{Credentials, Password, Result, Secret, read_files};
+
+use super::chain::{self, Step};
+use super::issuer::Issuer;
+use super::keys::{Keys, Services};
+use super::sso::Sso;
+use crate::environment::Environment;
+use crate::error::invalid;
+use crate::profile::{Profile, SharedFiles};
+
+#[allow(clippy::large_enum_variant, reason = "a client has only one, and the sizes differ between platforms")]
+pub(crate) enum KeySource {
+    /// The access key ID and the secret of the URL, or the application's provider.
+    Url(Secret, Password),
+    Variables(Credentials),
+    /// The profile that the environment selects. Each refresh reads it again.
+    Profile,
+    Issued(Issuer),
+    Missing,
+}
+
+impl KeySource {
+    pub(crate) fn in_variables(environment: &Environment) -> Result<Option<Self>> {
+        if environment.get("AWS_ACCESS_KEY_ID").or(environment.get("AWS_SECRET_ACCESS_KEY")).is_none() {
+            return Ok(None);
+        }
+        let mut keys = Credentials::new(environment.require("AWS_SECRET_ACCESS_KEY")?);
+        keys.session_token = environment.get("AWS_SESSION_TOKEN").map(Secret::new);
+        Ok(Some(Self::Variables(keys.with_user(environment.require("AWS_ACCESS_KEY_ID")?))))
+    }
+
+    pub(crate) fn is_explicit(&self) -> bool {
+        matches!(self, Self::Url(..) | Self::Variables(_))
+    }
+
+    /// Returns whether `profile` has a source that the AWS CLI prefers to this one.
+    pub(crate) fn yields_to(&self, profile: &Profile<'_>) -> bool {
+        match self {
+            Self::Url(..) | Self::Variables(_) => false,
+            Self::Issued(Issuer::WebIdentity { .. }) => Step::of(profile) == Some(Step::Role),
+            Self::Profile | Self::Issued(_) | Self::Missing => {
+                Step::of(profile).is_some() || profile.files.boto.is_some()
+            }
+        }
+    }
+
+    pub(crate) async fn fetch(&self, services: &Services<'_>, sso: &Sso) -> Result<Keys> {
+        match self {
+            Self::Url(id, Password::Provider(provider)) => {
+                Keys::from_credentials(&provider.fetch().await?, id.expose(), "the application's provider")
+            }
+            Self::Url(id, secret) => {
+                let secret = secret.clone();
+                Keys::new(id.expose(), read_files(move || secret.read()).await?.expose(), None, "the URL")
+            }
+            Self::Variables(keys) => Keys::from_credentials(keys, "", "AWS_ACCESS_KEY_ID"),
+            Self::Profile => {
+                let environment = services.environment.clone();
+                let files = read_files(move || SharedFiles::read(&environment)).await?;
+                chain::fetch(files.selected(services.environment)?, services, sso).await
+            }
+            Self::Issued(issuer) => issuer.fetch(services, None).await,
+            Self::Missing => Err(invalid(format!("no credentials; {}", Issuer::ADVICE))),
+        }
+    }
+}

@@ -1,0 +1,183 @@
+//! Gets keys from IAM Identity Center, with the token of `aws sso login`. reqsign implements the protocol and refreshes
+//! the token. This gives it the settings, our HTTP client and a hash function.
+use std::collections::HashMap;
+use std::fmt;
+use std::path::PathBuf;
+use std::sync::{Arc, Mutex};
+
+use hyper::body::Bytes;
+use hyper::{Request, Response, StatusCode};
+use lock_core::internal::lock;
+use lock_core::{Error, ErrorKind, Result, Tls, read_files};
+use lock_net::http::Endpoint;
+use reqsign_aws_core::SSOCredentialProvider;
+use reqsign_core::crypto::CryptoProvider;
+use reqsign_core::time::Timestamp;
+use reqsign_core::{Context, FileRead, HttpSend, ProvideCredential, StaticEnv};
+use sha1::{Digest, Sha1};
+use tokio::task::spawn_blocking;
+
+use super::keys::{Keys, Services};
+use super::sso_cache;
+use crate::config::is_label;
+use crate::error::invalid;
+use crate::location::aws_endpoint;
+use crate::network::Network;
+use crate::profile::Profile;
+
+/// The path under which reqsign finds the settings.
+const SETTINGS: &str = "settings";
+
+/// Keeps a refreshed token, in case the cache cannot be written.
+#[derive(Default)]
+pub(crate) struct Sso(SSOCredentialProvider);
+
+impl Sso {
+    /// `selected` can set the endpoints.
+    pub(super) async fn fetch(
+        &self,
+        profile: &Profile<'_>,
+        selected: &Profile<'_>,
+        services: &Services<'_>,
+    ) -> Result<Keys> {
+        let (settings, region) = settings(profile)?;
+        let endpoint = |service, host| {
+            services.configured(service, Some(selected))?.map_or_else(|| aws_endpoint(host, region), Ok)
+        };
+        let adapter = Arc::new(Adapter {
+            settings,
+            portal: endpoint("sso", "portal.sso")?,
+            oidc: endpoint("sso_oidc", "oidc")?,
+            network: services.network.clone(),
+            cache: Mutex::default(),
+            failure: Mutex::default(),
+        });
+        let envs = HashMap::from([("AWS_CONFIG_FILE".to_owned(), SETTINGS.to_owned())]);
+        let context = Context::new()
+            .with_env(StaticEnv { home_dir: services.environment.home.clone(), envs })
+            .with_file_read(Arc::clone(&adapter))
+            .with_http_send(Arc::clone(&adapter))
+            .with_crypto(OnlySha1);
+        let keys = self.0.provide_credential(&context).await.map_err(|error| {
+            lock(&adapter.failure).take().unwrap_or_else(|| Error::new(ErrorKind::Denied, error.to_string()))
+        })?;
+        let keys = keys.ok_or_else(|| invalid("it has no SSO settings"))?;
+        let origin = format!("SSO, as the role {}", profile.get("sso_role_name").unwrap_or_default());
+        let expiry = keys.expires_in.map(Timestamp::as_system_time);
+        Ok(Keys::new(&keys.access_key_id, &keys.secret_access_key, keys.session_token.as_deref(), origin)?
+            .expiring(expiry))
+    }
+}
+
+/// Returns a config file with only the profile's SSO settings, and their region.
+fn settings<'a>(profile: &Profile<'a>) -> Result<(String, &'a str)> {
+    let session = profile.get("sso_session");
+    let section = session.map(|name| {
+        profile.files.section("sso-session", name).ok_or_else(|| invalid("its sso_session does not exist"))
+    });
+    let section = section.transpose()?;
+    let get = |key: &str| {
+        let in_session = section.and_then(|section| section.get(key)).map(String::as_str);
+        in_session.or(profile.get(key)).ok_or_else(|| invalid(format!("{key} is not set")))
+    };
+    let region = get("sso_region")?;
+    if !is_label(region) {
+        return Err(invalid("invalid sso_region: expected a name such as eu-west-1"));
+    }
+    let mut text =
+        format!("[default]\nsso_account_id={}\nsso_role_name={}\n", get("sso_account_id")?, get("sso_role_name")?);
+    if let Some(name) = session {
+        text += &format!("sso_session={name}\n[sso-session {name}]\n");
+    }
+    text += &format!("sso_start_url={}\nsso_region={region}\n", get("sso_start_url")?);
+    Ok((text, region))
+}
+
+struct Adapter {
+    settings: String,
+    portal: Endpoint,
+    oidc: Endpoint,
+    network: Network,
+    /// The file from which reqsign has read the token.
+    cache: Mutex<Option<PathBuf>>,
+    /// Why a request has failed. reqsign does not pass that on.
+    failure: Mutex<Option<Error>>,
+}
+
+impl Adapter {
+    async fn send(&self, mut request: Request<Bytes>) -> Result<Response<Bytes>> {
+        let is_refresh = request.uri().path() == "/token";
+        let endpoint = if is_refresh { &self.oidc } else { &self.portal };
+        let path = request.uri().path_and_query().map_or("/", |path| path.as_str());
+        *request.uri_mut() = format!("{endpoint}{path}").parse().map_err(|_| invalid("invalid endpoint of SSO"))?;
+        let transport = self.network.transport(endpoint, Tls::new()).await?;
+        let response = transport.pool.send(&request).await.map_err(|error| error.in_context(&endpoint.address))?;
+        let (kind, summary) = match response.status() {
+            status if status.is_success() => {
+                if is_refresh {
+                    self.store_token(response.body().clone()).await;
+                }
+                return Ok(response);
+            }
+            status if status.is_server_error() => (ErrorKind::Unavailable, "SSO is unavailable"),
+            StatusCode::TOO_MANY_REQUESTS => (ErrorKind::Unavailable, "SSO is throttling requests"),
+            StatusCode::FORBIDDEN if !is_refresh => (ErrorKind::Denied, "SSO denied the account or the role"),
+            _ => (ErrorKind::Denied, "SSO rejected the session; run `aws sso login`"),
+        };
+        Err(Error::new(kind, format!("{summary} (HTTP {})", response.status().as_u16())))
+    }
+
+    async fn store_token(&self, response: Bytes) {
+        let Some(path) = lock(&self.cache).clone() else { return };
+        // A read-only home directory must not fail the refresh.
+        let _ = spawn_blocking(move || sso_cache::update(&path, &response)).await;
+    }
+}
+
+impl HttpSend for Adapter {
+    async fn http_send(&self, request: Request<Bytes>) -> reqsign_core::Result<Response<Bytes>> {
+        self.send(request).await.map_err(|error| {
+            *lock(&self.failure) = Some(error);
+            reqsign_core::Error::unexpected("the request failed")
+        })
+    }
+}
+
+impl FileRead for Adapter {
+    async fn file_read(&self, path: &str) -> reqsign_core::Result<Vec<u8>> {
+        if path == SETTINGS {
+            return Ok(self.settings.clone().into());
+        }
+        let path = lock(&self.cache).insert(path.into()).clone();
+        let cached = read_files(move || sso_cache::read(&path).map_err(|error| invalid(error.to_string()))).await;
+        cached.map(|json| json.to_string().into()).map_err(|error| reqsign_core::Error::unexpected(error.to_string()))
+    }
+}
+
+impl fmt::Debug for Adapter {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Adapter").finish_non_exhaustive()
+    }
+}
+
+/// The name of a cached token is a SHA-1. SSO needs no other hash.
+#[derive(Debug)]
+struct OnlySha1;
+
+impl CryptoProvider for OnlySha1 {
+    fn sha1(&self, input: &[u8]) -> reqsign_core::Result<[u8; 20]> {
+        Ok(Sha1::digest(input).into())
+    }
+
+    fn sha256(&self, _: &[u8]) -> reqsign_core::Result<[u8; 32]> {
+        Err(reqsign_core::Error::unexpected("SHA-256 is not available"))
+    }
+
+    fn hmac_sha1(&self, _: &[u8], _: &[u8]) -> reqsign_core::Result<[u8; 20]> {
+        Err(reqsign_core::Error::unexpected("HMAC is not available"))
+    }
+
+    fn hmac_sha256(&self, _: &[u8], _: &[u8]) -> reqsign_core::Result<[u8; 32]> {
+        Err(reqsign_core::Error::unexpected("HMAC is not available"))
+    }
+}

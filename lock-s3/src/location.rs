@@ -1,0 +1,136 @@
+//! The server and the region of a bucket.
+use lock_core::Result;
+use lock_net::http::Endpoint;
+
+use crate::config::{S3Config, is_label};
+use crate::environment::parse_url;
+use crate::error::invalid;
+
+/// The prefixes of the regions outside AWS's main partition. The same name is another bucket in each partition.
+const PARTITIONS: [&str; 5] = ["cn-", "eusc-", "eu-iso", "us-gov-", "us-iso"];
+
+#[derive(Clone, PartialEq, Eq)]
+pub(crate) struct Location {
+    pub(crate) server: Endpoint,
+    pub(crate) region: String,
+}
+
+impl Location {
+    /// Without a `server`, it is Amazon S3.
+    pub(crate) fn new(server: Option<Endpoint>, region: Option<&str>) -> Result<Self> {
+        let region = region.unwrap_or("us-east-1");
+        if !is_label(region) {
+            return Err(invalid("invalid region or AWS_REGION: expected a name such as eu-west-1"));
+        }
+        Ok(Self { server: server.map_or_else(|| aws_endpoint("s3", region), Ok)?, region: region.to_owned() })
+    }
+
+    pub(crate) fn is_in_aws(&self) -> bool {
+        self.server.address.host.trim_end_matches(".cn").ends_with(".amazonaws.com")
+    }
+
+    /// Returns whether the server is Amazon S3 itself.
+    pub(crate) fn is_amazon(&self) -> bool {
+        is_amazon_s3(&self.server.address.host)
+    }
+
+    /// Returns whether a bucket's name means the same bucket in both.
+    pub(crate) fn has_same_buckets(&self, other: &Self) -> bool {
+        if self.is_amazon() && other.is_amazon() {
+            return partition(&self.server.address.host) == partition(&other.server.address.host);
+        }
+        self.server.address == other.server.address && self.server.path == other.server.path
+    }
+
+    /// Returns the location of the same buckets in another region. Only Amazon has a known server for each.
+    pub(crate) fn in_region(&self, region: &str) -> Option<Self> {
+        if !is_label(region) {
+            return None;
+        }
+        let mut moved = Self { server: self.server.clone(), region: region.to_owned() };
+        if self.is_amazon() {
+            let host = &self.server.address.host;
+            let regional = match host.split('.').find(|label| is_region(label)) {
+                Some(label) => host.replacen(label, region, 1),
+                None => format!("s3.{region}.amazonaws.com"),
+            };
+            moved.server = self.server.to_string().replacen(host, &regional, 1).parse().ok()?;
+        }
+        (moved != *self && moved.has_same_buckets(self)).then_some(moved)
+    }
+
+    /// Returns the URL to which a key is appended.
+    pub(crate) fn bucket(&self, config: &S3Config) -> Result<Endpoint> {
+        // A wildcard certificate covers only one label.
+        let fits_host = config.bucket.bytes().all(|byte| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'-'));
+        let url = if config.path_style.unwrap_or(!self.is_in_aws() || !fits_host) {
+            format!("{}/{}", self.server, config.bucket)
+        } else {
+            self.server.to_string().replacen("//", &format!("//{}.", config.bucket), 1)
+        };
+        parse_url(&url, "the endpoint")?.as_str().parse()
+    }
+}
+
+pub(crate) fn aws_endpoint(service: &str, region: &str) -> Result<Endpoint> {
+    let domain = if region.starts_with("cn-") { "amazonaws.com.cn" } else { "amazonaws.com" };
+    format!("https://{service}.{region}.{domain}").parse()
+}
+
+fn partition(host: &str) -> Option<&str> {
+    let region = host.split('.').find(|label| is_region(label))?;
+    PARTITIONS.into_iter().find(|prefix| region.starts_with(prefix))
+}
+
+/// Returns whether `host` is a public endpoint of S3. Other names in its domain lead to the servers of AWS customers.
+fn is_amazon_s3(host: &str) -> bool {
+    let Some(name) = host.strip_suffix(".cn").unwrap_or(host).strip_suffix(".amazonaws.com") else { return false };
+    match name.split('.').collect::<Vec<_>>()[..] {
+        ["s3"] => true,
+        ["s3" | "s3-fips", region] | ["s3" | "s3-fips", "dualstack", region] => is_region(region),
+        _ => false,
+    }
+}
+
+fn is_region(label: &str) -> bool {
+    label.contains('-') && label.ends_with(|last: char| last.is_ascii_digit())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_endpoints_of_s3_count_as_amazon() {
+        for host in ["s3.amazonaws.com", "s3.cn-north-1.amazonaws.com.cn", "s3-fips.dualstack.us-east-1.amazonaws.com"]
+        {
+            assert!(is_amazon_s3(host), "{host}");
+        }
+        for host in
+            ["s3.elb.amazonaws.com", "s3-1.us-east-1.elb.amazonaws.com", "s3.amazonaws.com.example", "s3.example"]
+        {
+            assert!(!is_amazon_s3(host), "{host}");
+        }
+    }
+
+    #[test]
+    fn another_region_never_means_other_buckets() {
+        for (host, region, expected) in [
+            ("s3.amazonaws.com", "us-west-2", Some("s3.us-west-2.amazonaws.com")),
+            (
+                "s3-fips.dualstack.us-east-1.amazonaws.com",
+                "us-west-2",
+                Some("s3-fips.dualstack.us-west-2.amazonaws.com"),
+            ),
+            ("s3.us-east-1.example", "us-west-2", Some("s3.us-east-1.example")),
+            ("s3.us-west-2.amazonaws.com", "us-east-1", Some("s3.us-east-1.amazonaws.com")),
+            ("s3.us-east-1.amazonaws.com", "us-east-1", None),
+            ("s3.us-east-1.amazonaws.com", "us-gov-west-1", None),
+            ("s3.us-east-1.amazonaws.com", "elb", None),
+            ("s3.us-east-1.amazonaws.com", "a.example/", None),
+        ] {
+            let location = Location::new(Some(format!("https://{host}").parse().unwrap()), None).unwrap();
+            assert_eq!(location.in_region(region).map(|it| it.server.address.host).as_deref(), expected, "{region}");
+        }
+    }
+}

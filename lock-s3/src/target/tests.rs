@@ -1,0 +1,125 @@
+//! These only resolve a configuration. They send no request.
+use super::*;
+
+const KEYS: &str = "ACCESS_KEY_ID=id SECRET_ACCESS_KEY=secret";
+
+/// `variables` lack their prefix `AWS_`.
+fn with_config(url: &str, variables: &str, config: &str) -> Result<Target> {
+    let home = tempfile::tempdir().unwrap();
+    std::fs::create_dir(home.path().join(".aws")).unwrap();
+    std::fs::write(home.path().join(".aws/config"), config).unwrap();
+    let variables = variables.split_whitespace().map(|variable| variable.split_once('=').unwrap());
+    let variables = variables.map(|(name, value)| (format!("AWS_{name}"), value.into())).collect();
+    let environment = Environment { variables, home: Some(home.path().into()) };
+    Target::resolve(&S3Config::from_url(&url.parse()?)?, &environment, SharedFiles::read(&environment))
+}
+
+fn resolve(url: &str, variables: &str) -> Result<Target> {
+    with_config(url, variables, "")
+}
+
+#[test]
+fn the_url_overrides_the_variables_for_the_address() {
+    for (url, variables, expected) in [
+        ("s3://shop", "REGION=", "https://shop.s3.us-east-1.amazonaws.com"),
+        ("s3://shop", "REGION=a DEFAULT_REGION=b", "https://shop.s3.a.amazonaws.com"),
+        ("s3://shop?region=cn-north-1", "REGION=a", "https://shop.s3.cn-north-1.amazonaws.com.cn"),
+        ("s3://shop.example", "DEFAULT_REGION=b", "https://s3.b.amazonaws.com/shop.example"),
+        ("s3://shop", "ENDPOINT_URL=http://[::1]:9000/", "http://[::1]:9000/shop"),
+        ("s3://shop", "ENDPOINT_URL=http://a ENDPOINT_URL_S3=https://B:443/s3", "https://b/s3/shop"),
+        ("s3://shop?endpoint=https://c&path_style=false", "ENDPOINT_URL_S3=invalid", "https://shop.c"),
+    ] {
+        let location = resolve(url, &format!("{KEYS} {variables}")).unwrap().location;
+        assert_eq!(location.bucket(&S3Config::from_url(&url.parse().unwrap()).unwrap()).unwrap().to_string(), expected);
+    }
+}
+
+#[test]
+fn the_first_source_of_keys_that_is_set_is_selected() {
+    let mut variables = String::new();
+    for (more, expected) in [
+        ("EC2_METADATA_DISABLED=false ACCESS_KEY_ID=", "http://169.254.169.254"),
+        ("EC2_METADATA_SERVICE_ENDPOINT=http://127.0.0.1:1/", "http://127.0.0.1:1"),
+        ("CONTAINER_CREDENTIALS_FULL_URI=http://127.0.0.1:2/keys?a=b", "http://127.0.0.1:2"),
+        ("CONTAINER_CREDENTIALS_RELATIVE_URI=/keys", "http://169.254.170.2"),
+        ("WEB_IDENTITY_TOKEN_FILE=/token ROLE_ARN=role PROFILE=dev", "/token"),
+    ] {
+        variables = format!("{variables} {more}");
+        let found = match resolve("s3://shop", &variables).unwrap().keys {
+            KeySource::Issued(Issuer::Instance(endpoint) | Issuer::Container { endpoint, .. }) => endpoint.to_string(),
+            KeySource::Issued(Issuer::WebIdentity { token_file, .. }) => token_file,
+            _ => panic!("{more}"),
+        };
+        assert_eq!(found, expected);
+    }
+    variables = format!("{variables} {KEYS}");
+    assert!(matches!(resolve("s3://shop", &variables).unwrap().keys, KeySource::Variables(_)));
+    assert!(matches!(resolve("s3://id:secret@shop", &variables).unwrap().keys, KeySource::Url(..)));
+    for (url, variables) in [("s3://shop", "EC2_METADATA_DISABLED=TRUE"), ("s3://shop?endpoint=http://127.0.0.1:1", "")]
+    {
+        assert!(matches!(resolve(url, variables).unwrap().keys, KeySource::Missing), "{url}");
+    }
+}
+
+#[test]
+fn an_unusable_configuration_is_refused_without_its_secrets() {
+    for (url, variables, expected) in [
+        ("s3://shop", "CONTAINER_CREDENTIALS_FULL_URI=http://host/hunter2", "needs https://"),
+        ("s3://shop", &format!("ENDPOINT_URL=http://host/{}", "a".repeat(65_470)), "AWS_ENDPOINT_URL: invalid"),
+        ("s3://shop", "PROFILE=dev", "the profile \"dev\" does not exist"),
+        ("s3://shop", "SECRET_ACCESS_KEY=hunter2", "AWS_ACCESS_KEY_ID is not set"),
+        ("s3://shop", "WEB_IDENTITY_TOKEN_FILE=/token", "AWS_ROLE_ARN is not set"),
+        ("s3://shop", "ENDPOINT_URL=https://id:hunter2@host", "AWS_ENDPOINT_URL: invalid"),
+        ("s3://shop?endpoint=https://id:hunter2%40host", KEYS, "endpoint"),
+        ("s3://shop?endpoint=http://127.0.0.999", KEYS, "cannot use the endpoint"),
+        ("s3://shop?endpoint=http://host&ca=/ca", KEYS, "require an endpoint with https://"),
+        ("s3://shop?region=a.example/", KEYS, "invalid region"),
+        ("s3://shop?secret_access_key=hunter2", KEYS, "unknown option"),
+        ("s3://shop?sse_kms_key=key", KEYS, "sse=aws:kms"),
+        ("s3://id:hunter2@host:9000/shop", "", "?endpoint="),
+        ("s3://shop.s3.amazonaws.com", KEYS, "?endpoint="),
+        ("s3://shop/a//b", KEYS, "invalid prefix"),
+        ("s3://shop/a/../b", KEYS, "invalid prefix"),
+    ] {
+        let error = resolve(url, variables).err().unwrap_or_else(|| panic!("{url} {variables}"));
+        assert_eq!(error.kind(), lock_core::ErrorKind::InvalidConfig);
+        assert!(error.to_string().contains(expected) && !format!("{error:?}").contains("hunter2"), "{error:?}");
+    }
+}
+
+#[test]
+fn a_profile_never_moves_a_client_that_has_other_keys_to_another_bucket() {
+    const AMAZON: &str = "https://s3.us-east-1.amazonaws.com us-east-1";
+    const WEB: &str = "WEB_IDENTITY_TOKEN_FILE=/token ROLE_ARN=role PROFILE=default";
+    let minio = "endpoint_url = https://minio";
+    let services = "services = own\n[services own]\ns3 =\n  endpoint_url = https://minio";
+    let explicit = "ENDPOINT_URL=https://s3.us-east-1.amazonaws.com";
+    for (variables, settings, location, uses_profile, warns) in [
+        (KEYS, minio, AMAZON, false, true),
+        (KEYS, services, AMAZON, false, true),
+        (KEYS, "endpoint_url = invalid", AMAZON, false, true),
+        (KEYS, "region = cn-north-1", AMAZON, false, true),
+        (KEYS, "invalid", AMAZON, false, false),
+        (KEYS, "region = eu-west-1", "https://s3.eu-west-1.amazonaws.com eu-west-1", false, false),
+        (&format!("{KEYS} {explicit}"), minio, AMAZON, false, false),
+        (&format!("{KEYS} ENDPOINT_URL=https://r2"), "region = eu-west-1", "https://r2 us-east-1", false, false),
+        (WEB, minio, AMAZON, false, true),
+        ("CONTAINER_CREDENTIALS_RELATIVE_URI=/keys", minio, AMAZON, false, true),
+        // The instance may have a role. A nested lockctl gets the endpoint of the outer one.
+        ("", minio, AMAZON, false, true),
+        (explicit, minio, AMAZON, false, true),
+        ("", "region = us-gov-west-1", AMAZON, false, true),
+        ("", "endpoint_url = https://s3.us-gov-west-1.amazonaws.com", AMAZON, false, true),
+        ("", "region = eu-west-1", "https://s3.eu-west-1.amazonaws.com eu-west-1", true, false),
+        ("IGNORE_CONFIGURED_ENDPOINT_URLS=true", minio, AMAZON, true, false),
+        ("EC2_METADATA_DISABLED=true", minio, "https://minio us-east-1", true, false),
+        ("PROFILE=default", services, "https://minio us-east-1", true, false),
+        ("PROFILE=default", "region = cn-north-1", "https://s3.cn-north-1.amazonaws.com.cn cn-north-1", true, false),
+    ] {
+        let config = format!("[default]\ncredential_process = keys\n{settings}");
+        let target = with_config("s3://shop", variables, &config).unwrap();
+        let found = format!("{} {}", target.location.server, target.location.region);
+        let found = (&*found, matches!(target.keys, KeySource::Profile), target.ignored_profile.is_some());
+        assert_eq!(found, (location, uses_profile, warns), "{variables}, {settings}");
+    }
+}
