@@ -52,8 +52,8 @@ impl KubernetesConfig {
 
     /// Sends all requests with the application's own client, such as a `kube::Client` of any version.
     ///
-    /// `send` receives a clone of `client`, and a request of `http` 1 whose URI has only a path and a query. It adds the
-    /// server and the credentials, and may retry. Its errors are reported and logged, so they must contain no secret.
+    /// `send` receives a clone of `client`, and a request of `http` 1 whose URI has only a path and a query. It adds
+    /// the server and the credentials, and may retry. Its errors are logged, so they must contain no secret.
     ///
     /// A `kube::Client` runs on the runtime that has created it, so locks are not extended while that is blocked. The
     /// repository has a complete program in `examples/operator`.

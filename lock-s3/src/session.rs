@@ -18,12 +18,12 @@ use crate::transport::Trace;
 
 /// The settings that a server's response can correct.
 #[derive(Clone)]
-pub(crate) struct Dialect {
+pub(crate) struct SessionOptions {
     pub(crate) location: Location,
     sends_checksum: bool,
 }
 
-impl Dialect {
+impl SessionOptions {
     /// Some other servers than Amazon's reject a checksum header.
     pub(crate) fn new(location: Location) -> Self {
         Self { sends_checksum: location.is_amazon(), location }
@@ -42,7 +42,7 @@ impl Dialect {
 pub(crate) struct Session {
     pub(crate) client: AmazonS3,
     pub(crate) pool: Arc<Pool>,
-    pub(crate) dialect: Dialect,
+    pub(crate) options: SessionOptions,
 }
 
 impl Session {
@@ -50,10 +50,10 @@ impl Session {
     pub(crate) async fn new(
         config: &S3Config,
         network: &Network,
-        dialect: Dialect,
+        options: SessionOptions,
         keys: &AwsCredential,
     ) -> Result<Arc<Self>> {
-        let bucket = dialect.location.bucket(config)?;
+        let bucket = options.location.bucket(config)?;
         let mut transport = network.transport(&bucket, config.tls.clone()).await?;
         transport.secret = keys.token.clone().map(Secret::new);
         (_, transport.hint) = Password::Given(Secret::new(&keys.secret_key)).read_with_hint()?;
@@ -66,13 +66,13 @@ impl Session {
         let mut builder = transport
             .builder()
             .with_credentials(Arc::new(StaticCredentialProvider::new(keys)))
-            .with_region(&dialect.location.region)
+            .with_region(&options.location.region)
             .with_bucket_name(&config.bucket)
             // In this mode it uses the endpoint unchanged.
             .with_virtual_hosted_style_request(true)
             .with_endpoint(bucket.to_string())
             .with_disable_bulk_delete(true);
-        if dialect.sends_checksum {
+        if options.sends_checksum {
             builder = builder.with_checksum_algorithm(Checksum::SHA256);
         }
         for (name, value) in [("aws_server_side_encryption", &config.sse), ("aws_sse_kms_key_id", &config.sse_kms_key)]
@@ -81,11 +81,11 @@ impl Session {
             builder = value.iter().fold(builder, |builder, value| builder.with_config(name, value));
         }
         let client = builder.build().map_err(|_| invalid("invalid sse_kms_key"))?;
-        Ok(Arc::new(Self { client, pool, dialect }))
+        Ok(Arc::new(Self { client, pool, options }))
     }
 
     pub(crate) fn is_amazon(&self) -> bool {
-        self.dialect.location.is_amazon()
+        self.options.location.is_amazon()
     }
 
     /// Returns the ETag and the content, if the object exists.

@@ -14,7 +14,7 @@ use crate::environment::Environment;
 use crate::error::Correction;
 use crate::network::{Authorities, Network};
 use crate::profile::SharedFiles;
-use crate::session::{Dialect, Session};
+use crate::session::{Session, SessionOptions};
 use crate::target::Target;
 
 /// One for the region, and one for the checksum.
@@ -53,7 +53,7 @@ impl Sessions {
         let mut resolved = ResolvedOptions::default();
         let Some(identity) = self.0.loaded() else { return resolved };
         let bucket = &identity.bucket;
-        let location = lock(&bucket.dialect).location.clone();
+        let location = lock(&bucket.options).location.clone();
         resolved.for_any_client = vec![("endpoint", location.server.to_string()), ("region", location.region)];
         if let Authorities::Bundle(file) = &bucket.target.authorities
             && location.server.has_tls
@@ -72,7 +72,7 @@ struct Bucket {
     config: S3Config,
     network: Network,
     /// With the corrections so far.
-    dialect: Mutex<Dialect>,
+    options: Mutex<SessionOptions>,
 }
 
 /// One set of keys, and its current session.
@@ -96,10 +96,10 @@ impl Identity {
                 Err(error) => error,
             };
             let correction = error.source().and_then(|cause| cause.downcast_ref::<Correction>());
-            let Some(dialect) = correction.and_then(|it| session.dialect.corrected(it)) else { return Err(error) };
+            let Some(options) = correction.and_then(|it| session.options.corrected(it)) else { return Err(error) };
             session =
-                Session::new(&self.bucket.config, &self.bucket.network, dialect.clone(), &self.keys.credential).await?;
-            *lock(&self.bucket.dialect) = dialect;
+                Session::new(&self.bucket.config, &self.bucket.network, options.clone(), &self.keys.credential).await?;
+            *lock(&self.bucket.options) = options;
             *lock(&self.session) = Arc::clone(&session);
         }
         request(session).await
@@ -124,13 +124,13 @@ impl Source {
             router: self.router.clone(),
             timeouts: timeouts.clone(),
         };
-        let dialect = Mutex::new(Dialect::new(target.location.clone()));
+        let options = Mutex::new(SessionOptions::new(target.location.clone()));
         Ok(Arc::new(Bucket {
             target,
             environment: self.environment.clone(),
             config: self.config.clone(),
             network,
-            dialect,
+            options,
         }))
     }
 }
@@ -151,8 +151,8 @@ impl Load for Source {
             programs,
         };
         let keys = target.keys.fetch(&services, &self.sso).await.map_err(|error| explain(error, target))?;
-        let dialect = lock(&bucket.dialect).clone();
-        let session = Session::new(&self.config, &bucket.network, dialect, &keys.credential).await?;
+        let options = lock(&bucket.options).clone();
+        let session = Session::new(&self.config, &bucket.network, options, &keys.credential).await?;
         self.bucket = Some(Arc::clone(&bucket));
         let refresh_after = keys.refresh_after;
         Ok((Identity { keys, bucket, session: Mutex::new(session) }, refresh_after))

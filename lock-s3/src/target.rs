@@ -27,26 +27,13 @@ pub(crate) struct Target {
     pub(crate) ignored_profile: Option<Finding>,
 }
 
-/// The server and the region that the URL or the variables set.
-struct Stated<'a> {
-    server: Option<Endpoint>,
-    region: Option<&'a str>,
-}
-
 impl Target {
     pub(crate) fn resolve(config: &S3Config, environment: &Environment, files: Result<SharedFiles>) -> Result<Self> {
-        let stated = Stated {
-            server: config.endpoint.clone().map_or_else(|| environment.service_endpoint("s3"), |it| Ok(Some(it)))?,
-            region: config
-                .region
-                .as_deref()
-                .or(environment.get("AWS_REGION"))
-                .or(environment.get("AWS_DEFAULT_REGION")),
-        };
-        let plain = Self::without_profile(config, environment, &stated)?;
+        let resolver = Resolver::new(config, environment)?;
+        let plain = resolver.without_profile()?;
         let profile = files.as_ref().map_err(Clone::clone).and_then(|files| files.selected(environment));
         let target = match profile {
-            Ok(profile) => plain.with_profile(environment, &stated, &profile)?,
+            Ok(profile) => resolver.with_profile(plain, &profile)?,
             // These keys need no profile.
             Err(_) if plain.keys.is_explicit() || environment.get("AWS_WEB_IDENTITY_TOKEN_FILE").is_some() => plain,
             Err(error) => return Err(error),
@@ -56,65 +43,6 @@ impl Target {
         }
         target.location.bucket(config)?;
         Ok(target)
-    }
-
-    fn without_profile(config: &S3Config, environment: &Environment, stated: &Stated<'_>) -> Result<Self> {
-        let location = Location::new(stated.server.clone(), stated.region)?;
-        let keys = if let Some((id, secret)) = &config.keys {
-            KeySource::Url(id.clone(), secret.clone())
-        } else if let Some(keys) = KeySource::in_variables(environment)? {
-            keys
-        } else if let Some(issuer) = Issuer::web_identity(environment)? {
-            KeySource::Issued(issuer)
-        } else if environment.profile_name().is_some() {
-            // The profile decides whether the platform's role is used.
-            KeySource::Missing
-        } else {
-            platform(environment, &location)?
-        };
-        let authorities =
-            environment.get("AWS_CA_BUNDLE").map_or(Authorities::System, |it| Authorities::Bundle(it.into()));
-        Ok(Self { location, keys, authorities, ignored_profile: None })
-    }
-
-    fn with_profile(mut self, environment: &Environment, stated: &Stated<'_>, profile: &Profile<'_>) -> Result<Self> {
-        let supplies_keys = self.keys.yields_to(profile);
-        let server = profile.endpoint("s3", environment);
-        let region = profile.get("region");
-        let combined = match &stated.server {
-            Some(server) => Location::new(Some(server.clone()), stated.region.or(region)),
-            None => server.clone().and_then(|server| Location::new(server, stated.region.or(region))),
-        };
-        let bundle = match self.authorities {
-            Authorities::System => profile.get("ca_bundle").map(|path| environment.expand_home(path)),
-            _ => None,
-        };
-        if !matches!(self.keys, KeySource::Missing) {
-            // The profile's keys are only of use on its own server, whichever one the URL names.
-            let expected = match server {
-                Ok(Some(server)) if supplies_keys => Location::new(Some(server), None),
-                Ok(None) if supplies_keys && region.is_some() && self.location.is_amazon() => {
-                    Location::new(None, region)
-                }
-                _ => combined.clone(),
-            };
-            if !expected.is_ok_and(|location| location.has_same_buckets(&self.location)) {
-                self.ignored_profile = Some(ignored(profile, &self));
-                return Ok(self);
-            }
-            if !supplies_keys {
-                // Another server than Amazon's may accept only the region that it gets without the profile.
-                if stated.server.is_none() {
-                    self.location = Location::new(None, stated.region.or(region))?;
-                }
-                self.authorities = bundle.map_or(self.authorities, Authorities::SystemAndBundle);
-                return Ok(self);
-            }
-        }
-        self.location = combined?;
-        self.keys = if supplies_keys { KeySource::Profile } else { platform(environment, &self.location)? };
-        self.authorities = bundle.map_or(self.authorities, Authorities::Bundle);
-        Ok(self)
     }
 
     /// Returns the warnings about the environment.
@@ -127,12 +55,97 @@ impl Target {
     }
 }
 
-fn platform(environment: &Environment, location: &Location) -> Result<KeySource> {
-    let issuer = match Issuer::container(environment)? {
-        Some(container) => Some(container),
-        None => Issuer::instance(environment, location.is_in_aws())?,
-    };
-    Ok(issuer.map_or(KeySource::Missing, KeySource::Issued))
+struct Resolver<'a> {
+    config: &'a S3Config,
+    environment: &'a Environment,
+    /// The server and the region that the URL or the variables set.
+    server: Option<Endpoint>,
+    region: Option<&'a str>,
+}
+
+impl<'a> Resolver<'a> {
+    fn new(config: &'a S3Config, environment: &'a Environment) -> Result<Self> {
+        let server = match &config.endpoint {
+            Some(server) => Some(server.clone()),
+            None => environment.service_endpoint("s3")?,
+        };
+        let region =
+            config.region.as_deref().or(environment.get("AWS_REGION")).or(environment.get("AWS_DEFAULT_REGION"));
+        Ok(Self { config, environment, server, region })
+    }
+
+    fn without_profile(&self) -> Result<Target> {
+        let location = Location::new(self.server.clone(), self.region)?;
+        let keys = if let Some((id, secret)) = &self.config.keys {
+            KeySource::Url(id.clone(), secret.clone())
+        } else if let Some(keys) = KeySource::in_variables(self.environment)? {
+            keys
+        } else if let Some(issuer) = Issuer::web_identity(self.environment)? {
+            KeySource::Issued(issuer)
+        } else if self.environment.get("AWS_PROFILE").is_some() {
+            // A client that does not read profiles refuses this variable, but ignores `AWS_DEFAULT_PROFILE`.
+            KeySource::Missing
+        } else {
+            self.platform(&location)?
+        };
+        let bundle = self.environment.get("AWS_CA_BUNDLE");
+        let authorities = bundle.map_or(Authorities::System, |file| Authorities::Bundle(file.into()));
+        Ok(Target { location, keys, authorities, ignored_profile: None })
+    }
+
+    fn with_profile(&self, mut target: Target, profile: &Profile<'_>) -> Result<Target> {
+        let has_other_keys = !matches!(target.keys, KeySource::Missing);
+        if has_other_keys && !self.is_for_same_buckets(profile, &target) {
+            target.ignored_profile = Some(ignored(profile, &target));
+            return Ok(target);
+        }
+        let bundle = match target.authorities {
+            Authorities::System => profile.get("ca_bundle").map(|path| self.environment.expand_home(path)),
+            _ => None,
+        };
+        let supplies_keys = target.keys.yields_to(profile);
+        if has_other_keys && !supplies_keys {
+            // Another server than Amazon's may accept only the region that it gets without the profile.
+            if self.server.is_none() {
+                target.location = Location::new(None, self.region.or(profile.get("region")))?;
+            }
+            target.authorities = bundle.map_or(target.authorities, Authorities::SystemAndBundle);
+        } else {
+            target.location = self.location_with(profile)?;
+            target.keys = if supplies_keys { KeySource::Profile } else { self.platform(&target.location)? };
+            target.authorities = bundle.map_or(target.authorities, Authorities::Bundle);
+        }
+        Ok(target)
+    }
+
+    /// Returns the location that the AWS CLI would use.
+    fn location_with(&self, profile: &Profile<'_>) -> Result<Location> {
+        let server = match &self.server {
+            Some(server) => Some(server.clone()),
+            None => profile.endpoint("s3", self.environment)?,
+        };
+        Location::new(server, self.region.or(profile.get("region")))
+    }
+
+    fn is_for_same_buckets(&self, profile: &Profile<'_>, target: &Target) -> bool {
+        let supplies_keys = target.keys.yields_to(profile);
+        let region = profile.get("region");
+        // The profile's keys are only of use on its own server, whichever one the URL names.
+        let location = match profile.endpoint("s3", self.environment) {
+            Ok(Some(server)) if supplies_keys => Location::new(Some(server), None),
+            Ok(None) if supplies_keys && region.is_some() && target.location.is_amazon() => Location::new(None, region),
+            _ => self.location_with(profile),
+        };
+        location.is_ok_and(|location| location.has_same_buckets(&target.location))
+    }
+
+    fn platform(&self, location: &Location) -> Result<KeySource> {
+        let issuer = match Issuer::container(self.environment)? {
+            Some(container) => Some(container),
+            None => Issuer::instance(self.environment, location.is_in_aws())?,
+        };
+        Ok(issuer.map_or(KeySource::Missing, KeySource::Issued))
+    }
 }
 
 fn ignored(profile: &Profile<'_>, target: &Target) -> Finding {

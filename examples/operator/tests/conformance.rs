@@ -1,15 +1,17 @@
 //! The Kubernetes backend passes the suite over a `kube::Client`, with kube's retries turned on.
 mod common;
+#[path = "../../../lock-kubernetes/src/names.rs"]
+mod names;
 
 use std::process::ExitCode;
 use std::sync::LazyLock;
 
 use fencelock::kubernetes::{KubernetesBackend, KubernetesConfig};
-use fencelock::{LockUrl, Result};
+use fencelock::{LockName, LockUrl, Result};
 use kube::config::Kubeconfig;
 use kube::{Client, Config};
 use lock_conformance::{Need, Service, Suite};
-use lock_lab::{Extra, ServerError};
+use lock_lab::{Data, ServerError};
 use lock_matrix::{Deployment, Kind, Options, Subject};
 use tokio::runtime::Runtime;
 
@@ -19,8 +21,9 @@ const SUBJECT: Subject<KubernetesBackend> = Subject { kind: Kind::Kubernetes, op
 static RUNTIME: LazyLock<Runtime> = LazyLock::new(|| Runtime::new().unwrap());
 
 fn main() -> ExitCode {
-    let suite = Extra::enabled().then(|| SUBJECT.suite(&Extra::KUBERNETES.tag("kube"), start).with_parallelism(8));
-    Suite::run_together(Vec::from_iter(suite))
+    // As for the built-in client: a restart takes longer than the usual TTLs of the suite.
+    let suite = SUBJECT.suite("kube", start).with_time_scale(5.0).with_parallelism(8);
+    Suite::run_together([suite])
 }
 
 /// The path of `url` is that of a kubeconfig.
@@ -35,7 +38,7 @@ fn open(url: &str) -> Result<KubernetesBackend> {
     };
     // The caller may be in another runtime.
     let client = std::thread::scope(|scope| scope.spawn(connect).join().unwrap());
-    let config = KubernetesConfig::from_url(&"kubernetes://shop?clock_skew=0".parse()?)?;
+    let config = KubernetesConfig::from_url(&"kubernetes://shop".parse()?)?;
     Ok(KubernetesBackend::new(config.with_client(client, async |client, request| client.send(request).await)?))
 }
 
@@ -43,6 +46,16 @@ async fn start() -> Result<Service, ServerError> {
     let deployment = Deployment::start_with(Kind::Kubernetes, Options::default()).await?;
     deployment.kubernetes().create_namespace("shop", common::RBAC);
     let address = deployment.addresses()[0];
+    let [evicted, restarted] = [(); 2].map(|()| deployment.clone());
     let url = move |address| format!("kube:{}", common::kubeconfig(deployment.kubernetes(), address).display());
-    Ok(SUBJECT.service_at(url(address), move |route| url(route(address))))
+    Ok(SUBJECT
+        .service_at(url(address), move |route| url(route(address)))
+        .with_evict(move |name| evict(evicted.clone(), name))
+        .with_restart(move || restarted.restart(Data::Kept)))
+}
+
+async fn evict(deployment: Deployment, name: LockName) {
+    let lease = names::lease_name(&lock_record::Kind::Lock.key(&name));
+    let path = format!("/apis/coordination.k8s.io/v1/namespaces/shop/leases/{lease}");
+    assert_eq!(deployment.kubernetes().request("DELETE", &path, "").await.0, 200);
 }

@@ -39,6 +39,7 @@ async fn one_replica_leads_and_the_next_takes_over() {
     until(async || has("/apis/coordination.k8s.io/v1/namespaces/shop/leases/example-operator", "waiters").await).await;
     until(async || has(map, &format!("\"term\":\"{first_term}\"")).await).await;
 
+    cluster.restart().await.unwrap();
     Command::new("sh").arg("-c").arg(format!("kill {}", first.id().unwrap())).status().await.unwrap();
     assert!(soon(first.wait()).await.unwrap().success());
     let second_term = term(&mut second).await;

@@ -123,7 +123,9 @@ fn simulate(request: &Request, issued: &Keys, container: &Keys) -> Option<String
             return Some(response("401 X", "{}"));
         }
         let Keys { id, secret, token } = issued;
-        let keys = json!({ "accessKeyId": id, "secretAccessKey": secret, "sessionToken": token, "expiration": 4_102_444_800_000_u64 });
+        let keys = json!({
+            "accessKeyId": id, "secretAccessKey": secret, "sessionToken": token, "expiration": 4_102_444_800_000_u64,
+        });
         json!({ "roleCredentials": keys }).to_string()
     } else if has("WebIdentityToken=web-s3cret") && has("role%2Fweb") {
         issued.xml("AssumeRoleWithWebIdentity")

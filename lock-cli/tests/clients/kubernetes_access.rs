@@ -50,7 +50,8 @@ pub(super) async fn each_proxy_setting_leads_to_the_server(cluster: &Kubernetes)
 pub(super) async fn a_slow_sign_in_runs_once(cluster: &Kubernetes) {
     let sign_in = async |mode: &str, command: &str| {
         let user = format!(
-            "exec: {{apiVersion: client.authentication.k8s.io/v1, command: sh, args: [plugin], interactiveMode: {mode}}}"
+            "exec: {{apiVersion: client.authentication.k8s.io/v1, command: sh, args: [plugin], \
+             interactiveMode: {mode}}}"
         );
         let home = home(cluster, &format!("server: 'https://{}'", cluster.api_server.address()), &user);
         let plugin = r#"

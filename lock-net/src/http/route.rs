@@ -18,19 +18,19 @@ use super::endpoint::Endpoint;
 use super::proxy::Proxy;
 use crate::race::first_success;
 
-/// How long the preferred way is tried alone. A firewall often drops a direct connection without a response.
+/// How long the preferred route is tried alone. A firewall often drops a direct connection without a response.
 const HEAD_START: Duration = Duration::from_secs(1);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-enum Way {
+enum RouteKind {
     Direct,
     Proxied,
     /// Through the proxy, and a second direct attempt has failed too.
     OnlyProxied,
 }
 
-/// The way of the last connection to a server.
-type LastWay = Arc<Mutex<Option<Way>>>;
+/// The route of the last connection to a server.
+type LastKind = Arc<Mutex<Option<RouteKind>>>;
 
 /// The proxy settings of one client, and what it has learned about each server.
 #[derive(Clone, Debug)]
@@ -40,12 +40,12 @@ pub struct Router {
     https_proxy: Option<Secret>,
     no_proxy: String,
     /// By address. It outlives the pools, which are replaced together with the credentials.
-    last_ways: Arc<Mutex<HashMap<String, LastWay>>>,
+    last_kinds: Arc<Mutex<HashMap<String, LastKind>>>,
 }
 
 impl Router {
-    /// Reads `HTTPS_PROXY` and `NO_PROXY`. With `Some(true)` the proxy is the only way to the servers that they do not
-    /// exempt, and with `Some(false)` no proxy is used.
+    /// Reads `HTTPS_PROXY` and `NO_PROXY`. With `Some(true)` the proxy is the only route to the servers that they do
+    /// not exempt, and with `Some(false)` no proxy is used.
     pub fn from_env(uses_proxy: Option<bool>) -> Self {
         let variable =
             |names: [&str; 2]| names.into_iter().filter_map(|name| env::var(name).ok()).find(|it| !it.is_empty());
@@ -54,7 +54,7 @@ impl Router {
             https_proxy: variable(["HTTPS_PROXY", "https_proxy"]).map(|url| Secret::new(url.trim())),
             // kubectl prefers the first spelling, and the AWS CLI the second.
             no_proxy: ["NO_PROXY", "no_proxy"].map(|name| env::var(name).unwrap_or_default()).join(","),
-            last_ways: Arc::default(),
+            last_kinds: Arc::default(),
         }
     }
 
@@ -62,7 +62,7 @@ impl Router {
     ///
     /// # Errors
     ///
-    /// `InvalidConfig` if the proxy is the only way, and its URL is invalid.
+    /// `InvalidConfig` if the proxy is the only route, and its URL is invalid.
     pub fn route(&self, server: &Endpoint) -> Result<Route> {
         let Some(url) = &self.https_proxy else { return Ok(Route::default()) };
         if !server.has_tls || is_exempt(&self.no_proxy, &server.address) {
@@ -73,8 +73,8 @@ impl Router {
             Some(false) => Ok(Route::default()),
             Some(true) => Ok(Route(Plan::Proxied(proxy?))),
             None => {
-                let last_way = Arc::clone(lock(&self.last_ways).entry(server.address.to_string()).or_default());
-                Ok(Route(Plan::Either { proxy, last_way }))
+                let last_kind = Arc::clone(lock(&self.last_kinds).entry(server.address.to_string()).or_default());
+                Ok(Route(Plan::Either { proxy, last_kind }))
             }
         }
     }
@@ -116,7 +116,7 @@ enum Plan {
     /// An invalid proxy is only reported if a direct connection fails.
     Either {
         proxy: Result<Proxy>,
-        last_way: LastWay,
+        last_kind: LastKind,
     },
 }
 
@@ -125,12 +125,12 @@ impl Route {
     pub(super) fn proxy(&self) -> Option<&Proxy> {
         match &self.0 {
             Plan::Proxied(proxy) => Some(proxy),
-            Plan::Either { proxy, last_way } if *lock(last_way) >= Some(Way::Proxied) => proxy.as_ref().ok(),
+            Plan::Either { proxy, last_kind } if *lock(last_kind) >= Some(RouteKind::Proxied) => proxy.as_ref().ok(),
             Plan::Direct | Plan::Either { .. } => None,
         }
     }
 
-    /// Opens a connection in one of the two ways.
+    /// Opens a connection directly or through the proxy.
     pub(super) async fn connect<'a, T: Send, F: Future<Output = Result<T>> + Send>(
         &'a self,
         direct: impl Future<Output = Result<T>> + Send,
@@ -138,24 +138,24 @@ impl Route {
     ) -> Result<T> {
         let through =
             async |proxy: &'a Proxy| through(proxy).await.map_err(|error| error.in_context(format!("through {proxy}")));
-        let (proxy, last_way) = match &self.0 {
+        let (proxy, last_kind) = match &self.0 {
             Plan::Direct => return direct.await,
             Plan::Proxied(proxy) => return through(proxy).await,
-            Plan::Either { proxy, last_way } => (proxy, last_way),
+            Plan::Either { proxy, last_kind } => (proxy, last_kind),
         };
-        let preferred = *lock(last_way);
-        if preferred == Some(Way::Direct) {
+        let preferred = *lock(last_kind);
+        if preferred == Some(RouteKind::Direct) {
             return direct.await;
         }
         let proxied = async { through(proxy.as_ref().map_err(Error::clone)?).await };
-        let mut attempts = vec![tagged(Way::Direct, direct).boxed(), tagged(Way::Proxied, proxied).boxed()];
-        if preferred >= Some(Way::Proxied) {
+        let mut attempts = vec![tagged(RouteKind::Direct, direct).boxed(), tagged(RouteKind::Proxied, proxied).boxed()];
+        if preferred >= Some(RouteKind::Proxied) {
             attempts.reverse();
         }
-        let (way, connection) = first_success(attempts, HEAD_START).await.map_err(both_failed)?;
-        let mut last_way = lock(last_way);
-        if way == Way::Direct || last_way.is_none() {
-            *last_way = Some(way);
+        let (kind, connection) = first_success(attempts, HEAD_START).await.map_err(both_failed)?;
+        let mut last_kind = lock(last_kind);
+        if kind == RouteKind::Direct || last_kind.is_none() {
+            *last_kind = Some(kind);
         }
         Ok(connection)
     }
@@ -163,28 +163,31 @@ impl Route {
     /// Tries a direct connection again after the server has denied a request through the proxy, which may have been
     /// chosen only because one attempt was slow.
     pub(super) async fn reconsider<T>(&self, direct: impl Future<Output = Result<T>>) -> Option<T> {
-        let Plan::Either { last_way, .. } = &self.0 else { return None };
-        if *lock(last_way) == Some(Way::OnlyProxied) {
+        let Plan::Either { last_kind, .. } = &self.0 else { return None };
+        if *lock(last_kind) == Some(RouteKind::OnlyProxied) {
             return None;
         }
         let connection = direct.await.ok();
-        let mut last_way = lock(last_way);
+        let mut last_kind = lock(last_kind);
         if connection.is_some() {
-            *last_way = Some(Way::Direct);
-        } else if *last_way == Some(Way::Proxied) {
-            *last_way = Some(Way::OnlyProxied);
+            *last_kind = Some(RouteKind::Direct);
+        } else if *last_kind == Some(RouteKind::Proxied) {
+            *last_kind = Some(RouteKind::OnlyProxied);
         }
         connection
     }
 }
 
-async fn tagged<T>(way: Way, attempt: impl Future<Output = Result<T>>) -> Result<(Way, T), (Way, Error)> {
-    attempt.await.map(|connection| (way, connection)).map_err(|error| (way, error))
+async fn tagged<T>(
+    kind: RouteKind,
+    attempt: impl Future<Output = Result<T>>,
+) -> Result<(RouteKind, T), (RouteKind, Error)> {
+    attempt.await.map(|connection| (kind, connection)).map_err(|error| (kind, error))
 }
 
-/// The direct attempt decides the kind, so that a proxy's denial does not end the wait for a server that is down.
-fn both_failed(mut failures: Vec<(Way, Error)>) -> Error {
-    failures.sort_by_key(|(way, _)| *way);
+/// The direct attempt decides the error's kind, so that a proxy's denial does not end a wait for the server.
+fn both_failed(mut failures: Vec<(RouteKind, Error)>) -> Error {
+    failures.sort_by_key(|(kind, _)| *kind);
     let [(_, direct), (_, proxied)] = &failures[..] else { unreachable!("there are two attempts") };
     let message = format!("{direct}; {proxied}");
     match direct.kind() {
@@ -213,7 +216,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn the_proxy_replaces_only_a_direct_connection_that_has_never_worked() {
-        let route = Route(Plan::Either { proxy: Proxy::parse("proxy:3128", ""), last_way: LastWay::default() });
+        let route = Route(Plan::Either { proxy: Proxy::parse("proxy:3128", ""), last_kind: LastKind::default() });
         let failure = |kind| ready(Err(Error::new(kind, "failed")));
         let error = route.connect(failure(ErrorKind::Unavailable), |_| failure(ErrorKind::Denied)).await.unwrap_err();
         assert_eq!(error.kind(), ErrorKind::Unavailable);

@@ -108,6 +108,7 @@ fn a_profile_never_moves_a_client_that_has_other_keys_to_another_bucket() {
         // The instance may have a role. A nested lockctl gets the endpoint of the outer one.
         ("", minio, AMAZON, false, true),
         (explicit, minio, AMAZON, false, true),
+        ("DEFAULT_PROFILE=default", minio, AMAZON, false, true),
         ("", "region = us-gov-west-1", AMAZON, false, true),
         ("", "endpoint_url = https://s3.us-gov-west-1.amazonaws.com", AMAZON, false, true),
         ("", "region = eu-west-1", "https://s3.eu-west-1.amazonaws.com eu-west-1", true, false),
