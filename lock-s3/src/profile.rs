@@ -13,6 +13,9 @@ use lock_net::http::Endpoint;
 use crate::environment::Environment;
 use crate::error::invalid;
 
+pub(crate) const KEY_ID: &str = "aws_access_key_id";
+pub(crate) const SECRET_KEY: &str = "aws_secret_access_key";
+
 /// The values of one section, by their names in lower case.
 pub(crate) type Section = HashMap<String, String>;
 
@@ -29,7 +32,7 @@ impl SharedFiles {
         let read = |path: &str| read(&environment.expand_home(path));
         // Other programs use that file too.
         let mut boto = read("~/.boto").unwrap_or_default();
-        boto.retain(|(header, section)| header == "Credentials" && section.contains_key("aws_access_key_id"));
+        boto.retain(|(header, section)| header == "Credentials" && section.contains_key(KEY_ID));
         Ok(Self {
             config: read(environment.get("AWS_CONFIG_FILE").unwrap_or("~/.aws/config"))?,
             credentials: read(environment.get("AWS_SHARED_CREDENTIALS_FILE").unwrap_or("~/.aws/credentials"))?,

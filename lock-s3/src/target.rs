@@ -151,9 +151,10 @@ impl<'a> Resolver<'a> {
 fn ignored(profile: &Profile<'_>, target: &Target) -> Finding {
     let found =
         format!("{} is not used, since it is for another server than {}", profile.describe(), target.location.server);
-    let remedy = match target.keys {
-        KeySource::Url(..) | KeySource::Variables(_) => "set endpoint= and region= in the URL",
-        _ => "to use the profile, name it in AWS_PROFILE, and unset any web identity",
+    let remedy = if target.keys.is_explicit() {
+        "set endpoint= and region= in the URL"
+    } else {
+        "to use the profile, name it in AWS_PROFILE, and unset any web identity"
     };
     Finding::warning("environment", found, "the AWS CLI may use another bucket or identity", remedy)
 }

@@ -57,6 +57,7 @@ pub(super) async fn a_proxy_leads_to_the_server(client: Client) {
         (format!("HTTPS_PROXY={url}"), true, true),
         (format!("https_proxy={url} no_proxy=other,127.0.0.1:1"), true, true),
         (format!("HTTPS_PROXY={url} NO_PROXY=other,127.0.0.1"), false, false),
+        (format!("HTTPS_PROXY={url} NO_PROXY=other no_proxy=127.0.0.1"), false, false),
         (format!("HTTP_PROXY={url}"), false, false),
         (format!("HTTPS_PROXY={}", url.replace("%40", "")), true, false),
     ] {

@@ -67,6 +67,7 @@ pub(super) async fn each_source_has_its_place_in_the_order(client: Client) {
         ("mv .aws/config moved; export AWS_CONFIG_FILE='~/moved'", "[default]\nROOT", "", root),
         (&format!("{dev}; {}", root_variables()), "[profile dev]\nDECOY", "", root),
         (dev, "[profile dev]\nPROCESS\nDECOY", "", issued),
+        ("mv .aws/config moved; export AWS_CONFIG_FILE='$HOME/moved'", "[default]\nROOT", "", root),
         (dev, "", "[DEFAULT]\nROOT\n[dev]", root),
         ("mv .aws/credentials .boto", "", "[Credentials]\nROOT", root),
         ("mv issued* '#1'", "[default]\ncredential_process = cat #1", "", issued),

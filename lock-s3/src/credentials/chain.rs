@@ -5,27 +5,24 @@ use lock_core::Result;
 use lock_core::internal::show_path;
 
 use super::issuer::Issuer;
-use super::keys::{Keys, Services, parse_time};
+use super::keys::{Keys, SESSION_NAME, Services, parse_time};
 use super::role;
 use super::sso::Sso;
 use crate::error::invalid;
-use crate::profile::Profile;
-
-const KEY_ID: &str = "aws_access_key_id";
-const SECRET_KEY: &str = "aws_secret_access_key";
+use crate::profile::{KEY_ID, Profile, SECRET_KEY};
 
 /// How a profile gets its keys.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Step {
+pub(super) enum SourceKind {
     Role,
     WebIdentity,
     Sso,
-    Stored,
+    Static,
     ConsoleSignIn,
     Process,
 }
 
-impl Step {
+impl SourceKind {
     pub(super) fn of(profile: &Profile<'_>) -> Option<Self> {
         let is_role = profile.get("role_arn").is_some() && profile.get("web_identity_token_file").is_none();
         if is_role { Some(Self::Role) } else { Self::without_role(profile) }
@@ -37,24 +34,24 @@ impl Step {
         let candidates = [
             (has("web_identity_token_file"), Self::WebIdentity),
             (has("sso_account_id") || has("sso_role_name"), Self::Sso),
-            (has(KEY_ID) && profile.credentials.is_some_and(|section| section.contains_key(KEY_ID)), Self::Stored),
+            (has(KEY_ID) && profile.credentials.is_some_and(|section| section.contains_key(KEY_ID)), Self::Static),
             (has("login_session"), Self::ConsoleSignIn),
             (has("credential_process"), Self::Process),
-            (has(KEY_ID), Self::Stored),
+            (has(KEY_ID), Self::Static),
         ];
-        candidates.into_iter().find_map(|(applies, step)| applies.then_some(step))
+        candidates.into_iter().find_map(|(applies, kind)| applies.then_some(kind))
     }
 }
 
 pub(super) async fn fetch(selected: Profile<'_>, services: &Services<'_>, sso: &Sso) -> Result<Keys> {
-    if let (None, Some(boto)) = (Step::of(&selected), &selected.files.boto) {
+    if let (None, Some(boto)) = (SourceKind::of(&selected), &selected.files.boto) {
         let get = |key| boto.get(key).map_or("", String::as_str);
         return Keys::new(get(KEY_ID), get(SECRET_KEY), None, "boto's configuration file");
     }
     let name = selected.describe();
     let chain = Chain::starting_at(selected)?;
     let sources = Sources { selected: chain.roles.first().unwrap_or(&chain.last), services, sso };
-    let keys = sources.fetch(&chain.last, chain.step).await;
+    let keys = sources.fetch(&chain.last, chain.kind).await;
     let mut keys = keys.map_err(|error| error.in_context(chain.last.describe()))?;
     for profile in chain.roles.iter().rev() {
         let assumed = role::assume(profile, &keys, &services.sts(Some(sources.selected))?, services).await;
@@ -71,14 +68,14 @@ struct Chain<'a> {
     roles: Vec<Profile<'a>>,
     last: Profile<'a>,
     /// It is `Role` for a `credential_source`.
-    step: Option<Step>,
+    kind: Option<SourceKind>,
 }
 
 impl<'a> Chain<'a> {
     fn starting_at(mut profile: Profile<'a>) -> Result<Self> {
         let mut roles: Vec<Profile<'a>> = Vec::new();
-        let mut step = Step::of(&profile);
-        while step == Some(Step::Role) {
+        let mut kind = SourceKind::of(&profile);
+        while kind == Some(SourceKind::Role) {
             let refuse = |why: &str| Err(invalid(format!("{} {why}", profile.describe())));
             if roles.iter().any(|role| role.name == profile.name) {
                 return refuse("is part of a cycle of source_profile settings");
@@ -94,9 +91,9 @@ impl<'a> Chain<'a> {
             }
             // A source's own keys come before its role, so that a profile can be its own source.
             let has_keys = profile.get(KEY_ID).or(profile.get(SECRET_KEY)).is_some();
-            step = if has_keys { Step::without_role(&profile) } else { Step::of(&profile) };
+            kind = if has_keys { SourceKind::without_role(&profile) } else { SourceKind::of(&profile) };
         }
-        Ok(Self { roles, last: profile, step })
+        Ok(Self { roles, last: profile, kind })
     }
 }
 
@@ -108,21 +105,21 @@ struct Sources<'a> {
 }
 
 impl Sources<'_> {
-    async fn fetch(&self, profile: &Profile<'_>, step: Option<Step>) -> Result<Keys> {
+    async fn fetch(&self, profile: &Profile<'_>, kind: Option<SourceKind>) -> Result<Keys> {
         let require = |key| profile.get(key).ok_or_else(|| invalid(format!("{key} is not set")));
-        match step.ok_or_else(|| invalid("it has no credentials"))? {
-            Step::Role => self.named_source(require("credential_source")?).await,
-            Step::WebIdentity => self.web_identity(profile).await,
-            Step::Sso => self.sso.fetch(profile, self.selected, self.services).await,
-            Step::Stored => {
+        match kind.ok_or_else(|| invalid("it has no credentials"))? {
+            SourceKind::Role => self.named_source(require("credential_source")?).await,
+            SourceKind::WebIdentity => self.web_identity(profile).await,
+            SourceKind::Sso => self.sso.fetch(profile, self.selected, self.services).await,
+            SourceKind::Static => {
                 // The three values come from one file.
                 let profile = profile.in_file_with(KEY_ID);
                 let secret = profile.get(SECRET_KEY).ok_or_else(|| invalid(format!("{SECRET_KEY} is not set")))?;
                 let token = profile.get("aws_security_token").or(profile.get("aws_session_token"));
                 Keys::new(require(KEY_ID)?, secret, token, KEY_ID)
             }
-            Step::ConsoleSignIn => Err(invalid(format!("it {}", unsupported("login_session")))),
-            Step::Process => self.run_process(require("credential_process")?).await,
+            SourceKind::ConsoleSignIn => Err(invalid(format!("it {}", unsupported("login_session")))),
+            SourceKind::Process => self.run_process(require("credential_process")?).await,
         }
     }
 
@@ -135,7 +132,7 @@ impl Sources<'_> {
         let issuer = Issuer::WebIdentity {
             token_file: get("web_identity_token_file").unwrap_or_default(),
             role: get("role_arn").ok_or_else(|| invalid("role_arn is not set"))?,
-            session: get("role_session_name").unwrap_or_else(|| "fencelock".into()),
+            session: get("role_session_name").unwrap_or_else(|| SESSION_NAME.into()),
         };
         issuer.fetch(self.services, Some(self.selected)).await
     }

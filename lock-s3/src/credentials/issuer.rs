@@ -10,7 +10,7 @@ use object_store::aws::{AmazonS3ConfigKey as Setting, AwsCredential};
 use tokio::time::timeout;
 use url::Position;
 
-use super::keys::{Keys, Services};
+use super::keys::{Keys, SESSION_NAME, Services};
 use crate::environment::{Environment, parse_url};
 use crate::error::{from_store, invalid};
 use crate::profile::Profile;
@@ -35,7 +35,7 @@ impl Issuer {
     pub(crate) fn web_identity(environment: &Environment) -> Result<Option<Self>> {
         let Some(token_file) = environment.get("AWS_WEB_IDENTITY_TOKEN_FILE") else { return Ok(None) };
         let role = environment.require("AWS_ROLE_ARN")?.to_owned();
-        let session = environment.get("AWS_ROLE_SESSION_NAME").unwrap_or("fencelock").to_owned();
+        let session = environment.get("AWS_ROLE_SESSION_NAME").unwrap_or(SESSION_NAME).to_owned();
         Ok(Some(Self::WebIdentity { token_file: token_file.to_owned(), role, session }))
     }
 

@@ -20,6 +20,9 @@ const REREAD_INTERVAL: Duration = Duration::from_secs(60);
 /// Temporary keys last an hour by default.
 const MAX_REFRESH_INTERVAL: Duration = Duration::from_secs(30 * 60);
 
+/// The name under which an assumed role appears in CloudTrail, unless the configuration sets one.
+pub(super) const SESSION_NAME: &str = "fencelock";
+
 pub(crate) struct Keys {
     pub(crate) credential: Arc<AwsCredential>,
     /// Completes the sentence "the keys are from".

@@ -6,7 +6,7 @@ use lock_net::http::Endpoint;
 use object_store::aws::AwsAuthorizer;
 use url::form_urlencoded::Serializer;
 
-use super::keys::{Keys, Services, parse_time};
+use super::keys::{Keys, SESSION_NAME, Services, parse_time};
 use crate::crypto::Crypto;
 use crate::environment::parse_url;
 use crate::error::{element, from_store, invalid, malformed};
@@ -42,7 +42,7 @@ pub(super) async fn assume(
 fn form(profile: &Profile<'_>) -> String {
     let mut form = Serializer::new(String::new());
     form.append_pair("Action", "AssumeRole").append_pair("Version", "2011-06-15");
-    form.append_pair("RoleSessionName", profile.get("role_session_name").unwrap_or("fencelock"));
+    form.append_pair("RoleSessionName", profile.get("role_session_name").unwrap_or(SESSION_NAME));
     for (setting, parameter) in PARAMETERS {
         if let Some(value) = profile.get(setting) {
             form.append_pair(parameter, value);

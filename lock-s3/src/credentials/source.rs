@@ -1,6 +1,6 @@
 use lock_core::{Credentials, Password, Result, Secret, read_files};
 
-use super::chain::{self, Step};
+use super::chain::{self, SourceKind};
 use super::issuer::Issuer;
 use super::keys::{Keys, Services};
 use super::sso::Sso;
@@ -37,9 +37,9 @@ impl KeySource {
     pub(crate) fn yields_to(&self, profile: &Profile<'_>) -> bool {
         match self {
             Self::Url(..) | Self::Variables(_) => false,
-            Self::Issued(Issuer::WebIdentity { .. }) => Step::of(profile) == Some(Step::Role),
+            Self::Issued(Issuer::WebIdentity { .. }) => SourceKind::of(profile) == Some(SourceKind::Role),
             Self::Profile | Self::Issued(_) | Self::Missing => {
-                Step::of(profile).is_some() || profile.files.boto.is_some()
+                SourceKind::of(profile).is_some() || profile.files.boto.is_some()
             }
         }
     }
