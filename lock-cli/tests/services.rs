@@ -9,6 +9,7 @@ mod defaults;
 mod hiccups;
 mod input;
 mod migration;
+mod network_faults;
 mod support;
 mod swap;
 
@@ -37,6 +38,7 @@ fn main() -> ExitCode {
     input::register(&mut tests);
     compat::register(&mut tests);
     migration::register(&mut tests);
+    network_faults::register(&mut tests);
     swap::register(&mut tests);
     tests.run()
 }

@@ -98,6 +98,12 @@ pub(crate) fn descriptions() -> Vec<Description> {
             catalog: REDIS_CATALOG,
             port: Some(6379),
             path: PathKind::DatabaseNumber,
+            properties: SchemeProperties {
+                announces_addresses: Some(|url| {
+                    ["+sentinel", "+cluster"].iter().any(|end| url.scheme().ends_with(end))
+                }),
+                ..Default::default()
+            },
             #[cfg(feature = "redis-base")]
             build: Some(builder(lock_redis::RedisConfig::from_url, lock_redis::RedisBackend::new)),
             ..Default::default()

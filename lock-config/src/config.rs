@@ -131,7 +131,8 @@ impl LockConfig {
         FIELDS.split(", ")
     }
 
-    pub(crate) fn urls_mut(&mut self) -> impl Iterator<Item = &mut LockUrl> {
+    #[doc(hidden)]
+    pub fn urls_mut(&mut self) -> impl Iterator<Item = &mut LockUrl> {
         self.0.iter_mut().flat_map(|fields| [&mut fields.url].into_iter().chain(&mut fields.migrate_to))
     }
 

@@ -17,6 +17,9 @@ pub struct SchemeProperties {
     pub checks_on_acquire: bool,
     /// The maximum number of concurrent cases in `lockctl conformance`. One case opens up to 24 connections.
     pub parallelism: Option<usize>,
+    /// Returns whether a URL's servers announce further addresses, as those of a Redis Cluster do.
+    /// `lockctl conformance --network-faults` refuses such a URL, since clients would bypass its relay.
+    pub announces_addresses: Option<fn(&LockUrl) -> bool>,
     /// Returns the output of `lockctl schema`, for a URL and the value of `--role`.
     pub schema_sql: Option<SchemaSql>,
     /// Returns the local file or directory with a URL's locks. lockctl reports it if it does not exist.

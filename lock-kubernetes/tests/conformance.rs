@@ -10,15 +10,18 @@ use std::time::{Duration, UNIX_EPOCH};
 
 use lock_conformance::{Entry, Need, Service, Suite};
 use lock_core::{Clock, LockName};
-use lock_kubernetes::KubernetesBackend;
+use lock_kubernetes::{KubernetesConfig, LeaseStore};
 use lock_lab::{Data, Extra, ServerError, skip_heavy_cases};
-use lock_matrix::{Deployment, Kind, Options, Subject};
+use lock_matrix::{Deployment, Kind, Options, StoreSubject};
 use serde_json::Value;
 
-use crate::common::{backend, documented_role, leases};
+use crate::common::{documented_role, leases};
 
-const SUBJECT: Subject<KubernetesBackend> =
-    Subject { kind: Kind::Kubernetes, open: |url| Ok(backend(url)), lacks: &[Need::Fifo] };
+const SUBJECT: StoreSubject<LeaseStore> = StoreSubject {
+    kind: Kind::Kubernetes,
+    open: |url| KubernetesConfig::from_url(&url.parse()?).map(LeaseStore::from),
+    lacks: &[Need::Fifo],
+};
 
 fn main() -> ExitCode {
     // One server has no skew, and the cases then wait less for each expiry.
@@ -41,9 +44,10 @@ async fn start(options: &'static str, restarts: bool) -> Result<Service, ServerE
     deployment.kubernetes().create_namespace("shop", documented_role());
     let address = deployment.addresses()[0];
     let [linked, evicted, observed] = [(); 3].map(|()| deployment.clone());
-    let url = move |address| linked.kubernetes().url(address, "shop", "shop") + options;
+    // The Role does not cover this namespace.
+    let rejected_url = deployment.kubernetes().url(address, "default", "shop");
     let service = SUBJECT
-        .service_at(url(address), move |route| url(route(address)))
+        .service(rejected_url, move |route| linked.kubernetes().url(route(address), "shop", "shop") + options)
         .with_evict(move |name| evict(evicted.clone(), name))
         .with_look(move |name| entries(observed.clone(), name));
     Ok(if restarts { service.with_restart(move || deployment.restart(Data::Kept)) } else { service })

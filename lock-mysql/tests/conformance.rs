@@ -8,14 +8,14 @@ use std::time::SystemTime;
 use lock_conformance::{Entry, Need, Service, Suite};
 use lock_core::{Clock, LockName};
 use lock_lab::{Data, Extra, ServerError, skip_heavy_cases};
-use lock_matrix::{Deployment, Kind, Options, Subject};
-use lock_mysql::{MySqlBackend, MySqlConfig};
+use lock_matrix::{Deployment, Kind, Options, StoreSubject};
+use lock_mysql::{MySqlConfig, TableStore};
 use lock_record::Record;
 use sqlx::{Connection, MySqlConnection, query, query_scalar};
 
-const SUBJECT: Subject<MySqlBackend> = Subject {
+const SUBJECT: StoreSubject<TableStore> = StoreSubject {
     kind: Kind::MySql,
-    open: |url| MySqlConfig::from_url(&url.parse()?).map(MySqlBackend::new),
+    open: |url| MySqlConfig::from_url(&url.parse()?).map(TableStore::from),
     lacks: &[Need::Fifo, Need::PushedLoss, Need::PushedWakeup],
 };
 
@@ -51,8 +51,9 @@ fn suite(name: &str, settings: &'static [&str], restarts: bool) -> Suite {
 async fn start(settings: &'static [&str], restarts: bool) -> Result<Service, ServerError> {
     let deployment = Deployment::start_with(Kind::MySql, Options { settings, ..Options::default() }).await?;
     let address = deployment.addresses()[0];
+    let linked = deployment.clone();
     let service = SUBJECT
-        .service(&deployment, "")
+        .service(deployment.url().replace("/shop", "/missing"), move |route| linked.url_via("", route))
         .with_evict(move |name| evict(address, name))
         .with_look(move |name| entries(address, name));
     Ok(if restarts { service.with_restart(move || deployment.restart(Data::Kept)) } else { service })

@@ -8,6 +8,7 @@ use lock_core::internal::lock;
 use lock_core::{Address, Error, ErrorKind, Result};
 use tokio::time::{Instant, sleep_until, timeout};
 
+use crate::detour::Detour;
 use crate::error::{is_connection_refused, is_tls_failure};
 use crate::race::first_success;
 use crate::resolver::Resolver;
@@ -22,6 +23,7 @@ const RETRY_INTERVAL: Duration = Duration::from_secs(2);
 pub struct RemoteHost {
     address: Address,
     resolver: Resolver,
+    detour: Detour,
     attempt_delay: Duration,
     /// The address of the latest connection, which is tried first for as long as DNS returns it.
     preferred: Mutex<Option<SocketAddr>>,
@@ -33,7 +35,13 @@ impl RemoteHost {
 
     /// Creates a host without resolving its name.
     pub fn new(address: Address) -> Self {
-        Self { address, resolver: Resolver::default(), attempt_delay: Self::ATTEMPT_DELAY, preferred: Mutex::default() }
+        Self {
+            address,
+            resolver: Resolver::default(),
+            detour: Detour::current(),
+            attempt_delay: Self::ATTEMPT_DELAY,
+            preferred: Mutex::default(),
+        }
     }
 
     /// Replaces [`ATTEMPT_DELAY`](Self::ATTEMPT_DELAY). It is shortened if the deadline leaves too little time for all
@@ -41,6 +49,17 @@ impl RemoteHost {
     #[must_use]
     pub fn with_attempt_delay(self, attempt_delay: Duration) -> Self {
         Self { attempt_delay, ..self }
+    }
+
+    /// Sets the detour of a host that is created after its backend.
+    #[cfg(feature = "http")]
+    pub(crate) fn with_detour(self, detour: Detour) -> Self {
+        Self { detour, ..self }
+    }
+
+    /// Returns whether connections go through relays, which a client crate that resolves the name itself would bypass.
+    pub fn has_detour(&self) -> bool {
+        self.detour.is_set()
     }
 
     /// Returns the host and port as configured.
@@ -54,7 +73,8 @@ impl RemoteHost {
     ///
     /// `Unavailable` if the name cannot be resolved.
     pub async fn resolve(&self) -> Result<Vec<SocketAddr>> {
-        let mut addresses = self.resolver.resolve(&self.address).await?;
+        let servers = self.resolver.resolve(&self.address).await?;
+        let mut addresses = Vec::from_iter(servers.into_iter().map(|server| self.detour.address_for(server)));
         let preferred = *lock(&self.preferred);
         addresses.sort_by_key(|address| Some(*address) != preferred);
         Ok(addresses)

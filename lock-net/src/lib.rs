@@ -2,6 +2,7 @@
 //!
 //! This crate is an implementation detail of the backends. Its API may change in any release.
 mod auth;
+mod detour;
 mod error;
 mod host;
 #[cfg(feature = "http")]
@@ -15,6 +16,7 @@ mod timeouts;
 mod tls;
 
 pub use auth::{Authenticator, Login};
+pub use detour::Detour;
 pub use error::{
     TlsFault, io_error, is_bad_signature, is_connection_refused, is_connection_reset, is_tls_failure, tls_fault,
 };

@@ -24,6 +24,8 @@ use crate::time::ServerTime;
 ///
 /// Calls run concurrently and can be dropped at any await point, as the client does after its timeout. A dropped write
 /// may still take effect later. A connection that does not respond must not block later calls.
+///
+/// `Suite::for_store` of the crate `lock-conformance` checks each of these rules, and those of the methods.
 #[async_trait]
 pub trait Store: fmt::Debug + Send + Sync + 'static {
     /// Identifies one state of a record. It must not match a later state, even after a deletion. The record's
@@ -49,8 +51,10 @@ pub trait Store: fmt::Debug + Send + Sync + 'static {
     /// names that do not start with `prefix`, and unless it can delete, locks without holders.
     async fn list(&self, kind: Kind, prefix: &str) -> Result<(ServerTime, Vec<Stored<Self::Version>>)>;
 
-    /// Deletes the record if it still has this version. It is called only with [`Properties::can_delete`]. A store can
-    /// instead delete records by itself, after [`Record::retain_until`].
+    /// Deletes the record atomically if it still has this version. Another version, or no record, is not an error.
+    ///
+    /// It is called only with [`Properties::can_delete`]. A store can instead delete records by itself, after
+    /// [`Record::retain_until`].
     async fn delete(&self, _key: &Key, _version: &Self::Version) -> Result<()> {
         Ok(())
     }

@@ -12,18 +12,18 @@ use std::time::SystemTime;
 use lock_conformance::{Entry, Need, Service, Suite};
 use lock_core::{Clock, LockName};
 use lock_lab::{Data, Extra, ServerError, skip_heavy_cases};
-use lock_matrix::{Deployment, Kind, Options, Subject};
+use lock_matrix::{Deployment, Kind, Options, StoreSubject};
 use lock_record::Record;
-use lock_s3::S3Backend;
+use lock_s3::BucketStore;
 use object_store::ObjectStoreExt;
 use object_store::aws::AmazonS3;
 use object_store::path::Path;
 
-use crate::common::{backend, client_builder};
+use crate::common::{client_builder, config};
 
-const SUBJECT: Subject<S3Backend> = Subject {
+const SUBJECT: StoreSubject<BucketStore> = StoreSubject {
     kind: Kind::S3,
-    open: |url| Ok(backend(url)),
+    open: |url| Ok(config(url).into()),
     lacks: &[Need::Fifo, Need::PushedLoss, Need::PushedWakeup],
 };
 
@@ -49,8 +49,9 @@ async fn start(options: &'static str, restarts: bool) -> Result<Service, ServerE
     // A pooled connection would end with the runtime of the case that has opened it.
     let evicted = client_builder(address).with_config("pool_max_idle_per_host".parse().unwrap(), "0").build().unwrap();
     let observed = evicted.clone();
+    let linked = deployment.clone();
     let service = SUBJECT
-        .service(&deployment, options)
+        .service(deployment.url().replace("@shop", "@missing"), move |route| linked.url_via(options, route))
         .with_evict(move |name| evict(evicted.clone(), name))
         .with_look(move |name| entries(observed.clone(), name));
     Ok(if restarts { service.with_restart(move || deployment.restart(Data::Kept)) } else { service })

@@ -170,9 +170,8 @@ pub(crate) fn describe_finding(finding: &Finding) -> String {
 /// For tests of the service itself.
 #[cfg(feature = "conformance")]
 impl Service {
-    /// The backend alone, for tests.
-    pub(crate) fn backend(&self, schemes: &Schemes) -> Result<std::sync::Arc<dyn lock_core::Backend>, Failure> {
-        Ok(schemes.builder(&self.config)?.into_backend())
+    pub(crate) fn config(&self) -> &LockConfig {
+        &self.config
     }
 
     /// Returns the configuration as JSON, with its secrets.

@@ -10,6 +10,8 @@ mod parse;
 mod secret;
 mod settings;
 
+use std::net::SocketAddr;
+
 use crate::{Error, ErrorKind, Result};
 
 pub use self::access::{Address, Password, Tls, read_files};
@@ -146,6 +148,13 @@ impl LockUrl {
     #[doc(hidden)]
     pub fn show_role(&mut self, is_shown: bool) {
         self.shows_role = DisplayFlag(is_shown);
+    }
+
+    /// Replaces the hosts, for a test that puts relays before them.
+    #[doc(hidden)]
+    pub fn set_hosts(&mut self, addresses: &[SocketAddr]) {
+        let host = |address: &SocketAddr| Host { name: address.ip().to_string(), port: Some(address.port()) };
+        self.hosts = addresses.iter().map(host).collect();
     }
 
     /// Sets a credentials provider, which replaces a password or `password_file`. Backends without password

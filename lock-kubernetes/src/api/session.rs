@@ -28,7 +28,7 @@ impl SessionSource {
         match &access.proxy_url {
             Some(url) => self.router.route_through(url, "proxy-url in the kubeconfig"),
             // kubectl exempts it from `HTTPS_PROXY`.
-            None if is_loopback => Ok(Route::default()),
+            None if is_loopback => Ok(self.router.direct()),
             None => self.router.route(&access.server),
         }
     }

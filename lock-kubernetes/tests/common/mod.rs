@@ -6,6 +6,7 @@ pub(crate) fn documented_role() -> &'static str {
     permissions.split("```").nth(1).unwrap().strip_prefix("yaml\n").unwrap()
 }
 
+#[allow(dead_code, reason = "the conformance suite needs the store")]
 pub(crate) fn backend(url: &str) -> KubernetesBackend {
     KubernetesBackend::new(KubernetesConfig::from_url(&url.parse().unwrap()).unwrap())
 }

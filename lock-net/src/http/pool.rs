@@ -79,7 +79,7 @@ impl Pool {
     /// Replaces the direct route.
     #[must_use]
     pub fn with_route(self, route: Route) -> Self {
-        Self { route, ..self }
+        Self { host: self.host.with_detour(route.detour.clone()), route, ..self }
     }
 
     /// Returns ", through the proxy ADDRESS" if the last connection had one, and otherwise nothing.

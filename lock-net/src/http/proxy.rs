@@ -16,6 +16,7 @@ use lock_core::internal::with_causes;
 use lock_core::{Address, Error, ErrorKind, Result, Tls};
 use tower::{ServiceExt, service_fn};
 
+use crate::detour::Detour;
 use crate::host::RemoteHost;
 use crate::stream::Stream;
 use crate::timeouts::Deadline;
@@ -39,7 +40,7 @@ pub(super) struct Proxy {
 
 impl Proxy {
     /// Parses the URL of a proxy. `setting` names its origin.
-    pub(super) fn parse(url: &str, setting: &str) -> Result<Self> {
+    pub(super) fn parse(url: &str, setting: &str, detour: &Detour) -> Result<Self> {
         let invalid = || {
             let expected = "http://, https:// or socks5://, and then [USER:PASSWORD@]HOST[:PORT] with %40 for '@'";
             Error::new(ErrorKind::InvalidConfig, format!("invalid {setting}: expected {expected}"))
@@ -54,7 +55,8 @@ impl Proxy {
         };
         let host = url.uri().host().ok_or_else(invalid)?.trim_matches(['[', ']']);
         let address = Address::from((host, url.uri().port_u16().unwrap_or(default_port)));
-        Ok(Self { protocol, host: RemoteHost::new(address), url, tls: TlsLoader::default() })
+        let host = RemoteHost::new(address).with_detour(detour.clone());
+        Ok(Self { protocol, host, url, tls: TlsLoader::default() })
     }
 
     /// Returns a connection to `server`, whose name the proxy resolves.

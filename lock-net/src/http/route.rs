@@ -16,6 +16,7 @@ use lock_core::{Address, Error, ErrorKind, Result, Secret};
 
 use super::endpoint::Endpoint;
 use super::proxy::Proxy;
+use crate::detour::Detour;
 use crate::race::first_success;
 
 /// How long the preferred route is tried alone. A firewall often drops a direct connection without a response.
@@ -41,6 +42,7 @@ pub struct Router {
     no_proxy: String,
     /// By address. It outlives the pools, which are replaced together with the credentials.
     last_kinds: Arc<Mutex<HashMap<String, LastKind>>>,
+    detour: Detour,
 }
 
 impl Router {
@@ -55,7 +57,17 @@ impl Router {
             // kubectl prefers the first spelling, and the AWS CLI the second.
             no_proxy: ["NO_PROXY", "no_proxy"].map(|name| env::var(name).unwrap_or_default()).join(","),
             last_kinds: Arc::default(),
+            detour: Detour::current(),
         }
+    }
+
+    /// Returns the route without a proxy.
+    pub fn direct(&self) -> Route {
+        self.with_plan(Plan::Direct)
+    }
+
+    fn with_plan(&self, plan: Plan) -> Route {
+        Route { plan, detour: self.detour.clone() }
     }
 
     /// Returns the route that the variables select.
@@ -64,17 +76,17 @@ impl Router {
     ///
     /// `InvalidConfig` if the proxy is the only route, and its URL is invalid.
     pub fn route(&self, server: &Endpoint) -> Result<Route> {
-        let Some(url) = &self.https_proxy else { return Ok(Route::default()) };
+        let Some(url) = &self.https_proxy else { return Ok(self.direct()) };
         if !server.has_tls || is_exempt(&self.no_proxy, &server.address) {
-            return Ok(Route::default());
+            return Ok(self.direct());
         }
-        let proxy = Proxy::parse(url.expose(), "HTTPS_PROXY");
+        let proxy = Proxy::parse(url.expose(), "HTTPS_PROXY", &self.detour);
         match self.uses_proxy {
-            Some(false) => Ok(Route::default()),
-            Some(true) => Ok(Route(Plan::Proxied(proxy?))),
+            Some(false) => Ok(self.direct()),
+            Some(true) => Ok(self.with_plan(Plan::Proxied(proxy?))),
             None => {
                 let last_kind = Arc::clone(lock(&self.last_kinds).entry(server.address.to_string()).or_default());
-                Ok(Route(Plan::Either { proxy, last_kind }))
+                Ok(self.with_plan(Plan::Either { proxy, last_kind }))
             }
         }
     }
@@ -86,9 +98,9 @@ impl Router {
     /// `InvalidConfig` if the URL is invalid.
     pub fn route_through(&self, url: &Secret, setting: &str) -> Result<Route> {
         if self.uses_proxy == Some(false) {
-            return Ok(Route::default());
+            return Ok(self.direct());
         }
-        Ok(Route(Plan::Proxied(Proxy::parse(url.expose(), setting)?)))
+        Ok(self.with_plan(Plan::Proxied(Proxy::parse(url.expose(), setting, &self.detour)?)))
     }
 }
 
@@ -106,7 +118,10 @@ fn is_exempt(no_proxy: &str, server: &Address) -> bool {
 
 /// How to reach one server. The default is a direct connection.
 #[derive(Debug, Default)]
-pub struct Route(Plan);
+pub struct Route {
+    plan: Plan,
+    pub(super) detour: Detour,
+}
 
 #[derive(Debug, Default)]
 enum Plan {
@@ -123,7 +138,7 @@ enum Plan {
 impl Route {
     /// Returns the proxy of the last connection, if it had one.
     pub(super) fn proxy(&self) -> Option<&Proxy> {
-        match &self.0 {
+        match &self.plan {
             Plan::Proxied(proxy) => Some(proxy),
             Plan::Either { proxy, last_kind } if *lock(last_kind) >= Some(RouteKind::Proxied) => proxy.as_ref().ok(),
             Plan::Direct | Plan::Either { .. } => None,
@@ -138,7 +153,7 @@ impl Route {
     ) -> Result<T> {
         let through =
             async |proxy: &'a Proxy| through(proxy).await.map_err(|error| error.in_context(format!("through {proxy}")));
-        let (proxy, last_kind) = match &self.0 {
+        let (proxy, last_kind) = match &self.plan {
             Plan::Direct => return direct.await,
             Plan::Proxied(proxy) => return through(proxy).await,
             Plan::Either { proxy, last_kind } => (proxy, last_kind),
@@ -163,7 +178,7 @@ impl Route {
     /// Tries a direct connection again after the server has denied a request through the proxy, which may have been
     /// chosen only because one attempt was slow.
     pub(super) async fn reconsider<T>(&self, direct: impl Future<Output = Result<T>>) -> Option<T> {
-        let Plan::Either { last_kind, .. } = &self.0 else { return None };
+        let Plan::Either { last_kind, .. } = &self.plan else { return None };
         if *lock(last_kind) == Some(RouteKind::OnlyProxied) {
             return None;
         }
@@ -216,7 +231,9 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn the_proxy_replaces_only_a_direct_connection_that_has_never_worked() {
-        let route = Route(Plan::Either { proxy: Proxy::parse("proxy:3128", ""), last_kind: LastKind::default() });
+        let detour = Detour::default();
+        let plan = Plan::Either { proxy: Proxy::parse("proxy:3128", "", &detour), last_kind: LastKind::default() };
+        let route = Route { plan, detour };
         let failure = |kind| ready(Err(Error::new(kind, "failed")));
         let error = route.connect(failure(ErrorKind::Unavailable), |_| failure(ErrorKind::Denied)).await.unwrap_err();
         assert_eq!(error.kind(), ErrorKind::Unavailable);

@@ -4,9 +4,14 @@ use lock_lab::MINIO_KEYS;
 use lock_s3::{S3Backend, S3Config};
 use object_store::aws::AmazonS3Builder;
 
+#[allow(dead_code, reason = "the conformance suite needs the store")]
 pub(crate) fn backend(url: &str) -> S3Backend {
+    S3Backend::new(config(url))
+}
+
+pub(crate) fn config(url: &str) -> S3Config {
     assert!(url.contains("@") && url.contains("://127.0.0.1:"), "a test needs keys and a loopback endpoint");
-    S3Backend::new(S3Config::from_url(&url.parse().unwrap()).unwrap())
+    S3Config::from_url(&url.parse().unwrap()).unwrap()
 }
 
 /// Configures the administrator's client for the bucket, as an application would.

@@ -137,7 +137,7 @@ impl Dialer {
     ) -> Result<Connection, Failure> {
         let stall_timeout = (timeout > self.connection_timeout).then_some(self.connection_timeout);
         let route = |endpoint: Endpoint| Route { server, endpoint, timeout, stall_timeout };
-        let crate_runs_tls = cfg!(feature = "tls-aws-lc-rs") && self.access.tls.is_some();
+        let crate_runs_tls = cfg!(feature = "tls-aws-lc-rs") && self.access.tls.is_some() && !host.has_detour();
         if crate_runs_tls {
             // The client crate verifies the certificate against the name that it connects to, so it has to resolve it.
             let endpoint = Endpoint::Direct(format!("tcp+tls://{}", host.address()));

@@ -20,9 +20,11 @@
 //!
 //! ```no_run
 //! # use lock_core::MemoryBackend;
+//! use lock_conformance::Suite;
+//!
 //! fn main() -> std::process::ExitCode {
 //!     let store = MemoryBackend::new();
-//!     lock_conformance::Suite::new("memory", move || store.clone()).run()
+//!     Suite::new("memory", move || store.clone()).with_version(Suite::VERSION).run()
 //! }
 //! ```
 //!
@@ -31,7 +33,9 @@
 //! - [`Suite`] configures and runs the cases. Use [`Suite::starting`] if the service must be started first, and
 //!   [`Suite::with_expected_skips`] to list the cases that the backend's [`Capabilities`](lock_core::Capabilities)
 //!   rule out.
-//! - [`Service`] adds optional hooks, such as network faults and restarts, each of which enables more cases.
+//! - [`Service`] adds optional hooks, such as network faults and restarts, each of which enables more cases. The
+//!   [`relay`] injects those faults into TCP connections.
+//! - [`Suite::for_store`] also checks the rules of a [`Store`](lock_record::Store), on a [`StoreService`].
 //! - [`Case`] is a single test case, [`Need`] is one of its requirements, and [`Outcome`] is its result.
 //! - [`History`] holds the lock events captured by a [`Recorder`], and checks them against each [`Oracle`].
 #[cfg(not(unix))]
@@ -40,6 +44,8 @@ compile_error!("the conformance suite requires Linux or macOS: it stops and resu
 mod cases;
 mod history;
 mod process;
+pub mod relay;
+mod store;
 mod suite;
 mod trial;
 
@@ -49,12 +55,14 @@ pub use history::holds::Hold;
 pub use history::oracles::{Oracle, Violation};
 pub use history::recorder::{Acquisition, Recorder};
 pub use history::{Became, Event, History, Line, Probe, ProcessEvent, What};
+pub use store::service::StoreService;
 pub use suite::Suite;
 pub use suite::case::Case;
 pub use suite::failure::{Evidence, Failure, Outcome};
 pub use suite::need::Need;
+pub use suite::network::Network;
 pub use suite::run::is_asked_by_a_case;
-pub use suite::service::{Entry, Network, Service};
+pub use suite::service::{Entry, Service};
 
 pub(crate) use suite::seed::Seed;
 pub(crate) use suite::time_scale::TimeScale;

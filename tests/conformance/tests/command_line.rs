@@ -6,10 +6,10 @@ use std::process::{Command, ExitCode, Output};
 use std::sync::{Arc, Mutex};
 
 use libtest_mimic::{Arguments, Failed, Trial};
-use lock_conformance::{Suite, cases};
+use lock_conformance::{Service, Suite, cases};
 use lock_core::{
     Attempt, Backend, Capabilities, Claim, Clock, Error, ErrorKind, Extension, Holder, LockName, MemoryBackend,
-    Release, Result, Scope, async_trait,
+    Release, Result, Scope, Timeouts, async_trait,
 };
 use quick_xml::Reader;
 use quick_xml::events::Event;
@@ -31,6 +31,15 @@ fn main() -> ExitCode {
         Ok("memory and unordered") => Suite::run_together([memory(), unordered()]),
         Ok("unavailable once") => unavailable(1).run(),
         Ok("always unavailable") => unavailable(usize::MAX).run(),
+        Ok("unordered with released skips") => {
+            let skips = skips_of_unordered().into_iter().filter(|case| !case.contains("an_idle_watch"));
+            unordered().with_expected_skips(skips).run()
+        }
+        Ok("with processes") => {
+            let service = Service::new(MemoryBackend::new).with_address("none");
+            let connect = |_: &str| Unordered(MemoryBackend::new(), Arc::default(), None);
+            Suite::new("with processes", service).with_processes(connect).with_time_scale(3.0).run()
+        }
         Ok("printing") => printing().run(),
         Ok("absent") => Suite::starting("absent", || Err::<fn() -> MemoryBackend, _>("no server")).run(),
         Ok(other) => panic!("there is no suite {other}"),
@@ -95,6 +104,12 @@ impl Backend for Unordered {
         self.0.release(claim).await
     }
 
+    fn set_timeouts(&self, timeouts: Timeouts) {
+        if lock_conformance::is_asked_by_a_case() {
+            eprintln!("child: {timeouts:?}");
+        }
+    }
+
     async fn inspect(&self, name: &LockName) -> Result<Option<Holder>> {
         let holder = self.0.inspect(name).await;
         let mut failures = self.1.lock().unwrap();
@@ -107,7 +122,10 @@ impl Backend for Unordered {
 }
 
 fn tests() -> Vec<Trial> {
-    let tests: [(&str, fn()); 19] = [
+    let tests: [(&str, fn()); 22] = [
+        ("an_empty_run_fails_on_request", an_empty_run_fails_on_request),
+        ("a_child_process_follows_the_time_scale", a_child_process_follows_the_time_scale),
+        ("released_skips_stay_valid_in_version_8", released_skips_stay_valid_in_version_8),
         ("a_seed_repeats_a_stress_case_on_paused_time", a_seed_repeats_a_stress_case_on_paused_time),
         ("a_retry_is_printed_and_reported", a_retry_is_printed_and_reported),
         ("strict_mode_fails_instead_of_retrying", strict_mode_fails_instead_of_retrying),
@@ -361,4 +379,33 @@ fn a_seed_repeats_a_stress_case_on_paused_time() {
     });
     assert!(first.len() > 100 && first != other, "{first:?}");
     assert!(first == second, "the same seed gave two histories");
+}
+
+fn an_empty_run_fails_on_request() {
+    for (arguments, status) in [
+        (&["no_such_case"][..], 1),
+        (&["no_such_case", "--list"], 1),
+        (&[NEEDS_A_HOOK], 1),
+        (&["semaphores::"], 1),
+        (&["suite::"], 1),
+        (&[QUICK], 0),
+        (&[QUICK, "--list"], 0),
+    ] {
+        let output = run("memory", &[arguments, &["--fail-if-empty"]].concat());
+        assert_eq!(output.status.code(), Some(status), "{output:?}");
+        assert_eq!(String::from_utf8_lossy(&output.stderr).contains("no conformance case ran"), status == 1);
+    }
+}
+
+/// The processes do not share their locks, so the case fails after they have started.
+fn a_child_process_follows_the_time_scale() {
+    let mut suite = suite("with processes", &["processes::a_lock_is_held"]);
+    let output = suite.env("LOCK_CONFORMANCE_TIME_SCALE", "2").output().unwrap();
+    let stderr = String::from_utf8_lossy(&output.stderr);
+    assert!(stderr.contains("child: Timeouts { op_timeout: 30s, connect_timeout: 60s }"), "{output:?}");
+}
+
+fn released_skips_stay_valid_in_version_8() {
+    let output = run("unordered with released skips", &["suite::", "--suite", "8"]);
+    assert!(output.status.success() && stdout(&output).contains(" 1 passed"), "{output:?}");
 }

@@ -3,7 +3,7 @@ use std::os::unix::process::CommandExt;
 use std::process::Command;
 
 /// These groups use most of the CPU time of a suite.
-const HEAVY_GROUPS: [&str; 8] = [
+const HEAVY_GROUPS: [&str; 9] = [
     "client_clean_up::",
     "client_crowd::",
     "client_holding::",
@@ -11,6 +11,7 @@ const HEAVY_GROUPS: [&str; 8] = [
     "lock_sets::",
     "processes::",
     "semaphores::",
+    "store::a_listing_of_many_pages",
     "stress::",
 ];
 

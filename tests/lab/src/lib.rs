@@ -5,7 +5,7 @@
 //! - [`SentinelGroup`] runs a Redis primary with two replicas and three sentinels, and [`RedisCluster`] a cluster.
 //! - [`Kubernetes`] runs an API server on its own etcd.
 //! - [`Relay`] is a TCP proxy that delays, holds or drops traffic, resets or refuses connections, and counts bytes.
-//!   [`link()`] adapts it to the conformance suite's network hook.
+//!   [`link()`] adapts it to the conformance suite's network hook. Both are from `lock_conformance::relay`.
 //! - [`PeerNetwork`] partitions an etcd member or a ZooKeeper server from the others.
 //! - [`WallClocks`] changes the wall clock of running servers.
 //! - [`write_certificates()`] generates certificates for TLS tests.
@@ -18,20 +18,15 @@
 mod asking;
 mod background;
 mod certificates;
-mod connection;
-mod counts;
 mod etcd;
 mod extra;
-mod flow;
 mod heavy_cases;
 mod kubernetes;
 mod lifeline;
-mod link;
 mod listener;
 mod minio;
 mod mysql;
 mod peer_network;
-mod port;
 mod port_translator;
 mod postgres;
 mod probe;
@@ -39,7 +34,6 @@ mod program;
 mod python_package;
 mod redis;
 mod redis_cluster;
-mod relay;
 mod seaweedfs;
 mod sentinel;
 mod server;
@@ -55,25 +49,21 @@ mod zookeeper;
 
 pub use asking::{PATIENCE, USUAL_TTL, acquires, is_refused, refusal, soon};
 pub use certificates::write_certificates;
-pub use counts::{Counts, Traffic};
 pub use etcd::{ETCD, etcd};
 pub use extra::Extra;
-pub use flow::{Direction, Flow};
 #[doc(hidden)]
 pub use heavy_cases::skip_heavy_cases;
 pub use kubernetes::{KUBE_APISERVER, Kubernetes};
-pub use link::link;
+pub use lock_conformance::relay::{Counts, Direction, Flow, Port, Relay, Traffic, link};
 pub use minio::{MINIO, MINIO_KEYS, minio, minio_url};
 pub use mysql::{MARIADB, mysql, mysql_query};
 pub use peer_network::PeerNetwork;
-pub use port::Port;
 pub use postgres::{PGBOUNCER, PGPOOL, POSTGRES, pgbouncer, pgpool, postgres, postgres_standby, psql};
 pub use probe::Probe;
 pub use program::Program;
 pub use python_package::python_package;
 pub use redis::{REDIS, REDIS_DURABLE, redis};
 pub use redis_cluster::RedisCluster;
-pub use relay::Relay;
 pub use seaweedfs::{SEAWEEDFS, seaweedfs};
 pub use sentinel::{SentinelGroup, redis_sentinel};
 pub use server::Server;
@@ -87,5 +77,3 @@ pub use trials::{Test, run_tests, run_tests_with};
 pub use twemproxy::{TWEMPROXY, twemproxy};
 pub use wall_clocks::WallClocks;
 pub use zookeeper::{ZOOKEEPER, zookeeper};
-
-pub(crate) use flow::Settings;

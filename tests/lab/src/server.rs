@@ -234,8 +234,8 @@ impl Server {
         let itself = somebody && listener::is(self.process_id(), self.address().port());
         // Checked last, since a server that has ended does not listen any more.
         if let Some(status) = self.status(&mut lock(&self.child))? {
-            let taken = self.setup.ports.iter().find(|port| port.is_taken());
-            return Err(match taken {
+            let is_taken = |port: &&Port| port.listen().is_err_and(|error| error.kind() == io::ErrorKind::AddrInUse);
+            return Err(match self.setup.ports.iter().find(is_taken) {
                 Some(port) => ServerError::PortTaken { program, port: port.number() },
                 None => ServerError::Ended { program, status, said: self.directory.said() },
             });

@@ -1,13 +1,16 @@
 //! What the conformance set-ups of all backends share.
 use std::net::SocketAddr;
 
-use lock_conformance::{Need, Service, Suite, cases};
+use lock_conformance::{Need, Network, Service, StoreService, Suite, cases};
 use lock_core::{Backend, Result};
 use lock_lab::{ServerError, link};
+use lock_record::{RecordBackend, Store};
 use tokio::runtime::Runtime;
 
 use crate::backends::Kind;
 use crate::deployment::Deployment;
+
+type UrlVia = dyn Fn(&mut dyn FnMut(SocketAddr) -> SocketAddr) -> String;
 
 /// A backend under the conformance suite.
 pub struct Subject<B> {
@@ -27,11 +30,7 @@ impl<B: Backend> Subject<B> {
         start: impl AsyncFn() -> Result<Service, ServerError> + Send + Sync + 'static,
     ) -> Suite {
         let Self { kind, open, lacks } = *self;
-        let start = move || match kind.program().and_then(|program| program.reason_to_skip()) {
-            Some(reason) => Err(reason),
-            None => Runtime::new().unwrap().block_on(start()).map_err(|error| error.to_string()),
-        };
-        Suite::starting(name, start)
+        Suite::starting(name, starter(kind, start))
             .with_processes(move |url| open(url).unwrap())
             .with_expected_skips(cases_needing(lacks))
             .with_version(Suite::VERSION)
@@ -52,15 +51,74 @@ impl<B: Backend> Subject<B> {
         let open = self.open;
         let address = url.clone();
         Service::new(move || open(&url).unwrap()).with_address(address).with_link(move || {
-            let mut links = Vec::new();
-            let url = url_via(&mut |server| {
-                let (address, set) = link(server);
-                links.push(set);
-                address
-            });
-            (open(&url).unwrap(), move |network| links.iter().for_each(|set| set(network)))
+            let (url, set_network) = linked_url(&url_via);
+            (open(&url).unwrap(), set_network)
         })
     }
+}
+
+/// A store under the conformance suite.
+pub struct StoreSubject<S> {
+    /// Its server, without which the suite is skipped.
+    pub kind: Kind,
+    /// Creates a client from a URL.
+    pub open: fn(&str) -> Result<S>,
+    /// Its backend has to skip exactly the cases that need one of these.
+    pub lacks: &'static [Need],
+}
+
+impl<S: Store> StoreSubject<S> {
+    /// Like [`Subject::suite`], with the cases for a store.
+    pub fn suite(
+        &self,
+        name: &str,
+        start: impl AsyncFn() -> Result<Service, ServerError> + Send + Sync + 'static,
+    ) -> Suite {
+        let Self { kind, open, lacks } = *self;
+        Suite::for_store(name, starter(kind, start))
+            .with_processes(move |url| RecordBackend::<S>::new(open(url).unwrap()))
+            .with_expected_skips(cases_needing(lacks))
+            .with_version(Suite::VERSION)
+    }
+
+    /// Like [`Subject::service_at`]. The server rejects the requests of `rejected_url`.
+    pub fn service(
+        &self,
+        rejected_url: String,
+        url_via: impl Fn(&mut dyn FnMut(SocketAddr) -> SocketAddr) -> String + Send + Sync + 'static,
+    ) -> Service {
+        let open = self.open;
+        let url = url_via(&mut |server| server);
+        let address = url.clone();
+        let service = StoreService::new(move || open(&url).unwrap())
+            .with_rejected_client(move || open(&rejected_url).unwrap())
+            .with_link(move || {
+                let (url, set_network) = linked_url(&url_via);
+                (open(&url).unwrap(), set_network)
+            });
+        Service::from(service).with_address(address)
+    }
+}
+
+fn starter(
+    kind: Kind,
+    start: impl AsyncFn() -> Result<Service, ServerError> + Send + Sync,
+) -> impl Fn() -> Result<Service, String> + Send + Sync {
+    move || match kind.program().and_then(|program| program.reason_to_skip()) {
+        Some(reason) => Err(reason),
+        None => Runtime::new().unwrap().block_on(start()).map_err(|error| error.to_string()),
+    }
+}
+
+/// Returns a URL with a relay before each server, and the function that sets the state of them all.
+fn linked_url(url_via: &UrlVia) -> (String, impl Fn(Network) + Send + Sync + use<>) {
+    let mut links = Vec::new();
+    let url = url_via(&mut |server| {
+        let (address, set) = link(server);
+        links.push(set);
+        address
+    });
+    (url, move |network| links.iter().for_each(|set| set(network)))
 }
 
 /// Returns the names of the cases that have one of these needs.

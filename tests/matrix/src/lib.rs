@@ -14,7 +14,7 @@ mod servers;
 pub use assertions::{assert_fails, until};
 pub use backends::Kind;
 pub use certificate::Certificate;
-pub use conformance::{Subject, cases_needing};
+pub use conformance::{StoreSubject, Subject, cases_needing};
 pub use deployment::Deployment;
 pub use registry::{GenericTest, Tests};
 pub use servers::{Access, Options, PASSWORD};

@@ -45,6 +45,8 @@ const DEDICATED: &[(&str, &str, &[&str])] = &[
     ("s3.md", "Bucket settings", &["sh"]),
     ("s3.md", "GitHub Actions", &["yaml"]),
     ("s3.md", PERMISSIONS, &["json"]),
+    ("writing-a-backend.md", "The manifest", &["toml"]),
+    ("writing-a-backend.md", "Running it", &["sh"]),
     ("zookeeper.md", CONNECT, &["sh"]),
     ("zookeeper.md", PERMISSIONS, &["sh"]),
 ];

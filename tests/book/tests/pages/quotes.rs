@@ -2,20 +2,23 @@
 use crate::markdown::{Code, code, pages, read};
 
 const SOURCES: &[&str] = &[
+    "tests/pgtable/schema.sql",
+    "tests/pgtable/src/lib.rs",
+    "tests/pgtable/src/main.rs",
+    "tests/pgtable/tests/conformance.rs",
     "lock-config/examples/worker.rs",
-    "lock-record/tests/example/store.rs",
     "tests/book/tests/pages/fencing/zookeeper.rs",
     "tests/book/tests/pages/network_backend.rs",
     "tests/book/tests/pages/other_tools.rs",
     "tests/third-party/lock-sqlite/Cargo.toml",
     "tests/third-party/lock-sqlite/src/lib.rs",
-    "tests/third-party/lock-sqlite/src/main.rs",
     "tests/third-party/lock-sqlite/tests/conformance.rs",
 ];
 
 pub(crate) fn is_quote(page: &str, code: &Code) -> bool {
     code.language == "rust,ignore"
-        || code.language == "toml" && matches!(page, "internals-conformance.md" | "writing-a-backend.md")
+        || code.language == "toml" && page == "internals-conformance.md"
+        || code.language == "sql" && page == "writing-a-backend.md"
 }
 
 /// The lines of a piece of code, without what all of them are indented by.

@@ -7,11 +7,12 @@ mod periodic;
 mod primitives;
 mod processes;
 mod shared;
+pub(crate) mod store;
 mod stress;
 
 use crate::Case;
 
-/// Returns all cases, starting with those for the contract's rules, in rule order.
+/// Returns the cases for a backend, starting with those for the contract's rules, in rule order.
 pub fn all() -> impl Iterator<Item = &'static Case> {
     let groups = [
         contract::exclusion::CASES,
@@ -66,7 +67,7 @@ mod tests {
     #[test]
     fn no_two_cases_have_the_same_name() {
         let mut names = HashSet::new();
-        assert!(all().all(|case| names.insert(case.name())));
+        assert!(all().chain(store::all()).all(|case| names.insert(case.name())));
     }
 
     #[test]

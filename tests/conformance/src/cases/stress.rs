@@ -29,7 +29,7 @@ cases! { "stress":
     the_history_of_paused_and_killed_readers_is_sound since 4 needs Processes Shared,
 }
 
-/// The relevant threads are scheduled at least this often on any machine.
+/// The relevant threads are scheduled at least this often at a time scale of 1.
 const MAX_SCHEDULING_DELAY: Duration = Duration::from_secs(3);
 
 /// 100 tasks of four clients contend for four locks.
@@ -265,7 +265,7 @@ fn check_history(t: &Trial, lines: Vec<Line>, probed: ProbeResults, ttl: Duratio
 /// Returns how long a grant of `ttl` may remain visible, on a machine that stalled for up to `lag`.
 fn limits(t: &Trial, ttl: Duration, lag: Duration) -> Limits {
     let lives = t.expired_by(BootTime::from_boot(Duration::ZERO), ttl).since_boot();
-    Limits { lives, late: MAX_SCHEDULING_DELAY + lag * 4 }
+    Limits { lives, late: t.time_scale().limit(MAX_SCHEDULING_DELAY) + lag * 4 }
 }
 
 async fn ensure_all_are_free(t: &Trial, names: &[LockName]) {

@@ -5,7 +5,9 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use lock_core::internal::lock;
-use lock_core::{Clock, Error, ErrorKind, LeaseState, Lock, LockClient, LockGuard, LockName, Release, Result};
+use lock_core::{
+    Clock, Error, ErrorKind, LeaseState, Lock, LockClient, LockGuard, LockName, Release, Result, Timeouts,
+};
 use rustix::process::{Signal, getpid, kill_process};
 use tokio::runtime::Builder;
 use tokio::sync::{mpsc, watch};
@@ -15,6 +17,7 @@ use crate::history::{Became, Line, What};
 use crate::process::protocol::{Command, Output, Request, Response};
 use crate::process::workloads::stress::StressWorkload;
 use crate::suite::failure::AttemptFailure;
+use crate::suite::time_scale::TimeScale;
 use crate::trial::instance::Instance;
 
 /// The environment variable that makes this binary run as a child process. Its value is the service's address.
@@ -30,6 +33,7 @@ struct Executor {
     client: LockClient,
     /// The clock of `client`.
     clock: Clock,
+    time_scale: TimeScale,
     guard: Arc<Mutex<Option<Arc<LockGuard>>>>,
     end_stress: watch::Sender<bool>,
 }
@@ -44,8 +48,16 @@ pub(crate) fn serve(backend: Instance) -> ExitCode {
         return ExitCode::FAILURE;
     }
     let clock = Clock::system();
-    let client = LockClient::builder(backend.clone()).clock(clock.clone()).build();
-    let executor = Executor { backend, client, clock, guard: Arc::default(), end_stress: watch::Sender::new(false) };
+    // The parent has set it to the scale of its attempt.
+    let time_scale = TimeScale::from_environment();
+    let defaults = Timeouts::default();
+    let client = LockClient::builder(backend.clone())
+        .clock(clock.clone())
+        .op_timeout(time_scale.limit(defaults.op_timeout))
+        .connect_timeout(time_scale.limit(defaults.connect_timeout))
+        .build();
+    let executor =
+        Executor { backend, client, clock, time_scale, guard: Arc::default(), end_stress: watch::Sender::new(false) };
     let runtime = Builder::new_current_thread().enable_all().build().expect("failed to build a tokio runtime");
     let (sender, mut requests) = mpsc::unbounded_channel();
     let reader = executor.clone();
@@ -158,7 +170,7 @@ impl Executor {
 
     async fn run_stress(&self, recorder: &Recorder, workload: &StressWorkload) -> Response {
         let failures = workload.run(std::slice::from_ref(&self.client), recorder, &self.end_stress.subscribe()).await;
-        if self.client.close(CLOSE_TIMEOUT).await.is_empty() {
+        if self.client.close(self.time_scale.limit(CLOSE_TIMEOUT)).await.is_empty() {
             recorder.becomes(Became::Closed);
         }
         let failure =

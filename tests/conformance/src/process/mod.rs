@@ -25,6 +25,7 @@ use crate::process::child::ADDRESS;
 use crate::process::inbox::{Inbox, read_output};
 use crate::process::pending_request::PendingRequest;
 use crate::process::protocol::{Command, Request, Response};
+use crate::suite::time_scale;
 
 /// A child process with its own client. It runs this test binary, and executes the commands that it is sent.
 ///
@@ -57,6 +58,7 @@ impl Trial {
         let program = std::env::current_exe().expect("failed to find the current executable");
         let mut command = std::process::Command::new(program);
         command.env(ADDRESS, address).stdin(Stdio::piped()).stdout(Stdio::piped());
+        command.env(time_scale::VARIABLE, self.time_scale().scale.to_string());
         let mut child = command.spawn().expect("failed to spawn a child process");
         let (stdin, stdout) = (child.stdin.take().expect("it is a pipe"), child.stdout.take().expect("it is a pipe"));
         let inbox = Arc::<Mutex<Inbox>>::default();

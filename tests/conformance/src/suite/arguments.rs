@@ -10,6 +10,7 @@ Runs the conformance suite against a lock backend.
 
       --suite <N|latest>  Run this suite version
       --strict            Fail a case instead of retrying it
+      --fail-if-empty     Fail if no case ran
       --report <FILE>     Write the outcome of each case to FILE, as JSON
       --junit <FILE>      Write the outcome of each case to FILE, as JUnit XML
 ";
@@ -18,6 +19,7 @@ Runs the conformance suite against a lock backend.
 pub(super) struct Options {
     pub(super) version: Option<u32>,
     pub(super) is_strict: bool,
+    pub(super) fails_if_empty: bool,
     pub(super) report: Option<PathBuf>,
     pub(super) junit: Option<PathBuf>,
     /// The program name, and the arguments for the test runner.
@@ -37,6 +39,7 @@ impl Options {
                 "--report" => options.report = Some(value()?.into()),
                 "--junit" => options.junit = Some(value()?.into()),
                 _ if text == "--strict" => options.is_strict = true,
+                _ if text == "--fail-if-empty" => options.fails_if_empty = true,
                 _ => options.rest.push(argument),
             }
         }

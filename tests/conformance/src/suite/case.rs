@@ -5,6 +5,9 @@ use std::pin::Pin;
 use crate::suite::need::Environment;
 use crate::{Need, Trial};
 
+/// Starts the skip reason of a store's case whose hook is missing.
+pub(crate) const NOT_CHECKED: &str = "not checked: ";
+
 /// A single test case of the suite.
 #[derive(Clone, Copy)]
 pub struct Case {
@@ -36,7 +39,10 @@ impl Case {
 
     /// Returns the unmet needs as a skip reason, if there are any.
     pub(crate) fn skip_reason(&self, environment: &Environment<'_>) -> Option<String> {
-        self.unmet(environment, |_| true)
+        let unmet = self.unmet(environment, |_| true)?;
+        // A rule for a feature that the store lacks does not apply. Any other still has to hold.
+        let is_unchecked_rule = self.group == "store" && self.backend_skip_reason(environment).is_none();
+        Some(if is_unchecked_rule { format!("{NOT_CHECKED}{unmet}") } else { unmet })
     }
 
     /// Like [`skip_reason`](Self::skip_reason), but only for the needs that depend on the backend's capabilities.

@@ -3,17 +3,24 @@ use crate::suite::failure::{Evidence, Failure, Outcome};
 use crate::suite::former_names::{REMOVED, updated};
 use crate::{Suite, cases};
 
-/// Version 1 was released both with and without this case, so the expected skips need not list it. Other cases need the
-/// same capability, and their skips reveal its loss.
-const OPTIONAL_SKIP: &str = "watching::a_watch_whose_connection_broke_does_not_sleep_on";
+/// The expected skips need not list these cases, so that released lists stay valid. Other cases need the same
+/// capabilities, and their skips reveal a loss.
+const OPTIONAL_SKIPS: [&str; 3] = [
+    "watching::a_watch_whose_connection_broke_does_not_sleep_on",
+    "watching::an_idle_watch_still_notifies_a_waiter",
+    "watching::an_idle_watch_still_notifies_a_holder",
+];
 
 impl Suite {
+    /// Returns the expected skips, unless this suite does not check them.
+    pub(crate) fn checked_skips(&self) -> Option<&[String]> {
+        if self.is_in_use { None } else { self.expected_skips.as_deref() }
+    }
+
     /// Checks that the skipped cases are exactly the expected ones.
     pub(crate) fn check_skips(&self) -> Outcome {
-        if self.is_in_use {
-            return Outcome::Passed;
-        }
-        let mut expected: Vec<String> = self.expected_skips.iter().map(|entry| updated(entry)).collect();
+        let Some(expected) = self.checked_skips() else { return Outcome::Passed };
+        let mut expected: Vec<String> = expected.iter().map(|entry| updated(entry)).collect();
         expected.retain(|entry| !REMOVED.contains(&entry.as_str()));
         // Expected skips can be derived from the list of cases, which includes those of later versions.
         expected.retain(|entry| !cases::all().any(|case| case.since > self.version && case.name() == *entry));
@@ -28,7 +35,7 @@ impl Suite {
                     skipped.push(format!("{name:?},"));
                 }
                 match (reason, expected.len() < before) {
-                    (Some(reason), false) if name != OPTIONAL_SKIP => {
+                    (Some(reason), false) if !OPTIONAL_SKIPS.contains(&name.as_str()) => {
                         problems.push(format!("{name:?} is skipped unexpectedly: it {reason}"));
                     }
                     (None, true) => problems.push(format!("{name:?} is an expected skip, but is not skipped")),

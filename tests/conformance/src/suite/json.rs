@@ -4,7 +4,7 @@ use serde::Serialize;
 
 use crate::suite::failure::Outcome;
 use crate::suite::results::{CaseResult, Results};
-use crate::{Case, Suite, cases};
+use crate::{Case, Suite};
 
 #[derive(Serialize)]
 struct Report<'a> {
@@ -76,7 +76,7 @@ impl<'a> Report<'a> {
                 Outcome::Failed(failure) => Some(failure.message),
                 _ => None,
             },
-            cases: cases::all().map(|case| CaseReport::new(case, result_of(case.name()))).collect(),
+            cases: suite.cases().map(|case| CaseReport::new(case, result_of(case.name()))).collect(),
         }
     }
 }
@@ -107,6 +107,7 @@ mod tests {
     use lock_core::MemoryBackend;
 
     use super::*;
+    use crate::cases;
     use crate::suite::failure::{Evidence, Failure};
 
     #[test]

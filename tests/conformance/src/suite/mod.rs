@@ -8,6 +8,7 @@ mod former_names;
 mod json;
 mod junit;
 pub(crate) mod need;
+pub(crate) mod network;
 mod results;
 pub(crate) mod run;
 pub(crate) mod seed;
@@ -30,7 +31,7 @@ use crate::suite::failure::{AttemptFailure, Evidence, Failure, Outcome};
 use crate::suite::need::Environment;
 use crate::suite::time_scale::TimeScale;
 use crate::trial::instance::Instance;
-use crate::{Case, Need, Service, Trial};
+use crate::{Case, Need, Service, Trial, cases};
 
 /// Cases can run concurrently because they use different lock names, and mostly wait for leases to expire.
 const DEFAULT_PARALLELISM: usize = 16;
@@ -53,7 +54,11 @@ pub struct Suite {
     start: Start,
     started: OnceLock<Result<Arc<Service>, String>>,
     pub(crate) connect: Option<Connect>,
-    pub(crate) expected_skips: Vec<String>,
+    /// `None` if they are not checked.
+    pub(crate) expected_skips: Option<Vec<String>>,
+    has_store: bool,
+    /// What the summary adds if a case was skipped for lack of a link.
+    link_hint: Option<&'static str>,
     pub(crate) is_in_use: bool,
     is_degraded: bool,
     is_strict: bool,
@@ -72,7 +77,7 @@ pub(crate) type Connect = Box<dyn Fn(&str) -> Instance + Send + Sync>;
 
 impl Suite {
     /// The latest suite version in this release of the crate.
-    pub const VERSION: u32 = 7;
+    pub const VERSION: u32 = 8;
 
     /// Creates a suite for a backend whose service is already running.
     ///
@@ -102,13 +107,47 @@ impl Suite {
         Self::with_defaults(name.into(), Box::new(move || start().map(Into::into).map_err(|error| error.to_string())))
     }
 
+    /// Creates a suite that checks each rule of a [`Store`](lock_record::Store), and then runs all other cases on its
+    /// [`RecordBackend`](lock_record::RecordBackend).
+    ///
+    /// It is like [`starting`](Self::starting), but `start` returns a [`StoreService`](crate::StoreService), or the
+    /// [`Service`] made from one. The default [version](Self::with_version) is 8, and skips are checked only with
+    /// [`with_expected_skips`](Self::with_expected_skips), which does not list the store's own cases.
+    ///
+    /// ```
+    /// # use std::net::SocketAddr;
+    /// # use std::process::ExitCode;
+    /// use lock_conformance::relay::link;
+    /// use lock_conformance::{StoreService, Suite};
+    ///
+    /// # fn test<S: lock_record::Store>(open: fn(SocketAddr) -> S) -> ExitCode {
+    /// let start = move || {
+    ///     let server: SocketAddr = "127.0.0.1:4222".parse()?;
+    ///     let service = StoreService::new(move || open(server)).with_link(move || {
+    ///         let (relay, set_network) = link(server);
+    ///         (open(relay), set_network)
+    ///     });
+    ///     Ok::<_, std::net::AddrParseError>(service)
+    /// };
+    /// Suite::for_store("example", start).with_version(Suite::VERSION).run()
+    /// # }
+    /// ```
+    pub fn for_store<S: Into<Service>, E: fmt::Display>(
+        name: impl Into<String>,
+        start: impl Fn() -> Result<S, E> + Send + Sync + 'static,
+    ) -> Self {
+        Self { has_store: true, version: 8, expected_skips: None, ..Self::starting(name, start) }
+    }
+
     fn with_defaults(name: String, start: Start) -> Self {
         Self {
             name,
             start,
             started: OnceLock::new(),
             connect: None,
-            expected_skips: Vec::new(),
+            expected_skips: Some(Vec::new()),
+            has_store: false,
+            link_hint: None,
             is_in_use: false,
             is_degraded: false,
             is_strict: false,
@@ -128,7 +167,7 @@ impl Suite {
     /// The list is empty by default, so that dropping a capability by accident fails the run.
     #[must_use]
     pub fn with_expected_skips<N: Into<String>>(mut self, names: impl IntoIterator<Item = N>) -> Self {
-        self.expected_skips = names.into_iter().map(Into::into).collect();
+        self.expected_skips = Some(names.into_iter().map(Into::into).collect());
         self
     }
 
@@ -164,7 +203,7 @@ impl Suite {
     ///   detected only if the service responds within 50 ms.
     ///
     /// Version 3 adds cases for semaphores, sets of locks and leader election. They need no capability, so the expected
-    /// skips stay the same.
+    /// skips stay the same. `docs/internals-conformance.md` lists the later versions.
     #[must_use]
     pub fn with_version(mut self, version: u32) -> Self {
         self.version = version;
@@ -231,6 +270,20 @@ impl Suite {
     pub fn with_processes<B: Backend>(mut self, connect: impl Fn(&str) -> B + Send + Sync + 'static) -> Self {
         self.connect = Some(Box::new(move |address| Instance::new(connect(address), Duration::ZERO)));
         self
+    }
+
+    /// Adds a line to the summary of a run that has skipped cases for lack of [`Service::with_link`].
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_link_hint(mut self, hint: &'static str) -> Self {
+        self.link_hint = Some(hint);
+        self
+    }
+
+    /// Returns this suite's cases: those of a [store](Self::for_store) if it has one, and then [`cases()`](crate::cases).
+    pub fn cases(&self) -> impl Iterator<Item = &'static Case> + use<> {
+        let for_store = self.has_store.then(cases::store::all);
+        for_store.into_iter().flatten().chain(cases::all())
     }
 
     /// Runs a single case and returns its outcome.
@@ -317,8 +370,10 @@ impl Suite {
     }
 
     fn configuration_error(&self) -> Option<String> {
-        let has_address = self.service().ok()?.address.is_some();
-        let problem = match (self.connect.is_some(), has_address) {
+        let service = self.service().ok()?;
+        let problem = match (self.connect.is_some(), service.address.is_some()) {
+            _ if self.has_store && service.store.is_none() => "Suite::for_store needs a StoreService",
+            _ if !self.has_store && service.store.is_some() => "a StoreService needs Suite::for_store",
             (true, false) => {
                 "Suite::with_processes needs Service::with_address, so that child processes can find the service"
             }

@@ -1,7 +1,8 @@
 //! The requirements of a case, and whether a run meets them.
 use std::fmt;
 
-use lock_core::{Capabilities, Notice, Order, TtlChange};
+use lock_core::{Capabilities, Notice, Order, Restart, TtlChange};
+use lock_record::TokenSource;
 
 use crate::Service;
 
@@ -40,6 +41,17 @@ pub enum Need {
     Shared,
     /// The backend stores watermarks.
     Watermarks,
+    /// The store implements `delete`.
+    Deletion,
+    /// The store's writes survive a restart.
+    Durability,
+    /// The store's fencing tokens are revisions.
+    Revisions,
+    /// The store has a hook that injects network faults: [`StoreService::with_link`](crate::StoreService::with_link).
+    StoreLink,
+    /// The store has a hook whose requests the server rejects:
+    /// [`StoreService::with_rejected_client`](crate::StoreService::with_rejected_client).
+    RejectedClient,
 }
 
 /// What the backend, the service and the suite's configuration provide to cases.
@@ -66,11 +78,15 @@ impl Need {
                 | Self::TtlChange
                 | Self::Shared
                 | Self::Watermarks
+                | Self::Deletion
+                | Self::Durability
+                | Self::Revisions
         )
     }
 
     pub(crate) fn is_met_by(self, environment: &Environment<'_>) -> bool {
         let Environment { capabilities, service, .. } = environment;
+        let store = service.store.as_ref();
         match self {
             Self::Fifo => capabilities.order == Order::Fifo,
             Self::ForceRelease => capabilities.can_force_release,
@@ -87,6 +103,11 @@ impl Need {
             Self::RealTime => !environment.has_paused_time,
             Self::Shared => capabilities.can_share,
             Self::Watermarks => capabilities.has_watermarks,
+            Self::Deletion => store.is_some_and(|store| store.properties().can_delete),
+            Self::Durability => capabilities.restart == Restart::Everything,
+            Self::Revisions => store.is_some_and(|store| store.properties().tokens == TokenSource::Revision),
+            Self::StoreLink => store.is_some_and(|store| store.link.is_some()),
+            Self::RejectedClient => store.is_some_and(|store| store.rejected.is_some()),
         }
     }
 }
@@ -110,6 +131,11 @@ impl fmt::Display for Need {
             Self::RealTime => "needs real time instead of paused time",
             Self::Shared => "needs support for shared locks",
             Self::Watermarks => "needs support for watermarks",
+            Self::Deletion => "needs Properties::can_delete",
+            Self::Durability => "needs durable writes",
+            Self::Revisions => "needs TokenSource::Revision",
+            Self::StoreLink => "needs the hook StoreService::with_link",
+            Self::RejectedClient => "needs the hook StoreService::with_rejected_client",
         })
     }
 }

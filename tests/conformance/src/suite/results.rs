@@ -35,12 +35,24 @@ impl Results {
         outcome
     }
 
+    /// The comparison of the skips, which belongs to no version, does not count.
+    pub(super) fn has_run_a_case(&self) -> bool {
+        self.cases().iter().any(|case| case.since > 0 && case.attempts() > 0)
+    }
+
     pub(super) fn cases(&self) -> MutexGuard<'_, Vec<CaseResult>> {
         lock(&self.0)
     }
 }
 
 impl CaseResult {
+    pub(super) fn skip_reason(&self) -> Option<&str> {
+        match &self.outcome {
+            Outcome::Skipped(reason) | Outcome::Unavailable(reason) => Some(reason),
+            Outcome::Passed | Outcome::Failed(_) => None,
+        }
+    }
+
     pub(super) fn attempts(&self) -> usize {
         match self.outcome {
             Outcome::Passed | Outcome::Failed(_) => self.retries.len() + 1,

@@ -7,7 +7,6 @@ use std::sync::Arc;
 
 use libtest_mimic::{Arguments, Completion, Failed, FormatSetting};
 
-use crate::cases;
 use crate::process::child::{ADDRESS, serve};
 use crate::suite::arguments::{HELP, Options};
 use crate::suite::failure::Outcome;
@@ -22,8 +21,8 @@ impl Suite {
     /// Runs the suite as a test binary and returns the exit code for `main`.
     ///
     /// Reads the standard test arguments from the command line (a filter, `--list`, `--exact`, `--skip`,
-    /// `--test-threads` and so on), as well as `--suite`, `--strict`, `--report` and `--junit`. See
-    /// `docs/conformance.md`.
+    /// `--test-threads` and so on), as well as `--suite`, `--strict`, `--fail-if-empty`, `--report` and `--junit`.
+    /// See `docs/conformance.md`.
     ///
     /// In a child process spawned by a case, this executes that case's commands instead.
     pub fn run(self) -> ExitCode {
@@ -95,6 +94,12 @@ fn run(suites: impl IntoIterator<Item = Suite>, arguments: impl IntoIterator<Ite
 
     let runs = Vec::from_iter(runs.iter().map(|run| (&run.0, &run.1)));
     print_summary(&runs, &arguments, matches_nothing);
+    let is_empty =
+        if arguments.list { matches_nothing } else { !runs.iter().any(|(_, results)| results.has_run_a_case()) };
+    if options.fails_if_empty && is_empty {
+        eprintln!("error: no conformance case ran; check the filter, --suite and the reasons for skips");
+        status = ExitCode::FAILURE;
+    }
     let json = options.report.map(|file| (file, json::render(&runs)));
     let junit = options.junit.filter(|_| !arguments.list).map(|file| (file, junit::render(&runs)));
     for (file, text) in json.into_iter().chain(junit) {
@@ -126,8 +131,8 @@ fn tests(run: &Arc<(Suite, Results)>, prefix: &str, arguments: &Arguments) -> Ve
         });
         test.with_ignored_flag(is_ignored)
     };
-    let mut tests = Vec::from_iter(cases::all().map(test));
-    if !run.0.is_in_use {
+    let mut tests = Vec::from_iter(run.0.cases().map(test));
+    if run.0.checked_skips().is_some() {
         let run = Arc::clone(run);
         let check = move || completion(run.1.record(EXPECTED_SKIPS_TEST, 0, |_| run.0.check_skips()), in_ci());
         tests.push(libtest_mimic::Trial::ignorable_test(format!("{prefix}{EXPECTED_SKIPS_TEST}"), check));
@@ -178,7 +183,7 @@ mod tests {
     #[test]
     fn a_missing_service_is_a_failure_only_in_ci() {
         let suite = Suite::starting("there", || Err::<fn() -> MemoryBackend, _>("no server on port 1"));
-        let run = || suite.outcome(cases::all().next().unwrap());
+        let run = || suite.outcome(suite.cases().next().unwrap());
         match completion(run(), false) {
             Ok(Completion::Ignored { reason: Some(reason) }) => {
                 assert_eq!(reason, "there is not available: no server on port 1");

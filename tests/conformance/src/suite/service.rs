@@ -1,11 +1,12 @@
 //! The service under test, and the hooks with which cases inspect it and inject faults.
 use std::fmt;
 use std::pin::Pin;
-use std::sync::Arc;
 use std::time::Duration;
 
 use lock_core::{Backend, Clock, LockName};
 
+use crate::store::hooks::StoreHooks;
+use crate::suite::network::{Link, Network};
 use crate::trial::instance::Instance;
 
 /// A running lock service: a function that creates backend instances, and optional hooks.
@@ -28,7 +29,7 @@ use crate::trial::instance::Instance;
 ///         operator.force_release(&name, None).await.expect("force_release failed");
 ///     }
 /// });
-/// Suite::new("memory", service)
+/// Suite::new("memory", service).with_version(Suite::VERSION)
 /// # }
 /// ```
 pub struct Service {
@@ -39,39 +40,13 @@ pub struct Service {
     pub(crate) link: Option<OpenOverLink>,
     pub(crate) restart: Option<Hook<(), ()>>,
     pub(crate) address: Option<String>,
+    pub(crate) store: Option<StoreHooks>,
 }
 
 /// An operation on the service. It runs on the case's runtime.
 pub(crate) type Hook<In, Out> = Box<dyn Fn(In) -> Pin<Box<dyn Future<Output = Out> + Send>> + Send + Sync>;
 
 type OpenOverLink = Box<dyn Fn(Duration) -> (Instance, Link) + Send + Sync>;
-
-/// The network between one backend instance and its service, into which a case can inject faults.
-#[derive(Clone)]
-pub(crate) struct Link(Arc<dyn Fn(Network) + Send + Sync>);
-
-/// A state of the network between a backend instance and its service.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-#[non_exhaustive]
-pub enum Network {
-    /// Forwards all traffic, including on connections that were opened before a fault and are still open.
-    Healthy,
-    /// Forwards all traffic, but delays each response by this duration.
-    Slow(Duration),
-    /// Delivers requests and silently drops responses. At the next state change, connections that lost data are reset,
-    /// because TCP never drops data from the middle of a stream.
-    RepliesLost,
-    /// Silently blocks all traffic. Connections stay open, and data that was sent may arrive once the network is
-    /// healthy again.
-    Silent,
-    /// Silently blocks traffic on existing connections and forwards it on new ones, as after a router restart. Blocked
-    /// data may arrive once the network is healthy again.
-    ///
-    /// The change from [`Silent`](Self::Silent) must be atomic: traffic that was held back stays held back.
-    Forgotten,
-    /// Resets existing connections and refuses new ones.
-    Refused,
-}
 
 /// A record that the service stores for a lock and that can block other clients: a grant or a queue position.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -88,7 +63,7 @@ impl Service {
     /// same locks.
     pub fn new<B: Backend>(open: impl Fn() -> B + Send + Sync + 'static) -> Self {
         let open = Box::new(move |clock_offset| Instance::new(Clock::ahead_by(clock_offset, &open), clock_offset));
-        Self { open, evict: None, look: None, link: None, restart: None, address: None }
+        Self { open, evict: None, look: None, link: None, restart: None, address: None, store: None }
     }
 
     /// Sets the hook that deletes a held lock, as an operator would by removing its key or node with the service's own
@@ -118,9 +93,9 @@ impl Service {
 
     /// Sets the hook that injects network faults.
     ///
-    /// `open` returns a backend instance that reaches the service over a dedicated link, such as a TCP relay, and a
-    /// function that sets the [`Network`] state of that link. The link must start out healthy, and each state change
-    /// must also apply to requests in flight.
+    /// `open` returns a backend instance that reaches the service over a dedicated link, and a function that sets
+    /// the [`Network`] state of that link. The link must start out healthy, and each state change must also apply to
+    /// requests in flight. [`link()`](crate::relay::link) creates one for a TCP server.
     #[must_use]
     pub fn with_link<B, L>(mut self, open: impl Fn() -> (B, L) + Send + Sync + 'static) -> Self
     where
@@ -129,7 +104,7 @@ impl Service {
     {
         self.link = Some(Box::new(move |clock_offset| {
             let (backend, set) = Clock::ahead_by(clock_offset, &open);
-            (Instance::new(backend, clock_offset), Link(Arc::new(set)))
+            (Instance::new(backend, clock_offset), Link::new(set))
         }));
         self
     }
@@ -162,13 +137,6 @@ where
 {
     fn from(open: F) -> Self {
         Self::new(open)
-    }
-}
-
-impl Link {
-    /// Changes the state of the network.
-    pub(crate) fn set(&self, network: Network) {
-        (self.0)(network);
     }
 }
 

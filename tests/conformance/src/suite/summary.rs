@@ -2,9 +2,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::Write;
 
-use crate::Suite;
-use crate::suite::failure::{Failure, Outcome};
+use crate::suite::case::NOT_CHECKED;
+use crate::suite::failure::Failure;
 use crate::suite::results::{CaseResult, Results};
+use crate::{Need, Suite};
 
 /// Reports a retry on standard error, which may be closed.
 pub(super) fn print_retry(case: &str, failure: &Failure) {
@@ -17,6 +18,11 @@ pub(super) fn render(suite: &Suite, results: &Results) -> Vec<String> {
     let cases = results.cases();
     let (newer, cases): (Vec<_>, Vec<_>) = cases.iter().partition(|case| case.since > suite.version);
     let mut lines = skips(&cases);
+    let lacks_link = |case: &&CaseResult| case.skip_reason() == Some(&Need::Link.to_string());
+    if cases.iter().any(lacks_link) {
+        lines.extend(suite.link_hint.map(str::to_owned));
+    }
+    lines.extend(unchecked_rules(&cases));
     lines.extend(retries(&cases));
     lines.extend(newer_cases(&newer, suite.version));
     lines
@@ -24,12 +30,10 @@ pub(super) fn render(suite: &Suite, results: &Results) -> Vec<String> {
 
 fn skips(cases: &[&CaseResult]) -> Vec<String> {
     let mut by_reason = BTreeMap::<&str, usize>::new();
-    for case in cases {
-        if let Outcome::Skipped(reason) | Outcome::Unavailable(reason) = &case.outcome {
-            // A case with several unmet needs counts for the first one.
-            let first = reason.split_once(", needs ").map_or(reason.as_str(), |(first, _)| first);
-            *by_reason.entry(first).or_default() += 1;
-        }
+    for reason in cases.iter().filter_map(|case| case.skip_reason()) {
+        // A case with several unmet needs counts for the first one.
+        let first = reason.split_once(", needs ").map_or(reason, |(first, _)| first);
+        *by_reason.entry(first.trim_start_matches(NOT_CHECKED)).or_default() += 1;
     }
     if by_reason.is_empty() {
         return Vec::new();
@@ -38,6 +42,17 @@ fn skips(cases: &[&CaseResult]) -> Vec<String> {
     let mut rows = Vec::from_iter(by_reason);
     rows.sort_by_key(|(_, cases)| std::cmp::Reverse(*cases));
     std::iter::once(heading).chain(rows.iter().map(|(reason, cases)| format!("{cases:5}  {reason}"))).collect()
+}
+
+fn unchecked_rules(cases: &[&CaseResult]) -> Vec<String> {
+    let row =
+        |case: &&CaseResult| Some(format!("  {} ({})", case.name, case.skip_reason()?.strip_prefix(NOT_CHECKED)?));
+    let rows = BTreeSet::from_iter(cases.iter().filter_map(row));
+    if rows.is_empty() {
+        return Vec::new();
+    }
+    let heading = format!("Did not check {} of the store:", count(rows.len(), "rule"));
+    std::iter::once(heading).chain(rows).collect()
 }
 
 fn retries(cases: &[&CaseResult]) -> Vec<String> {

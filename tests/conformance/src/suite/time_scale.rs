@@ -11,7 +11,7 @@ pub(crate) struct TimeScale {
 }
 
 /// The environment variable that sets the scale.
-const VARIABLE: &str = "LOCK_CONFORMANCE_TIME_SCALE";
+pub(crate) const VARIABLE: &str = "LOCK_CONFORMANCE_TIME_SCALE";
 
 /// The shortest TTL of any case. A busy machine's scheduling delays can exceed a shorter lease.
 const SHORT_TTL: Duration = Duration::from_millis(300);
@@ -54,8 +54,13 @@ impl TimeScale {
         LONG_TTL.mul_f64(self.scale).clamp(capabilities.ttl_min, capabilities.ttl_max)
     }
 
+    /// Scales a time limit, which a scale below 1 does not shorten.
+    pub(crate) fn limit(self, limit: Duration) -> Duration {
+        limit.mul_f64(self.scale.max(1.0))
+    }
+
     pub(crate) fn wait_limit(self, capabilities: &Capabilities) -> Duration {
-        let minimum = Duration::from_secs(15).mul_f64(self.scale.max(1.0));
+        let minimum = self.limit(Duration::from_secs(15));
         let ttl = self.short_ttl(capabilities);
         (ttl * 10).max(minimum) + capabilities.longest_life(ttl).saturating_sub(ttl)
     }

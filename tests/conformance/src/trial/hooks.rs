@@ -5,11 +5,12 @@ use std::sync::Arc;
 use lock_core::LockClient;
 
 use crate::suite::failure::AttemptFailure;
-use crate::suite::service::{Entry, Link};
+use crate::suite::network::Link;
+use crate::suite::service::Entry;
 use crate::trial::instance::Instance;
 use crate::{Contender, Trial};
 
-const UNDECLARED_HOOK: &str = "the case uses a hook that it does not declare as a need";
+pub(crate) const UNDECLARED_HOOK: &str = "the case uses a hook that it does not declare as a need";
 
 impl Trial {
     /// Deletes the holder of the case's lock from the service. The holder's TTL must be at least [`Self::double_ttl`].

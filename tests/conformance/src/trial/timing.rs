@@ -4,8 +4,8 @@ use std::time::Duration;
 use lock_core::internal::lock;
 use lock_core::{BootTime, LockName};
 
-use crate::Trial;
 use crate::trial::cleanup::MANY;
+use crate::{TimeScale, Trial};
 
 /// Backends are assumed not to resend a request sooner than this.
 pub(super) const EARLIEST_RETRY: Duration = Duration::from_millis(100);
@@ -34,6 +34,10 @@ impl Trial {
     /// Returns the timeout for an event that must occur. It is generous for a busy machine, and delays only a failure.
     pub(crate) fn wait_limit(&self) -> Duration {
         self.time_scale.wait_limit(&self.capabilities)
+    }
+
+    pub(crate) fn time_scale(&self) -> TimeScale {
+        self.time_scale
     }
 
     /// Returns the operation timeout of a client with network faults: much longer than a healthy service needs, but

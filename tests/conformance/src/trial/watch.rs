@@ -1,17 +1,21 @@
 //! Checks that a backend's `watch` notifies a contender.
 use std::panic::Location;
-use std::pin::pin;
+use std::pin::{Pin, pin};
 use std::time::Duration;
 
 use lock_core::{Attempt, Backend, Claim, Extension, Grant, Watching};
 use tokio::time::{sleep, timeout};
 
 use crate::Contender;
-use crate::suite::failure::{CallSite, Evidence, fail};
+use crate::suite::failure::{CallSite, Evidence, ensure, fail};
 use crate::trial::instance::Instance;
 
 /// As in the core, so that a watch that keeps returning does not cause a storm of requests.
 const MIN_RETRY_INTERVAL: Duration = Duration::from_millis(50);
+
+/// How long a watch has to last without an event. Redis forgets a waiter that sends no request for 6 s, so it does not
+/// follow the time scale.
+pub(crate) const IDLE_TIME: Duration = Duration::from_secs(3);
 
 impl Contender {
     /// Watches, and expects a notification within the wait limit.
@@ -59,15 +63,44 @@ impl Contender {
         notified
     }
 
-    /// Waits for a notification. A timeout alone does not show that one was missed, so it then checks the lock's state.
+    /// Expects a watch that stays pending for [`IDLE_TIME`], and then reports `event`. Earlier ones may return early.
+    pub(crate) async fn is_notified_after_idling(&mut self, what: Watching, event: impl Future<Output = ()>) {
+        let at = Location::caller();
+        let t = self.trial().clone();
+        let deadline = t.clock().now() + t.wait_limit();
+        let backend = self.backend();
+        loop {
+            let claim = self.claim();
+            let start = t.clock().now();
+            let mut watch = pin!(backend.watch(&claim, what));
+            if timeout(IDLE_TIME, &mut watch).await.is_err() {
+                // The watch is polled during the event, since it may hold a connection.
+                tokio::join!(self.wait_for_notification(at, what, watch), event);
+                return;
+            }
+            let lasted = t.clock().now().since(start);
+            self.log_call(start, call_name(what), &(), lasted);
+            ensure!(
+                t.clock().now() < deadline,
+                "{self}: nothing changed, but no watch lasted for {IDLE_TIME:?}; the last returned after {lasted:.1?}"
+            );
+            sleep(MIN_RETRY_INTERVAL).await;
+            if what == Watching::Turn {
+                self.is_refused().await;
+            }
+        }
+    }
+
     async fn watch(&mut self, at: CallSite, what: Watching) {
-        let call = match what {
-            Watching::Grant => "watch(Grant)",
-            _ => "watch(Turn)",
-        };
-        let (backend, claim, limit) = (self.backend(), self.claim(), self.trial().wait_limit());
+        let (backend, claim) = (self.backend(), self.claim());
+        self.wait_for_notification(at, what, pin!(backend.watch(&claim, what))).await;
+    }
+
+    /// A timeout alone does not show that a notification was missed, so this then checks the lock's state.
+    async fn wait_for_notification(&mut self, at: CallSite, what: Watching, mut watch: Pin<&mut impl Future>) {
+        let call = call_name(what);
+        let limit = self.trial().wait_limit();
         let (clock, start) = (self.trial().clock().clone(), self.trial().clock().now());
-        let mut watch = pin!(backend.watch(&claim, what));
         if timeout(limit, &mut watch).await.is_ok() {
             self.log_call(start, call, &(), clock.now().since(start));
             return;
@@ -95,5 +128,12 @@ impl Contender {
         }
         let inspect = |backend: Instance, claim: Claim| async move { backend.inspect(&claim.name).await };
         self.call(at, "inspect", inspect).await.response.is_none()
+    }
+}
+
+fn call_name(what: Watching) -> &'static str {
+    match what {
+        Watching::Grant => "watch(Grant)",
+        _ => "watch(Turn)",
     }
 }

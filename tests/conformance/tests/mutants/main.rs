@@ -43,7 +43,12 @@ fn main() -> ExitCode {
     let overloaded = Trial::test("IsOverloaded::passes_the_cases_of_notified_readers", || {
         passes_cases("IsOverloaded", with_flaw::<flaws::IsOverloaded>, |case| case.contains("readers_are_notified"))
     });
-    let trials = caught.chain(passing).chain([in_use, connecting, overloaded]);
+    let pinned = Trial::test("BrokenWatches::pass_suite_version_7", || {
+        let is_in_7 = |name: &str| cases().any(|case| case.name() == name && case.since() <= 7);
+        passes_cases("EndsAfterASecond", with_flaw::<flaws::EndsAfterASecond>, is_in_7)?;
+        passes_cases("NeverWaits", with_flaw::<flaws::NeverWaits>, is_in_7)
+    });
+    let trials = caught.chain(passing).chain([in_use, connecting, overloaded, pinned]);
     let conclusion = libtest_mimic::run(&arguments, trials.collect());
     let table = table.lock().unwrap_or_else(PoisonError::into_inner);
     if !arguments.list {

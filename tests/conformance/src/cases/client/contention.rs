@@ -10,7 +10,7 @@ use tokio::time::sleep;
 use crate::Trial;
 use crate::suite::case::cases;
 use crate::suite::failure::ensure;
-use crate::suite::service::Network;
+use crate::suite::network::Network;
 use crate::trial::client_checks::{GuardChecks, LockChecks};
 
 cases! { "client_crowd":

@@ -5,7 +5,7 @@ use tokio::time::{sleep, timeout};
 use crate::Trial;
 use crate::suite::case::cases;
 use crate::suite::failure::ensure;
-use crate::suite::service::Network;
+use crate::suite::network::Network;
 use crate::trial::client_checks::{GuardChecks, LockChecks, ResultChecks};
 
 cases! { "client_in_doubt":

@@ -7,7 +7,7 @@ use tokio::time::sleep;
 use crate::Trial;
 use crate::suite::case::cases;
 use crate::suite::failure::{bail, ensure, too_slow};
-use crate::suite::service::Network;
+use crate::suite::network::Network;
 use crate::trial::cancellation::cancel_after_polls;
 use crate::trial::client_checks::{GuardChecks, LockChecks};
 

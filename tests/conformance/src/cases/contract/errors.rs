@@ -4,7 +4,7 @@ use tokio::time::{sleep, timeout};
 
 use crate::suite::case::cases;
 use crate::suite::failure::ensure;
-use crate::suite::service::Network;
+use crate::suite::network::Network;
 use crate::{Contender, Trial};
 
 cases! { "10_honest_errors":

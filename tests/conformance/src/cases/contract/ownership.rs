@@ -5,7 +5,7 @@ use tokio::time::{sleep, timeout};
 use crate::Trial;
 use crate::suite::case::cases;
 use crate::suite::failure::ensure;
-use crate::suite::service::Network;
+use crate::suite::network::Network;
 
 cases! { "6_own_only":
     a_stranger_releases_nothing,

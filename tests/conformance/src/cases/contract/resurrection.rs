@@ -8,7 +8,7 @@ use tokio::time::{sleep, timeout};
 
 use crate::suite::case::cases;
 use crate::suite::failure::fail_with_error;
-use crate::suite::service::Network;
+use crate::suite::network::Network;
 use crate::{Contender, Trial};
 
 cases! { "5_no_resurrection":

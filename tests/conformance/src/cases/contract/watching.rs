@@ -7,7 +7,7 @@ use tokio::time::sleep;
 use crate::Trial;
 use crate::suite::case::cases;
 use crate::suite::failure::{bail, ensure};
-use crate::suite::service::Network;
+use crate::suite::network::Network;
 
 cases! { "watching":
     a_free_lock_calls_at_once needs PushedWakeup,
@@ -20,6 +20,8 @@ cases! { "watching":
     a_watch_whose_connection_broke_does_not_sleep_on needs PushedWakeup Link,
     a_holder_without_a_grant_is_called_at_once needs PushedLoss,
     a_holder_is_called_when_its_lock_is_taken_away needs PushedLoss ForceRelease,
+    an_idle_watch_still_notifies_a_waiter since 8 needs PushedWakeup,
+    an_idle_watch_still_notifies_a_holder since 8 needs PushedLoss ForceRelease,
 }
 
 /// A watch on a free lock returns immediately.
@@ -167,4 +169,23 @@ async fn a_holder_is_called_when_its_lock_is_taken_away(t: &Trial) {
     let release = trial.force_releases(None).await;
     ensure!(release == Release::Released, "force_release of a held lock returned {release:?}");
     t.join_all([waiting]).await;
+}
+
+/// The other cases end within milliseconds. They miss a watch that the server ends, or stops serving, after a second.
+async fn an_idle_watch_still_notifies_a_waiter(t: &Trial) {
+    let check = async |suffix: &str, may_queue: bool| {
+        let name = t.name_with(suffix);
+        let mut holder = t.contender_for(&name);
+        let mut waiter = if may_queue { t.contender_for(&name).queueing() } else { t.contender_for(&name) };
+        holder.acquires().await;
+        waiter.is_refused().await;
+        waiter.is_notified_after_idling(Watching::Turn, async { holder.releases().await }).await;
+    };
+    tokio::join!(check("/queued", true), check("/not-queued", false));
+}
+
+async fn an_idle_watch_still_notifies_a_holder(t: &Trial) {
+    let mut holder = t.contender();
+    holder.acquires().await;
+    holder.is_notified_after_idling(Watching::Grant, async { _ = t.force_releases(None).await }).await;
 }

@@ -12,7 +12,7 @@ use tokio::time::sleep;
 use crate::Trial;
 use crate::suite::case::cases;
 use crate::suite::failure::{Evidence, bail, ensure, fail, fail_with_error};
-use crate::suite::service::Network;
+use crate::suite::network::Network;
 use crate::trial::client_checks::{GuardChecks, LockChecks, ResultChecks, ensure_held};
 
 cases! { "elections":

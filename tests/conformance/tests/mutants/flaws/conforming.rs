@@ -1,6 +1,7 @@
 //! Unusual but correct backends. Those in [`CONFORMING`] pass every case, and the others have their own tests.
 use std::future::pending;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use lock_core::{
@@ -53,13 +54,21 @@ impl Flaw for IsOverloaded {
     }
 }
 
-/// Each watch returns immediately. A spurious hint only costs one request.
+/// Two of three watches return immediately. A spurious hint only costs one request.
 #[derive(Clone, Default)]
-struct WakesSpuriously;
+struct WakesSpuriously(Arc<AtomicUsize>);
 
 #[async_trait]
 impl Flaw for WakesSpuriously {
-    async fn watch(&self, _: &Remote, _: &Claim, _: Watching) {}
+    fn new_instance(&self) -> Self {
+        Self::default()
+    }
+
+    async fn watch(&self, remote: &Remote, claim: &Claim, what: Watching) {
+        if self.0.fetch_add(1, Ordering::Relaxed) % 3 == 2 {
+            remote.watch(claim, what).await;
+        }
+    }
 
     async fn watch_holder(&self, _: &Remote, _: &LockName, _: Option<&Holder>) {}
 }

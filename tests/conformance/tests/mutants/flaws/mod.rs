@@ -17,6 +17,7 @@ mod watching;
 mod watermarks;
 
 pub(crate) use conforming::{CONFORMING, ConnectsSlowly, IsInUse, IsOverloaded};
+pub(crate) use watching::{EndsAfterASecond, NeverWaits};
 
 use crate::mutant::Mutant;
 

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
-use lock_core::{Backend, Claim, FencingToken, LockName, Release, Result, Watching, async_trait};
+use lock_core::{Backend, Claim, FencingToken, Holder, LockName, Release, Result, Watching, async_trait};
 use tokio::time::{sleep, timeout};
 
 use crate::mutant::{Flaw, mutants};
@@ -21,6 +21,11 @@ mutants! {
     LosesTheSubscriptionOnAReconnect: "watching::a_watch_whose_connection_broke_does_not_sleep_on",
     SubscribesWithoutReading: "watching::a_holder_without_a_grant_is_called_at_once",
     NeverNotifiesAHolder: "watching::a_holder_is_called_when_its_lock_is_taken_away",
+    EndsAfterASecond: "watching::an_idle_watch_still_notifies_a_waiter",
+    StallsAfterASecond: "watching::an_idle_watch_still_notifies_a_waiter",
+    EndsAfterASecond: "watching::an_idle_watch_still_notifies_a_holder",
+    StallsAfterASecond: "watching::an_idle_watch_still_notifies_a_holder",
+    NeverWaits: "watching::an_idle_watch_still_notifies_a_waiter",
 }
 
 /// Returns whether a watch would return immediately.
@@ -179,4 +184,39 @@ impl Flaw for MissesAForceRelease {
             pending().await
         }
     }
+}
+
+/// The server ends each subscription with an error, so the backend only polls.
+#[derive(Clone, Default)]
+pub(crate) struct EndsAfterASecond;
+
+#[async_trait]
+impl Flaw for EndsAfterASecond {
+    async fn watch(&self, remote: &Remote, claim: &Claim, what: Watching) {
+        let _ = timeout(Duration::from_secs(1), remote.watch(claim, what)).await;
+    }
+}
+
+/// A proxy drops each subscription that is idle.
+#[derive(Clone, Default)]
+struct StallsAfterASecond;
+
+#[async_trait]
+impl Flaw for StallsAfterASecond {
+    async fn watch(&self, remote: &Remote, claim: &Claim, what: Watching) {
+        if timeout(Duration::from_secs(1), remote.watch(claim, what)).await.is_err() {
+            pending().await
+        }
+    }
+}
+
+/// It declares notifications, but each watch returns immediately.
+#[derive(Clone, Default)]
+pub(crate) struct NeverWaits;
+
+#[async_trait]
+impl Flaw for NeverWaits {
+    async fn watch(&self, _: &Remote, _: &Claim, _: Watching) {}
+
+    async fn watch_holder(&self, _: &Remote, _: &LockName, _: Option<&Holder>) {}
 }

@@ -15,7 +15,9 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{mpsc, watch};
 use tokio::time::{Instant, sleep_until};
 
-use crate::{Counts, Direction, Flow, Port, Settings, Traffic};
+use super::counts::{Counts, Traffic};
+use super::flow::{Direction, Flow, Settings};
+use super::port::Port;
 
 /// What the relay and its connections share.
 #[derive(Debug)]
@@ -125,7 +127,10 @@ async fn out_of_black_hole(settings: &mut watch::Receiver<Settings>) {
 
 /// Whether a client has closed its side, perhaps after it has sent something.
 fn has_left(client: &TcpStream) -> bool {
+    #[cfg(target_os = "linux")]
     let mut state = [PollFd::new(client, PollFlags::RDHUP)];
+    #[cfg(not(target_os = "linux"))]
+    let mut state = [PollFd::new(client, PollFlags::HUP)];
     let seen = poll(&mut state, Some(&Timespec { tv_sec: 0, tv_nsec: 0 }));
     seen.is_ok_and(|ready| ready > 0)
 }

@@ -8,15 +8,17 @@ use rustix::net::{Shutdown, shutdown};
 use tokio::sync::watch;
 use tokio::task::{AbortHandle, JoinSet};
 
-use crate::connection::{Network, connection, reset_on_close};
-use crate::{Counts, Direction, Flow, Port, Settings};
+use super::connection::{Network, connection, reset_on_close};
+use super::counts::Counts;
+use super::flow::{Direction, Flow, Settings};
+use super::port::Port;
 
 /// A TCP proxy that injects network faults. Clients connect to [`address`](Self::address), and the relay forwards their
 /// connections to its target.
 ///
 /// ```no_run
 /// # use std::time::Duration;
-/// # use lock_lab::{Direction, Flow, Relay};
+/// # use lock_conformance::relay::{Direction, Flow, Relay};
 /// # async fn example(server: std::net::SocketAddr) -> std::io::Result<()> {
 /// let relay = Relay::to(server).await?;
 /// // A client connects to relay.address() ...
@@ -49,6 +51,11 @@ impl Relay {
     ///
     /// Dropping the future has no side effects.
     pub async fn to(target: SocketAddr) -> io::Result<Self> {
+        Self::start(target)
+    }
+
+    /// Starts a relay on the current runtime.
+    pub(super) fn start(target: SocketAddr) -> io::Result<Self> {
         let port = Port::reserve()?;
         let listener = Mutex::new(Some(port.listen()?));
         let settings = watch::Sender::new(Settings::passing_to(target));
@@ -204,6 +211,6 @@ mod tests {
         let error = TcpStream::connect(relay.address()).await.unwrap_err();
         assert_eq!(error.kind(), io::ErrorKind::ConnectionRefused);
         relay.heal();
-        assert!(relay.network.port.is_taken());
+        assert_eq!(relay.network.port.listen().unwrap_err().kind(), io::ErrorKind::AddrInUse);
     }
 }

@@ -1,3 +1,7 @@
+//! `lockctl conformance`.
+mod faults;
+mod relays;
+
 use std::ffi::OsString;
 use std::fs;
 use std::path::PathBuf;
@@ -6,9 +10,10 @@ use std::sync::Arc;
 
 use lock_config::Schemes;
 use lock_conformance::{Service as Tested, Suite};
-use lock_core::Backend;
+use lock_core::{Backend, Scope};
 use tokio::runtime::Runtime;
 
+use self::faults::RelayedService;
 use crate::exit::Failure;
 use crate::service::{CLOSE_WITHIN, Service, ServiceArgs};
 
@@ -18,9 +23,9 @@ use crate::service::{CLOSE_WITHIN, Service, ServiceArgs};
 /// letters. It leaves none of them held. However, a `file:` directory keeps a small file for every name that was ever
 /// locked, so use a temporary directory.
 ///
-/// The suite never restarts or partitions the service, and does not touch other clients' locks. Cases that would need
-/// to are reported as skipped. For a slow or distant service, set LOCK_CONFORMANCE_TIME_SCALE=3 to triple all waits.
-/// The exit status is 0 if no case failed, 101 if one did, and 1 if a report could not be written.
+/// The suite never restarts the service, and does not touch other clients' locks. Cases that would need to are reported
+/// as skipped. For a slow or distant service, set LOCK_CONFORMANCE_TIME_SCALE=3 to triple all waits. The exit status is
+/// 0 if no case failed, 101 if one did, and 1 for --fail-if-empty or if a report could not be written.
 ///
 /// A case is retried up to three times with longer TTLs if a lease has expired or the service was unavailable. Each
 /// retry is printed with its reason.
@@ -37,6 +42,18 @@ pub(crate) struct ConformanceArgs {
     /// Only latest has all cases. A number keeps an update of lockctl from adding checks.
     #[arg(long, value_name = "N|latest", value_parser = parse_suite_version)]
     suite: Option<u32>,
+
+    /// Also run the cases with network faults
+    ///
+    /// The suite's clients then connect through relays in this process, which delay, drop and reset their traffic. The
+    /// service and its other clients are not affected, and TLS still verifies the server's name. It does not work with
+    /// Redis Sentinel or Cluster, whose servers announce their own addresses.
+    #[arg(long)]
+    network_faults: bool,
+
+    /// Fail if no case ran
+    #[arg(long)]
+    fail_if_empty: bool,
 
     /// Fail a case instead of retrying it
     #[arg(long)]
@@ -72,37 +89,59 @@ pub(crate) fn conformance(args: &ConformanceArgs, schemes: &Schemes, runtime: &R
         }
     }
     let service = Service::find(&args.service, schemes)?;
+    let relayed = if args.network_faults { Some(RelayedService::new(&service, schemes)?) } else { None };
     // Otherwise every case would fail in its own way, where one line would do.
     let locks = runtime.block_on(service.connect(schemes))?;
     runtime.block_on(locks.close(CLOSE_WITHIN));
     let mut arguments = vec![OsString::from("lockctl conformance")];
     arguments.extend(args.filter.as_ref().map(OsString::from));
     arguments.extend(args.suite.map(|version| format!("--suite={version}").into()));
+    arguments.extend(args.fail_if_empty.then(|| "--fail-if-empty".into()));
     arguments.extend(args.strict.then(|| "--strict".into()));
     for (option, file) in [("--report", &args.report), ("--junit", &args.junit)] {
         arguments.extend(file.iter().flat_map(|file| [option.into(), file.into()]));
     }
     arguments.extend(args.more.iter().cloned());
-    let mut suite = suite(&service.address()?, &service.to_json(), schemes);
+    let mut tested = tested_service(&service.to_json(), schemes);
+    if let Some(relayed) = relayed {
+        runtime.block_on(relayed.check())?;
+        tested = tested.with_link(move || {
+            let (backend, relays) = relayed.open().unwrap_or_else(cannot_recreate);
+            (backend, move |network| relays.set(network))
+        });
+    }
+    let mut suite = suite(&service.address()?, tested, schemes);
     if let Some(cases) = service.properties.iter().filter_map(|scheme| scheme.parallelism).min() {
         suite = suite.with_parallelism(cases.max(1));
+    }
+    if !args.network_faults && locks.capabilities().scope == Scope::Network {
+        suite = suite.with_link_hint("To run the cases that need Service::with_link, pass --network-faults.");
     }
     Ok(suite.run_with(arguments))
 }
 
 /// The work of a process that a case has started.
 pub(crate) fn serve(schemes: &Schemes) -> ExitCode {
-    suite("", "", schemes).run()
+    suite("", tested_service("", schemes), schemes).run()
 }
 
-/// The suite for the service with this configuration in JSON.
-fn suite(name: &str, told: &str, schemes: &Schemes) -> Suite {
+fn suite(name: &str, service: Tested, schemes: &Schemes) -> Suite {
     let schemes = schemes.clone();
-    let connect = move |told: &str| -> Arc<dyn Backend> {
-        let backend = Service::from_json(told).and_then(|service| service.backend(&schemes));
-        backend.unwrap_or_else(|failure| panic!("cannot recreate the backend: {}", failure.message))
-    };
-    let (open, here) = (connect.clone(), told.to_owned());
-    let service = Tested::new(move || open(&here)).with_address(told);
-    Suite::new(name, service).with_service_in_use().with_processes(connect)
+    Suite::new(name, service).with_service_in_use().with_processes(move |config| open(config, &schemes))
+}
+
+/// Returns the service with this configuration in JSON.
+fn tested_service(config: &str, schemes: &Schemes) -> Tested {
+    let own_config = config.to_owned();
+    let schemes = schemes.clone();
+    Tested::new(move || open(&own_config, &schemes)).with_address(config)
+}
+
+fn open(config: &str, schemes: &Schemes) -> Arc<dyn Backend> {
+    let backend = Service::from_json(config).and_then(|service| Ok(schemes.builder(service.config())?.into_backend()));
+    backend.unwrap_or_else(cannot_recreate)
+}
+
+fn cannot_recreate<T>(failure: Failure) -> T {
+    panic!("cannot recreate the backend: {}", failure.message)
 }

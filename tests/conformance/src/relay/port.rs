@@ -13,9 +13,11 @@ const BACKLOG: u32 = 4096;
 /// port, but a program that binds it explicitly with `SO_REUSEADDR`, as servers do, can still listen on it. The port
 /// therefore stays reserved before the server starts and while it is down. Afterwards it is not assigned for another
 /// minute, since clients of the old server may still try to reconnect.
+///
+/// Other systems do not let two sockets share a port in this way, so there it is only an unused port.
 #[derive(Clone, Debug)]
 pub struct Port {
-    _reservation: Arc<Reservation>,
+    _reservation: Option<Arc<Reservation>>,
     address: SocketAddr,
 }
 
@@ -31,7 +33,8 @@ impl Port {
 
     fn reserved_by(socket: TcpSocket) -> io::Result<Self> {
         let address = socket.local_addr()?;
-        Ok(Self { _reservation: Arc::new(Reservation(socket)), address })
+        let reservation = cfg!(target_os = "linux").then(|| Arc::new(Reservation(socket)));
+        Ok(Self { _reservation: reservation, address })
     }
 
     /// Reserves two unused ports, of which the second is `distance` higher.
@@ -62,13 +65,9 @@ impl Port {
         self.address
     }
 
-    /// Whether somebody listens on the port. It tries to listen itself, so don't call it while a server is starting.
-    pub(crate) fn is_taken(&self) -> bool {
-        self.listen().is_err_and(|error| error.kind() == io::ErrorKind::AddrInUse)
-    }
-
-    /// Listens on the port.
-    pub(crate) fn listen(&self) -> io::Result<TcpListener> {
+    /// Listens on the port. It fails with `AddrInUse` if another socket does.
+    #[doc(hidden)]
+    pub fn listen(&self) -> io::Result<TcpListener> {
         reusing(self.address)?.listen(BACKLOG)
     }
 }

@@ -1,18 +1,42 @@
+//! Locks in a PostgreSQL table.
 use std::time::Duration;
 
-use lock_core::{Error, ErrorKind, Result, async_trait};
+use lock_core::{Error, ErrorKind, LockUrl, Result, async_trait};
 use lock_record::{Key, Kind, Properties, Record, ServerTime, Snapshot, Store, Stored};
+use sqlx::postgres::{PgConnectOptions, PgPoolOptions};
 use sqlx::{PgPool, query, query_as, query_scalar};
 
-pub(crate) const SCHEMA: &str = "
-    CREATE TABLE records (kind TEXT, name TEXT, version TEXT, record TEXT, PRIMARY KEY (kind, name));
-    CREATE VIEW clock AS SELECT (extract(epoch FROM now()) * 1000000)::BIGINT AS micros";
-
+/// One client of the table.
 #[derive(Debug)]
-pub(crate) struct SqlStore(pub(crate) PgPool);
+pub struct PgTable(PgPool);
+
+impl PgTable {
+    /// Reads `pgtable://USER:PASSWORD@HOST:PORT/DATABASE`. It does not connect.
+    ///
+    /// # Errors
+    ///
+    /// `InvalidConfig` if the URL lacks the host or the database, or has an option.
+    pub fn from_url(url: &LockUrl) -> Result<Self> {
+        let mut settings = url.settings();
+        let database = settings.path().trim_start_matches('/');
+        let ([host], false) = (settings.hosts(), database.is_empty()) else {
+            return Err(settings.invalid("expected pgtable://HOST/DATABASE"));
+        };
+        let mut options = PgConnectOptions::new().host(host.name()).port(host.port().unwrap_or(5432));
+        options = options.database(database).username(settings.user().unwrap_or("postgres"));
+        if let Some(password) = settings.password() {
+            options = options.password(password.expose());
+        }
+        // It rejects any part of the URL that was not read.
+        settings.finish()?;
+        // Without these timers, a pool can be created outside a runtime.
+        let pool = PgPoolOptions::new().idle_timeout(None).max_lifetime(None).max_connections(4);
+        Ok(Self(pool.connect_lazy_with(options)))
+    }
+}
 
 #[async_trait]
-impl Store for SqlStore {
+impl Store for PgTable {
     type Version = String;
 
     fn properties(&self) -> Properties {

@@ -1,4 +1,4 @@
-use crate::Direction;
+use super::flow::Direction;
 
 /// The connection and traffic counters of a relay, since its creation.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

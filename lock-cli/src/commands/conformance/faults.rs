@@ -1,0 +1,107 @@
+//! `--network-faults`: opens clients that reach the service through relays in this process.
+use std::fmt;
+use std::net::{SocketAddr, TcpStream, ToSocketAddrs};
+use std::sync::Arc;
+use std::time::Duration;
+
+use lock_config::{LockConfig, Schemes};
+use lock_conformance::Network;
+use lock_core::{Backend, Host, LockName, Timeouts};
+use lock_net::Detour;
+use tokio::time::timeout;
+
+use super::relays::Relays;
+use crate::exit::{Failure, Status};
+use crate::service::{CLOSE_WITHIN, Service};
+
+/// How long a request gets to show that it bypasses the relays. A backend may keep retrying a refused connection.
+const BYPASS_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// A service whose clients each get their own relays.
+///
+/// A built-in backend takes a [`Detour`], which keeps the server's name for TLS. Any other backend gets the relays as
+/// the hosts of its URL.
+pub(super) struct RelayedService {
+    config: LockConfig,
+    schemes: Schemes,
+    /// The addresses of the URL's hosts, if the backend takes no detour.
+    servers: Option<Vec<SocketAddr>>,
+}
+
+impl RelayedService {
+    pub(super) fn new(service: &Service, schemes: &Schemes) -> Result<Self, Failure> {
+        let config = service.config().clone();
+        let url = config.url()?;
+        let [properties] = service.properties[..] else {
+            return Err(unsupported("a migration has two services; test each one with its own --url"));
+        };
+        if properties.announces_addresses.is_some_and(|announces| announces(url)) {
+            return Err(unsupported(format_args!(
+                "{} servers announce their own addresses, and the relay covers only those in the URL; drop the flag, \
+                 or test a single server",
+                url.scheme()
+            )));
+        }
+        let (builder, takes_detour) = Detour::apply(|server| server, || schemes.builder(&config));
+        let uses_socket = builder?.into_backend().server_addresses().iter().any(|address| address.starts_with('/'));
+        if uses_socket || (!takes_detour && url.hosts().is_empty()) {
+            return Err(unsupported("the service is not reached over TCP"));
+        }
+        let servers =
+            if takes_detour { None } else { Some(url.hosts().iter().map(resolve).collect::<Result<_, _>>()?) };
+        Ok(Self { config, schemes: schemes.clone(), servers })
+    }
+
+    pub(super) fn open(&self) -> Result<(Arc<dyn Backend>, Relays), Failure> {
+        let relays = Relays::new();
+        let mut config = self.config.clone();
+        if let Some(servers) = &self.servers {
+            let addresses = Vec::from_iter(servers.iter().map(|server| relays.address_for(*server)));
+            config.urls_mut().for_each(|url| url.set_hosts(&addresses));
+        }
+        let detour = relays.clone();
+        let (builder, _) = Detour::apply(move |server| detour.address_for(server), || self.schemes.builder(config));
+        Ok((builder?.into_backend(), relays))
+    }
+
+    /// Fails unless the relays carry the requests to the service.
+    pub(super) async fn check(&self) -> Result<(), Failure> {
+        let (backend, relays) = self.open()?;
+        let name = LockName::new("conformance-relay")?;
+        let Timeouts { op_timeout, connect_timeout, .. } = Timeouts::default();
+        match timeout(connect_timeout + op_timeout, backend.inspect(&name)).await {
+            Ok(Ok(_)) => {}
+            Ok(Err(error)) => return Err(self.unreachable(error)),
+            Err(_) => return Err(self.unreachable("no response")),
+        }
+        relays.set(Network::Refused);
+        let is_bypassed = matches!(timeout(BYPASS_TIMEOUT, backend.inspect(&name)).await, Ok(Ok(_)));
+        relays.set(Network::Healthy);
+        let _ = timeout(CLOSE_WITHIN, backend.close()).await;
+        if is_bypassed {
+            return Err(unsupported("the client bypasses the relay, which covers only the hosts in the URL"));
+        }
+        Ok(())
+    }
+
+    fn unreachable(&self, cause: impl fmt::Display) -> Failure {
+        let mut message = format!("cannot reach the service through the relay of --network-faults: {cause}");
+        if self.servers.is_some() {
+            message += "; this backend sees the relay's address, so TLS needs the server's name as an option";
+        }
+        Failure::new(Status::UNAVAILABLE, message)
+    }
+}
+
+/// Prefers an address that accepts connections: `localhost` has two, and a server may listen on only one.
+fn resolve(host: &Host) -> Result<SocketAddr, Failure> {
+    let port = host.port().ok_or_else(|| unsupported(format_args!("the relay needs a port, as in {host}:PORT")))?;
+    let addresses = Vec::from_iter((host.name(), port).to_socket_addrs().into_iter().flatten());
+    let accepts = |address: &&SocketAddr| TcpStream::connect_timeout(address, Timeouts::default().op_timeout).is_ok();
+    let address = addresses.iter().find(accepts).or(addresses.first());
+    address.copied().ok_or_else(|| Failure::new(Status::UNAVAILABLE, format!("cannot resolve {host}")))
+}
+
+fn unsupported(reason: impl fmt::Display) -> Failure {
+    Failure::new(Status::CONFIG, format!("cannot use --network-faults: {reason}"))
+}

@@ -1,0 +1,107 @@
+//! `lockctl conformance --network-faults`.
+use std::fs;
+use std::time::Duration;
+
+use lock_lab::{REDIS, tests};
+use lock_matrix::Kind::{self, Kubernetes, Redis, ZooKeeper};
+use lock_matrix::{Certificate, Deployment, Options, Tests};
+use serde_json::Value;
+
+use crate::support::shell::Shell;
+use crate::support::{Locks, PATIENCE, lives, within};
+
+const PARTITION: &str = "client_outage::a_connection_that_fell_silent_is_replaced";
+
+pub(crate) fn register(tests: &mut Tests) {
+    tests.add(None, tests![a_service_that_no_relay_can_cover_is_refused]);
+    tests.add(Some(REDIS), tests![a_run_without_the_flag_mentions_it]);
+    tests.on_servers(tls_verifies_the_name_of_the_server).in_ci(&[Redis, ZooKeeper, Kubernetes]);
+    tests.on_servers(the_whole_suite_passes);
+    tests.on_each(the_whole_suite_passes_over_tls).only(&[Redis]);
+    tests.on_servers(the_cases_with_faults_pass_far_from_the_server);
+}
+
+/// Runs the suite while another client holds a lock, which it must keep. Returns the cases of the report.
+async fn conform(url: &str, arguments: &[&str]) -> Vec<Value> {
+    let locks = Locks::at(url);
+    let (_bystander, [job, _]) = locks.holder("application", &[]).await;
+    let report = locks.path("report.json");
+    let mut suite = locks.lockctl(&["conformance", "--suite", "latest", "--network-faults", "--fail-if-empty"]);
+    let output = within(9 * PATIENCE, suite.arg("--report").arg(&report).args(arguments).output()).await.unwrap();
+    assert!(
+        output.status.success(),
+        "{}\n{}",
+        String::from_utf8_lossy(&output.stdout),
+        String::from_utf8_lossy(&output.stderr)
+    );
+    println!("{}", String::from_utf8_lossy(&output.stdout).rsplit("test result:").next().unwrap());
+    assert!(lives(job), "the other client has lost its lock");
+    let report: Value = serde_json::from_slice(&fs::read(report).unwrap()).unwrap();
+    report["cases"].as_array().unwrap().clone()
+}
+
+/// Starts a service whose certificate is not valid for the relay's address.
+async fn start_with_tls(kind: Kind) -> Deployment {
+    let certificate = Certificate::for_names("DNS:localhost").await;
+    let options = Options { tls: Some(&certificate), ..Options::default() };
+    let mut service = Deployment::start_with(kind, options).await.unwrap();
+    service.access.host = "localhost";
+    service.access.options += "&tls_verify=true";
+    service
+}
+
+async fn tls_verifies_the_name_of_the_server(kind: Kind) {
+    let mut service = start_with_tls(kind).await;
+    conform(&service.url(), &[PARTITION]).await;
+    service.access.host = "127.0.0.1";
+    let script = "lockctl conformance --network-faults --url \"$1\"";
+    Shell::new().expect(script, &service.url(), 77, "certificate").await;
+}
+
+async fn the_cases_with_faults_pass_far_from_the_server(kind: Kind) {
+    let round_trip = Some(Duration::from_millis(70));
+    let service = Deployment::start_with(kind, Options { round_trip, ..Options::default() }).await.unwrap();
+    let others = lock_conformance::cases().filter(|case| !case.needs().contains(&lock_conformance::Need::Link));
+    let others = Vec::from_iter(others.map(|case| format!("--skip={}", case.name())));
+    let arguments = Vec::from_iter(["--", "--exact"].into_iter().chain(others.iter().map(String::as_str)));
+    assert_no_case_lacks_a_link(&conform(&service.url(), &arguments).await);
+}
+
+async fn the_whole_suite_passes(kind: Kind) {
+    let service = Deployment::start(kind).await;
+    assert_no_case_lacks_a_link(&conform(&service.url(), &[]).await);
+}
+
+async fn the_whole_suite_passes_over_tls(kind: Kind) {
+    let service = start_with_tls(kind).await;
+    assert_no_case_lacks_a_link(&conform(&service.url(), &[]).await);
+}
+
+fn assert_no_case_lacks_a_link(cases: &[Value]) {
+    let lacks_link = |case: &&Value| case["reason"].as_str().is_some_and(|reason| reason.contains("with_link"));
+    assert_eq!(cases.iter().find(lacks_link), None);
+    assert!(cases.iter().any(|case| case["name"] == PARTITION && case["outcome"] == "passed"));
+}
+
+async fn a_service_that_no_relay_can_cover_is_refused() {
+    let shell = Shell::new();
+    let script = "lockctl conformance --network-faults --url \"$1\"";
+    for (url, reason) in [
+        ("redis+sentinel://127.0.0.1:1/main", "redis+sentinel servers announce their own addresses"),
+        ("valkeys+cluster://127.0.0.1:1", "valkeys+cluster servers announce their own addresses"),
+        ("redis+unix:/no/such.sock", "not reached over TCP"),
+        ("mysql://localhost/shop?socket=/no/such.sock", "not reached over TCP"),
+        (&shell.local_url(), "not reached over TCP"),
+    ] {
+        shell.expect(script, url, 78, reason).await;
+    }
+    shell.write("c.toml", "url = 'redis://127.0.0.1:1'\nmigrate_to = 'etcd://127.0.0.1:1'");
+    shell.expect("lockctl conformance --network-faults --config c.toml", "", 78, "a migration has two services").await;
+}
+
+async fn a_run_without_the_flag_mentions_it() {
+    let service = Deployment::start(Redis).await;
+    let script = format!("lockctl conformance {PARTITION} --url \"$1\"");
+    Shell::new().expect(&script, &service.url(), 0, "pass --network-faults").await;
+    Shell::new().expect(&format!("{script} --fail-if-empty"), &service.url(), 1, "no conformance case ran").await;
+}

@@ -1,0 +1,46 @@
+//! Sends a backend's connections through relays, so that a test can inject faults.
+//!
+//! Only the socket's address changes. TLS, the `Host` header and request signatures keep the configured name.
+use std::fmt;
+use std::net::SocketAddr;
+use std::sync::Arc;
+
+tokio::task_local! {
+    static CURRENT: Detour;
+}
+
+/// Maps the address of a server to that of a relay. The default maps each address to itself.
+#[derive(Clone, Default)]
+pub struct Detour(Option<Arc<dyn Fn(SocketAddr) -> SocketAddr + Send + Sync>>);
+
+impl Detour {
+    /// Calls `create`, whose backend then connects to `relay_for(server)` instead of each server. Also returns whether
+    /// the backend has adopted the detour, which only one that connects through this crate does.
+    pub fn apply<B>(
+        relay_for: impl Fn(SocketAddr) -> SocketAddr + Send + Sync + 'static,
+        create: impl FnOnce() -> B,
+    ) -> (B, bool) {
+        let relay_for = Arc::new(relay_for);
+        let backend = CURRENT.sync_scope(Self(Some(relay_for.clone())), create);
+        (backend, Arc::strong_count(&relay_for) > 1)
+    }
+
+    /// Returns the detour of the backend that is being created. The backend has to keep it for its later connections.
+    pub(crate) fn current() -> Self {
+        CURRENT.try_with(Self::clone).unwrap_or_default()
+    }
+
+    pub(crate) fn is_set(&self) -> bool {
+        self.0.is_some()
+    }
+
+    pub(crate) fn address_for(&self, server: SocketAddr) -> SocketAddr {
+        self.0.as_ref().map_or(server, |relay_for| relay_for(server))
+    }
+}
+
+impl fmt::Debug for Detour {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Detour").field("is_set", &self.is_set()).finish()
+    }
+}

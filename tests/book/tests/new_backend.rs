@@ -1,0 +1,61 @@
+//! Builds the crate of "Writing a backend" from the page alone, outside the workspace, and runs the page's commands.
+#![cfg(test)]
+
+#[expect(dead_code, reason = "only the code blocks are needed")]
+#[path = "pages/markdown.rs"]
+mod markdown;
+
+use std::fs;
+use std::path::Path;
+use std::process::Command;
+
+use lock_lab::{Server, postgres};
+
+use crate::markdown::{only, project};
+
+const PAGE: &str = "writing-a-backend.md";
+
+/// Points each git dependency to this checkout.
+fn with_local_dependencies(manifest: &str) -> String {
+    let localize = |line: &str| {
+        let name = line.split(' ').next().unwrap_or_default();
+        let directory = project(&name.replace("lock-conformance", "tests/conformance"));
+        line.replace("git = \"URL\"", &format!("path = {directory:?}")) + "\n"
+    };
+    manifest.lines().map(localize).collect()
+}
+
+#[tokio::test]
+#[ignore = "it builds another lockctl: run scripts/test --full packaging"]
+async fn the_page_is_a_complete_crate() {
+    let directory = tempfile::tempdir().unwrap();
+    for (file, text) in [
+        ("Cargo.toml", with_local_dependencies(&only(PAGE, "The manifest", "toml"))),
+        ("schema.sql", only(PAGE, "The store and its URL", "sql")),
+        ("src/lib.rs", only(PAGE, "The store and its URL", "rust,ignore")),
+        ("tests/conformance.rs", only(PAGE, "The test", "rust,ignore")),
+        ("src/main.rs", only(PAGE, "A lockctl with the scheme", "rust,ignore")),
+    ] {
+        let path = directory.path().join(file);
+        fs::create_dir_all(path.parent().unwrap()).unwrap();
+        fs::write(path, text).unwrap();
+    }
+    // Only so that the result does not depend on the day's versions of other crates.
+    fs::copy(project("Cargo.lock"), directory.path().join("Cargo.lock")).unwrap();
+
+    let server = Server::start(postgres).await.unwrap();
+    let script = only(PAGE, "Running it", "sh").replace("5432", &server.address().port().to_string());
+    let mut shell = Command::new("timeout");
+    shell.args(["30m", "sh", "-ec", &script]).current_dir(&directory).env_remove("RUSTC_WORKSPACE_WRAPPER");
+    shell.env("CARGO_TARGET_DIR", Path::new(env!("CARGO_TARGET_TMPDIR")).join("new-backend"));
+    let output = shell.envs([("CC", "false"), ("CXX", "false"), ("PROTOC", "false")]).output().unwrap();
+    let stdout = String::from_utf8_lossy(&output.stdout);
+    assert!(output.status.success(), "{stdout}\n{}", String::from_utf8_lossy(&output.stderr));
+    for expected in [
+        "Did not check 1 rule of the store:\n  store::a_write_survives_a_restart (needs the hook Service::with_restart)",
+        "the lock is held\n",
+    ] {
+        assert!(stdout.contains(expected), "{expected} is not in:\n{stdout}");
+    }
+    assert!(!stdout.contains("with_link"), "{stdout}");
+}

@@ -1,0 +1,69 @@
+//! A deletion is conditional and atomic, and the versions from before it stay invalid.
+use crate::Trial;
+use crate::store::client::describe;
+use crate::suite::case::cases;
+use crate::suite::failure::ensure;
+
+cases! { "store":
+    a_delete_with_a_stale_version_has_no_effect since 8 needs Deletion,
+    a_racing_delete_does_not_remove_a_new_state since 8 needs Deletion,
+    versions_do_not_recur_after_a_deletion since 8 needs Deletion,
+}
+
+async fn a_delete_with_a_stale_version_has_no_effect(t: &Trial) {
+    let deleter = t.store_client().await;
+    let writer = t.store_client().await;
+    let key = t.key("a");
+    let stale = deleter.writes(&key, None).await;
+    let read = writer.read(&key).await.stored;
+    let current = writer.writes(&key, read.as_ref()).await;
+    deleter.delete(&key, &stale).await;
+    writer.reads(&key, Some(&current), "a delete with the version of an earlier state must have no effect").await;
+    writer.delete(&key, &current).await;
+    deleter.reads(&key, None, "a delete with the current version must remove the record").await;
+}
+
+/// A store that compares the version and then deletes in a second request removes a write between the two.
+async fn a_racing_delete_does_not_remove_a_new_state(t: &Trial) {
+    let deleter = t.store_client().await;
+    let writer = t.store_client().await;
+    for number in 0..40 {
+        let key = t.key(number);
+        let created = deleter.writes(&key, None).await;
+        let read = writer.read(&key).await.stored;
+        let write = async {
+            // Every other write starts one request later.
+            if number % 2 == 1 {
+                writer.read(&key).await;
+            }
+            writer.tries_to_write(&key, read.as_ref()).await
+        };
+        let ((), written) = tokio::join!(deleter.delete(&key, &created), write);
+        if written.is_some() {
+            writer.reads(&key, written.as_ref(), "a delete must compare the version atomically").await;
+        }
+    }
+}
+
+async fn versions_do_not_recur_after_a_deletion(t: &Trial) {
+    const RULE: &str = "a version must not match a later state, even after a deletion";
+
+    let client = t.store_client().await;
+    let key = t.key("a");
+    let mut history = Vec::new();
+    for _ in 0..3 {
+        let written = client.writes(&key, history.last()).await;
+        history.push(written);
+    }
+    client.delete(&key, &history[2]).await;
+    let mut current = None;
+    for _ in 0..=history.len() {
+        for stale in &history {
+            let written = client.tries_to_write(&key, Some(stale)).await;
+            ensure!(written.is_none(), "{RULE}, but a write over {} succeeded", describe(Some(stale)));
+            client.delete(&key, stale).await;
+        }
+        client.reads(&key, current.as_ref(), RULE).await;
+        current = Some(client.writes(&key, current.as_ref()).await);
+    }
+}

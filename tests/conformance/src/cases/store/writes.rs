@@ -1,0 +1,108 @@
+//! A write is conditional, atomic and durable.
+use futures_util::future::join_all;
+use lock_record::Key;
+
+use crate::Trial;
+use crate::store::client::{StoreClient, describe, ensure_state};
+use crate::store::erased::State;
+use crate::suite::case::cases;
+use crate::suite::failure::ensure;
+
+cases! { "store":
+    a_creation_over_a_record_is_a_conflict since 8,
+    a_write_with_a_stale_version_is_a_conflict since 8,
+    racing_creations_have_one_winner since 8,
+    racing_replacements_have_one_winner since 8,
+    revisions_increase_with_each_write since 8 needs Revisions,
+    a_write_survives_a_restart since 8 needs Durability Restart,
+}
+
+const RACES: usize = 40;
+const RACERS: usize = 4;
+
+async fn a_creation_over_a_record_is_a_conflict(t: &Trial) {
+    const RULE: &str = "a write without a version must be a conflict if the record exists";
+
+    let clients = [t.store_client().await, t.store_client().await];
+    let key = t.key("a");
+    let state = clients[0].writes(&key, None).await;
+    for client in &clients {
+        ensure!(client.tries_to_write(&key, None).await.is_none(), "{RULE}, but it succeeded");
+        client.reads(&key, Some(&state), RULE).await;
+    }
+}
+
+/// The states differ only in their nonces, so a version that is derived from the rest of the content fails too.
+async fn a_write_with_a_stale_version_is_a_conflict(t: &Trial) {
+    const RULE: &str = "a write with the version of an earlier state must be a conflict";
+
+    let clients = [t.store_client().await, t.store_client().await];
+    let key = t.key("a");
+    let mut history = vec![clients[0].writes(&key, None).await];
+    for writer in [&clients[0], &clients[1], &clients[0], &clients[1]] {
+        let read = writer.read(&key).await.stored;
+        let current = writer.writes(&key, read.as_ref()).await;
+        for stale in &history {
+            let written = clients[0].tries_to_write(&key, Some(stale)).await;
+            ensure!(written.is_none(), "{RULE}, but one over {} succeeded", describe(Some(stale)));
+        }
+        history.extend(clients[0].reads(&key, Some(&current), RULE).await);
+    }
+}
+
+async fn racing_creations_have_one_winner(t: &Trial) {
+    let clients = join_all((0..RACERS).map(|_| t.store_client())).await;
+    for number in 0..RACES {
+        race(&clients, &t.key(number), "creations").await;
+    }
+}
+
+async fn racing_replacements_have_one_winner(t: &Trial) {
+    let clients = join_all((0..RACERS).map(|_| t.store_client())).await;
+    let key = t.key("a");
+    clients[0].writes(&key, None).await;
+    for _ in 0..RACES {
+        race(&clients, &key, "replacements").await;
+    }
+}
+
+/// All clients read the record, and then replace that state concurrently. A server may reject all of them.
+async fn race(clients: &[StoreClient], key: &Key, what: &str) {
+    let before = join_all(clients.iter().map(async |client| client.read(key).await.stored)).await;
+    let writes = clients.iter().zip(&before).map(|(client, state)| client.tries_to_write(key, state.as_ref()));
+    let winners: Vec<State> = join_all(writes).await.into_iter().flatten().collect();
+    ensure!(winners.len() <= 1, "a write must be atomic, but {} concurrent {what} succeeded", winners.len());
+    let expected = winners.first().or(before[0].as_ref());
+    clients[0].reads(key, expected, "a write must be atomic, and have no effect after a conflict").await;
+}
+
+async fn revisions_increase_with_each_write(t: &Trial) {
+    let client = t.store_client().await;
+    let key = t.key("a");
+    let mut state = None;
+    let mut last = None;
+    for number in 1..=6 {
+        let written = client.writes(&key, state.as_ref()).await;
+        let revision = written.revision;
+        ensure!(revision > last, "a revision must increase, even across a deletion: got {revision:?} after {last:?}");
+        let read = client.read(&key).await.stored.and_then(|state| state.revision);
+        ensure!(read == revision, "a read must return the revision of the last write, {revision:?}, but got {read:?}");
+        last = revision;
+        if number == 3 && client.store.properties().can_delete {
+            client.delete(&key, &written).await;
+            state = None;
+        } else {
+            state = Some(written);
+        }
+    }
+}
+
+async fn a_write_survives_a_restart(t: &Trial) {
+    let client = t.store_client().await;
+    let key = t.key("a");
+    let created = client.writes(&key, None).await;
+    let replaced = client.writes(&key, Some(&created)).await;
+    t.restart_service().await;
+    let state = client.read_after_fault(&key).await;
+    ensure_state(state.as_ref(), Some(&replaced), "a write must be durable when it returns");
+}

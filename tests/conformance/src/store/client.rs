@@ -1,0 +1,158 @@
+//! One client of the store under test, and its checked calls.
+use std::fmt;
+use std::panic::Location;
+use std::time::Duration;
+
+use lock_core::{OwnerId, Result, Timeouts};
+use lock_record::{Key, Kind, Record, ServerTime, Snapshot};
+use serde_json::json;
+
+use super::erased::{AnyStore, AnyVersion, State};
+use super::hooks::StoreHooks;
+use crate::Trial;
+use crate::suite::failure::{bail, ensure, fail_with_error};
+use crate::suite::network::Link;
+use crate::trial::hooks::UNDECLARED_HOOK;
+
+/// Its methods log each call, and fail the case after an error. A case that expects one calls `store` directly.
+pub(crate) struct StoreClient {
+    pub(crate) store: AnyStore,
+    trial: Trial,
+    label: String,
+    /// The server's time when this client connected.
+    connected_at: ServerTime,
+}
+
+impl Trial {
+    pub(crate) fn store_hooks(&self) -> &StoreHooks {
+        self.service().store.as_ref().expect("only a suite for a store has its cases")
+    }
+
+    /// Returns a new client of the store, which has connected.
+    pub(crate) async fn store_client(&self) -> StoreClient {
+        StoreClient::connect(self, (self.store_hooks().open)()).await
+    }
+
+    /// Like [`store_client`](Self::store_client), over a separate network.
+    pub(crate) async fn store_client_over_link(&self) -> (StoreClient, Link) {
+        let (store, link) = (self.store_hooks().link.as_ref().expect(UNDECLARED_HOOK))();
+        (StoreClient::connect(self, store).await, link)
+    }
+
+    /// Returns the key of a lock that only this case uses.
+    pub(crate) fn key(&self, suffix: impl fmt::Display) -> Key {
+        Kind::Lock.key(&self.name_with(format_args!("/{suffix}")))
+    }
+}
+
+impl StoreClient {
+    async fn connect(t: &Trial, store: AnyStore) -> Self {
+        let label = t.next_contender_label().replace("contender", "client");
+        let mut client = Self { store, trial: t.clone(), label, connected_at: ServerTime::default() };
+        client.set_timeout(t.wait_limit());
+        client.connected_at = client.read(&t.key("connect")).await.now;
+        client
+    }
+
+    pub(crate) fn set_timeout(&self, timeout: Duration) {
+        let mut timeouts = Timeouts::default();
+        timeouts.op_timeout = timeout;
+        timeouts.connect_timeout = timeout;
+        self.store.set_timeouts(timeouts);
+    }
+
+    /// Returns a held lock or a set watermark, which no store may omit or delete. Two of them differ only in the nonce.
+    pub(crate) fn record(&self, key: &Key) -> Record {
+        let mut record = Record::new(key.name.clone());
+        record.nonce = OwnerId::random().to_string();
+        record.written = self.connected_at;
+        record.highest = 1;
+        if key.kind == Kind::Lock {
+            let deadline = self.connected_at + self.trial.wait_limit() * 8;
+            let owner = "0".repeat(32);
+            let holder = json!({ "owner": owner, "shared": false, "token": 1, "deadline": deadline, "about": "" });
+            record.holders.push(serde_json::from_value(holder).expect("it has the required fields"));
+        }
+        record
+    }
+
+    pub(crate) async fn read(&self, key: &Key) -> Snapshot<AnyVersion> {
+        let result = |snapshot: &Snapshot<AnyVersion>| {
+            format!("{} at {} us", describe(snapshot.stored.as_ref()), snapshot.now.as_micros())
+        };
+        self.call(format!("read({:?})", key.name.as_str()), self.store.read(key), result).await
+    }
+
+    /// Like [`read`](Self::read), after a fault that may have broken connections.
+    pub(crate) async fn read_after_fault(&self, key: &Key) -> Option<State> {
+        self.trial.retry_while_unavailable(|| self.store.read(key)).await.stored
+    }
+
+    /// Reads a record, and fails the case with `rule` unless it is in the state `expected`.
+    pub(crate) async fn reads(&self, key: &Key, expected: Option<&State>, rule: &str) -> Option<State> {
+        let actual = self.read(key).await.stored;
+        ensure_state(actual.as_ref(), expected, rule);
+        actual
+    }
+
+    /// Writes a new [`record`](Self::record). Returns `None` after a conflict.
+    pub(crate) async fn tries_to_write(&self, key: &Key, previous: Option<&State>) -> Option<State> {
+        let record = self.record(key);
+        let write = self.store.write(key, previous.map(|state| &state.version), &record);
+        let call = format!("write({:?}) over {}", key.name.as_str(), describe(previous));
+        let result = |state: &Option<State>| state.as_ref().map_or("conflict".into(), |state| describe(Some(state)));
+        let written = self.call(call, write, result).await?;
+        ensure!(written.record.as_ref() == Ok(&record), "write must return the new state, got {:?}", written.record);
+        Some(written)
+    }
+
+    /// Like [`tries_to_write`](Self::tries_to_write), and expects success.
+    pub(crate) async fn writes(&self, key: &Key, previous: Option<&State>) -> State {
+        let written = self.tries_to_write(key, previous).await;
+        written.unwrap_or_else(|| bail!("a write over the current state, {}, had a conflict", describe(previous)))
+    }
+
+    pub(crate) async fn delete(&self, key: &Key, state: &State) {
+        let call = format!("delete({:?}) of {}", key.name.as_str(), describe(Some(state)));
+        self.call(call, self.store.delete(key, &state.version), |()| "()".to_owned()).await;
+    }
+
+    pub(crate) async fn list(&self, kind: Kind, prefix: &str) -> (ServerTime, Vec<State>) {
+        let result =
+            |(now, states): &(ServerTime, Vec<State>)| format!("{} records at {} us", states.len(), now.as_micros());
+        self.call(format!("list({kind:?}, {prefix:?})"), self.store.list(kind, prefix), result).await
+    }
+
+    async fn call<T>(&self, name: String, call: impl Future<Output = Result<T>>, describe: impl Fn(&T) -> String) -> T {
+        let t = &self.trial;
+        let sent = t.clock().now();
+        let result = call.await;
+        let text = result.as_ref().map_or_else(ToString::to_string, describe);
+        t.call_log().record(sent, &self.label, &name, &format_args!("{text}"), t.clock().now().since(sent));
+        result.unwrap_or_else(|error| {
+            fail_with_error(error.kind(), Location::caller(), format!("{}: {name} failed: {error}", self.label))
+        })
+    }
+}
+
+impl Drop for StoreClient {
+    fn drop(&mut self) {
+        self.store.close();
+    }
+}
+
+/// Fails the case with `rule` unless both have the same content.
+#[track_caller]
+pub(crate) fn ensure_state(actual: Option<&State>, expected: Option<&State>, rule: &str) {
+    let is_same = actual.map(|state| &state.record) == expected.map(|state| &state.record);
+    ensure!(is_same, "{rule}: expected {}, got {}", describe(expected), describe(actual));
+}
+
+/// Names a state by the start of its nonce.
+pub(crate) fn describe(state: Option<&State>) -> String {
+    match state.map(|state| &state.record) {
+        None => "no record".to_owned(),
+        Some(Ok(record)) => format!("record {:.8}", record.nonce),
+        Some(Err(invalid)) => format!("a record that {invalid}"),
+    }
+}

@@ -1,0 +1,18 @@
+//! lockctl, with the scheme `pgtable`.
+use std::process::ExitCode;
+
+use lock_config::{Scheme, SchemeProperties, Schemes};
+use lock_pgtable::PgTable;
+use lock_record::RecordBackend;
+
+fn main() -> ExitCode {
+    let mut properties = SchemeProperties::default();
+    // More concurrent cases of `lockctl conformance` would exceed PostgreSQL's default of 100 connections.
+    properties.parallelism = Some(4);
+    let scheme = Scheme::new("pgtable", |url| PgTable::from_url(url).map(RecordBackend::<PgTable>::new))
+        .with_about("a PostgreSQL table")
+        .with_example("pgtable://localhost/database")
+        .with_timeout_options()
+        .with_properties(properties);
+    lock_cli::main_with(Schemes::builtin().with_scheme(scheme))
+}
