@@ -27,7 +27,7 @@ fn main() -> ExitCode {
         return worker::work(&config);
     }
     if env::var_os(support::BE_LOCKCTL).is_some() {
-        return lock_cli::main_with(backends::schemes());
+        return lock_cli::main_with(backends::schemes().with_scheme(network_faults::bypassing_scheme()));
     }
     let mut tests = Tests::default();
     backends::register(&mut tests);

@@ -25,7 +25,8 @@ use crate::time::ServerTime;
 /// Calls run concurrently and can be dropped at any await point, as the client does after its timeout. A dropped write
 /// may still take effect later. A connection that does not respond must not block later calls.
 ///
-/// `Suite::for_store` of the crate `lock-conformance` checks each of these rules, and those of the methods.
+/// `Suite::for_store` of the crate `lock-conformance` checks these rules, and those for versions, listings, deletions
+/// and watches.
 #[async_trait]
 pub trait Store: fmt::Debug + Send + Sync + 'static {
     /// Identifies one state of a record. It must not match a later state, even after a deletion. The record's
@@ -144,6 +145,11 @@ impl<V> Stored<V> {
     #[must_use]
     pub fn with_time(self, time: ServerTime) -> Self {
         Self { time: Some(time), ..self }
+    }
+
+    /// Returns the time from [`with_time`](Self::with_time).
+    pub fn time(&self) -> Option<ServerTime> {
+        self.time
     }
 }
 

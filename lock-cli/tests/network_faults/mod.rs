@@ -2,19 +2,21 @@
 use std::fs;
 use std::time::Duration;
 
+use lock_config::Scheme;
+use lock_file::{FileBackend, FileConfig};
 use lock_lab::{REDIS, tests};
 use lock_matrix::Kind::{self, Kubernetes, Redis, ZooKeeper};
 use lock_matrix::{Certificate, Deployment, Options, Tests};
 use serde_json::Value;
 
 use crate::support::shell::Shell;
-use crate::support::{Locks, PATIENCE, lives, within};
+use crate::support::{Locks, PATIENCE, done, lives, within};
 
 const PARTITION: &str = "client_outage::a_connection_that_fell_silent_is_replaced";
 
 pub(crate) fn register(tests: &mut Tests) {
     tests.add(None, tests![a_service_that_no_relay_can_cover_is_refused]);
-    tests.add(Some(REDIS), tests![a_run_without_the_flag_mentions_it]);
+    tests.add(Some(REDIS), tests![a_backend_that_bypasses_the_relay_is_refused, a_run_without_the_flag_mentions_it]);
     tests.on_servers(tls_verifies_the_name_of_the_server).in_ci(&[Redis, ZooKeeper, Kubernetes]);
     tests.on_servers(the_whole_suite_passes);
     tests.on_each(the_whole_suite_passes_over_tls).only(&[Redis]);
@@ -99,9 +101,25 @@ async fn a_service_that_no_relay_can_cover_is_refused() {
     shell.expect("lockctl conformance --network-faults --config c.toml", "", 78, "a migration has two services").await;
 }
 
+/// Its backend ignores the host of the URL.
+pub(crate) fn bypassing_scheme() -> Scheme {
+    Scheme::new("bypassing", |url| Ok(FileBackend::new(FileConfig::new(url.path()))))
+}
+
+async fn a_backend_that_bypasses_the_relay_is_refused() {
+    let service = Deployment::start(Redis).await;
+    let directory = tempfile::tempdir().unwrap();
+    let url = format!("bypassing://{}{}", service.addresses()[0], directory.path().display());
+    let locks = Locks::at(url).by(std::env::current_exe().unwrap());
+    let output = done(&mut locks.lockctl(&["conformance", "--network-faults"])).await;
+    assert!(output.status == Some(78) && output.stderr.contains("bypasses the relay"), "{output:?}");
+}
+
 async fn a_run_without_the_flag_mentions_it() {
     let service = Deployment::start(Redis).await;
     let script = format!("lockctl conformance {PARTITION} --url \"$1\"");
     Shell::new().expect(&script, &service.url(), 0, "pass --network-faults").await;
     Shell::new().expect(&format!("{script} --fail-if-empty"), &service.url(), 1, "no conformance case ran").await;
+    let local = done(&mut Locks::new().lockctl(&["conformance", PARTITION])).await;
+    assert!(local.stdout.contains("with_link") && !local.stdout.contains("--network-faults"), "{local:?}");
 }

@@ -15,22 +15,28 @@ use crate::markdown::{only, project};
 
 const PAGE: &str = "writing-a-backend.md";
 
-/// Points each git dependency to this checkout.
-fn with_local_dependencies(manifest: &str) -> String {
-    let localize = |line: &str| {
-        let name = line.split(' ').next().unwrap_or_default();
-        let directory = project(&name.replace("lock-conformance", "tests/conformance"));
-        line.replace("git = \"URL\"", &format!("path = {directory:?}")) + "\n"
-    };
-    manifest.lines().map(localize).collect()
+/// Commits the working tree to a new repository, and returns its git URL in quotes.
+fn publish(directory: &Path) -> String {
+    const SCRIPT: &str = r#"
+        rm -rf "$0" && mkdir -p "$0"
+        git ls-files -z --cached --others --exclude-standard | tar -c --null --ignore-failed-read -T - | tar -x -C "$0"
+        cd "$0" && git init -q && git add .
+        git -c user.name=test -c user.email=test@localhost -c commit.gpgsign=false commit -qm snapshot"#;
+    let mut shell = Command::new("sh");
+    // In a git hook, the environment names the real repository.
+    shell.env_clear().env("PATH", std::env::var("PATH").unwrap()).current_dir(project(""));
+    assert!(shell.args(["-ec", SCRIPT]).arg(directory).status().unwrap().success());
+    format!("\"file://{}\"", directory.display())
 }
 
 #[tokio::test]
 #[ignore = "it builds another lockctl: run scripts/test --full packaging"]
 async fn the_page_is_a_complete_crate() {
+    let work = Path::new(env!("CARGO_TARGET_TMPDIR")).join("new-backend");
+    let url = publish(&work.join("repository"));
     let directory = tempfile::tempdir().unwrap();
     for (file, text) in [
-        ("Cargo.toml", with_local_dependencies(&only(PAGE, "The manifest", "toml"))),
+        ("Cargo.toml", only(PAGE, "The manifest", "toml").replace("\"URL\"", &url)),
         ("schema.sql", only(PAGE, "The store and its URL", "sql")),
         ("src/lib.rs", only(PAGE, "The store and its URL", "rust,ignore")),
         ("tests/conformance.rs", only(PAGE, "The test", "rust,ignore")),
@@ -47,7 +53,7 @@ async fn the_page_is_a_complete_crate() {
     let script = only(PAGE, "Running it", "sh").replace("5432", &server.address().port().to_string());
     let mut shell = Command::new("timeout");
     shell.args(["30m", "sh", "-ec", &script]).current_dir(&directory).env_remove("RUSTC_WORKSPACE_WRAPPER");
-    shell.env("CARGO_TARGET_DIR", Path::new(env!("CARGO_TARGET_TMPDIR")).join("new-backend"));
+    shell.env("CARGO_TARGET_DIR", work.join("target"));
     let output = shell.envs([("CC", "false"), ("CXX", "false"), ("PROTOC", "false")]).output().unwrap();
     let stdout = String::from_utf8_lossy(&output.stdout);
     assert!(output.status.success(), "{stdout}\n{}", String::from_utf8_lossy(&output.stderr));

@@ -4,7 +4,8 @@ use std::time::Duration;
 use lock_core::{Error, ErrorKind, LockUrl, Result, async_trait};
 use lock_record::{Key, Kind, Properties, Record, ServerTime, Snapshot, Store, Stored};
 use sqlx::postgres::{PgConnectOptions, PgPoolOptions};
-use sqlx::{PgPool, query, query_as, query_scalar};
+use sqlx::{Connection, PgConnection, PgPool, query, query_as, query_scalar};
+use tokio::time::timeout;
 
 /// One client of the table.
 #[derive(Debug)]
@@ -22,7 +23,7 @@ impl PgTable {
         let ([host], false) = (settings.hosts(), database.is_empty()) else {
             return Err(settings.invalid("expected pgtable://HOST/DATABASE"));
         };
-        let mut options = PgConnectOptions::new().host(host.name()).port(host.port().unwrap_or(5432));
+        let mut options = PgConnectOptions::new_without_pgpass().host(host.name()).port(host.port().unwrap_or(5432));
         options = options.database(database).username(settings.user().unwrap_or("postgres"));
         if let Some(password) = settings.password() {
             options = options.password(password.expose());
@@ -31,8 +32,15 @@ impl PgTable {
         settings.finish()?;
         // Without these timers, a pool can be created outside a runtime.
         let pool = PgPoolOptions::new().idle_timeout(None).max_lifetime(None).max_connections(4);
+        let pool = pool.after_release(|connection, _| Box::pin(check(connection)));
         Ok(Self(pool.connect_lazy_with(options)))
     }
+}
+
+/// After a dropped call, the pool would wait for a dead connection without a timeout. An error makes it close that.
+async fn check(connection: &mut PgConnection) -> sqlx::Result<bool> {
+    timeout(Duration::from_secs(1), connection.ping()).await.map_err(std::io::Error::from)??;
+    Ok(true)
 }
 
 #[async_trait]

@@ -10,7 +10,7 @@ use std::sync::Arc;
 
 use lock_config::Schemes;
 use lock_conformance::{Service as Tested, Suite};
-use lock_core::{Backend, Scope};
+use lock_core::Backend;
 use tokio::runtime::Runtime;
 
 use self::faults::RelayedService;
@@ -89,7 +89,10 @@ pub(crate) fn conformance(args: &ConformanceArgs, schemes: &Schemes, runtime: &R
         }
     }
     let service = Service::find(&args.service, schemes)?;
-    let relayed = if args.network_faults { Some(RelayedService::new(&service, schemes)?) } else { None };
+    let (relayed, could_relay) = match RelayedService::new(&service, schemes) {
+        relayed if args.network_faults => (Some(relayed?), true),
+        relayed => (None, relayed.is_ok()),
+    };
     // Otherwise every case would fail in its own way, where one line would do.
     let locks = runtime.block_on(service.connect(schemes))?;
     runtime.block_on(locks.close(CLOSE_WITHIN));
@@ -114,7 +117,7 @@ pub(crate) fn conformance(args: &ConformanceArgs, schemes: &Schemes, runtime: &R
     if let Some(cases) = service.properties.iter().filter_map(|scheme| scheme.parallelism).min() {
         suite = suite.with_parallelism(cases.max(1));
     }
-    if !args.network_faults && locks.capabilities().scope == Scope::Network {
+    if could_relay {
         suite = suite.with_link_hint("To run the cases that need Service::with_link, pass --network-faults.");
     }
     Ok(suite.run_with(arguments))

@@ -265,7 +265,8 @@ fn check_history(t: &Trial, lines: Vec<Line>, probed: ProbeResults, ttl: Duratio
 /// Returns how long a grant of `ttl` may remain visible, on a machine that stalled for up to `lag`.
 fn limits(t: &Trial, ttl: Duration, lag: Duration) -> Limits {
     let lives = t.expired_by(BootTime::from_boot(Duration::ZERO), ttl).since_boot();
-    Limits { lives, late: t.time_scale().limit(MAX_SCHEDULING_DELAY) + lag * 4 }
+    let delay = if t.version() < 8 { MAX_SCHEDULING_DELAY } else { t.time_scale().limit(MAX_SCHEDULING_DELAY) };
+    Limits { lives, late: delay + lag * 4 }
 }
 
 async fn ensure_all_are_free(t: &Trial, names: &[LockName]) {

@@ -3,7 +3,7 @@ use std::fmt;
 use std::panic::Location;
 use std::time::Duration;
 
-use lock_core::{OwnerId, Result, Timeouts};
+use lock_core::{ErrorKind, OwnerId, Result, Timeouts};
 use lock_record::{Key, Kind, Record, ServerTime, Snapshot};
 use serde_json::json;
 
@@ -80,7 +80,7 @@ impl StoreClient {
         let result = |snapshot: &Snapshot<AnyVersion>| {
             format!("{} at {} us", describe(snapshot.stored.as_ref()), snapshot.now.as_micros())
         };
-        self.call(format!("read({:?})", key.name.as_str()), self.store.read(key), result).await
+        succeeded(self.call(format!("read({:?})", key.name.as_str()), self.store.read(key), result).await)
     }
 
     /// Like [`read`](Self::read), after a fault that may have broken connections.
@@ -97,13 +97,21 @@ impl StoreClient {
 
     /// Writes a new [`record`](Self::record). Returns `None` after a conflict.
     pub(crate) async fn tries_to_write(&self, key: &Key, previous: Option<&State>) -> Option<State> {
+        succeeded(self.races_to_write(key, previous).await)
+    }
+
+    /// Like [`tries_to_write`](Self::tries_to_write), but returns `Unavailable`, with which a server may abort the
+    /// loser of a race.
+    pub(crate) async fn races_to_write(&self, key: &Key, previous: Option<&State>) -> Result<Option<State>> {
         let record = self.record(key);
         let write = self.store.write(key, previous.map(|state| &state.version), &record);
         let call = format!("write({:?}) over {}", key.name.as_str(), describe(previous));
         let result = |state: &Option<State>| state.as_ref().map_or("conflict".into(), |state| describe(Some(state)));
         let written = self.call(call, write, result).await?;
-        ensure!(written.record.as_ref() == Ok(&record), "write must return the new state, got {:?}", written.record);
-        Some(written)
+        if let Some(state) = &written {
+            ensure!(state.record.as_ref() == Ok(&record), "write must return the new state, got {:?}", state.record);
+        }
+        Ok(written)
     }
 
     /// Like [`tries_to_write`](Self::tries_to_write), and expects success.
@@ -113,26 +121,42 @@ impl StoreClient {
     }
 
     pub(crate) async fn delete(&self, key: &Key, state: &State) {
+        succeeded(self.races_to_delete(key, state).await);
+    }
+
+    pub(crate) async fn races_to_delete(&self, key: &Key, state: &State) -> Result<()> {
         let call = format!("delete({:?}) of {}", key.name.as_str(), describe(Some(state)));
-        self.call(call, self.store.delete(key, &state.version), |()| "()".to_owned()).await;
+        self.call(call, self.store.delete(key, &state.version), |()| "()".to_owned()).await
     }
 
     pub(crate) async fn list(&self, kind: Kind, prefix: &str) -> (ServerTime, Vec<State>) {
         let result =
             |(now, states): &(ServerTime, Vec<State>)| format!("{} records at {} us", states.len(), now.as_micros());
-        self.call(format!("list({kind:?}, {prefix:?})"), self.store.list(kind, prefix), result).await
+        succeeded(self.call(format!("list({kind:?}, {prefix:?})"), self.store.list(kind, prefix), result).await)
     }
 
-    async fn call<T>(&self, name: String, call: impl Future<Output = Result<T>>, describe: impl Fn(&T) -> String) -> T {
+    /// Logs a call, and fails the case after any error but `Unavailable`.
+    async fn call<T>(
+        &self,
+        name: String,
+        call: impl Future<Output = Result<T>>,
+        describe: impl Fn(&T) -> String,
+    ) -> Result<T> {
         let t = &self.trial;
         let sent = t.clock().now();
         let result = call.await;
         let text = result.as_ref().map_or_else(ToString::to_string, describe);
         t.call_log().record(sent, &self.label, &name, &format_args!("{text}"), t.clock().now().since(sent));
-        result.unwrap_or_else(|error| {
-            fail_with_error(error.kind(), Location::caller(), format!("{}: {name} failed: {error}", self.label))
-        })
+        match result.map_err(|error| error.in_context(format_args!("{}: {name}", self.label))) {
+            Err(error) if error.kind() != ErrorKind::Unavailable => bail!("{error}"),
+            result => result,
+        }
     }
+}
+
+/// Fails the case after an error.
+pub(crate) fn succeeded<T>(result: Result<T>) -> T {
+    result.unwrap_or_else(|error| fail_with_error(error.kind(), Location::caller(), error.to_string()))
 }
 
 impl Drop for StoreClient {

@@ -22,7 +22,12 @@ pub(crate) fn erase(store: impl Store) -> AnyStore {
 struct Erased<S>(S);
 
 fn erase_version<V: Send + Sync + 'static>(stored: Stored<V>) -> State {
-    State::new(Arc::new(stored.version), stored.record).with_revision(stored.revision)
+    let time = stored.time();
+    let state = State::new(Arc::new(stored.version), stored.record).with_revision(stored.revision);
+    match time {
+        Some(time) => state.with_time(time),
+        None => state,
+    }
 }
 
 fn restore<V: 'static>(version: &AnyVersion) -> &V {

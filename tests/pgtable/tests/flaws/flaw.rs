@@ -13,6 +13,8 @@ pub(crate) enum Flaw {
     /// Reads it after the response.
     ClientClock,
     ClientClockBeforeRequest,
+    ClientClockIfMissing,
+    ClientClockInCreation,
     ClientClockInListing,
     /// Its time has whole seconds.
     UndeclaredRounding,
@@ -31,6 +33,7 @@ pub(crate) enum Flaw {
     /// A backslash escapes the next character, as in `LIKE`.
     PrefixIsAPattern,
     ListsBothKinds,
+    ListsOnlyHeldLocks,
     WatchEndsAfterASecond,
     WatchStallsAfterASecond,
     WatchMissesDeletions,
@@ -39,6 +42,7 @@ pub(crate) enum Flaw {
     OutageIsMissing,
     OutageIsEmptyListing,
     OutageIsConflict,
+    /// Once and immediately, if the server accepts a connection.
     ResendsWrites,
     /// The next read gets it.
     KeepsDroppedResponse,
@@ -47,13 +51,15 @@ pub(crate) enum Flaw {
 }
 
 /// Each flaw, its case, and the part of the failure that states the rule.
-pub(crate) const FLAWS: [(Flaw, &str, &str); 31] = [
+pub(crate) const FLAWS: [(Flaw, &str, &str); 34] = [
     (Flaw::CaseInsensitiveKeys, "keys_are_compared_byte_by_byte", "byte by byte"),
     (Flaw::TruncatedKeys, "keys_are_compared_byte_by_byte", "byte by byte"),
     (Flaw::KindIgnored, "locks_and_watermarks_have_separate_keys", "the kind must be"),
     (Flaw::ReadCache, "a_read_returns_the_latest_write_of_any_client", "latest committed write"),
     (Flaw::ClientClock, "the_time_of_a_read_is_the_servers", "must be the server's"),
     (Flaw::ClientClockBeforeRequest, "the_time_of_a_read_is_the_servers", "must be the server's"),
+    (Flaw::ClientClockIfMissing, "the_time_for_a_missing_record_is_the_servers", "must be the server's"),
+    (Flaw::ClientClockInCreation, "the_time_for_a_missing_record_is_the_servers", "must be the server's"),
     (Flaw::ClientClockInListing, "the_time_of_a_listing_is_the_servers", "must be the server's"),
     (Flaw::UndeclaredRounding, "the_time_is_within_the_declared_margin", "declared margin"),
     (Flaw::CreationOverwrites, "a_creation_over_a_record_is_a_conflict", "if the record exists"),
@@ -68,6 +74,7 @@ pub(crate) const FLAWS: [(Flaw, &str, &str); 31] = [
     (Flaw::FirstPageOnly, "a_listing_of_many_pages_is_complete", "must be complete"),
     (Flaw::PrefixIsAPattern, "a_listing_takes_its_prefix_literally", "must be complete"),
     (Flaw::ListsBothKinds, "a_listing_has_the_latest_states_of_one_kind", "no other kind"),
+    (Flaw::ListsOnlyHeldLocks, "a_listing_has_the_unused_locks_to_delete", "without holders"),
     (Flaw::WatchEndsAfterASecond, "a_watch_reports_the_latest_state", "its stream ended"),
     (Flaw::WatchStallsAfterASecond, "a_watch_reports_the_latest_state", "must report"),
     (Flaw::WatchMissesDeletions, "a_watch_reports_a_deletion", "a deleted record"),

@@ -26,20 +26,25 @@ const CONCURRENT_RUNS: usize = 4;
 fn main() -> ExitCode {
     let mut tests = vec![
         Trial::test("each_case_has_a_flaw", || each_case_has_a_flaw().map_err(Into::into)),
-        on_server("missing_hooks_are_reported".into(), missing_hooks_are_reported),
+        on_server("missing_hooks_are_reported", missing_hooks_are_reported),
+        on_server("the_correct_store_passes", the_correct_store_passes),
     ];
-    for runs in [1, RUNS] {
-        let name = |name: String| if runs == 1 { name } else { Extra::SLOW.tag(&format!("{name}, {runs} times")) };
-        tests.push(on_server(name("the_correct_store_passes".into()), move || passes(runs)));
-        for (flaw, case, rule) in FLAWS {
-            tests.push(on_server(name(format!("{flaw:?}::fails::{case}")), move || fails(flaw, case, rule, runs)));
-        }
+    for run in 1..=RUNS {
+        tests.push(on_server(
+            &Extra::SLOW.tag(&format!("the_correct_store_passes, run {run}")),
+            the_correct_store_passes,
+        ));
+    }
+    for (flaw, case, rule) in FLAWS {
+        let name = format!("{flaw:?}::fails::{case}");
+        tests.push(on_server(&name, move || fails(flaw, case, rule, 1)));
+        tests.push(on_server(&Extra::SLOW.tag(&format!("{name}, {RUNS} runs")), move || fails(flaw, case, rule, RUNS)));
     }
     libtest_mimic::run(&Arguments::from_args(), tests).exit_code()
 }
 
-fn on_server(name: String, test: impl FnOnce() + Send + 'static) -> Trial {
-    trial(Some(POSTGRES), &name, async || spawn_blocking(test).await.unwrap())
+fn on_server(name: &str, test: impl FnOnce() + Send + 'static) -> Trial {
+    trial(Some(POSTGRES), name, async || spawn_blocking(test).await.unwrap())
 }
 
 fn start_server(flaw: Flaw) -> Arc<Server> {
@@ -47,6 +52,10 @@ fn start_server(flaw: Flaw) -> Arc<Server> {
     let mut schema = include_str!("../../schema.sql").to_owned();
     if flaw == Flaw::UnloggedTable {
         schema = schema.replace("TABLE", "UNLOGGED TABLE");
+    }
+    // The loser of a race then gets an error instead of a conflict, which is allowed.
+    if flaw == Flaw::None {
+        schema += "ALTER DATABASE postgres SET default_transaction_isolation = 'repeatable read'";
     }
     assert!(psql(server.address()).args(["-q", "-c", &schema]).status().unwrap().success());
     Arc::new(server)
@@ -57,9 +66,8 @@ fn suite(flaw: Flaw) -> Suite {
         let server = start_server(flaw);
         let address = server.address();
         let generations = Generations::default();
-        let open = move |address: SocketAddr, database: &str| {
-            FlawedStore::new(&format!("pgtable://{address}/{database}"), flaw, generations.clone())
-        };
+        let open =
+            move |address: SocketAddr, database: &str| FlawedStore::new(address, database, flaw, generations.clone());
         let [direct, linked, rejected] = [(); 3].map(|()| open.clone());
         let service = StoreService::new(move || direct(address, "postgres"))
             .with_rejected_client(move || rejected(address, "missing"))
@@ -100,10 +108,9 @@ fn fails(flaw: Flaw, case: &str, rule: &str, runs: usize) {
     }
 }
 
-fn passes(runs: usize) {
+fn the_correct_store_passes() {
     let suite = suite(Flaw::None);
-    let cases = Vec::from_iter(store_cases(&suite)).repeat(runs);
-    for (case, outcome) in outcomes(&suite, &cases) {
+    for (case, outcome) in outcomes(&suite, &Vec::from_iter(store_cases(&suite))) {
         match outcome {
             Outcome::Passed => {}
             Outcome::Skipped(reason) if reason == "needs TokenSource::Revision" => {}
@@ -122,8 +129,8 @@ fn each_case_has_a_flaw() -> Result<(), String> {
 fn missing_hooks_are_reported() {
     let start = || {
         let server = start_server(Flaw::None);
-        let url = move || format!("pgtable://{}/postgres", server.address());
-        Ok::<_, String>(StoreService::new(move || FlawedStore::new(&url(), Flaw::ClientClock, Generations::default())))
+        let open = move || FlawedStore::new(server.address(), "postgres", Flaw::ClientClock, Generations::default());
+        Ok::<_, String>(StoreService::new(open))
     };
     let suite = Suite::for_store("without hooks", start);
     for (name, hook) in [

@@ -1,5 +1,6 @@
 //! The manual's store with one flaw.
 use std::collections::HashMap;
+use std::net::{SocketAddr, TcpStream};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -8,7 +9,7 @@ use lock_core::{ErrorKind, LockName, Notice, Result, Watching, async_trait};
 use lock_pgtable::PgTable;
 use lock_record::{Key, Kind, Properties, Record, ServerTime, Snapshot, Store, Stored, TokenSource};
 use sqlx::postgres::PgListener;
-use tokio::time::{Instant, sleep};
+use tokio::time::Instant;
 
 use crate::flaw::Flaw;
 use crate::watch::{until_disconnected, watch};
@@ -20,7 +21,7 @@ pub(crate) type Generations = Arc<Mutex<HashMap<String, u64>>>;
 
 #[derive(Debug)]
 pub(crate) struct FlawedStore {
-    url: String,
+    address: SocketAddr,
     table: Arc<PgTable>,
     flaw: Flaw,
     generations: Generations,
@@ -31,9 +32,10 @@ pub(crate) struct FlawedStore {
 }
 
 impl FlawedStore {
-    pub(crate) fn new(url: &str, flaw: Flaw, generations: Generations) -> Self {
+    pub(crate) fn new(address: SocketAddr, database: &str, flaw: Flaw, generations: Generations) -> Self {
+        let url = format!("pgtable://{address}/{database}");
         Self {
-            url: url.to_owned(),
+            address,
             table: Arc::new(PgTable::from_url(&url.parse().unwrap()).unwrap()),
             flaw,
             generations,
@@ -114,12 +116,12 @@ impl FlawedStore {
             }
             (Flaw::OutageIsConflict, _) => Ok(self.table.write(key, previous, record).await.ok().flatten()),
             (Flaw::ResendsWrites, _) => match self.table.write(key, previous, record).await {
-                Err(_) => {
-                    sleep(Duration::from_millis(100)).await;
-                    self.table.write(key, previous, record).await
-                }
+                Err(_) if TcpStream::connect(self.address).is_ok() => self.table.write(key, previous, record).await,
                 result => result,
             },
+            (Flaw::ClientClockInCreation, None) => {
+                Ok(self.table.write(key, previous, record).await?.map(|stored| stored.with_time(client_time())))
+            }
             _ => self.table.write(key, previous, record).await,
         }
     }
@@ -166,6 +168,7 @@ impl Store for FlawedStore {
         let now = match self.flaw {
             Flaw::ClientClock => client_time(),
             Flaw::ClientClockBeforeRequest => started,
+            Flaw::ClientClockIfMissing if snapshot.stored.is_none() => started,
             Flaw::UndeclaredRounding => ServerTime::from_micros(snapshot.now.as_micros() / 1_000_000 * 1_000_000),
             _ => snapshot.now,
         };
@@ -187,6 +190,7 @@ impl Store for FlawedStore {
         };
         match self.flaw {
             Flaw::ClientClockInListing => now = client_time(),
+            Flaw::ListsOnlyHeldLocks => records.retain(|it| it.record.as_ref().is_ok_and(|it| !it.holders.is_empty())),
             Flaw::FirstPageOnly => records.truncate(1000),
             Flaw::ListsBothKinds if kind == Kind::Lock => {
                 records.extend(self.table.list(Kind::Watermark, prefix).await?.1)
@@ -217,7 +221,7 @@ impl Store for FlawedStore {
         if self.flaw != Flaw::WatchStallsAfterAnError {
             return Some(states);
         }
-        let listener = PgListener::connect(&self.url.replace("pgtable://", "postgres://postgres@")).await.ok()?;
+        let listener = PgListener::connect(&format!("postgres://postgres@{}/postgres", self.address)).await.ok()?;
         Some(until_disconnected(states, listener))
     }
 }

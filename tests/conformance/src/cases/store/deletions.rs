@@ -36,11 +36,10 @@ async fn a_racing_delete_does_not_remove_a_new_state(t: &Trial) {
             if number % 2 == 1 {
                 writer.read(&key).await;
             }
-            writer.tries_to_write(&key, read.as_ref()).await
+            writer.races_to_write(&key, read.as_ref()).await
         };
-        let ((), written) = tokio::join!(deleter.delete(&key, &created), write);
-        if written.is_some() {
-            writer.reads(&key, written.as_ref(), "a delete must compare the version atomically").await;
+        if let (_, Ok(Some(written))) = tokio::join!(deleter.races_to_delete(&key, &created), write) {
+            writer.reads(&key, Some(&written), "a delete must compare the version atomically").await;
         }
     }
 }

@@ -3,15 +3,16 @@ use std::pin::pin;
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use lock_core::{ErrorKind, Result};
+use lock_core::ErrorKind;
 use lock_record::Kind;
 use tokio::time::{sleep, timeout};
 
+use super::sweep::{Sweep, reset_during};
 use crate::Trial;
-use crate::store::client::{describe, ensure_state};
+use crate::store::client::{describe, ensure_state, succeeded};
 use crate::suite::case::cases;
-use crate::suite::failure::{bail, ensure};
-use crate::suite::network::{Link, Network};
+use crate::suite::failure::{bail, ensure, too_slow};
+use crate::suite::network::Network;
 use crate::trial::hooks::UNDECLARED_HOOK;
 
 cases! { "store":
@@ -24,6 +25,9 @@ cases! { "store":
 }
 
 const RULE: &str = "a failure must be an error, never a missing record or a conflict";
+
+/// Each response then meets both kinds of reset, even if a timer is late.
+const ROUNDS_PER_DELAY: u32 = 5;
 
 async fn a_rejected_call_is_an_error(t: &Trial) {
     let client = t.store_client().await;
@@ -47,10 +51,10 @@ async fn a_failed_read_is_not_a_missing_record(t: &Trial) {
     let (client, link) = t.store_client_over_link().await;
     let key = t.key("a");
     let state = client.writes(&key, None).await;
-    let mut sweep = Sweep::new(t, link);
-    while !sweep.is_done {
+    let mut sweep = Sweep::new(t, link, ROUNDS_PER_DELAY);
+    while !sweep.is_done() {
         client.read_after_fault(&key).await;
-        if let Ok(snapshot) = sweep.reset_during(client.store.read(&key)).await {
+        if let Ok(snapshot) = sweep.interrupt(client.store.read(&key)).await {
             ensure_state(snapshot.stored.as_ref(), Some(&state), RULE);
         }
     }
@@ -60,10 +64,10 @@ async fn a_failed_listing_is_not_a_short_one(t: &Trial) {
     let (client, link) = t.store_client_over_link().await;
     let key = t.key("a");
     let state = client.writes(&key, None).await;
-    let mut sweep = Sweep::new(t, link);
-    while !sweep.is_done {
+    let mut sweep = Sweep::new(t, link, ROUNDS_PER_DELAY);
+    while !sweep.is_done() {
         client.read_after_fault(&key).await;
-        if let Ok((_, listed)) = sweep.reset_during(client.store.list(Kind::Lock, t.name().as_str())).await {
+        if let Ok((_, listed)) = sweep.interrupt(client.store.list(Kind::Lock, t.name().as_str())).await {
             ensure!(listed.iter().any(|it| it.record == state.record), "{RULE}, but a listing lacks a held lock");
         }
     }
@@ -74,26 +78,33 @@ async fn a_failed_write_is_not_resent_or_a_conflict(t: &Trial) {
     let direct = t.store_client().await;
     let (client, link) = t.store_client_over_link().await;
     client.writes(&t.key("first"), None).await;
-    for what in ["creation", "replacement"] {
-        let mut sweep = Sweep::new(t, link.clone());
-        while !sweep.is_done {
-            let key = t.key(format_args!("{what}-{}", sweep.round));
-            if what == "replacement" {
-                direct.writes(&key, None).await;
-            }
+    let delay = t.op_timeout() / 3;
+    for outage in [Duration::ZERO, delay] {
+        let key = t.key(outage.as_millis());
+        for what in ["creation", "replacement"] {
             let before = client.read_after_fault(&key).await;
             let record = client.record(&key);
-            let write = client.store.write(&key, before.as_ref().map(|state| &state.version), &record);
-            match sweep.reset_during(write).await {
-                Ok(None) => bail!("{RULE}, and a write must not be resent, but an interrupted {what} had a conflict"),
-                Ok(written) => _ = direct.reads(&key, written.as_ref(), "a write that succeeds must be stored").await,
-                Err(error) if error.had_no_effect() => {
-                    direct.reads(&key, before.as_ref(), "an error without effect must have none").await;
+            link.set(Network::Slow(delay));
+            let mut write = pin!(client.store.write(&key, before.as_ref().map(|state| &state.version), &record));
+            let is_stored = async {
+                while !direct.read(&key).await.stored.is_some_and(|state| state.record.as_ref() == Ok(&record)) {
+                    sleep(Duration::from_millis(10)).await;
                 }
+            };
+            tokio::select! {
+                biased;
+                result = &mut write => {
+                    ensure!(succeeded(result).is_some(), "a {what} over the current state had a conflict");
+                    too_slow("the response to a write arrived before another client had seen its record");
+                }
+                () = is_stored => {}
+            }
+            match reset_during(&link, outage, write).await {
+                Ok(Some(_)) => {}
+                Ok(None) => bail!("{RULE}, and a write must not be resent, but an interrupted {what} had a conflict"),
                 Err(error) => ensure!(
-                    error.kind() == ErrorKind::Unavailable,
-                    "an unknown outcome must be Unavailable, got {:?}: {error}",
-                    error.kind()
+                    error.kind() == ErrorKind::Unavailable && !error.had_no_effect(),
+                    "an unknown outcome must be Unavailable, and not without effect, but a {what} returned {error:?}"
                 ),
             }
         }
@@ -106,8 +117,8 @@ async fn a_dropped_call_does_not_affect_later_ones(t: &Trial) {
     let [dropped, next] = [t.key("dropped"), t.key("next")];
     client.writes(&dropped, None).await;
     let state = client.writes(&next, None).await;
-    let mut sweep = Sweep::new(t, link);
-    while !sweep.is_done {
+    let mut sweep = Sweep::new(t, link, ROUNDS_PER_DELAY);
+    while !sweep.is_done() {
         let read_and_write = async {
             let version = client.store.read(&dropped).await?.stored.map(|state| state.version);
             client.store.write(&dropped, version.as_ref(), &client.record(&dropped)).await
@@ -119,68 +130,35 @@ async fn a_dropped_call_does_not_affect_later_ones(t: &Trial) {
     }
 }
 
+/// The connections die while they are idle, and during each request of the calls, which the client then drops.
 async fn a_dead_connection_does_not_block_later_calls(t: &Trial) {
     let (client, link) = t.store_client_over_link().await;
     let key = t.key("a");
     let state = client.writes(&key, None).await;
-    // A pool then has several connections.
-    join_all((0..2).map(|_| client.read(&key))).await;
+    // The store's own timeout elapses first, if it has one.
     client.set_timeout(t.op_timeout());
-    link.set(Network::Forgotten);
-    let retries = async {
-        loop {
-            // The store's own timeout elapses first, if it has one.
-            match timeout(t.op_timeout() * 5 / 4, client.store.read(&key)).await {
-                Ok(Ok(snapshot)) => return ensure_state(snapshot.stored.as_ref(), Some(&state), RULE),
-                Ok(Err(_)) | Err(_) => sleep(t.ttl() / 10).await,
+    let read = async || timeout(t.op_timeout() * 5 / 4, client.store.read(&key)).await.ok()?.ok();
+    // Enough concurrent calls to occupy a small pool.
+    let reads = async || Vec::from_iter(join_all((0..12).map(|_| read())).await.into_iter().flatten());
+    let mut sweep = Sweep::new(t, link, 2);
+    while !sweep.is_done() {
+        reads().await;
+        sweep.delay_and_run(async { Ok(reads().await) }).await;
+        sweep.link.set(Network::Forgotten);
+        let retries = async {
+            loop {
+                match reads().await {
+                    snapshots if snapshots.is_empty() => sleep(t.ttl() / 10).await,
+                    snapshots => return snapshots,
+                }
             }
-        }
-    };
-    let limit = t.wait_limit() * 2;
-    let recovered = timeout(limit, retries).await;
-    link.set(Network::Healthy);
-    ensure!(recovered.is_ok(), "a dead connection must not block later calls, but no read succeeded in {limit:?}");
-}
-
-/// Interrupts a call a little later in each round, until it completes first. Responses are delayed meanwhile, so that
-/// each request of the call is interrupted after the server has executed it.
-struct Sweep<'a> {
-    t: &'a Trial,
-    link: Link,
-    round: u32,
-    is_done: bool,
-}
-
-impl<'a> Sweep<'a> {
-    fn new(t: &'a Trial, link: Link) -> Self {
-        Self { t, link, round: 0, is_done: false }
-    }
-
-    fn delay(&self) -> Duration {
-        self.t.op_timeout() / 10
-    }
-
-    /// Returns `None` if the time of this round elapses first. It leaves the responses delayed.
-    async fn delay_and_run<T>(&mut self, call: impl Future<Output = Result<T>>) -> Option<Result<T>> {
-        self.link.set(Network::Slow(self.delay()));
-        let result = timeout(self.delay() / 3 * self.round, call).await.ok();
-        self.round += 1;
-        self.is_done = matches!(result, Some(Ok(_)));
-        result
-    }
-
-    /// Resets the connections during `call`, and refuses new ones for a moment.
-    async fn reset_during<T>(&mut self, call: impl Future<Output = Result<T>>) -> Result<T> {
-        let mut call = pin!(call);
-        if let Some(result) = self.delay_and_run(&mut call).await {
-            self.link.set(Network::Healthy);
-            return result;
-        }
-        self.link.set(Network::Refused);
-        let outage = async {
-            sleep(self.delay() / 3).await;
-            self.link.set(Network::Healthy);
         };
-        tokio::join!(call, outage).0
+        let limit = t.wait_limit();
+        let recovered = timeout(limit, retries).await;
+        sweep.link.set(Network::Healthy);
+        let Ok(snapshots) = recovered else {
+            bail!("a dead connection must not block later calls, but no read succeeded in {limit:?}");
+        };
+        snapshots.iter().for_each(|snapshot| ensure_state(snapshot.stored.as_ref(), Some(&state), RULE));
     }
 }

@@ -1,10 +1,10 @@
 //! A listing has every held lock or set watermark with its prefix.
 use futures_util::{StreamExt, stream};
-use lock_record::{Key, Kind};
+use lock_record::{Key, Kind, Record};
 
 use super::keys::SIMILAR_NAMES;
 use crate::Trial;
-use crate::store::client::{StoreClient, ensure_state};
+use crate::store::client::{StoreClient, ensure_state, succeeded};
 use crate::store::erased::State;
 use crate::suite::case::cases;
 use crate::suite::failure::ensure;
@@ -13,6 +13,7 @@ cases! { "store":
     a_listing_of_many_pages_is_complete since 8,
     a_listing_takes_its_prefix_literally since 8,
     a_listing_has_the_latest_states_of_one_kind since 8,
+    a_listing_has_the_unused_locks_to_delete since 8 needs Deletion,
 }
 
 /// Many services return at most 1,000 items per request.
@@ -41,10 +42,14 @@ async fn remove(client: &StoreClient, key: &Key, state: &State) {
     if client.store.properties().can_delete {
         let _ = client.store.delete(key, &state.version).await;
     } else {
-        let mut released = client.record(key);
-        released.holders.clear();
-        let _ = client.store.write(key, Some(&state.version), &released).await;
+        let _ = client.store.write(key, Some(&state.version), &unused(client, key)).await;
     }
+}
+
+fn unused(client: &StoreClient, key: &Key) -> Record {
+    let mut record = client.record(key);
+    record.holders.clear();
+    record
 }
 
 async fn a_listing_takes_its_prefix_literally(t: &Trial) {
@@ -76,4 +81,16 @@ async fn a_listing_has_the_latest_states_of_one_kind(t: &Trial) {
         let (_, listed) = reader.list(other.kind, t.name().as_str()).await;
         ensure_state(find(&listed, key), None, RULE);
     }
+}
+
+async fn a_listing_has_the_unused_locks_to_delete(t: &Trial) {
+    let client = t.store_client().await;
+    let key = t.key("a");
+    let state = succeeded(client.store.write(&key, None, &unused(&client, &key)).await);
+    let (_, listed) = client.list(Kind::Lock, t.name().as_str()).await;
+    ensure_state(find(&listed, &key), state.as_ref(), "a store that can delete must list locks without holders");
+    if let Some(state) = find(&listed, &key) {
+        client.delete(&key, state).await;
+    }
+    client.reads(&key, None, "the version in a listing must be that of the record").await;
 }

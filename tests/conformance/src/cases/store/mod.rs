@@ -4,6 +4,7 @@ mod failures;
 mod keys;
 mod listings;
 mod reads;
+mod sweep;
 mod time;
 mod watches;
 mod writes;

@@ -12,55 +12,97 @@ use crate::Trial;
 use crate::store::client::StoreClient;
 use crate::suite::case::cases;
 use crate::suite::failure::{ensure, too_slow};
-use crate::suite::network::Network;
+use crate::suite::network::{Link, Network};
 
 cases! { "store":
     the_time_of_a_read_is_the_servers since 8 needs StoreLink,
+    the_time_for_a_missing_record_is_the_servers since 8 needs StoreLink,
     the_time_of_a_listing_is_the_servers since 8 needs StoreLink,
     the_time_is_within_the_declared_margin since 8,
 }
 
 async fn the_time_of_a_read_is_the_servers(t: &Trial) {
+    let check = ClockCheck::new(t).await;
     let key = t.key("a");
-    ensure_server_reads_clock(t, async |client| client.read(&key).await.now).await;
+    let read = async || check.delayed.read(&key).await.now;
+    check.delay_request(read).await;
+    check.delay_response(read).await;
+}
+
+/// A response without a record often has no timestamp, and the first grant counts from this time.
+async fn the_time_for_a_missing_record_is_the_servers(t: &Trial) {
+    let check = ClockCheck::new(t).await;
+    let missing = t.key("missing");
+    let read = async || check.delayed.read(&missing).await.now;
+    check.delay_response(read).await;
+    let create = async |name: &str| check.delayed.writes(&t.key(name), None).await.time();
+    if create("b").await.is_some() {
+        // The creation's time makes up for a read whose time is behind.
+        check.delay_request(async || create("c").await.unwrap_or_default()).await;
+        check.delay_response(async || create("d").await.unwrap_or_default()).await;
+    } else {
+        check.delay_request(read).await;
+    }
 }
 
 async fn the_time_of_a_listing_is_the_servers(t: &Trial) {
-    ensure_server_reads_clock(t, async |client| client.list(Kind::Lock, t.name().as_str()).await.0).await;
+    let check = ClockCheck::new(t).await;
+    let list = async || check.delayed.list(Kind::Lock, t.name().as_str()).await.0;
+    check.delay_request(list).await;
+    check.delay_response(list).await;
 }
 
-async fn ensure_server_reads_clock(t: &Trial, call: impl AsyncFn(&StoreClient) -> ServerTime) {
-    const RULE: &str = "the time must be the server's, from during the call";
+/// Compares the time of a call that the link delays with that of a direct read.
+struct ClockCheck<'a> {
+    t: &'a Trial,
+    direct: StoreClient,
+    delayed: StoreClient,
+    link: Link,
+    margin: Duration,
+}
 
-    let direct = t.store_client().await;
-    let (delayed, link) = t.store_client_over_link().await;
-    // The time for a missing record may be further behind.
-    let key = t.key("a");
-    direct.writes(&key, None).await;
-    call(&delayed).await;
-    let margin = direct.store.properties().margin();
-    // A client's clock would show a gap of at most the margin and one direct read.
-    let delay = margin * 2 + t.ttl() * 2;
-    let min_gap = delay.saturating_sub(tolerance(margin, delay));
+impl<'a> ClockCheck<'a> {
+    async fn new(t: &'a Trial) -> Self {
+        let direct = t.store_client().await;
+        let (delayed, link) = t.store_client_over_link().await;
+        direct.writes(&t.key("a"), None).await;
+        Self { t, margin: direct.store.properties().margin(), direct, delayed, link }
+    }
 
-    let before = Reading::take(t, &direct).await;
-    link.set(Network::Silent);
-    let (time, ()) = tokio::join!(call(&delayed), async {
-        sleep(delay).await;
-        link.set(Network::Healthy);
-    });
-    let gap = time.since(before.time);
-    ensure!(gap >= min_gap, "{RULE}: a request was held for {delay:?}, but its time is only {gap:?} after its start");
+    /// A client's clock shows a gap of at most the margin and one direct read.
+    fn delay(&self) -> Duration {
+        self.margin * 2 + self.t.ttl() * 2
+    }
 
-    link.set(Network::Slow(delay));
-    let time = call(&delayed).await;
-    let after = Reading::take(t, &direct).await;
-    link.set(Network::Healthy);
-    let gap = after.time.since(time);
-    ensure!(gap >= min_gap, "{RULE}: a response was held for {delay:?}, but its time is only {gap:?} before its end");
+    async fn delay_request(&self, call: impl AsyncFnOnce() -> ServerTime) {
+        let before = Reading::take(self.t, &self.direct).await;
+        self.link.set(Network::Silent);
+        let outage = async {
+            sleep(self.delay()).await;
+            self.link.set(Network::Healthy);
+        };
+        let (time, ()) = tokio::join!(call(), outage);
+        self.ensure_gap("request", time.since(before.time), &before);
+    }
 
-    if before.latency().max(after.latency()) > t.ttl() {
-        too_slow("a read took too long to distinguish the server's clock from the client's");
+    async fn delay_response(&self, call: impl AsyncFnOnce() -> ServerTime) {
+        self.link.set(Network::Slow(self.delay()));
+        let time = call().await;
+        let after = Reading::take(self.t, &self.direct).await;
+        self.link.set(Network::Healthy);
+        self.ensure_gap("response", after.time.since(time), &after);
+    }
+
+    fn ensure_gap(&self, what: &str, gap: Duration, direct: &Reading) {
+        let delay = self.delay();
+        ensure!(
+            gap + tolerance(self.margin, delay) >= delay,
+            "the time must be the server's, from during the call, but by that time, a {what} that was delayed by \
+             {delay:?} took only {gap:?}"
+        );
+        if direct.received.since(direct.sent) > self.t.ttl() {
+            too_slow("a read took too long to distinguish the server's clock from the client's");
+        }
     }
 }
 
@@ -107,9 +149,5 @@ impl Reading {
         let sent = t.clock().now();
         let time = client.read(&t.key("a")).await.now;
         Self { sent, time, received: t.clock().now() }
-    }
-
-    fn latency(&self) -> Duration {
-        self.received.since(self.sent)
     }
 }

@@ -3,7 +3,7 @@ use futures_util::future::join_all;
 use lock_record::Key;
 
 use crate::Trial;
-use crate::store::client::{StoreClient, describe, ensure_state};
+use crate::store::client::{describe, ensure_state};
 use crate::store::erased::State;
 use crate::suite::case::cases;
 use crate::suite::failure::ensure;
@@ -51,29 +51,32 @@ async fn a_write_with_a_stale_version_is_a_conflict(t: &Trial) {
 }
 
 async fn racing_creations_have_one_winner(t: &Trial) {
-    let clients = join_all((0..RACERS).map(|_| t.store_client())).await;
-    for number in 0..RACES {
-        race(&clients, &t.key(number), "creations").await;
-    }
+    race(t, "creations", |number| t.key(number)).await;
 }
 
 async fn racing_replacements_have_one_winner(t: &Trial) {
-    let clients = join_all((0..RACERS).map(|_| t.store_client())).await;
-    let key = t.key("a");
-    clients[0].writes(&key, None).await;
-    for _ in 0..RACES {
-        race(&clients, &key, "replacements").await;
-    }
+    t.store_client().await.writes(&t.key("a"), None).await;
+    race(t, "replacements", |_| t.key("a")).await;
 }
 
-/// All clients read the record, and then replace that state concurrently. A server may reject all of them.
-async fn race(clients: &[StoreClient], key: &Key, what: &str) {
-    let before = join_all(clients.iter().map(async |client| client.read(key).await.stored)).await;
-    let writes = clients.iter().zip(&before).map(|(client, state)| client.tries_to_write(key, state.as_ref()));
-    let winners: Vec<State> = join_all(writes).await.into_iter().flatten().collect();
-    ensure!(winners.len() <= 1, "a write must be atomic, but {} concurrent {what} succeeded", winners.len());
-    let expected = winners.first().or(before[0].as_ref());
-    clients[0].reads(key, expected, "a write must be atomic, and have no effect after a conflict").await;
+/// In each race, all clients read the record, and then replace that state concurrently. A server may reject them all.
+async fn race(t: &Trial, what: &str, key_of: impl Fn(usize) -> Key) {
+    let clients = join_all((0..RACERS).map(|_| t.store_client())).await;
+    let mut has_winner = false;
+    for key in &Vec::from_iter((0..RACES).map(key_of)) {
+        let before = join_all(clients.iter().map(async |client| client.read(key).await.stored)).await;
+        let writes = clients.iter().zip(&before).map(|(client, state)| client.races_to_write(key, state.as_ref()));
+        let results = join_all(writes).await;
+        let is_known = results.iter().all(Result::is_ok);
+        let winners: Vec<State> = results.into_iter().flatten().flatten().collect();
+        ensure!(winners.len() <= 1, "a write must be atomic, but {} concurrent {what} succeeded", winners.len());
+        has_winner |= !winners.is_empty();
+        if is_known || !winners.is_empty() {
+            let expected = winners.first().or(before[0].as_ref());
+            clients[0].reads(key, expected, "a write must be atomic, and have no effect after a conflict").await;
+        }
+    }
+    ensure!(has_winner, "none of the concurrent {what} succeeded, in {RACES} races");
 }
 
 async fn revisions_increase_with_each_write(t: &Trial) {
