@@ -49,7 +49,8 @@ async fn the_page_is_a_complete_crate() {
     // Only so that the result does not depend on the day's versions of other crates.
     fs::copy(project("Cargo.lock"), directory.path().join("Cargo.lock")).unwrap();
 
-    let server = Server::start(postgres).await.unwrap();
+    // The server's default limit.
+    let server = Server::start(|port| postgres(port).with_args(["-c", "max_connections=100"])).await.unwrap();
     let script = only(PAGE, "Running it", "sh").replace("5432", &server.address().port().to_string());
     let mut shell = Command::new("timeout");
     shell.args(["30m", "sh", "-ec", &script]).current_dir(&directory).env_remove("RUSTC_WORKSPACE_WRAPPER");

@@ -1,15 +1,23 @@
 //! Locks in a PostgreSQL table.
+use std::fmt;
+use std::sync::Mutex;
 use std::time::Duration;
 
 use lock_core::{Error, ErrorKind, LockUrl, Result, async_trait};
 use lock_record::{Key, Kind, Properties, Record, ServerTime, Snapshot, Store, Stored};
-use sqlx::postgres::{PgConnectOptions, PgPoolOptions};
-use sqlx::{Connection, PgConnection, PgPool, query, query_as, query_scalar};
-use tokio::time::timeout;
+use sqlx::postgres::{PgArguments, PgConnectOptions, PgRow};
+use sqlx::query::Query;
+use sqlx::{Connection, PgConnection, Postgres, Row, query};
+use tokio::sync::Semaphore;
 
-/// One client of the table.
-#[derive(Debug)]
-pub struct PgTable(PgPool);
+const MAX_CONNECTIONS: usize = 8;
+
+/// One client of the table. It does not use sqlx's pool, which waits for a dead connection after a dropped call.
+pub struct PgTable {
+    options: PgConnectOptions,
+    permits: Semaphore,
+    idle: Mutex<Vec<PgConnection>>,
+}
 
 impl PgTable {
     /// Reads `pgtable://USER:PASSWORD@HOST:PORT/DATABASE`. It does not connect.
@@ -30,17 +38,21 @@ impl PgTable {
         }
         // It rejects any part of the URL that was not read.
         settings.finish()?;
-        // Without these timers, a pool can be created outside a runtime.
-        let pool = PgPoolOptions::new().idle_timeout(None).max_lifetime(None).max_connections(4);
-        let pool = pool.after_release(|connection, _| Box::pin(check(connection)));
-        Ok(Self(pool.connect_lazy_with(options)))
+        Ok(Self { options, permits: Semaphore::new(MAX_CONNECTIONS), idle: Mutex::default() })
     }
-}
 
-/// After a dropped call, the pool would wait for a dead connection without a timeout. An error makes it close that.
-async fn check(connection: &mut PgConnection) -> sqlx::Result<bool> {
-    timeout(Duration::from_secs(1), connection.ping()).await.map_err(std::io::Error::from)??;
-    Ok(true)
+    /// Reuses a connection only after a success. A call that fails or is dropped closes its own.
+    async fn fetch(&self, query: Query<'_, Postgres, PgArguments>) -> Result<Vec<PgRow>> {
+        let _permit = self.permits.acquire().await.expect("it is never closed");
+        let idle = self.idle.lock().expect("no holder panics").pop();
+        let mut connection = match idle {
+            Some(connection) => connection,
+            None => PgConnection::connect_with(&self.options).await.map_err(classify)?,
+        };
+        let rows = query.fetch_all(&mut connection).await.map_err(classify)?;
+        self.idle.lock().expect("no holder panics").push(connection);
+        Ok(rows)
+    }
 }
 
 #[async_trait]
@@ -55,40 +67,49 @@ impl Store for PgTable {
     }
 
     async fn read(&self, key: &Key) -> Result<Snapshot<String>> {
-        let sql = "SELECT micros, version, record FROM clock LEFT JOIN records ON kind = $1 AND name = $2";
-        let select = query_as(sql).bind(key.kind.as_str()).bind(key.name.as_str());
-        let (now, version, record): (i64, Option<String>, Option<String>) =
-            select.fetch_one(&self.0).await.map_err(classify)?;
-        Ok(Snapshot::new(ServerTime::from_micros(now as u64), version.zip(record).map(decode)))
+        let select = query("SELECT micros, version, record FROM clock LEFT JOIN records ON kind = $1 AND name = $2");
+        let rows = self.fetch(select.bind(key.kind.as_str()).bind(key.name.as_str())).await?;
+        Ok(Snapshot::new(time(&rows[0]), decode(&rows[0])))
     }
 
     async fn write(&self, key: &Key, previous: Option<&String>, record: &Record) -> Result<Option<Stored<String>>> {
         let sql = match previous {
-            Some(_) => "UPDATE records SET version = $3, record = $4 WHERE kind = $1 AND name = $2 AND version = $5",
-            None => "INSERT INTO records VALUES ($1, $2, $3, $4) ON CONFLICT DO NOTHING",
+            Some(_) => {
+                "UPDATE records SET version = $3, record = $4 WHERE (kind, name, version) = ($1, $2, $5) RETURNING 1"
+            }
+            None => "INSERT INTO records VALUES ($1, $2, $3, $4) ON CONFLICT DO NOTHING RETURNING 1",
         };
         let write = query(sql).bind(key.kind.as_str()).bind(key.name.as_str());
-        let write = write.bind(&record.nonce).bind(record.encode()).bind(previous);
-        let is_written = write.execute(&self.0).await.map_err(classify)?.rows_affected() == 1;
-        Ok(is_written.then(|| Stored::new(record.nonce.clone(), Ok(record.clone()))))
+        let rows = self.fetch(write.bind(&record.nonce).bind(record.encode()).bind(previous)).await?;
+        Ok(rows.first().map(|_| Stored::new(record.nonce.clone(), Ok(record.clone()))))
     }
 
     async fn list(&self, kind: Kind, prefix: &str) -> Result<(ServerTime, Vec<Stored<String>>)> {
-        let now: i64 = query_scalar("SELECT micros FROM clock").fetch_one(&self.0).await.map_err(classify)?;
-        let select = query_as("SELECT version, record FROM records WHERE kind = $1 AND starts_with(name, $2)");
-        let rows = select.bind(kind.as_str()).bind(prefix).fetch_all(&self.0).await.map_err(classify)?;
-        Ok((ServerTime::from_micros(now as u64), rows.into_iter().map(decode).collect()))
+        let sql = "SELECT micros, version, record FROM clock LEFT JOIN records ON kind = $1 AND starts_with(name, $2)";
+        let rows = self.fetch(query(sql).bind(kind.as_str()).bind(prefix)).await?;
+        Ok((time(&rows[0]), rows.iter().filter_map(decode).collect()))
     }
 
     async fn delete(&self, key: &Key, version: &String) -> Result<()> {
-        let delete = query("DELETE FROM records WHERE kind = $1 AND name = $2 AND version = $3");
-        let delete = delete.bind(key.kind.as_str()).bind(key.name.as_str()).bind(version);
-        delete.execute(&self.0).await.map(drop).map_err(classify)
+        let delete = query("DELETE FROM records WHERE (kind, name, version) = ($1, $2, $3)");
+        self.fetch(delete.bind(key.kind.as_str()).bind(key.name.as_str()).bind(version)).await.map(drop)
     }
 }
 
-fn decode((version, record): (String, String)) -> Stored<String> {
-    Stored::new(version, Record::decode(&record))
+// The options have the password.
+impl fmt::Debug for PgTable {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("PgTable").field("host", &self.options.get_host()).finish_non_exhaustive()
+    }
+}
+
+fn time(row: &PgRow) -> ServerTime {
+    ServerTime::from_micros(row.get::<i64, _>("micros") as u64)
+}
+
+/// Without a record, the join has one row with only the time.
+fn decode(row: &PgRow) -> Option<Stored<String>> {
+    Some(Stored::new(row.get::<Option<String>, _>("version")?, Record::decode(row.get("record"))))
 }
 
 /// A retry cannot fix wrong credentials, or a missing database, table or permission.

@@ -8,7 +8,7 @@ use lock_record::RecordBackend;
 fn main() -> ExitCode {
     let mut properties = SchemeProperties::default();
     // More concurrent cases of `lockctl conformance` would exceed PostgreSQL's default of 100 connections.
-    properties.parallelism = Some(4);
+    properties.parallelism = Some(2);
     let scheme = Scheme::new("pgtable", |url| PgTable::from_url(url).map(RecordBackend::<PgTable>::new))
         .with_about("a PostgreSQL table")
         .with_example("pgtable://localhost/database")

@@ -12,7 +12,7 @@ fn main() -> ExitCode {
     Suite::for_store("pgtable", start)
         .with_version(Suite::VERSION)
         .with_processes(|url| RecordBackend::<PgTable>::new(open(url)))
-        .with_parallelism(4)
+        .with_parallelism(2)
         .run()
 }
 

@@ -138,8 +138,8 @@ async fn a_dead_connection_does_not_block_later_calls(t: &Trial) {
     // The store's own timeout elapses first, if it has one.
     client.set_timeout(t.op_timeout());
     let read = async || timeout(t.op_timeout() * 5 / 4, client.store.read(&key)).await.ok()?.ok();
-    // Enough concurrent calls to occupy a small pool.
-    let reads = async || Vec::from_iter(join_all((0..12).map(|_| read())).await.into_iter().flatten());
+    // As many concurrent calls as a backend makes by default.
+    let reads = async || Vec::from_iter(join_all((0..32).map(|_| read())).await.into_iter().flatten());
     let mut sweep = Sweep::new(t, link, 2);
     while !sweep.is_done() {
         reads().await;
