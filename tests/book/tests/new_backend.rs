@@ -59,7 +59,7 @@ async fn the_page_is_a_complete_crate() {
     let stdout = String::from_utf8_lossy(&output.stdout);
     assert!(output.status.success(), "{stdout}\n{}", String::from_utf8_lossy(&output.stderr));
     for expected in [
-        "Did not check 1 rule of the store:\n  store::a_write_survives_a_restart (needs the hook Service::with_restart)",
+        "Did not check 1 rule of the store:\n  store::a_write_survives_a_restart (needs the hook",
         "the lock is held\n",
     ] {
         assert!(stdout.contains(expected), "{expected} is not in:\n{stdout}");

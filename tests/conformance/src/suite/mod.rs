@@ -280,7 +280,7 @@ impl Suite {
         self
     }
 
-    /// Returns this suite's cases: those of a [store](Self::for_store) if it has one, and then [`cases()`](crate::cases).
+    /// Returns this suite's cases: those of its [store](Self::for_store), and then [`cases()`](crate::cases()).
     pub fn cases(&self) -> impl Iterator<Item = &'static Case> + use<> {
         let for_store = self.has_store.then(cases::store::all);
         for_store.into_iter().flatten().chain(cases::all())
