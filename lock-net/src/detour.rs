@@ -3,6 +3,7 @@
 //! Only the socket's address changes. TLS, the `Host` header and request signatures keep the configured name.
 use std::fmt;
 use std::net::SocketAddr;
+use std::panic::RefUnwindSafe;
 use std::sync::Arc;
 
 tokio::task_local! {
@@ -11,13 +12,16 @@ tokio::task_local! {
 
 /// Maps the address of a server to that of a relay. The default maps each address to itself.
 #[derive(Clone, Default)]
-pub struct Detour(Option<Arc<dyn Fn(SocketAddr) -> SocketAddr + Send + Sync>>);
+pub struct Detour(Option<Arc<RelayFor>>);
+
+/// A backend has to keep its auto traits.
+type RelayFor = dyn Fn(SocketAddr) -> SocketAddr + Send + Sync + RefUnwindSafe;
 
 impl Detour {
     /// Calls `create`, whose backend then connects to `relay_for(server)` instead of each server. Also returns whether
     /// the backend has adopted the detour, which only one that connects through this crate does.
     pub fn apply<B>(
-        relay_for: impl Fn(SocketAddr) -> SocketAddr + Send + Sync + 'static,
+        relay_for: impl Fn(SocketAddr) -> SocketAddr + Send + Sync + RefUnwindSafe + 'static,
         create: impl FnOnce() -> B,
     ) -> (B, bool) {
         let relay_for = Arc::new(relay_for);
