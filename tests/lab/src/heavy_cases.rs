@@ -3,7 +3,7 @@ use std::os::unix::process::CommandExt;
 use std::process::Command;
 
 /// These groups use most of the CPU time of a suite.
-const HEAVY_GROUPS: [&str; 9] = [
+const HEAVY_GROUPS: [&str; 11] = [
     "client_clean_up::",
     "client_crowd::",
     "client_holding::",
@@ -12,6 +12,8 @@ const HEAVY_GROUPS: [&str; 9] = [
     "processes::",
     "semaphores::",
     "store::a_listing_of_many_pages",
+    "store::a_listing_takes_its_prefix",
+    "store::racing_",
     "stress::",
 ];
 
