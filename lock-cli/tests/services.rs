@@ -12,6 +12,7 @@ mod migration;
 mod network_faults;
 mod support;
 mod swap;
+mod takeover;
 
 use std::env;
 use std::process::ExitCode;
@@ -40,5 +41,6 @@ fn main() -> ExitCode {
     migration::register(&mut tests);
     network_faults::register(&mut tests);
     swap::register(&mut tests);
+    takeover::register(&mut tests);
     tests.run()
 }

@@ -60,6 +60,7 @@ pub(crate) struct Fields {
     namespace: Option<String>,
     ttl: Option<Duration>,
     wait: Option<Duration>,
+    takeover_delay: Option<Duration>,
     op_timeout: Option<Duration>,
     connect_timeout: Option<Duration>,
     label: Option<String>,
@@ -101,6 +102,13 @@ impl LockConfig {
     pub fn with_migration_credentials(self, provider: CredentialsProvider) -> Self {
         let authenticate = |url: LockUrl| url.with_credentials(provider);
         Self(self.0.map(|fields| Fields { migrate_to: fields.migrate_to.map(authenticate), ..fields }))
+    }
+
+    /// Overrides the field `takeover_delay`, for lockctl.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_takeover_delay(self, delay: Duration) -> Self {
+        Self(self.0.map(|fields| Fields { takeover_delay: Some(delay), ..fields }))
     }
 
     /// Returns the URL of the service, followed by `migrate_to` and `namespace` if they are set. Secrets are masked.
@@ -150,6 +158,7 @@ impl Fields {
             namespace: None,
             ttl,
             wait,
+            takeover_delay: None,
             op_timeout,
             connect_timeout,
             label,
@@ -168,6 +177,11 @@ impl Fields {
         }
         if let Some(wait) = self.wait {
             client = client.wait(wait);
+        }
+        if let Some(delay) = self.takeover_delay
+            && !delay.is_zero()
+        {
+            client = client.takeover_delay(delay).map_err(|error| invalid(error.to_string()))?;
         }
         if let Some(op_timeout) = self.op_timeout {
             client = client.op_timeout(op_timeout);
@@ -232,8 +246,8 @@ impl<'de> Deserialize<'de> for LockConfig {
 }
 
 /// The names of the fields, as errors list them.
-const FIELDS: &str =
-    "url, namespace, ttl, wait, op_timeout, connect_timeout, label, password_file, token_offset, require, migrate_to";
+const FIELDS: &str = "url, namespace, ttl, wait, op_timeout, connect_timeout, label, password_file, token_offset, \
+                      require, migrate_to, takeover_delay";
 
 fn read(table: Vec<(String, Value)>) -> Result<Fields> {
     let url = match table.iter().find(|(field, _)| field == "url") {
@@ -258,6 +272,7 @@ fn read(table: Vec<(String, Value)>) -> Result<Fields> {
             ("namespace", _) => return Err(wrong("namespace", &value, "a string in quotation marks")),
             ("ttl", _) => fields.ttl = Some(duration("ttl", &value)?),
             ("wait", _) => fields.wait = Some(duration("wait", &value)?),
+            ("takeover_delay", _) => fields.takeover_delay = Some(duration("takeover_delay", &value)?),
             ("op_timeout", _) => fields.op_timeout = Some(timeout("op_timeout", &value)?),
             ("connect_timeout", _) => fields.connect_timeout = Some(timeout("connect_timeout", &value)?),
             ("label", Value::Text(label)) => fields.label = Some(label.clone()),

@@ -106,9 +106,13 @@ impl Requirement {
             Self::Fencing(_) => provides(Self::Fencing(backend.fencing), backend.fencing.meaning()),
             Self::FencingAcrossRestart => format!("on {scheme}, a restart resets the fencing tokens"),
             Self::Order(_) => provides(Self::Order(backend.order), backend.order.meaning()),
+            Self::Mode(_) if backend.takeover_delay().is_some() => "takeover_delay excludes shared locks".to_owned(),
             Self::Mode(_) => provides(Self::Mode(Mode::Exclusive), "A lock has one holder at a time"),
             Self::Exclusion(Exclusion::BestEffort | Exclusion::Restart) => two_holders("a restart"),
             Self::Exclusion(Exclusion::Failover) => two_holders("a failover"),
+            Self::Exclusion(Exclusion::ClockJump) if backend.has_watermarks => {
+                two_holders("a clock jump") + " unless takeover_delay is set"
+            }
             Self::Exclusion(Exclusion::ClockJump) => two_holders("a clock jump"),
             Self::Exclusion(Exclusion::DataLoss) if backend.has_lock_delay => two_holders("eviction=allowed"),
             Self::Exclusion(Exclusion::DataLoss) => two_holders("a loss of data"),

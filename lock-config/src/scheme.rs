@@ -116,11 +116,11 @@ impl Scheme {
     /// Returns an error if that URL cannot be parsed or the backend rejects it, usually
     /// [`InvalidConfig`](lock_core::ErrorKind::InvalidConfig).
     pub fn capabilities(&self) -> Result<Capabilities> {
-        self.capabilities_at(&self.example)
+        Ok(self.builder_at(&self.example)?.capabilities())
     }
 
-    pub(crate) fn capabilities_at(&self, url: &str) -> Result<Capabilities> {
-        Ok(self.builder(&url.parse()?)?.capabilities())
+    pub(crate) fn builder_at(&self, url: &str) -> Result<LockClientBuilder> {
+        self.builder(&url.parse()?)
     }
 
     pub(crate) fn builder(&self, url: &LockUrl) -> Result<LockClientBuilder> {

@@ -109,7 +109,9 @@ impl Schemes {
     pub fn setups(&self, requirements: &[&str]) -> Result<Vec<Setup>> {
         let parse = |text: &&str| text.parse().map_err(|why: String| Error::new(ErrorKind::InvalidConfig, why));
         let requirements: Vec<Requirement> = requirements.iter().map(parse).collect::<Result<_>>()?;
-        Ok(self.iter().flat_map(|scheme| setup::meeting(scheme, &requirements)).collect())
+        let mut setups = Vec::from_iter(self.iter().flat_map(|scheme| setup::meeting(scheme, &requirements)));
+        setups.sort_by_key(|setup| setup.needs_takeover_delay);
+        Ok(setups)
     }
 
     /// Returns the requirements about faults that a backend meets, for lockctl.
@@ -157,9 +159,9 @@ impl Schemes {
 
     /// Returns a builder for one service, without the token offset.
     fn service(&self, url: &LockUrl, fields: &Fields) -> Result<LockClientBuilder> {
-        let backend = self.scheme_of(url)?.builder(url)?;
-        self.check_capabilities(&fields.require, &backend.capabilities(), url.scheme())?;
-        fields.apply(backend)
+        let client = fields.apply(self.scheme_of(url)?.builder(url)?)?;
+        self.check_capabilities(&fields.require, &client.capabilities(), url.scheme())?;
+        Ok(client)
     }
 
     fn scheme_of(&self, url: &LockUrl) -> Result<&Scheme> {
@@ -180,7 +182,10 @@ impl Schemes {
     fn check_capabilities(&self, requirements: &[Requirement], backend: &Capabilities, scheme: &str) -> Result<()> {
         let Some(needed) = requirements.iter().find(|needed| !needed.is_met_by(backend)) else { return Ok(()) };
         let simplest = self.iter().filter_map(|scheme| setup::meeting(scheme, requirements).into_iter().next());
-        let remedy = match Vec::from_iter(simplest.map(|setup| setup.name)).join(", ") {
+        // Any backend has a setup with a takeover delay, which is only worth naming if none works without it.
+        let (delayed, plain): (Vec<_>, Vec<_>) = simplest.partition(|setup| setup.needs_takeover_delay);
+        let setups = if plain.is_empty() { delayed } else { plain };
+        let remedy = match Vec::from_iter(setups.into_iter().map(|setup| setup.name)).join(", ") {
             others if others.is_empty() => "remove the requirement".to_owned(),
             others => format!("use {others}, or remove the requirement"),
         };

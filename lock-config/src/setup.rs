@@ -1,8 +1,13 @@
 //! The ways to deploy a backend that differ in their guarantees.
-use lock_core::Weakness;
+use std::time::Duration;
+
+use lock_core::{LockClientBuilder, Weakness};
 
 use crate::Scheme;
 use crate::requirement::Requirement;
+
+/// Which requirements a takeover delay meets does not depend on its length.
+const ANY_DELAY: Duration = Duration::from_secs(30);
 
 /// The setups of one scheme.
 #[derive(Clone, Copy, Default)]
@@ -25,6 +30,8 @@ pub struct Setup {
     pub url: String,
     /// What the servers need for those requirements.
     pub conditions: Vec<&'static str>,
+    /// Whether the configuration also needs the field `takeover_delay`.
+    pub needs_takeover_delay: bool,
 }
 
 /// Returns the setups of `scheme` that meet all `requirements`.
@@ -32,17 +39,22 @@ pub(crate) fn meeting(scheme: &Scheme, requirements: &[Requirement]) -> Vec<Setu
     let is_relevant = |weakness: Weakness| requirements.iter().any(|needed| needed.is_defeated_by(weakness));
     let conditions = scheme.catalog.conditions.iter().filter(|(weakness, _)| is_relevant(*weakness));
     let conditions = Vec::from_iter(conditions.map(|(_, condition)| *condition));
+    let meets_all =
+        |client: &LockClientBuilder| requirements.iter().all(|needed| needed.is_met_by(&client.capabilities()));
     let mut setups = Vec::new();
     for (name, url) in [(scheme.name(), scheme.example())].into_iter().chain(scheme.catalog.variants.iter().copied()) {
-        let Ok(backend) = scheme.capabilities_at(url) else { continue };
-        if requirements.iter().all(|needed| needed.is_met_by(&backend)) {
-            setups.push(Setup {
-                scheme: scheme.name().to_owned(),
-                name: name.to_owned(),
-                url: url.to_owned(),
-                conditions: conditions.clone(),
-            });
+        let Ok(client) = scheme.builder_at(url) else { continue };
+        let needs_takeover_delay = !meets_all(&client);
+        if needs_takeover_delay && !client.takeover_delay(ANY_DELAY).is_ok_and(|client| meets_all(&client)) {
+            continue;
         }
+        setups.push(Setup {
+            scheme: scheme.name().to_owned(),
+            name: if needs_takeover_delay { format!("{name} + takeover_delay") } else { name.to_owned() },
+            url: url.to_owned(),
+            conditions: conditions.clone(),
+            needs_takeover_delay,
+        });
     }
     setups
 }

@@ -68,6 +68,7 @@
 // - `primitives` builds semaphores, sets of locks, leader election and periodic jobs on the client.
 // - `backend` has what a service's crate implements, and the contract for it.
 // - `migration` has the backend that holds each lock on two services, and the switch between them.
+// - `takeover` has the protocol of the takeover delay, which a client runs around each grant and release.
 // - `telemetry` has the log events and the metrics.
 // - `url` reads where a service is and how to use it.
 //
@@ -94,6 +95,7 @@ mod name;
 mod owner;
 mod primitives;
 mod statics;
+mod takeover;
 mod telemetry;
 #[cfg(feature = "test-util")]
 mod test_locks;
@@ -110,6 +112,8 @@ pub use backend::{
     Level, MemoryBackend, Mode, Notice, Order, Page, Place, Release, Restart, Scope, Timeouts, TtlChange, TtlPer,
     Watching, Weakness, contract, report_progress,
 };
+#[doc(hidden)]
+pub use client::TakeoverStatus;
 pub use client::{Lock, LockClient, LockClientBuilder, LockGuard};
 pub use clock::{BootTime, Clock};
 pub use error::{Error, ErrorKind, Result};

@@ -60,7 +60,7 @@ const ROWS: [Row; 18] = [
         title: "clock jumps",
         read: |backend| {
             let effect = if backend.is_clock_jump_safe { "safe" } else { "unsafe" };
-            (effect.to_owned(), "Whether mutual exclusion survives a jump of a wall clock.")
+            (effect.to_owned(), "Whether mutual exclusion survives a jump of a wall clock without takeover_delay.")
         },
     },
     Row { title: "list", read: |backend| (yes(backend.can_list), "") },

@@ -1,10 +1,10 @@
 use std::future::pending;
 use std::time::SystemTime;
 
-use humantime::format_rfc3339_seconds;
+use humantime::{format_duration, format_rfc3339_seconds};
 use lock_config::Schemes;
 use lock_core::internal::quoted;
-use lock_core::{Error, ErrorKind, Holder, Leader, Lock, LockClient, Order};
+use lock_core::{Error, ErrorKind, Holder, Leader, Lock, LockClient, Order, TakeoverStatus};
 use serde_json::json;
 
 use crate::exit::{Failure, Status, say};
@@ -15,8 +15,9 @@ use crate::{holder, job, semaphore};
 /// Show the holder of a lock
 ///
 /// A shared lock has a line for each reader. Further lines show the waiters if the backend has a queue, the held
-/// permits if NAME is a semaphore, and the last period that ran with `lockctl run --once-per`. A message says if the
-/// backend cannot show all waiting clients. Of the tasks of one client, only the first may be in the queue.
+/// permits if NAME is a semaphore, the takeover delay of the last holder that had one, and the last period that ran
+/// with `lockctl run --once-per`. A message says if the backend cannot show all waiting clients. Of the tasks of one
+/// client, only the first may be in the queue.
 ///
 /// The JSON describes the holder, or the reader with the lowest fencing token. Its key holders has all of them, and its
 /// key waiters has the queue, or null if that is unknown.
@@ -95,8 +96,12 @@ async fn show_all(locks: &LockClient, lock: &Lock, service: &Service, args: &Ins
     let holders = lock.holders().await?;
     // Before further requests, which may be slow.
     print(&describe_holders(&holders))?;
-    let (waiters, permits, period) =
-        tokio::join!(lock.waiters(), semaphore::permits(service, locks, &args.name), lock.last_period());
+    let (waiters, permits, period, mark) = tokio::join!(
+        lock.waiters(),
+        semaphore::permits(service, locks, &args.name),
+        lock.last_period(),
+        locks.takeover_status(&args.name)
+    );
     let permits = optional("permits", permits).unwrap_or_default();
     if holders.is_empty() && permits.is_empty() {
         service.report_missing_path();
@@ -109,6 +114,10 @@ async fn show_all(locks: &LockClient, lock: &Lock, service: &Service, args: &Ins
     }
     if !holders.is_empty() || !permits.is_empty() {
         report_hidden_waiters(locks, waiters.err());
+    }
+    // A failure to read a watermark is reported once, for the period.
+    if let Ok(Some(status)) = mark {
+        print(&describe_takeover(&args.name, &status, !holders.is_empty()))?;
     }
     match optional("last period", period) {
         Some(start) if start.is_some() || args.job.is_some() => print(&describe_period(args, start)),
@@ -160,6 +169,15 @@ fn describe_holders(holders: &[Holder]) -> String {
 fn describe_waiters(waiters: &[Holder]) -> String {
     let heading = (!waiters.is_empty()).then(|| format!("{}:\n", count(waiters.len(), "waiter")));
     heading.into_iter().chain(waiters.iter().map(|waiter| format!("  {}\n", holder::describe(waiter)))).collect()
+}
+
+fn describe_takeover(name: &str, status: &TakeoverStatus, is_held: bool) -> String {
+    let line = format!("{} is used with takeover_delay {}", quoted(name), format_duration(status.delay));
+    if is_held || status.was_released {
+        format!("{line}, which all its clients need\n")
+    } else {
+        format!("{line}; its last holder did not release it, so the next one waits that long\n")
+    }
 }
 
 fn count(number: usize, noun: &str) -> String {

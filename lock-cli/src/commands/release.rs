@@ -2,7 +2,7 @@ use std::time::Duration;
 
 use lock_config::Schemes;
 use lock_core::internal::quoted;
-use lock_core::{FencingToken, Holder, Lock, Mode, Notice, Release};
+use lock_core::{FencingToken, Holder, Lock, LockClient, Mode, Notice, Release};
 use serde_json::json;
 use tokio::time::timeout;
 
@@ -19,7 +19,7 @@ const READ_TIMEOUT: Duration = Duration::from_secs(3);
 ///
 /// Most backends notify a reachable holder immediately. On the others, such as MySQL and S3, the holder keeps running
 /// until its next extension, concurrently with the next holder, and a warning says so. If the holder is `lockctl run`,
-/// it kills its command when it learns of the loss.
+/// it kills its command when it learns of the loss. With takeover_delay, the next holder waits for that delay.
 ///
 /// The exit status is 0 even if the lock was not held. A shared lock is released for all its current readers, unless
 /// --if-token selects one. The output names the holders that were removed, and those that hold the lock afterwards.
@@ -57,6 +57,7 @@ pub(crate) async fn release(args: ReleaseArgs, schemes: &Schemes) -> Result<Stat
     let removed = force_release(&lock, args.if_token).await?;
     if let Some(removed) = &removed
         && locks.capabilities().loss == Notice::Poll
+        && !has_open_mark(&locks, &args.name).await
     {
         warn(&describe_overlap(removed));
     }
@@ -93,6 +94,11 @@ async fn force_release(lock: &Lock, only: Option<FencingToken>) -> lock_core::Re
 
 async fn read_holders(lock: &Lock) -> Option<Vec<Holder>> {
     timeout(READ_TIMEOUT, lock.holders()).await.ok()?.ok()
+}
+
+/// Returns whether the former holder has a takeover delay, which the next one waits for.
+async fn has_open_mark(locks: &LockClient, name: &str) -> bool {
+    matches!(timeout(READ_TIMEOUT, locks.takeover_status(name)).await, Ok(Ok(Some(status))) if !status.was_released)
 }
 
 /// Says how long the `removed` holders can keep running, if the service does not notify them.

@@ -1,6 +1,7 @@
 use humantime::format_rfc3339_seconds;
 use lock_config::Schemes;
 use lock_core::ErrorKind;
+use lock_core::internal::TAKEOVER_MARK_PREFIX;
 
 use crate::exit::{Failure, Status};
 use crate::job;
@@ -12,6 +13,8 @@ use crate::service::{CLOSE_WITHIN, Service, ServiceArgs};
 /// The next `lockctl run --once-per` then runs its command, even if the current period has already had a run. Use it to
 /// repeat a job, or after a host with a wrong clock has recorded a period in the future. The lock and its holder are
 /// not affected. The exit status is 0 even if there was no record. The record of a migration is refused.
+///
+/// The name @takeover:LOCK deletes the mark that takeover_delay keeps for LOCK. No client may be using that lock.
 #[derive(clap::Args, Debug)]
 pub(crate) struct ResetArgs {
     /// Lock name
@@ -29,7 +32,10 @@ pub(crate) struct ResetArgs {
 pub(crate) async fn reset(args: &ResetArgs, schemes: &Schemes) -> Result<Status, Failure> {
     let locks = Service::find(&args.service, schemes)?.open(schemes)?;
     let lock = job::with_job(locks.lock(args.name.as_str()), args.job.as_deref());
+    let is_mark = args.name.starts_with(TAKEOVER_MARK_PREFIX);
     let outcome = match lock.last_period().await {
+        Ok(None) if is_mark => "does not exist".to_owned(),
+        _ if is_mark => "was deleted".to_owned(),
         Ok(Some(start)) => format!("was reset; its last period started at {}", format_rfc3339_seconds(start)),
         Ok(None) => "had no recorded period".to_owned(),
         // An invalid record has to be deleted too. If a permission is missing instead, the next request fails.

@@ -44,7 +44,7 @@ Show the holder: lockctl inspect backup. Force-release: lockctl release --force"
 /// deadlocking. If both use -s, it makes a single attempt.
 ///
 /// Without -v, a successful run prints nothing on standard error, except that on a terminal a long wait shows the
-/// current holder.
+/// current holder, and that a takeover delay is always reported.
 ///
 /// Limitations: no lease-based lock can guarantee that the command still holds the lock when it writes. Pass LOCK_TOKEN
 /// to the protected resource, and have the resource reject older tokens. lockctl cannot terminate another user's
@@ -113,6 +113,15 @@ pub(crate) struct RunArgs {
     /// Overrides the configuration's ttl field.
     #[arg(long, value_name = "TIME", value_parser = parse_duration)]
     pub(crate) ttl: Option<Duration>,
+
+    /// Wait out a holder that did not release
+    ///
+    /// If the previous holder crashed or lost the lock, the command starts only after this time, even with -n or -w.
+    /// A clock jump or a force-release then cannot produce two concurrent holders, if all clients of the lock have a
+    /// delay. It is also the maximum TTL, and excludes -s. Overrides the configuration's takeover_delay field, and 0
+    /// disables it.
+    #[arg(long, value_name = "TIME", value_parser = parse_duration, hide_short_help = true)]
+    pub(crate) takeover_delay: Option<Duration>,
 
     /// Wait for leftover processes
     ///

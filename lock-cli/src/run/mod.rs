@@ -30,6 +30,7 @@ use crate::run::connect::connect;
 use crate::run::target::Target;
 use crate::run::terminal::Terminal;
 use crate::run::verbose::Steps;
+use crate::run::waiting::report_takeover;
 use crate::service::{CLOSE_WITHIN, Service};
 use crate::signals::{HANDED_ON, Signals};
 use crate::watchdog::handle::Watchdog;
@@ -83,9 +84,12 @@ async fn run_guarded(
     signals: &mut Signals,
     terminal: &mut Terminal,
 ) -> Result<Status, Failure> {
-    let service = Service::find(&args.service, schemes)?;
+    let mut service = Service::find(&args.service, schemes)?;
+    if let Some(delay) = args.takeover_delay {
+        service = service.with_takeover_delay(delay);
+    }
     // One client for all attempts to connect, so that each benefits from a slow DNS lookup of the one before.
-    let locks = service.build(schemes, args.ttl)?;
+    let locks = service.build(schemes, args.ttl, report_takeover)?;
     // Before connecting, so that the metrics file is complete even if that fails.
     let mut target = Target::new(&locks, args)?;
     log_step(|| format!("connecting to {}", service.address().unwrap_or_default()));

@@ -1,8 +1,10 @@
 use std::convert::Infallible;
 use std::fmt;
 use std::io::{self, IsTerminal, Write};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use lock_core::LockName;
 use tokio::time::sleep;
 
 use crate::exit::{is_quiet, say};
@@ -17,6 +19,22 @@ const LOOK: Duration = Duration::from_secs(5);
 
 /// How often trouble is reported without a terminal: often enough to see that it lasts, rarely enough for a log.
 pub(super) const NEXT_NOTICE: Duration = Duration::from_secs(60);
+
+/// Set by [`report_takeover`], after which the terminal's line would show an outdated holder.
+static IS_TAKING_OVER: AtomicBool = AtomicBool::new(false);
+
+/// Explains why the command has not started, although the lock is granted.
+pub(super) fn report_takeover(name: &LockName, remaining: Duration) {
+    IS_TAKING_OVER.store(true, Ordering::Relaxed);
+    if Line::on_terminal().is_some() {
+        replace_with("");
+    }
+    let seconds = remaining.as_secs_f64();
+    say(format_args!(
+        "takeover_delay: the previous holder of lock {name:?} did not release it; waiting {seconds:.1} s more for its \
+         lease to expire"
+    ));
+}
 
 /// Shows on a terminal who has the lock. If nobody has it and it is still not granted, says why, on a terminal or not.
 ///
@@ -69,6 +87,9 @@ impl Line {
 
     /// Replaces the text in the line.
     fn show(&mut self, notice: impl fmt::Display) {
+        if IS_TAKING_OVER.load(Ordering::Relaxed) {
+            return;
+        }
         // Cut to one line: of a longer text only the end could be replaced.
         let width = width_of(io::stderr());
         let text: String = format!("lockctl: {notice}").chars().take(width - 1).collect();

@@ -40,6 +40,11 @@ impl Service {
         Ok(service)
     }
 
+    /// Overrides the configuration's takeover delay, but not for a nested lockctl.
+    pub(crate) fn with_takeover_delay(self, delay: Duration) -> Self {
+        Self { config: self.config.with_takeover_delay(delay), ..self }
+    }
+
     /// Returns the service at `url`, with this one's namespace.
     pub(crate) fn with_url(&self, url: &str) -> Self {
         Self::of(Selection::of(json!({ "url": url, "namespace": self.source["namespace"] })))
@@ -57,8 +62,13 @@ impl Service {
     }
 
     /// Returns the client for `run`. Unlike [`connect`](Self::connect), this does not [`check`](Self::check).
-    pub(crate) fn build(&self, schemes: &Schemes, ttl: Option<Duration>) -> Result<LockClient, Failure> {
-        let mut builder = here(schemes.builder(&self.config)?).with_stop_margin();
+    pub(crate) fn build(
+        &self,
+        schemes: &Schemes,
+        ttl: Option<Duration>,
+        on_takeover: fn(&LockName, Duration),
+    ) -> Result<LockClient, Failure> {
+        let mut builder = here(schemes.builder(&self.config)?).with_stop_margin().on_takeover(on_takeover);
         // The preflight checks the client's TTL. The acquisition reports an invalid one.
         let Capabilities { ttl_min, ttl_max, .. } = builder.capabilities();
         if let Some(ttl) = ttl.filter(|ttl| (ttl_min..=ttl_max).contains(ttl)) {

@@ -23,16 +23,17 @@ pub(crate) struct ServiceArgs {
     ///
     /// The service is selected by the first of these that is set: --url, --config, LOCK_URL, LOCK_CONFIG. The default,
     /// file:, uses the current user's file locks on this host. A URL that overrides a configuration keeps its
-    /// `namespace`, and must satisfy its `require`. Command lines are visible to other users of the host, so put a URL
-    /// that contains a password in LOCK_URL or in a configuration file.
+    /// `namespace` and `takeover_delay`, and must satisfy its `require`. Command lines are visible to other users of the
+    /// host, so put a URL that contains a password in LOCK_URL or in a configuration file.
     #[arg(long, value_name = "URL")]
     url: Option<String>,
 
     /// Configuration file (TOML, JSON or YAML)
     ///
     /// The field url is required. The optional fields are namespace, ttl, wait, op_timeout, connect_timeout, label,
-    /// password_file, token_offset, require and migrate_to. The fields may also be nested under `locks`, as in an
-    /// application's own configuration file. LOCK_CONFIG contains either the path of such a file or inline JSON.
+    /// password_file, token_offset, require, migrate_to and takeover_delay. The fields may also be nested under
+    /// `locks`, as in an application's own configuration file. LOCK_CONFIG contains either the path of such a file or
+    /// inline JSON.
     #[arg(long, value_name = "FILE")]
     config: Option<String>,
 }
@@ -75,7 +76,7 @@ impl Selection {
         Ok(Self::of(DEFAULT.into()))
     }
 
-    /// Selects `url`, with the `namespace` and `require` of the configuration that it overrides.
+    /// Selects `url`, with the `namespace`, `takeover_delay` and `require` of the configuration that it overrides.
     fn overriding(url: &str, args: &ServiceArgs) -> Result<Self, Failure> {
         let overridden = overridden_config(url, args).map_err(|Failure { status, message }| {
             let remedy =
@@ -84,9 +85,12 @@ impl Selection {
         })?;
         warn_of_ignored_fields(&overridden);
         misspelled_fields(&overridden).iter().for_each(|warning| warn(warning));
-        let namespace = own_namespace(&overridden);
-        let source = if namespace.is_null() { url.into() } else { json!({ "url": url, "namespace": namespace }) };
-        Ok(Self { source, ..Self::of(json!({ "url": url, "namespace": namespace, "require": overridden["require"] })) })
+        let mut source = Value::from(url);
+        set_field(&mut source, "namespace", own_namespace(&overridden));
+        set_field(&mut source, "takeover_delay", &overridden["takeover_delay"]);
+        let mut config = source.clone();
+        set_field(&mut config, "require", &overridden["require"]);
+        Ok(Self { source, ..Self::of(config) })
     }
 
     fn in_file(file: &str) -> Result<Self, Failure> {
@@ -102,6 +106,17 @@ impl Selection {
         let config = LockConfig::deserialize(&resolved).expect("it accepts every value, and reports errors later");
         Self { config, source }
     }
+}
+
+/// Sets a field unless `value` is null. That turns a plain URL into a table.
+fn set_field(config: &mut Value, field: &str, value: &Value) {
+    if value.is_null() {
+        return;
+    }
+    if !config.is_object() {
+        *config = json!({ "url": config });
+    }
+    config[field] = value.clone();
 }
 
 /// Returns the namespace of an overridden configuration, unless that is an application's file without lock settings.
@@ -132,7 +147,7 @@ fn warn_of_ignored_fields(overridden: &Value) {
 }
 
 /// Returns the configuration that would apply without `url`, or null if there is none. Of an inherited one, only the
-/// namespace applies.
+/// namespace applies, and the takeover delay if the URL is the same.
 fn overridden_config(url: &str, args: &ServiceArgs) -> Result<Value, Failure> {
     let file = match args.config.clone().map_or_else(|| variable(CONFIG), |file| Ok(Some(file)))? {
         Some(table) if args.config.is_none() && is_inline(&table) => {
@@ -143,7 +158,9 @@ fn overridden_config(url: &str, args: &ServiceArgs) -> Result<Value, Failure> {
             // A command may use an unrelated service.
             if nested::has_url(&table, url) {
                 warn_of_ignored_fields(&table);
-            } else if !table["namespace"].is_null() {
+                return Ok(json!({ "namespace": table["namespace"], "takeover_delay": table["takeover_delay"] }));
+            }
+            if !table["namespace"].is_null() {
                 warn(&format!("the enclosing run's namespace applies to this URL too; for none, unset {CONFIG}"));
             }
             return Ok(json!({ "namespace": table["namespace"] }));

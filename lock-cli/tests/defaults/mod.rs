@@ -14,6 +14,7 @@ pub(crate) fn register(tests: &mut Tests) {
         elections::etcd_holders_survive_if_their_auth_tokens_have_expired_elsewhere,
         logins::etcd_serves_40_jobs_with_at_most_3_logins_each,
         paused_leader::etcd_revokes_live_leases,
+        paused_leader::etcd_successors_wait_for_a_takeover_delay,
         paused_leader::etcd_holders_are_notified_and_a_fence_rejects_their_writes,
     ]);
     let on_zookeeper = Extra::DEFAULTS.tests(tests![elections::zookeeper_holders_survive_each_failure_of_the_leader]);

@@ -1,5 +1,6 @@
 //! The declared assumption is broken: etcd's leader resumes from a pause after another one was elected.
 use std::collections::HashMap;
+use std::iter;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -9,7 +10,7 @@ use lock_core::{BootTime, Clock, Lease, LockGuard, LossReason};
 use lock_fence::{Error, EtcdFence};
 use lock_lab::{Server, etcd, soon};
 use tokio::process::Command;
-use tokio::task::JoinHandle;
+use tokio::task::{JoinHandle, JoinSet};
 use tokio::time::sleep;
 
 use super::ensemble::{Ensemble, ports};
@@ -78,6 +79,34 @@ pub(crate) async fn etcd_holders_are_notified_and_a_fence_rejects_their_writes()
         assert_eq!(counter.kvs()[0].value_str().unwrap(), writes.to_string(), "an update was lost");
     }
     println!("{} of 20 locks were revoked; notified after at most {:?}", delays.len(), delays.iter().max().unwrap());
+}
+
+pub(crate) async fn etcd_successors_wait_for_a_takeover_delay() {
+    let ensemble = Ensemble::etcd(&[]).await;
+    let client = || LockConfig::from(&ensemble.url()).builder().unwrap().takeover_delay(TTL).unwrap().build();
+    let mut takeovers = JoinSet::new();
+    for number in 0..20 {
+        let guard = soon(client().lock(number.to_string()).acquire()).await.unwrap();
+        let standby = client().lock(number.to_string());
+        takeovers.spawn(async move {
+            let _successor = standby.acquire().await.unwrap();
+            // The holder is notified earlier, but could rely on its deadline.
+            assert!(Clock::system().now() >= guard.deadline(), "two leases overlap");
+            guard.lost().await
+        });
+    }
+    for _ in 0..10 {
+        let leader = &ensemble.servers[ensemble.leader(None).await];
+        leader.stop().unwrap();
+        sleep(TTL + Duration::from_secs(1)).await;
+        leader.continue_().unwrap();
+        sleep(Duration::from_secs(9) + TTL).await;
+        let losses = Vec::from_iter(iter::from_fn(|| takeovers.try_join_next()).map(Result::unwrap));
+        if losses.contains(&LossReason::Gone) {
+            return;
+        }
+    }
+    panic!("{FIXED}");
 }
 
 async fn start_pair(url: &str, name: &str, store: &Client) -> Pair {

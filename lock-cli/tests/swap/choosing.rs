@@ -30,9 +30,12 @@ pub(super) async fn every_listed_setup_meets_the_requirements() {
     ] {
         let setups = locks.json(&["backends", "--json", "--require", require]).await;
         let setups = setups.as_array().unwrap();
-        assert_eq!(Vec::from_iter(setups.iter().map(|setup| setup["setup"].as_str().unwrap())), expected);
+        let plain = setups.iter().take_while(|setup| setup["needs_takeover_delay"] == false);
+        assert_eq!(Vec::from_iter(plain.map(|setup| setup["setup"].as_str().unwrap())), expected);
+        assert_eq!(setups.len() > expected.len(), require.contains("clock-jump"));
         for setup in setups {
-            let config = json!({ "url": setup["url"], "require": require });
+            let delay = (setup["needs_takeover_delay"] == true).then_some("30s");
+            let config = json!({ "url": setup["url"], "require": require, "takeover_delay": delay });
             serde_json::from_value::<LockConfig>(config).unwrap().builder().unwrap();
         }
     }

@@ -3,6 +3,9 @@ use std::time::Duration;
 
 use crate::LockName;
 
+/// The shortest TTL on any backend. Below it, the allowances for clocks would use up the lease.
+const TTL_MIN: Duration = Duration::from_millis(10);
+
 /// A backend's guarantees and limits, in machine-readable form. The conformance suite checks those that need no
 /// failover, clock jump or eviction.
 ///
@@ -80,6 +83,8 @@ pub struct Capabilities {
     /// Whether a failed or pending acquire may hold a part of the lock. The core then replaces the claim after an
     /// error, and does not wait for a slow call that no caller needs.
     pub(crate) has_partial_grants: bool,
+    /// Set only by a client.
+    pub(crate) takeover_delay: Option<Duration>,
 }
 
 impl Capabilities {
@@ -117,6 +122,7 @@ impl Capabilities {
             is_sharded: false,
             max_name_bytes: LockName::MAX_BYTES,
             has_partial_grants: false,
+            takeover_delay: None,
         }
     }
 
@@ -124,6 +130,16 @@ impl Capabilities {
     pub fn longest_life(&self, ttl: Duration) -> Duration {
         let share = ttl.saturating_mul(self.expiry_slack_percent) / 100;
         ttl.saturating_add(share).saturating_add(self.expiry_slack)
+    }
+
+    /// Returns the client's [takeover delay](crate::LockClientBuilder::takeover_delay), if it has one.
+    pub const fn takeover_delay(&self) -> Option<Duration> {
+        self.takeover_delay
+    }
+
+    /// Returns the shortest TTL that a client accepts.
+    pub(crate) fn shortest_ttl(&self) -> Duration {
+        self.ttl_min.max(TTL_MIN)
     }
 
     /// Applies what a backend declared through deprecated fields.

@@ -6,12 +6,13 @@ use std::time::Duration;
 use tokio::sync::oneshot;
 use tokio::task::coop::consume_budget;
 
-use super::gone;
 use super::options::check_ttl;
+use super::{gone, with_takeover};
 use crate::clock::NEVER;
 use crate::keeper::{Keeper, Outcome, Ticket};
+use crate::lease::HoldOptions;
 use crate::lifecycle::{AcquireOptions, Lifecycle};
-use crate::{About, BootTime, Claim, Error, ErrorKind, Lock, LockGuard, LockName, Result};
+use crate::{About, BootTime, Claim, Error, ErrorKind, Lock, LockGuard, LockName, Result, takeover};
 
 impl Lock {
     /// Acquires the lock, waiting for at most [`wait`](Self::wait).
@@ -56,11 +57,11 @@ impl Lock {
         self.clone().into_guard()
     }
 
-    /// Acquires the lock if it is free, with a single request. Returns `None` if it is held, or is being handed to a
+    /// Acquires the lock if it is free, with a single attempt. Returns `None` if it is held, or is being handed to a
     /// waiter in the service's queue. A [shared](Self::shared) lock is refused if a writer holds it or waits for it.
     ///
     /// It does not queue behind the waiting tasks of this client, and sends no request while this client holds the
-    /// lock in a conflicting mode.
+    /// lock in a conflicting mode. It does wait for a [takeover delay](crate::LockClientBuilder::takeover_delay).
     ///
     /// # Errors
     ///
@@ -145,14 +146,14 @@ impl Lock {
 
     async fn request(&self, attempts: Attempts) -> Result<Option<LockGuard>> {
         let wait = self.metrics.begin_wait();
-        let outcome = self.reserve(attempts).await;
+        let outcome = with_takeover(self, attempts, || self.reserve(attempts)).await;
         let outcome = outcome.and_then(|guard| guard.map(|guard| guard.receive().map(|()| guard)).transpose());
         wait.finish(&outcome);
         outcome
     }
 
     /// Starts an acquisition immediately. Until its guard is [received](LockGuard::receive), `min_hold` does not apply,
-    /// and the metrics count only its requests.
+    /// and the metrics count only its requests. A guard for the application also needs [`with_takeover`].
     pub(crate) fn reserve(&self, attempts: Attempts) -> impl Future<Output = Result<Option<LockGuard>>> + Send + use<> {
         self.reserve_with(attempts, None)
     }
@@ -184,6 +185,7 @@ impl Lock {
     }
 
     fn check_options(&self) -> Result<()> {
+        takeover::check_name(self.name(), self.client.capabilities())?;
         check_ttl(self.options.ttl(), self.client.capabilities())?;
         self.options.check(self.client.capabilities())
     }
@@ -216,7 +218,10 @@ impl Lock {
             follows_response: self.options.follows_response,
             retries_until: self.options.retries_hiccups.then(|| context.clock.now() + retry_period),
         };
-        let lifecycle = Lifecycle::new(claim, &context.settings.capabilities, options, self.options.hold);
+        // With a takeover delay, the lock's own options apply only after it.
+        let has_delay = context.settings.capabilities.takeover_delay.is_some();
+        let hold = if has_delay { HoldOptions::default() } else { self.options.hold };
+        let lifecycle = Lifecycle::new(claim, &context.settings.capabilities, options, hold);
         let keeper = Keeper::new(context, lifecycle, ticket, self.metrics.clone());
         self.client.inner.background.spawn(keeper.keep(outcome))?;
         Ok(Some(receiver))

@@ -6,7 +6,8 @@ use tokio::runtime::Handle;
 use super::{Inner, LockOptions};
 use crate::backend::{Namespaced, OffsetTokens};
 use crate::keeper::{Background, ClientContext};
-use crate::{Backend, Capabilities, Clock, Error, ErrorKind, LockClient, Result, Timeouts};
+use crate::takeover::{self, successor::Listener};
+use crate::{Backend, Capabilities, Clock, Error, ErrorKind, LockClient, LockName, Result, Timeouts};
 
 /// A builder for a [`LockClient`], created by [`LockClient::builder`].
 #[derive(Debug)]
@@ -19,6 +20,8 @@ pub struct LockClientBuilder {
     options: LockOptions,
     has_name_labels: bool,
     has_stop_margin: bool,
+    takeover_delay: Option<Duration>,
+    takeover_listener: Listener,
 }
 
 impl LockClientBuilder {
@@ -32,6 +35,8 @@ impl LockClientBuilder {
             options: LockOptions::default(),
             has_name_labels: false,
             has_stop_margin: false,
+            takeover_delay: None,
+            takeover_listener: |_, _| (),
         }
     }
 
@@ -47,6 +52,11 @@ impl LockClientBuilder {
             connect_timeout: self.connect_timeout.max(other.connect_timeout),
             ..self
         }
+    }
+
+    /// Returns the builder for an operator's client, which copies takeover marks and so must not write its own.
+    pub(crate) fn without_takeover_delay(self) -> Self {
+        Self { takeover_delay: None, ..self }
     }
 
     /// Sets how long a call waits for each response of the service. An extension is limited by its lease instead.
@@ -133,6 +143,50 @@ impl LockClientBuilder {
         self
     }
 
+    /// Keeps mutual exclusion if the service ends a grant early, as after a clock jump or a force-release.
+    ///
+    /// If the previous holder of a lock did not release it, the next one waits for that holder's `delay` on its own
+    /// monotonic clock. **This time does not count towards the [`wait`](crate::Lock::wait)**, and even
+    /// [`try_acquire`](crate::Lock::try_acquire) waits for it. Otherwise a program that gives up and exits could never
+    /// acquire the lock again. If the future is dropped, the client completes the delay in the background.
+    ///
+    /// All clients of a lock need a delay, though not the same one. It is also their maximum TTL. Each acquisition
+    /// sends more requests, each lock name leaves a watermark, and shared locks are not supported. See
+    /// `docs/takeover-delay.md`.
+    ///
+    /// # Errors
+    ///
+    /// [`ErrorKind::InvalidConfig`] if the backend has no watermarks, or `delay` is below its minimum TTL or above 24
+    /// hours.
+    ///
+    /// # Examples
+    ///
+    /// ```
+    /// use std::time::Duration;
+    ///
+    /// # use lock_core::{LockClient, MemoryBackend};
+    /// # #[tokio::main(flavor = "current_thread")]
+    /// # async fn main() -> lock_core::Result<()> {
+    /// let locks = LockClient::builder(MemoryBackend::new()).takeover_delay(Duration::from_secs(10))?.build();
+    /// let guard = locks.lock("leader").await?;
+    /// assert_eq!(guard.ttl(), Duration::from_secs(10));
+    /// # Ok(())
+    /// # }
+    /// ```
+    pub fn takeover_delay(mut self, delay: Duration) -> Result<Self> {
+        takeover::check(delay, &self.backend.capabilities())?;
+        self.takeover_delay = Some(delay);
+        Ok(self)
+    }
+
+    /// Calls `listener` with a lock's name and the remaining time, when a takeover delay is logged.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn on_takeover(mut self, listener: fn(&LockName, Duration)) -> Self {
+        self.takeover_listener = listener;
+        self
+    }
+
     /// Sets whether metrics have the lock's name as the label `lock`. By default they do not.
     ///
     /// Each name adds about 25 series and the buckets of five histograms, so enable it only for a small, fixed set of
@@ -172,9 +226,13 @@ impl LockClientBuilder {
         self
     }
 
-    /// Returns the backend's guarantees and limits.
+    /// Returns the backend's guarantees and limits, as a [`takeover_delay`](Self::takeover_delay) changes them.
     pub fn capabilities(&self) -> Capabilities {
-        self.backend.capabilities().normalized()
+        let backend = self.backend.capabilities().normalized();
+        match self.takeover_delay {
+            Some(delay) => takeover::capabilities(delay, backend),
+            None => backend,
+        }
     }
 
     /// Checks the TTL, the label and the timeouts. Without this check, an invalid one fails the first acquisition.
@@ -206,11 +264,14 @@ impl LockClientBuilder {
     pub fn build(mut self) -> LockClient {
         let timeouts = Timeouts::new(self.op_timeout, self.connect_timeout);
         self.backend.set_timeouts(timeouts);
-        let mut context = ClientContext::new(self.backend, self.clock, timeouts, self.has_name_labels);
+        let capabilities = self.capabilities();
+        let mut context = ClientContext::new(self.backend, capabilities, self.clock, timeouts, self.has_name_labels);
         self.options.limit_default_ttl(&context.settings.capabilities);
         context.is_on_external_runtime = self.runtime.is_some();
         context.settings.has_stop_margin = self.has_stop_margin;
         let background = Background::new(Arc::new(context), self.runtime);
-        LockClient { inner: Arc::new(Inner { background, defaults: self.options }) }
+        LockClient {
+            inner: Arc::new(Inner { background, defaults: self.options, takeover_listener: self.takeover_listener }),
+        }
     }
 }

@@ -8,7 +8,7 @@ use tokio::sync::oneshot;
 
 use super::options::check_ttl;
 use crate::keeper::ClientContext;
-use crate::lease::{Command, End, PendingLease};
+use crate::lease::{Command, End, HoldOptions, PendingLease};
 use crate::{
     Error, ErrorKind, FencingToken, Lease, LeaseState, LockName, LossReason, Lost, Mode, OwnerId, Release, Result,
     TtlChange,
@@ -196,6 +196,15 @@ impl LockGuard {
     pub(crate) async fn confirm(&self) -> Result<()> {
         self.check_not_lost()?;
         self.request_extension(self.ttl().max(self.context.settings.capabilities.ttl_min)).await
+    }
+
+    /// Applies `options` from now on, to a lock that was acquired with the default ones.
+    pub(super) async fn set_hold_options(&self, options: HoldOptions) {
+        if options != HoldOptions::default() {
+            let (sender, done) = oneshot::channel();
+            self.lease.commands.send(Command::SetOptions { options, _done: sender });
+            let _ = done.await;
+        }
     }
 
     async fn request_extension(&self, ttl: Duration) -> Result<()> {

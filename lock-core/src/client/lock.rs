@@ -112,6 +112,8 @@ impl Lock {
     ///
     /// The default is the client's wait, which is unlimited unless configured. With a wait of zero, the client makes a
     /// single attempt, which is limited only by the timeout for each response.
+    ///
+    /// With a [takeover delay](crate::LockClientBuilder::takeover_delay), it limits only the wait for the grant.
     pub fn wait(mut self, wait: Duration) -> Self {
         self.options.wait = Some(wait);
         self

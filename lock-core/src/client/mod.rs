@@ -8,6 +8,7 @@ mod guard;
 mod lock;
 mod options;
 mod run;
+mod takeover;
 mod task;
 mod watermarks;
 
@@ -21,6 +22,7 @@ use tokio::sync::oneshot;
 
 use crate::backend::{CallScope, Progress};
 use crate::keeper::{Background, ClientContext};
+use crate::takeover::successor::Listener;
 use crate::{Backend, Capabilities, Error, ErrorKind, Finding, Holder, LockName, Page, ResolvedOptions, Result};
 
 pub(crate) use self::acquire::Attempts;
@@ -30,6 +32,8 @@ pub use self::guard::LockGuard;
 pub use self::lock::Lock;
 pub(crate) use self::options::{LABEL_MAX, LockOptions};
 pub(crate) use self::run::run_under;
+pub(crate) use self::takeover::{take_over, with_takeover};
+pub use self::watermarks::TakeoverStatus;
 
 /// A client for one lock service. It is cheap to clone, and clones share the same state.
 ///
@@ -58,6 +62,7 @@ struct Inner {
     background: Background,
     /// The options that a new lock starts with.
     defaults: LockOptions,
+    takeover_listener: Listener,
 }
 
 impl LockClient {

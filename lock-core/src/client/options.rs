@@ -2,16 +2,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::internal::excerpt;
-use crate::lifecycle::HoldOptions;
+use crate::lease::HoldOptions;
 use crate::{Capabilities, Error, ErrorKind, Mode, Result};
 
 /// Long enough to survive a short outage of service or network, and short enough that a crashed holder does not block
 /// the others for long.
 const TTL: Duration = Duration::from_secs(30);
-
-/// The shortest ttl of all, whatever a backend allows: below it, the margins for clock differences would use up the
-/// lease.
-const TTL_MIN: Duration = Duration::from_millis(10);
 
 /// The longest label, in bytes: it is stored with every grant.
 pub(crate) const LABEL_MAX: usize = 256;
@@ -50,6 +46,10 @@ impl LockOptions {
     /// Refuses options that are not allowed.
     pub(crate) fn check(&self, capabilities: &Capabilities) -> Result<()> {
         let invalid = |message| Err(Error::new(ErrorKind::InvalidConfig, message));
+        if self.mode == Mode::Shared && capabilities.takeover_delay.is_some() {
+            let message = "shared locks are not supported with takeover_delay; use an exclusive lock or a semaphore";
+            return Err(Error::new(ErrorKind::Unsupported, message));
+        }
         if self.mode == Mode::Shared && !capabilities.can_share {
             return Err(Error::unsupported("shared locks"));
         }
@@ -79,11 +79,17 @@ impl LockOptions {
 ///
 /// InvalidConfig when the backend takes no such ttl.
 pub(crate) fn check_ttl(ttl: Duration, capabilities: &Capabilities) -> Result<()> {
-    let (min, max) = (capabilities.ttl_min.max(TTL_MIN), capabilities.ttl_max);
+    let (min, max) = (capabilities.shortest_ttl(), capabilities.ttl_max);
     if (min..=max).contains(&ttl) {
         return Ok(());
     }
-    let remedy = if capabilities.has_lock_delay && ttl > max { "; a longer TTL needs a longer lock_delay" } else { "" };
-    let message = format!("invalid TTL {ttl:?}: expected {min:?} to {max:?} for this backend{remedy}");
+    let reason = if ttl > max && capabilities.takeover_delay == Some(max) {
+        "; a longer TTL needs a longer takeover_delay"
+    } else if ttl > max && capabilities.has_lock_delay {
+        " for this backend; a longer TTL needs a longer lock_delay"
+    } else {
+        " for this backend"
+    };
+    let message = format!("invalid TTL {ttl:?}: expected {min:?} to {max:?}{reason}");
     Err(Error::new(ErrorKind::InvalidConfig, message))
 }

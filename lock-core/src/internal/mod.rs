@@ -25,4 +25,5 @@ pub use crate::backend::CallScope;
 pub use crate::backoff::{Backoff, jitter};
 pub use crate::causes::with_causes;
 pub use crate::statics::{Lazy, OnceBox, PerProcess};
+pub use crate::takeover::mark::PREFIX as TAKEOVER_MARK_PREFIX;
 pub use crate::telemetry::ConnectionLog;

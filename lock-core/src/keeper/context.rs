@@ -14,7 +14,7 @@ use crate::inbox::Inbox;
 use crate::internal::lock;
 use crate::lifecycle::Settings;
 use crate::telemetry::{ClientMetrics, FailureLog, Metrics, Operation};
-use crate::{Backend, BootTime, Clock, Error, ErrorKind, LockName, OwnerId, Result, Timeouts};
+use crate::{Backend, BootTime, Capabilities, Clock, Error, ErrorKind, LockName, OwnerId, Result, Timeouts};
 
 /// Above this many claims, sending their results together increases throughput. Below, it only adds latency.
 const MANY_CLAIMS: usize = 32;
@@ -42,8 +42,13 @@ pub(crate) struct ClientContext {
 }
 
 impl ClientContext {
-    pub(crate) fn new(backend: Arc<dyn Backend>, clock: Clock, timeouts: Timeouts, has_name_labels: bool) -> Self {
-        let capabilities = backend.capabilities().normalized();
+    pub(crate) fn new(
+        backend: Arc<dyn Backend>,
+        capabilities: Capabilities,
+        clock: Clock,
+        timeouts: Timeouts,
+        has_name_labels: bool,
+    ) -> Self {
         let service = Service::new(backend, &clock, timeouts);
         let inbox = Arc::default();
         let settings = Settings {
@@ -150,8 +155,9 @@ mod tests {
 
     #[test]
     fn a_fork_cannot_use_the_client() {
+        let backend = Arc::new(MemoryBackend::new());
         let mut context =
-            ClientContext::new(Arc::new(MemoryBackend::new()), Clock::system(), Timeouts::default(), false);
+            ClientContext::new(backend.clone(), backend.capabilities(), Clock::system(), Timeouts::default(), false);
         assert!(context.check_open().is_ok());
         context.process += 1;
         assert_eq!(context.check_open().unwrap_err().kind(), ErrorKind::Closed);

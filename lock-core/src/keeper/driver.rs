@@ -25,8 +25,10 @@ use crate::clock::NEVER;
 use crate::inbox::Task;
 use crate::lease::{End, LeaseStatus, PendingLease, Validity};
 use crate::lifecycle::{Action, Conditions, Event, ExtendRequest, Lifecycle};
+use crate::takeover::holder;
+use crate::takeover::mark::Mark;
 use crate::telemetry::{Metrics, Operation, log_event};
-use crate::{BootTime, Claim, Clock, FencingToken, Lease, Watching};
+use crate::{BootTime, Claim, Clock, FencingToken, Lease, LockName, Watching};
 
 /// How many extensions of a claim may wait for longer than `op_timeout`. With the default TTL, that is all of them.
 /// With a long one, the retries of an outage would otherwise pile up.
@@ -100,7 +102,8 @@ impl Keeper {
                     release_permit = Some(context.release_limit.acquire().await);
                     timeout.restart(context.clock.now());
                 }
-                let request = send(&context, &metrics, *operation, lifecycle.remote.claim.clone());
+                let mark = driver.io.held.as_ref().and_then(|held| holder::mark_at_release(&held.lease));
+                let request = send(&context, &metrics, *operation, lifecycle.remote.claim.clone(), mark);
                 call.set(CallScope::of(&timeout.progress).run(request).fuse());
             }
             event = poll_fn(|cx| match call.poll_unpin(cx) {
@@ -128,12 +131,23 @@ impl Drop for Keeper {
     }
 }
 
-async fn send(context: &ClientContext, metrics: &Metrics, operation: Operation, claim: Claim) -> Event {
+async fn send(
+    context: &ClientContext,
+    metrics: &Metrics,
+    operation: Operation,
+    claim: Claim,
+    mark: Option<Mark>,
+) -> Event {
     let backend = &*context.service.backend;
     if let Operation::Release = operation {
-        return Event::ReleaseResponse(record(context, metrics, operation, backend.release(&claim)).await);
+        let release = match mark {
+            Some(mark) => holder::release(backend, &claim, mark).boxed(),
+            None => backend.release(&claim),
+        };
+        return Event::ReleaseResponse(record(context, metrics, operation, release).await);
     }
     let response = record(context, metrics, operation, claim.try_acquire_on(backend)).await;
+    let response = response.map(|attempt| holder::limit_grant(attempt, &context.settings.capabilities));
     Event::AcquireResponse(response.inspect(|attempt| context.highest_tokens.record_attempt(&claim.name, attempt)))
 }
 
@@ -240,7 +254,12 @@ impl Driver {
             (Action::Reply(reply), _) => {
                 io.caller.take().map(|caller| context.reply(caller, outcome_of(reply, context, claim)));
             }
-            (Action::ExtendLease(validity), Some(held)) => held.lease.extend(validity),
+            (Action::ExtendLease(validity), Some(held)) => {
+                held.lease.extend(validity);
+                if let Some(&opened) = held.lease.takeover_mark.get() {
+                    self.restore_mark(claim.name.clone(), Mark(opened));
+                }
+            }
             (Action::EndLease(reason, outage), Some(held)) => {
                 if held.lease.end(End::Lost(reason)).is_some() {
                     ticket.leave(outage);
@@ -269,7 +288,23 @@ impl Driver {
         extensions.spawn(async move {
             let call = CallScope::with_min_timeout(timeout).run(context.service.backend.extend(&claim));
             let call = context.service.call(request.timeout, call);
-            Event::ExtendResponse(request, record(&context, &metrics, Operation::Extend, call).await)
+            let response = record(&context, &metrics, Operation::Extend, call).await;
+            let limit = |extension| holder::limit_extension(extension, &context.settings.capabilities);
+            Event::ExtendResponse(request, response.map(limit))
+        });
+    }
+
+    /// The lease does not depend on the result, and the next extension is followed by another attempt.
+    fn restore_mark(&mut self, lock: LockName, opened: Mark) {
+        let context = Arc::clone(&self.context);
+        self.io.extensions.get_or_insert_default().spawn(async move {
+            let service = &context.service;
+            let _ = tokio::time::timeout(
+                service.timeouts.op_timeout,
+                holder::restore_mark(&*service.backend, &lock, opened),
+            )
+            .await;
+            Event::Wakeup
         });
     }
 

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use tokio::sync::oneshot;
 
-use super::lifecycle_input::CommandKind;
+use super::lifecycle_input::{CommandKind, HoldOptions};
 use super::signal::Signal;
 use crate::internal::lock;
 use crate::{Release, Result};
@@ -21,6 +21,11 @@ pub(crate) enum Command {
     },
     /// Check that the grant still exists.
     Verify,
+    SetOptions {
+        options: HoldOptions,
+        /// Dropped when the options apply.
+        _done: oneshot::Sender<()>,
+    },
 }
 
 /// A channel to a keeper. One of tokio's channels would use a kilobyte for each lock.
@@ -55,6 +60,7 @@ impl Commands {
                 Command::Extend { .. } => drop(queue.as_mut()?.pop_front()),
                 Command::Release { .. } => return Some(CommandKind::Release),
                 Command::Verify => return Some(CommandKind::Verify),
+                Command::SetOptions { options, .. } => return Some(CommandKind::SetOptions(*options)),
             }
         }
     }

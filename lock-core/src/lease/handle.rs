@@ -27,6 +27,8 @@ pub struct Lease {
     token: FencingToken,
     /// Set before the holder receives the lease, if it belongs to a permit.
     pub(crate) slot: OnceLock<usize>,
+    /// The takeover mark that the holder has opened, if its client has a takeover delay.
+    pub(crate) takeover_mark: OnceLock<u64>,
     clock: Clock,
     /// The process whose keeper extends the lease: a fork has a copy of the lease, and no keeper.
     process: u32,
@@ -156,6 +158,7 @@ impl Lease {
             mode: claim.mode,
             token: claim.token.expect("the claim has been granted"),
             slot: OnceLock::new(),
+            takeover_mark: OnceLock::new(),
             clock: clock.clone(),
             process,
             progress: Mutex::new(Progress::new(validity, claim.ttl)),
@@ -180,6 +183,7 @@ impl Lease {
             return;
         }
         progress.deadline = validity.deadline;
+        progress.limit = validity.limit;
         progress.ttl = validity.ttl;
         progress.longest_ttl = progress.longest_ttl.max(validity.ttl);
         progress.last_failure = None;

@@ -17,5 +17,20 @@ pub(crate) enum CommandKind {
     /// With the TTL.
     Extend(Duration),
     Verify,
+    /// Replaces the options, whose times count from now.
+    SetOptions(HoldOptions),
     Release,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub(crate) struct HoldOptions {
+    pub(crate) auto_extend: bool,
+    pub(crate) min_hold: Duration,
+    pub(crate) max_hold: Option<Duration>,
+}
+
+impl Default for HoldOptions {
+    fn default() -> Self {
+        Self { auto_extend: true, min_hold: Duration::ZERO, max_hold: None }
+    }
 }

@@ -11,7 +11,7 @@ mod validity;
 pub(crate) use self::commands::Command;
 pub use self::handle::Lease;
 pub(crate) use self::handle::PendingLease;
-pub(crate) use self::lifecycle_input::{CommandKind, LeaseStatus};
+pub(crate) use self::lifecycle_input::{CommandKind, HoldOptions, LeaseStatus};
 pub use self::lost::Lost;
 pub(crate) use self::signal::Signal;
 pub(crate) use self::state::End;

@@ -12,7 +12,7 @@ pub(super) struct Progress {
     /// The TTL that was requested first, or a longer one that the service has granted since.
     pub(super) longest_ttl: Duration,
     /// When `max_hold` expires.
-    limit: BootTime,
+    pub(super) limit: BootTime,
     /// The error of the last extension, unless one has succeeded since.
     pub(super) last_failure: Option<Error>,
     pub(super) was_risk_logged: bool,

@@ -7,7 +7,7 @@ use super::grant_watch::GrantWatch;
 use super::interface::{Action, Conditions, Event, ExtendRequest, Step};
 use crate::clock::NEVER;
 use crate::internal::{MIN_EXTENSION_INTERVAL, extension_backoff, stop_margin};
-use crate::lease::{CommandKind, LeaseStatus, Validity};
+use crate::lease::{CommandKind, HoldOptions, LeaseStatus, Validity};
 use crate::{BootTime, Error, Extension, LossReason, Result};
 
 /// When a lease is extended, as a share of a third of its TTL. It is random, so that locks that were acquired together,
@@ -17,19 +17,6 @@ const NEXT_EXTENSION: Range<f32> = 0.9..1.1;
 
 /// The most by which an extension is advanced to coincide with others.
 const MAX_ALIGNMENT: Duration = Duration::from_millis(256);
-
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct HoldOptions {
-    pub(crate) auto_extend: bool,
-    pub(crate) min_hold: Duration,
-    pub(crate) max_hold: Option<Duration>,
-}
-
-impl Default for HoldOptions {
-    fn default() -> Self {
-        Self { auto_extend: true, min_hold: Duration::ZERO, max_hold: None }
-    }
-}
 
 #[derive(Clone, Debug)]
 pub(super) struct Hold {
@@ -61,16 +48,24 @@ impl Hold {
     pub(super) fn start(step: &mut Step<'_>, options: HoldOptions, validity: Validity) -> Self {
         let mut hold = Self {
             state: State::Held,
-            validity: validity.limited_to(options.max_hold.map_or(NEVER, |max| step.at.now + max)),
-            auto_extend: options.auto_extend,
-            min_hold_until: step.at.now + options.min_hold,
+            validity,
+            auto_extend: false,
+            min_hold_until: step.at.now,
             extend_at: NEVER,
             is_failing: false,
             watch: GrantWatch::new(step.at.now),
         };
-        hold.schedule_extension(step, FIRST_EXTENSION);
+        hold.set_options(step, options);
         step.act(Action::Grant(hold.validity));
         hold
+    }
+
+    fn set_options(&mut self, step: &Step<'_>, options: HoldOptions) {
+        self.validity = self.validity.limited_to(options.max_hold.map_or(NEVER, |max| step.at.now + max));
+        self.auto_extend = options.auto_extend;
+        self.min_hold_until = step.at.now + options.min_hold;
+        self.extend_at = NEVER;
+        self.schedule_extension(step, FIRST_EXTENSION);
     }
 
     /// Breaks when the grant is to be released.
@@ -117,6 +112,11 @@ impl Hold {
             Some(CommandKind::Verify) => {
                 step.act(Action::TakeCommand);
                 self.verify(step);
+            }
+            Some(CommandKind::SetOptions(options)) => {
+                self.set_options(step, options);
+                step.act(Action::ExtendLease(self.validity));
+                step.act(Action::TakeCommand);
             }
             _ if step.at.now >= self.watch.next_start() => self.watch.start(step, self.is_failing),
             _ if self.watch.has_hint => {

@@ -38,10 +38,10 @@ use self::acquire::Acquisition;
 use self::hold::Hold;
 use self::interface::{Perform, Step};
 use self::release::Release;
+use crate::lease::HoldOptions;
 use crate::{BootTime, Capabilities, Claim};
 
 pub(crate) use self::acquire::AcquireOptions;
-pub(crate) use self::hold::HoldOptions;
 pub(crate) use self::interface::{Action, Admission, Class, Conditions, Event, ExtendRequest, Reply, Settings};
 pub(crate) use self::rejections::Rejections;
 pub(crate) use self::remote_state::RemoteState;

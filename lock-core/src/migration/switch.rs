@@ -88,7 +88,8 @@ impl Migration {
     ///
     /// [`InvalidName`](ErrorKind::InvalidName) if `kinds` cannot be part of a name.
     pub fn new(services: [LockClientBuilder; 2], kinds: &str, token_offset: u64) -> Result<Self> {
-        Ok(Self { id: Id::new(kinds, token_offset)?, clients: Clients(services.map(LockClientBuilder::build)) })
+        let clients = Clients(services.map(|service| service.without_takeover_delay().build()));
+        Ok(Self { id: Id::new(kinds, token_offset)?, clients })
     }
 
     /// Returns the name of the watermark that records the phase.

@@ -11,6 +11,7 @@ use super::job_record::JobRecord;
 use super::period::{NO_PERIOD, Period};
 use crate::backoff::Backoff;
 use crate::client::run_under;
+use crate::takeover::mark;
 use crate::telemetry::{Skip, log_event};
 use crate::{Clock, Error, ErrorKind, Lease, Lock, LockGuard, Mode, Result};
 
@@ -56,6 +57,10 @@ impl PeriodicRun {
         }
         if !lock.client.capabilities().has_watermarks {
             return Err(Error::unsupported("watermarks, which a job needs to run once per period"));
+        }
+        if lock.name().starts_with(mark::PREFIX) {
+            let message = format!("invalid name for a periodic job: {} starts those of takeover marks", mark::PREFIX);
+            return Err(Error::new(ErrorKind::InvalidName, message));
         }
         let period = period_at(lock.client.context().clock.unix_time())?;
         Ok(Self { record: JobRecord::of(&lock)?, lock: lock.finish_first_attempt(), period })
@@ -112,7 +117,10 @@ impl PeriodicRun {
     pub fn may_start(&self, warn: impl FnOnce(&str)) -> bool {
         let has_ended = self.period.has_ended(self.clock().unix_time());
         if has_ended {
-            let warning = "the job was skipped, because its period ended before the service had responded";
+            let warning = match self.lock.client.capabilities().takeover_delay {
+                None => "the job was skipped, because its period ended before the service had responded",
+                Some(_) => "the job was skipped, because its period ended during a takeover delay or a slow request",
+            };
             self.report_skip(Skip::Ended, Some(warning), warn);
         }
         !has_ended

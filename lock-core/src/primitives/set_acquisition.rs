@@ -6,7 +6,7 @@ use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 
 use crate::backoff::jitter;
-use crate::client::Attempts;
+use crate::client::{Attempts, take_over};
 use crate::{Error, ErrorKind, Lock, LockGuard, Result};
 
 /// The backoff after a loss, so that a lease that ends too soon for the other locks does not cause a busy loop.
@@ -23,7 +23,10 @@ pub(super) async fn acquire(mut locks: Vec<Lock>, attempts: Attempts) -> Result<
     loop {
         let mut guards = Vec::new();
         let failure = match collect(&locks, attempts, &mut guards).await {
-            Ok(None) => return Ok(Ok(guards)),
+            Ok(None) => match take_over(&locks, std::mem::take(&mut guards), attempts).await {
+                Ok(guards) => return Ok(Ok(guards)),
+                Err(error) => Err(error),
+            },
             Ok(Some(refused)) => Ok(refused),
             Err(error) => Err(error),
         };

@@ -26,6 +26,7 @@ mod running;
 mod scripted;
 mod send;
 mod shared;
+mod takeover;
 mod url;
 mod waiting;
 mod watches;

@@ -2,7 +2,8 @@
 use std::time::Duration;
 
 use crate::captured::CapturedLog;
-use lock_core::{ErrorKind, Op, TestLocks};
+use lock_core::{ErrorKind, LockClient, Op, TestLocks};
+use tokio::runtime::Handle;
 use tokio::time::{sleep, timeout};
 
 const OUTAGE: Duration = Duration::from_secs(200);
@@ -105,4 +106,21 @@ async fn the_loop_of_a_job_logs_its_error() {
     sleep(Duration::from_secs(30)).await;
     let [line] = &log.events("lock.job_failed", "name=a")[..] else { panic!("{:#?}", log.lines()) };
     assert!(line.contains("WARN") && line.contains("cause=job error=no mail server"), "{line}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_takeover_is_logged_with_its_remaining_time_and_a_hand_off_is_not() {
+    let log = CapturedLog::default();
+    let _logging = tracing::subscriber::set_default(log.subscriber());
+    let service = TestLocks::new();
+    let builder = LockClient::builder(service.clone()).clock(service.clock().clone()).on_runtime(Handle::current());
+    let lock = builder.takeover_delay(Duration::from_secs(10)).unwrap().build().lock("a");
+    let first = lock.acquire().await.unwrap();
+    service.delay_next(Op::RaiseWatermark, Duration::from_millis(100));
+    drop(first);
+    let _evicted = lock.acquire().await.unwrap();
+    service.evict("a").await;
+    drop(lock.acquire().await.unwrap());
+    let [line] = &log.events("lock.takeover", "name=a")[..] else { panic!("{:#?}", log.lines()) };
+    assert!(line.contains("WARN") && line.contains("did not release") && line.contains("remaining_ms=9520"), "{line}");
 }

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use futures_util::future::try_join_all;
 use lock_core::async_trait;
-use lock_lab::{Data, Server};
+use lock_lab::{Data, Server, Setup};
 
 use crate::certificate::Certificate;
 
@@ -28,7 +28,7 @@ pub struct Options<'a> {
     pub is_large: bool,
     /// Arguments for each server, or lines for `zoo.cfg`.
     pub settings: &'a [&'a str],
-    /// Environment variables for ZooKeeper or MinIO.
+    /// Environment variables for each server, except those of etcd, Kubernetes and Redis Cluster.
     pub environment: &'a [(&'a str, &'a str)],
 }
 
@@ -36,6 +36,11 @@ impl Options<'_> {
     /// Returns the default, with relays that add no delay.
     pub fn relayed() -> Self {
         Self { round_trip: Some(Duration::ZERO), ..Self::default() }
+    }
+
+    /// Adds the environment variables to a server's setup.
+    pub(crate) fn with_environment(&self, setup: Setup) -> Setup {
+        self.environment.iter().fold(setup, |setup, (name, value)| setup.with_env(name, value))
     }
 }
 

@@ -22,6 +22,7 @@ pub(crate) fn scenario(family: Family, rng: &mut Rng) -> Scenario {
         Family::Record => record(&mut scenario, rng),
         Family::Crowd => crowd(&mut scenario, rng),
         Family::Busy => busy(&mut scenario, rng),
+        Family::Takeover => takeover(&mut scenario, rng),
     }
     scenario
 }
@@ -49,6 +50,7 @@ fn near(rng: &mut Rng) -> Scenario {
         distances: vec![Duration::ZERO; hosts + 1],
         time_per_request: Duration::ZERO,
         order_interval: None,
+        takeover_delays: Vec::new(),
         services: Vec::from_iter((0..service_count).map(|_| behavior(rng))),
         hosts,
         tasks_per_host: pick(rng, &[1, 2, 2, 3]),
@@ -128,6 +130,31 @@ fn busy(scenario: &mut Scenario, rng: &mut Rng) {
     let fault = pick(rng, &[Fault::Partition, Fault::Partition, Fault::LostRequest, Fault::Refusal]);
     let start = SECOND + up_to(rng, SECOND);
     scenario.faults.0 = vec![Episode::everywhere(fault, start..start + SECOND * rng.u32(20..=25))];
+}
+
+fn takeover(scenario: &mut Scenario, rng: &mut Rng) {
+    let ttl = scenario.ttl;
+    if chance(rng, 30) {
+        record(scenario, rng)
+    } else {
+        far(scenario, rng)
+    }
+    scenario.takeover_delays = Vec::from_iter((0..scenario.hosts).map(|_| ttl * pick(rng, &[1, 1, 2])));
+    scenario.lock_names = scenario.lock_names.min(2);
+    scenario.kinds.retain(|kind| *kind != Shared);
+    scenario.kinds.push(Exclusive);
+    let lost_grants = Episode::everywhere(Fault::LostGrant, Duration::ZERO..ttl * 8);
+    scenario.faults.0.push(Episode { percent: pick(rng, &[0, 5, 20]), ..lost_grants });
+    for _ in 0..rng.usize(1..=6) {
+        let at = up_to(rng, ttl * 8);
+        scenario.faults.0.push(Episode::everywhere(Fault::ForceRelease, at..at));
+        if rng.bool() {
+            // A holder on this host does not learn of the loss.
+            let partition = Episode::everywhere(Fault::Partition, at..at + up_to(rng, ttl * 2));
+            scenario.faults.0.push(Episode { host: Some(rng.usize(..scenario.hosts)), ..partition });
+        }
+    }
+    scenario.faults.0.sort_by_key(|episode| episode.start);
 }
 
 fn store(rng: &mut Rng, ttl: Duration) -> Behavior {

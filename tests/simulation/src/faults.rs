@@ -35,7 +35,7 @@ pub(crate) enum Fault {
     ForceRelease,
     /// A host closes its client, and continues with a new one.
     Close,
-    /// A service loses the grants of a lock just as a client receives one.
+    /// A service loses the grants of a lock just as a client receives one, or its takeover mark.
     LostGrant,
     /// An acquire is dropped as after a timeout, while the other calls of its batch continue.
     Cancellation,

@@ -97,11 +97,14 @@ impl Hosts {
 
     fn connect(&self, host: usize) {
         let number = self.register(host);
-        let builder = match self.config.get() {
+        let mut builder = match self.config.get() {
             Config::One { service, token_offset } => self.builder(number, service).token_offset(token_offset),
             Config::Migrating => Migration::builder([0, 1].map(|service| self.builder(number, service)), "memory", 0)
                 .expect("both services have watermarks"),
         };
+        if let Some(delay) = self.world.scenario.takeover_delays.get(host) {
+            builder = builder.takeover_delay(*delay).expect("the delay is at least the TTL");
+        }
         let client = Client { number, locks: builder.build(), clock: self.clocks[host].clone() };
         self.clients.borrow_mut().push((host, client));
     }

@@ -131,6 +131,12 @@ impl Ledger {
         claims.map(ClaimRecord::busy_until).max().unwrap_or_default()
     }
 
+    /// Returns when `operation` was last granted a lock other than a semaphore's gate.
+    pub(crate) fn last_grant_to(&self, operation: usize) -> Option<Duration> {
+        let claims = self.claims.iter().filter(|claim| claim.operation == Some(operation));
+        claims.filter(|claim| !claim.name().as_str().contains("/gate")).filter_map(|claim| claim.first_granted_at).max()
+    }
+
     /// Returns the claims of other operations for the lock of `operation`.
     pub(crate) fn rivals(&self, operation: usize) -> impl Iterator<Item = &ClaimRecord> {
         let name = self.operations[operation].plan.names[0];

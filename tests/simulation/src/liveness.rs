@@ -40,11 +40,13 @@ pub(crate) fn check_wait(world: &World, number: usize, outcome: Result<bool, &Er
         Wait::Unlimited => Duration::MAX,
     };
     let was_paused = scenario.faults.last_pause(*started_at, world.now()).is_some();
-    if !plan.is_starved() && !plan.kind.is_periodic() && !was_paused {
+    // A takeover's requests can outlast the wait, and a late one can restart its delay.
+    let is_takeover_slow = !scenario.takeover_delays.is_empty() && !world.is_settled(*started_at);
+    if !plan.is_starved() && !plan.kind.is_periodic() && !was_paused && !is_takeover_slow {
         let limit = if wait.is_zero() { scenario.op_timeout * plan.permits.max(plan.names.len()) as u32 } else { wait };
         // A set waits briefly for its rollback.
         let rollback = if plan.kind == Kind::Set { scenario.op_timeout / 10 } else { Duration::ZERO };
-        let is_in_time = elapsed <= limit.saturating_add(rollback + scenario.slack());
+        let is_in_time = elapsed <= limit.saturating_add(rollback + scenario.takeover_time() + scenario.slack());
         check!(world, name, is_in_time, "op {number} has waited for {elapsed:?}");
     }
     let may_be_evicted = scenario.has_force_releases();
@@ -63,12 +65,18 @@ pub(crate) fn check_wait(world: &World, number: usize, outcome: Result<bool, &Er
         // The wait has ended before the first response.
         Err(ErrorKind::Unavailable) if !wait.is_zero() && wait <= scenario.slack() => true,
         Err(ErrorKind::Unavailable) if scenario.services.len() > 1 && may_be_evicted => true,
+        Err(ErrorKind::Unavailable) if is_interrupted_takeover(&ledger, number, outcome) => true,
         Err(
             ErrorKind::Unavailable | ErrorKind::Lost | ErrorKind::Denied | ErrorKind::Unexpected | ErrorKind::Closed,
         ) => !world.is_healthy(client.host, *started_at),
         Err(_) => false,
     };
     check!(world, name, is_explained, "op {number} has ended after {elapsed:?} for no reason, with {outcome:?}");
+}
+
+fn is_interrupted_takeover(ledger: &Ledger, number: usize, outcome: Result<bool, &Error>) -> bool {
+    outcome.is_err_and(|error| error.to_string().contains("the takeover was interrupted"))
+        && ledger.claims.iter().any(|claim| claim.operation == Some(number) && claim.force_released_at.is_some())
 }
 
 /// Only a limited number of later operations overtake a writer in a crowd.
@@ -208,7 +216,8 @@ fn check_cleanup(world: &World, ledger: &Ledger, number: usize, record: &ClaimRe
         // The release waits briefly for an extension whose response was lost.
         world.scenario.op_timeout / 10
     };
-    let since = world.now().saturating_sub(wait + world.scenario.slack());
+    let takeover = if record.lease.is_some() { Duration::ZERO } else { world.scenario.takeover_time() };
+    let since = world.now().saturating_sub(wait + takeover + world.scenario.slack());
     let is_overdue = needed_until.is_some_and(|until| until < since)
         && !record.is_abandoned
         && !has_given_up
@@ -247,7 +256,9 @@ fn check_waiter(world: &World, ledger: &Ledger, number: usize, operation: &Opera
     };
     let since = world.now().saturating_sub(limit + world.scenario.slack());
     let free_since = free_since.unwrap_or_default();
-    let is_overdue = free_since.max(operation.started_at) < since && world.is_settled(since);
+    let takeover = world.scenario.takeover_time();
+    let is_taking_over = !takeover.is_zero() && ledger.last_grant_to(number).is_some_and(|at| at + takeover >= since);
+    let is_overdue = free_since.max(operation.started_at) < since && world.is_settled(since) && !is_taking_over;
     check!(world, name, !is_overdue, "op {number} still waits for {name}, which has been free since {free_since:?}");
 }
 

@@ -1,8 +1,10 @@
 //! Shows each call of a client's backend to the checks and the trace.
 use std::fmt;
+use std::panic::{AssertUnwindSafe, resume_unwind};
 use std::sync::Arc;
 
-use lock_core::internal::display_fn;
+use futures_util::FutureExt;
+use lock_core::internal::{TAKEOVER_MARK_PREFIX, display_fn};
 use lock_core::{
     Attempt, Backend, Capabilities, Claim, Error, ErrorKind, Extension, FencingToken, Holder, LockName, Page, Release,
     Result, Timeouts, Watching, async_trait,
@@ -45,6 +47,27 @@ impl Observed {
             Err(error) => log(format_args!("  -> {}: {error}", error.kind())),
         }
         (number, response)
+    }
+
+    /// Raises `name`, the takeover mark of `lock`.
+    async fn raise_mark(&self, lock: &LockName, name: &LockName, to: u64) -> Result<u64> {
+        let Network { world, client, host, service, .. } = &*self.network;
+        let response = AssertUnwindSafe(self.backend.raise_watermark(name, to)).catch_unwind().await;
+        let mark = response.unwrap_or_else(|panic| {
+            for record in &mut world.ledger().claims {
+                if record.client == *client && record.name() == lock {
+                    record.has_panicked = true;
+                    record.is_abandoned |= record.has_sent_release();
+                }
+            }
+            resume_unwind(panic)
+        })?;
+        world
+            .log(&[lock.as_str()], format_args!("host {host}: has raised {name} to {to} at service {service}: {mark}"));
+        if self.network.suffers(Fault::LostGrant) {
+            self.service.lose_grants(lock);
+        }
+        Ok(mark)
     }
 
     async fn acquire_unless_cancelled(&self, claim: &Claim) -> Result<Attempt> {
@@ -127,6 +150,9 @@ impl Backend for Observed {
 
     async fn raise_watermark(&self, name: &LockName, to: u64) -> Result<u64> {
         let Network { world, host, service, .. } = &*self.network;
+        if let Some(lock) = name.as_str().strip_prefix(TAKEOVER_MARK_PREFIX) {
+            return self.raise_mark(&lock.parse()?, name, to).await;
+        }
         if to == 0 {
             return self.backend.raise_watermark(name, to).await;
         }

@@ -86,9 +86,10 @@ pub(crate) fn check_loop(op: &Operation, period: u64, during: Range<Duration>) {
     let record = &ledger.operations[op.number];
     // From then on, it would have had the time to find the lock free, and to record the period.
     let last_chance = during.end.saturating_sub(poll_time(&op.world));
+    let has_takeovers = !op.world.scenario.takeover_delays.is_empty();
     let is_working_or_lost = |claim: &ClaimRecord| {
         // `min_hold` also applies to a run that is skipped under the lock.
-        let may_hold = claim.lease.is_some() || !op.plan.min_hold.is_zero();
+        let may_hold = claim.lease.is_some() || !op.plan.min_hold.is_zero() || has_takeovers;
         (may_hold && claim.busy_until() >= last_chance) || claim.force_released_at >= Some(during.start)
     };
     let has_cause = last_chance <= during.start

@@ -73,7 +73,7 @@ impl Plan {
             Kind::Set => Vec::from_iter((0..rng.usize(2..=3)).map(|_| pick(rng, locks))),
             _ => vec![pick(rng, locks)],
         };
-        let ttl = scenario.ttl * pick(rng, &[1, 1, 1, 2]);
+        let ttl = (scenario.ttl * pick(rng, &[1, 1, 1, 2])).min(scenario.ttl_limit(host));
         let has_options = kind.acquires() && kind != Kind::Election;
         let min_hold = if has_options && chance(rng, 15) { skewed(rng, ttl * 2) } else { Duration::ZERO };
         let max_hold = min_hold + ttl / 4 + skewed(rng, ttl);

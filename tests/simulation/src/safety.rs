@@ -1,4 +1,5 @@
-//! What must never happen, whatever the faults. Only a force-release excuses a lease, and only that one.
+//! What must never happen, whatever the faults. Only a force-release excuses a lease, and only that one. With a
+//! takeover delay, not even that excuses an overlap.
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -81,6 +82,12 @@ pub(crate) fn check_new_lease(world: &World, operation: usize, lease: &Arc<Lease
     let plan = &ledger.operations[operation].plan;
     world.log(&[name], format_args!("op {operation}: holds {name} by claim {number}, token {token}"));
     check!(world, name, lease.is_held(), "op {operation} has received a lease that had ended");
+    if !world.scenario.takeover_delays.is_empty() {
+        let other = ledger.claims.iter().position(|other| other.name() == lease.name() && other.held_lease().is_some());
+        if let Some(other) = other {
+            world.fail(Some(name), format!("claims {other} and {number} both hold {name}, despite the takeover delay"));
+        }
+    }
     if ledger.claims[number].force_released_at.is_none() {
         for (other, record) in ledger.claims.iter().enumerate() {
             let Some(earlier) = record.lease.as_ref().filter(|_| record.conflicts_with(lease.name(), lease.mode()))
@@ -97,8 +104,11 @@ pub(crate) fn check_new_lease(world: &World, operation: usize, lease: &Arc<Lease
         check!(world, name, lease.slot().is_some_and(is_own_slot), "{name} is not one of {} permits", plan.permits);
     }
     let queues = |kind, wait| kind == Kind::Exclusive && !matches!(wait, Wait::None | Wait::For(Duration::ZERO));
-    let overtaken = ledger.operations[..operation].iter().position(|earlier| {
+    // An operation that loses its grant during a takeover queues again.
+    let has_restarted = |earlier| !world.scenario.takeover_delays.is_empty() && ledger.last_grant_to(earlier).is_some();
+    let overtaken = ledger.operations[..operation].iter().enumerate().position(|(index, earlier)| {
         earlier.wait_ended_at.is_none()
+            && !has_restarted(index)
             && earlier.client == ledger.operations[operation].client
             && earlier.plan.names == plan.names
             && earlier.plan.interruption.is_none()
@@ -131,6 +141,8 @@ pub(crate) fn check_deadline(world: &World, number: usize, lease: &Lease) -> Dur
     let may_be_extended = plan.auto_extend || plan.manual_extensions > 0;
     let longest = plan.ttl + world.scenario.clock_margin() * 2;
     check!(world, name, may_be_extended || length < longest, "claim {number} is extended without auto_extend");
+    let limit = world.scenario.ttl_limit(ledger.clients[record.client].host);
+    check!(world, name, lease.remaining() <= limit, "the lease of claim {number} exceeds its takeover delay");
     check_within_grant(world, number, record, lease);
     deadline
 }

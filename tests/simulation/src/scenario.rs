@@ -71,6 +71,8 @@ pub(crate) struct Scenario {
     /// A service handles one request at a time, so this limits its capacity.
     pub(crate) time_per_request: Duration,
     pub(crate) order_interval: Option<Duration>,
+    /// For each host, or empty.
+    pub(crate) takeover_delays: Vec<Duration>,
     /// Two services mean a migration.
     pub(crate) services: Vec<Behavior>,
     pub(crate) hosts: usize,
@@ -125,7 +127,17 @@ impl Scenario {
 
     /// Returns how long after a fault everything that it has left in a service has expired too.
     pub(crate) fn settling_time(&self) -> Duration {
-        self.recovery_time() + self.longest_ttl()
+        self.recovery_time() + self.longest_ttl() + self.takeover_time()
+    }
+
+    /// Returns how long a takeover can last without a fault. A cancelled one holds the lock for that time too.
+    pub(crate) fn takeover_time(&self) -> Duration {
+        self.takeover_delays.iter().max().map_or(Duration::ZERO, |delay| *delay * 101 / 100 + self.slack())
+    }
+
+    /// Returns the longest TTL that `host` may request.
+    pub(crate) fn ttl_limit(&self, host: usize) -> Duration {
+        self.takeover_delays.get(host).copied().unwrap_or(Duration::MAX)
     }
 
     pub(crate) fn has_force_releases(&self) -> bool {
@@ -144,7 +156,7 @@ impl fmt::Display for Scenario {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { hosts, op_timeout, distances, jitter, time_per_request, .. } = self;
         write!(f, "{hosts} hosts, op_timeout {op_timeout:?}, distances {distances:?} + {jitter:?}")?;
-        write!(f, ", {time_per_request:?} per request")?;
+        write!(f, ", {time_per_request:?} per request, takeover delays {:?}", self.takeover_delays)?;
         self.services.iter().enumerate().try_for_each(|(index, service)| write!(f, "\nservice {index}: {service:?}"))
     }
 }

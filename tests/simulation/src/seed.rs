@@ -17,10 +17,12 @@ pub(crate) enum Family {
     Crowd,
     /// Orders arrive at a steady rate, near the service's capacity and through an outage.
     Busy,
+    /// Like `Far` or `Record`, with a takeover delay and a service that often drops grants. It has its own search.
+    Takeover,
 }
 
 impl Family {
-    pub(crate) const ALL: [Self; 5] = [Self::Near, Self::Far, Self::Record, Self::Crowd, Self::Busy];
+    pub(crate) const ALL: [Self; 6] = [Self::Near, Self::Far, Self::Record, Self::Crowd, Self::Busy, Self::Takeover];
 
     fn name(self) -> String {
         format!("{self:?}").to_lowercase()

@@ -44,7 +44,7 @@ use std::process::Command;
 
 use self::run::run;
 use self::search::{SEED_VARIABLE, search};
-use self::seed::Family::{Crowd, Far, Near, Record};
+use self::seed::Family::{Crowd, Far, Near, Record, Takeover};
 use self::seed::Seed;
 
 /// Each of these seeds finds a rare fault. `scripts/test-mutants` checks that it still does if the fault is restored.
@@ -64,7 +64,7 @@ const KEPT_SEEDS: &[Seed] = &[
 
 #[test]
 fn fixed_seeds() {
-    search((0..750).map(Seed::nth));
+    search((0..750).map(Seed::nth).chain((0..100).map(|number| Seed(Takeover, number))));
 }
 
 #[test]
@@ -72,13 +72,23 @@ fn kept_seeds() {
     search(KEPT_SEEDS.iter().copied());
 }
 
-/// Starts at the seed in the variable, or else at a random one.
 #[test]
 #[ignore = "takes minutes: scripts/test --full simulation"]
 fn new_seeds() {
+    search_new(Seed::nth);
+}
+
+#[test]
+#[ignore = "takes minutes: scripts/test --full simulation"]
+fn new_takeover_seeds() {
+    search_new(|number| Seed(Takeover, number));
+}
+
+/// Starts at the seed in the variable, or else at a random one.
+fn search_new(seed: fn(u64) -> Seed) {
     let first = seeds_from_environment().first().map_or_else(|| fastrand::u64(..u64::MAX / 2), |seed| seed.1);
-    println!("starting at seed {}", Seed::nth(first));
-    search((0..100_000).map(|index| Seed::nth(first.wrapping_add(index))));
+    println!("starting at seed {}", seed(first));
+    search((0..100_000).map(|index| seed(first.wrapping_add(index))));
 }
 
 /// Prints the whole trace of each seed in the variable.

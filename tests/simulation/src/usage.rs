@@ -67,7 +67,9 @@ pub(crate) async fn perform(op: &Operation, Client { locks, clock, .. }: &Client
         }
         Kind::Set => {
             let members = op.plan.names.iter().map(|name| locks.lock(*name));
-            let set = locks.all(members.map(|lock| if chance(&mut rng, 30) { lock.shared() } else { lock }));
+            let can_share = locks.capabilities().can_share;
+            let set =
+                locks.all(members.map(|lock| if can_share && chance(&mut rng, 30) { lock.shared() } else { lock }));
             let leases = |set: &LockSet| leases_of(op, set);
             acquire_and_hold!(op, rng, set, |set| op.work(leases_of(op, &set)), leases)
         }
@@ -100,6 +102,7 @@ async fn hold(op: &Operation, mut rng: Rng, leases: &[Arc<Lease>], extend: impl 
     for _ in 0..op.plan.manual_extensions {
         sleep(step).await;
         let ttl = leases.iter().map(|lease| lease.remaining()).fold(op.plan.ttl * pick(&mut rng, &[1, 2]), Ord::max);
+        let ttl = ttl.min(world.scenario.ttl_limit(op.host));
         let started_at = world.now();
         let result = extend(ttl).await;
         op.log(format_args!("extend({ttl:?}) returns {:?}", result.as_ref().map_err(|error| error.kind())));

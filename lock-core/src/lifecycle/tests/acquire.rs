@@ -1,6 +1,7 @@
 use super::harness::{Harness, TTL, UNLIMITED, at, granted, ms, outage};
+use crate::lease::HoldOptions;
 use crate::lifecycle::Event::{self, AcquireResponse, Hint, OldClaimDone, Overdue, Wakeup};
-use crate::lifecycle::{AcquireOptions, Admission, Class, HoldOptions};
+use crate::lifecycle::{AcquireOptions, Admission, Class};
 use crate::{Attempt, Contention, Error, ErrorKind, FencingToken, Notice, Order, Place};
 
 fn contended(token: u64, place: Option<&str>) -> Event {

@@ -2,9 +2,10 @@ use std::cell::Cell;
 use std::time::Duration;
 
 use crate::clock::NEVER;
+use crate::lease::HoldOptions;
 use crate::lease::{CommandKind, LeaseStatus};
 use crate::lifecycle::{
-    AcquireOptions, Action, Admission, Class, Conditions, Event, ExtendRequest, HoldOptions, Lifecycle, Reply, Settings,
+    AcquireOptions, Action, Admission, Class, Conditions, Event, ExtendRequest, Lifecycle, Reply, Settings,
 };
 use crate::{
     Attempt, BootTime, Capabilities, Claim, Error, ErrorKind, Extension, FencingToken, Grant, Notice, Result, Scope,

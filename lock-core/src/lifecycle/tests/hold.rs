@@ -1,7 +1,7 @@
 use super::harness::{Harness, TTL, UNLIMITED, at, granted, ms, outage};
+use crate::lease::HoldOptions;
 use crate::lease::{CommandKind, LeaseStatus};
 use crate::lifecycle::Event::{Hint, Wakeup};
-use crate::lifecycle::HoldOptions;
 use crate::{Extension, Notice, Place, Result};
 
 fn extended(ttl: u64) -> Result<Extension> {

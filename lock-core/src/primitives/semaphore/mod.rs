@@ -10,10 +10,10 @@ use std::time::Duration;
 pub use self::permit::Permit;
 use self::slot_locks::Slots;
 use super::options::{acquire_forms, lock_options};
-use crate::client::run_under;
+use crate::client::{Attempts, run_under, with_takeover};
 use crate::internal::block_on;
 use crate::telemetry::Role;
-use crate::{Error, ErrorKind, Lease, Lock, LockClient, Result};
+use crate::{Error, ErrorKind, Lease, Lock, LockClient, LockGuard, Result};
 
 /// The longest name that leaves room for the names of all slots.
 const LONGEST_SUFFIX: &str = "/permit/255";
@@ -167,17 +167,25 @@ impl Semaphore {
         let wait = self.slots.template.metrics.begin_wait();
         let outcome = async {
             self.check()?;
-            let permit = if may_wait {
-                Some(waiting::wait(&self.slots).await?)
-            } else {
-                self.slots.try_some(self.permits()).await?
+            let template = &self.slots.template;
+            let attempts = if may_wait { Attempts::Until(template.deadline()) } else { Attempts::One };
+            let Some(guard) = with_takeover(template, attempts, || self.reserve(attempts)).await? else {
+                return Ok(None);
             };
-            permit.as_deref().map(|guard| guard.receive()).transpose()?;
-            Ok(permit)
+            guard.receive()?;
+            Ok(Some(Permit::new(guard.slot().expect("the guard is that of a permit"), guard)))
         };
         let outcome = outcome.await;
         wait.finish(&outcome);
         outcome
+    }
+
+    async fn reserve(&self, attempts: Attempts) -> Result<Option<LockGuard>> {
+        let permit = match attempts {
+            Attempts::Until(deadline) => Some(waiting::wait(&self.slots, deadline).await?),
+            Attempts::One | Attempts::UnlessHeldLocally => self.slots.try_some(self.permits()).await?,
+        };
+        Ok(permit.map(LockGuard::from))
     }
 
     fn check(&self) -> Result<()> {

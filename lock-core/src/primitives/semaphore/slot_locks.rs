@@ -42,13 +42,6 @@ impl Slots {
         format!("semaphore {}", quoted(self.template.name()))
     }
 
-    /// Returns the slots from `first` on, with an unlimited wait.
-    pub(super) fn starting_at(&self, first: usize) -> Self {
-        let mut slots = Self { first, ..self.clone() };
-        slots.template.options.wait = None;
-        slots
-    }
-
     /// Returns all slots, from a random start so that clients do not all try the same ones first.
     pub(super) fn sweep(&self) -> impl Iterator<Item = usize> + use<> {
         let start = fastrand::usize(self.first..self.count);

@@ -16,6 +16,7 @@ use super::permit::Permit;
 use super::slot_locks::Slots;
 use crate::backoff::{Backoff, HINT_BACKOFF, jitter};
 use crate::client::Attempts;
+use crate::clock::NEVER;
 use crate::keeper::{Target, Watches};
 use crate::lifecycle::Rejections;
 use crate::telemetry::log_event;
@@ -33,9 +34,8 @@ const FEW_REFUSALS: usize = 4;
 /// Acquires a permit, after all earlier waiters.
 ///
 /// With `finishes_first_attempt`, each slot is tried at least once, however short the wait is.
-pub(super) async fn wait(slots: &Slots) -> Result<Permit> {
+pub(super) async fn wait(slots: &Slots, deadline: BootTime) -> Result<Permit> {
     let client = &slots.template.client;
-    let deadline = slots.template.deadline();
     let must_try_all = slots.template.options.finishes_first_attempt;
     let mut gate = gate::lock(slots);
     // Before the task starts, so that the client's tasks are served in the order of their first poll.
@@ -85,11 +85,11 @@ fn wait_for_untried_slot(slots: &Slots) -> BoxFuture<'_, Permit> {
 
 /// Waits for the slots from `first` on, and for lower ones if the gate passes to a holder with an even lower limit.
 async fn wait_from(slots: &Slots, first: usize) -> Result<Permit> {
-    let upper = slots.starting_at(first);
+    let upper = Slots { first, ..slots.clone() };
     let lower = Slots { count: first, ..slots.clone() };
     tokio::select! {
         biased;
-        permit = wait(&upper) => permit,
+        permit = wait(&upper, NEVER) => permit,
         permit = wait_for_untried_slot(&lower), if lower.count - lower.first > 1 => Ok(permit),
     }
 }

@@ -177,4 +177,7 @@ pub(crate) async fn the_documented_guarantees_are_the_declared_ones() {
         let words = Vec::from_iter(read(&format!("docs/{page}.md")).split_whitespace().map(str::to_owned));
         assert!(words.join(" ").replace('`', "").contains(assumption), "{page}: {assumption}");
     }
+    let delayed = Schemes::builtin().builder("redis://host").unwrap().takeover_delay(Duration::from_secs(30)).unwrap();
+    let page = read("docs/takeover-delay.md").replace('\n', " ").replace('`', "");
+    assert!(page.contains(delayed.capabilities().assumption));
 }

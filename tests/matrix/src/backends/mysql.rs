@@ -18,7 +18,7 @@ pub(super) async fn start(options: Options<'_>) -> Result<impl Servers + use<>, 
 }
 
 fn setup(port: Port, options: Options<'_>) -> Setup {
-    let setup = mysql(port).with_args(options.settings);
+    let setup = options.with_environment(mysql(port).with_args(options.settings));
     let Some(tls) = options.tls else { return setup };
     setup.with_args(["--ssl-cert", &tls.path(), "--ssl-key", &tls.key(), "--ssl-ca", &tls.ca()])
 }

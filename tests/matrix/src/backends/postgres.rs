@@ -14,7 +14,7 @@ pub(super) async fn start(options: Options<'_>) -> Result<impl Servers + use<>, 
 }
 
 fn setup(port: Port, options: Options<'_>) -> Setup {
-    let mut setup = postgres(port).with_args(options.settings);
+    let mut setup = options.with_environment(postgres(port).with_args(options.settings));
     if let Some(tls) = options.tls {
         setup =
             setup.with_file("tls.key", tls.bundle()).with_file("ca.pem", std::fs::read_to_string(tls.ca()).unwrap());

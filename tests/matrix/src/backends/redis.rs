@@ -26,7 +26,7 @@ pub(super) async fn start(count: usize, options: Options<'_>) -> Result<impl Ser
 }
 
 fn setup(port: Port, tls_port: &Port, options: Options<'_>) -> Setup {
-    let setup = redis(port).with_args(options.settings);
+    let setup = options.with_environment(redis(port).with_args(options.settings));
     let Some(tls) = options.tls else { return setup };
     setup
         .with_args(["--tls-port", &tls_port.number().to_string(), "--tls-ca-cert-file", &tls.ca()])

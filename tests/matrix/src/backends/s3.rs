@@ -21,15 +21,13 @@ pub(super) async fn start(options: Options<'_>) -> Result<impl Servers + use<>, 
 
 fn setup(port: Port, options: Options<'_>) -> Setup {
     let (user, password) = if options.has_password { ("app", PASSWORD) } else { MINIO_KEYS };
-    let mut setup = minio(port)
+    let setup = minio(port)
         .with_args(options.settings)
         .with_env("MINIO_ROOT_USER", user)
         .with_env("MINIO_ROOT_PASSWORD_FILE", "root-password")
         .with_file("root-password", password)
         .with_persistent_files();
-    for (name, value) in options.environment {
-        setup = setup.with_env(name, value);
-    }
+    let setup = options.with_environment(setup);
     let Some(tls) = options.tls else { return setup };
     setup
         .with_file("certs/public.crt", std::fs::read_to_string(tls.path()).unwrap())

@@ -45,10 +45,7 @@ fn configure(mut setup: Setup, tls_port: &Port, options: Options<'_>) -> Setup {
             .with_env("JVMFLAGS", "-Djava.security.auth.login.config=jaas.conf")
             .with_persistent_files();
     }
-    for (name, value) in options.environment {
-        setup = setup.with_env(name, value);
-    }
-    setup.with_file("zoo.cfg", options.settings.join("\n"))
+    options.with_environment(setup).with_file("zoo.cfg", options.settings.join("\n"))
 }
 
 fn jaas(password: &str) -> String {

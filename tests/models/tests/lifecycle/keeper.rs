@@ -6,8 +6,8 @@ use std::time::SystemTime;
 use lock_core::{BootTime, Claim, Error, ErrorKind, LockName, OwnerId};
 
 use crate::clock::NEVER;
-use crate::lease::{CommandKind, LeaseStatus};
-use crate::lifecycle::{AcquireOptions, Action, Admission, Conditions, Event, HoldOptions, Lifecycle};
+use crate::lease::{CommandKind, HoldOptions, LeaseStatus};
+use crate::lifecycle::{AcquireOptions, Action, Admission, Conditions, Event, Lifecycle};
 use crate::scenario::{Scenario, TTL};
 use crate::service::{Request, Response};
 

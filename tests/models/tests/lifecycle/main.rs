@@ -12,6 +12,7 @@ mod backoff;
 #[expect(dead_code, reason = "the model needs no errors or logs")]
 mod lifecycle;
 #[path = "../../../../lock-core/src/lease/lifecycle_input.rs"]
+#[expect(dead_code, reason = "the model keeps its options")]
 mod lifecycle_input;
 #[path = "../../../../lock-core/src/lease/validity.rs"]
 mod validity;
@@ -26,7 +27,7 @@ mod clock {
 }
 
 mod lease {
-    pub(crate) use crate::lifecycle_input::{CommandKind, LeaseStatus};
+    pub(crate) use crate::lifecycle_input::{CommandKind, HoldOptions, LeaseStatus};
     pub(crate) use crate::validity::Validity;
 }
 

@@ -3,7 +3,8 @@ use std::time::Duration;
 
 use lock_core::{Capabilities, Notice, Order, Scope, TtlPer};
 
-use crate::lifecycle::{HoldOptions, Settings};
+use crate::lease::HoldOptions;
+use crate::lifecycle::Settings;
 
 /// The clock moves in these steps, and each shorter timer is due after one.
 pub(crate) const TICK: Duration = Duration::from_secs(1);

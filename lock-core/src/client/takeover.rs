@@ -1,0 +1,122 @@
+//! Runs the [takeover protocol](crate::takeover) on locks that have been granted, before their caller gets them.
+use std::slice;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::future::{join_all, try_join_all};
+use tokio::sync::oneshot;
+
+use super::{Attempts, gone};
+use crate::backoff::{Backoff, jitter};
+use crate::takeover::mark::{self, Mark};
+use crate::takeover::successor::{Requests, Successor};
+use crate::{BootTime, Error, ErrorKind, Lease, Lock, LockGuard, Result};
+
+const BACKOFF: Backoff = Backoff::new(Duration::from_millis(50), Duration::from_secs(2));
+
+/// Completes the grant that `reserve` returns for `lock`. If it is lost meanwhile, a wait starts again.
+pub(crate) async fn with_takeover<F: Future<Output = Result<Option<LockGuard>>>>(
+    lock: &Lock,
+    attempts: Attempts,
+    reserve: impl Fn() -> F,
+) -> Result<Option<LockGuard>> {
+    if lock.client.capabilities().takeover_delay.is_none() {
+        return reserve().await;
+    }
+    loop {
+        let Some(guard) = reserve().await? else { return Ok(None) };
+        match take_over(slice::from_ref(lock), vec![guard], attempts).await {
+            Err(error) if error.kind() == ErrorKind::Lost => {}
+            result => return result.map(|mut guards| guards.pop()),
+        }
+    }
+}
+
+/// Returns the `guards` of `locks` once no earlier holder has a lease. Their delays run concurrently. It fails with
+/// `Lost` only if the caller has the time to start again.
+///
+/// If the future is dropped, the takeover is completed in the background, and the locks are then released. Otherwise
+/// callers that always give up early would never get past an open mark.
+pub(crate) async fn take_over(locks: &[Lock], guards: Vec<LockGuard>, attempts: Attempts) -> Result<Vec<LockGuard>> {
+    let client = &locks[0].client;
+    let Some(delay) = client.capabilities().takeover_delay else { return Ok(guards) };
+    let deadline = if let Attempts::Until(deadline) = attempts { deadline } else { client.context().clock.now() };
+    let granted = locks.iter().zip(guards).map(|(lock, guard)| GrantedLock { lock: lock.clone(), guard, deadline });
+    let granted = Vec::from_iter(granted);
+    let (reply, result) = oneshot::channel();
+    client.inner.background.spawn(Box::pin(async move {
+        let _ = reply.send(complete(granted, delay).await);
+    }))?;
+    match result.await.unwrap_or_else(|_| Err(gone())) {
+        Err(error) if error.kind() == ErrorKind::Lost && client.context().clock.now() >= deadline => {
+            client.context().check_open()?;
+            Err(Error::new(ErrorKind::Unavailable, format!("the takeover was interrupted: {error}")))
+        }
+        result => result,
+    }
+}
+
+async fn complete(locks: Vec<GrantedLock>, delay: Duration) -> Result<Vec<LockGuard>> {
+    let client = &locks[0].lock.client;
+    let successor = Successor { delay, clock: &client.context().clock, listener: client.inner.takeover_listener };
+    let seen = try_join_all(locks.iter().map(|lock| successor.wait_for_predecessor(lock))).await?;
+    // All run to their end, since one that is cancelled would leave its mark open.
+    let opened = join_all(locks.iter().zip(seen).map(|(lock, seen)| successor.open_mark(lock, seen))).await;
+    Result::<()>::from_iter(opened)?;
+    join_all(locks.iter().map(|granted| granted.guard.set_hold_options(granted.lock.options.hold))).await;
+    Ok(locks.into_iter().map(|granted| granted.guard).collect())
+}
+
+/// A lock that its caller may not use yet.
+struct GrantedLock {
+    lock: Lock,
+    guard: LockGuard,
+    /// The end of the caller's wait.
+    deadline: BootTime,
+}
+
+impl GrantedLock {
+    /// Retries `request` while the lease lasts, until the deadline or for as long as the lock retries hiccups.
+    async fn retry<T, F: Future<Output = Result<T>>>(&self, request: impl Fn() -> F) -> Result<T> {
+        let context = self.lock.client.context();
+        let clock = &context.clock;
+        let mut retries_until = self.deadline;
+        if self.lock.options.retries_hiccups {
+            retries_until = retries_until.max(clock.now() + context.service.timeouts.retry_period());
+        }
+        let mut backoff = BACKOFF;
+        loop {
+            let error = match request().await {
+                Err(error) if error.is_retryable() => error,
+                response => return response,
+            };
+            let backoff = jitter(backoff.advance(), fastrand::f32());
+            let retry_at = clock.now() + error.retry_delay(backoff).max(backoff);
+            tokio::select! {
+                biased;
+                _ = self.guard.lost() => return Err(self.guard.ended_error()),
+                () = clock.sleep_until(retry_at.min(retries_until)) => {}
+            }
+            if retry_at >= retries_until {
+                return Err(error);
+            }
+        }
+    }
+}
+
+impl Requests for GrantedLock {
+    fn lease(&self) -> Arc<Lease> {
+        self.guard.lease()
+    }
+
+    async fn raise_mark(&self, to: Mark) -> Result<Mark> {
+        let name = mark::name_for(self.guard.name())?;
+        let raised = self.retry(|| self.lock.client.raise_watermark(&name, to.0)).await;
+        let context = format_args!("the takeover mark of lock {:?}", self.guard.name());
+        raised.map(Mark).map_err(|error| error.in_context(context))
+    }
+
+    async fn confirm(&self) -> Result<()> {
+        self.retry(|| self.guard.confirm()).await
+    }
+}

@@ -1,0 +1,64 @@
+//! What a keeper does for the takeover delay: it limits each lease to the delay, and maintains the mark.
+use std::time::Duration;
+
+use futures_util::future::join;
+use tokio::time::sleep;
+
+use super::mark::{self, Mark};
+use crate::telemetry::log_event;
+use crate::{Attempt, Backend, Capabilities, Claim, Extension, Lease, LockName, LossReason, Release, Result};
+
+/// The backoffs between the attempts to close a mark, within one release.
+const CLOSE_BACKOFFS: [Duration; 2] = [Duration::from_millis(50), Duration::from_millis(250)];
+
+/// A service may grant more than the requested TTL, but a successor waits only for the delay.
+pub(crate) fn limit_grant(mut attempt: Attempt, client: &Capabilities) -> Attempt {
+    if let (Attempt::Granted(grant), Some(delay)) = (&mut attempt, client.takeover_delay) {
+        grant.ttl = grant.ttl.min(delay);
+    }
+    attempt
+}
+
+/// See [`limit_grant`].
+pub(crate) fn limit_extension(mut extension: Extension, client: &Capabilities) -> Extension {
+    if let (Extension::Extended { ttl, .. }, Some(delay)) = (&mut extension, client.takeover_delay) {
+        *ttl = delay.min(*ttl);
+    }
+    extension
+}
+
+/// Writes the holder's mark again, which is only a read unless the service has lost it. Redlock, for example, keeps a
+/// grant through a rolling restart, and a watermark only if it is used meanwhile.
+pub(crate) async fn restore_mark(backend: &dyn Backend, lock: &LockName, opened: Mark) -> Result<()> {
+    backend.raise_watermark(&mark::name_for(lock)?, opened.0).await.map(drop)
+}
+
+/// Returns the mark that the release of `lease` writes. After an unexpected loss there is none, since the holder's
+/// work may take a while to stop.
+pub(crate) fn mark_at_release(lease: &Lease) -> Option<Mark> {
+    let opened = Mark(*lease.takeover_mark.get()?);
+    let is_orderly = matches!(lease.loss(), None | Some(LossReason::Closed | LossReason::MaxHold));
+    is_orderly.then(|| opened.closed())
+}
+
+/// Releases `claim` and closes its mark concurrently. A successor that is faster reads the mark again.
+pub(crate) async fn release(backend: &dyn Backend, claim: &Claim, closed: Mark) -> Result<Release> {
+    let name = &claim.name;
+    let (closing, released) = join(close_mark(backend, name, closed), backend.release(claim)).await;
+    // If the release has failed, the keeper retries both.
+    if let (Err(error), Ok(_)) = (closing, &released) {
+        log_event!(WARN, "lock.mark_not_closed", %name, %error, "the next holder may wait for the takeover delay");
+    }
+    released
+}
+
+async fn close_mark(backend: &dyn Backend, lock: &LockName, closed: Mark) -> Result<()> {
+    let name = mark::name_for(lock)?;
+    let mut backoffs = CLOSE_BACKOFFS.into_iter();
+    loop {
+        match (backend.raise_watermark(&name, closed.0).await, backoffs.next()) {
+            (Err(error), Some(backoff)) if error.is_hiccup() => sleep(backoff).await,
+            (result, _) => return result.map(drop),
+        }
+    }
+}

@@ -1,0 +1,110 @@
+//! The steps between a grant and the moment at which the caller may use it.
+use std::sync::Arc;
+use std::time::Duration;
+
+use super::mark::Mark;
+use crate::backoff::Backoff;
+use crate::clock::NEVER;
+use crate::telemetry::log_event;
+use crate::{Clock, Error, ErrorKind, Lease, LockName, Result};
+
+/// The interval between two reads of an open mark. It starts short, since a release may still be closing the mark.
+const POLLING: Backoff = Backoff::new(Duration::from_millis(2), Duration::from_secs(2));
+
+/// A mark that stays open for this long is reported, and so is a shorter delay after a quarter of it.
+const REPORT_AFTER: Duration = Duration::from_millis(500);
+
+/// The successor's clock may run fast by one part in this many. A lease has the same allowance for a slow clock.
+const DRIFT: u32 = 500;
+
+/// Receives a lock's name and the rest of its delay.
+pub(crate) type Listener = fn(&LockName, Duration);
+
+/// The requests for one lock, with their timeouts and retries.
+pub(crate) trait Requests {
+    fn lease(&self) -> Arc<Lease>;
+
+    /// Raises the lock's mark, and returns its resulting value. Raising it to 0 reads it.
+    async fn raise_mark(&self, to: Mark) -> Result<Mark>;
+
+    /// Checks that the service still has the grant.
+    async fn confirm(&self) -> Result<()>;
+}
+
+/// Runs the protocol for one client.
+#[derive(Clone, Copy)]
+pub(crate) struct Successor<'a> {
+    pub(crate) delay: Duration,
+    pub(crate) clock: &'a Clock,
+    pub(crate) listener: Listener,
+}
+
+impl Successor<'_> {
+    /// Waits until no earlier holder of a granted lock has a lease, and returns the mark.
+    pub(crate) async fn wait_for_predecessor(self, lock: &impl Requests) -> Result<Mark> {
+        let mut mark = lock.raise_mark(Mark(0)).await?;
+        while mark.is_open() {
+            match self.wait_for_change(lock, mark).await? {
+                Some(changed) => mark = changed,
+                None => break,
+            }
+        }
+        Ok(mark)
+    }
+
+    /// Returns the new mark, or `None` if the delay of `open` has elapsed.
+    ///
+    /// It waits for at least its own delay, with a valid lease. A successor that had already lost its grant when it
+    /// read the mark therefore never replaces it, which could hide the longer delay of the current holder.
+    async fn wait_for_change(self, lock: &impl Requests, open: Mark) -> Result<Option<Mark>> {
+        let lease = lock.lease();
+        let delay = open.delay().max(self.delay);
+        let started = self.clock.now();
+        let ends_at = started + delay + delay / DRIFT;
+        let mut report_at = started + REPORT_AFTER.min(delay / 4);
+        let mut polling = POLLING;
+        loop {
+            tokio::select! {
+                biased;
+                _ = lease.lost() => {}
+                () = self.clock.sleep_until(ends_at.min(report_at).min(self.clock.now() + polling.advance())) => {}
+            }
+            let now = self.clock.now();
+            if !lease.is_held() {
+                return Err(lease.ended_error());
+            }
+            if now >= ends_at {
+                return Ok(None);
+            }
+            if now >= report_at {
+                report_at = NEVER;
+                self.report(lease.name(), ends_at.since(now));
+            }
+            // This read can only end the wait early, so its failure is no reason to give up.
+            match lock.raise_mark(Mark(0)).await {
+                Ok(mark) if mark != open => return Ok(Some(mark)),
+                Ok(_) | Err(_) => {}
+            }
+        }
+    }
+
+    /// Opens the mark, after [`wait_for_predecessor`](Self::wait_for_predecessor) has returned `seen`.
+    pub(crate) async fn open_mark(self, lock: &impl Requests, seen: Mark) -> Result<()> {
+        let own = seen.opened(self.delay);
+        if lock.raise_mark(own).await?.sequence() > own.sequence() {
+            // The grant has been replaced, or the read was stale.
+            let message = format!("lock {:?}: another client has changed its takeover mark", lock.lease().name());
+            return Err(Error::new(ErrorKind::Lost, message));
+        }
+        lock.confirm().await?;
+        // Without the confirmation, another holder could have the same mark.
+        lock.lease().takeover_mark.get_or_init(|| own.0);
+        Ok(())
+    }
+
+    fn report(self, name: &LockName, remaining: Duration) {
+        let remaining_ms = remaining.as_millis() as u64;
+        log_event!(WARN, "lock.takeover", %name, remaining_ms, "waiting out the lease of a holder that did not release");
+        (self.listener)(name, remaining);
+    }
+}

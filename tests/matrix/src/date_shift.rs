@@ -1,0 +1,72 @@
+use std::io;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+
+use tokio::io::{AsyncReadExt, AsyncWriteExt, copy};
+use tokio::net::{TcpListener, TcpStream};
+use tokio::task::JoinSet;
+
+const HEADER: &[u8] = b"\r\nDate: ";
+
+/// Every HTTP date has this length.
+const DATE_BYTES: usize = 29;
+
+/// A relay for plain HTTP that advances the `Date` of each response, which is a clock jump to S3 and Kubernetes clients.
+pub struct DateShift {
+    /// Where it listens.
+    pub address: SocketAddr,
+    seconds: Arc<AtomicU64>,
+    _listener: JoinSet<()>,
+}
+
+impl DateShift {
+    /// Starts a relay without an offset.
+    pub async fn to(server: SocketAddr) -> Self {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let address = listener.local_addr().unwrap();
+        let seconds = Arc::default();
+        let mut task = JoinSet::new();
+        task.spawn(accept(listener, server, Arc::clone(&seconds)));
+        Self { address, seconds, _listener: task }
+    }
+
+    /// Sets how many seconds the dates are ahead.
+    pub fn set_offset(&self, seconds: u64) {
+        self.seconds.store(seconds, Ordering::Relaxed);
+    }
+}
+
+async fn accept(listener: TcpListener, server: SocketAddr, seconds: Arc<AtomicU64>) {
+    let mut connections = JoinSet::new();
+    while let Ok((client, _)) = listener.accept().await {
+        connections.spawn(forward(client, server, Arc::clone(&seconds)));
+    }
+}
+
+async fn forward(mut client: TcpStream, server: SocketAddr, seconds: Arc<AtomicU64>) -> io::Result<()> {
+    let mut server = TcpStream::connect(server).await?;
+    let (mut from_client, mut to_client) = client.split();
+    let (mut from_server, mut to_server) = server.split();
+    let responses = async {
+        // Both servers write the head of a response in one piece.
+        let mut buffer = vec![0; 1 << 16];
+        while let length @ 1.. = from_server.read(&mut buffer).await? {
+            shift(&mut buffer[..length], Duration::from_secs(seconds.load(Ordering::Relaxed)));
+            to_client.write_all(&buffer[..length]).await?;
+        }
+        Ok(())
+    };
+    tokio::select! {
+        result = copy(&mut from_client, &mut to_server) => result.map(drop),
+        result = responses => result,
+    }
+}
+
+fn shift(response: &mut [u8], offset: Duration) {
+    let Some(header) = response.windows(HEADER.len()).position(|bytes| bytes == HEADER) else { return };
+    let date = &mut response[header + HEADER.len()..][..DATE_BYTES];
+    let time = httpdate::parse_http_date(str::from_utf8(date).unwrap()).unwrap();
+    date.copy_from_slice(httpdate::fmt_http_date(time + offset).as_bytes());
+}
