@@ -15,6 +15,7 @@ use crate::lease::Leases;
 use crate::protocol::concurrency_limit::ConcurrencyLimit;
 use crate::protocol::{acquire, extend, release};
 use crate::store::Store;
+use crate::watermark::LastValues;
 use crate::{EtcdConfig, inspect, list, preflight, watch, watermark};
 
 /// A lock backend that stores locks in an etcd cluster.
@@ -22,6 +23,7 @@ pub struct EtcdBackend {
     store: Store,
     leases: Leases,
     acquire_limit: ConcurrencyLimit,
+    last_watermarks: LastValues,
 }
 
 // tokio's locks and channels hide this auto trait. Calls can be dropped at any await point, so a panic in a
@@ -34,7 +36,12 @@ impl EtcdBackend {
         let keys = Keys::new(&config.prefix);
         let cluster = Arc::new(Cluster::new(&config.servers, Dialer::new(config.access, keys.probe())));
         let leases = Leases::new(Arc::clone(&cluster));
-        Self { store: Store { cluster, keys }, leases, acquire_limit: ConcurrencyLimit::new() }
+        Self {
+            store: Store { cluster, keys },
+            leases,
+            acquire_limit: ConcurrencyLimit::new(),
+            last_watermarks: LastValues::default(),
+        }
     }
 }
 
@@ -113,7 +120,7 @@ impl Backend for EtcdBackend {
     }
 
     async fn raise_watermark(&self, name: &LockName, to: u64) -> Result<u64> {
-        watermark::raise(&self.store, name, to).await
+        watermark::raise(&self.store, &self.last_watermarks, name, to).await
     }
 
     async fn clear_watermark(&self, name: &LockName) -> Result<()> {

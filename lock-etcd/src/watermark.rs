@@ -1,8 +1,11 @@
 //! Stores each watermark as a key without a lease.
 //!
-//! Each write requires the revision that was read, so a delayed or resent one has no effect.
+//! Each write requires the revision or the lower value that was read, so a delayed or resent one never lowers it.
+use std::collections::HashMap;
+use std::sync::Mutex;
+
 use etcd_client::{Compare, CompareOp, GetOptions, KeyValue, Txn, TxnOp};
-use lock_core::internal::parse_watermark;
+use lock_core::internal::{lock, parse_watermark};
 use lock_core::{Error, LockName, Page, Result};
 
 use crate::cluster::HEDGE_DELAY;
@@ -10,7 +13,47 @@ use crate::store::Store;
 
 const PAGE_SIZE: i64 = 1000;
 
-pub(crate) async fn raise(store: &Store, name: &LockName, to: u64) -> Result<u64> {
+/// How many values a client remembers.
+const MAX_REMEMBERED: usize = 4096;
+
+/// The values that this client has seen last. If one is still stored, raising it takes one request instead of two.
+#[derive(Default)]
+pub(crate) struct LastValues(Mutex<HashMap<LockName, u64>>);
+
+impl LastValues {
+    fn get(&self, name: &LockName) -> Option<u64> {
+        lock(&self.0).get(name).copied()
+    }
+
+    fn insert(&self, name: &LockName, value: u64) {
+        let mut values = lock(&self.0);
+        if values.len() == MAX_REMEMBERED {
+            values.clear();
+        }
+        values.insert(name.clone(), value);
+    }
+}
+
+pub(crate) async fn raise(store: &Store, last_values: &LastValues, name: &LockName, to: u64) -> Result<u64> {
+    let value = match last_values.get(name) {
+        Some(last) if (1..to).contains(&last) => replace(store, name, last, to).await?,
+        _ => read_and_raise(store, name, to).await?,
+    };
+    last_values.insert(name, value);
+    Ok(value)
+}
+
+/// Raises a watermark that probably has the value `last`.
+async fn replace(store: &Store, name: &LockName, last: u64, to: u64) -> Result<u64> {
+    let key = store.keys.watermark(name);
+    let is_unchanged = Compare::value(key.as_str(), CompareOp::Equal, last.to_string());
+    if write_if(store, is_unchanged, TxnOp::put(key.as_str(), to.to_string(), None)).await? {
+        return Ok(to);
+    }
+    read_and_raise(store, name, to).await.map_err(Error::with_possible_effect)
+}
+
+async fn read_and_raise(store: &Store, name: &LockName, to: u64) -> Result<u64> {
     let key = store.keys.watermark(name);
     let mut stored = store.get_one(&key).await?;
     loop {
@@ -51,6 +94,10 @@ pub(crate) async fn list(store: &Store, after: Option<&LockName>) -> Result<Page
 
 /// Applies `operation` if the key was last modified at `revision`, which is 0 for a missing key.
 async fn write(store: &Store, key: &str, revision: i64, operation: TxnOp) -> Result<bool> {
-    let transaction = Txn::new().when([Compare::mod_revision(key, CompareOp::Equal, revision)]).and_then([operation]);
+    write_if(store, Compare::mod_revision(key, CompareOp::Equal, revision), operation).await
+}
+
+async fn write_if(store: &Store, condition: Compare, operation: TxnOp) -> Result<bool> {
+    let transaction = Txn::new().when([condition]).and_then([operation]);
     Ok(store.transact(transaction, HEDGE_DELAY).await?.is_some_and(|response| response.value.succeeded()))
 }

@@ -1,4 +1,5 @@
 //! One connection to a server or pooler.
+use std::collections::HashMap;
 use std::future::poll_fn;
 use std::pin::pin;
 use std::sync::Arc;
@@ -20,6 +21,9 @@ use crate::transport::Transport;
 /// How long a dropped connection may take to close in an orderly way.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
 
+/// Enough for lock operations, watermarks, and the extensions of a few TTLs.
+const MAX_PREPARED: usize = 8;
+
 pub(crate) type Notifications = mpsc::UnboundedSender<Notification>;
 
 /// A connection that executes one statement at a time, so that a warning belongs to a known statement.
@@ -32,8 +36,8 @@ pub(crate) struct Connection {
     pub(crate) commit_latency: Duration,
     /// Whether one server process is known to execute all statements, so that they can be prepared.
     pub(crate) is_direct: bool,
-    /// The last frequent statement, and its SQL.
-    prepared: Option<(String, tokio_postgres::Statement)>,
+    /// The frequent statements by their SQL, which includes the timeout.
+    prepared: HashMap<String, tokio_postgres::Statement>,
     client: Client,
     /// Whether the server has stopped waiting for a standby. It reports that as a warning, and then as a success.
     is_unreplicated: Arc<AtomicBool>,
@@ -56,7 +60,7 @@ impl Connection {
             latency: Duration::ZERO,
             commit_latency: Duration::ZERO,
             is_direct: false,
-            prepared: None,
+            prepared: HashMap::new(),
             client,
             is_unreplicated: Arc::clone(&is_unreplicated),
             _on_drop: on_drop,
@@ -108,7 +112,7 @@ impl Connection {
         sql: String,
         statement: &Statement,
     ) -> Result<Vec<Row>, tokio_postgres::Error> {
-        let prepared = if let Some((_, prepared)) = self.prepared.take().filter(|(last, _)| *last == sql) {
+        let prepared = if let Some(prepared) = self.prepared.remove(&sql) {
             prepared
         } else {
             let types = Vec::from_iter(statement.parameters.iter().map(|(_, sql_type)| sql_type.clone()));
@@ -116,7 +120,10 @@ impl Connection {
         };
         let values = Vec::from_iter(statement.parameters.iter().map(|(value, _)| &**value as &(dyn ToSql + Sync)));
         let rows = self.client.query(&prepared, &values).await?;
-        self.prepared = Some((sql, prepared));
+        if self.prepared.len() == MAX_PREPARED {
+            self.prepared.clear();
+        }
+        self.prepared.insert(sql, prepared);
         Ok(rows)
     }
 

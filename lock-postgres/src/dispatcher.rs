@@ -1,4 +1,5 @@
 //! Hands requests to a [`Worker`], and returns their results.
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, Weak};
 
 use lock_core::internal::{CallScope, lock};
@@ -14,6 +15,7 @@ use crate::layout::Layout;
 use crate::operation::{Operation, Outcome};
 use crate::session::SessionStatus;
 use crate::statement::Statement;
+use crate::watermark_batch::Raise;
 use crate::worker::{Job, Queue, Reply, Request, Worker, WorkerStatus};
 
 pub(crate) struct Dispatcher {
@@ -24,13 +26,21 @@ pub(crate) struct Dispatcher {
     main: Mutex<Option<Arc<Queue>>>,
     /// The worker for extensions that the main one has kept waiting. It ends with the last of them.
     spare: Mutex<Weak<Queue>>,
+    watermark_calls: AtomicU64,
 }
 
 impl Dispatcher {
     pub(crate) fn new(dialer: Arc<Dialer>) -> Self {
         let installer = Arc::new(Installer::new(&dialer.config));
         let status = WorkerStatus { session: SessionStatus::logged(), ..WorkerStatus::default() };
-        Self { dialer, installer, status, main: Mutex::default(), spare: Mutex::default() }
+        Self {
+            dialer,
+            installer,
+            status,
+            main: Mutex::default(),
+            spare: Mutex::default(),
+            watermark_calls: AtomicU64::new(0),
+        }
     }
 
     pub(crate) async fn execute(&self, operation: Operation) -> Result<Outcome> {
@@ -49,6 +59,16 @@ impl Dispatcher {
             result = self.execute(operation.clone()) => result,
             Ok(outcome) = overtake => Ok(outcome),
         }
+    }
+
+    /// Reads or raises a watermark in a batch.
+    pub(crate) async fn raise(&self, raise: Raise) -> Result<u64> {
+        submit(self.main(), |reply| Job::Watermark(raise, reply)).await
+    }
+
+    /// Returns the number of calls for watermarks, including this one.
+    pub(crate) fn count_watermark_call(&self) -> u64 {
+        self.watermark_calls.fetch_add(1, Ordering::Relaxed) + 1
     }
 
     pub(crate) async fn query(&self, statement: Statement) -> Result<Vec<Row>> {

@@ -53,6 +53,7 @@ mod transport;
 mod url;
 mod watch;
 mod watermark;
+mod watermark_batch;
 mod worker;
 
 pub use backend::PostgresBackend;

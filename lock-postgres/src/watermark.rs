@@ -1,16 +1,27 @@
 //! Stores each watermark as a row. Only raising one creates the table, which an older schema lacks.
 use lock_core::{LockName, Page, Result};
 use tokio_postgres::Row;
+use tokio_postgres::error::SqlState;
 use tokio_postgres::types::Type;
 
 use crate::dial::Dialer;
 use crate::dispatcher::Dispatcher;
-use crate::error::{column, invalid_response};
+use crate::error::{column, has_code, invalid_response, is_undefined};
 use crate::statement::{Statement, timeout_setting};
+use crate::watermark_batch::Raise;
 
 const PAGE_SIZE: usize = 1000;
 
+/// A client's first calls are not batched, which saves a single job the round trips for preparing the statements.
+const SINGLE_CALLS: u64 = 8;
+
 pub(crate) async fn raise(dispatcher: &Dispatcher, dialer: &Dialer, name: &LockName, to: u64) -> Result<u64> {
+    if dispatcher.count_watermark_call() > SINGLE_CALLS {
+        match dispatcher.raise(Raise { name: name.clone(), to }).await {
+            Err(error) if is_undefined(&error) || has_code(&error, &[SqlState::T_R_SERIALIZATION_FAILURE]) => {}
+            result => return result,
+        }
+    }
     if to > 0 {
         let raise = write(dialer, name, Some(to.cast_signed()));
         return value(dispatcher.query(Statement { creates_schema: true, ..raise }).await?.first());

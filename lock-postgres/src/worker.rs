@@ -15,6 +15,7 @@ use crate::install::Installer;
 use crate::operation::{Operation, Outcome, Status, call, outcomes};
 use crate::session::{Session, SessionStatus};
 use crate::statement::Statement;
+use crate::watermark_batch::{self, Raise};
 
 /// The most operations in one transaction, which blocks other clients on their stripes until it commits. After a
 /// turn of the extensions it is twice that, or a few held locks would cost a distant client half of its throughput.
@@ -36,6 +37,7 @@ pub(crate) struct Request {
 pub(crate) enum Job {
     Operation(Operation, Reply<Outcome>),
     Query(Statement, Reply<Vec<Row>>),
+    Watermark(Raise, Reply<u64>),
 }
 
 /// An operation in a batch.
@@ -69,6 +71,7 @@ impl Job {
         match self {
             Self::Operation(_, reply) => reply.is_closed(),
             Self::Query(_, reply) => reply.is_closed(),
+            Self::Watermark(_, reply) => reply.is_closed(),
         }
     }
 
@@ -76,6 +79,7 @@ impl Job {
         match self {
             Self::Operation(_, reply) => drop(reply.send(Err(error))),
             Self::Query(_, reply) => drop(reply.send(Err(error))),
+            Self::Watermark(_, reply) => drop(reply.send(Err(error))),
         }
     }
 }
@@ -131,17 +135,23 @@ impl Worker {
         if is_extension { self.extensions.push_back(request) } else { self.others.push_back(request) }
     }
 
-    /// Sends the first query, or the operations up to the next query.
+    /// Sends the first query, the operations up to the next query, or all reads or all writes of watermarks.
     async fn send_next(&mut self, extends: bool, max_batch: usize) {
         let jobs = if extends { &mut self.extensions } else { &mut self.others };
+        if let Some(Request { job: Job::Watermark(first, _), .. }) = jobs.front() {
+            let is_read = first.to == 0;
+            return self.send_watermarks(is_read).await;
+        }
         let mut batch = Vec::new();
+        let mut watermarks = Vec::new();
         while batch.len() < max_batch
             && let Some(Request { job, scope }) = jobs.pop_front()
         {
             match job {
                 job if job.is_cancelled() => {}
                 Job::Operation(operation, reply) => batch.push(Member { operation, reply, scope }),
-                Job::Query(statement, reply) if batch.is_empty() => {
+                job @ Job::Watermark(..) => watermarks.push(Request { job, scope }),
+                Job::Query(statement, reply) if batch.is_empty() && watermarks.is_empty() => {
                     return drop(reply.send(scope.run(self.query(&statement)).await));
                 }
                 job => {
@@ -150,8 +160,35 @@ impl Worker {
                 }
             }
         }
+        watermarks.into_iter().rev().for_each(|request| jobs.push_front(request));
         if !batch.is_empty() {
             self.send_batch(batch).await;
+        }
+    }
+
+    async fn send_watermarks(&mut self, is_read: bool) {
+        let mut raises = Vec::new();
+        let mut replies = Vec::new();
+        let mut scopes = Vec::new();
+        for Request { job, scope } in std::mem::take(&mut self.others) {
+            match job {
+                job if job.is_cancelled() => {}
+                Job::Watermark(raise, reply) if (raise.to == 0) == is_read && raises.len() < MAX_BATCH => {
+                    raises.push(raise);
+                    replies.push(reply);
+                    scopes.push(scope);
+                }
+                job => self.others.push_back(Request { job, scope }),
+            }
+        }
+        if raises.is_empty() {
+            return;
+        }
+        let statement = watermark_batch::statement(&self.dialer, &raises);
+        let rows = CallScope::from_iter(&scopes).run(self.session.execute(&statement)).await;
+        match rows.and_then(|rows| watermark_batch::values(&rows, &raises)) {
+            Ok(values) => replies.into_iter().zip(values).for_each(|(reply, value)| drop(reply.send(Ok(value)))),
+            Err(error) => replies.into_iter().for_each(|reply| drop(reply.send(Err(error.clone())))),
         }
     }
 

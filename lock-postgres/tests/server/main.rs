@@ -69,6 +69,7 @@ fn main() -> ExitCode {
         standbys::a_read_fails_unless_it_reaches_the_primary,
         standbys::no_lock_is_granted_while_the_old_primary_still_commits,
         watermarks::an_older_schema_gains_watermarks_on_first_use_or_from_an_administrator,
+        watermarks::batches_create_the_schema_and_survive_conflicts_and_a_crash,
         watermarks::a_crash_keeps_a_watermark_despite_asynchronous_commit,
     ];
     let pooled = Extra::POSTGRES.tests(tests![

@@ -2,6 +2,7 @@
 use futures_util::future::join_all;
 use lock_core::{Backend, ErrorKind};
 use lock_lab::Data;
+use lock_postgres::PostgresBackend;
 
 use crate::support::{claim, open, split_schema, sql, start, try_lock, url};
 
@@ -39,4 +40,35 @@ pub(crate) async fn a_crash_keeps_a_watermark_despite_asynchronous_commit() {
     open(&url(server.address(), "")).raise_watermark(&name, 7).await.unwrap();
     server.restart(Data::Kept).await.unwrap();
     assert_eq!(open(&url(server.address(), "")).raise_watermark(&name, 0).await.unwrap(), 7);
+}
+
+/// Returns a backend whose further calls for watermarks are batched.
+async fn batching(url: &str) -> PostgresBackend {
+    let backend = open(url);
+    for _ in 0..8 {
+        assert_eq!(backend.raise_watermark(&claim("unused").name, 0).await.unwrap(), 0);
+    }
+    backend
+}
+
+pub(crate) async fn batches_create_the_schema_and_survive_conflicts_and_a_crash() {
+    let server = start(&["--synchronous-commit=off", "--wal-writer-delay=10s"]).await;
+    let url = url(server.address(), "?options=-c%20default_transaction_isolation%3Dserializable");
+    let names = Vec::from_iter((0..50).map(|number| claim(&number.to_string()).name));
+    let raise_all = async |backend: &PostgresBackend, to| {
+        join_all(names.iter().map(async |name| backend.raise_watermark(name, to).await.unwrap())).await
+    };
+    let backends = join_all([(); 4].map(|()| batching(&url))).await;
+    for to in 1..=10 {
+        let raised = join_all(backends.iter().map(|backend| raise_all(backend, to))).await;
+        assert_eq!(raised.concat(), [to; 200]);
+    }
+    let (lower, read, _) =
+        tokio::join!(raise_all(&backends[0], 5), raise_all(&backends[0], 0), raise_all(&backends[0], 11));
+    assert!(lower.iter().chain(&read).all(|value| (10..=11).contains(value)), "{lower:?} {read:?}");
+    // The raises to 11 have been the last commit.
+    let transactions = sql(&server, "SELECT count(DISTINCT xmin::text) FROM fencelock.lock_watermarks").await;
+    assert_eq!(transactions, "1");
+    server.restart(Data::Kept).await.unwrap();
+    assert_eq!(raise_all(&batching(&url).await, 0).await, [11; 50]);
 }
