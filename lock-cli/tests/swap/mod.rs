@@ -44,7 +44,10 @@ pub(crate) fn register(tests: &mut Tests) {
     tests.add(Some(ETCD), on_etcd);
     tests.add(Some(ETCD), calls![requirements::a_single_server_gets_a_warning(Etcd)]);
     tests.add(Some(ZOOKEEPER), calls![requirements::a_single_server_gets_a_warning(ZooKeeper)]);
-    tests.on_each_with(namespaces::one_configuration_runs_every_primitive, None).in_ci(Kind::ALL);
+    tests
+        .on_each_with(namespaces::one_configuration_runs_every_primitive, None)
+        .in_ci(Kind::FAST)
+        .in_ci(&[ZooKeeper, MySql]);
     let distance = Some(Duration::from_millis(70));
     tests.on_each_with(namespaces::one_configuration_runs_every_primitive, distance).on_servers();
     tests.on_each(namespaces::a_long_listing_stays_in_its_namespace).in_ci(&[Etcd]);

@@ -146,7 +146,7 @@ impl Lock {
 
     async fn request(&self, attempts: Attempts) -> Result<Option<LockGuard>> {
         let wait = self.metrics.begin_wait();
-        let outcome = with_takeover(self, attempts, || self.reserve(attempts)).await;
+        let outcome = with_takeover(self, attempts, |lock| lock.reserve(attempts)).await;
         let outcome = outcome.and_then(|guard| guard.map(|guard| guard.receive().map(|()| guard)).transpose());
         wait.finish(&outcome);
         outcome

@@ -18,15 +18,16 @@ const BACKOFF: Backoff = Backoff::new(Duration::from_millis(50), Duration::from_
 pub(crate) async fn with_takeover<F: Future<Output = Result<Option<LockGuard>>>>(
     lock: &Lock,
     attempts: Attempts,
-    reserve: impl Fn() -> F,
+    reserve: impl Fn(&Lock) -> F,
 ) -> Result<Option<LockGuard>> {
     if lock.client.capabilities().takeover_delay.is_none() {
-        return reserve().await;
+        return reserve(lock).await;
     }
+    let mut lock = lock.clone();
     loop {
-        let Some(guard) = reserve().await? else { return Ok(None) };
-        match take_over(slice::from_ref(lock), vec![guard], attempts).await {
-            Err(error) if error.kind() == ErrorKind::Lost => {}
+        let Some(guard) = reserve(&lock).await? else { return Ok(None) };
+        match take_over(slice::from_ref(&lock), vec![guard], attempts).await {
+            Err(error) if error.kind() == ErrorKind::Lost => lock.options.follows_response = true,
             result => return result.map(|mut guards| guards.pop()),
         }
     }

@@ -27,8 +27,8 @@ pub(crate) fn limit_extension(mut extension: Extension, client: &Capabilities) -
     extension
 }
 
-/// Writes the holder's mark again, which is only a read unless the service has lost it. Redlock, for example, keeps a
-/// grant through a rolling restart, and a watermark only if it is used meanwhile.
+/// Writes the holder's mark again, in case the service has lost it. Redlock, for example, keeps a grant through a
+/// rolling restart, and a watermark only if it is used meanwhile.
 pub(crate) async fn restore_mark(backend: &dyn Backend, lock: &LockName, opened: Mark) -> Result<()> {
     backend.raise_watermark(&mark::name_for(lock)?, opened.0).await.map(drop)
 }

@@ -2,7 +2,7 @@
 //!
 //! A holder whose grant has been replaced cannot extend it, so its lease ends at most one TTL after the next grant. A
 //! successor that waits that long on its own monotonic clock is alone. The delay is the maximum TTL, and a
-//! [mark](mark) for each lock shows whether the previous holder has released it.
+//! [`mark`] for each lock shows whether the previous holder has released it.
 //!
 //! 1. The successor acquires the grant, and keeps extending it.
 //! 2. It reads the mark. If that is open, it waits until the mark is closed or the delay has elapsed.

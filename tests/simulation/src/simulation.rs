@@ -60,6 +60,7 @@ const KEPT_SEEDS: &[Seed] = &[
     Seed(Crowd, 131),                      // other readers make a reader lose its lease
     Seed(Crowd, 142),                      // writers overtake a writer
     Seed(Crowd, 1477),                     // a crashed waiter keeps its turn
+    Seed(Takeover, 41_201),                // a timeout after an interrupted takeover is reported as an outage
 ];
 
 #[test]

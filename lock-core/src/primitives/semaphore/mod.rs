@@ -169,7 +169,8 @@ impl Semaphore {
             self.check()?;
             let template = &self.slots.template;
             let attempts = if may_wait { Attempts::Until(template.deadline()) } else { Attempts::One };
-            let Some(guard) = with_takeover(template, attempts, || self.reserve(attempts)).await? else {
+            let reserve = |lock: &Lock| reserve(Slots { template: lock.clone(), ..self.slots }, attempts);
+            let Some(guard) = with_takeover(template, attempts, reserve).await? else {
                 return Ok(None);
             };
             guard.receive()?;
@@ -178,14 +179,6 @@ impl Semaphore {
         let outcome = outcome.await;
         wait.finish(&outcome);
         outcome
-    }
-
-    async fn reserve(&self, attempts: Attempts) -> Result<Option<LockGuard>> {
-        let permit = match attempts {
-            Attempts::Until(deadline) => Some(waiting::wait(&self.slots, deadline).await?),
-            Attempts::One | Attempts::UnlessHeldLocally => self.slots.try_some(self.permits()).await?,
-        };
-        Ok(permit.map(LockGuard::from))
     }
 
     fn check(&self) -> Result<()> {
@@ -207,3 +200,11 @@ impl Semaphore {
 }
 
 acquire_forms!(Semaphore => Permit);
+
+async fn reserve(slots: Slots, attempts: Attempts) -> Result<Option<LockGuard>> {
+    let permit = match attempts {
+        Attempts::Until(deadline) => Some(waiting::wait(&slots, deadline).await?),
+        Attempts::One | Attempts::UnlessHeldLocally => slots.try_some(slots.count).await?,
+    };
+    Ok(permit.map(LockGuard::from))
+}

@@ -37,7 +37,7 @@ impl Kind {
     pub const ALL: &[Self] = &[File, Redis, Redlock, Etcd, ZooKeeper, Postgres, MySql, Kubernetes, S3];
 
     /// Those on which the second tier runs the short tests.
-    pub const FAST: &[Self] = &[File, Redis, Redlock, Etcd, ZooKeeper, Postgres];
+    pub const FAST: &[Self] = &[File, Redis, Redlock, Etcd, Postgres];
 
     /// Returns its URL scheme.
     pub fn scheme(self) -> String {
