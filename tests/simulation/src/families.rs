@@ -23,6 +23,7 @@ pub(crate) fn scenario(family: Family, rng: &mut Rng) -> Scenario {
         Family::Crowd => crowd(&mut scenario, rng),
         Family::Busy => busy(&mut scenario, rng),
         Family::Takeover => takeover(&mut scenario, rng),
+        Family::Chain => chain(&mut scenario, rng),
     }
     scenario
 }
@@ -155,6 +156,31 @@ fn takeover(scenario: &mut Scenario, rng: &mut Rng) {
         }
     }
     scenario.faults.0.sort_by_key(|episode| episode.start);
+}
+
+fn chain(scenario: &mut Scenario, rng: &mut Rng) {
+    let ttl = scenario.ttl;
+    scenario.services = vec![Behavior { notice: Notice::Poll, halves_ttl: false, ..behavior(rng) }];
+    scenario.hosts = 3;
+    scenario.distances = vec![Duration::ZERO; scenario.hosts + 1];
+    scenario.takeover_delays = vec![ttl, ttl, ttl * pick(rng, &[1, 2])];
+    scenario.tasks_per_host = 3;
+    scenario.lock_names = 1;
+    scenario.kinds = vec![Exclusive];
+    scenario.faults.0.clear();
+    let mut at = up_to(rng, ttl);
+    for _ in 0..8 {
+        let end = at + ttl + up_to(rng, ttl / 2);
+        let partition = Episode::everywhere(Fault::Partition, at..end);
+        scenario.faults.0.push(Episode { host: Some(rng.usize(..scenario.hosts)), ..partition });
+        scenario.faults.0.push(Episode::everywhere(Fault::ForceRelease, at..at));
+        if chance(rng, 20) {
+            let during_delay = at + up_to(rng, ttl / 2);
+            let close = Episode::everywhere(Fault::Close, during_delay..during_delay);
+            scenario.faults.0.push(Episode { host: Some(rng.usize(..scenario.hosts)), ..close });
+        }
+        at = end + up_to(rng, ttl / 8);
+    }
 }
 
 fn store(rng: &mut Rng, ttl: Duration) -> Behavior {

@@ -17,12 +17,15 @@ pub(crate) enum Family {
     Crowd,
     /// Orders arrive at a steady rate, near the service's capacity and through an outage.
     Busy,
-    /// Like `Far` or `Record`, with a takeover delay and a service that often drops grants. It has its own search.
+    /// Like `Far` or `Record`, with a takeover delay and a service that often drops grants.
     Takeover,
+    /// One takeover follows another, each just after the requests of a partitioned host have arrived.
+    Chain,
 }
 
 impl Family {
-    pub(crate) const ALL: [Self; 6] = [Self::Near, Self::Far, Self::Record, Self::Crowd, Self::Busy, Self::Takeover];
+    pub(crate) const ALL: [Self; 7] =
+        [Self::Near, Self::Far, Self::Record, Self::Crowd, Self::Busy, Self::Takeover, Self::Chain];
 
     fn name(self) -> String {
         format!("{self:?}").to_lowercase()
@@ -41,6 +44,11 @@ impl Seed {
             _ => [Family::Near, Family::Far, Family::Record][(number % 3) as usize],
         };
         Self(family, number)
+    }
+
+    /// Like [`nth`](Self::nth), for the families with a takeover delay.
+    pub(crate) fn nth_takeover(number: u64) -> Self {
+        Self(if number % 4 == 3 { Family::Chain } else { Family::Takeover }, number)
     }
 
     pub(crate) fn rng(self) -> Rng {

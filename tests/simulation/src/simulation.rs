@@ -65,7 +65,7 @@ const KEPT_SEEDS: &[Seed] = &[
 
 #[test]
 fn fixed_seeds() {
-    search((0..750).map(Seed::nth).chain((0..100).map(|number| Seed(Takeover, number))));
+    search((0..750).map(Seed::nth).chain((0..100).map(Seed::nth_takeover)));
 }
 
 #[test]
@@ -82,7 +82,7 @@ fn new_seeds() {
 #[test]
 #[ignore = "takes minutes: scripts/test --full simulation"]
 fn new_takeover_seeds() {
-    search_new(|number| Seed(Takeover, number));
+    search_new(Seed::nth_takeover);
 }
 
 /// Starts at the seed in the variable, or else at a random one.
