@@ -81,7 +81,7 @@ Print the version                     lockctl --version";
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Task {
-    Run(RunArgs),
+    Run(Box<RunArgs>),
     Inspect(InspectArgs),
     List(ListArgs),
     Release(ReleaseArgs),

@@ -22,7 +22,13 @@ pub(crate) fn setups(requirements: &[String], schemes: &Schemes, as_json: bool) 
 }
 
 fn to_json(setup: &Setup) -> Value {
-    json!({ "scheme": setup.scheme, "setup": setup.name, "url": setup.url, "conditions": setup.conditions, "needs_takeover_delay": setup.needs_takeover_delay })
+    json!({
+        "scheme": setup.scheme,
+        "setup": setup.name,
+        "url": setup.url,
+        "conditions": setup.conditions,
+        "needs_takeover_delay": setup.needs_takeover_delay,
+    })
 }
 
 fn to_text(setup: &Setup) -> String {

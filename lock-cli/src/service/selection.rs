@@ -23,8 +23,8 @@ pub(crate) struct ServiceArgs {
     ///
     /// The service is selected by the first of these that is set: --url, --config, LOCK_URL, LOCK_CONFIG. The default,
     /// file:, uses the current user's file locks on this host. A URL that overrides a configuration keeps its
-    /// `namespace` and `takeover_delay`, and must satisfy its `require`. Command lines are visible to other users of the
-    /// host, so put a URL that contains a password in LOCK_URL or in a configuration file.
+    /// `namespace` and `takeover_delay`, and must satisfy its `require`. Command lines are visible to other users of
+    /// the host, so put a URL that contains a password in LOCK_URL or in a configuration file.
     #[arg(long, value_name = "URL")]
     url: Option<String>,
 

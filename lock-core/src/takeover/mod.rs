@@ -9,8 +9,8 @@
 //! 3. It opens the mark, with a new sequence number.
 //! 4. It confirms its grant by an extension. So it has held the grant since step 1, no other holder has its sequence
 //!    number, and every later one reads its mark. Only now does the caller get the guard.
-//! 5. It writes the mark again after each extension, and closes it with its release. If that fails, the next holder only
-//!    waits needlessly.
+//! 5. It writes the mark again after each extension, and closes it with its release. If that fails, the next holder
+//!    only waits needlessly.
 //!
 //! [`successor`] has steps 2 to 4, and [`holder`] has the limit on leases and step 5. See
 //! `docs/internals-takeover.md`.

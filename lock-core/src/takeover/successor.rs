@@ -104,7 +104,7 @@ impl Successor<'_> {
 
     fn report(self, name: &LockName, remaining: Duration) {
         let remaining_ms = remaining.as_millis() as u64;
-        log_event!(WARN, "lock.takeover", %name, remaining_ms, "waiting out the lease of a holder that did not release");
+        log_event!(WARN, "lock.takeover", %name, remaining_ms, "waiting out a holder that did not release");
         (self.listener)(name, remaining);
     }
 }

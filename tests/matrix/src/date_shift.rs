@@ -13,7 +13,7 @@ const HEADER: &[u8] = b"\r\nDate: ";
 /// Every HTTP date has this length.
 const DATE_BYTES: usize = 29;
 
-/// A relay for plain HTTP that advances the `Date` of each response, which is a clock jump to S3 and Kubernetes clients.
+/// A relay for plain HTTP that advances the `Date` of each response. On S3 and Kubernetes, that is a clock jump.
 pub struct DateShift {
     /// Where it listens.
     pub address: SocketAddr,
