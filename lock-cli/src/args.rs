@@ -65,7 +65,7 @@ impl Lockctl {
             if let Ok(run) =
                 run.try_get_matches_from(env::args_os().skip(1)).and_then(|found| RunArgs::from_arg_matches(&found))
             {
-                return Ok(Task::Run(run));
+                return Ok(Task::Run(Box::new(run)));
             }
         }
         Self::try_parse().map(|lockctl| lockctl.task)
