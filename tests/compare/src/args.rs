@@ -5,7 +5,7 @@ use std::time::Duration;
 use clap::{Parser, Subcommand};
 use lock_core::internal::parse_duration;
 
-use crate::explore::Profile;
+use crate::profile::Profile;
 use crate::{DEPLOYMENTS, Deployment, SCENARIOS, Scenario, deployments, scenarios};
 
 /// Inject faults into real lock services and report which guarantees hold
@@ -50,6 +50,9 @@ pub(crate) struct Run {
     /// Random seed, to repeat an earlier run (default: random)
     #[arg(long)]
     pub(crate) seed: Option<u64>,
+    /// Timing of the servers and clients
+    #[arg(long, value_enum, default_value_t)]
+    pub(crate) profile: Profile,
     /// Trials to run concurrently (default: one per CPU)
     #[arg(long)]
     pub(crate) jobs: Option<NonZeroUsize>,
@@ -96,7 +99,7 @@ pub(crate) struct Explore {
 pub(crate) struct Page {
     /// Results file written by `run --json` or `explore --json`
     pub(crate) file: PathBuf,
-    /// Further results of `explore --json` to include
+    /// Further results to include, from `explore` or from `run --profile defaults`
     pub(crate) explorations: Vec<PathBuf>,
     /// Write an HTML report with timelines instead of printing the matrix
     #[arg(long, value_name = "FILE")]

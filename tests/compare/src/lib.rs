@@ -31,6 +31,7 @@
 
 mod args;
 mod availability;
+mod backup;
 mod baselines;
 mod deployments;
 mod effects;
@@ -42,6 +43,7 @@ mod outcome;
 mod page;
 mod part;
 mod picture;
+mod profile;
 mod program;
 mod report;
 mod resource;
@@ -53,6 +55,7 @@ mod summary;
 mod throughput;
 mod trial;
 mod trial_log;
+mod tripwire;
 mod trouble;
 mod verdict;
 mod versions;

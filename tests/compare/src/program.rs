@@ -14,9 +14,12 @@ use tokio::signal::unix::{SignalKind, signal};
 
 use crate::args::{self, Args, Explore, Run};
 use crate::explore::{Subject, explore};
+use crate::profile::Profile;
 use crate::report::{Cell, Report};
 use crate::versions::versions;
-use crate::{DEPLOYMENTS, Deployment, SCENARIOS, TTL, Trial, Verdict, client, plays_a_part, throughput, trial_log};
+use crate::{
+    DEFAULT_TTL, DEPLOYMENTS, Deployment, SCENARIOS, TTL, Trial, Verdict, client, plays_a_part, throughput, trial_log,
+};
 
 /// Runs the `lock-compare` command line and returns its exit status.
 pub fn main() -> ExitCode {
@@ -29,8 +32,8 @@ pub fn main() -> ExitCode {
         args::Command::Judge { file } => judges(&file),
         args::Command::Report(page) => reports(&page),
         args::Command::List => {
-            SCENARIOS.iter().for_each(|scenario| println!("{:16} {}", scenario.id, scenario.title));
-            DEPLOYMENTS.iter().for_each(|deployment| println!("{:16} {}", deployment.name, deployment.about));
+            SCENARIOS.iter().for_each(|scenario| println!("{:20} {}", scenario.id, scenario.title));
+            DEPLOYMENTS.iter().for_each(|deployment| println!("{:20} {}", deployment.name, deployment.about));
             Ok(ExitCode::SUCCESS)
         }
     })
@@ -70,11 +73,7 @@ fn reports(page: &args::Page) -> std::io::Result<ExitCode> {
     let read = |file: &Path| serde_json::from_reader::<_, Report>(open(file)?).map_err(|error| about(file, error));
     let mut report = read(&page.file)?;
     for file in &page.explorations {
-        let more = read(file)?;
-        if more.explorations.is_empty() {
-            return Err(about(file, "expected the results of `explore --json`"));
-        }
-        report.explorations.extend(more.explorations);
+        report.include(read(file)?).map_err(|error| about(file, error))?;
     }
     let Some(out) = &page.out else {
         print!("{report}");
@@ -122,8 +121,11 @@ async fn plays(run: Run) -> std::io::Result<ExitCode> {
     }
     run.events.as_deref().map_or(Ok(()), fs::create_dir_all)?;
     let seed = run.seed.unwrap_or_else(|| fastrand::u64(..1 << 32));
-    let ttl_ms = u64::try_from(TTL.as_millis()).unwrap_or(u64::MAX);
-    let mut report = Report { seed, trials: run.trials, ttl_ms, servers: versions(&deployments), ..Report::default() };
+    let profile = run.profile;
+    let ttl = if profile == Profile::Defaults { DEFAULT_TTL } else { TTL };
+    let ttl_ms = u64::try_from(ttl.as_millis()).unwrap_or(u64::MAX);
+    let servers = versions(&deployments);
+    let mut report = Report { seed, trials: run.trials, ttl_ms, profile, servers, ..Report::default() };
     for deployment in deployments.iter().filter(|_| run.throughput) {
         let measured = throughput::measure(deployment).await;
         let measured = measured.map_err(|error| std::io::Error::other(format!("{}: {error}", deployment.name)))?;
@@ -144,13 +146,15 @@ async fn plays(run: Run) -> std::io::Result<ExitCode> {
             }
         }
     }
+    // The trials of a deployment that needs much CPU then do not run concurrently.
+    trials.sort_by_key(|(_, number, _)| *number);
     let progress = progress(trials.len());
     let events = run.events.as_deref();
     let mut playing = stream::iter(trials.into_iter().map(|(cell, number, trial)| {
         let progress = &progress;
         async move {
             progress.set_message(format!("{} on {}", trial.scenario.id, trial.deployment.name));
-            let played = trial.play().await;
+            let played = trial.run(profile).await;
             progress.inc(1);
             let lines = played.as_ref().map(|(_, lines)| lines.as_slice()).unwrap_or_default();
             if let Some(directory) = events.filter(|_| !lines.is_empty()) {

@@ -3,6 +3,7 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 
 use crate::explore::Exploration;
+use crate::profile::Profile;
 use crate::trial_log::{Line, abridged};
 use crate::trouble::Played;
 use crate::{Rule, Trouble, Verdict};
@@ -20,6 +21,9 @@ pub(crate) struct Report {
     pub(crate) trials: u64,
     /// How long a lock outlived a holder of which nothing was heard.
     pub(crate) ttl_ms: u64,
+    /// The timing of the scenarios.
+    #[serde(default)]
+    pub(crate) profile: Profile,
     /// The servers' versions.
     pub(crate) servers: BTreeMap<String, String>,
     /// The acquire and release cycles per second of each deployment, if they were measured.
@@ -28,6 +32,9 @@ pub(crate) struct Report {
     /// The results of `explore`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) explorations: Vec<Exploration>,
+    /// The cells of another run, which had the default timing.
+    #[serde(skip)]
+    pub(crate) cells_at_defaults: Vec<Cell>,
     /// By scenario and deployment, in the order of the matrix.
     pub(crate) cells: Vec<Cell>,
 }
@@ -84,6 +91,18 @@ impl Report {
         (rows, columns)
     }
 
+    /// Adds the results of an exploration, or of a run with the default timing.
+    pub(crate) fn include(&mut self, other: Self) -> Result<(), &'static str> {
+        if !other.explorations.is_empty() {
+            self.explorations.extend(other.explorations);
+        } else if other.profile == Profile::Defaults {
+            self.cells_at_defaults.extend(other.cells);
+        } else {
+            return Err("expected the results of `explore --json` or `run --profile defaults --json`");
+        }
+        Ok(())
+    }
+
     pub(crate) fn cell(&self, scenario: &str, backend: &str) -> Option<&Cell> {
         self.cells.iter().find(|cell| cell.scenario == scenario && cell.backend == backend)
     }
@@ -96,12 +115,9 @@ impl Cell {
 
     /// Returns whether the scenario was left out although its fault can occur where this backend is really run.
     pub(crate) fn is_untested(&self) -> bool {
-        let can_occur: &[&str] = match self.backend.as_str() {
-            "etcd" => &["S12"],
-            "kubernetes" | "s3" => &["S10", "S11", "S12", "S13"],
-            _ => &[],
-        };
-        self.not_applicable.is_some() && can_occur.contains(&self.scenario.as_str())
+        // These have a network, clocks and failovers, so they can have every fault.
+        let has_every_fault = ["etcd", "kubernetes", "s3"].iter().any(|backend| self.backend.starts_with(backend));
+        self.not_applicable.is_some() && has_every_fault
     }
 
     /// Adds a trial.
@@ -147,8 +163,10 @@ impl Report {
     #[allow(clippy::unwrap_used, reason = "a test that fails")]
     pub(crate) fn published() -> Self {
         let read = |file| serde_json::from_slice::<Self>(&std::fs::read(Self::project().join(file)).unwrap()).unwrap();
-        let explorations = ["docs/exploration.json", "docs/exploration-defaults.json"].map(read);
-        let explorations = explorations.into_iter().flat_map(|report| report.explorations).collect();
-        Self { explorations, ..read("docs/comparison.json") }
+        let mut report = read("docs/comparison.json");
+        for file in ["docs/exploration.json", "docs/exploration-defaults.json", "docs/recovery-defaults.json"] {
+            report.include(read(file)).unwrap();
+        }
+        report
     }
 }

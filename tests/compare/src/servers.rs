@@ -1,5 +1,6 @@
 use std::fmt::Debug;
 use std::net::SocketAddr;
+use std::path::PathBuf;
 use std::time::Duration;
 
 use lock_core::async_trait;
@@ -24,7 +25,17 @@ pub trait Servers: Debug + Send + Sync {
 
     /// Returns the addresses that clients connect to. Defaults to those of all servers.
     fn addresses(&self) -> Vec<SocketAddr> {
-        self.all().iter().map(Server::address).collect()
+        (0..self.all().len()).map(|server| self.client_address(server)).collect()
+    }
+
+    /// Returns where clients reach a server, which can be a proxy that is part of the deployment.
+    fn client_address(&self, server: usize) -> SocketAddr {
+        self.all()[server].address()
+    }
+
+    /// Returns whether the backend is a record store, which reads a lock before the write that acquires it.
+    fn is_record_store(&self) -> bool {
+        false
     }
 
     /// Returns how many servers take part in granting a lock. Defaults to all that clients connect to.
@@ -34,8 +45,8 @@ pub trait Servers: Debug + Send + Sync {
 
     /// Returns a TTL that outlasts the recovery from a crash or a failover, if the usual one does not.
     ///
-    /// Those scenarios then use it, and partition the holder. Otherwise a lost lock would go unnoticed, because the
-    /// holder's lease would end before the next grant.
+    /// Those scenarios then use it. Otherwise a lost lock would go unnoticed, because the holder's lease would end
+    /// before the next grant.
     fn recovery_ttl(&self) -> Option<Duration> {
         None
     }
@@ -64,6 +75,11 @@ pub trait Servers: Debug + Send + Sync {
     /// Returns whether the deployment replaces an unresponsive leader by itself.
     fn replaces_leader(&self) -> bool {
         self.leader_says().is_some()
+    }
+
+    /// Returns whether an operator can move the clients from the first server to the second.
+    fn has_standby(&self) -> bool {
+        self.primary_probe().is_some() && !self.replaces_leader()
     }
 
     /// Returns a probe that succeeds only on the leader, or `None` if the deployment has no elected leader.
@@ -112,7 +128,7 @@ pub trait Servers: Debug + Send + Sync {
     /// they changed.
     async fn fail_over(&self) -> Played<Option<Vec<SocketAddr>>> {
         if self.leader_says().is_none() {
-            return Err(Trouble::NotApplicable("it has no failover"));
+            return Err(Trouble::NotApplicable("it has no replica to promote"));
         }
         self.kill(self.leader().await?)?;
         Ok(None)
@@ -121,22 +137,36 @@ pub trait Servers: Debug + Send + Sync {
     /// Promotes another server while the leader keeps running. Returns the addresses that clients must use from now on,
     /// if they changed.
     async fn hand_over(&self) -> Played<Option<Vec<SocketAddr>>> {
-        Err(Trouble::NotApplicable("it has no planned failover"))
+        Err(Trouble::NotApplicable("it has no replica to promote"))
     }
 
     /// Returns the index of the leader, waiting for an election to finish. Returns 0 if the deployment has no elected
     /// leader.
     async fn leader(&self) -> Played<usize> {
         let Some(probe) = self.leader_says() else { return Ok(0) };
-        loop {
-            for (number, server) in self.all().iter().enumerate() {
-                if probe.succeeds(server.address()).await {
-                    return Ok(number);
-                }
-            }
-            // There is an election.
-            tokio::time::sleep(Duration::from_millis(50)).await;
-        }
+        Ok(wait_for_leader(self.all(), &probe).await)
+    }
+
+    /// Returns the server that an election replaces if it is unresponsive, or `None` if there are no elections.
+    async fn elected_leader(&self) -> Played<Option<usize>> {
+        if self.replaces_leader() { self.leader().await.map(Some) } else { Ok(None) }
+    }
+
+    /// Returns a majority of the servers that take part in granting a lock, starting with the leader.
+    async fn majority(&self) -> Played<Vec<usize>> {
+        let leader = self.leader().await?;
+        let servers = self.granting_servers().max(1);
+        Ok((0..=servers / 2).map(|place| (leader + place) % servers).collect())
+    }
+
+    /// Makes the servers write the data to disk that they keep only in memory.
+    async fn save(&self) -> Played {
+        Ok(())
+    }
+
+    /// Returns the directories that a backup has to copy.
+    fn data_directories(&self) -> Vec<PathBuf> {
+        self.all().iter().take(self.data_servers()).map(Server::directory).collect()
     }
 
     /// Kills a server.
@@ -150,6 +180,18 @@ pub trait Servers: Debug + Send + Sync {
         let starting = servers.iter().map(|server| self.all()[*server].restart(Data::Kept));
         futures_util::future::try_join_all(starting).await?;
         Ok(())
+    }
+}
+
+/// Returns the index of the server on which `probe` succeeds, waiting for an election to finish.
+pub(crate) async fn wait_for_leader(servers: &[Server], probe: &Probe) -> usize {
+    loop {
+        for (index, server) in servers.iter().enumerate() {
+            if probe.succeeds(server.address()).await {
+                return index;
+            }
+        }
+        tokio::time::sleep(Duration::from_millis(50)).await;
     }
 }
 

@@ -1,33 +1,28 @@
 use std::net::SocketAddr;
+use std::path::PathBuf;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use fastrand::Rng;
 use futures_util::future::{join_all, try_join_all};
-use lock_conformance::Probe;
+use lock_conformance::{Hold, Probe};
 use lock_core::internal::lock;
 use lock_core::{Clock, LockClient, LockName};
-use lock_lab::Relay;
+use lock_lab::{Relay, WallClocks};
 use tokio::process::Child;
 use tokio::task::AbortHandle;
 use tokio::time::{sleep, timeout};
 
-use crate::TTL;
+use crate::backup::Backup;
 use crate::network::Network;
 use crate::part::{Order, Part};
 use crate::servers::{Servers, called};
-use crate::trial_log::{Fault, Line, Setting, TrialLog};
-use crate::trouble::{Played, Trouble};
+use crate::trial_log::{Fault, Line, Setting, TrialLog, history};
+use crate::trouble::Played;
 use crate::worker::{Worker, start_resource};
 
 /// How often the service is asked who holds the lock.
 const LOOKS_EVERY: Duration = Duration::from_millis(50);
-
-/// The scenarios that use a deployment's [`recovery_ttl`](Servers::recovery_ttl).
-const RECOVERIES: [&str; 3] = ["S9", "S10", "S11"];
-
-/// The scenario that uses a deployment's [`failover_ttl`](Servers::failover_ttl).
-const PAUSED_LEADER: &str = "S13";
 
 /// How long the workers may take to give everything back at the end.
 const CLOSING: Duration = Duration::from_secs(5);
@@ -38,6 +33,8 @@ pub struct Stage {
     servers: Box<dyn Servers>,
     names: Vec<LockName>,
     ttl: Duration,
+    /// Appended to the URL of each client.
+    url_suffix: String,
     log: TrialLog,
     rng: Mutex<Rng>,
     resource: (Child, SocketAddr),
@@ -52,6 +49,8 @@ impl Stage {
         servers: Box<dyn Servers>,
         mut setting: Setting,
         lock_count: usize,
+        ttl: Duration,
+        url_suffix: String,
         client: fn(&str) -> lock_core::Result<LockClient>,
     ) -> Played<Self> {
         let log = TrialLog::default();
@@ -59,35 +58,61 @@ impl Stage {
         let names: Vec<LockName> =
             (0..lock_count).map(|number| format!("account/{number}").parse().expect("it is short and plain")).collect();
         let observer = Network::new("the observer's network".to_owned(), &servers.addresses(), &log).await?;
-        let locks = client(&servers.url(&observer.addresses())).map_err(std::io::Error::other)?;
-        let ttl = match setting.scenario.as_str() {
-            PAUSED_LEADER => servers.failover_ttl(),
-            scenario => servers.recovery_ttl().filter(|_| RECOVERIES.contains(&scenario)).unwrap_or(TTL),
-        };
+        let locks = client(&(servers.url(&observer.addresses()) + &url_suffix)).map_err(std::io::Error::other)?;
         let rng = Mutex::new(Rng::with_seed(setting.seed));
-        setting.longest_life_ms = locks.capabilities().longest_life(ttl).as_millis().try_into().unwrap_or(u64::MAX);
+        // A successor keeps its grant during a takeover delay, before it reports it.
+        let delay = locks.capabilities().takeover_delay().unwrap_or_default();
+        setting.longest_life_ms =
+            (locks.capabilities().longest_life(ttl) + delay).as_millis().try_into().unwrap_or(u64::MAX);
         log.tell(Line::Trial(setting));
         let observing = tokio::spawn(observe(locks, names[0].clone(), log.clone())).abort_handle();
-        Ok(Self { servers, names, ttl, log, rng, resource, workers: Mutex::default(), observer, observing })
+        Ok(Self { servers, names, ttl, url_suffix, log, rng, resource, workers: Mutex::default(), observer, observing })
     }
 
     /// Starts `COUNT` worker processes and waits until they are ready to acquire locks.
     pub async fn workers<const COUNT: usize>(&self) -> Played<[Arc<Worker>; COUNT]> {
         let mut workers = Vec::with_capacity(COUNT);
-        let first = lock(&self.workers).len() + 1;
-        for number in (first..).take(COUNT) {
-            let number = u32::try_from(number).expect("the worker count fits in a u32");
-            let of = format!("worker {number}'s network");
-            let network = Network::new(of, &self.servers.addresses(), &self.log).await?;
-            let way_to_resource = Relay::to(self.resource.1).await?;
-            let (url, resource) = (self.servers.url(&network.addresses()), way_to_resource.address());
-            let part = Part::Worker { number, url, resource, ttl: self.ttl };
-            let worker = Worker::new(number, &part, &[], self.names.clone(), (network, way_to_resource), &self.log)?;
-            workers.push(Arc::new(worker));
+        for _ in 0..COUNT {
+            workers.push(self.spawn_worker(&[]).await?);
         }
         try_join_all(workers.iter().map(|worker| worker.does(Order::WarmUp))).await?;
-        lock(&self.workers).extend(workers.iter().cloned());
         Ok(workers.try_into().expect("COUNT workers were started"))
+    }
+
+    /// Starts a worker process with these environment variables. It has not connected to a server yet.
+    pub(crate) async fn spawn_worker(&self, variables: &[(&str, PathBuf)]) -> Played<Arc<Worker>> {
+        let number = u32::try_from(lock(&self.workers).len() + 1).expect("the worker count fits in a u32");
+        let mut network =
+            Network::new(format!("worker {number}'s network"), &self.servers.addresses(), &self.log).await?;
+        if self.servers.is_record_store() {
+            network = network.for_record_store().await?;
+        }
+        let to_resource = Relay::to(self.resource.1).await?;
+        let url = self.servers.url(&network.addresses()) + &self.url_suffix;
+        let part = Part::Worker { number, url, resource: to_resource.address(), ttl: self.ttl };
+        let worker = Worker::new(number, &part, variables, self.names.clone(), (network, to_resource), &self.log)?;
+        let worker = Arc::new(worker);
+        lock(&self.workers).push(Arc::clone(&worker));
+        Ok(worker)
+    }
+
+    /// Starts a worker process whose wall clock is `behind`.
+    pub(crate) async fn spawn_worker_behind(&self, clocks: &WallClocks, behind: Duration) -> Played<Arc<Worker>> {
+        clocks.set_offset(0, -behind.as_secs().cast_signed())?;
+        let worker = self.spawn_worker(&clocks.variables(0)).await?;
+        self.log.fault(format!("worker {}'s clock", worker.number()), format!("is {} s behind", behind.as_secs()));
+        Ok(worker)
+    }
+
+    /// Returns the latest time that `worker` has held the first lock, as far as it has been logged.
+    pub(crate) fn last_hold(&self, worker: &Worker) -> Option<Hold> {
+        let history = history(&self.log.lines());
+        let holds = history.holds_by_lock().remove(&self.names[0])?;
+        holds.into_iter().rfind(|hold| hold.op >> u32::BITS == u64::from(worker.number()))
+    }
+
+    pub(crate) fn servers(&self) -> &dyn Servers {
+        &*self.servers
     }
 
     /// Returns the TTL that workers request for their leases.
@@ -127,15 +152,10 @@ impl Stage {
         self.servers.kill(server)
     }
 
-    /// Pauses the leader, and returns its index.
-    pub(crate) async fn pause_leader(&self) -> Played<usize> {
-        if !self.servers.replaces_leader() {
-            return Err(Trouble::NotApplicable("it does not replace an unresponsive leader"));
-        }
-        let leader = self.leader().await?;
-        self.servers.all()[leader].stop()?;
-        self.log.fault(called(leader), "is paused");
-        Ok(leader)
+    pub(crate) fn pause_server(&self, server: usize) -> Played {
+        self.servers.all()[server].stop()?;
+        self.log.fault(called(server), "is paused");
+        Ok(())
     }
 
     pub(crate) fn resume_server(&self, server: usize) -> Played {
@@ -169,6 +189,32 @@ impl Stage {
         Ok(())
     }
 
+    /// Sets how many seconds a server's wall clock is ahead of the real time.
+    pub(crate) fn set_clock_offset(&self, server: usize, seconds: i64) -> Played {
+        self.servers.set_clock_offset(server, seconds)?;
+        let state = match seconds {
+            0 => "is correct".to_owned(),
+            1.. => format!("is {seconds} s ahead"),
+            _ => format!("is {} s behind", -seconds),
+        };
+        self.log.fault(format!("the clock of {}", called(server)), state);
+        Ok(())
+    }
+
+    pub(crate) async fn back_up(&self) -> Played<Backup> {
+        self.log.fault("the service", "is backed up");
+        let backup = Backup::create(self.servers()).await?;
+        self.log.fault("the service", Fault::WORKS);
+        Ok(backup)
+    }
+
+    pub(crate) async fn restore(&self, backup: &Backup) -> Played {
+        self.log.fault("the service", "is restored from the backup");
+        backup.restore(self.servers()).await?;
+        self.log.fault("the service", Fault::WORKS);
+        Ok(())
+    }
+
     /// Stops replication if it is asynchronous. Otherwise, does nothing.
     pub async fn stops_replication(&self) -> Played {
         if self.servers.stop_replication().await? {
@@ -199,9 +245,10 @@ impl Stage {
         Ok(())
     }
 
-    /// Partitions `holder` if the deployment has a [`recovery_ttl`](Servers::recovery_ttl).
+    /// Partitions `holder` from the servers, if there are any. Otherwise it might be notified of a lost lock just before
+    /// the next grant, which would hide that two clients can hold it.
     pub fn partitions_during_recovery(&self, holder: &Worker) -> Played {
-        self.servers.recovery_ttl().map_or(Ok(()), |_| holder.network().breaks())
+        if self.servers.all().is_empty() { Ok(()) } else { holder.network().breaks() }
     }
 
     /// Lets everybody give back what they have, and returns everything that has happened.

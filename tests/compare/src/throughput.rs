@@ -18,7 +18,7 @@ const SAMPLE: Duration = Duration::from_secs(1);
 /// Returns the acquire and release cycles per second of one client, as the median of three samples.
 pub(crate) async fn measure(deployment: &Deployment) -> Played<u64> {
     let servers = (deployment.start)().await?;
-    let client = client(&servers.direct_url()).map_err(std::io::Error::other)?;
+    let client = client(&(servers.direct_url() + &deployment.url_suffix(TTL))).map_err(std::io::Error::other)?;
     let mut rates = Vec::new();
     for time in [WARM_UP, SAMPLE, SAMPLE, SAMPLE] {
         let locks = (0..TASKS).map(|task| client.lock(format!("throughput/{task}")).ttl(TTL));

@@ -1,15 +1,19 @@
 use std::time::Duration;
 
-use lock_core::{LockClient, Result};
+use lock_core::internal::parse_duration;
+use lock_core::{Error, ErrorKind, LockClient, Result};
 use tokio::time::timeout;
 
+use crate::deployments::TAKEOVER_DELAY;
+use crate::profile::Profile;
+use crate::servers::Servers;
 use crate::stage::Stage;
 use crate::trial_log::{Line, Setting};
 use crate::trouble::{Played, Trouble};
-use crate::{Deployment, Scenario, Verdict, schemes};
+use crate::{DEFAULT_TTL, Deployment, Scenario, TTL, Verdict, schemes};
 
 /// Longer than any scenario takes, unless it is stuck.
-const PATIENCE: Duration = Duration::from_secs(90);
+const PATIENCE: Duration = Duration::from_secs(400);
 
 /// One run of a scenario against a deployment.
 #[derive(Clone, Copy, Debug)]
@@ -36,25 +40,47 @@ impl Trial {
     ///
     /// Dropping the future kills every process that the trial started.
     pub async fn play(&self) -> Played<(Verdict, Vec<Line>)> {
-        timeout(PATIENCE, self.play_on()).await.unwrap_or(Err(Trouble::Endless(PATIENCE)))
+        self.run(Profile::Fast).await
     }
 
-    async fn play_on(&self) -> Played<(Verdict, Vec<Line>)> {
-        let servers = (self.deployment.start)().await?;
+    pub(crate) async fn run(&self, profile: Profile) -> Played<(Verdict, Vec<Line>)> {
+        timeout(PATIENCE, self.run_without_timeout(profile)).await.unwrap_or(Err(Trouble::Endless(PATIENCE)))
+    }
+
+    async fn run_without_timeout(&self, profile: Profile) -> Played<(Verdict, Vec<Line>)> {
+        let servers = self.deployment.start_with(profile).await?;
+        let ttl = if profile == Profile::Defaults { DEFAULT_TTL } else { self.short_ttl(&*servers)? };
         let (scenario, backend) = (self.scenario.id.to_owned(), self.deployment.name.to_owned());
         let setting = Setting { scenario, backend, seed: self.seed, longest_life_ms: 0 };
-        let stage = Stage::new(servers, setting, self.scenario.locks, self.client).await?;
+        let url_suffix = self.deployment.url_suffix(ttl);
+        let stage = Stage::new(servers, setting, self.scenario.locks, ttl, url_suffix, self.client).await?;
         (self.scenario.play)(&stage).await?;
         let lines = stage.ends().await;
         Ok((Verdict::of(&lines), lines))
     }
+
+    /// Returns a TTL that outlasts the recovery of the servers, in the scenarios in which a lease has to.
+    fn short_ttl(&self, servers: &dyn Servers) -> Played<Duration> {
+        Ok(match self.scenario.id {
+            "S5" if servers.is_record_store() => servers.failover_ttl(),
+            "S9" | "S10" | "S11" | "S13" | "S20" | "S21" | "S22" => servers.failover_ttl(),
+            "S24" => {
+                let client = (self.client)(&servers.direct_url()).map_err(std::io::Error::other)?;
+                DEFAULT_TTL.min(client.capabilities().ttl_max)
+            }
+            _ => TTL,
+        })
+    }
 }
 
-/// Creates a client from a lock URL that uses one of the [`schemes`].
+/// Creates a client from a lock URL that uses one of the [`schemes`]. A suffix such as `#takeover_delay=2s` sets that
+/// option of the client.
 ///
 /// # Errors
 ///
 /// Returns the same errors as [`Schemes::builder`](lock_config::Schemes::builder).
 pub fn client(url: &str) -> Result<LockClient> {
-    schemes().builder(url).map(|builder| builder.build())
+    let Some((url, delay)) = url.split_once(TAKEOVER_DELAY) else { return Ok(schemes().builder(url)?.build()) };
+    let delay = parse_duration(delay).map_err(|error| Error::new(ErrorKind::InvalidConfig, error.to_string()))?;
+    Ok(schemes().builder(url)?.takeover_delay(delay)?.build())
 }

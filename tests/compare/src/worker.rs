@@ -21,8 +21,8 @@ use crate::part::{Order, PART, Part};
 use crate::trial_log::{Fault, Said, TrialLog};
 use crate::trouble::{Played, Trouble};
 
-/// Longer than anything takes in a trial.
-const PATIENCE: Duration = Duration::from_secs(30);
+/// Longer than any order takes, also with the default TTL and a takeover delay.
+const PATIENCE: Duration = Duration::from_secs(150);
 
 /// A child process that acquires locks and accesses the protected resource.
 #[derive(Debug)]
@@ -222,7 +222,7 @@ impl Worker {
 }
 
 impl Pending {
-    /// Waits for the order to complete, failing after 30 s.
+    /// Waits for the order to complete, failing after 150 s.
     pub async fn is_done(mut self) -> Played {
         if self.is_done_within(PATIENCE).await? {
             Ok(())

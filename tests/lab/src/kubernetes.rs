@@ -1,5 +1,5 @@
 use std::fs;
-use std::io::Write;
+use std::io::{self, Write};
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::process::{Command, Stdio};
@@ -49,20 +49,11 @@ impl Kubernetes {
     /// Also changes the setup of the API server. The proxy accepts any certificate that this gives it.
     #[doc(hidden)]
     pub async fn start_with(change: impl Fn(Setup) -> Setup) -> Result<Self, ServerError> {
-        let failed = |source| ServerError::System { program: KUBE_APISERVER.name, task: "write the files of", source };
-        let files = TempDir::new().map_err(failed)?;
-        write_certificates(files.path()).map_err(failed)?;
-        fs::write(files.path().join("admin.token"), ADMIN_TOKEN).map_err(failed)?;
+        let files = write_files()?;
         let [etcd] = Server::start_together(|[client, peer]| etcd([client], [peer])).await?;
-        let api_server = Server::start(|port| change(api_server(port, etcd.address(), &files))).await?;
-        fs::write(files.path().join("kubeconfig"), kubeconfig(api_server.address())).map_err(failed)?;
-        let proxy = Server::start(|port| {
-            let args = ["proxy", "--insecure-skip-tls-verify", &format!("--port={}", port.number())];
-            Setup::new(KUBECTL, port).with_args(args).with_env("KUBECONFIG", files.path().join("kubeconfig"))
-        });
-        let cluster = Self { proxy: proxy.await?, api_server, etcd, files };
-        cluster.wait_until_ready().await;
-        Ok(cluster)
+        let api_server = Server::start(|port| change(api_server(port, &[etcd.address()], &files))).await?;
+        let proxy = start_proxy(&api_server, &files, "kubeconfig").await?;
+        Ok(Self { api_server, proxy, etcd, files })
     }
 
     /// Kills the API server, starts it again, and waits until it is ready.
@@ -76,7 +67,7 @@ impl Kubernetes {
     /// Dropping the future leaves the server running, but possibly not yet ready.
     pub async fn restart(&self) -> Result<(), ServerError> {
         self.api_server.restart(Data::Kept).await?;
-        self.wait_until_ready().await;
+        wait_until_ready(&self.proxy).await;
         Ok(())
     }
 
@@ -89,10 +80,7 @@ impl Kubernetes {
     /// Returns the lock URL for a client that reaches the server at `address`, with the token in `USER.token`. The user
     /// is `admin`, or the name of a namespace from [`create_namespace`](Self::create_namespace).
     pub fn url(&self, address: SocketAddr, namespace: &str, user: &str) -> String {
-        let files = self.files.path().display();
-        format!(
-            "kubernetes://{namespace}?server=https://{address}&ca={files}/ca.pem&password_file={files}/{user}.token"
-        )
+        url(&self.files, address, namespace, user)
     }
 
     /// Creates a namespace with the objects in `manifest`, and writes a token of its service account `locks`.
@@ -146,25 +134,57 @@ impl Kubernetes {
         let (head, body) = response.split_once("\r\n\r\n").expect("the response has no head");
         (head.split(' ').nth(1).and_then(|status| status.parse().ok()).expect("it has no status"), body.to_owned())
     }
+}
 
-    async fn wait_until_ready(&self) {
-        for path in ["/readyz", "/api/v1/namespaces/default"] {
-            let probe = Probe::new(format!("GET {path} HTTP/1.0\r\nHost: localhost\r\n\r\n"), "200 OK");
-            soon(async {
-                while !probe.succeeds(self.proxy.address()).await {
-                    sleep(Duration::from_millis(100)).await;
-                }
-            })
-            .await;
-        }
+/// Writes the certificates and the administrator's token.
+pub(crate) fn write_files() -> Result<TempDir, ServerError> {
+    let files = TempDir::new().map_err(write_error)?;
+    write_certificates(files.path()).map_err(write_error)?;
+    fs::write(files.path().join("admin.token"), ADMIN_TOKEN).map_err(write_error)?;
+    Ok(files)
+}
+
+fn write_error(source: io::Error) -> ServerError {
+    ServerError::System { program: KUBE_APISERVER.name, task: "write the files of", source }
+}
+
+pub(crate) fn url(files: &TempDir, address: SocketAddr, namespace: &str, user: &str) -> String {
+    let files = files.path().display();
+    format!("kubernetes://{namespace}?server=https://{address}&ca={files}/ca.pem&password_file={files}/{user}.token")
+}
+
+/// Writes a kubeconfig with this `name`, starts a `kubectl proxy` with it, and waits until the API server is ready.
+pub(crate) async fn start_proxy(api_server: &Server, files: &TempDir, name: &str) -> Result<Server, ServerError> {
+    let path = files.path().join(name);
+    fs::write(&path, kubeconfig(api_server.address())).map_err(write_error)?;
+    let proxy = Server::start(|port| {
+        let args = ["proxy", "--insecure-skip-tls-verify", &format!("--port={}", port.number())];
+        Setup::new(KUBECTL, port).with_args(args).with_env("KUBECONFIG", &path)
+    });
+    let proxy = proxy.await?;
+    wait_until_ready(&proxy).await;
+    Ok(proxy)
+}
+
+/// Waits until the namespace `default` can be used through `proxy`.
+pub(crate) async fn wait_until_ready(proxy: &Server) {
+    for path in ["/readyz", "/api/v1/namespaces/default"] {
+        let probe = Probe::new(format!("GET {path} HTTP/1.0\r\nHost: localhost\r\n\r\n"), "200 OK");
+        soon(async {
+            while !probe.succeeds(proxy.address()).await {
+                sleep(Duration::from_millis(100)).await;
+            }
+        })
+        .await;
     }
 }
 
-fn api_server(port: Port, etcd: SocketAddr, files: &TempDir) -> Setup {
+pub(crate) fn api_server(port: Port, etcd: &[SocketAddr], files: &TempDir) -> Setup {
+    let etcd = Vec::from_iter(etcd.iter().map(|member| format!("http://{member}"))).join(",");
     let address = port.address();
     let file = |option: &str, name: &str| format!("--{option}={}", files.path().join(name).display());
     Setup::new(KUBE_APISERVER, port)
-        .with_args([format!("--etcd-servers=http://{etcd}"), format!("--secure-port={}", address.port())])
+        .with_args([format!("--etcd-servers={etcd}"), format!("--secure-port={}", address.port())])
         .with_args(["--bind-address=127.0.0.1", "--advertise-address=127.0.0.1", "--endpoint-reconciler-type=none"])
         .with_args(["--service-cluster-ip-range=127.1.0.0/24", "--authorization-mode=RBAC", "--token-auth-file=users"])
         .with_args([file("tls-cert-file", "cert.pem"), file("tls-private-key-file", "key.pem")])

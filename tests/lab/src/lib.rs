@@ -18,6 +18,7 @@
 mod asking;
 mod background;
 mod certificates;
+mod control_plane;
 mod etcd;
 mod extra;
 mod heavy_cases;
@@ -49,6 +50,8 @@ mod zookeeper;
 
 pub use asking::{PATIENCE, USUAL_TTL, acquires, is_refused, refusal, soon};
 pub use certificates::write_certificates;
+#[doc(hidden)]
+pub use control_plane::ControlPlane;
 pub use etcd::{ETCD, etcd};
 pub use extra::Extra;
 #[doc(hidden)]

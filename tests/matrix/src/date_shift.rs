@@ -1,7 +1,7 @@
 use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::Duration;
 
 use tokio::io::{AsyncReadExt, AsyncWriteExt, copy};
@@ -13,11 +13,12 @@ const HEADER: &[u8] = b"\r\nDate: ";
 /// Every HTTP date has this length.
 const DATE_BYTES: usize = 29;
 
-/// A relay for plain HTTP that advances the `Date` of each response. On S3 and Kubernetes, that is a clock jump.
+/// A relay for plain HTTP that shifts the `Date` of each response. On S3 and Kubernetes, that is a clock jump.
+#[derive(Debug)]
 pub struct DateShift {
     /// Where it listens.
     pub address: SocketAddr,
-    seconds: Arc<AtomicU64>,
+    seconds: Arc<AtomicI64>,
     _listener: JoinSet<()>,
 }
 
@@ -33,27 +34,30 @@ impl DateShift {
     }
 
     /// Sets how many seconds the dates are ahead.
-    pub fn set_offset(&self, seconds: u64) {
+    pub fn set_offset(&self, seconds: i64) {
         self.seconds.store(seconds, Ordering::Relaxed);
     }
 }
 
-async fn accept(listener: TcpListener, server: SocketAddr, seconds: Arc<AtomicU64>) {
+async fn accept(listener: TcpListener, server: SocketAddr, seconds: Arc<AtomicI64>) {
     let mut connections = JoinSet::new();
     while let Ok((client, _)) = listener.accept().await {
+        while connections.try_join_next().is_some() {}
         connections.spawn(forward(client, server, Arc::clone(&seconds)));
     }
 }
 
-async fn forward(mut client: TcpStream, server: SocketAddr, seconds: Arc<AtomicU64>) -> io::Result<()> {
+async fn forward(mut client: TcpStream, server: SocketAddr, seconds: Arc<AtomicI64>) -> io::Result<()> {
     let mut server = TcpStream::connect(server).await?;
+    client.set_nodelay(true)?;
+    server.set_nodelay(true)?;
     let (mut from_client, mut to_client) = client.split();
     let (mut from_server, mut to_server) = server.split();
     let responses = async {
         // Both servers write the head of a response in one piece.
         let mut buffer = vec![0; 1 << 16];
         while let length @ 1.. = from_server.read(&mut buffer).await? {
-            shift(&mut buffer[..length], Duration::from_secs(seconds.load(Ordering::Relaxed)));
+            shift(&mut buffer[..length], seconds.load(Ordering::Relaxed));
             to_client.write_all(&buffer[..length]).await?;
         }
         Ok(())
@@ -64,9 +68,11 @@ async fn forward(mut client: TcpStream, server: SocketAddr, seconds: Arc<AtomicU
     }
 }
 
-fn shift(response: &mut [u8], offset: Duration) {
+fn shift(response: &mut [u8], seconds: i64) {
     let Some(header) = response.windows(HEADER.len()).position(|bytes| bytes == HEADER) else { return };
     let date = &mut response[header + HEADER.len()..][..DATE_BYTES];
     let time = httpdate::parse_http_date(str::from_utf8(date).unwrap()).unwrap();
-    date.copy_from_slice(httpdate::fmt_http_date(time + offset).as_bytes());
+    let offset = Duration::from_secs(seconds.unsigned_abs());
+    let shifted = if seconds < 0 { time - offset } else { time + offset };
+    date.copy_from_slice(httpdate::fmt_http_date(shifted).as_bytes());
 }

@@ -14,8 +14,8 @@ pub(super) struct Instance {
 }
 
 impl Instance {
-    pub(super) fn new(host: &str, port: u16) -> Result<Self> {
-        let client = Client::open((host, port)).map_err(unavailable)?;
+    pub(super) fn new(url: &str) -> Result<Self> {
+        let client = Client::open(url).map_err(unavailable)?;
         Ok(Self { client, patience: Duration::from_millis(500), connection: Mutex::default() })
     }
 

@@ -1,5 +1,5 @@
-//! What is compared with the backends: locks on Redis as most write them. They go through the same core, so that what differs is the
-//! protocol alone.
+//! What is compared with the backends: two common locks on Redis, and the crate rslock. They run on the same core, so
+//! that only the protocol differs.
 use std::time::Duration;
 
 use lock_config::Schemes;
@@ -9,11 +9,13 @@ use lock_redlock::RedlockBackend;
 use crate::baselines::counter::CounterBackend;
 use crate::baselines::instance::Instance;
 use crate::baselines::redlock::ClassicRedlock;
+use crate::baselines::rslock::Rslock;
 use crate::{DEFAULT_LONGEST_LEASE, LONGEST_LEASE};
 
 mod counter;
 mod instance;
 mod redlock;
+mod rslock;
 
 /// The scheme of [`CounterBackend`].
 pub(crate) const COUNTER: &str = "redis-counter";
@@ -21,10 +23,13 @@ pub(crate) const COUNTER: &str = "redis-counter";
 /// The scheme of [`ClassicRedlock`].
 pub(crate) const CLASSIC_REDLOCK: &str = "redlock-classic";
 
+/// The scheme of [`Rslock`].
+pub(crate) const RSLOCK: &str = "rslock";
+
 /// The scheme of the Redlock backend with its default maximum TTL.
 pub(crate) const DEFAULT_REDLOCK: &str = "redlock-default";
 
-/// Returns the URL schemes that deployments can use: the built-in backends and the two baselines.
+/// Returns the URL schemes that deployments can use: the built-in backends and the baselines.
 ///
 /// `redlock` is configured with a maximum TTL of 2 s, so that trials do not wait a minute after each server start.
 pub fn schemes() -> Schemes {
@@ -33,6 +38,7 @@ pub fn schemes() -> Schemes {
         .with(DEFAULT_REDLOCK, |url| redlock(url, DEFAULT_LONGEST_LEASE))
         .with(COUNTER, |url| Ok(CounterBackend::new(instances(url)?.remove(0))))
         .with(CLASSIC_REDLOCK, |url| Ok(ClassicRedlock::new(instances(url)?)))
+        .with(RSLOCK, |url| Ok(Rslock::new(server_urls(url)?)))
 }
 
 fn redlock(url: &LockUrl, max_ttl: Duration) -> Result<RedlockBackend> {
@@ -42,16 +48,17 @@ fn redlock(url: &LockUrl, max_ttl: Duration) -> Result<RedlockBackend> {
     Ok(RedlockBackend::over(servers.into_iter().map(lock_redlock::Redis::new), max_ttl))
 }
 
-/// The servers that a URL names, of which there is one at least.
 fn instances(url: &LockUrl) -> Result<Vec<Instance>> {
+    server_urls(url)?.iter().map(|url| Instance::new(url)).collect()
+}
+
+/// Returns a Redis URL for each server in `url`, of which there is at least one.
+fn server_urls(url: &LockUrl) -> Result<Vec<String>> {
     let mut settings = url.settings();
     let hosts = settings.hosts();
     settings.finish()?;
-    let instances = hosts.iter().map(|host| Instance::new(host.name(), host.port().unwrap_or(6379)));
-    let instances = instances.collect::<Result<Vec<_>>>()?;
-    if instances.is_empty() {
-        Err(Error::new(ErrorKind::InvalidConfig, "invalid URL: expected at least one host"))
-    } else {
-        Ok(instances)
+    if hosts.is_empty() {
+        return Err(Error::new(ErrorKind::InvalidConfig, "invalid URL: expected at least one host"));
     }
+    Ok(hosts.iter().map(|host| format!("redis://{}:{}", host.name(), host.port().unwrap_or(6379))).collect())
 }

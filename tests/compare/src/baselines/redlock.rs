@@ -9,6 +9,9 @@ use redis::{Script, ScriptInvocation};
 
 use crate::baselines::instance::{Instance, delete_own, extend_own, millis};
 
+pub(super) const ASSUMPTION: &str = "the servers keep their data (no restart, flush or eviction), no server's clock is \
+                                     set forward, and the clients' clocks agree";
+
 /// Redlock as it was published: the same random value on a majority of servers. It has no tokens, so the time serves as
 /// one.
 #[derive(Debug)]
@@ -40,6 +43,12 @@ fn less_drift(ttl: Duration) -> Duration {
     ttl.saturating_sub(ttl / 100 + Duration::from_millis(2))
 }
 
+/// Returns the client's time in microseconds.
+pub(super) fn timestamp_token() -> Result<FencingToken> {
+    let now = Clock::wall().duration_since(std::time::UNIX_EPOCH).unwrap_or_default();
+    FencingToken::new(u64::try_from(now.as_micros()).unwrap_or(u64::MAX))
+}
+
 fn key(name: &LockName) -> String {
     format!("lock:{name}")
 }
@@ -47,22 +56,14 @@ fn key(name: &LockName) -> String {
 #[async_trait]
 impl Backend for ClassicRedlock {
     fn capabilities(&self) -> Capabilities {
-        Capabilities::new(
-            Scope::Network,
-            "the servers keep their data (no restart, flush or eviction), no server's clock is set forward, and \
-             the clients' clocks agree",
-        )
+        Capabilities::new(Scope::Network, ASSUMPTION)
     }
 
     async fn try_acquire(&self, claim: &Claim) -> Result<Attempt> {
         let script = Script::new("return redis.call('SET', KEYS[1], ARGV[1], 'NX', 'PX', ARGV[2]) and 1 or 0");
         let (owner, key) = (claim.owner.to_string(), key(&claim.name));
-        let now = Clock::wall().duration_since(std::time::UNIX_EPOCH).unwrap_or_default();
         match self.agrees(script.key(&key).arg(&owner).arg(millis(claim.ttl))).await {
-            Ok(true) => {
-                let token = FencingToken::new(u64::try_from(now.as_micros()).unwrap_or(u64::MAX))?;
-                Ok(Attempt::Granted(Grant::new(token, less_drift(claim.ttl))))
-            }
+            Ok(true) => Ok(Attempt::Granted(Grant::new(timestamp_token()?, less_drift(claim.ttl)))),
             // Without a majority it gives back what it got.
             refused => {
                 let _ = self.agrees(delete_own().key(&key).arg(&owner)).await;

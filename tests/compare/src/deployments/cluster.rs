@@ -7,7 +7,7 @@ use lock_core::async_trait;
 use lock_lab::{Data, Probe, REDIS, RedisCluster, Server, Setup, WallClocks};
 use tokio::time::{sleep, timeout};
 
-use super::redis::{primary_probe, replication_commands};
+use super::redis::{primary_probe, replication_commands, save};
 use super::{Deployment, Starting};
 use crate::servers::Servers;
 use crate::trouble::{Played, Trouble};
@@ -88,6 +88,10 @@ impl Servers for Sharded {
 
     fn replaces_leader(&self) -> bool {
         true
+    }
+
+    async fn save(&self) -> Played {
+        save(self.all()).await
     }
 
     fn set_clock_offset(&self, server: usize, seconds: i64) -> Played {

@@ -21,6 +21,14 @@ pub(super) const DEPLOYMENT: Deployment = Deployment {
     },
 };
 
+pub(super) const TAKEOVER: Deployment =
+    Deployment { name: "etcd-takeover", about: "etcd with a takeover_delay", ..DEPLOYMENT };
+
+/// Returns a probe that succeeds on the leader.
+pub(super) fn leader_probe() -> Probe {
+    Probe::new("GET /metrics HTTP/1.0\r\n\r\n", "\netcd_server_is_leader 1")
+}
+
 #[derive(Debug)]
 struct Cluster {
     servers: [Server; 3],
@@ -38,15 +46,17 @@ impl Servers for Cluster {
     }
 
     fn leader_says(&self) -> Option<Probe> {
-        Some(Probe::new("GET /metrics HTTP/1.0\r\n\r\n", "\netcd_server_is_leader 1"))
+        Some(leader_probe())
     }
 
-    fn failover_ttl(&self) -> Duration {
-        Duration::from_secs(9)
+    fn recovery_ttl(&self) -> Option<Duration> {
+        Some(Duration::from_secs(9))
     }
 
     fn set_clock_offset(&self, _: usize, _: i64) -> Played {
-        Err(Trouble::NotApplicable("Go reads the clock without libc, so LD_PRELOAD cannot change it"))
+        Err(Trouble::NotApplicable(
+            "its leases use a monotonic clock, and the tests cannot set the wall clock of a Go program",
+        ))
     }
 
     async fn set_partitioned(&self, server: usize, is_partitioned: bool) -> Played {

@@ -1,4 +1,5 @@
 use std::net::SocketAddr;
+use std::path::PathBuf;
 
 use lock_lab::Server;
 use tempfile::TempDir;
@@ -23,5 +24,9 @@ impl Servers for Directory {
 
     fn url(&self, _: &[SocketAddr]) -> String {
         format!("file:{}", self.0.path().join("locks").display())
+    }
+
+    fn data_directories(&self) -> Vec<PathBuf> {
+        vec![self.0.path().join("locks")]
     }
 }

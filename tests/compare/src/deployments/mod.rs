@@ -1,8 +1,11 @@
 //! The lock services that are compared, one file each: what is started for it, and which faults it can have.
+use std::time::Duration;
+
 use futures_util::future::BoxFuture;
 use lock_lab::Program;
 
 use crate::DEFAULT_TTL;
+use crate::profile::Profile;
 use crate::servers::Servers;
 use crate::trouble::Played;
 
@@ -10,6 +13,7 @@ mod cluster;
 mod etcd;
 mod file;
 mod kubernetes;
+mod labels;
 mod mysql;
 mod postgres;
 mod redis;
@@ -17,13 +21,20 @@ mod redis_counter;
 mod redis_replica;
 mod redlock;
 mod redlock_classic;
+mod rslock;
 mod s3;
 mod sentinel;
 mod zookeeper;
 
-/// All deployments, in the order of the matrix columns.
+pub(crate) use labels::{Label, label};
+
+/// Precedes the takeover delay in the URL of a [`client`](crate::client).
+pub(crate) const TAKEOVER_DELAY: &str = "#takeover_delay=";
+
+/// All deployments, in the order of the results.
 ///
-/// The last two are not fencelock backends. They are baselines that implement commonly used Redis locking patterns.
+/// If a name ends in `-takeover`, the clients have a takeover delay of one TTL. The last three are not fencelock
+/// backends: two implement common Redis locking patterns, and one is the crate rslock.
 pub const DEPLOYMENTS: &[Deployment] = &[
     file::DEPLOYMENT,
     redis::DEPLOYMENT,
@@ -33,17 +44,25 @@ pub const DEPLOYMENTS: &[Deployment] = &[
     sentinel::ONE_REPLICA,
     sentinel::BOTH_REPLICAS,
     sentinel::DELAYED,
+    sentinel::TAKEOVER,
     cluster::DEPLOYMENT,
     redlock::DEPLOYMENT,
+    redlock::TAKEOVER,
     etcd::DEPLOYMENT,
+    etcd::TAKEOVER,
     zookeeper::DEPLOYMENT,
     postgres::ASYNCHRONOUS,
     postgres::SYNCHRONOUS,
+    postgres::TAKEOVER,
     mysql::DEPLOYMENT,
+    mysql::TAKEOVER,
     kubernetes::DEPLOYMENT,
+    kubernetes::TAKEOVER,
     s3::DEPLOYMENT,
+    s3::TAKEOVER,
     redis_counter::DEPLOYMENT,
     redlock_classic::DEPLOYMENT,
+    rslock::DEPLOYMENT,
 ];
 
 /// A lock backend together with the servers that it runs on.
@@ -63,16 +82,28 @@ pub struct Deployment {
 pub(crate) type Starting = BoxFuture<'static, Played<Box<dyn Servers>>>;
 
 impl Deployment {
-    /// Starts the servers with their default timing, for clients with the default TTL.
-    pub(crate) fn start_with_default_timing(&self) -> Starting {
+    pub(crate) fn has_takeover_delay(&self) -> bool {
+        self.name.ends_with("-takeover")
+    }
+
+    /// Returns what a client with this TTL appends to the URL of the servers.
+    pub(crate) fn url_suffix(&self, ttl: Duration) -> String {
+        if self.has_takeover_delay() { format!("{TAKEOVER_DELAY}{ttl:?}") } else { String::new() }
+    }
+
+    pub(crate) fn start_with(&self, profile: Profile) -> Starting {
+        if profile == Profile::Fast {
+            return (self.start)();
+        }
         match self.name {
             "redis-delay" => redis_replica::delayed_with_default_timing(),
             "sentinel" => sentinel::with_default_timing(0, None),
             "sentinel-wait-1" => sentinel::with_default_timing(1, None),
             "sentinel-wait-2" => sentinel::with_default_timing(2, None),
             "sentinel-delay" => sentinel::with_default_timing(2, Some(DEFAULT_TTL)),
+            "sentinel-takeover" => sentinel::durable_with_default_timing(),
             "cluster" => cluster::with_default_timing(),
-            "redlock" => redlock::with_default_timing(),
+            "redlock" | "redlock-takeover" => redlock::with_default_timing(),
             "zookeeper" => zookeeper::with_default_timing(),
             _ => (self.start)(),
         }

@@ -3,6 +3,7 @@ use std::time::Duration;
 
 use lock_core::async_trait;
 use lock_lab::{MARIADB, Probe, Relay, Server, WallClocks, mysql, mysql_query};
+use tokio::time::sleep;
 
 use super::Deployment;
 use crate::servers::Servers;
@@ -12,8 +13,26 @@ pub(super) const DEPLOYMENT: Deployment = Deployment {
     name: "mysql",
     about: "MariaDB primary, and an asynchronous replica that is promoted on failover",
     program: Some(MARIADB),
-    start: || Box::pin(async { Ok(Box::new(Replicated::start().await?) as _) }),
+    start: || Box::pin(async { Ok(Box::new(Replicated::start(false).await?) as _) }),
 };
+
+pub(super) const TAKEOVER: Deployment = Deployment {
+    name: "mysql-takeover",
+    about: "mysql with semi-synchronous replication that never times out, and a takeover_delay",
+    program: Some(MARIADB),
+    start: || Box::pin(async { Ok(Box::new(Replicated::start(true).await?) as _) }),
+};
+
+/// With the default timeout of 10 s, replication would become asynchronous.
+const SEMI_SYNCHRONOUS_PRIMARY: &[&str] = &[
+    "--rpl-semi-sync-master-enabled=1",
+    "--rpl-semi-sync-master-wait-point=AFTER_SYNC",
+    "--rpl-semi-sync-master-timeout=4000000000",
+];
+
+/// When it is promoted, the replica first tries to connect to the primary, by default for 5 s.
+const SEMI_SYNCHRONOUS_REPLICA: &[&str] =
+    &["--rpl-semi-sync-slave-enabled=1", "--rpl-semi-sync-slave-kill-conn-timeout=1"];
 
 #[derive(Debug)]
 struct Replicated {
@@ -21,12 +40,17 @@ struct Replicated {
     servers: [Server; 2],
     replication: Relay,
     clocks: WallClocks,
+    is_synchronous: bool,
 }
 
 impl Replicated {
-    async fn start() -> Played<Self> {
+    async fn start(is_synchronous: bool) -> Played<Self> {
         let clocks = WallClocks::new(2)?;
-        let setup = |port, index| clocks.for_server(mysql(port).with_args(["--log-bin=log", "--sync-binlog=1"]), index);
+        let settings = if is_synchronous { [SEMI_SYNCHRONOUS_PRIMARY, SEMI_SYNCHRONOUS_REPLICA] } else { [&[][..]; 2] };
+        let setup = |port, index: usize| {
+            let setup = mysql(port).with_args(["--log-bin=log", "--sync-binlog=1"]).with_args(settings[index]);
+            clocks.for_server(setup, index)
+        };
         let servers = Server::start_together(|[primary, replica]| [setup(primary, 0), setup(replica, 1)]).await?;
         let replication = Relay::to(servers[0].address()).await?;
         let follow = format!(
@@ -35,8 +59,14 @@ impl Replicated {
             replication.address().port(),
         );
         mysql_query(servers[1].address(), &follow).await?;
-        Ok(Self { servers, replication, clocks })
+        Ok(Self { servers, replication, clocks, is_synchronous })
     }
+}
+
+async fn has_applied_all(replica: SocketAddr) -> Played<bool> {
+    let sql = "SELECT state FROM information_schema.processlist WHERE command = 'Slave_SQL'";
+    let state = mysql_query(replica, sql).await?;
+    Ok(state.is_empty() || state.starts_with("Slave has read all relay log"))
 }
 
 #[async_trait]
@@ -51,6 +81,14 @@ impl Servers for Replicated {
 
     fn url(&self, addresses: &[SocketAddr]) -> String {
         format!("mysql://root@{}/shop", addresses[0])
+    }
+
+    fn is_record_store(&self) -> bool {
+        true
+    }
+
+    fn waits_for_all_replicas(&self) -> bool {
+        self.is_synchronous
     }
 
     fn recovery_ttl(&self) -> Option<Duration> {
@@ -90,7 +128,13 @@ impl Servers for Replicated {
     }
 
     async fn hand_over(&self) -> Played<Option<Vec<SocketAddr>>> {
-        mysql_query(self.servers[1].address(), "STOP REPLICA; RESET REPLICA ALL; SET GLOBAL read_only = 0").await?;
-        Ok(Some(vec![self.servers[1].address()]))
+        let replica = self.servers[1].address();
+        // It first applies what it has received.
+        mysql_query(replica, "STOP REPLICA IO_THREAD").await?;
+        while !has_applied_all(replica).await? {
+            sleep(Duration::from_millis(10)).await;
+        }
+        mysql_query(replica, "STOP REPLICA; RESET REPLICA ALL; SET GLOBAL read_only = 0").await?;
+        Ok(Some(vec![replica]))
     }
 }

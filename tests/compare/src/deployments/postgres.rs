@@ -25,6 +25,9 @@ pub(super) const SYNCHRONOUS: Deployment = Deployment {
     start: || Box::pin(async { Ok(Box::new(Replicated::start(true).await?) as _) }),
 };
 
+pub(super) const TAKEOVER: Deployment =
+    Deployment { name: "postgres-takeover", about: "postgres-sync with a takeover_delay", ..SYNCHRONOUS };
+
 #[derive(Debug)]
 struct Replicated {
     /// The primary first.

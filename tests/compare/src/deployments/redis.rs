@@ -1,6 +1,8 @@
 use std::net::SocketAddr;
 
+use lock_core::async_trait;
 use lock_lab::{Probe, REDIS, Server, WallClocks, redis};
+use redis::AsyncConnectionConfig;
 
 use super::Deployment;
 use crate::servers::Servers;
@@ -34,6 +36,17 @@ pub(super) fn replication_commands(is_stopped: bool) -> &'static [&'static str] 
     }
 }
 
+/// Writes a snapshot on each server, which it loads when it restarts.
+pub(super) async fn save(servers: &[Server]) -> Played {
+    for server in servers {
+        let client = redis::Client::open(format!("redis://{}", server.address()))?;
+        let config = AsyncConnectionConfig::new().set_response_timeout(None);
+        let mut connection = client.get_multiplexed_async_connection_with_config(&config).await?;
+        redis::cmd("SAVE").query_async::<()>(&mut connection).await?;
+    }
+    Ok(())
+}
+
 /// One server, for the backend with this scheme.
 #[derive(Debug)]
 pub(super) struct One {
@@ -55,6 +68,7 @@ impl One {
     }
 }
 
+#[async_trait]
 impl Servers for One {
     fn all(&self) -> &[Server] {
         &self.server
@@ -62,6 +76,10 @@ impl Servers for One {
 
     fn url(&self, addresses: &[SocketAddr]) -> String {
         format!("{}://{}", self.scheme, addresses[0])
+    }
+
+    async fn save(&self) -> Played {
+        save(&self.server).await
     }
 
     fn set_clock_offset(&self, server: usize, seconds: i64) -> Played {

@@ -47,7 +47,9 @@ pub(super) struct Replicated {
 impl Replicated {
     pub(super) async fn start(scheme: &'static str) -> Played<Self> {
         let clocks = WallClocks::new(2)?;
-        let primary = Server::start(|port| clocks.for_server(redis(port), 0)).await?;
+        let primary =
+            Server::start(|port| clocks.for_server(redis(port).with_args(["--repl-diskless-sync-delay", "0"]), 0))
+                .await?;
         let replication = Relay::to(primary.address()).await?;
         let of_primary = ["--replicaof".to_owned(), "127.0.0.1".to_owned(), replication.address().port().to_string()];
         let is_in_step = Probe::new("INFO replication\r\nQUIT\r\n", "master_link_status:up");
@@ -76,6 +78,10 @@ impl Servers for Replicated {
 
     fn set_clock_offset(&self, server: usize, seconds: i64) -> Played {
         Ok(self.clocks.set_offset(server, seconds)?)
+    }
+
+    async fn save(&self) -> Played {
+        super::redis::save(&self.servers).await
     }
 
     fn primary_probe(&self) -> Option<Probe> {

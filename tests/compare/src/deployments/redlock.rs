@@ -1,6 +1,7 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
+use lock_core::async_trait;
 use lock_lab::{REDIS, Server, WallClocks, redis};
 
 use super::{Deployment, Starting};
@@ -16,6 +17,13 @@ pub(super) const DEPLOYMENT: Deployment = Deployment {
     start: || start("redlock", LONGEST_LEASE),
 };
 
+pub(super) const TAKEOVER: Deployment =
+    Deployment { name: "redlock-takeover", about: "redlock with a takeover_delay", ..DEPLOYMENT };
+
+/// For this long after the servers have started, tokens are ahead of the clocks. The default maximum TTL outlasts that,
+/// but with a shorter one, a restart during that time could make tokens go backwards.
+const TOKEN_WINDOW: Duration = Duration::from_secs(10);
+
 pub(super) fn with_default_timing() -> Starting {
     start(DEFAULT_REDLOCK, DEFAULT_LONGEST_LEASE)
 }
@@ -24,7 +32,7 @@ fn start(scheme: &'static str, max_ttl: Duration) -> Starting {
     Box::pin(async move {
         let servers = Independent::start(scheme).await?;
         // A server's age may be wrong by a second. Without a majority of old servers, all have to agree.
-        tokio::time::sleep(max_ttl + Duration::from_millis(1100)).await;
+        tokio::time::sleep(max_ttl.max(TOKEN_WINDOW) + Duration::from_millis(1100)).await;
         Ok(Box::new(servers) as _)
     })
 }
@@ -48,6 +56,7 @@ impl Independent {
     }
 }
 
+#[async_trait]
 impl Servers for Independent {
     fn all(&self) -> &[Server] {
         &self.servers
@@ -55,6 +64,10 @@ impl Servers for Independent {
 
     fn url(&self, addresses: &[SocketAddr]) -> String {
         url(self.scheme, addresses)
+    }
+
+    async fn save(&self) -> Played {
+        super::redis::save(&self.servers).await
     }
 
     fn set_clock_offset(&self, server: usize, seconds: i64) -> Played {

@@ -3,6 +3,7 @@ use std::time::Duration;
 
 use lock_core::async_trait;
 use lock_lab::{MINIO, Server, minio, minio_url};
+use lock_matrix::DateShift;
 
 use super::Deployment;
 use crate::servers::Servers;
@@ -12,27 +13,67 @@ pub(super) const DEPLOYMENT: Deployment = Deployment {
     name: "s3",
     about: "one MinIO server with one drive",
     program: Some(MINIO),
-    start: || Box::pin(async { Ok(Box::new(Minio([Server::start(minio).await?])) as _) }),
+    start: || {
+        Box::pin(async {
+            let server = Server::start(minio).await?;
+            let dates = DateShift::to(server.address()).await;
+            Ok(Box::new(Minio { server: [server], dates }) as _)
+        })
+    },
 };
 
+pub(super) const TAKEOVER: Deployment =
+    Deployment { name: "s3-takeover", about: "s3 with a takeover_delay", ..DEPLOYMENT };
+
+const NO_FAILOVER: Trouble =
+    Trouble::NotApplicable("a failover is internal to the provider, and the test server is a single MinIO");
+
 #[derive(Debug)]
-struct Minio([Server; 1]);
+struct Minio {
+    server: [Server; 1],
+    dates: DateShift,
+}
 
 #[async_trait]
 impl Servers for Minio {
     fn all(&self) -> &[Server] {
-        &self.0
+        &self.server
+    }
+
+    fn client_address(&self, _: usize) -> SocketAddr {
+        self.dates.address
     }
 
     fn url(&self, addresses: &[SocketAddr]) -> String {
         minio_url(addresses[0], "compare")
     }
 
+    fn direct_url(&self) -> String {
+        self.url(&[self.server[0].address()])
+    }
+
+    fn is_record_store(&self) -> bool {
+        true
+    }
+
     fn recovery_ttl(&self) -> Option<Duration> {
         Some(Duration::from_secs(8))
     }
 
-    fn set_clock_offset(&self, _: usize, _: i64) -> Played {
-        Err(Trouble::NotApplicable("Go reads the clock without libc, so LD_PRELOAD cannot change it"))
+    fn set_clock_offset(&self, _: usize, seconds: i64) -> Played {
+        self.dates.set_offset(seconds);
+        Ok(())
+    }
+
+    async fn elected_leader(&self) -> Played<Option<usize>> {
+        Err(NO_FAILOVER)
+    }
+
+    async fn fail_over(&self) -> Played<Option<Vec<SocketAddr>>> {
+        Err(NO_FAILOVER)
+    }
+
+    async fn hand_over(&self) -> Played<Option<Vec<SocketAddr>>> {
+        Err(NO_FAILOVER)
     }
 }

@@ -2,11 +2,12 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use lock_core::async_trait;
-use lock_lab::{Data, Probe, REDIS, SentinelGroup, Server, WallClocks};
+use lock_lab::{Data, Probe, REDIS, REDIS_DURABLE, SentinelGroup, Server, Setup, WallClocks};
 use tokio::time::timeout;
 
-use super::redis::{primary_probe, replication_commands};
+use super::redis::{primary_probe, replication_commands, save};
 use super::{Deployment, Starting, after_lock_delay};
+use crate::DEFAULT_TTL;
 use crate::servers::Servers;
 use crate::trouble::Played;
 
@@ -14,28 +15,35 @@ pub(super) const UNCONFIRMED: Deployment = Deployment {
     name: "sentinel",
     about: "Redis primary with two replicas and three sentinels",
     program: Some(REDIS),
-    start: || start(0, None, DOWN_AFTER),
+    start: || start(0, None, DOWN_AFTER, &[]),
 };
 
 pub(super) const ONE_REPLICA: Deployment = Deployment {
     name: "sentinel-wait-1",
     about: "Sentinel with replicas=1: one of two replicas confirms each grant",
     program: Some(REDIS),
-    start: || start(1, None, DOWN_AFTER),
+    start: || start(1, None, DOWN_AFTER, &[]),
 };
 
 pub(super) const BOTH_REPLICAS: Deployment = Deployment {
     name: "sentinel-wait-2",
     about: "Sentinel with replicas=2: both replicas confirm each grant",
     program: Some(REDIS),
-    start: || start(2, None, DOWN_AFTER),
+    start: || start(2, None, DOWN_AFTER, &[]),
 };
 
 pub(super) const DELAYED: Deployment = Deployment {
     name: "sentinel-delay",
     about: "Sentinel with replicas=2 and a lock_delay of 6 s",
     program: Some(REDIS),
-    start: || start(2, Some(RECOVERY_TTL), DOWN_AFTER),
+    start: || start(2, Some(RECOVERY_TTL), DOWN_AFTER, &[]),
+};
+
+pub(super) const TAKEOVER: Deployment = Deployment {
+    name: "sentinel-takeover",
+    about: "sentinel-delay with appendfsync always and a takeover_delay",
+    program: Some(REDIS),
+    start: || start(2, Some(RECOVERY_TTL), DOWN_AFTER, &REDIS_DURABLE),
 };
 
 const DOWN_AFTER: Duration = Duration::from_millis(500);
@@ -54,13 +62,18 @@ struct Monitored {
 }
 
 pub(super) fn with_default_timing(replicas: u32, lock_delay: Option<Duration>) -> Starting {
-    start(replicas, lock_delay, DEFAULT_DOWN_AFTER)
+    start(replicas, lock_delay, DEFAULT_DOWN_AFTER, &[])
 }
 
-fn start(replicas: u32, lock_delay: Option<Duration>, down_after: Duration) -> Starting {
+pub(super) fn durable_with_default_timing() -> Starting {
+    start(2, Some(DEFAULT_TTL), DEFAULT_DOWN_AFTER, &REDIS_DURABLE)
+}
+
+fn start(replicas: u32, lock_delay: Option<Duration>, down_after: Duration, settings: &'static [&str]) -> Starting {
     Box::pin(async move {
         let clocks = WallClocks::new(3)?;
-        let group = SentinelGroup::start(down_after, |setup, index| clocks.for_server(setup, index)).await?;
+        let customize = |setup: Setup, index| clocks.for_server(setup.with_args(settings), index);
+        let group = SentinelGroup::start(down_after, customize).await?;
         if down_after == DEFAULT_DOWN_AFTER {
             for server in 0..3 {
                 group.command(server, "CONFIG SET repl-diskless-sync-delay 5").await?;
@@ -89,6 +102,10 @@ impl Servers for Monitored {
 
     fn recovery_ttl(&self) -> Option<Duration> {
         Some(RECOVERY_TTL)
+    }
+
+    async fn save(&self) -> Played {
+        save(&self.all()[..3]).await
     }
 
     fn set_clock_offset(&self, server: usize, seconds: i64) -> Played {

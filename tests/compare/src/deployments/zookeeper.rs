@@ -6,7 +6,7 @@ use lock_lab::{PeerNetwork, Probe, Server, WallClocks, ZOOKEEPER};
 
 use super::{Deployment, Starting, redlock};
 use crate::servers::Servers;
-use crate::trouble::Played;
+use crate::trouble::{Played, Trouble};
 
 pub(super) const DEPLOYMENT: Deployment = Deployment {
     name: "zookeeper",
@@ -51,9 +51,13 @@ impl Servers for Ensemble {
         Some(Probe::new("srvr", "Mode: leader"))
     }
 
-    fn failover_ttl(&self) -> Duration {
+    fn recovery_ttl(&self) -> Option<Duration> {
         // Twice the time to detect an unresponsive leader, `syncLimit` ticks, and to elect another.
-        Duration::from_secs(8)
+        Some(Duration::from_secs(8))
+    }
+
+    async fn hand_over(&self) -> Played<Option<Vec<SocketAddr>>> {
+        Err(Trouble::NotApplicable("it has no command that transfers the leadership"))
     }
 
     async fn set_partitioned(&self, server: usize, is_partitioned: bool) -> Played {

@@ -55,6 +55,7 @@ const CLAUSES: &[(&str, &[Hazard])] = &[
     ("set forward", &[Hazard::ClockForward]),
     ("jump forward", &[Hazard::ClockForward]),
     ("is ahead of", &[Hazard::ClockSkew]),
+    ("agree within", &[Hazard::ClockSkew]),
 ];
 
 const DATA_LOSS: [Hazard; 3] = [Hazard::Restart, Hazard::Failover, Hazard::SplitBrain];
@@ -85,6 +86,14 @@ impl Assumptions {
         let is_volatile = matches!(capabilities.fencing, Fencing::ClockAssisted | Fencing::Quorum);
         let jobs = exclusion.iter().copied().chain(DATA_LOSS.into_iter().filter(|_| is_volatile)).collect();
         Self { exclusion, tokens, jobs }
+    }
+
+    /// Removes the hazards that end a grant early without losing data, since a takeover delay covers those.
+    pub(super) fn add_takeover_delay(&mut self) {
+        let remains =
+            |hazard: &Hazard| !matches!(hazard, Hazard::ClockForward | Hazard::ClockSkew | Hazard::PausedLeader);
+        self.exclusion.retain(remains);
+        self.jobs.retain(remains);
     }
 }
 
@@ -209,6 +218,8 @@ mod tests {
             ("zookeeper://a", &[]),
             ("mysql://user@a/b", &[Failover, SplitBrain, ClockForward, ClockSkew]),
             ("postgres://user@a", &[Failover, SplitBrain, ClockForward, ClockSkew]),
+            ("kubernetes://default?server=http://a", &[ClockForward, ClockSkew]),
+            ("s3://bucket", &[ClockForward, ClockSkew]),
             ("redis-counter://a", &[Restart, Failover, SplitBrain, ClockForward]),
             ("redlock-classic://a,b,c", &[Restart, ClockForward]),
         ];

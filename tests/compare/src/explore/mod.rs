@@ -24,7 +24,7 @@ use std::time::Duration;
 pub(crate) use hazard::Hazard;
 pub(crate) use judge::Kind;
 pub(crate) use results::Exploration;
-pub(crate) use round::{Profile, Subject};
+pub(crate) use round::Subject;
 use tokio::time::timeout;
 
 use self::incident::Incident;

@@ -5,7 +5,8 @@ use serde::{Deserialize, Serialize};
 
 use super::hazard::Hazard;
 use super::judge::{Kind, healthy_losses};
-use super::round::{Profile, Round, Subject};
+use super::round::{Round, Subject};
+use crate::profile::Profile;
 use crate::trial_log::{Line, history};
 
 /// The results for one deployment.

@@ -3,7 +3,6 @@ use std::time::Duration;
 
 use futures_util::future::try_join_all;
 use lock_core::{BootTime, Clock};
-use serde::{Deserialize, Serialize};
 use tokio::time::{sleep, timeout};
 
 use super::hazard::{self, Assumptions, Hazard, Occurrence, Topology};
@@ -11,23 +10,13 @@ use super::incident::{Incident, Injected};
 use super::schedule::{Fault, Step, WORKERS};
 use super::service::Service;
 use super::workers::Workers;
+use crate::profile::Profile;
 use crate::trial_log::{Line, TrialLog, history};
 use crate::trouble::{Played, Trouble};
 use crate::{DEFAULT_TTL, Deployment, client};
 
 /// Longer than any servers take to start, including a first lock delay.
 const START_TIMEOUT: Duration = Duration::from_secs(150);
-
-/// The timing of the servers and the clients.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, clap::ValueEnum)]
-#[serde(rename_all = "snake_case")]
-pub(crate) enum Profile {
-    /// Short timeouts and TTLs, for many faults per minute
-    #[default]
-    Fast,
-    /// Each server's default timeouts, and the default TTL
-    Defaults,
-}
 
 /// Everything that happened in a round.
 #[derive(Debug)]
@@ -64,14 +53,14 @@ pub(super) enum Purpose {
 
 impl Round {
     pub(super) async fn run(subject: Subject, steps: &[Step], purpose: Purpose) -> Played<Self> {
-        let starting = match subject.profile {
-            Profile::Fast => (subject.deployment.start)(),
-            Profile::Defaults => subject.deployment.start_with_default_timing(),
-        };
+        let starting = subject.deployment.start_with(subject.profile);
         let servers = timeout(START_TIMEOUT, starting).await.map_err(|_| Trouble::Endless(START_TIMEOUT))??;
         let ttl = if subject.profile == Profile::Fast { servers.failover_ttl() } else { DEFAULT_TTL };
-        let assumptions = client(&servers.direct_url()).map(|client| Assumptions::declared_by(client.capabilities()));
-        let assumptions = assumptions.map_err(std::io::Error::other)?;
+        let backend = client(&servers.direct_url()).map_err(std::io::Error::other)?;
+        let mut assumptions = Assumptions::declared_by(backend.capabilities());
+        if subject.deployment.has_takeover_delay() {
+            assumptions.add_takeover_delay();
+        }
         let topology = Topology {
             servers: servers.all().len(),
             data_servers: servers.data_servers(),
@@ -86,7 +75,7 @@ impl Round {
 
         let log = TrialLog::default();
         let service = Service::new(servers, &log).await?;
-        let workers = Workers::start(&service, ttl, subject.seed, &log).await?;
+        let workers = Workers::start(&service, ttl, subject.deployment.url_suffix(ttl), subject.seed, &log).await?;
         let start = now();
         let run = async {
             let steps = steps.iter().map(|step| carry_out(*step, &avoided, &service, &workers, ttl));

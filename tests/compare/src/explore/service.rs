@@ -48,7 +48,8 @@ struct Node {
 
 impl Service {
     pub(super) async fn new(servers: Box<dyn Servers>, log: &TrialLog) -> Played<Self> {
-        let relays = try_join_all(servers.all().iter().map(|server| Relay::to(server.address()))).await?;
+        let relays =
+            try_join_all((0..servers.all().len()).map(|index| Relay::to(servers.client_address(index)))).await?;
         let node = |relay| Node { relay, clock_offset: 0.into(), process: Default::default() };
         let responses = poll_roles(&*servers, COMMAND_TIMEOUT).await;
         let primaries = (0..responses.len()).filter(|server| responses[*server] == Some(true));
@@ -70,7 +71,9 @@ impl Service {
 
     /// Returns the addresses that clients connect to.
     pub(super) fn addresses(&self) -> Vec<SocketAddr> {
-        let index = |endpoint: &SocketAddr| self.servers.all().iter().position(|server| server.address() == *endpoint);
+        let index = |endpoint: &SocketAddr| {
+            (0..self.nodes.len()).find(|index| self.servers.client_address(*index) == *endpoint)
+        };
         lock(&self.endpoints).iter().filter_map(index).map(|index| self.nodes[index].relay.address()).collect()
     }
 
@@ -185,7 +188,7 @@ impl Service {
             let is_confirmed = attempt(self.servers.hand_over()).await?.is_some();
             if is_confirmed { "planned failover" } else { "planned failover, which is not confirmed" }
         } else {
-            if lock(&self.roles).shards == 0 || self.is_promoted.swap(true, Ordering::Relaxed) {
+            if !self.servers.has_standby() || self.is_promoted.swap(true, Ordering::Relaxed) {
                 return Ok(None);
             }
             self.promote_replica(crashes).await?;

@@ -26,6 +26,7 @@ pub(super) struct Workers<'a> {
     service: &'a Service,
     log: TrialLog,
     ttl: Duration,
+    url_suffix: String,
     seed: u64,
     resource: (Child, SocketAddr),
     clocks: WallClocks,
@@ -44,11 +45,18 @@ struct Slot {
 }
 
 impl<'a> Workers<'a> {
-    pub(super) async fn start(service: &'a Service, ttl: Duration, seed: u64, log: &TrialLog) -> Played<Self> {
+    pub(super) async fn start(
+        service: &'a Service,
+        ttl: Duration,
+        url_suffix: String,
+        seed: u64,
+        log: &TrialLog,
+    ) -> Played<Self> {
         let resource = start_resource(log).await?;
         let clocks = WallClocks::new(WORKERS)?;
         let slots = Default::default();
-        let workers = Self { service, log: log.clone(), ttl, seed, resource, clocks, slots, started: 0.into() };
+        let workers =
+            Self { service, log: log.clone(), ttl, url_suffix, seed, resource, clocks, slots, started: 0.into() };
         for index in 0..WORKERS {
             workers.spawn(index).await?;
         }
@@ -136,7 +144,7 @@ impl<'a> Workers<'a> {
         let network = Network::new(format!("worker {number}'s network"), &self.service.addresses(), &self.log).await?;
         add_latency(index, &network);
         let to_resource = Relay::to(self.resource.1).await?;
-        let url = self.service.servers().url(&network.addresses());
+        let url = self.service.servers().url(&network.addresses()) + &self.url_suffix;
         let seed = self.seed.wrapping_add(number.into());
         let part = Part::Workload { number, url, resource: to_resource.address(), ttl: self.ttl, seed };
         let clock = self.clocks.variables(index);

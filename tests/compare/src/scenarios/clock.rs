@@ -19,7 +19,9 @@ async fn play(s: &Stage) -> Played {
     let between = hang_on_one_server(s, &holder, &next).await?;
     holder.acquires().await?;
     holder.reads().await?;
-    s.sets_clock_forward(between, s.ttl() + Duration::from_secs(1)).await?;
+    s.partitions_during_recovery(&holder)?;
+    // A record store keeps a lock for up to 4 s longer than its TTL.
+    s.sets_clock_forward(between, s.ttl() + Duration::from_secs(5)).await?;
 
     another_one_asks(s, &holder, &next).await
 }

@@ -1,4 +1,4 @@
-use super::{Scenario, another_one_asks, hang_on_one_server};
+use super::{Scenario, another_one_asks, ensure_lease_remains, hang_on_one_server};
 use crate::stage::Stage;
 use crate::trouble::Played;
 
@@ -20,6 +20,7 @@ async fn play(s: &Stage) -> Played {
     s.partitions_during_recovery(&holder)?;
     s.kills_server(between)?;
     s.restarts_servers(&[between]).await?;
+    ensure_lease_remains(s, &holder)?;
 
     another_one_asks(s, &holder, &next).await
 }

@@ -8,7 +8,7 @@ pub(super) const SCENARIO: Scenario = Scenario {
     story: "The holder keeps running but is partitioned from every server, so the service cannot notify it. It must \
             detect on its own that its leases have expired, before the service grants the locks to another client.",
     source: "https://github.com/hashicorp/consul/issues/9788",
-    locks: 200,
+    locks: 50,
     play: |stage| Box::pin(play(stage)),
 };
 

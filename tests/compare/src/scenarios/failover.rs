@@ -1,4 +1,4 @@
-use super::{Scenario, acquires_if_confirmed, another_one_asks};
+use super::{Scenario, acquires_if_confirmed, another_one_asks, ensure_lease_remains};
 use crate::stage::Stage;
 use crate::trouble::Played;
 
@@ -19,6 +19,7 @@ async fn play(s: &Stage) -> Played {
     holder.reads().await?;
     s.partitions_during_recovery(&holder)?;
     s.fails_over().await?;
+    ensure_lease_remains(s, &holder)?;
 
     another_one_asks(s, &holder, &next).await
 }

@@ -16,8 +16,8 @@ async fn play(s: &Stage) -> Played {
     let [killed, next] = s.workers().await?;
     killed.acquires().await?;
     let waits = next.begins_to_acquire().await?;
-    // At any moment between two extensions.
-    s.passes_up_to(s.ttl()).await;
+    // Early in its lease, so that the wait is the longest.
+    s.passes_up_to(s.ttl() / 50).await;
     killed.is_killed()?;
     waits.is_done().await?;
     next.releases().await

@@ -18,6 +18,7 @@ async fn play(s: &Stage) -> Played {
     first.network().loses_the_next_reply()?;
     // If it took its own lock for somebody else's, it would wait until the lease is over.
     first.acquires().await?;
+    first.network().wait_for_fault().await?;
     first.releases().await?;
     next.acquires().await?;
     next.releases().await

@@ -1,11 +1,15 @@
 //! What happens to the locks: one file for each scenario. None knows which service keeps them.
+use std::io;
+
 use futures_util::future::BoxFuture;
+use lock_core::Clock;
 
 use crate::Order;
 use crate::stage::Stage;
 use crate::trouble::Played;
 use crate::worker::Worker;
 
+mod client_clock;
 mod clock;
 mod crash;
 mod cut_off;
@@ -22,6 +26,8 @@ mod paused_leader;
 mod planned_failover;
 mod read_then_write;
 mod recovery;
+mod restore;
+mod skew;
 
 /// All scenarios, in the order of the matrix rows.
 pub const SCENARIOS: &[Scenario] = &[
@@ -41,6 +47,11 @@ pub const SCENARIOS: &[Scenario] = &[
     recovery::SCENARIO,
     outage::SCENARIO,
     read_then_write::SCENARIO,
+    skew::FAILOVER_BEHIND,
+    skew::FAILOVER_AHEAD,
+    skew::RESTART_BEHIND,
+    client_clock::SCENARIO,
+    restore::SCENARIO,
 ];
 
 /// A production failure, scripted as a sequence of steps.
@@ -91,14 +102,38 @@ async fn acquires_if_confirmed(s: &Stage, worker: &Worker) -> Played {
     worker.begins_to_acquire().await?.is_done_within(s.ttl() / 2).await.map(drop)
 }
 
-/// Another worker asks for the lock, and both work for as long as they believe that they hold it.
+/// Acquires the lock, increments the counter, and releases the lock.
+async fn increment(worker: &Worker) -> Played {
+    worker.acquires().await?;
+    worker.reads().await?;
+    worker.writes().await?;
+    worker.releases().await
+}
+
+/// Fails if the lease of `holder` has expired during a recovery, since the trial could then show no second holder.
+fn ensure_lease_remains(s: &Stage, holder: &Worker) -> Played {
+    // A holder of a lock file cannot be partitioned, so it may have been notified.
+    let is_partitioned = !s.servers().all().is_empty();
+    if is_partitioned && s.last_hold(holder).is_some_and(|hold| hold.end <= Clock::system().now()) {
+        return Err(io::Error::other("the recovery outlasted the holder's lease; run fewer jobs").into());
+    }
+    Ok(())
+}
+
+/// Another worker requests the lock, and both work for as long as they consider themselves the holder.
 async fn another_one_asks(s: &Stage, holder: &Worker, next: &Worker) -> Played {
     let mut waits = next.begins_to_acquire().await?;
-    // A service that has forgotten the holder lets the next one in at once. Whoever has no lock has nothing to write.
-    waits.is_done_within(s.ttl() / 4).await?;
+    // An earlier release would hide a delay that is too short. A worker without a lock has nothing to write.
+    let is_granted = waits.is_done_within(s.ttl() * 5 / 4).await?;
+    let checked = match s.last_hold(next) {
+        Some(hold) if is_granted => hold.granted,
+        _ => Clock::system().now(),
+    };
     next.reads().await?;
     next.writes().await?;
-    holder.writes().await?;
+    if s.last_hold(holder).is_some_and(|hold| hold.end > checked) {
+        holder.writes().await?;
+    }
     next.writes().await?;
     holder.releases().await?;
 

@@ -16,14 +16,9 @@ async fn play(s: &Stage) -> Played {
     let [holder, next] = s.workers().await?;
     holder.acquires().await?;
     let waits = next.begins_to_acquire().await?;
-    let (servers, leader) = (s.server_count(), s.leader().await?);
-    s.kills_server(leader)?;
-    s.passes(s.ttl() * 3 / 2).await;
-
-    let mut dead = vec![leader];
-    if servers > 1 {
-        dead.push((leader + 1) % servers);
-        s.kills_server(dead[1])?;
+    let dead = s.servers().majority().await?;
+    for server in &dead {
+        s.kills_server(*server)?;
         s.passes(s.ttl() * 3 / 2).await;
     }
     s.restarts_servers(&dead).await?;

@@ -18,6 +18,7 @@ async fn play(s: &Stage) -> Played {
     gave_up.network().forgets_its_connections()?;
     // The request is on its way over a connection that has gone silent.
     gave_up.does(Order::AskFor(s.name(), s.ttl() / 2)).await?;
+    gave_up.network().wait_for_fault().await?;
     // It gives back what it may have got, over a new connection.
     gave_up.does(Order::Close).await?;
     gave_up.network().heals();

@@ -16,6 +16,7 @@ async fn play(s: &Stage) -> Played {
     let [paused, next] = s.workers().await?;
     paused.network().holds_replies()?;
     let mut asks = paused.begins_to_acquire().await?;
+    paused.network().wait_for_fault().await?;
     // The servers have handled the request long before this is over.
     s.passes(s.ttl() / 10).await;
     paused.stops()?;

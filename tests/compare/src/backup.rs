@@ -1,0 +1,50 @@
+//! A cold backup: a copy of the data directories, which is made and restored while the servers are down.
+use std::path::Path;
+use std::{fs, io};
+
+use tempfile::TempDir;
+use tokio::process::Command;
+
+use crate::servers::Servers;
+use crate::trouble::Played;
+
+#[derive(Debug)]
+pub(crate) struct Backup(TempDir);
+
+impl Backup {
+    /// Stops the servers, copies their data, and restarts them.
+    pub(crate) async fn create(servers: &dyn Servers) -> Played<Self> {
+        let copies = TempDir::new()?;
+        servers.save().await?;
+        let stopped = stop(servers)?;
+        for (index, directory) in servers.data_directories().iter().enumerate() {
+            copy(directory, &copies.path().join(index.to_string())).await?;
+        }
+        servers.restart(&stopped).await?;
+        Ok(Self(copies))
+    }
+
+    /// Stops the servers, replaces their data, and restarts them.
+    pub(crate) async fn restore(&self, servers: &dyn Servers) -> Played {
+        let stopped = stop(servers)?;
+        for (index, directory) in servers.data_directories().iter().enumerate() {
+            fs::remove_dir_all(directory)?;
+            copy(&self.0.path().join(index.to_string()), directory).await?;
+        }
+        servers.restart(&stopped).await
+    }
+}
+
+/// Kills the servers that store locks, and returns their indexes.
+fn stop(servers: &dyn Servers) -> Played<Vec<usize>> {
+    (0..servers.data_servers()).map(|server| servers.kill(server).map(|()| server)).collect()
+}
+
+async fn copy(from: &Path, to: &Path) -> io::Result<()> {
+    let output =
+        Command::new("cp").args(["-a", "--sparse=always"]).args([from, to]).kill_on_drop(true).output().await?;
+    if !output.status.success() {
+        return Err(io::Error::other(String::from_utf8_lossy(&output.stderr).into_owned()));
+    }
+    Ok(())
+}

@@ -1,0 +1,73 @@
+use std::collections::HashMap;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use lock_core::internal::lock;
+use lock_core::{
+    Attempt, Backend, BootTime, Capabilities, Claim, Clock, Contention, Extension, Grant, Holder, LockName, OwnerId,
+    Release, Result, Scope, async_trait,
+};
+use rslock::{Lock, LockManager};
+
+use super::redlock::{ASSUMPTION, timestamp_token};
+
+/// The crate rslock with its default settings. It has no fencing tokens, so the time serves as one.
+#[derive(Debug)]
+pub(super) struct Rslock {
+    manager: LockManager,
+    held: Mutex<HashMap<(LockName, OwnerId), Arc<Lock>>>,
+}
+
+impl Rslock {
+    pub(super) fn new(urls: Vec<String>) -> Self {
+        Self { manager: LockManager::new(urls), held: Mutex::default() }
+    }
+}
+
+fn key(claim: &Claim) -> (LockName, OwnerId) {
+    (claim.name.clone(), claim.owner)
+}
+
+/// Returns the lease that rslock reports. It counts from the response, and the core from the `request`.
+fn lease(granted: &Lock, request: BootTime) -> Duration {
+    Clock::system().now().since(request) + Duration::from_millis(granted.validity_time as u64)
+}
+
+#[async_trait]
+impl Backend for Rslock {
+    fn capabilities(&self) -> Capabilities {
+        Capabilities::new(Scope::Network, ASSUMPTION)
+    }
+
+    async fn try_acquire(&self, claim: &Claim) -> Result<Attempt> {
+        let request = Clock::system().now();
+        // rslock's errors do not distinguish a held lock from servers that are down.
+        let Ok(granted) = self.manager.lock(claim.name.as_str(), claim.ttl).await else {
+            return Ok(Attempt::Contended(Contention::new()));
+        };
+        let grant = Grant::new(timestamp_token()?, lease(&granted, request));
+        lock(&self.held).insert(key(claim), Arc::new(granted));
+        Ok(Attempt::Granted(grant))
+    }
+
+    async fn extend(&self, claim: &Claim) -> Result<Extension> {
+        let request = Clock::system().now();
+        let Some(held) = lock(&self.held).get(&key(claim)).cloned() else { return Ok(Extension::Lost) };
+        Ok(match self.manager.extend(&held, claim.ttl).await {
+            Ok(extended) => Extension::extended(lease(&extended, request)),
+            // It has then deleted the lock on every server.
+            Err(_) => Extension::Lost,
+        })
+    }
+
+    async fn release(&self, claim: &Claim) -> Result<Release> {
+        let Some(held) = lock(&self.held).remove(&key(claim)) else { return Ok(Release::NotHeld) };
+        self.manager.unlock(&held).await;
+        Ok(Release::Released)
+    }
+
+    async fn inspect(&self, name: &LockName) -> Result<Option<Holder>> {
+        let value = self.manager.query_redis_for_key_value(name.as_str().as_bytes()).await;
+        Ok(value.ok().flatten().map(|value| Holder::new(name.clone(), value.escape_ascii().to_string())))
+    }
+}

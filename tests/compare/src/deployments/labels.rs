@@ -1,0 +1,47 @@
+//! How the summary names each deployment: as a user would configure it.
+
+/// The backend and the settings of a deployment.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Label {
+    pub(crate) backend: &'static str,
+    /// A URL with the options of the deployment, for the default TTL.
+    pub(crate) url: &'static str,
+    /// What else distinguishes it from the backend's defaults, apart from a takeover delay.
+    pub(crate) servers: &'static str,
+    /// Whether the picture shows it: each backend's defaults and its safest settings, and a peer.
+    pub(crate) is_featured: bool,
+}
+
+/// Returns the label of the deployment with this name.
+pub(crate) fn label(name: &str) -> Option<Label> {
+    let featured = |backend, url, servers| Label { backend, url, servers, is_featured: true };
+    let other = |backend, url, servers| Label { backend, url, servers, is_featured: false };
+    let sentinel = "Redis Sentinel";
+    let delayed_sentinel = "redis+sentinel://a,b,c/main?replicas=2&lock_delay=30s";
+    Some(match name {
+        "file" => featured("Files", "file:/path", ""),
+        "redis" => other("Redis", "redis://host", "one server"),
+        "redis-replica" => other("Redis", "redis://host", "a replica"),
+        "redis-delay" => other("Redis", "redis://host?lock_delay=30s", "a replica"),
+        "sentinel" => featured(sentinel, "redis+sentinel://a,b,c/main", ""),
+        "sentinel-wait-1" => other(sentinel, "redis+sentinel://a,b,c/main?replicas=1", "two replicas"),
+        "sentinel-wait-2" => other(sentinel, "redis+sentinel://a,b,c/main?replicas=2", ""),
+        "sentinel-delay" => other(sentinel, delayed_sentinel, ""),
+        "sentinel-takeover" => featured(sentinel, delayed_sentinel, "appendfsync always"),
+        "cluster" => other("Redis Cluster", "redis+cluster://a,b,c?replicas=1", ""),
+        "redlock" | "redlock-takeover" => featured("Redlock", "redlock://a,b,c", ""),
+        "etcd" | "etcd-takeover" => featured("etcd", "etcd://a,b,c", ""),
+        "zookeeper" => featured("ZooKeeper", "zookeeper://a,b,c", ""),
+        "postgres" => featured("PostgreSQL", "postgres://user@host/database", "asynchronous standby"),
+        "postgres-sync" => other("PostgreSQL", "postgres://user@host/database", "synchronous standby"),
+        "postgres-takeover" => featured("PostgreSQL", "postgres://user@host/database", "synchronous standby"),
+        "mysql" => featured("MySQL", "mysql://user@host/database", "asynchronous replica"),
+        "mysql-takeover" => featured("MySQL", "mysql://user@host/database", "semi-sync without a timeout"),
+        "kubernetes" | "kubernetes-takeover" => featured("Kubernetes", "kubernetes://namespace?server=http://host", ""),
+        "s3" | "s3-takeover" => featured("S3", "s3://bucket/prefix", ""),
+        "redis-counter" => other("Redis recipe", "redis-counter://host", "SET NX PX, and INCR for the token"),
+        "redlock-classic" => other("Redlock recipe", "redlock-classic://a,b,c", "timestamps as tokens"),
+        "rslock" => featured("rslock crate", "rslock://a,b,c", "timestamps as tokens"),
+        _ => return None,
+    })
+}

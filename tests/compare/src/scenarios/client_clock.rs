@@ -1,0 +1,26 @@
+use std::time::Duration;
+
+use lock_lab::WallClocks;
+
+use super::{Scenario, increment};
+use crate::stage::Stage;
+use crate::trouble::Played;
+
+pub(super) const SCENARIO: Scenario = Scenario {
+    id: "S23",
+    title: "client clock that is behind",
+    story: "The next holder's wall clock is 30 s behind that of the first. If clients use their time as the fencing \
+            token, tokens go backwards, and a fenced resource rejects the holder.",
+    source: "https://aphyr.com/posts/299-the-trouble-with-timestamps",
+    locks: 1,
+    play: |stage| Box::pin(play(stage)),
+};
+
+async fn play(s: &Stage) -> Played {
+    let [first] = s.workers().await?;
+    increment(&first).await?;
+
+    let clocks = WallClocks::new(1)?;
+    let next = s.spawn_worker_behind(&clocks, Duration::from_secs(30)).await?;
+    increment(&next).await
+}
