@@ -20,8 +20,9 @@
 //! A scenario is a file in `src/scenarios` that lists its steps in order. Scenarios are independent of the backend: if
 //! a deployment does not support a fault, the scenario is [not applicable](Trouble::NotApplicable) to it. A deployment
 //! is a file in `src/deployments` that starts and stops the servers and injects faults into them. Add the new file to
-//! the list in that directory's `mod.rs`. `explore` then covers a new deployment too, with the faults that its
-//! [`Servers`] support. If the backend's assumption has a new clause, add that to `src/explore/hazard.rs`.
+//! the list in that directory's `mod.rs`. A scenario also needs a column in `src/grid.rs`, and a deployment a name in
+//! `src/deployments/labels.rs`. `explore` then covers a new deployment too, with the faults that its [`Servers`]
+//! support. If the backend's assumption has a new clause, add that to `src/explore/hazard.rs`.
 //!
 //! # Limitations
 //!
@@ -33,9 +34,12 @@ mod args;
 mod availability;
 mod backup;
 mod baselines;
+#[cfg(test)]
+mod declared;
 mod deployments;
 mod effects;
 mod explore;
+mod grid;
 mod markdown;
 mod network;
 mod notice;

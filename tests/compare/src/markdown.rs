@@ -1,42 +1,80 @@
 //! A report as text, which is also Markdown.
 use std::fmt;
 
-use crate::outcome::Outcome;
-use crate::report::{Cell, Report, UNTESTED, UNTESTED_MEANING};
+use crate::grid::{FAULT_GROUPS, Grade};
+use crate::outcome::{NOTATION, Outcome};
+use crate::report::{Cell, Report};
 use crate::scenarios::title;
-use crate::summary::HEADINGS;
+use crate::summary::{COST_HEADINGS, STAR, STAR_MEANING};
+
+/// With more scenarios, the matrix has marks instead of words and times.
+const MAX_COLUMNS_OF_WORDS: usize = 4;
+
+/// With more scenarios, the matrix is split, so that it fits a page.
+const MAX_COLUMNS: usize = 11;
+
+const LINE_WIDTH: usize = 120;
 
 impl Report {
     fn summary_text(&self) -> String {
-        table(&HEADINGS, self.summary().iter().map(|row| row.texts().into()))
+        let rows = self.summary();
+        if rows.is_empty() {
+            return String::new();
+        }
+        let headings = [&["deployment"], &FAULT_GROUPS.map(|faults| faults.name)[..], &COST_HEADINGS].concat();
+        let lines = rows.iter().map(|row| {
+            let star = if row.is_robust { format!(" {STAR}") } else { String::new() };
+            let mut line = vec![format!("{}: {}{star}", row.backend, row.settings)];
+            line.extend(row.assessments.iter().map(|assessment| assessment.grade.symbol().to_owned()));
+            line.extend(row.costs.clone());
+            line
+        });
+        let grades = Grade::ALL.map(|grade| format!("**{}** {}", grade.symbol(), grade.meaning())).join("; ");
+        let legend = format!("{grades}; {STAR} {STAR_MEANING}.");
+        table(&headings, lines) + &list([legend].into_iter().chain(self.notes(&rows)))
     }
 
-    /// Has a row for each scenario, and a column for each deployment.
+    /// Has a row for each deployment, and a column for each scenario.
     fn matrix_text(&self) -> String {
         let (scenarios, deployments) = self.rows_and_columns();
-        let rows = scenarios.iter().map(|id| {
-            let cells = deployments.iter().map(|name| self.cell(id, name).map(Cell::says).unwrap_or_default());
-            [format!("{} ({id})", title(id))].into_iter().chain(cells).collect()
-        });
-        let mut text = table(&[&[""], &deployments[..]].concat(), rows);
-        if text.is_empty() {
-            return text;
+        if scenarios.is_empty() {
+            return String::new();
         }
-        let notation = [
-            ("(2/5)", "the outcome occurred in only 2 of 5 trials"),
-            ("1.2 s", "longest time without a holder while a client was waiting (median; shown from 0.5 s)"),
-            (UNTESTED, UNTESTED_MEANING),
-            ("–", "not applicable to this deployment"),
-        ];
-        let outcomes =
-            Outcome::ALL.map(Outcome::says).into_iter().filter(|(word, _)| text.contains(&format!("| {word}")));
-        for (word, meaning) in Vec::from_iter(outcomes.chain(notation)) {
-            text += &format!("- **{word}**: {meaning}\n");
+        let has_words = scenarios.len() <= MAX_COLUMNS_OF_WORDS;
+        let describe = if has_words { Cell::says } else { Cell::mark };
+        let mut text = String::new();
+        for columns in scenarios.chunks(MAX_COLUMNS) {
+            let rows = deployments.iter().map(|name| {
+                let cells = columns.iter().map(|id| self.cell(id, name).map(describe).unwrap_or_default());
+                [(*name).to_owned()].into_iter().chain(cells).collect()
+            });
+            text += &table(&[&["deployment"], columns].concat(), rows);
+            let titles = Vec::from_iter(columns.iter().map(|id| format!("{id}: {}.", title(id))));
+            text += &(textwrap::fill(&titles.join(" "), LINE_WIDTH) + "\n\n");
         }
-        for cell in self.cells.iter().filter(|cell| !cell.troubles.is_empty()) {
-            text += &format!("- **?**: {} on {}: {}\n", cell.scenario, cell.backend, cell.troubles.join("; "));
+        let troubles = self.cells.iter().filter(|cell| !cell.troubles.is_empty());
+        let troubles = troubles.map(|cell| format!("{} did not complete: {}", cell.name(), cell.troubles.join("; ")));
+        text += &list(self.matrix_legend(has_words).into_iter().chain(troubles));
+        text + &format!("Trials per cell: {}. TTL: {} ms. Seed: {}.\n\n", self.trials, self.ttl_ms, self.seed)
+    }
+
+    fn matrix_legend(&self, has_words: bool) -> Vec<String> {
+        let mut legend = Vec::new();
+        for outcome in Outcome::ALL {
+            if self.cells.iter().any(|cell| cell.outcome().is_some_and(|(worst, _)| worst == outcome)) {
+                let (word, meaning) = outcome.says();
+                legend.push(format!("**{}**: {meaning}", if has_words { word } else { outcome.mark() }));
+            }
         }
-        text + &format!("\nTrials per cell: {}. TTL: {} ms. Seed: {}.\n\n", self.trials, self.ttl_ms, self.seed)
+        if has_words {
+            legend
+                .push("**1.2 s**: the longest wait while the lock had no holder (median; shown from 0.5 s)".to_owned());
+        } else {
+            let is_used = |mark: &str| self.cells.iter().any(|cell| cell.mark().contains(mark));
+            let used = NOTATION.iter().filter(|(mark, _)| is_used(mark));
+            legend.extend(used.map(|(mark, meaning)| format!("`{mark}`: {meaning}")));
+        }
+        legend
     }
 
     fn explorations_text(&self) -> String {
@@ -79,6 +117,12 @@ fn version_in(banner: &str) -> &str {
     }
     let mut numbers = banner.split(|sign: char| !sign.is_ascii_digit() && sign != '.');
     numbers.find(|number| number.trim_matches('.').contains('.')).unwrap_or(banner)
+}
+
+/// Returns a wrapped list and an empty line.
+fn list(items: impl Iterator<Item = String>) -> String {
+    let options = textwrap::Options::new(LINE_WIDTH).initial_indent("- ").subsequent_indent("  ");
+    items.map(|item| textwrap::fill(&item, &options) + "\n").collect::<String>() + "\n"
 }
 
 /// Returns an aligned table and an empty line, or nothing if there are no rows.

@@ -1,7 +1,7 @@
 //! What the trials of a cell have shown, in a word.
 use std::time::Duration;
 
-use crate::report::{Cell, UNTESTED};
+use crate::report::Cell;
 use crate::{Fence, Rule};
 
 /// What became of a lock and of what it protects, the better first.
@@ -16,6 +16,14 @@ pub(crate) enum Outcome {
     Two,
     Harmed,
 }
+
+/// The other marks of a [cell](Cell::mark), and their meanings.
+pub(crate) const NOTATION: [(&str, &str); 4] = [
+    ("*", "in only some of the trials"),
+    ("!", "a trial did not complete"),
+    ("?", "not tested, although the fault can occur"),
+    ("–", "the fault cannot occur in this deployment"),
+];
 
 /// Shorter times without a holder are not shown.
 const WORTH_TELLING: Duration = Duration::from_millis(500);
@@ -41,6 +49,20 @@ impl Outcome {
             ),
             Self::Two => ("2 holders", "two clients held the lock concurrently; a fenced resource stayed consistent"),
             Self::Harmed => ("unsafe", "even a fenced resource accepted a stale write or rejected the current holder"),
+        }
+    }
+
+    /// Its name where a table has room for only one character.
+    pub(crate) fn mark(self) -> &'static str {
+        match self {
+            Self::Fine => "✓",
+            Self::Late => "L",
+            Self::Stuck => "O",
+            Self::Tokens => "T",
+            Self::Fence => "W",
+            Self::FullFence => "U",
+            Self::Two => "2",
+            Self::Harmed => "✗",
         }
     }
 
@@ -84,15 +106,31 @@ impl Cell {
         median(&self.outages_ms).filter(|outage| *outage >= WORTH_TELLING)
     }
 
+    /// Returns the [mark](Outcome::mark) of its outcome, or the [`NOTATION`] for its absence.
+    pub(crate) fn mark(&self) -> String {
+        if self.not_applicable.is_some() {
+            return if self.is_untested() { "?" } else { "–" }.to_owned();
+        }
+        let Some((outcome, times)) = self.outcome() else { return "!".to_owned() };
+        let mut mark = outcome.mark().to_owned();
+        if times < self.played {
+            mark.push('*');
+        }
+        if !self.troubles.is_empty() {
+            mark.push('!');
+        }
+        mark
+    }
+
     /// What happened, in a few words.
     pub(crate) fn says(&self) -> String {
         if self.is_untested() {
-            return UNTESTED.to_owned();
+            return "not tested".to_owned();
         }
         if self.not_applicable.is_some() {
-            return "–".to_owned();
+            return "cannot occur".to_owned();
         }
-        let Some((outcome, times)) = self.outcome() else { return "?".to_owned() };
+        let Some((outcome, times)) = self.outcome() else { return "incomplete".to_owned() };
         let mut says = outcome.says().0.to_owned();
         if times < self.played {
             says += &format!(" ({times}/{})", self.played);
@@ -101,7 +139,7 @@ impl Cell {
             says += &format!(" {:.1} s", outage.as_secs_f64());
         }
         if !self.troubles.is_empty() {
-            says.push('?');
+            says += ", incomplete";
         }
         says
     }

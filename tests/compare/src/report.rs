@@ -8,10 +8,6 @@ use crate::trial_log::{Line, abridged};
 use crate::trouble::Played;
 use crate::{Rule, Trouble, Verdict};
 
-/// The word for a cell that [is untested](Cell::is_untested).
-pub(crate) const UNTESTED: &str = "untested";
-pub(crate) const UNTESTED_MEANING: &str = "the fault can occur on this backend, but was not injected";
-
 /// What a run has shown.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Report {
@@ -117,7 +113,8 @@ impl Cell {
     pub(crate) fn is_untested(&self) -> bool {
         // These have a network, clocks and failovers, so they can have every fault.
         let has_every_fault = ["etcd", "kubernetes", "s3"].iter().any(|backend| self.backend.starts_with(backend));
-        self.not_applicable.is_some() && has_every_fault
+        let is_reboot = self.backend == "file" && self.scenario == "S25";
+        self.not_applicable.is_some() && (has_every_fault || is_reboot)
     }
 
     /// Adds a trial.

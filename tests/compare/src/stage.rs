@@ -18,7 +18,7 @@ use crate::network::Network;
 use crate::part::{Order, Part};
 use crate::servers::{Servers, called};
 use crate::trial_log::{Fault, Line, Setting, TrialLog, history};
-use crate::trouble::Played;
+use crate::trouble::{Played, Trouble};
 use crate::worker::{Worker, start_resource};
 
 /// How often the service is asked who holds the lock.
@@ -96,12 +96,11 @@ impl Stage {
         Ok(worker)
     }
 
-    /// Starts a worker process whose wall clock is `behind`.
-    pub(crate) async fn spawn_worker_behind(&self, clocks: &WallClocks, behind: Duration) -> Played<Arc<Worker>> {
-        clocks.set_offset(0, -behind.as_secs().cast_signed())?;
-        let worker = self.spawn_worker(&clocks.variables(0)).await?;
-        self.log.fault(format!("worker {}'s clock", worker.number()), format!("is {} s behind", behind.as_secs()));
-        Ok(worker)
+    /// Sets how many seconds the workers that use `clock` are ahead of the real time.
+    pub(crate) fn set_worker_clock(&self, clock: &WallClocks, seconds: i64) -> Played {
+        clock.set_offset(0, seconds)?;
+        self.log.fault("the clock of a client's host", clock_state(seconds));
+        Ok(())
     }
 
     /// Returns the latest time that `worker` has held the first lock, as far as it has been logged.
@@ -152,6 +151,14 @@ impl Stage {
         self.servers.kill(server)
     }
 
+    /// Kills the servers that store locks, and returns their indexes.
+    pub(crate) fn kill_all_servers(&self) -> Played<Vec<usize>> {
+        if self.servers.all().is_empty() {
+            return Err(Trouble::NotApplicable("the host would have to reboot, which also ends every holder"));
+        }
+        (0..self.servers.data_servers()).map(|server| self.kills_server(server).map(|()| server)).collect()
+    }
+
     pub(crate) fn pause_server(&self, server: usize) -> Played {
         self.servers.all()[server].stop()?;
         self.log.fault(called(server), "is paused");
@@ -192,12 +199,7 @@ impl Stage {
     /// Sets how many seconds a server's wall clock is ahead of the real time.
     pub(crate) fn set_clock_offset(&self, server: usize, seconds: i64) -> Played {
         self.servers.set_clock_offset(server, seconds)?;
-        let state = match seconds {
-            0 => "is correct".to_owned(),
-            1.. => format!("is {seconds} s ahead"),
-            _ => format!("is {} s behind", -seconds),
-        };
-        self.log.fault(format!("the clock of {}", called(server)), state);
+        self.log.fault(format!("the clock of {}", called(server)), clock_state(seconds));
         Ok(())
     }
 
@@ -268,6 +270,14 @@ impl Stage {
 impl Drop for Stage {
     fn drop(&mut self) {
         self.observing.abort();
+    }
+}
+
+fn clock_state(offset_seconds: i64) -> String {
+    match offset_seconds {
+        0 => "is correct".to_owned(),
+        1.. => format!("is {offset_seconds} s ahead"),
+        _ => format!("is {} s behind", -offset_seconds),
     }
 }
 

@@ -1,128 +1,131 @@
-//! The results on one screen: one row for each deployment.
-use std::collections::BTreeSet;
+//! The results on one screen: a row for each deployment, with its grades and its costs.
+use std::time::Duration;
 
-use crate::SCENARIOS;
-use crate::explore::{Hazard, Kind};
-use crate::outcome::{Outcome, median};
-use crate::report::{Cell, Report, UNTESTED};
-use crate::scenarios::title;
+use crate::deployments::{Label, deployment, label};
+use crate::grid::{Assessment, CLOCK_JUMP, CLOCK_SKEW, FAILOVER, FAULT_GROUPS, Grade};
+use crate::outcome::median;
+use crate::profile::Profile;
+use crate::report::{Cell, Report};
+use crate::throughput::TASKS;
+use crate::{SCENARIOS, schemes};
 
-pub(crate) const HEADINGS: [&str; 6] =
-    ["deployment", "two holders after", "fencing fails after", "holder crash", "server crash", "cycles/s"];
+pub(crate) const COST_HEADINGS: [&str; 3] = ["holder crash", "server crash", "cycles/s"];
 
-/// What stands for an empty list of causes.
-pub(crate) const NONE_FOUND: &str = "none found";
+/// Marks a row that [is robust](Row::is_robust).
+pub(crate) const STAR: &str = "★";
+pub(crate) const STAR_MEANING: &str =
+    "guarantees one holder across a failover and a clock jump, and survived both and clock skew";
 
-/// The scenario in which the holder crashes, and the one in which a server does.
-pub(crate) const RECOVERIES: [&str; 2] = ["S4", "S14"];
+const NOT_MEASURED: &str = "–";
+
+/// Results that an older release saved lack these.
+const OPTIONAL_SCENARIOS: [&str; 8] = ["S13", "S14", "S20", "S21", "S22", "S23", "S24", "S25"];
 
 #[derive(Debug)]
 pub(crate) struct Row<'a> {
     pub(crate) deployment: &'a str,
-    pub(crate) two_holders: Vec<Cause>,
-    pub(crate) fencing_failures: Vec<Cause>,
-    /// The faults that can occur, but were not injected.
-    untested: BTreeSet<String>,
-    /// The time until the next grant in each of the [`RECOVERIES`].
-    pub(crate) recoveries: [String; 2],
-    pub(crate) throughput: Option<u64>,
-}
-
-/// A fault that broke a guarantee.
-#[derive(Debug)]
-pub(crate) struct Cause {
-    pub(crate) name: String,
-    /// The name of a timeline that shows it.
-    pub(crate) timeline: String,
+    pub(crate) backend: &'a str,
+    /// What a user has to configure.
+    pub(crate) settings: String,
+    pub(crate) is_featured: bool,
+    /// Whether it has earned the [`STAR`].
+    pub(crate) is_robust: bool,
+    pub(crate) assessments: [Assessment; FAULT_GROUPS.len()],
+    pub(crate) costs: [String; COST_HEADINGS.len()],
 }
 
 impl Report {
-    /// Returns nothing if a scenario is missing, because it could change the result.
+    /// Returns nothing for a run of selected scenarios.
     pub(crate) fn summary(&self) -> Vec<Row<'_>> {
         let (scenarios, deployments) = self.rows_and_columns();
-        let is_complete = |cell: &Cell| cell.played > 0 || cell.not_applicable.is_some();
-        // Saved results may be older than these scenarios.
-        let mut required = SCENARIOS.iter().filter(|scenario| !["S13", "S14"].contains(&scenario.id));
-        if !required.all(|scenario| scenarios.contains(&scenario.id)) || !self.cells.iter().all(is_complete) {
+        let mut required = SCENARIOS.iter().filter(|scenario| !OPTIONAL_SCENARIOS.contains(&scenario.id));
+        if !required.all(|scenario| scenarios.contains(&scenario.id)) {
             return Vec::new();
         }
-        let row = |deployment| Row {
-            deployment,
-            two_holders: self.causes(deployment, Outcome::Two, &[Kind::TwoHolders]),
-            fencing_failures: self.causes(deployment, Outcome::Harmed, &[Kind::StaleWrite, Kind::BadToken]),
-            untested: self.untested_faults(deployment),
-            recoveries: RECOVERIES.map(|scenario| {
-                let time = self.cell(scenario, deployment).and_then(|cell| median(&cell.outages_ms));
-                time.map_or("–".to_owned(), |time| format!("{:.1} s", time.as_secs_f64()))
-            }),
-            throughput: self.throughput.get(deployment).copied(),
-        };
-        deployments.into_iter().map(row).collect()
+        deployments.into_iter().map(|name| self.row(name)).collect()
     }
 
-    fn untested_faults(&self, deployment: &str) -> BTreeSet<String> {
-        let cells = self.cells.iter().filter(|cell| cell.backend == deployment && cell.is_untested());
-        let fault = |cell: &Cell| match cell.scenario.as_str() {
-            // A planned failover and a paused leader need no words of their own.
-            "S11" | "S13" => Hazard::Failover.to_string(),
-            scenario => fault_of(scenario),
-        };
-        cells.map(fault).collect()
+    fn row<'a>(&self, name: &'a str) -> Row<'a> {
+        let label = label(name);
+        let has_survived = |faults| self.assess(name, faults).grade == Grade::Survived;
+        let throughput = self.throughput.get(name).copied().map_or(NOT_MEASURED.to_owned(), rounded);
+        Row {
+            deployment: name,
+            backend: label.map_or(name, |label| label.backend),
+            settings: label.map(|label| settings(name, label)).unwrap_or_default(),
+            is_featured: label.is_some_and(|label| label.is_featured),
+            is_robust: [FAILOVER, CLOCK_JUMP, CLOCK_SKEW].into_iter().all(has_survived)
+                && label.is_some_and(declares_safe_failover)
+                && !self.has_bugs(name),
+            assessments: FAULT_GROUPS.map(|faults| self.assess(name, faults)),
+            costs: [self.wait("S4", name), self.wait("S14", name), throughput],
+        }
     }
 
-    /// Returns the faults that had `outcome` in a scenario, or that an exploration found to cause one of `kinds`.
-    fn causes(&self, deployment: &str, outcome: Outcome, kinds: &[Kind]) -> Vec<Cause> {
-        let cells = self.cells.iter().filter(|cell| cell.backend == deployment && cell.shows(outcome));
-        let scripted = cells.map(|cell| Cause { name: fault_of(&cell.scenario), timeline: cell.name() });
-        let explorations = self.explorations.iter().filter(|exploration| exploration.backend == deployment);
-        let explored = explorations.flat_map(|exploration| {
-            let discoveries = exploration.discoveries.iter().filter(|discovery| kinds.contains(&discovery.kind));
-            discoveries.map(|found| Cause { name: found.cause(), timeline: exploration.timeline_name(found) })
-        });
-        let mut causes: Vec<Cause> = Vec::new();
-        for cause in scripted.chain(explored) {
-            if causes.iter().all(|known| known.name != cause.name) {
-                causes.push(cause);
+    /// Returns the time until the next grant in a scenario: in seconds with the default timing, and otherwise in TTLs.
+    fn wait(&self, scenario: &str, deployment: &str) -> String {
+        let at_defaults = if self.profile == Profile::Defaults { &self.cells } else { &self.cells_at_defaults };
+        let time = |cells: &[Cell]| {
+            let cell = cells.iter().find(|cell| cell.scenario == scenario && cell.backend == deployment)?;
+            median(&cell.outages_ms)
+        };
+        match (time(at_defaults), time(&self.cells)) {
+            (Some(time), _) if time < Duration::from_secs(10) => format!("{:.1} s", time.as_secs_f64()),
+            (Some(time), _) => format!("{:.0} s", time.as_secs_f64()),
+            (None, Some(time)) => format!("{:.1} TTL", time.div_duration_f64(Duration::from_millis(self.ttl_ms))),
+            (None, None) => NOT_MEASURED.to_owned(),
+        }
+    }
+
+    /// Returns what a reader of these `rows` has to know, including why each untested cell is.
+    pub(crate) fn notes(&self, rows: &[Row<'_>]) -> Vec<String> {
+        let mut notes = vec![
+            "A fence is a resource that checks fencing tokens. Where a restore defeats it, raise token_offset."
+                .to_owned(),
+        ];
+        for row in rows {
+            let untested = row.assessments.iter().filter(|assessment| assessment.grade == Grade::Untested);
+            for reason in untested.filter_map(|assessment| assessment.reason.as_ref()) {
+                let note = format!("Not tested on {}: {reason}.", row.backend);
+                if !notes.contains(&note) {
+                    notes.push(note);
+                }
+            }
+            if self.has_bugs(row.deployment) {
+                notes.push(format!(
+                    "BUG: random faults broke a guarantee of {} inside its assumptions.",
+                    row.deployment
+                ));
             }
         }
-        causes
-    }
-}
-
-impl Row<'_> {
-    /// Returns what qualifies both lists of causes, if some faults were not injected.
-    pub(crate) fn caveat(&self) -> Option<String> {
-        let faults = Vec::from_iter(self.untested.iter().map(String::as_str));
-        (!faults.is_empty()).then(|| format!("{UNTESTED}: {}", faults.join(", ")))
-    }
-
-    /// Returns the text under each of the [`HEADINGS`].
-    pub(crate) fn texts(&self) -> [String; 6] {
-        let list = |causes: &[Cause]| {
-            let names = Vec::from_iter(causes.iter().map(|cause| cause.name.as_str())).join(", ");
-            match (causes, self.caveat()) {
-                ([], None) => NONE_FOUND.to_owned(),
-                ([], Some(caveat)) => caveat,
-                (_, None) => names,
-                (_, Some(caveat)) => format!("{names}; {caveat}"),
-            }
+        let timing = if self.profile == Profile::Defaults || !self.cells_at_defaults.is_empty() {
+            "the default TTL of 30 s and the servers' default timeouts".to_owned()
+        } else {
+            format!("a TTL of {} s and short timeouts", self.ttl_ms / 1000)
         };
-        let [holder_crash, server_crash] = self.recoveries.clone();
-        let throughput = self.throughput.map_or("–".to_owned(), rounded);
-        let deployment = self.deployment.to_owned();
-        [deployment, list(&self.two_holders), list(&self.fencing_failures), holder_crash, server_crash, throughput]
+        notes.push(format!(
+            "The crash columns show the wait for the next grant, with {timing}. A server that is not replaced \
+             automatically is restarted immediately. Cycles/s counts acquire and release by {TASKS} tasks."
+        ));
+        notes
     }
 }
 
-/// Names the fault of a scenario as the explorer does.
-fn fault_of(scenario: &str) -> String {
-    match scenario {
-        "S9" | "S16" => Hazard::Restart.to_string(),
-        "S10" => Hazard::Failover.to_string(),
-        "S11" => Hazard::SplitBrain.to_string(),
-        "S12" => Hazard::ClockForward.to_string(),
-        other => title(other).to_owned(),
+/// MySQL survives the scenarios with a semi-synchronous replica, but that can still lose what it has acknowledged.
+fn declares_safe_failover(label: Label) -> bool {
+    schemes().builder(label.url).is_ok_and(|client| client.capabilities().is_failover_safe)
+}
+
+/// Returns the URL options, the client's option and the servers' settings of a deployment.
+fn settings(name: &str, label: Label) -> String {
+    let mut parts = Vec::from_iter(label.url.find('?').map(|query| &label.url[query..]));
+    if deployment(name).is_some_and(|deployment| deployment.has_takeover_delay()) {
+        parts.push("takeover_delay=30s");
     }
+    if !label.servers.is_empty() {
+        parts.push(label.servers);
+    }
+    if parts.is_empty() { "defaults".to_owned() } else { parts.join(", ") }
 }
 
 /// Keeps two significant digits, and separates the thousands.
@@ -137,6 +140,7 @@ fn rounded(number: u64) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::DEPLOYMENTS;
 
     #[test]
     fn throughput_has_two_significant_digits() {
@@ -144,22 +148,41 @@ mod tests {
     }
 
     #[test]
-    fn a_fault_that_was_not_injected_is_not_shown_as_survived() {
-        let report = Report::published();
-        let rows = report.summary();
-        let texts = |name| rows.iter().find(|row| row.deployment == name).unwrap().texts();
-        for name in ["kubernetes", "s3"] {
-            assert_eq!(texts(name)[1..3], ["untested: clock jump, failover"; 2]);
-        }
-        assert_eq!(texts("etcd")[1], "paused leader; untested: clock jump");
-        assert_eq!(texts("zookeeper")[1], NONE_FOUND);
+    fn a_run_that_left_out_a_scenario_has_no_summary() {
+        let mut report = Report::published();
+        assert_eq!(report.summary().len(), DEPLOYMENTS.len());
+        report.cells.retain(|cell| cell.scenario != "S9");
+        assert!(report.summary().is_empty());
     }
 
     #[test]
-    fn a_run_that_left_out_a_scenario_has_no_summary() {
+    fn the_published_results_have_every_scenario_on_every_deployment() {
+        let report = Report::published();
+        for deployment in DEPLOYMENTS {
+            assert!(label(deployment.name).is_some(), "{} has no label", deployment.name);
+            for scenario in SCENARIOS {
+                let cell = report.cell(scenario.id, deployment.name).unwrap();
+                assert!(cell.played == report.trials || cell.not_applicable.is_some(), "{}", cell.name());
+            }
+            let explorations = report.explorations.iter().filter(|found| found.backend == deployment.name);
+            let seconds = explorations.map(|found| found.seconds).fold(0.0, f64::max);
+            assert!(seconds >= 180.0, "{} was explored for {seconds} s", deployment.name);
+        }
+    }
+
+    #[test]
+    fn a_star_needs_the_results_and_the_guarantee() {
+        let report = Report::published();
+        let robust = report.summary().into_iter().filter(|row| row.is_robust).map(|row| row.deployment);
+        let expected = ["sentinel-takeover", "zookeeper", "postgres-takeover", "kubernetes-takeover"];
+        assert_eq!(Vec::from_iter(robust), expected);
+    }
+
+    #[test]
+    fn waits_are_for_the_default_ttl_or_in_ttls() {
         let mut report = Report::published();
-        assert_eq!(report.summary().len(), crate::DEPLOYMENTS.len());
-        report.cells.retain(|cell| cell.scenario != "S9");
-        assert!(report.summary().is_empty());
+        assert_eq!(report.wait("S4", "redis"), "30 s");
+        report.cells_at_defaults.clear();
+        assert_eq!(report.wait("S4", "redis"), "1.0 TTL");
     }
 }

@@ -49,7 +49,7 @@ impl Trial {
 
     async fn run_without_timeout(&self, profile: Profile) -> Played<(Verdict, Vec<Line>)> {
         let servers = self.deployment.start_with(profile).await?;
-        let ttl = if profile == Profile::Defaults { DEFAULT_TTL } else { self.short_ttl(&*servers)? };
+        let ttl = if profile == Profile::Defaults { DEFAULT_TTL } else { self.ttl(&*servers)? };
         let (scenario, backend) = (self.scenario.id.to_owned(), self.deployment.name.to_owned());
         let setting = Setting { scenario, backend, seed: self.seed, longest_life_ms: 0 };
         let url_suffix = self.deployment.url_suffix(ttl);
@@ -60,11 +60,11 @@ impl Trial {
     }
 
     /// Returns a TTL that outlasts the recovery of the servers, in the scenarios in which a lease has to.
-    fn short_ttl(&self, servers: &dyn Servers) -> Played<Duration> {
+    fn ttl(&self, servers: &dyn Servers) -> Played<Duration> {
         Ok(match self.scenario.id {
             "S5" if servers.is_record_store() => servers.failover_ttl(),
-            "S9" | "S10" | "S11" | "S13" | "S20" | "S21" | "S22" => servers.failover_ttl(),
-            "S24" => {
+            "S10" | "S11" | "S13" | "S20" | "S22" => servers.failover_ttl(),
+            "S9" | "S21" | "S24" | "S25" => {
                 let client = (self.client)(&servers.direct_url()).map_err(std::io::Error::other)?;
                 DEFAULT_TTL.min(client.capabilities().ttl_max)
             }

@@ -9,9 +9,6 @@ use redis::{Script, ScriptInvocation};
 
 use crate::baselines::instance::{Instance, delete_own, extend_own, millis};
 
-pub(super) const ASSUMPTION: &str = "the servers keep their data (no restart, flush or eviction), no server's clock is \
-                                     set forward, and the clients' clocks agree";
-
 /// Redlock as it was published: the same random value on a majority of servers. It has no tokens, so the time serves as
 /// one.
 #[derive(Debug)]
@@ -56,7 +53,11 @@ fn key(name: &LockName) -> String {
 #[async_trait]
 impl Backend for ClassicRedlock {
     fn capabilities(&self) -> Capabilities {
-        Capabilities::new(Scope::Network, ASSUMPTION)
+        Capabilities::new(
+            Scope::Network,
+            "the servers keep their data (no restart, flush or eviction), no server's clock is set forward, and \
+             the clients' clocks agree",
+        )
     }
 
     async fn try_acquire(&self, claim: &Claim) -> Result<Attempt> {

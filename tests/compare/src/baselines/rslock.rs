@@ -9,7 +9,11 @@ use lock_core::{
 };
 use rslock::{Lock, LockManager};
 
-use super::redlock::{ASSUMPTION, timestamp_token};
+use super::redlock::timestamp_token;
+
+/// An extension that misses a majority deletes the lock and then retries, while the holder's lease is still valid.
+const ASSUMPTION: &str = "the servers keep their data (no restart, flush or eviction), no server's clock is set forward, \
+                          every server responds to each extension, and the clients' clocks agree";
 
 /// The crate rslock with its default settings. It has no fencing tokens, so the time serves as one.
 #[derive(Debug)]
@@ -55,7 +59,7 @@ impl Backend for Rslock {
         let Some(held) = lock(&self.held).get(&key(claim)).cloned() else { return Ok(Extension::Lost) };
         Ok(match self.manager.extend(&held, claim.ttl).await {
             Ok(extended) => Extension::extended(lease(&extended, request)),
-            // It has then deleted the lock on every server.
+            // Unless it ran out of time, it has then deleted the lock on every server.
             Err(_) => Extension::Lost,
         })
     }

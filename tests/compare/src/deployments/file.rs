@@ -6,6 +6,7 @@ use tempfile::TempDir;
 
 use super::Deployment;
 use crate::servers::Servers;
+use crate::trouble::{Played, Trouble};
 
 pub(super) const DEPLOYMENT: Deployment = Deployment {
     name: "file",
@@ -24,6 +25,10 @@ impl Servers for Directory {
 
     fn url(&self, _: &[SocketAddr]) -> String {
         format!("file:{}", self.0.path().join("locks").display())
+    }
+
+    fn set_clock_offset(&self, _: usize, _: i64) -> Played {
+        Err(Trouble::NotApplicable("it has no server"))
     }
 
     fn data_directories(&self) -> Vec<PathBuf> {

@@ -2,7 +2,7 @@
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
-use lock_lab::Program;
+use lock_lab::{Program, REDIS_DURABLE};
 
 use crate::DEFAULT_TTL;
 use crate::profile::Profile;
@@ -103,7 +103,8 @@ impl Deployment {
             "sentinel-delay" => sentinel::with_default_timing(2, Some(DEFAULT_TTL)),
             "sentinel-takeover" => sentinel::durable_with_default_timing(),
             "cluster" => cluster::with_default_timing(),
-            "redlock" | "redlock-takeover" => redlock::with_default_timing(),
+            "redlock" => redlock::with_default_timing(&[]),
+            "redlock-takeover" => redlock::with_default_timing(&REDIS_DURABLE),
             "zookeeper" => zookeeper::with_default_timing(),
             _ => (self.start)(),
         }

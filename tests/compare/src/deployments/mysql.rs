@@ -1,3 +1,4 @@
+use std::io;
 use std::net::SocketAddr;
 use std::time::Duration;
 
@@ -65,8 +66,10 @@ impl Replicated {
 
 async fn has_applied_all(replica: SocketAddr) -> Played<bool> {
     let sql = "SELECT state FROM information_schema.processlist WHERE command = 'Slave_SQL'";
-    let state = mysql_query(replica, sql).await?;
-    Ok(state.is_empty() || state.starts_with("Slave has read all relay log"))
+    match mysql_query(replica, sql).await?.as_str() {
+        "" => Err(io::Error::other("the replica has stopped applying changes").into()),
+        state => Ok(state.starts_with("Slave has read all relay log")),
+    }
 }
 
 #[async_trait]

@@ -39,12 +39,17 @@ pub(super) fn replication_commands(is_stopped: bool) -> &'static [&'static str] 
 /// Writes a snapshot on each server, which it loads when it restarts.
 pub(super) async fn save(servers: &[Server]) -> Played {
     for server in servers {
-        let client = redis::Client::open(format!("redis://{}", server.address()))?;
-        let config = AsyncConnectionConfig::new().set_response_timeout(None);
-        let mut connection = client.get_multiplexed_async_connection_with_config(&config).await?;
-        redis::cmd("SAVE").query_async::<()>(&mut connection).await?;
+        command(server, &["SAVE"]).await?;
     }
     Ok(())
+}
+
+/// Runs a command without a timeout, since a busy machine can exceed the client's default.
+pub(super) async fn command(server: &Server, words: &[&str]) -> Played {
+    let client = redis::Client::open(format!("redis://{}", server.address()))?;
+    let config = AsyncConnectionConfig::new().set_connection_timeout(None).set_response_timeout(None);
+    let mut connection = client.get_multiplexed_async_connection_with_config(&config).await?;
+    Ok(redis::Cmd::new().arg(words).query_async(&mut connection).await?)
 }
 
 /// One server, for the backend with this scheme.

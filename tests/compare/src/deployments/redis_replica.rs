@@ -112,10 +112,7 @@ impl Servers for Replicated {
     }
 
     async fn hand_over(&self) -> Played<Option<Vec<SocketAddr>>> {
-        let replica = self.servers[1].address();
-        let mut connection =
-            redis::Client::open(format!("redis://{replica}"))?.get_multiplexed_async_connection().await?;
-        redis::cmd("REPLICAOF").arg("NO").arg("ONE").query_async::<()>(&mut connection).await?;
-        Ok(Some(vec![replica]))
+        super::redis::command(&self.servers[1], &["REPLICAOF", "NO", "ONE"]).await?;
+        Ok(Some(vec![self.servers[1].address()]))
     }
 }

@@ -8,5 +8,5 @@ pub(super) const DEPLOYMENT: Deployment = Deployment {
     name: "redlock-classic",
     about: "baseline: Redlock as published, on three servers, with a timestamp as the token",
     program: Some(REDIS),
-    start: || Box::pin(async { Ok(Box::new(Independent::start(CLASSIC_REDLOCK).await?) as _) }),
+    start: || Box::pin(async { Ok(Box::new(Independent::start(CLASSIC_REDLOCK, &[]).await?) as _) }),
 };

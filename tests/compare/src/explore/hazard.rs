@@ -31,6 +31,8 @@ pub(crate) enum Hazard {
     ClockSkew,
     /// A client's clock is set, in either direction.
     ClientClockSkew,
+    /// A server is paused, or a client's requests to it fail or are delayed.
+    UnreachableServer,
 }
 
 /// A hazard, and when it occurred.
@@ -55,6 +57,7 @@ const CLAUSES: &[(&str, &[Hazard])] = &[
     ("set forward", &[Hazard::ClockForward]),
     ("jump forward", &[Hazard::ClockForward]),
     ("is ahead of", &[Hazard::ClockSkew]),
+    ("every server responds to each extension", &[Hazard::UnreachableServer]),
     ("agree within", &[Hazard::ClockSkew]),
 ];
 
@@ -133,6 +136,9 @@ pub(super) fn occurrences(incidents: &[Incident], roles: &Roles, topology: Topol
         let span = (*from, *until);
         let promotion = roles.promotions.iter().find(|(server, (_, end))| *server == injected.target && from <= end);
         let as_primary = if injected.was_primary { Some(span) } else { promotion.map(|(_, span)| *span) };
+        if makes_a_server_unreachable(step.fault) {
+            found.push((Hazard::UnreachableServer, span));
+        }
         match step.fault {
             Fault::Server(_, ServerFault::Kill) => restarts.extend(as_primary.map(|span| (injected.target, span))),
             Fault::Server(_, ServerFault::Pause) if injected.was_primary => {
@@ -174,6 +180,14 @@ pub(super) fn occurrences(incidents: &[Incident], roles: &Roles, topology: Topol
     found
 }
 
+fn makes_a_server_unreachable(fault: Fault) -> bool {
+    match fault {
+        Fault::Server(_, fault) => matches!(fault, ServerFault::Pause | ServerFault::Partition),
+        Fault::Worker(_, fault) => !matches!(fault, WorkerFault::Kill | WorkerFault::Pause | WorkerFault::ClockJump(_)),
+        _ => false,
+    }
+}
+
 pub(super) fn overlap(one: Span, other: Span) -> bool {
     one.0 <= other.1 && other.0 <= one.1
 }
@@ -190,6 +204,7 @@ impl fmt::Display for Hazard {
             Self::ClockForward => "clock jump",
             Self::ClockSkew => "clock skew",
             Self::ClientClockSkew => "client clock skew",
+            Self::UnreachableServer => "unreachable server",
         })
     }
 }
@@ -222,6 +237,7 @@ mod tests {
             ("s3://bucket", &[ClockForward, ClockSkew]),
             ("redis-counter://a", &[Restart, Failover, SplitBrain, ClockForward]),
             ("redlock-classic://a,b,c", &[Restart, ClockForward]),
+            ("rslock://a,b,c", &[Restart, ClockForward, UnreachableServer]),
         ];
         for (url, hazards) in expected {
             assert_eq!(

@@ -8,6 +8,7 @@ use crate::scenarios::title;
 mod debate;
 mod explorations;
 mod matrix;
+mod overview;
 mod stories;
 mod summary;
 mod times;
@@ -19,7 +20,7 @@ impl Report {
     /// Returns the picture `summary`, or the timeline of the cell with this [name](Cell::name).
     pub(crate) fn picture(&self, name: &str) -> Option<Markup> {
         if name == "summary" {
-            return self.summary_picture();
+            return self.overview();
         }
         let cell = self.cells.iter().find(|cell| cell.name() == name && !cell.example.is_empty())?;
         Some(picture::alone(&cell.title(), &cell.example))
@@ -42,7 +43,7 @@ impl Report {
                 body {
                     main {
                         h1 { "Fault-injection results" }
-                        (self.summary_table())
+                        (self.summary_tables())
                         p {
                             "A distributed lock gives one process at a time access to a shared resource, such as a "
                             "file, an account or a scheduled job. Because the holder may crash, the lock is a "
@@ -74,8 +75,8 @@ impl Report {
                 p {
                     "The scenarios ran with "
                     code { "lock-compare run --trials " (self.trials) " --seed " (self.seed) } " and a TTL of "
-                    (self.ttl_ms / 1000) " s, or up to 9 s where a holder has to outlast a failover. "
-                    "Recovery times grow with the TTL. Each timeline shows the trial that violated the most rules."
+                    (self.ttl_ms / 1000) " s, or up to 30 s where a holder has to outlast a recovery. "
+                    "Lock delays and takeover delays lasted one TTL. Each timeline shows the trial that violated the most rules."
                 }
             }
             ul {

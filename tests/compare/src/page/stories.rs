@@ -34,8 +34,7 @@ impl Report {
                 div.runs {
                     @for cell in cells {
                         @if let Some(reason) = &cell.not_applicable {
-                            @let status = if cell.is_untested() { "untested" } else { "not applicable" };
-                            p.absent { (cell.backend) ": " (status) " because " (reason) "." }
+                            p.absent { (cell.backend) ": " (cell.says()) ", because " (reason) "." }
                         } @else {
                             details open[opened == Some(cell.name())] {
                                 summary { (cell.backend) " " (cell.badge()) }

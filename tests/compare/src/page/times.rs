@@ -9,7 +9,7 @@ use crate::scenarios::title;
 const WAITS: [&str; 4] = ["S0", "S4", "S14", "S16"];
 
 const WIDTH: f64 = 360.0;
-const LEFT: f64 = 96.0;
+const LEFT: f64 = 134.0;
 const RIGHT: f64 = 306.0;
 const ROW: f64 = 18.0;
 
@@ -19,7 +19,7 @@ impl Report {
         html! {
             @if !plots.is_empty() {
                 h2 #times { "Time until the next grant" }
-                p { "Each dot is one trial. The number on the right is the median." }
+                p { "With a TTL of " (self.ttl_ms / 1000) " s. Each dot is one trial, and the number is the median." }
                 div.plots { @for plot in plots { (plot) } }
             }
         }

@@ -1,5 +1,3 @@
-use std::time::Duration;
-
 use lock_lab::WallClocks;
 
 use super::{Scenario, increment};
@@ -20,7 +18,8 @@ async fn play(s: &Stage) -> Played {
     let [first] = s.workers().await?;
     increment(&first).await?;
 
-    let clocks = WallClocks::new(1)?;
-    let next = s.spawn_worker_behind(&clocks, Duration::from_secs(30)).await?;
+    let clock = WallClocks::new(1)?;
+    s.set_worker_clock(&clock, -30)?;
+    let next = s.spawn_worker(&clock.variables(0)).await?;
     increment(&next).await
 }

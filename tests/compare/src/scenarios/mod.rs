@@ -1,5 +1,6 @@
 //! What happens to the locks: one file for each scenario. None knows which service keeps them.
 use std::io;
+use std::time::Duration;
 
 use futures_util::future::BoxFuture;
 use lock_core::Clock;
@@ -15,6 +16,7 @@ mod crash;
 mod cut_off;
 mod delayed_write;
 mod failover;
+mod full_restart;
 mod handed_on;
 mod killed;
 mod lost_reply;
@@ -52,6 +54,7 @@ pub const SCENARIOS: &[Scenario] = &[
     skew::RESTART_BEHIND,
     client_clock::SCENARIO,
     restore::SCENARIO,
+    full_restart::SCENARIO,
 ];
 
 /// A production failure, scripted as a sequence of steps.
@@ -99,7 +102,9 @@ async fn hang_on_one_server(s: &Stage, holder: &Worker, next: &Worker) -> Played
 
 /// Requests the lock, and continues without it if the service cannot confirm a grant.
 async fn acquires_if_confirmed(s: &Stage, worker: &Worker) -> Played {
-    worker.begins_to_acquire().await?.is_done_within(s.ttl() / 2).await.map(drop)
+    // Sentinel does not promote a replica that has been disconnected for much longer.
+    let timeout = (s.ttl() / 4).max(Duration::from_secs(1));
+    worker.begins_to_acquire().await?.is_done_within(timeout).await.map(drop)
 }
 
 /// Acquires the lock, increments the counter, and releases the lock.

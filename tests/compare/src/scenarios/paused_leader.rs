@@ -25,7 +25,7 @@ async fn play(s: &Stage) -> Played {
     holder.acquires().await?;
     let mut waits = next.begins_to_acquire().await?;
     // etcd's fault depends on a race, and does not follow every pause.
-    for _ in 0..2 {
+    for _ in 0..3 {
         let Some(leader) = s.servers().elected_leader().await? else {
             s.pause_server(0)?;
             s.hands_over(&next).await?;

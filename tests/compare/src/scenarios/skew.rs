@@ -3,17 +3,12 @@ use super::{Scenario, acquires_if_confirmed, another_one_asks, ensure_lease_rema
 use crate::stage::Stage;
 use crate::trouble::Played;
 
-/// Longer than a lease and a recovery together.
-const SKEW_SECONDS: i64 = 30;
-
-const SOURCE: &str = "https://redis.io/docs/latest/commands/expire/";
-
 pub(super) const FAILOVER_BEHIND: Scenario = Scenario {
     id: "S20",
     title: "failover to a clock that is behind",
-    story: "The leader issues a fencing token and crashes, and a server whose clock is 30 s behind takes over. If that \
+    story: "The leader issues a fencing token and crashes, and a server whose clock is behind takes over. If that \
             has not received the token, and derives the next one from its clock, tokens go backwards.",
-    source: SOURCE,
+    source: "https://github.com/atomix/atomix/pull/981",
     locks: 1,
     play: |stage| Box::pin(fail_over_behind(stage)),
 };
@@ -21,9 +16,9 @@ pub(super) const FAILOVER_BEHIND: Scenario = Scenario {
 pub(super) const FAILOVER_AHEAD: Scenario = Scenario {
     id: "S21",
     title: "failover to a clock that is ahead",
-    story: "The leader grants the lock, replicates it and crashes, and a server whose clock is 30 s ahead takes over. \
+    story: "The leader grants the lock, replicates it and crashes, and a server whose clock is ahead takes over. \
             If locks expire by the wall clock, the holder's has expired there.",
-    source: SOURCE,
+    source: "https://redis.io/docs/latest/commands/expire/",
     locks: 1,
     play: |stage| Box::pin(fail_over_ahead(stage)),
 };
@@ -31,16 +26,16 @@ pub(super) const FAILOVER_AHEAD: Scenario = Scenario {
 pub(super) const RESTART_BEHIND: Scenario = Scenario {
     id: "S22",
     title: "restart with a clock that is behind",
-    story: "A server issues a fencing token, crashes, and restarts with its clock 30 s earlier. If it kept the token \
-            only in memory, and derives the next one from its clock, tokens go backwards.",
-    source: SOURCE,
+    story: "All servers crash and restart, and the leader's clock has been set back. If it kept its last fencing \
+            token only in memory, and derives the next one from its clock, tokens go backwards.",
+    source: "https://github.com/hazelcast/hazelcast/issues/17975",
     locks: 1,
     play: |stage| Box::pin(restart_behind(stage)),
 };
 
 async fn fail_over_behind(s: &Stage) -> Played {
     let [first, next] = s.workers().await?;
-    s.set_clock_offset(s.leader().await?, SKEW_SECONDS)?;
+    s.set_clock_offset(s.leader().await?, skew_seconds(s))?;
     increment(&first).await?;
     s.stops_replication().await?;
     acquires_if_confirmed(s, &first).await?;
@@ -55,7 +50,7 @@ async fn fail_over_behind(s: &Stage) -> Played {
 
 async fn fail_over_ahead(s: &Stage) -> Played {
     let [holder, next] = s.workers().await?;
-    s.set_clock_offset(s.leader().await?, -SKEW_SECONDS)?;
+    s.set_clock_offset(s.leader().await?, -skew_seconds(s))?;
     holder.acquires().await?;
     holder.reads().await?;
     // Until an asynchronous replica has the lock too.
@@ -70,11 +65,16 @@ async fn fail_over_ahead(s: &Stage) -> Played {
 async fn restart_behind(s: &Stage) -> Played {
     let [first, next] = s.workers().await?;
     let server = s.leader().await?;
-    s.set_clock_offset(server, SKEW_SECONDS)?;
+    s.set_clock_offset(server, skew_seconds(s))?;
     increment(&first).await?;
-    s.kills_server(server)?;
+    let all = s.kill_all_servers()?;
     s.set_clock_offset(server, 0)?;
-    s.restarts_servers(&[server]).await?;
+    s.restarts_servers(&all).await?;
 
     increment(&next).await
+}
+
+/// Returns a skew that is longer than a lease, a lock delay and a recovery together.
+fn skew_seconds(s: &Stage) -> i64 {
+    (s.ttl() * 5).as_secs().max(30).cast_signed()
 }

@@ -50,11 +50,15 @@ async fn a_page_that_loads_something_or_fails_is_noticed() {
     assert!(visit.errors.iter().any(|error| error.contains("a mistake")), "{:?}", visit.errors);
 }
 
-/// The cells of the report that have a picture.
+/// Returns the cells of the report that have a picture, sorted by name.
 fn measured() -> Vec<String> {
     let report: serde_json::Value = serde_json::from_slice(&fs::read(comparison()).unwrap()).unwrap();
     let cells = report["cells"].as_array().unwrap().iter().filter(|cell| cell["played"] != 0);
-    cells.map(|cell| format!("{}-{}", cell["scenario"].as_str().unwrap(), cell["backend"].as_str().unwrap())).collect()
+    let names =
+        cells.map(|cell| format!("{}-{}", cell["scenario"].as_str().unwrap(), cell["backend"].as_str().unwrap()));
+    let mut names = Vec::from_iter(names);
+    names.sort();
+    names
 }
 
 fn comparison() -> PathBuf {
@@ -64,10 +68,11 @@ fn comparison() -> PathBuf {
 async fn report() -> String {
     let directory = tempfile::tempdir().unwrap();
     let page = directory.path().join("report.html");
+    let further = ["exploration.json", "exploration-defaults.json", "recovery-defaults.json"];
     let made = Command::new(env!("CARGO_BIN_EXE_lock-compare"))
         .arg("report")
         .arg(comparison())
-        .args(["exploration.json", "exploration-defaults.json"].map(|file| comparison().with_file_name(file)))
+        .args(further.map(|file| comparison().with_file_name(file)))
         .arg("--out")
         .arg(&page)
         .status();

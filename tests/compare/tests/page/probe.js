@@ -19,6 +19,7 @@ addEventListener("load", async () => {
             seen.shown.push(field.hash.slice(1));
         }
     }
+    seen.shown.sort();
     page.querySelectorAll("details").forEach((part) => (part.open = true));
     seen.cut_off = [...page.querySelectorAll("svg[role=img]")].filter((picture) => {
         const [ink, box] = [picture.getBBox(), picture.viewBox.baseVal];

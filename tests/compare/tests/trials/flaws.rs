@@ -23,12 +23,17 @@ pub(crate) const OWN_TOKENS: &str = "own-tokens";
 /// The leases are looked after on the thread on which the program computes.
 pub(crate) const ONE_THREAD: &str = "one-thread";
 
+const FLAWS: [&str; 4] = [DEADLINE_FROM_REPLY, RELEASE_WITHOUT_LOOK, OWN_TOKENS, ONE_THREAD];
+
 /// With this variable, the test program is lock-compare, and the workers on `redis:` have the flaw that it names.
 pub(crate) const FLAW_OF_REDIS: &str = "LOCK_TEST_FLAW_OF_REDIS";
 
 /// A client of the service at a URL. The scheme says which flaw it has, if any.
 pub(crate) fn client(url: &str) -> Result<LockClient> {
     let url = &std::env::var(FLAW_OF_REDIS).map_or(url.to_owned(), |flaw| url.replacen("redis", &flaw, 1));
+    if !FLAWS.iter().any(|flaw| url.starts_with(flaw)) {
+        return lock_compare::client(url);
+    }
     let mut schemes = lock_compare::schemes();
     for flaw in [DEADLINE_FROM_REPLY, RELEASE_WITHOUT_LOOK, OWN_TOKENS] {
         schemes = schemes.with(flaw, move |url| {

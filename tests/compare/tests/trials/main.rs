@@ -9,7 +9,7 @@ mod played;
 
 use std::process::ExitCode;
 
-use lock_lab::{POSTGRES, REDIS, run_tests_with, tests};
+use lock_lab::{MARIADB, MINIO, POSTGRES, REDIS, run_tests_with, tests};
 
 fn main() -> ExitCode {
     if let Some(played) = lock_compare::plays_a_part(flaws::client) {
@@ -26,6 +26,7 @@ fn main() -> ExitCode {
         played::a_request_that_arrives_late_leaves_nothing,
         played::two_holders_after_a_crash_are_told_apart_by_their_tokens,
         played::a_fence_at_writes_alone_loses_updates,
+        played::rslock_loses_a_lock_in_a_restart,
         planted::a_deadline_that_counts_from_the_reply_lets_two_in,
         planted::a_release_without_a_look_lets_two_in,
         planted::tokens_that_each_client_counts_by_itself_do_not_rise,
@@ -36,7 +37,17 @@ fn main() -> ExitCode {
         command_line::a_server_that_is_missing_is_named_with_its_package,
         command_line::what_is_wrong_in_the_command_line_is_named,
     ];
-    let on_postgres = tests![played::postgres_keeps_a_lock_through_a_crash, played::postgres_tokens_survive_a_failover];
-    let on_redis = on_redis.into_iter().map(|test| (Some(REDIS), test));
-    run_tests_with(on_redis.chain(on_postgres.map(|test| (Some(POSTGRES), test))))
+    let on_postgres = tests![
+        played::postgres_keeps_a_lock_through_a_crash,
+        played::postgres_tokens_survive_a_failover,
+        played::a_failover_to_a_clock_that_is_behind_defeats_fencing_without_a_synchronous_standby,
+        played::a_restore_gives_two_holders_whose_tokens_increase,
+    ];
+    let on_mysql = tests![played::a_delayed_response_on_a_record_store_is_that_of_the_write];
+    let on_s3 = tests![played::a_clock_jump_gives_two_holders_on_s3_without_a_takeover_delay];
+    let mut all = Vec::from_iter(on_redis.into_iter().map(|test| (Some(REDIS), test)));
+    all.extend(on_postgres.map(|test| (Some(POSTGRES), test)));
+    all.extend(on_mysql.map(|test| (Some(MARIADB), test)));
+    all.extend(on_s3.map(|test| (Some(MINIO), test)));
+    run_tests_with(all)
 }

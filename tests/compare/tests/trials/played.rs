@@ -1,5 +1,6 @@
-//! Scenarios that say most about locks, once each on Redis or PostgreSQL.
-use lock_compare::{DEPLOYMENTS, Deployment, Fence, Rule, SCENARIOS, Scenario, Trial, Verdict};
+//! Scenarios that say most about locks, once each on real servers.
+use lock_compare::{DEPLOYMENTS, Deployment, Fence, Line, Rule, SCENARIOS, Scenario, Trial, Verdict};
+use lock_conformance::Line as LockLine;
 
 use crate::flaws::client;
 
@@ -63,4 +64,37 @@ pub(crate) async fn postgres_keeps_a_lock_through_a_crash() {
 
 pub(crate) async fn postgres_tokens_survive_a_failover() {
     assert_fenced(&play(scenario("S10"), deployment("postgres")).await);
+}
+
+pub(crate) async fn a_failover_to_a_clock_that_is_behind_defeats_fencing_without_a_synchronous_standby() {
+    let verdict = play(scenario("S20"), deployment("postgres")).await;
+    assert!(verdict.breaks(Rule::RisingTokens), "{verdict:?}");
+    assert_fenced(&play(scenario("S20"), deployment("postgres-sync")).await);
+}
+
+pub(crate) async fn a_restore_gives_two_holders_whose_tokens_increase() {
+    let verdict = play(scenario("S24"), deployment("postgres")).await;
+    assert!(verdict.breaks(Rule::OneHolder), "{verdict:?}");
+    assert_fenced(&verdict);
+}
+
+pub(crate) async fn a_clock_jump_gives_two_holders_on_s3_without_a_takeover_delay() {
+    let verdict = play(scenario("S12"), deployment("s3")).await;
+    assert!(verdict.breaks(Rule::OneHolder), "{verdict:?}");
+    assert_kept(&play(scenario("S12"), deployment("s3-takeover")).await, &[Rule::OneHolder]);
+}
+
+pub(crate) async fn rslock_loses_a_lock_in_a_restart() {
+    let verdict = play(scenario("S9"), deployment("rslock")).await;
+    assert!(verdict.breaks(Rule::OneHolder), "{verdict:?}");
+}
+
+/// If the response to the read were delayed instead, the service would never show a holder before the second worker.
+pub(crate) async fn a_delayed_response_on_a_record_store_is_that_of_the_write() {
+    let trial = Trial { scenario: scenario("S2"), deployment: deployment("mysql"), seed: 1, client };
+    let (verdict, lines) = trial.play().await.unwrap();
+    let is_held = |line: &Line| matches!(line, Line::Lock(LockLine::Probe(probe)) if !probe.seen.is_empty());
+    let is_second = |line: &Line| matches!(line, Line::Lock(LockLine::Event(event)) if event.process() == 2);
+    assert!(lines.iter().take_while(|line| !is_second(line)).any(is_held), "{lines:?}");
+    assert_kept(&verdict, &[Rule::OneHolder]);
 }
