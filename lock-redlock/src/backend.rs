@@ -43,7 +43,7 @@ impl<I: Instance> RedlockBackend<I> {
     /// cannot wait 60 s for a restarted server to vote.
     ///
     /// `longest_lease` replaces [`RedlockConfig::LONGEST_LEASE`]. All clients must use the same value, or mutual
-    /// exclusion can fail.
+    /// exclusion can fail. Below 20 s, a restart can also make fencing tokens go backwards.
     pub fn over(servers: impl IntoIterator<Item = I>, longest_lease: Duration) -> Self {
         Self::with_drift(servers, DEFAULT_DRIFT, longest_lease)
     }

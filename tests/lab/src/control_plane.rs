@@ -32,13 +32,20 @@ impl ControlPlane {
         let setup = |port| api_server(port, &etcd, &files).with_env("GOGC", "400");
         let [first, second] = Server::start_together(|ports| ports.map(setup)).await?;
         let proxies = [start_proxy(&first, &files, "first").await?, start_proxy(&second, &files, "second").await?];
+        for proxy in &proxies {
+            wait_until_ready(proxy).await?;
+        }
         let [one, two, three] = members;
         Ok(Self { servers: [first, second, one, two, three], proxies, network, files })
     }
 
     /// Waits until an API server that has restarted is ready.
-    pub async fn wait_until_ready(&self, api_server: usize) {
-        wait_until_ready(&self.proxies[api_server]).await;
+    ///
+    /// # Errors
+    ///
+    /// Returns [`ServerError::System`] after a timeout.
+    pub async fn wait_until_ready(&self, api_server: usize) -> Result<(), ServerError> {
+        wait_until_ready(&self.proxies[api_server]).await
     }
 
     /// Returns the administrator's lock URL for an API server, with TLS and without a proxy.

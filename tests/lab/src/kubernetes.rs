@@ -8,9 +8,9 @@ use std::time::Duration;
 use tempfile::TempDir;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 
-use crate::{Data, Port, Probe, Program, Server, ServerError, Setup, etcd, soon, write_certificates};
+use crate::{Data, PATIENCE, Port, Probe, Program, Server, ServerError, Setup, etcd, soon, write_certificates};
 
 /// The Kubernetes API server. Its package is on conda-forge.
 pub const KUBE_APISERVER: Program = Program { name: "kube-apiserver", package: "kubernetes-server" };
@@ -53,6 +53,7 @@ impl Kubernetes {
         let [etcd] = Server::start_together(|[client, peer]| etcd([client], [peer])).await?;
         let api_server = Server::start(|port| change(api_server(port, &[etcd.address()], &files))).await?;
         let proxy = start_proxy(&api_server, &files, "kubeconfig").await?;
+        wait_until_ready(&proxy).await?;
         Ok(Self { api_server, proxy, etcd, files })
     }
 
@@ -67,8 +68,7 @@ impl Kubernetes {
     /// Dropping the future leaves the server running, but possibly not yet ready.
     pub async fn restart(&self) -> Result<(), ServerError> {
         self.api_server.restart(Data::Kept).await?;
-        wait_until_ready(&self.proxy).await;
-        Ok(())
+        wait_until_ready(&self.proxy).await
     }
 
     /// Returns a path beside the administrator's `kubeconfig`, whose context is `prod`, and the files of
@@ -153,30 +153,30 @@ pub(crate) fn url(files: &TempDir, address: SocketAddr, namespace: &str, user: &
     format!("kubernetes://{namespace}?server=https://{address}&ca={files}/ca.pem&password_file={files}/{user}.token")
 }
 
-/// Writes a kubeconfig with this `name`, starts a `kubectl proxy` with it, and waits until the API server is ready.
+/// Writes a kubeconfig with this `name`, and starts a `kubectl proxy` with it.
 pub(crate) async fn start_proxy(api_server: &Server, files: &TempDir, name: &str) -> Result<Server, ServerError> {
     let path = files.path().join(name);
     fs::write(&path, kubeconfig(api_server.address())).map_err(write_error)?;
-    let proxy = Server::start(|port| {
+    Server::start(|port| {
         let args = ["proxy", "--insecure-skip-tls-verify", &format!("--port={}", port.number())];
         Setup::new(KUBECTL, port).with_args(args).with_env("KUBECONFIG", &path)
-    });
-    let proxy = proxy.await?;
-    wait_until_ready(&proxy).await;
-    Ok(proxy)
+    })
+    .await
 }
 
 /// Waits until the namespace `default` can be used through `proxy`.
-pub(crate) async fn wait_until_ready(proxy: &Server) {
+pub(crate) async fn wait_until_ready(proxy: &Server) -> Result<(), ServerError> {
     for path in ["/readyz", "/api/v1/namespaces/default"] {
         let probe = Probe::new(format!("GET {path} HTTP/1.0\r\nHost: localhost\r\n\r\n"), "200 OK");
-        soon(async {
+        let ready = timeout(PATIENCE, async {
             while !probe.succeeds(proxy.address()).await {
                 sleep(Duration::from_millis(100)).await;
             }
-        })
-        .await;
+        });
+        let program = KUBE_APISERVER.name;
+        ready.await.map_err(|elapsed| ServerError::System { program, task: "wait for", source: elapsed.into() })?;
     }
+    Ok(())
 }
 
 pub(crate) fn api_server(port: Port, etcd: &[SocketAddr], files: &TempDir) -> Setup {

@@ -49,11 +49,13 @@ pub(crate) async fn the_scripts_run() {
 pub(crate) async fn the_commands_of_the_comparison_run() {
     let terminal = Terminal::for_code("").await;
     std::fs::create_dir(terminal.directory.path().join("docs")).unwrap();
-    for file in ["docs/comparison.json", "docs/exploration.json", "docs/exploration-defaults.json"] {
-        std::fs::copy(project(file), terminal.directory.path().join(file)).unwrap();
+    for name in ["comparison", "recovery-defaults", "exploration", "exploration-defaults"] {
+        let file = format!("docs/{name}.json");
+        std::fs::copy(project(&file), terminal.directory.path().join(&file)).unwrap();
     }
     for script in blocks("fault-injection.md", "Reproducing the results", "sh") {
         let script = script.replace("cargo run -p lock-compare --", "lock-compare");
+        let script = script.replace("scripts/compare run --profile", "lock-compare run --backends file --profile");
         let script = script.replace("scripts/compare run", "lock-compare run --scenarios S0 --backends file");
         // A round with the default TTL takes minutes, so the options of `explore` are only parsed.
         let explores =

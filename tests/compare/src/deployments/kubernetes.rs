@@ -1,7 +1,7 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use futures_util::future::{join_all, try_join_all};
+use futures_util::future::try_join_all;
 use lock_core::async_trait;
 use lock_lab::{ControlPlane, Data, KUBE_APISERVER, Server};
 use lock_matrix::DateShift;
@@ -118,7 +118,7 @@ impl Servers for Cluster {
         let (api_servers, members): (Vec<usize>, Vec<usize>) = servers.iter().partition(|index| **index < API_SERVERS);
         try_join_all(members.iter().map(|index| self.all()[*index].restart(Data::Kept))).await?;
         try_join_all(api_servers.iter().map(|index| self.all()[*index].restart(Data::Kept))).await?;
-        join_all(api_servers.iter().map(|index| self.plane.wait_until_ready(*index))).await;
+        try_join_all(api_servers.iter().map(|index| self.plane.wait_until_ready(*index))).await?;
         Ok(())
     }
 }

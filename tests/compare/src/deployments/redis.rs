@@ -1,8 +1,10 @@
 use std::net::SocketAddr;
+use std::time::Duration;
 
 use lock_core::async_trait;
 use lock_lab::{Probe, REDIS, Server, WallClocks, redis};
 use redis::AsyncConnectionConfig;
+use tokio::time::sleep;
 
 use super::Deployment;
 use crate::servers::Servers;
@@ -39,6 +41,11 @@ pub(super) fn replication_commands(is_stopped: bool) -> &'static [&'static str] 
 /// Writes a snapshot on each server, which it loads when it restarts.
 pub(super) async fn save(servers: &[Server]) -> Played {
     for server in servers {
+        // SAVE fails while the server still sends a snapshot to a new replica.
+        let is_idle = Probe::new("INFO persistence\r\nQUIT\r\n", "rdb_bgsave_in_progress:0");
+        while !is_idle.succeeds(server.address()).await {
+            sleep(Duration::from_millis(20)).await;
+        }
         command(server, &["SAVE"]).await?;
     }
     Ok(())

@@ -1,3 +1,4 @@
+use std::io;
 use std::net::SocketAddr;
 use std::time::Duration;
 
@@ -52,6 +53,9 @@ const DEFAULT_DOWN_AFTER: Duration = Duration::from_secs(30);
 
 /// Outlasts a failover after [`DOWN_AFTER`], and a resynchronization of the replicas.
 const RECOVERY_TTL: Duration = Duration::from_secs(6);
+
+/// Outlasts a failover with the default timing. The sentinels give up if the replicas were disconnected for too long.
+const FAILOVER_TIMEOUT: Duration = Duration::from_secs(90);
 
 #[derive(Debug)]
 struct Monitored {
@@ -145,7 +149,8 @@ impl Servers for Monitored {
 
     async fn fail_over(&self) -> Played<Option<Vec<SocketAddr>>> {
         self.kill(0)?;
-        self.group.wait_for_failover(0).await;
+        let promotion = timeout(FAILOVER_TIMEOUT, self.group.wait_for_failover(0)).await;
+        promotion.map_err(|_| io::Error::other("the sentinels promoted no replica; run fewer jobs"))?;
         // Without it, there is no second replica. The sentinels demote it after about 10 s.
         self.all()[0].restart(Data::Kept).await?;
         Ok(None)

@@ -14,7 +14,7 @@ const LINE: usize = 15;
 const PADDING: usize = 9;
 
 /// The left edges of the columns.
-const SETTINGS: usize = 108;
+const SETTINGS: usize = 114;
 const GRADES: usize = 306;
 const COSTS: usize = GRADES + FAULT_GROUPS.len() * GRADE_WIDTH;
 
@@ -22,8 +22,8 @@ const GRADE_WIDTH: usize = 46;
 const COST_WIDTH: usize = 49;
 
 /// How many characters fit into a line, in the widest common font.
-const SETTINGS_CHARACTERS: usize = 30;
-const NOTE_CHARACTERS: usize = 132;
+const SETTINGS_CHARACTERS: usize = 28;
+const NOTE_CHARACTERS: usize = 140;
 
 /// The left edge of each grade in the legend.
 const LEGEND: [usize; Grade::ALL.len()] = [8, 104, 326, 452, 560];

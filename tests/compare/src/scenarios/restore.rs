@@ -27,6 +27,8 @@ async fn play(s: &Stage) -> Played {
     holder.acquires().await?;
     holder.reads().await?;
     s.partitions_during_recovery(&holder)?;
+    // The clock of S3 advances in seconds, and no real restore takes less than one.
+    s.passes(s.ttl() / 25).await;
     s.restore(&backup).await?;
     ensure_lease_remains(s, &holder)?;
 
