@@ -204,7 +204,10 @@ mod tests {
 
         report.cells.retain(|cell| cell.name() != "S12-zookeeper");
         assert_eq!(report.assess("zookeeper", CLOCK_JUMP).grade, Grade::Untested);
-        report.cells.push(Cell { played: 1, troubles: vec!["timed out".to_owned()], ..Cell::new("S12", "zookeeper") });
+        let mut incomplete = Cell::new("S12", "zookeeper");
+        incomplete.played = 1;
+        incomplete.troubles.push("timed out".to_owned());
+        report.cells.push(incomplete);
         assert_eq!(report.assess("zookeeper", CLOCK_JUMP).grade, Grade::Untested);
     }
 

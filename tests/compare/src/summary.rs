@@ -180,9 +180,14 @@ mod tests {
 
     #[test]
     fn waits_are_for_the_default_ttl_or_in_ttls() {
-        let mut report = Report::published();
-        assert_eq!(report.wait("S4", "redis"), "30 s");
-        report.cells_at_defaults.clear();
-        assert_eq!(report.wait("S4", "redis"), "1.0 TTL");
+        let waited = |millis| {
+            let mut cell = Cell::new("S4", "redis");
+            cell.outages_ms.push(millis);
+            vec![cell]
+        };
+        let mut report = Report { ttl_ms: 2000, cells: waited(1400.0), ..Report::default() };
+        assert_eq!(report.wait("S4", "redis"), "0.7 TTL");
+        report.cells_at_defaults = waited(29_300.0);
+        assert_eq!(report.wait("S4", "redis"), "29 s");
     }
 }
