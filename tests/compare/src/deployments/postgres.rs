@@ -107,6 +107,8 @@ impl Servers for Replicated {
     }
 
     async fn stop_replication(&self) -> Played<bool> {
+        // A release does not wait for its commit, and the standby receives only what has been flushed.
+        query(&self.servers[0], "CHECKPOINT").await?;
         wait_for_standby(&self.servers[0]).await?;
         self.replication.black_hole();
         Ok(true)

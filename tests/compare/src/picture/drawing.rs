@@ -24,7 +24,11 @@ fn svg(title: &str, lines: &[Line], style: &Markup) -> Markup {
     let moments = moments::of(&scene);
     let (Some(first), Some(last)) = (moments.first(), moments.last()) else { return html!() };
     let (begin, end) = (first.at, last.at);
-    let time = |at: BootTime| format!("{:.2}", at.since(begin).as_secs_f64());
+    let time = |at: BootTime| {
+        let seconds = at.since(begin).as_secs_f64();
+        // The column has room for five characters.
+        if seconds < 99.99 { format!("{seconds:.2}") } else { format!("{seconds:.1}") }
+    };
     let words: Vec<_> = moments.iter().map(|moment| format!("{} s: {}", time(moment.at), moment.says)).collect();
     let bars = bars::of(&scene, end);
     let layout = Layout::new(moments, &bars);
