@@ -247,8 +247,8 @@ impl Stage {
         Ok(())
     }
 
-    /// Partitions `holder` from the servers, if there are any. Otherwise it might be notified of a lost lock just before
-    /// the next grant, which would hide that two clients can hold it.
+    /// Partitions `holder` from the servers, if there are any. Otherwise it might be notified of a lost lock just
+    /// before the next grant, which would hide that two clients can hold it.
     pub fn partitions_during_recovery(&self, holder: &Worker) -> Played {
         if self.servers.all().is_empty() { Ok(()) } else { holder.network().breaks() }
     }

@@ -12,8 +12,8 @@ use rslock::{Lock, LockManager};
 use super::redlock::timestamp_token;
 
 /// An extension that misses a majority deletes the lock and then retries, while the holder's lease is still valid.
-const ASSUMPTION: &str = "the servers keep their data (no restart, flush or eviction), no server's clock is set forward, \
-                          every server responds to each extension, and the clients' clocks agree";
+const ASSUMPTION: &str = "the servers keep their data (no restart, flush or eviction), no server's clock is set \
+                          forward, every server responds to each extension, and the clients' clocks agree";
 
 /// The crate rslock with its default settings. It has no fencing tokens, so the time serves as one.
 #[derive(Debug)]

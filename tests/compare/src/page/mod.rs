@@ -76,7 +76,8 @@ impl Report {
                     "The scenarios ran with "
                     code { "lock-compare run --trials " (self.trials) " --seed " (self.seed) } " and a TTL of "
                     (self.ttl_ms / 1000) " s, or up to 30 s where a holder has to outlast a recovery. "
-                    "Lock delays and takeover delays lasted one TTL. Each timeline shows the trial that violated the most rules."
+                    "Lock delays and takeover delays lasted one TTL. "
+                    "Each timeline shows the trial that violated the most rules."
                 }
             }
             ul {
