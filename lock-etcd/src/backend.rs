@@ -13,6 +13,7 @@ use crate::connection::handshake::Dialer;
 use crate::keys::Keys;
 use crate::lease::Leases;
 use crate::protocol::concurrency_limit::ConcurrencyLimit;
+use crate::protocol::extension_batch::ExtensionBatches;
 use crate::protocol::{acquire, extend, release};
 use crate::store::Store;
 use crate::watermark::LastValues;
@@ -21,7 +22,8 @@ use crate::{EtcdConfig, inspect, list, preflight, watch, watermark};
 /// A lock backend that stores locks in an etcd cluster.
 pub struct EtcdBackend {
     store: Store,
-    leases: Leases,
+    leases: Arc<Leases>,
+    extensions: ExtensionBatches,
     acquire_limit: ConcurrencyLimit,
     last_watermarks: LastValues,
 }
@@ -35,9 +37,10 @@ impl EtcdBackend {
     pub fn new(config: EtcdConfig) -> Self {
         let keys = Keys::new(&config.prefix);
         let cluster = Arc::new(Cluster::new(&config.servers, Dialer::new(config.access, keys.probe())));
-        let leases = Leases::new(Arc::clone(&cluster));
+        let leases = Arc::new(Leases::new(Arc::clone(&cluster)));
         Self {
             store: Store { cluster, keys },
+            extensions: ExtensionBatches::new(Arc::clone(&leases)),
             leases,
             acquire_limit: ConcurrencyLimit::new(),
             last_watermarks: LastValues::default(),
@@ -84,7 +87,7 @@ impl Backend for EtcdBackend {
     }
 
     async fn extend(&self, claim: &Claim) -> Result<Extension> {
-        extend::extend(&self.store, &self.leases, claim).await
+        extend::extend(&self.store, &self.leases, &self.extensions, claim).await
     }
 
     async fn release(&self, claim: &Claim) -> Result<Release> {

@@ -82,8 +82,6 @@ pub(crate) fn message(error: &ClientError) -> String {
 pub(crate) fn none_if_lease_not_found<T>(result: ClientResult<T>) -> ClientResult<Option<T>> {
     match result {
         Err(ClientError::GRpcStatus(status)) if code(&status) == Code::NotFound => Ok(None),
-        // etcd-client returns this when the server reports that the lease has no TTL left.
-        Err(ClientError::LeaseKeepAliveError(_)) => Ok(None),
         result => result.map(Some),
     }
 }

@@ -1,43 +1,54 @@
 //! Reads a lock's queue, which consists of its keys in the order of their creation.
-use etcd_client::{GetOptions, GetResponse, ResponseHeader, SortOrder, SortTarget, TxnOp};
+use etcd_client::{GetOptions, GetResponse, ResponseHeader, SortOrder, SortTarget};
 use lock_core::{Claim, LockName, Mode, Result};
 
 use crate::keys::{Entry, Keys};
 use crate::store::Store;
 
-/// The first entry in a lock's queue that is a claim's own, or conflicts with it.
-pub(crate) enum Head {
-    None,
-    Claim(Entry),
-    /// The first key is unrelated data with the same prefix, so only the whole queue shows the first claim.
+/// The last conflicting entry ahead of a claim. The claim cannot acquire the lock before this key is deleted.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Predecessor {
+    pub(crate) owner: String,
+    pub(crate) revision: i64,
+}
+
+impl Predecessor {
+    /// Returns the predecessor of a claim in `mode`, given the entries ahead of it from the last to the first.
+    pub(crate) fn among(mut ahead: impl Iterator<Item = Entry>, mode: Mode) -> Option<Self> {
+        let entry = ahead.find(|entry| entry.mode.conflicts_with(mode))?;
+        Some(Self { owner: entry.owner, revision: entry.revision })
+    }
+}
+
+/// What one read shows of the keys ahead of a claim.
+pub(crate) enum Ahead {
+    NoConflict,
+    Conflict(Predecessor),
+    /// The last key is unrelated data with the same prefix, so only the whole queue shows the predecessor.
     OtherData,
 }
 
-impl Head {
-    /// Returns the operation that reads a claim's head. For a reader, it reads the whole queue.
+impl Ahead {
+    /// Returns the options for reading the last key of a queue, or for a reader all of them.
     ///
     /// The server scans all keys that the queue has had since the last compaction, so a request does this only once.
-    pub(crate) fn read(keys: &Keys, claim: &Claim) -> TxnOp {
-        let options = if claim.mode == Mode::Shared { in_order() } else { in_order().with_limit(1) };
-        TxnOp::get(keys.queue(&claim.name), Some(options))
+    pub(crate) fn options(claim: &Claim) -> GetOptions {
+        let options = sorted(SortOrder::Descend);
+        if claim.mode == Mode::Shared { options } else { options.with_limit(1) }
     }
 
     pub(crate) fn parse(keys: &Keys, claim: &Claim, response: &GetResponse) -> Self {
-        if claim.mode == Mode::Shared {
-            let owner = claim.owner.to_string();
-            let first = entries(keys, response).find(|it| it.mode.conflicts_with(claim.mode) || it.owner == owner);
-            return first.map_or(Self::None, Self::Claim);
-        }
-        match response.kvs().first() {
-            None => Self::None,
-            Some(kv) => keys.entry(kv).map_or(Self::OtherData, |(_, entry)| Self::Claim(entry)),
+        match Predecessor::among(entries(keys, response), claim.mode) {
+            Some(predecessor) => Self::Conflict(predecessor),
+            None if claim.mode == Mode::Shared || response.kvs().is_empty() => Self::NoConflict,
+            None => Self::OtherData,
         }
     }
 }
 
 /// Returns all entries of a lock's queue in order, and the revision at which they were read.
 pub(crate) async fn read(store: &Store, name: &LockName) -> Result<(Vec<Entry>, i64)> {
-    let response = store.get(store.keys.queue(name).as_bytes(), &in_order()).await?;
+    let response = store.get(store.keys.queue(name).as_bytes(), &sorted(SortOrder::Ascend)).await?;
     Ok((entries(&store.keys, &response).collect(), response.header().map_or(0, ResponseHeader::revision)))
 }
 
@@ -56,6 +67,6 @@ fn entries(keys: &Keys, response: &GetResponse) -> impl Iterator<Item = Entry> {
     response.kvs().iter().filter_map(|kv| keys.entry(kv)).map(|(_, entry)| entry)
 }
 
-fn in_order() -> GetOptions {
-    GetOptions::new().with_sort(SortTarget::Create, SortOrder::Ascend).with_prefix()
+fn sorted(order: SortOrder) -> GetOptions {
+    GetOptions::new().with_sort(SortTarget::Create, order).with_prefix()
 }

@@ -29,6 +29,12 @@ impl Store {
         Ok(self.get(key.as_bytes(), &GetOptions::new()).await?.take_kvs().pop())
     }
 
+    /// Reads several keys with one request.
+    pub(crate) async fn get_each(&self, keys: &[String]) -> Result<Vec<Option<KeyValue>>> {
+        let response = self.transact(read_keys(keys), HEDGE_DELAY).await?;
+        Ok(response.map(|response| found_keys(&response.value)).unwrap_or_default())
+    }
+
     /// Executes a transaction atomically. Returns `None`, with no effect, if it puts a key whose lease has expired.
     pub(crate) async fn transact(&self, txn: Txn, hedge_delay: Duration) -> Result<TxnOutcome> {
         let Response { value, was_resent } = self.cluster.request(hedge_delay, |to| send_txn(to, txn.clone())).await?;
@@ -43,6 +49,16 @@ pub(crate) async fn send_txn(connection: Arc<Connection>, txn: Txn) -> ClientRes
 /// Returns the operation that reads one key. Claims are never read with `keys_only`, since etcd 3.7 omits the lease.
 pub(crate) fn read_key(key: &str) -> TxnOp {
     TxnOp::get(key, None)
+}
+
+/// Returns a transaction that reads each key.
+pub(crate) fn read_keys(keys: &[String]) -> Txn {
+    Txn::new().and_then(Vec::from_iter(keys.iter().map(|key| read_key(key))))
+}
+
+/// Returns the result of [`read_keys`] for each key.
+pub(crate) fn found_keys(response: &TxnResponse) -> Vec<Option<KeyValue>> {
+    reads(response).into_iter().map(|mut read| read.take_kvs().pop()).collect()
 }
 
 /// Returns the results of the reads in a transaction.

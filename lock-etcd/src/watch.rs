@@ -1,6 +1,7 @@
 //! Notifies waiters, holders and observers of a change in a lock's queue.
 //!
 //! Each held lock has a watch. So whatever a holder does not need while it waits is boxed, to keep its future small.
+use std::future::pending;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -10,7 +11,8 @@ use tokio::time::sleep;
 
 use crate::connection::Connection;
 use crate::connection::watch_multiplexer::Event;
-use crate::queue;
+use crate::protocol::ClaimState;
+use crate::queue::{self, Predecessor};
 use crate::store::Store;
 
 /// The range of the backoff between attempts to create a watch. The first retry is immediate.
@@ -72,34 +74,47 @@ async fn watch_grant(store: &Store, connection: &Connection, claim: &Claim) -> R
     Ok(())
 }
 
-/// Watches the claim's own key and the last conflicting one before it. A watch on the whole queue would wake every
-/// waiter whenever one leaves.
+/// Watches the claim's own key and its predecessor. A watch on the whole queue would wake every waiter whenever one
+/// leaves.
+///
+/// The predecessor may leave the queue without acquiring the lock. Only a read shows that, and the claim's next request
+/// is one, so this returns anyway.
 async fn watch_turn(store: &Store, connection: &Connection, claim: &Claim) -> Result<()> {
-    let mut own = connection.watches.watch(&store.keys.claim(claim)).await?;
+    let Some(place) = &claim.place else { return watch_until_free(store, connection, claim).await };
+    let Some((_, Some(predecessor))) = ClaimState::from_place(place) else { return Ok(()) };
+    let keys = [store.keys.claim(claim), store.keys.queue(&claim.name) + &predecessor.owner];
+    let watches = &connection.watches;
+    let (mut own, mut ahead) = tokio::try_join!(watches.watch(&keys[0]), watches.watch(&keys[1]))?;
+    let was_deleted = async {
+        // This read detects any change from before the watches were created.
+        match &store.get_each(&keys).await?[..] {
+            [Some(_), Some(kv)] if kv.create_revision() == predecessor.revision => pending().await,
+            _ => Ok(()),
+        }
+    };
+    tokio::select! {
+        _ = ahead.has_occurred() => Ok(()),
+        _ = own.has_occurred() => Ok(()),
+        result = was_deleted => result,
+    }
+}
+
+/// Waits until the queue has no entry that conflicts with a claim outside of it.
+async fn watch_until_free(store: &Store, connection: &Connection, claim: &Claim) -> Result<()> {
     let owner = claim.owner.to_string();
     loop {
-        let (claims, _) = queue::read(store, &claim.name).await?;
-        let ahead = match claims.iter().position(|entry| entry.owner == owner) {
-            Some(position) => position,
-            None if claim.place.is_none() => claims.len(),
-            // The claim's key was deleted.
-            None => return Ok(()),
-        };
-        let mut conflicting = claims[..ahead].iter().filter(|entry| entry.mode.conflicts_with(claim.mode));
-        let Some(last) = conflicting.next_back() else { return Ok(()) };
-        let is_only_one = conflicting.next().is_none();
+        let (mut ahead, _) = queue::read(store, &claim.name).await?;
+        // A request whose response was lost may have put the claim's key.
+        ahead.truncate(ahead.iter().position(|entry| entry.owner == owner).unwrap_or(ahead.len()));
+        let is_only_one = ahead.len() == 1;
+        let Some(last) = Predecessor::among(ahead.into_iter().rev(), claim.mode) else { return Ok(()) };
         let key = store.keys.queue(&claim.name) + &last.owner;
-        let mut before = connection.watches.watch(&key).await?;
-        if store.get_one(&key).await?.is_none_or(|kv| kv.create_revision() != last.revision) {
-            continue;
-        }
-        tokio::select! {
-            _ = before.has_occurred() => {}
-            _ = own.has_occurred() => return Ok(()),
-        }
-        // With several claims ahead, the watched one may have left the queue while another one holds the lock.
-        if is_only_one || connection.watches.has_ended() {
-            return Ok(());
+        let mut watched = connection.watches.watch(&key).await?;
+        if store.get_one(&key).await?.is_some_and(|kv| kv.create_revision() == last.revision) {
+            let has_occurred = watched.has_occurred().await;
+            if is_only_one || !has_occurred {
+                return Ok(());
+            }
         }
     }
 }

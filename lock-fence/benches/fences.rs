@@ -3,8 +3,6 @@
 //! Run `cargo bench -p lock-fence --all-features --bench fences`, with `weed` on the path and `TMPDIR` on a disk.
 #![allow(clippy::unwrap_used, reason = "a benchmark that fails")]
 
-#[path = "../../tests/lab/benches/entry/mod.rs"]
-mod entry;
 #[expect(dead_code, reason = "shared with the tests")]
 #[path = "../tests/stores/resource.rs"]
 mod resource;
@@ -27,7 +25,12 @@ const TURNS: usize = 501;
 const DELAY: Duration = Duration::from_millis(100);
 
 fn main() {
-    entry::run(|| Runtime::new().unwrap().block_on(benchmark()));
+    // A build with debug assertions is linted in full, but no code is generated for it.
+    if cfg!(debug_assertions) {
+        eprintln!("skipped: benchmarks do not run with debug assertions; use `cargo bench`");
+    } else if std::env::args().any(|argument| argument == "--bench") {
+        Runtime::new().unwrap().block_on(benchmark());
+    }
 }
 
 async fn benchmark() {

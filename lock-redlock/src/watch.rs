@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
-use lock_core::{Claim, Watching};
+use lock_core::{Claim, Mode, Watching};
 use tokio::time::sleep;
 
 use crate::broadcast::Servers;
@@ -30,5 +30,11 @@ pub(crate) async fn watch<I: Instance>(servers: &Servers<I>, acquirer: &Acquirer
     // servers are back.
     if what == Watching::Turn && acquirer.lacks_quorum() {
         sleep(NO_QUORUM_DELAY).await;
+    } else if what == Watching::Turn && claim.may_queue && claim.mode == Mode::Exclusive {
+        // Without the queue, each release wakes all waiters.
+        let delay = acquirer.collisions.delay_after_release(claim.owner);
+        if !delay.is_zero() {
+            sleep(delay).await;
+        }
     }
 }

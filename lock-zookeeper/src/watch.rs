@@ -56,7 +56,7 @@ pub(crate) async fn watch_holder(sessions: &SessionPool, root: &str, name: &Lock
     }
 }
 
-/// Watches the claim's own znode and the last conflicting one before it. A watch on the whole queue would wake every
+/// Watches the claim's own znode and one conflicting znode ahead of it. A watch on the whole queue would wake every
 /// waiter whenever one leaves.
 async fn wait_for_turn(queue: &Queue<'_>, claim: &Claim, own: Option<&ClaimZnode>) -> Result<()> {
     let own_deleted = async {
@@ -70,18 +70,27 @@ async fn wait_for_turn(queue: &Queue<'_>, claim: &Claim, own: Option<&ClaimZnode
             let claims = queue.order(queue.list().await?).await?;
             let position = claims.iter().position(|name| own.is_some_and(|own| *name == own.name));
             let mut ahead = conflicting(&claims[..position.unwrap_or(claims.len())], claim.mode);
-            let Some(predecessor) = ahead.next_back() else { return Ok(()) };
-            let is_only_one = ahead.next().is_none();
-            let next = own.filter(|_| is_only_one && position.is_some() && !may_downgrade(predecessor));
+            let Some(predecessor) = ahead.next_back() else {
+                if let Some(own) = own.filter(|_| position.is_some()) {
+                    queue.session.handoff.mark_first(own.czxid);
+                }
+                return Ok(());
+            };
+            if let Some(second_last) = ahead.next_back() {
+                // The queue is then listed again while the predecessor holds the lock, which speeds up the hand-off.
+                wait_for_deletion(queue, second_last).await?;
+                if queue.session.has_ended() {
+                    return Ok(());
+                }
+                continue;
+            }
+            let next = own.filter(|_| position.is_some() && !may_downgrade(predecessor));
             let _expected = next.map(|_| queue.session.handoff.expect());
             let is_deleted = wait_for_deletion(queue, predecessor).await?;
             if let Some(own) = next.filter(|_| is_deleted) {
                 queue.session.handoff.mark_first(own.czxid);
             }
-            // If other claims were ahead, the predecessor may have left the queue without acquiring the lock.
-            if is_only_one || queue.session.has_ended() {
-                return Ok(());
-            }
+            return Ok(());
         }
     };
     tokio::select! {

@@ -1,9 +1,11 @@
 //! A gRPC connection to one member, which replaces its auth token when the member rejects it.
 pub(crate) mod authentication;
 pub(crate) mod handshake;
+mod keep_alive;
 mod single_flight;
 pub(crate) mod watch_multiplexer;
 
+use std::collections::HashSet;
 use std::sync::{Arc, Once};
 
 use etcd_client::{Client, KvClient};
@@ -71,6 +73,12 @@ impl Connection {
     /// Returns a client without a size limit: a read can have any number of keys, and unrelated data of any size.
     pub(crate) fn kv(&self) -> KvClient {
         self.client.kv_client().max_decoding_message_size(usize::MAX)
+    }
+
+    /// Renews the leases with these IDs, and returns the IDs of those that still exist.
+    pub(crate) async fn keep_alive(&self, ids: HashSet<i64>) -> ClientResult<HashSet<i64>> {
+        let token = lock(&self.token).clone();
+        Ok(keep_alive::keep_alive(self.channel.clone(), token, ids).await?)
     }
 
     pub(crate) fn auth(&self) -> Auth {

@@ -1,6 +1,7 @@
 //! Grants, renews and revokes etcd leases. The server deletes a lease's keys when it expires or is revoked.
 mod pool;
 
+use std::collections::HashSet;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
@@ -30,6 +31,13 @@ pub(crate) struct Leases {
     pub(crate) pool: LeasePool,
     for_tombstones: Mutex<Option<Lease>>,
     revocations: TaskTracker,
+}
+
+/// The result of [`Leases::renew_and_transact`].
+pub(crate) struct Renewal {
+    /// The IDs of the leases that were renewed. The others have expired, or may have.
+    pub(crate) renewed: HashSet<i64>,
+    pub(crate) response: TxnOutcome,
 }
 
 impl Leases {
@@ -86,33 +94,39 @@ impl Leases {
         self.for_tombstones.lock().await.take();
     }
 
-    /// Renews a lease and executes a transaction concurrently. Returns `None` if the lease has expired, or may have.
+    /// Renews the leases of claims with this TTL, and executes a transaction concurrently.
     ///
     /// Both go to the same member. One that does not know yet that it is partitioned still renews leases, which proves
     /// nothing, but no transaction succeeds there.
-    pub(crate) async fn renew_and_transact(&self, claim: &Claim, lease: Lease, txn: Txn) -> Result<TxnOutcome> {
+    pub(crate) async fn renew_and_transact(&self, ttl: Duration, leases: &[Lease], txn: Txn) -> Result<Renewal> {
         let attempts = AtomicUsize::new(0);
-        let response = self.cluster.request(hedge_delay(claim.ttl), async |connection| {
+        let response = self.cluster.request(hedge_delay(ttl), async |connection| {
             attempts.fetch_add(1, Ordering::Relaxed);
             let sent_at = self.pool.clock.now();
             let transaction = send_txn(Arc::clone(&connection), txn.clone());
-            let (is_renewed, response) = tokio::try_join!(self.keep_alive(&connection, lease), transaction)?;
-            if is_renewed {
-                self.pool.record_renewal(lease, sent_at);
+            let (renewed, response) = tokio::try_join!(self.keep_alive(&connection, leases), transaction)?;
+            for lease in leases.iter().filter(|lease| renewed.contains(&lease.id)) {
+                self.pool.record_renewal(*lease, sent_at);
             }
-            Ok(response.filter(|_| is_renewed))
+            Ok((renewed, response))
         });
         // The server may have rejected the renewal and still applied the transaction.
-        let value = response.await.map_err(Error::with_possible_effect)?.value;
-        Ok(value.map(|value| Response { value, was_resent: attempts.into_inner() > 1 }))
+        let (renewed, response) = response.await.map_err(Error::with_possible_effect)?.value;
+        let was_resent = attempts.into_inner() > 1;
+        Ok(Renewal { renewed, response: response.map(|value| Response { value, was_resent }) })
     }
 
-    /// Sends a keep-alive, and returns whether its response proves a renewal.
-    async fn keep_alive(&self, connection: &Connection, lease: Lease) -> ClientResult<bool> {
-        let since = self.pool.start_keep_alive(lease);
-        let response = none_if_lease_not_found(connection.client.lease_client().keep_alive(lease.id).await)?;
-        let is_timely = response.is_some() && self.pool.finish_keep_alive(lease, since);
-        Ok(is_timely && self.pool.freshness(lease) != Freshness::MaybeExpired)
+    /// Sends keep-alives, and returns the IDs of the leases whose responses prove a renewal.
+    async fn keep_alive(&self, connection: &Connection, leases: &[Lease]) -> ClientResult<HashSet<i64>> {
+        let pending_since = Vec::from_iter(leases.iter().map(|lease| self.pool.start_keep_alive(*lease)));
+        let mut renewed = connection.keep_alive(leases.iter().map(|lease| lease.id).collect()).await?;
+        for (&lease, since) in leases.iter().zip(pending_since) {
+            let is_timely = self.pool.finish_keep_alive(lease, since);
+            if !is_timely || self.pool.freshness(lease) == Freshness::MaybeExpired {
+                renewed.remove(&lease.id);
+            }
+        }
+        Ok(renewed)
     }
 
     /// Revokes a lease without keys, which otherwise expires. No caller needs the result.

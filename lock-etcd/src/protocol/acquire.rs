@@ -1,12 +1,12 @@
 //! Acquires a lock: puts the claim's key into the queue, and checks whether a conflicting key is ahead of it.
-use etcd_client::{Compare, CompareOp, PutOptions, ResponseHeader, Txn, TxnOp};
+use etcd_client::{Compare, CompareOp, GetOptions, KeyValue, PutOptions, ResponseHeader, Txn, TxnOp};
 use lock_core::{Attempt, Claim, Contention, Error, ErrorKind, FencingToken, Grant, Mode, Result};
 
 use super::{ClaimState, MAX_TRIES, grant_time, release};
 use crate::cluster::{HEDGE_DELAY, hedge_delay};
 use crate::keys::{Keys, value};
 use crate::lease::{Freshness, Lease, Leases, revoke};
-use crate::queue::{self, Head};
+use crate::queue::{self, Ahead, Predecessor};
 use crate::store::{Store, TxnOutcome, read_key, reads, unexpected};
 
 pub(crate) async fn acquire(store: &Store, leases: &Leases, claim: &Claim) -> Result<Attempt> {
@@ -27,14 +27,15 @@ struct Acquire<'a> {
 
 impl Acquire<'_> {
     async fn run(&mut self) -> Result<Attempt> {
-        let mut known = self.claim.place.as_ref().and_then(ClaimState::from_place);
+        let mut known = ClaimState::of(self.claim);
+        let is_waiting = known.is_some() && self.claim.token.is_none() && !self.claim.unsure;
         for tries in 0..MAX_TRIES {
             if known.is_none() && (self.claim.unsure || tries > 0) {
                 known = ClaimState::recover(self.store, self.leases, self.claim).await?;
             }
             self.in_doubt |= known.is_some_and(|state| state.in_doubt);
             let attempt = match known.take() {
-                Some(state) => self.recheck(state).await?,
+                Some(state) => self.recheck(state, is_waiting && tries == 0).await?,
                 None => self.enqueue(tries == 0).await?,
             };
             if let Some(attempt) = attempt {
@@ -44,20 +45,24 @@ impl Acquire<'_> {
         Err(Error::new(ErrorKind::Unavailable, "the lock's keys or lease changed during every attempt to acquire it"))
     }
 
-    /// Checks the position of a claim that already has a key. Returns `None` if the key is missing.
-    async fn recheck(&self, state: ClaimState) -> Result<Option<Attempt>> {
+    /// Checks the position of a claim that already has a key. Returns `None` if the key is missing. If the read
+    /// `may_be_local`, the member can respond without a quorum.
+    async fn recheck(&self, state: ClaimState, may_be_local: bool) -> Result<Option<Attempt>> {
         let Self { store, leases, claim, .. } = *self;
         let may_have_expired = leases.pool.freshness(state.lease) == Freshness::MaybeExpired;
         let state = if may_have_expired { state.replace_lease(store, leases, claim).await? } else { Some(state) };
         let Some(state) = state else { return Ok(None) };
         let freshness = leases.pool.freshness(state.lease);
-        let txn = Txn::new().and_then([read_key(&store.keys.claim(claim)), Head::read(&store.keys, claim)]);
+        // A claim that is first stays first, so a member's own state can prove it. A force-release that the member has
+        // not applied yet acts like one just after the grant. Only a renewal needs the confirmation of a quorum.
+        let is_local = may_be_local && freshness == Freshness::Recent;
+        let txn = recheck_txn(&store.keys, claim, state.created, is_local);
         let Some(response) = self.transact(state.lease, freshness, txn).await? else { return Ok(None) };
         let reads = reads(&response.value);
-        let [own, head] = &reads[..] else { return Err(unexpected(&reads)) };
-        let Some(own) = own.kvs().first().filter(|own| own.lease() == state.lease.id) else { return Ok(None) };
-        let attempt =
-            self.decide(own.create_revision(), Head::parse(&store.keys, claim, head), state, freshness).await?;
+        let [own, ahead] = &reads[..] else { return Err(unexpected(&reads)) };
+        let is_unchanged = |own: &&KeyValue| own.lease() == state.lease.id && own.create_revision() == state.created;
+        let Some(own) = own.kvs().first().filter(is_unchanged) else { return Ok(None) };
+        let attempt = self.decide(Ahead::parse(&store.keys, claim, ahead), state, freshness).await?;
         if matches!(attempt, Attempt::Granted(_)) {
             grant_time::update(store, claim, own);
         }
@@ -77,35 +82,35 @@ impl Acquire<'_> {
             self.may_have_put = true;
             let Some(response) = response else { return Ok(None) };
             self.in_doubt |= response.was_resent;
-            let state = ClaimState { lease, in_doubt: self.in_doubt };
+            let in_doubt = self.in_doubt;
             let reads = reads(&response.value);
             if response.value.succeeded() {
                 let created = response.value.header().map_or(0, ResponseHeader::revision);
-                // The transaction does not read the head if its condition rules out other claims.
-                let head = reads.first().map_or(Head::None, |head| Head::parse(&store.keys, claim, head));
-                return self.decide(created, head, state, freshness).await.map(Some);
+                // The transaction reads nothing if its condition rules out other claims.
+                let ahead = reads.first().map_or(Ahead::NoConflict, |read| Ahead::parse(&store.keys, claim, read));
+                return self.decide(ahead, ClaimState { lease, created, in_doubt }, freshness).await.map(Some);
             }
-            let [tombstone, other] = &reads[..] else { return Err(unexpected(&reads)) };
-            match Head::parse(&store.keys, claim, other) {
-                Head::Claim(own) if own.owner == claim.owner.to_string() => {
-                    if own.lease == lease.id {
-                        // The request was resent, and its first copy has put the key.
-                        return self.recheck(state).await;
-                    }
-                    leases.recycle(claim, lease, state.in_doubt);
-                    return Ok(None);
+            let [tombstone, own, ahead] = &reads[..] else { return Err(unexpected(&reads)) };
+            if let Some(own) = own.kvs().first() {
+                if own.lease() == lease.id {
+                    // The request was resent, and its first copy has put the key.
+                    return self.recheck(ClaimState { lease, created: own.create_revision(), in_doubt }, false).await;
                 }
-                _ if !tombstone.kvs().is_empty() => {
-                    leases.recycle(claim, lease, state.in_doubt);
-                    let message = "the claim was already released; use a new owner ID to acquire the lock again";
-                    return Err(Error::new(ErrorKind::Unexpected, message));
-                }
-                Head::Claim(_) => return self.withdraw(state, false).await.map(Some),
+                leases.recycle(claim, lease, in_doubt);
+                return Ok(None);
+            }
+            if !tombstone.kvs().is_empty() {
+                leases.recycle(claim, lease, in_doubt);
+                let message = "the claim was already released; use a new owner ID to acquire the lock again";
+                return Err(Error::new(ErrorKind::Unexpected, message));
+            }
+            match Ahead::parse(&store.keys, claim, ahead) {
+                Ahead::Conflict(_) => return self.withdraw_without_key(lease).await.map(Some),
                 // A condition on the queue could fail again and again while other readers arrive.
-                Head::None if claim.mode == Mode::Shared => empty_at = None,
-                Head::None | Head::OtherData => match queue::read(store, &claim.name).await? {
+                Ahead::NoConflict if claim.mode == Mode::Shared => empty_at = None,
+                Ahead::NoConflict | Ahead::OtherData => match queue::read(store, &claim.name).await? {
                     (claims, revision) if claims.is_empty() => empty_at = Some(revision),
-                    _ => return self.withdraw(state, false).await.map(Some),
+                    _ => return self.withdraw_without_key(lease).await.map(Some),
                 },
             }
             freshness = leases.pool.freshness(lease);
@@ -116,58 +121,80 @@ impl Acquire<'_> {
     async fn transact(&self, lease: Lease, freshness: Freshness, txn: Txn) -> Result<TxnOutcome> {
         match freshness {
             Freshness::New | Freshness::Recent => self.store.transact(txn, hedge_delay(self.claim.ttl)).await,
-            Freshness::NeedsRenewal => self.leases.renew_and_transact(self.claim, lease, txn).await,
+            Freshness::NeedsRenewal => {
+                let renewal = self.leases.renew_and_transact(self.claim.ttl, &[lease], txn).await?;
+                if renewal.renewed.contains(&lease.id) { Ok(renewal.response) } else { Ok(None) }
+            }
             Freshness::MaybeExpired => Ok(None),
         }
     }
 
-    /// Grants the lock if no conflicting claim is ahead of the key that was `created` at this revision.
-    async fn decide(&self, created: i64, head: Head, state: ClaimState, freshness: Freshness) -> Result<Attempt> {
+    /// Grants the lock if no conflicting claim is ahead of the claim's key.
+    async fn decide(&self, ahead: Ahead, state: ClaimState, freshness: Freshness) -> Result<Attempt> {
         let Self { store, leases, claim, .. } = *self;
-        let is_first = match head {
-            Head::None => true,
-            Head::Claim(first) => first.revision == created,
-            Head::OtherData => queue::first(store, &claim.name).await?.is_some_and(|first| first.revision == created),
+        let predecessor = match ahead {
+            Ahead::NoConflict => None,
+            Ahead::Conflict(predecessor) => Some(predecessor),
+            Ahead::OtherData => {
+                let (mut entries, _) = queue::read(store, &claim.name).await?;
+                let Some(position) = entries.iter().position(|entry| entry.revision == state.created) else {
+                    return Err(Error::new(ErrorKind::Unavailable, "the claim's key was deleted during the acquire"));
+                };
+                Predecessor::among(entries.drain(..position).rev(), claim.mode)
+            }
         };
-        if is_first {
-            let token = FencingToken::new(created.unsigned_abs())?;
+        if predecessor.is_none() {
+            let token = FencingToken::new(state.created.unsigned_abs())?;
             token.check_rise(claim.above)?;
             let ttl = if freshness == Freshness::Recent { leases.pool.remaining(state.lease) } else { state.lease.ttl };
-            return Ok(Attempt::Granted(Grant::new(token, ttl).with_place(state.to_place())));
+            return Ok(Attempt::Granted(Grant::new(token, ttl).with_place(state.to_place(None))));
         }
-        if !claim.may_queue {
-            return self.withdraw(state, true).await;
+        if claim.may_queue {
+            return Ok(Attempt::Contended(Contention::new().with_place(state.to_place(predecessor.as_ref()))));
         }
-        Ok(Attempt::Contended(Contention::new().with_place(state.to_place())))
+        // A claim that may not queue must leave no key behind.
+        release::delete(store, leases, claim, state.in_doubt).await?;
+        leases.recycle(claim, state.lease, state.in_doubt);
+        Ok(Attempt::Contended(Contention::new()))
     }
 
-    /// Reports contention to a claim that may not queue, and must therefore leave no key behind.
-    async fn withdraw(&self, state: ClaimState, has_key: bool) -> Result<Attempt> {
-        if has_key {
-            release::delete(self.store, self.leases, self.claim, state.in_doubt).await?;
-        } else if state.in_doubt {
+    /// Reports contention to a claim that may not queue, and whose key was not put.
+    async fn withdraw_without_key(&self, lease: Lease) -> Result<Attempt> {
+        if self.in_doubt {
             // A request that arrives after the revocation cannot put the key.
-            revoke(&self.store.cluster, state.lease.id, HEDGE_DELAY).await?;
-            self.leases.pool.unassign(state.lease.id, self.claim.owner);
+            revoke(&self.store.cluster, lease.id, HEDGE_DELAY).await?;
+            self.leases.pool.unassign(lease.id, self.claim.owner);
         }
-        self.leases.recycle(self.claim, state.lease, state.in_doubt);
+        self.leases.recycle(self.claim, lease, self.in_doubt);
         Ok(Attempt::Contended(Contention::new()))
     }
 }
 
-/// Puts the claim's key at the end of the queue, and reads its [`Head`]. With `empty_at`, it does so only if no key is
-/// newer. If it does not, it reads the claim's tombstone, and its own key or its `Head`.
+/// Reads the claim's key, which was `created` at this revision, and what is [`Ahead`] of it. If it `is_local`, the
+/// member responds without a round trip to the others.
+fn recheck_txn(keys: &Keys, claim: &Claim, created: i64, is_local: bool) -> Txn {
+    let read = |key: String, options: GetOptions| {
+        TxnOp::get(key, Some(if is_local { options.with_serializable() } else { options }))
+    };
+    let ahead = Ahead::options(claim).with_max_create_revision(created - 1);
+    Txn::new().and_then([read(keys.claim(claim), GetOptions::new()), read(keys.queue(&claim.name), ahead)])
+}
+
+/// Puts the claim's key at the end of the queue, and reads what is [`Ahead`] of it. With `empty_at`, it does so only if
+/// no key is newer. If it does not, it reads the claim's tombstone, its key, and the end of the queue.
 fn put_txn(keys: &Keys, claim: &Claim, lease: Lease, empty_at: Option<i64>) -> Txn {
     let key = keys.claim(claim);
     let tombstone = keys.tombstone(claim.owner);
     let is_absent = |key: &str| Compare::create_revision(key, CompareOp::Equal, 0);
     let put = TxnOp::put(&*key, value(claim), Some(PutOptions::new().with_lease(lease.id)));
-    let head = Head::read(keys, claim);
-    let Some(empty_at) = empty_at else {
-        let txn = Txn::new().when([is_absent(&key), is_absent(&tombstone)]).and_then([head, put]);
-        return txn.or_else([read_key(&tombstone), read_key(&key)]);
+    let ahead = TxnOp::get(keys.queue(&claim.name), Some(Ahead::options(claim)));
+    let txn = match empty_at {
+        None => Txn::new().when([is_absent(&key), is_absent(&tombstone)]).and_then([ahead.clone(), put]),
+        // It is faster to compare all keys than to read the last one, and that is enough for a free lock.
+        Some(empty_at) => {
+            let none_newer = Compare::create_revision(keys.queue(&claim.name), CompareOp::Less, empty_at + 1);
+            Txn::new().when([is_absent(&tombstone), none_newer.with_prefix()]).and_then([put])
+        }
     };
-    // It is faster to compare all keys than to read the first one, and that is enough for a free lock.
-    let none_newer = Compare::create_revision(keys.queue(&claim.name), CompareOp::Less, empty_at + 1).with_prefix();
-    Txn::new().when([is_absent(&tombstone), none_newer]).and_then([put]).or_else([read_key(&tombstone), head])
+    txn.or_else([read_key(&tombstone), read_key(&key), ahead])
 }

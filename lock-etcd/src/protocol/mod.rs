@@ -2,6 +2,7 @@
 pub(crate) mod acquire;
 pub(crate) mod concurrency_limit;
 pub(crate) mod extend;
+pub(crate) mod extension_batch;
 mod grant_time;
 pub(crate) mod release;
 
@@ -12,6 +13,7 @@ use lock_core::{Claim, Place, Result};
 
 use crate::cluster::hedge_delay;
 use crate::lease::{Lease, Leases, time_to_live};
+use crate::queue::Predecessor;
 use crate::store::{Store, read_key, reads};
 
 /// How often a call starts over because of a concurrent change.
@@ -19,23 +21,37 @@ const MAX_TRIES: usize = 5;
 
 /// The state of a claim that has a key. The core keeps it between calls, as a [`Place`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-struct ClaimState {
+pub(crate) struct ClaimState {
     lease: Lease,
+    /// The revision that created the key.
+    created: i64,
     /// Whether a request of this claim may still arrive at one member, although another one has responded to it.
     in_doubt: bool,
 }
 
 impl ClaimState {
-    fn to_place(self) -> Place {
-        let suffix = if self.in_doubt { " late" } else { "" };
-        Place::new(format!("{:x} {}{suffix}", self.lease.id, self.lease.ttl.as_secs()))
+    /// A waiter's place also names its predecessor, which saves its watch a read of the queue.
+    fn to_place(self, predecessor: Option<&Predecessor>) -> Place {
+        let Self { lease: Lease { id, ttl }, created, in_doubt } = self;
+        let predecessor = predecessor.map(|it| format!(" {} {}", it.owner, it.revision)).unwrap_or_default();
+        Place::new(format!("{id:x} {} {created} {in_doubt}{predecessor}", ttl.as_secs()))
     }
 
-    fn from_place(place: &Place) -> Option<Self> {
+    fn of(claim: &Claim) -> Option<Self> {
+        Self::from_place(claim.place.as_ref()?).map(|(state, _)| state)
+    }
+
+    pub(crate) fn from_place(place: &Place) -> Option<(Self, Option<Predecessor>)> {
         let mut words = std::str::from_utf8(place.as_bytes()).ok()?.split(' ');
         let id = i64::from_str_radix(words.next()?, 16).ok()?;
         let ttl = Duration::from_secs(words.next()?.parse().ok()?);
-        Some(Self { lease: Lease { id, ttl }, in_doubt: words.next().is_some() })
+        let created = words.next()?.parse().ok()?;
+        let in_doubt = words.next()?.parse().ok()?;
+        let predecessor = match words.next() {
+            Some(owner) => Some(Predecessor { owner: owner.to_owned(), revision: words.next()?.parse().ok()? }),
+            None => None,
+        };
+        Some((Self { lease: Lease { id, ttl }, created, in_doubt }, predecessor))
     }
 
     /// Reads the state from the cluster, after a request of the claim got no response.
@@ -43,7 +59,7 @@ impl ClaimState {
         let Some(own) = store.get_one(&store.keys.claim(claim)).await? else { return Ok(None) };
         let Some((lease, _)) = time_to_live(&store.cluster, own.lease()).await? else { return Ok(None) };
         leases.pool.assign(lease, claim.owner);
-        Ok(Some(Self { lease, in_doubt: true }))
+        Ok(Some(Self { lease, created: own.create_revision(), in_doubt: true }))
     }
 
     /// Moves the claim's key to a new lease with the requested TTL. The key and its token stay the same.
@@ -76,10 +92,13 @@ mod tests {
     #[test]
     fn the_state_of_a_claim_round_trips_through_its_place() {
         for in_doubt in [false, true] {
-            let state = ClaimState { lease: Lease { id: 0x694d_81b4, ttl: Duration::from_secs(30) }, in_doubt };
-            assert_eq!(ClaimState::from_place(&state.to_place()), Some(state));
+            let lease = Lease { id: 0x694d_81b4, ttl: Duration::from_secs(30) };
+            let state = ClaimState { lease, created: 7, in_doubt };
+            for predecessor in [None, Some(Predecessor { owner: "1f".to_owned(), revision: 5 })] {
+                assert_eq!(ClaimState::from_place(&state.to_place(predecessor.as_ref())), Some((state, predecessor)));
+            }
         }
-        for place in ["", "x 30", "1f", "1f x"] {
+        for place in ["", "x 30", "1f", "1f x", "1f 30 7", "1f 30 7 true 2a"] {
             assert_eq!(ClaimState::from_place(&Place::new(place)), None, "{place:?}");
         }
     }

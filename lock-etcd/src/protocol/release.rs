@@ -11,7 +11,7 @@ use crate::lease::{Leases, time_to_live};
 use crate::store::{Store, unexpected};
 
 pub(crate) async fn release(store: &Store, leases: &Leases, claim: &Claim) -> Result<Release> {
-    let state = claim.place.as_ref().and_then(ClaimState::from_place);
+    let state = ClaimState::of(claim);
     let in_doubt = claim.unsure || state.is_some_and(|state| state.in_doubt);
     let Response { value: mut was_deleted, was_resent } = delete(store, leases, claim, in_doubt).await?;
     if let Some(ClaimState { lease, .. }) = state {

@@ -6,6 +6,7 @@ mod authentication;
 #[path = "../common/mod.rs"]
 mod common;
 mod credentials;
+mod extensions;
 mod grpc_relay;
 mod listing;
 mod neighbours;
@@ -38,6 +39,11 @@ fn main() -> ExitCode {
         waiting::a_holder_is_notified_immediately_when_its_key_is_deleted,
         waiting::a_waiter_acquires_after_a_compaction_a_reset_or_a_restart,
         waiting::a_grant_reports_the_ttl_that_the_server_granted,
+        waiting::a_waiter_in_a_long_queue_reads_once_to_watch_and_once_to_acquire,
+        waiting::a_waiter_whose_predecessor_gives_up_waits_for_the_holder,
+        waiting::a_waiter_whose_key_was_deleted_does_not_acquire_beside_a_later_claim,
+        extensions::concurrent_extensions_share_streams_and_each_gets_its_own_result,
+        extensions::the_extensions_of_a_rejected_batch_are_sent_alone,
         access::an_authentication_error_gives_the_reason_but_not_the_password,
         access::a_user_needs_permissions_only_on_the_prefix,
         access::holders_and_waiters_continue_when_they_have_to_authenticate_again,

@@ -238,7 +238,8 @@ pub(crate) async fn a_lease_is_reused_by_the_next_claim_and_revoked_on_close() {
     acquires(&backend, &mut first).await;
     assert_eq!(backend.release(&first).await.unwrap(), Release::Released);
     acquires(&backend, &mut second).await;
-    assert_eq!(second.place, first.place);
+    let key = etcd.plain.kv_client().get(format!("lock/second/{}", second.owner), None).await.unwrap();
+    assert_eq!(key.kvs()[0].lease(), lease);
     assert_eq!(backend.release(&first).await.unwrap(), Release::NotHeld);
     sleep(Duration::from_secs(1)).await;
     assert!(matches!(backend.extend(&second).await.unwrap(), Extension::Extended { .. }));

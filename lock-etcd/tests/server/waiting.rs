@@ -1,12 +1,15 @@
 //! Notifications by watches, recovery from interrupted watches, and the granted TTL.
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use etcd_client::DeleteOptions;
-use lock_core::{Backend, LockClient, LossReason};
+use lock_core::{Attempt, Backend, Claim, LockClient, LossReason, Watching};
 use lock_etcd::EtcdBackend;
 use lock_lab::{Relay, acquires, soon};
-use tokio::time::sleep;
+use lock_matrix::until;
+use tokio::time::{sleep, timeout};
 
+use crate::grpc_relay::{Difference, relay};
 use crate::support::{Etcd, LONG, claim, config};
 
 /// Field cases A5 and A35. The notification does not wait for the next extension, which is minutes away.
@@ -75,4 +78,69 @@ pub(crate) async fn a_grant_reports_the_ttl_that_the_server_granted() {
         guard.release().await.unwrap();
         backend.release(&claim).await.unwrap();
     }
+}
+
+/// Returns a claim that waits for the lock `a`.
+async fn enqueue(backend: &EtcdBackend) -> Claim {
+    let mut waiter = claim("a");
+    waiter.may_queue = true;
+    assert!(!retry(backend, &mut waiter).await);
+    waiter
+}
+
+/// Returns whether the lock was granted.
+async fn retry(backend: &EtcdBackend, claim: &mut Claim) -> bool {
+    (claim.token, claim.place) = match backend.try_acquire(claim).await.unwrap() {
+        Attempt::Granted(grant) => (Some(grant.token), grant.place),
+        Attempt::Contended(contention) => (None, contention.place),
+    };
+    claim.token.is_some()
+}
+
+pub(crate) async fn a_waiter_in_a_long_queue_reads_once_to_watch_and_once_to_acquire() {
+    static REQUESTS: AtomicUsize = AtomicUsize::new(0);
+    let etcd = Etcd::start().await;
+    let counted = relay(etcd.servers[0].address(), Difference::Delays(".KV/", Duration::ZERO, &REQUESTS)).await;
+    let backend = EtcdBackend::new(config([counted]));
+    let others = etcd.backend();
+    let mut holder = claim("a");
+    acquires(&others, &mut holder).await;
+    let ahead = [holder, enqueue(&others).await, enqueue(&others).await];
+    let mut waiter = enqueue(&backend).await;
+    REQUESTS.store(0, Ordering::Relaxed);
+    let release_all = async {
+        until(async || REQUESTS.load(Ordering::Relaxed) > 0).await;
+        for claim in &ahead {
+            others.release(claim).await.unwrap();
+        }
+    };
+    soon(async { tokio::join!(backend.watch(&waiter, Watching::Turn), release_all) }).await;
+    assert!(retry(&backend, &mut waiter).await);
+    assert_eq!(REQUESTS.load(Ordering::Relaxed), 2);
+}
+
+pub(crate) async fn a_waiter_whose_predecessor_gives_up_waits_for_the_holder() {
+    let etcd = Etcd::start().await;
+    let backend = etcd.backend();
+    let mut holder = claim("a");
+    acquires(&backend, &mut holder).await;
+    let predecessor = enqueue(&backend).await;
+    let mut waiter = enqueue(&backend).await;
+    backend.release(&predecessor).await.unwrap();
+    soon(backend.watch(&waiter, Watching::Turn)).await;
+    assert!(!retry(&backend, &mut waiter).await);
+    assert!(timeout(Duration::from_millis(300), backend.watch(&waiter, Watching::Turn)).await.is_err());
+    backend.release(&holder).await.unwrap();
+    soon(backend.watch(&waiter, Watching::Turn)).await;
+    assert!(retry(&backend, &mut waiter).await);
+}
+
+pub(crate) async fn a_waiter_whose_key_was_deleted_does_not_acquire_beside_a_later_claim() {
+    let etcd = Etcd::start().await;
+    let backend = etcd.backend();
+    acquires(&backend, &mut claim("a")).await;
+    let mut waiter = enqueue(&backend).await;
+    etcd.plain.kv_client().delete("lock/a/", Some(DeleteOptions::new().with_prefix())).await.unwrap();
+    acquires(&backend, &mut claim("a")).await;
+    assert!(!retry(&backend, &mut waiter).await);
 }

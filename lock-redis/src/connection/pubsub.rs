@@ -27,6 +27,8 @@ pub(crate) struct Received {
     /// Those other than `standby`, which starts a waiter's timer.
     pub(crate) immediate: u64,
     pub(crate) ends_with_standby: bool,
+    /// Whether the last one is `turn`, which reserves the lock for a waiter.
+    pub(crate) ends_with_turn: bool,
 }
 
 impl Channels {
@@ -74,6 +76,7 @@ impl Channels {
         if let Some(channel) = self.get(name) {
             channel.messages.send_modify(|received| {
                 received.ends_with_standby = message == b"standby";
+                received.ends_with_turn = message == b"turn";
                 received.total += 1;
                 received.immediate += u64::from(!received.ends_with_standby);
             });

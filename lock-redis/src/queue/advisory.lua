@@ -1,7 +1,8 @@
 -- Joins or leaves a queue without writing the lock. Follows queue.lua.
 --
--- Joining returns the claim's ticket, and 'free' if it is the claim's turn. Otherwise it returns 'held' or 'reserved',
--- the ms until a check, and the two flags of queue.request. It returns nothing if the claim has the lock already.
+-- Joining returns the claim's ticket, and 'free' if it is the claim's turn. Otherwise it returns 'reserved', 'held',
+-- or 'behind' if two waiters are ahead too; the ms until a check; and the two flags of queue.request. It returns
+-- nothing if the claim has the lock already.
 --
 -- KEYS: the lock, the turn, the queue
 -- ARGV: the owner, the ticket; to join, the TTL in ms and the client's ID
@@ -16,4 +17,8 @@ elseif is_own then
     return {}
 end
 local ticket, check_after, listens, alarm = queue.request(held, ARGV[1], ARGV[2], tonumber(ARGV[3]), ARGV[4], true)
-return {ticket, held and 'held' or check_after and 'reserved' or 'free', check_after or -1, listens or 0, alarm or 0}
+local state = check_after and 'reserved' or 'free'
+if held then
+    state = queue.is_in_front(ARGV[1]) and 'held' or 'behind'
+end
+return {ticket, state, check_after or -1, listens or 0, alarm or 0}

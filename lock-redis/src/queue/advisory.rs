@@ -35,14 +35,18 @@ pub struct QueueEntry {
 pub enum QueueState {
     /// It is this waiter's turn.
     Free,
+    /// The server has announced this waiter's turn. The other servers may not have received the release yet.
+    Announced,
     /// It is another waiter's turn.
     Reserved,
     /// Another owner holds it.
     Held,
+    /// Another owner holds it, and at least two waiters are ahead of this one.
+    HeldWithWaiters,
 }
 
 /// Creates or renews the claim's entry, which stays until [`leave`]. Unless it `may_subscribe`, it sends nothing for a
-/// lock that this client has not waited for recently.
+/// lock that this client has not waited for recently. Nor does it if the server has just announced the claim's turn.
 pub(crate) async fn enter(
     queues: &Queues,
     connection: &Arc<Connection>,
@@ -52,6 +56,13 @@ pub(crate) async fn enter(
     let channels = queues.are_enabled().then(|| queues.channels(connection, &claim.name))?;
     let _subscriptions = if may_subscribe { queues.within_turn(channels.subscribe(connection)).await } else { None };
     let received = channels.received(connection)?;
+    if let Some(position) = Position::of(claim)
+        && channels.has_announced_turn(connection, position.received)
+    {
+        // A request would only confirm that.
+        let place = Position { received, ..position }.into();
+        return Some(QueueEntry { place, state: QueueState::Announced, retry_after: None });
+    }
     let args: [Word<'_>; 4] = [&claim.owner, &ticket_of(claim), &millis(claim.ttl), &queues.client];
     let response = run(queues, connection, claim, &args).await?;
     let (ticket, state, check_after, watches_lock, has_alarm): (u64, String, i64, bool, bool) =
@@ -61,6 +72,7 @@ pub(crate) async fn enter(
         state: match state.as_str() {
             "free" => QueueState::Free,
             "reserved" => QueueState::Reserved,
+            "behind" => QueueState::HeldWithWaiters,
             _ => QueueState::Held,
         },
         retry_after: remaining(check_after),

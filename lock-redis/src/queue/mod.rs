@@ -105,6 +105,11 @@ impl WaiterChannels {
         let alarm = connection.channels().received(&self.alarm)?;
         Some(MessageCounts { calls: own.immediate, own: own.total, alarm: alarm.total })
     }
+
+    /// Returns whether the last message after the `earlier` ones has reserved the lock for this waiter.
+    pub(crate) fn has_announced_turn(&self, connection: &Connection, earlier: MessageCounts) -> bool {
+        connection.channels().received(&self.own).is_some_and(|own| own.total > earlier.own && own.ends_with_turn)
+    }
 }
 
 /// How many messages a waiter's channels have received.

@@ -105,7 +105,7 @@ local function open_queue(turn_key, queue_key, turn)
 
     -- Reserves the lock for the first waiter that is connected, and returns it.
     local function call_next()
-        called, turn_end = waiter_at(0, ''), now + TURN
+        called, turn_end = waiter_at(0, 'turn'), now + TURN
         if called and waiter_at(1, 'standby') and not is_within(alarm, ALARM_INTERVAL) then
             set_alarm()
         end
@@ -180,6 +180,10 @@ local function open_queue(turn_key, queue_key, turn)
         return tonumber(ticket) or 0, checks and turn_end - now or -1, listens and 1 or 0, math.min(alarm, 1)
     end
 
+    function queue.is_in_front(owner)
+        return position_of(owner, 2) <= 2
+    end
+
     -- A claim without a ticket is behind all waiters.
     function queue.has_writer_ahead(owner, ticket)
         for _, entry in ipairs(redis.call('ZRANGEBYSCORE', queue_key, '-inf', tonumber(ticket) and ticket or '+inf')) do
@@ -212,7 +216,7 @@ local function open_queue(turn_key, queue_key, turn)
 
     -- Handles a release: removes the claim's entry, and passes on its turn or its standby.
     function queue.leave(held, owner, ticket)
-        local was_in_front = ticket ~= '' and position_of(owner, 2) <= 2
+        local was_in_front = ticket ~= '' and queue.is_in_front(owner)
         remove(owner, ticket)
         local first = waiter_at(0)
         if not held and first ~= called then

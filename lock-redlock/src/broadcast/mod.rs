@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
+use futures_util::future::{Either, ready};
 use lock_core::{Claim, Result};
 use lock_net::SharedTimeouts;
 use tokio::time::timeout;
@@ -92,16 +93,20 @@ impl<I: Instance> Servers<I> {
     }
 
     /// Sends a release, a withdrawal or a force-release to all servers, and retries it in the background where it
-    /// fails. For `proposed`, see [`Instance::end`].
+    /// fails. For `proposed`, see [`Instance::end`]. It skips each server for whose index `known` returns the vote.
     pub(crate) async fn broadcast_release(
         &self,
         claim: &Claim,
         action: Action,
         proposed: u64,
+        known: impl Fn(usize) -> Option<Vote>,
         is_enough: impl Fn(&[Response<Vote>]) -> bool,
     ) -> Vec<Response<Vote>> {
         let request = Request::new(claim, action);
-        let send = |index: usize| Arc::clone(&self.release_senders[index]).send(claim.mode, request.clone(), proposed);
+        let send = |index: usize| match known(index) {
+            Some(vote) => Either::Left(ready(Ok(vote))),
+            None => Either::Right(Arc::clone(&self.release_senders[index]).send(claim.mode, request.clone(), proposed)),
+        };
         collect(send, &self.is_slow, &self.background, self.request_timeout(), is_enough, |_| true).await
     }
 

@@ -1,13 +1,12 @@
 //! Proposes tokens until a quorum grants one, and withdraws the proposals if none does.
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::Duration;
+use std::sync::{Arc, OnceLock};
 
 use futures_util::future::join_all;
-use lock_core::internal::Backoff;
 use lock_core::{Attempt, Claim, Error, ErrorKind, FencingToken, Grant, Mode, Result};
 use tokio::time::{Instant, sleep};
 
+use super::collisions::Collisions;
 use super::restore::Restores;
 use super::token_generator::TokenGenerator;
 use super::writer_intent::has_intent;
@@ -24,19 +23,17 @@ const MAX_ROUNDS: u32 = 6;
 /// The same for a reader, which must not fail merely because other readers have higher tokens.
 const MAX_READER_ROUNDS: u32 = 16;
 
-/// The upper bound of the random delay after a split vote. It starts at a few round trips within a data centre.
-const SPLIT_BACKOFF: Backoff = Backoff::new(Duration::from_millis(2), Duration::from_millis(32));
-
 pub(crate) struct Acquirer<I> {
     servers: Arc<Servers<I>>,
     restores: Arc<Restores>,
     tokens: Arc<TokenGenerator>,
     lacks_quorum: AtomicBool,
+    pub(crate) collisions: Collisions,
 }
 
 impl<I: Instance> Acquirer<I> {
     pub(crate) fn new(servers: Arc<Servers<I>>, restores: Arc<Restores>, tokens: Arc<TokenGenerator>) -> Self {
-        Self { servers, restores, tokens, lacks_quorum: AtomicBool::new(false) }
+        Self { servers, restores, tokens, lacks_quorum: AtomicBool::new(false), collisions: Collisions::default() }
     }
 
     /// Returns whether the last acquire failed, which means that too few servers could vote.
@@ -58,16 +55,20 @@ impl<I: Instance> Acquirer<I> {
         // A retry finds its earlier grant by the token.
         let granted = claim.token.map(FencingToken::as_u64);
         let mut token = granted.unwrap_or_else(|| next_token(0));
-        let is_usable =
-            |tally: Tally<'_>| tally.has_quorum() || tally.needs_another_token() || tally.contention().is_some();
         let mut fence = 0;
         let mut failed = Vec::new();
-        let mut backoff = SPLIT_BACKOFF;
+        let mut backoff = None;
         let is_reader = claim.mode == Mode::Shared;
         let rounds = if is_reader { MAX_READER_ROUNDS } else { MAX_ROUNDS };
         for round in 1..=rounds {
             let sent = Instant::now();
             let proposal = rules::Grant { owner: claim.owner, token };
+            // The call may then still wait for an unresponsive server, which says nothing about the round trip.
+            let majority_responded = OnceLock::new();
+            let is_usable = |tally: Tally<'_>| {
+                majority_responded.get_or_init(Instant::now);
+                tally.has_quorum() || tally.needs_another_token() || tally.contention().is_some()
+            };
             let (votes, gate) =
                 self.restores.vote_and_prepare(servers, claim, Action::Acquire(proposal), is_usable).await;
             let tally = servers.tally(&votes);
@@ -76,6 +77,7 @@ impl<I: Instance> Acquirer<I> {
                 self.restores.start(claim.owner, gate);
                 return Ok(Attempt::Granted(Grant::new(FencingToken::new(token)?, tally.safe_ttl())));
             }
+            self.collisions.record_round_trip(*majority_responded.get_or_init(Instant::now) - sent);
             *has_readers |= tally.has_readers();
             let better_time = tally.server_time().or_else(|| tally.compromise_time(token));
             if let Some(time) = better_time {
@@ -102,6 +104,7 @@ impl<I: Instance> Acquirer<I> {
                 if round >= MAX_ROUNDS || !tally.is_split() {
                     return Ok(Attempt::Contended(contention));
                 }
+                let backoff = backoff.get_or_insert_with(|| self.collisions.split_backoff());
                 sleep(backoff.advance().mul_f64(fastrand::f64())).await;
             }
             token = next_token(fence);
@@ -118,13 +121,18 @@ impl<I: Instance> Acquirer<I> {
         floors.get(floors.len() / 2).copied().unwrap_or(0)
     }
 
-    /// Removes a failed proposal from all servers, and waits for those that accepted it.
+    /// Removes a failed proposal from the servers that may store it, and waits for those that accepted it.
     async fn withdraw(&self, claim: &Claim, proposal: rules::Grant, votes: Vec<Response<Vote>>) {
         self.tokens.record_withdrawal(proposal);
         let accepted = |vote: &Response<Vote>| matches!(vote, Some(Ok(Vote { answer: Answer::Yes(_), .. })));
         let is_enough = |responses: &[Response<Vote>]| {
             votes.iter().zip(responses).all(|(vote, response)| !accepted(vote) || response.is_some())
         };
-        self.servers.broadcast_release(claim, Action::Withdraw(proposal), 0, is_enough).await;
+        // An earlier request of an unsure claim can still arrive at a server that has rejected this one.
+        let rejection = |index: usize| match &votes[index] {
+            Some(Ok(vote)) if !claim.unsure && !matches!(vote.answer, Answer::Yes(_)) => Some(vote.clone()),
+            _ => None,
+        };
+        self.servers.broadcast_release(claim, Action::Withdraw(proposal), 0, rejection, is_enough).await;
     }
 }

@@ -1,5 +1,6 @@
 //! The client's side of the lock protocol.
 pub(crate) mod acquire;
+pub(crate) mod collisions;
 pub(crate) mod extend;
 pub(crate) mod queue;
 pub(crate) mod release;

@@ -3,6 +3,8 @@
 //! The queue only decides when a waiter requests the votes, so safety does not depend on it. A claim joins it after a
 //! rejection, or if its client has waited for the lock recently. So an uncontended lock needs no other request.
 //! Readers do not queue: a release wakes all of them.
+use std::time::Duration;
+
 use lock_core::{Attempt, Claim, Contention, Result};
 use lock_redis::parts::QueueState;
 
@@ -10,7 +12,7 @@ use super::acquire::Acquirer;
 use crate::broadcast::Servers;
 use crate::instance::Instance;
 
-/// Requests the votes, unless the queue reserves the lock for another waiter.
+/// Requests the votes, unless the queue leaves that to other waiters.
 pub(crate) async fn acquire_in_turn<I: Instance>(
     servers: &Servers<I>,
     acquirer: &Acquirer<I>,
@@ -24,7 +26,9 @@ pub(crate) async fn acquire_in_turn<I: Instance>(
             granted @ Attempt::Granted(_) => Ok(granted),
         };
     };
-    if entry.state == QueueState::Reserved {
+    // The holder that this server reports may be a proposal. If all waiters made one too, they would keep colliding.
+    let may_have_grant = claim.unsure || claim.token.is_some();
+    if entry.state == QueueState::Reserved || (entry.state == QueueState::HeldWithWaiters && !may_have_grant) {
         let mut contention = Contention::new().with_place(entry.place);
         contention.retry_after = entry.retry_after;
         return Ok(Attempt::Contended(contention));
@@ -34,7 +38,12 @@ pub(crate) async fn acquire_in_turn<I: Instance>(
     // Even if this server reports a holder, the majority may have released that grant.
     match acquirer.acquire(claim, has_readers).await {
         Ok(Attempt::Granted(grant)) => Ok(Attempt::Granted(grant.with_place(entry.place))),
-        Ok(Attempt::Contended(contention)) if entry.state == QueueState::Held => {
+        Ok(Attempt::Contended(mut contention)) if entry.state == QueueState::Announced => {
+            // The proposal may have overtaken the release. The waiter keeps its turn for another one.
+            contention.retry_after = Some(Duration::ZERO);
+            Ok(Attempt::Contended(contention.with_place(entry.place)))
+        }
+        Ok(Attempt::Contended(contention)) if entry.state != QueueState::Free => {
             Ok(Attempt::Contended(contention.with_place(entry.place)))
         }
         Ok(Attempt::Contended(contention)) => Ok(enqueue(server, queued, contention).await),

@@ -48,7 +48,8 @@ pub(crate) async fn force_release<I: Instance>(
 async fn send<I: Instance>(servers: &Servers<I>, claim: &Claim, action: Action, proposed: u64) -> Result<Release> {
     // Waiting for a quorum lets the next claim acquire the lock. Without one, any majority still confirms the release.
     let is_final = |tally: Tally<'_>| tally.has_quorum() || tally.is_rejected();
-    let responses = servers.broadcast_release(claim, action, proposed, |so_far| is_final(servers.tally(so_far))).await;
+    let responses =
+        servers.broadcast_release(claim, action, proposed, |_| None, |so_far| is_final(servers.tally(so_far))).await;
     let tally = servers.tally(&responses);
     if tally.has_quorum() || tally.accepted().yes >= servers.majority() {
         return Ok(Release::Released);

@@ -3,6 +3,7 @@
 
 mod access;
 mod clocks;
+mod crowd;
 mod identity;
 mod minority;
 mod outages;
@@ -15,7 +16,7 @@ mod watermarks;
 
 use std::process::ExitCode;
 
-use lock_lab::{REDIS, run_tests, tests};
+use lock_lab::{Extra, REDIS, run_tests, tests};
 
 fn main() -> ExitCode {
     let tests = tests![
@@ -39,6 +40,9 @@ fn main() -> ExitCode {
         outages::scripts_are_resent_after_one_server_flushes_its_cache,
         queue::waiters_are_served_in_order_and_the_releasing_client_comes_last,
         queue::a_waiter_acquires_if_the_queues_server_is_stale_or_unresponsive,
+        queue::only_the_waiters_in_front_propose_while_the_lock_is_held,
+        queue::a_waiter_whose_turn_was_announced_sends_only_its_proposal,
+        queue::a_waiter_whose_proposal_overtakes_the_release_keeps_its_place,
         access::new_servers_grant_immediately_and_an_error_names_the_missing_one,
         access::one_server_under_two_addresses_is_refused,
         access::a_replica_or_a_dead_server_is_a_warning_and_both_are_refused,
@@ -70,5 +74,9 @@ fn main() -> ExitCode {
         watermarks::a_watermark_survives_a_rolling_restart_if_it_is_read_in_between,
         watermarks::a_watermark_needs_a_majority_and_its_deletion_all_servers,
     ];
-    run_tests(REDIS, tests)
+    let slow = Extra::SLOW.tests(tests![
+        crowd::waiters_without_the_queue_do_not_keep_colliding,
+        crowd::waiters_on_new_servers_do_not_keep_colliding,
+    ]);
+    run_tests(REDIS, tests.into_iter().chain(slow))
 }

@@ -4,8 +4,9 @@ use std::time::Duration;
 use lock_core::{Attempt, Backend, Claim, Clock, Extension, Watching};
 use lock_lab::{Server, soon};
 use lock_redlock::RedlockBackend;
+use tokio::time::sleep;
 
-use crate::support::{acquire, claim, client, query, start, until, wait_for_voting_uptime};
+use crate::support::{acquire, claim, client, query, script_calls, start, until, wait_for_voting_uptime};
 
 /// How long a free lock is reserved for the waiter that was woken.
 const TURN: Duration = Duration::from_millis(120);
@@ -87,4 +88,57 @@ pub(crate) async fn a_waiter_acquires_if_the_queues_server_is_stale_or_unrespons
         assert!(request(&second, &mut waiting).await, "{is_stale}");
         second.release(&waiting).await.unwrap();
     }
+}
+
+/// Returns the servers, beginning with that of the queue, and three waiters behind a holder that has come through it.
+async fn start_queue() -> ([Server; 3], [(RedlockBackend, Claim); 4]) {
+    let mut servers = start::<3>().await;
+    servers.sort_by_key(|server| server.address().to_string());
+    let mut parties = [(); 4].map(|()| (client(servers.iter().map(Server::address)), queueing()));
+    let first = client(servers.iter().map(Server::address));
+    let held = acquire(&first).await;
+    for (client, claim) in &mut parties {
+        until(async || request(client, claim).await || claim.place.is_some()).await;
+    }
+    first.release(&held).await.unwrap();
+    let (client, claim) = &mut parties[0];
+    until(async || request(client, claim).await).await;
+    (servers, parties)
+}
+
+pub(crate) async fn only_the_waiters_in_front_propose_while_the_lock_is_held() {
+    let (servers, [_holder, mut next, _, mut last]) = start_queue().await;
+    // The requests of earlier calls may still be in flight.
+    sleep(Duration::from_millis(500)).await;
+    let before = script_calls(&servers[1]).await;
+    assert!(!request(&last.0, &mut last.1).await);
+    assert_eq!(script_calls(&servers[1]).await, before);
+    assert!(!request(&next.0, &mut next.1).await);
+    until(async || script_calls(&servers[1]).await > before).await;
+}
+
+pub(crate) async fn a_waiter_whose_turn_was_announced_sends_only_its_proposal() {
+    let (servers, [holder, mut next, ..]) = start_queue().await;
+    assert!(!request(&next.0, &mut next.1).await);
+    holder.0.release(&holder.1).await.unwrap();
+    soon(next.0.watch(&next.1, Watching::Turn)).await;
+    sleep(Duration::from_millis(500)).await;
+    let before = script_calls(&servers[0]).await;
+    let before_other = script_calls(&servers[1]).await;
+    assert!(request(&next.0, &mut next.1).await);
+    // New servers vote only unanimously, so all have responded. The queue's server has run no further script.
+    let proposals = script_calls(&servers[1]).await - before_other;
+    assert_eq!(script_calls(&servers[0]).await - before, proposals);
+}
+
+pub(crate) async fn a_waiter_whose_proposal_overtakes_the_release_keeps_its_place() {
+    let (servers, [holder, mut next, ..]) = start_queue().await;
+    assert!(!request(&next.0, &mut next.1).await);
+    holder.0.release(&holder.1).await.unwrap();
+    soon(next.0.watch(&next.1, Watching::Turn)).await;
+    for server in &servers[1..] {
+        until(async || query::<bool>(server, "SET lock:a unreleased NX PX 60000").await).await;
+    }
+    assert!(!request(&next.0, &mut next.1).await);
+    assert!(next.1.place.is_some());
 }

@@ -70,6 +70,13 @@ pub(crate) async fn query<T: FromRedisValue>(server: &Server, command: &str) -> 
     words.query_async(&mut raw_connection(server).await).await.unwrap()
 }
 
+/// Returns how many scripts the server has run by their hash.
+pub(crate) async fn script_calls(server: &Server) -> u64 {
+    let statistics = query::<String>(server, "INFO commandstats").await;
+    let calls = statistics.split_once("cmdstat_evalsha:calls=").and_then(|(_, rest)| rest.split_once(','));
+    calls.map_or(0, |(calls, _)| calls.parse().unwrap())
+}
+
 pub(crate) fn now() -> u64 {
     Clock::wall().duration_since(std::time::SystemTime::UNIX_EPOCH).unwrap().as_micros().try_into().unwrap()
 }

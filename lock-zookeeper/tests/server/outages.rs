@@ -3,7 +3,7 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use lock_conformance::Network;
-use lock_core::{Attempt, Backend, Clock, Extension, LockClient, LossReason, Release, Watching};
+use lock_core::{Attempt, Backend, Claim, Clock, Extension, LockClient, LossReason, Place, Release, Watching};
 use lock_lab::{Data, Direction, Flow, PATIENCE, Relay, Server, USUAL_TTL, acquires, link, refusal, soon};
 use tokio::time::{sleep, timeout};
 
@@ -106,15 +106,20 @@ pub(crate) async fn the_next_waiter_acquires_the_lock_without_a_request() {
     let ensemble = Ensemble::start().await;
     let relay = Relay::to(ensemble.servers[0].address()).await.unwrap();
     let (holder, waiter) = (ensemble.backend(), backend([relay.address()]));
-    let hands_off = async || {
-        let (mut first, mut next) = (claim("a"), claim("a"));
+    let hands_off = async |has_two_ahead: bool| {
+        let [mut first, mut second, mut next] = [(); 3].map(|()| claim("a"));
         next.may_queue = true;
+        second.may_queue = true;
         acquires(&holder, &mut first).await;
-        next.place = match waiter.try_acquire(&next).await.unwrap() {
-            Attempt::Contended(contention) => contention.place,
-            granted => panic!("{granted:?}"),
-        };
+        if has_two_ahead {
+            second.place = enqueue(&holder, &second).await;
+        }
+        next.place = enqueue(&waiter, &next).await;
         let release = async {
+            if has_two_ahead {
+                sleep(LONG / 20).await;
+                holder.release(&std::mem::replace(&mut first, second)).await.unwrap();
+            }
             sleep(LONG / 5).await;
             relay.set(Direction::ToServer, Flow::Hold);
             holder.release(&first).await.unwrap();
@@ -126,7 +131,16 @@ pub(crate) async fn the_next_waiter_acquires_the_lock_without_a_request() {
         matches!(attempt, Ok(Ok(Attempt::Granted(_))))
     };
     // A process that stalled briefly has to send a request, so one success in three is enough.
-    assert!(hands_off().await || hands_off().await || hands_off().await);
+    for has_two_ahead in [false, true] {
+        assert!(hands_off(has_two_ahead).await || hands_off(has_two_ahead).await || hands_off(has_two_ahead).await);
+    }
+}
+
+async fn enqueue(backend: &impl Backend, claim: &Claim) -> Option<Place> {
+    match backend.try_acquire(claim).await.unwrap() {
+        Attempt::Contended(contention) => contention.place,
+        granted => panic!("{granted:?}"),
+    }
 }
 
 /// Field case A32.

@@ -1,0 +1,102 @@
+//! Measures the backends and their peers on real servers, and prints the tables of `docs/performance.md`.
+#![allow(clippy::unwrap_used, reason = "a failed request ends the benchmark")]
+
+mod chart;
+mod client;
+mod orders;
+mod peers;
+mod process;
+mod service;
+mod table;
+mod turns;
+mod workloads;
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use clap::{Parser, ValueEnum};
+use lock_matrix::Kind;
+
+use crate::turns::Turns;
+use crate::workloads::{Settings, contended, held, overload, uncontended, variants, zookeeper_clients};
+
+/// Starts servers on loopback, runs each workload on each backend, and prints a Markdown table per workload.
+#[derive(Parser)]
+struct Arguments {
+    #[arg(required_unless_present = held::WORKER)]
+    workloads: Vec<Workload>,
+    /// URL schemes, separated by commas [default: all nine backends]
+    #[arg(short, long, value_delimiter = ',', value_parser = parse_backend)]
+    backends: Vec<Kind>,
+    /// Round trip that a relay adds in front of each server [default: none, and 70ms for overload]
+    #[arg(long, value_parser = humantime::parse_duration)]
+    round_trip: Option<Duration>,
+    /// Number of measured turns of each candidate, after one to warm up
+    #[arg(long, default_value_t = 5, value_parser = clap::value_parser!(u16).range(1..))]
+    turns: u16,
+    /// Length of a turn [default: 4s for contended, otherwise 500ms]
+    #[arg(long, value_parser = humantime::parse_duration)]
+    turn: Option<Duration>,
+    /// Number of clients in the contended workload
+    #[arg(long, default_value_t = 64, value_parser = clap::value_parser!(u16).range(2..))]
+    clients: u16,
+    /// Write the throughput relative to the peers to this SVG file
+    #[arg(long, value_name = "FILE")]
+    chart: Option<PathBuf>,
+    /// The number of locks that a child process of the held workload holds
+    #[arg(long = held::WORKER, id = held::WORKER, hide = true)]
+    held_locks: Option<u32>,
+}
+
+#[derive(Clone, Copy, ValueEnum)]
+enum Workload {
+    /// Separate clients compete for one lock, beside the peer
+    Contended,
+    /// The tasks of one client each have a lock, beside the peer
+    Uncontended,
+    /// The cost of options, shared locks and semaphores
+    Variants,
+    /// The CPU time and memory for many held locks
+    Held,
+    /// A busy client under overload and after outages
+    Overload,
+    /// How two client crates for ZooKeeper handle faults
+    ZookeeperClients,
+}
+
+fn parse_backend(scheme: &str) -> Result<Kind, String> {
+    let kinds = || Kind::ALL.iter().copied().chain([Kind::RedisCluster]);
+    let schemes = Vec::from_iter(kinds().map(Kind::scheme)).join(", ");
+    kinds().find(|kind| kind.scheme() == scheme).ok_or(format!("expected one of {schemes}"))
+}
+
+#[tokio::main]
+async fn main() {
+    let arguments = Arguments::parse();
+    if let Some(locks) = arguments.held_locks {
+        return held::run_worker(locks).await;
+    }
+    if cfg!(debug_assertions) {
+        eprintln!("warning: the figures of a debug build are meaningless; use scripts/bench");
+    }
+    let backends = if arguments.backends.is_empty() { Kind::ALL.to_vec() } else { arguments.backends };
+    let settings = Settings { backends, round_trip: arguments.round_trip };
+    let turns = |default: Duration| Turns { count: arguments.turns, length: arguments.turn.unwrap_or(default) };
+    let long_turns = turns(Duration::from_secs(4));
+    let short_turns = turns(Duration::from_millis(500));
+    let mut series = Vec::new();
+    for workload in arguments.workloads {
+        match workload {
+            Workload::Contended => series.push(contended::run(&settings, long_turns, arguments.clients).await),
+            Workload::Uncontended => series.extend(uncontended::run(&settings, short_turns).await),
+            Workload::Variants => variants::run(&settings, short_turns).await,
+            Workload::Held => held::run(&settings).await,
+            Workload::Overload => overload::run(&settings).await,
+            Workload::ZookeeperClients => tokio::task::spawn_blocking(zookeeper_clients::run).await.unwrap(),
+        }
+        println!();
+    }
+    if let Some(path) = arguments.chart {
+        std::fs::write(path, chart::draw(&settings.backends, &series)).unwrap();
+    }
+}

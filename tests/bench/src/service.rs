@@ -1,0 +1,79 @@
+//! Starts the servers of a backend with the settings that matter for speed in production.
+use std::time::Duration;
+
+use lock_config::LockConfig;
+use lock_core::LockClientBuilder;
+use lock_matrix::{Access, Deployment, Kind, Options};
+use tokio::task::JoinSet;
+use tokio::time::sleep;
+
+/// Until then, a new Redlock server's vote counts only if all servers agree.
+const REDLOCK_WARM_UP: Duration = Duration::from_secs(62);
+
+const COMPACTION_INTERVAL: Duration = Duration::from_secs(4);
+
+/// How many of etcd's revisions a compaction keeps. Watches that are being created need the latest ones.
+const KEPT_REVISIONS: i64 = 200;
+
+pub(crate) struct Service {
+    pub(crate) deployment: Deployment,
+    /// The servers that clients connect to.
+    pub(crate) access: Access,
+    _compaction: JoinSet<()>,
+}
+
+impl Service {
+    /// Starts three servers for Redlock, etcd and ZooKeeper, and one for the others.
+    pub(crate) async fn start(kind: Kind, round_trip: Option<Duration>) -> Self {
+        let settings: &[&str] = match kind {
+            Kind::Etcd => &["--unsafe-no-fsync=false"],
+            Kind::ZooKeeper => &["forceSync=yes"],
+            Kind::MySql => &["--max-connections=1000"],
+            _ => &[],
+        };
+        let is_large = matches!(kind, Kind::Etcd | Kind::ZooKeeper);
+        let environment = &[("JVMFLAGS", "-XX:TieredStopAtLevel=4 -Xmx512m")];
+        let options = Options { round_trip, is_large, settings, environment, ..Options::default() };
+        let deployment = Deployment::start_with(kind, options).await.unwrap();
+        let mut compaction = JoinSet::new();
+        match kind {
+            Kind::Etcd => _ = compaction.spawn(compact(deployment.addresses()[0].to_string())),
+            Kind::Redlock => sleep(REDLOCK_WARM_UP).await,
+            _ => {}
+        }
+        Self { access: deployment.access.clone(), deployment, _compaction: compaction }
+    }
+
+    /// Connects all further clients to the same server of an etcd or ZooKeeper cluster. With few clients, the result
+    /// would otherwise depend on which of them happens to reach the leader.
+    pub(crate) fn use_one_member(&mut self) {
+        if matches!(self.deployment.kind, Kind::Etcd | Kind::ZooKeeper) {
+            self.access.ports.truncate(1);
+        }
+    }
+
+    /// Returns the `HOST:PORT` of each server.
+    pub(crate) fn addresses(&self) -> Vec<String> {
+        self.access.hosts().split(',').map(str::to_owned).collect()
+    }
+
+    pub(crate) fn url(&self) -> String {
+        self.deployment.url_for(self.access.clone())
+    }
+
+    pub(crate) fn builder(&self) -> LockClientBuilder {
+        LockConfig::from(&self.url()).builder().unwrap()
+    }
+}
+
+/// Compacts etcd's history. Each read of a queue gets slower with every claim that has been in it.
+async fn compact(address: String) {
+    let mut keys = etcd_client::Client::connect([address], None).await.unwrap().kv_client();
+    loop {
+        sleep(COMPACTION_INTERVAL).await;
+        if let Ok(response) = keys.get("any", None).await {
+            // This fails if nothing has changed since the last time.
+            let _ = keys.compact(response.header().unwrap().revision() - KEPT_REVISIONS, None).await;
+        }
+    }
+}

@@ -1,0 +1,17 @@
+//! Each workload prints one table.
+pub(crate) mod contended;
+pub(crate) mod held;
+pub(crate) mod overload;
+pub(crate) mod uncontended;
+pub(crate) mod variants;
+pub(crate) mod zookeeper_clients;
+
+use std::time::Duration;
+
+use lock_matrix::Kind;
+
+/// Where the workloads run.
+pub(crate) struct Settings {
+    pub(crate) backends: Vec<Kind>,
+    pub(crate) round_trip: Option<Duration>,
+}

@@ -1,0 +1,113 @@
+//! One busy client with default settings, under overload and after outages. It fails if a backend misses a limit.
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::future::try_join_all;
+use lock_config::LockConfig;
+use lock_lab::{Direction, Flow, Relay};
+use lock_matrix::{Deployment, Options};
+use tokio::time::sleep;
+
+use super::Settings;
+use crate::orders::Orders;
+use crate::table::{print_head, print_row};
+
+const DEFAULT_ROUND_TRIP: Duration = Duration::from_millis(70);
+const HELD_LOCKS: usize = 100;
+
+type Fault = fn(&Relay);
+
+/// How the relays fail, and for how long.
+const OUTAGES: [(Fault, Duration); 2] =
+    [(Relay::black_hole, Duration::from_secs(20)), (refuse, Duration::from_secs(60))];
+
+/// A cell of the table, and whether its figure is within the limit.
+struct Checked {
+    cell: String,
+    has_passed: bool,
+}
+
+pub(crate) async fn run(settings: &Settings) {
+    print_head(&["backend", "capacity", "served in the overload", "recovery from a stall", "from refused connections"]);
+    let round_trip = settings.round_trip.unwrap_or(DEFAULT_ROUND_TRIP);
+    let mut has_passed = true;
+    for &kind in settings.backends.iter().filter(|kind| kind.program().is_some()) {
+        let options = Options { round_trip: Some(round_trip), ..Options::default() };
+        let deployment = Deployment::start_with(kind, options).await.unwrap();
+        let orders = Orders::new(LockConfig::from(&deployment.url()).connect().await.unwrap());
+        let capacity = capacity(&orders).await;
+        let mut results = vec![overload(&orders, capacity).await];
+        for (fault, duration) in OUTAGES {
+            let rate = capacity * 0.8;
+            let _arrivals = orders.start_arrivals(rate);
+            sleep(Duration::from_secs(3)).await;
+            deployment.each_relay(fault);
+            sleep(duration).await;
+            deployment.each_relay(|relay| heal(relay, round_trip));
+            results.push(recovery(&orders, rate).await);
+        }
+        orders.client.clone().close(Duration::from_secs(5)).await;
+        has_passed &= results.iter().all(|result| result.has_passed);
+        let mut cells = vec![format!("{capacity:.0}/s")];
+        cells.extend(results.into_iter().map(|result| result.cell));
+        print_row(kind, &cells);
+    }
+    assert!(has_passed, "a backend has missed a limit");
+}
+
+/// Adds workers while that increases the throughput, and returns the highest.
+async fn capacity(orders: &Arc<Orders>) -> f64 {
+    let mut capacity: f64 = 0.0;
+    for count in [64, 256, 1024, 4096, 8192] {
+        let workers = orders.start_workers(count);
+        let rate = mean(&orders.throughput(6).await[2..]);
+        drop(workers);
+        orders.wait_until_idle().await;
+        let is_saturated = rate < capacity * 1.5;
+        capacity = capacity.max(rate);
+        if is_saturated {
+            break;
+        }
+    }
+    capacity
+}
+
+/// The overload outlasts the TTL. It is measured from when the queue has stopped growing.
+async fn overload(orders: &Arc<Orders>, capacity: f64) -> Checked {
+    let guards = (0..HELD_LOCKS).map(|number| orders.client.lock(format!("held/{number}")).acquire());
+    let guards = try_join_all(guards).await.unwrap();
+    let arrivals = orders.start_arrivals(capacity * 2.0);
+    let rates = orders.throughput(35).await;
+    drop(arrivals);
+    orders.wait_until_idle().await;
+    let share = mean(&rates[20..]) / capacity;
+    assert!(guards.iter().all(|guard| guard.is_held()), "a held lock was lost in the overload");
+    Checked { cell: format!("{:.0} %", share * 100.0), has_passed: share >= 0.7 }
+}
+
+/// A client has recovered at the end of the first second in which it serves 90 % of the arrivals. That must also hold
+/// on average from 15 to 25 s.
+async fn recovery(orders: &Orders, rate: f64) -> Checked {
+    let rates = orders.throughput(25).await;
+    let share = mean(&rates[15..]) / rate;
+    let second = rates.iter().position(|served| *served >= rate * 0.9).map(|index| index + 1);
+    match second {
+        Some(second) if share >= 0.9 => Checked { cell: format!("{second} s"), has_passed: second <= 15 },
+        _ => Checked { cell: format!("none: {:.0} % served", share * 100.0), has_passed: false },
+    }
+}
+
+fn refuse(relay: &Relay) {
+    relay.refuse();
+    relay.reset();
+}
+
+fn heal(relay: &Relay, round_trip: Duration) {
+    relay.heal();
+    relay.set(Direction::ToServer, Flow::Delay(round_trip / 2));
+    relay.set(Direction::ToClient, Flow::Delay(round_trip / 2));
+}
+
+fn mean(rates: &[f64]) -> f64 {
+    rates.iter().sum::<f64>() / rates.len() as f64
+}

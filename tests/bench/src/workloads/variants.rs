@@ -1,0 +1,76 @@
+//! How many times as long an uncontended cycle takes with an option, or with another kind of lock.
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::{StreamExt, TryStreamExt, stream};
+use lock_core::{LockClient, LockGuard, async_trait};
+use tokio::runtime::Handle;
+
+use super::Settings;
+use crate::client::{Client, Held, uncontended_rate};
+use crate::service::Service;
+use crate::table::{print_head, print_row};
+use crate::turns::{Turns, ratio};
+
+const OTHER_READERS: usize = 100;
+const PERMITS: usize = 100;
+
+/// No cycle waits for it, since each holder releases its lock.
+const TAKEOVER_DELAY: Duration = Duration::from_secs(30);
+
+pub(crate) async fn run(settings: &Settings, turns: Turns) {
+    let readers = format!("reader beside {OTHER_READERS}");
+    let semaphore = format!("1 of {PERMITS} permits");
+    print_head(&["backend", "`on_runtime`", "`takeover_delay`", &semaphore, "reader", &readers]);
+    for &kind in &settings.backends {
+        let mut service = Service::start(kind, settings.round_trip).await;
+        service.use_one_member();
+        let client = service.builder().build();
+        let mut candidates: Vec<Arc<dyn Client>> = vec![
+            Arc::new(client.clone()),
+            Arc::new(service.builder().on_runtime(Handle::current()).build()),
+            Arc::new(service.builder().namespace("takeover").unwrap().takeover_delay(TAKEOVER_DELAY).unwrap().build()),
+            Arc::new(Semaphore(client.clone())),
+        ];
+        if client.capabilities().can_share {
+            candidates.push(Arc::new(Reader::beside(0, &client).await));
+            candidates.push(Arc::new(Reader::beside(OTHER_READERS, &client).await));
+        }
+        let rates = turns.take(&candidates, async |client| uncontended_rate(client, 1, turns.length).await).await;
+        let mut cells = Vec::from_iter(rates[1..].iter().map(|variant| format!("{:.1}", ratio(&rates[0], variant))));
+        cells.resize(5, String::new());
+        print_row(kind, &cells);
+    }
+}
+
+struct Semaphore(LockClient);
+
+#[async_trait]
+impl Client for Semaphore {
+    async fn acquire(&self, name: &str) -> Held {
+        let permit = self.0.semaphore(name, PERMITS).acquire().await.unwrap();
+        Box::pin(async move { permit.finish().await.unwrap() })
+    }
+}
+
+/// Acquires one shared lock, whatever the name.
+struct Reader {
+    lock: lock_core::Lock,
+    _others: Vec<LockGuard>,
+}
+
+impl Reader {
+    async fn beside(others: usize, client: &LockClient) -> Self {
+        let lock = client.lock(format!("shared-with-{others}")).shared();
+        let guards = stream::iter(0..others).then(|_| lock.acquire()).try_collect().await.unwrap();
+        Self { lock, _others: guards }
+    }
+}
+
+#[async_trait]
+impl Client for Reader {
+    async fn acquire(&self, _: &str) -> Held {
+        let guard = self.lock.acquire().await.unwrap();
+        Box::pin(async move { guard.finish().await.unwrap() })
+    }
+}
