@@ -9,7 +9,7 @@ use lock_core::{BootTime, Clock, OwnerId};
 use crate::cluster::hedge_delay;
 
 /// After keep-alives for a lease have had no response for this long, the next response proves nothing. When grpc-proxy
-/// cannot renew a lease for 6 s, it responds to all pending keep-alives with the remaining TTL, as if it had renewed it.
+/// cannot renew a lease for 6 s, it responds to all pending keep-alives with the remaining TTL, like a renewal.
 const STALE_KEEP_ALIVE: Duration = Duration::from_secs(5);
 
 /// The most unused leases. etcd revokes only 1,000 expired leases per second, so many more would delay the expiry of
