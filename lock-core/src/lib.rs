@@ -94,6 +94,7 @@ pub mod migration;
 mod name;
 mod owner;
 mod primitives;
+mod process;
 mod statics;
 mod takeover;
 mod telemetry;

@@ -207,7 +207,7 @@ impl Lock {
             Some(deadline) => (deadline, ticket.unwrap_or_else(|| context.queues.join(&name, mode))),
             None => (NEVER, context.queues.bypass(&name, mode)),
         };
-        let mut claim = Claim::of(context.new_owner(), About::of(context.process), name, self.options.ttl());
+        let mut claim = Claim::of(context.new_owner(), About::of(context.process.id), name, self.options.ttl());
         claim.mode = mode;
         claim.may_queue = matches!(attempts, Attempts::Until(_));
         claim.about.label.clone_from(&self.options.label);

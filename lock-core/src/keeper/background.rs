@@ -46,7 +46,7 @@ impl Background {
 
     /// Makes the process wait for pending releases when it exits, if this is its main thread.
     pub(crate) fn flush_at_exit(&self) {
-        exit::install_hook(self.context.process);
+        exit::install_hook(self.context.process.id);
     }
 
     /// Runs a task on the client's runtime.
@@ -197,6 +197,6 @@ impl Drop for Background {
 
 impl fmt::Debug for Background {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Background").field("process", &self.context.process).finish_non_exhaustive()
+        f.debug_struct("Background").field("process", &self.context.process.id).finish_non_exhaustive()
     }
 }

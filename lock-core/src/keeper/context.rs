@@ -13,6 +13,7 @@ use super::watch_pacer::WatchPacer;
 use crate::inbox::Inbox;
 use crate::internal::lock;
 use crate::lifecycle::Settings;
+use crate::process::Process;
 use crate::telemetry::{ClientMetrics, FailureLog, Metrics, Operation};
 use crate::{Backend, BootTime, Capabilities, Clock, Error, ErrorKind, LockName, OwnerId, Result, Timeouts};
 
@@ -34,7 +35,7 @@ pub(crate) struct ClientContext {
     pub(crate) metrics: ClientMetrics,
     pub(super) log: FailureLog,
     /// The process that created the client. A fork has a copy of the client, but no keepers.
-    pub(crate) process: u32,
+    pub(crate) process: Process,
     /// Whether the keepers run on a runtime of the application.
     pub(crate) is_on_external_runtime: bool,
     unused_owners: Mutex<Vec<OwnerId>>,
@@ -72,7 +73,7 @@ impl ClientContext {
             metrics: ClientMetrics::new(&clock, has_name_labels),
             log: FailureLog::new(&clock),
             clock,
-            process: std::process::id(),
+            process: Process::current(),
             is_on_external_runtime: false,
             unused_owners: Mutex::default(),
             replies: Replies::default(),
@@ -80,7 +81,7 @@ impl ClientContext {
     }
 
     pub(crate) fn is_same_process(&self) -> bool {
-        self.process == std::process::id()
+        self.process.is_current()
     }
 
     /// Fails with `Closed` in a fork.
@@ -149,17 +150,20 @@ impl ClientContext {
 }
 
 #[cfg(test)]
+#[cfg(unix)]
 mod tests {
     use super::*;
-    use crate::MemoryBackend;
+    use crate::{MemoryBackend, in_a_fork};
 
     #[test]
     fn a_fork_cannot_use_the_client() {
         let backend = Arc::new(MemoryBackend::new());
-        let mut context =
+        let context =
             ClientContext::new(backend.clone(), backend.capabilities(), Clock::system(), Timeouts::default(), false);
-        assert!(context.check_open().is_ok());
-        context.process += 1;
-        assert_eq!(context.check_open().unwrap_err().kind(), ErrorKind::Closed);
+        in_a_fork::check(
+            "a_fork_cannot_use_the_client",
+            || assert!(context.check_open().is_ok()),
+            || assert_eq!(context.check_open().unwrap_err().kind(), ErrorKind::Closed),
+        );
     }
 }

@@ -310,7 +310,7 @@ impl Driver {
 
     fn grant(&mut self, validity: Validity, claim: &Claim) {
         let Self { context, metrics, io, ticket, .. } = self;
-        let lease = Lease::new(claim, validity, &context.clock, context.process, &ticket.signal, metrics.clone());
+        let lease = Lease::new(claim, validity, &context.clock, &context.process, &ticket.signal, metrics.clone());
         let lease = Arc::new(lease);
         ticket.hold(Arc::clone(&lease));
         io.held = Some(HeldLease { lease: Arc::clone(&lease), extension: None, _count: context.keepers.count_hold() });

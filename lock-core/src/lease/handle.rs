@@ -11,6 +11,7 @@ use super::signal::Signal;
 use super::state::{End, LeaseState, Progress};
 use super::validity::Validity;
 use crate::internal::lock;
+use crate::process::Process;
 use crate::telemetry::{Metrics, log_event};
 use crate::{
     BootTime, Claim, Clock, Error, ErrorKind, FencingToken, LockName, LossReason, Mode, OwnerId, Release, Result,
@@ -31,7 +32,7 @@ pub struct Lease {
     pub(crate) takeover_mark: OnceLock<u64>,
     clock: Clock,
     /// The process whose keeper extends the lease: a fork has a copy of the lease, and no keeper.
-    process: u32,
+    process: Process,
     progress: Mutex<Progress>,
     /// Notified when the deadline moves, or the lease ends.
     changed: Notify,
@@ -92,7 +93,12 @@ impl Lease {
 
     /// Returns the state of the lease, by the local clock. This sends no request.
     pub fn state(&self) -> LeaseState {
-        if self.is_same_process() { lock(&self.progress).state(self.clock.now()) } else { LeaseState::Lost }
+        // Mutual exclusion depends on this check, so it must not miss any kind of child process.
+        if self.process.is_certainly_current() {
+            lock(&self.progress).state(self.clock.now())
+        } else {
+            LeaseState::Lost
+        }
     }
 
     /// Returns the error of the last extension, unless one has succeeded since. It names the server, and explains a
@@ -100,7 +106,7 @@ impl Lease {
     ///
     /// If a lease has expired without such an error, the process was probably paused, or did not extend it.
     pub fn last_failure(&self) -> Option<Error> {
-        if self.is_same_process() { lock(&self.progress).last_failure.clone() } else { None }
+        if self.process.is_current() { lock(&self.progress).last_failure.clone() } else { None }
     }
 
     /// Waits until the [deadline](Self::deadline) differs from `known`, or the lease has ended.
@@ -120,7 +126,11 @@ impl Lease {
 
     /// Why the lease was lost, if it was.
     pub(crate) fn loss(&self) -> Option<LossReason> {
-        if self.is_same_process() { lock(&self.progress).loss(self.clock.now()) } else { Some(LossReason::Abandoned) }
+        if self.process.is_current() {
+            lock(&self.progress).loss(self.clock.now())
+        } else {
+            Some(LossReason::Abandoned)
+        }
     }
 
     /// Waits until `check` returns a value.
@@ -135,10 +145,6 @@ impl Lease {
             changed.await;
         }
     }
-
-    fn is_same_process(&self) -> bool {
-        self.process == std::process::id()
-    }
 }
 
 /// What the keeper and the guard change.
@@ -148,7 +154,7 @@ impl Lease {
         claim: &Claim,
         validity: Validity,
         clock: &Clock,
-        process: u32,
+        process: &Process,
         signal: &Arc<Signal>,
         metrics: Metrics,
     ) -> Self {
@@ -160,7 +166,7 @@ impl Lease {
             slot: OnceLock::new(),
             takeover_mark: OnceLock::new(),
             clock: clock.clone(),
-            process,
+            process: process.clone(),
             progress: Mutex::new(Progress::new(validity, claim.ttl)),
             changed: Notify::new(),
             commands: Commands::new(signal),

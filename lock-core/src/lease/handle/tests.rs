@@ -11,16 +11,26 @@ fn lease(clock: &Clock) -> Lease {
     let mut claim = Claim::new(LockName::new("a").unwrap(), TTL);
     claim.token = Some(FencingToken::MAX);
     let metrics = ClientMetrics::new(clock, false).for_lock(None);
-    Lease::new(&claim, Validity::new(clock.now(), TTL), clock, std::process::id(), &Arc::default(), metrics)
+    Lease::new(&claim, Validity::new(clock.now(), TTL), clock, &Process::current(), &Arc::default(), metrics)
 }
 
 #[test]
+#[cfg(unix)]
 fn a_fork_has_a_copy_that_is_lost() {
+    let lease = lease(&Clock::system());
+    let in_parent = || assert!(lease.is_held() && lease.remaining() > Duration::ZERO);
+    crate::in_a_fork::check("a_fork_has_a_copy_that_is_lost", in_parent, || {
+        assert!(!lease.is_held() && lease.remaining().is_zero());
+        assert_eq!((lease.state(), lease.loss()), (LeaseState::Lost, Some(LossReason::Abandoned)));
+    });
+}
+
+#[test]
+fn a_child_that_ran_no_fork_handlers_does_not_hold_the_lease() {
     let mut lease = lease(&Clock::system());
-    assert!(lease.is_held() && lease.remaining() > Duration::ZERO);
-    lease.process += 1;
+    lease.process.id += 1;
     assert!(!lease.is_held() && lease.remaining().is_zero());
-    assert_eq!((lease.state(), lease.loss()), (LeaseState::Lost, Some(LossReason::Abandoned)));
+    assert_eq!(lease.state(), LeaseState::Lost);
 }
 
 #[test]
