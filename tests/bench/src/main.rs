@@ -31,6 +31,9 @@ struct Arguments {
     /// Round trip that a relay adds in front of each server [default: none, and 70ms for overload]
     #[arg(long, value_parser = humantime::parse_duration)]
     round_trip: Option<Duration>,
+    /// Interval at which etcd's history is compacted
+    #[arg(long, default_value = "4s", value_parser = humantime::parse_duration)]
+    compaction: Duration,
     /// Number of measured turns of each candidate, after one to warm up
     #[arg(long, default_value_t = 5, value_parser = clap::value_parser!(u16).range(1..))]
     turns: u16,
@@ -80,7 +83,7 @@ async fn main() {
         eprintln!("warning: the figures of a debug build are meaningless; use scripts/bench");
     }
     let backends = if arguments.backends.is_empty() { Kind::ALL.to_vec() } else { arguments.backends };
-    let settings = Settings { backends, round_trip: arguments.round_trip };
+    let settings = Settings { backends, round_trip: arguments.round_trip, compaction: arguments.compaction };
     let turns = |default: Duration| Turns { count: arguments.turns, length: arguments.turn.unwrap_or(default) };
     let long_turns = turns(Duration::from_secs(4));
     let short_turns = turns(Duration::from_millis(500));

@@ -10,8 +10,6 @@ use tokio::time::sleep;
 /// Until then, a new Redlock server's vote counts only if all servers agree.
 const REDLOCK_WARM_UP: Duration = Duration::from_secs(62);
 
-const COMPACTION_INTERVAL: Duration = Duration::from_secs(4);
-
 /// How many of etcd's revisions a compaction keeps. Watches that are being created need the latest ones.
 const KEPT_REVISIONS: i64 = 200;
 
@@ -24,7 +22,7 @@ pub(crate) struct Service {
 
 impl Service {
     /// Starts three servers for Redlock, etcd and ZooKeeper, and one for the others.
-    pub(crate) async fn start(kind: Kind, round_trip: Option<Duration>) -> Self {
+    pub(crate) async fn start(kind: Kind, round_trip: Option<Duration>, compaction_interval: Duration) -> Self {
         let settings: &[&str] = match kind {
             Kind::Etcd => &["--unsafe-no-fsync=false"],
             Kind::ZooKeeper => &["forceSync=yes"],
@@ -37,7 +35,7 @@ impl Service {
         let deployment = Deployment::start_with(kind, options).await.unwrap();
         let mut compaction = JoinSet::new();
         match kind {
-            Kind::Etcd => _ = compaction.spawn(compact(deployment.addresses()[0].to_string())),
+            Kind::Etcd => _ = compaction.spawn(compact(deployment.addresses()[0].to_string(), compaction_interval)),
             Kind::Redlock => sleep(REDLOCK_WARM_UP).await,
             _ => {}
         }
@@ -67,10 +65,10 @@ impl Service {
 }
 
 /// Compacts etcd's history. Each read of a queue gets slower with every claim that has been in it.
-async fn compact(address: String) {
+async fn compact(address: String, interval: Duration) {
     let mut keys = etcd_client::Client::connect([address], None).await.unwrap().kv_client();
     loop {
-        sleep(COMPACTION_INTERVAL).await;
+        sleep(interval).await;
         if let Ok(response) = keys.get("any", None).await {
             // This fails if nothing has changed since the last time.
             let _ = keys.compact(response.header().unwrap().revision() - KEPT_REVISIONS, None).await;

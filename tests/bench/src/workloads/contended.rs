@@ -34,7 +34,7 @@ pub(crate) async fn run(settings: &Settings, turns: Turns, clients: u16) -> Seri
     print_head(&["backend", "peer", "cycles/s", "ratio", "hand-off", "longest wait", "thread switches"]);
     let mut series = Series { title: format!("{clients} clients on one lock"), ratios: Vec::new() };
     for &kind in &settings.backends {
-        let service = Service::start(kind, settings.round_trip).await;
+        let service = Service::start(kind, settings.round_trip, settings.compaction).await;
         let mut crowds: Vec<Vec<Arc<dyn Client>>> = vec![Vec::new(), Vec::new()];
         for _ in 0..clients {
             crowds[0].push(Arc::new(service.builder().build()));

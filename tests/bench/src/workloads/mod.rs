@@ -14,4 +14,6 @@ use lock_matrix::Kind;
 pub(crate) struct Settings {
     pub(crate) backends: Vec<Kind>,
     pub(crate) round_trip: Option<Duration>,
+    /// The interval at which etcd's history is compacted.
+    pub(crate) compaction: Duration,
 }

@@ -15,7 +15,7 @@ pub(crate) async fn run(settings: &Settings, turns: Turns) -> [Series; TASKS.len
     print_head(&["backend", TASKS[0].1, "ratio", TASKS[1].1, "ratio"]);
     let mut series = TASKS.map(|(_, tasks)| Series { title: format!("{tasks}, uncontended"), ratios: Vec::new() });
     for &kind in &settings.backends {
-        let mut service = Service::start(kind, settings.round_trip).await;
+        let mut service = Service::start(kind, settings.round_trip, settings.compaction).await;
         service.use_one_member();
         let mut clients: Vec<Arc<dyn Client>> = vec![Arc::new(service.builder().build())];
         clients.extend(peers::connect(&service).await);

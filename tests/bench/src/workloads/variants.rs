@@ -23,7 +23,7 @@ pub(crate) async fn run(settings: &Settings, turns: Turns) {
     let semaphore = format!("1 of {PERMITS} permits");
     print_head(&["backend", "`on_runtime`", "`takeover_delay`", &semaphore, "reader", &readers]);
     for &kind in &settings.backends {
-        let mut service = Service::start(kind, settings.round_trip).await;
+        let mut service = Service::start(kind, settings.round_trip, settings.compaction).await;
         service.use_one_member();
         let client = service.builder().build();
         let mut candidates: Vec<Arc<dyn Client>> = vec![
