@@ -43,7 +43,10 @@ pub(crate) fn check_wait(world: &World, number: usize, outcome: Result<bool, &Er
     // A takeover's requests can outlast the wait, and a late one can restart its delay.
     let is_takeover_slow = !scenario.takeover_delays.is_empty() && !world.is_settled(*started_at);
     if !plan.is_starved() && !plan.kind.is_periodic() && !was_paused && !is_takeover_slow {
-        let limit = if wait.is_zero() { scenario.op_timeout * plan.permits.max(plan.names.len()) as u32 } else { wait };
+        // Each response of a store restarts the timeout of a slow call, for up to one TTL.
+        let is_store_slow = scenario.store().is_some() && world.has_faults_since(*started_at);
+        let attempt_time = scenario.op_timeout + if is_store_slow { plan.ttl } else { Duration::ZERO };
+        let limit = if wait.is_zero() { attempt_time * plan.permits.max(plan.names.len()) as u32 } else { wait };
         // A set waits briefly for its rollback.
         let rollback = if plan.kind == Kind::Set { scenario.op_timeout / 10 } else { Duration::ZERO };
         let is_in_time = elapsed <= limit.saturating_add(rollback + scenario.takeover_time() + scenario.slack());
