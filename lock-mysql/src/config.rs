@@ -4,7 +4,7 @@ use std::time::Duration;
 use lock_core::{Address, LockUrl, Password, Result, Secret, Settings};
 
 use crate::sql;
-use crate::tls::TlsPolicy;
+use crate::tls_policy::TlsPolicy;
 use crate::tls_options::{self, aliased_flag};
 
 const DEFAULT_PORT: u16 = 3306;

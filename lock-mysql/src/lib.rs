@@ -32,7 +32,7 @@ mod preflight;
 mod sql;
 mod store;
 mod table;
-mod tls;
+mod tls_policy;
 mod tls_options;
 mod variables;
 mod watch;

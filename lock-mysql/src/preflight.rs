@@ -5,7 +5,7 @@ use lock_net::verification_warning;
 use crate::error::SCHEMA_HINT;
 use crate::sql::{self, TABLE};
 use crate::table::Table;
-use crate::tls::Mode;
+use crate::tls_policy::Mode;
 use crate::variables::Variables;
 
 /// Runs the checks on which mutual exclusion depends. They only read, so a backup does not block them.

@@ -2,7 +2,7 @@
 use lock_core::{LockUrl, Result, Settings, Tls};
 use lock_net::check_tls;
 
-use crate::tls::{Mode, TlsPolicy};
+use crate::tls_policy::{Mode, TlsPolicy};
 
 /// What the options state, before they are checked against each other.
 struct Stated {

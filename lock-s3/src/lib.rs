@@ -33,7 +33,7 @@ mod network;
 mod preflight;
 mod profile;
 mod session;
-mod sessions;
+mod refresh;
 mod store;
 mod target;
 mod transport;

@@ -12,7 +12,7 @@ use object_store::path::Path;
 
 use crate::config::S3Config;
 use crate::session::Session;
-use crate::sessions::Sessions;
+use crate::refresh::Sessions;
 use crate::transport::Trace;
 use crate::{layout, preflight};
 

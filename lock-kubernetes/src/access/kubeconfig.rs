@@ -11,8 +11,8 @@ use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde_json::{Value, json};
 
 use super::plugin::Plugin;
-use super::section::Section;
-use super::server::{Access, Authorization, invalid};
+use super::kubeconfig_section::Section;
+use super::cluster_access::{Access, Authorization, invalid};
 
 /// A context, before its plugin has run.
 struct Context {

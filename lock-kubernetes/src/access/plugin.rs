@@ -11,7 +11,7 @@ use lock_net::http::Programs;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use super::server::{Access, Authorization, invalid};
+use super::cluster_access::{Access, Authorization, invalid};
 
 /// The lifetime that is assumed for credentials without an expiry. A 401 replaces them earlier.
 const DEFAULT_LIFETIME: Duration = Duration::from_secs(60 * 60);

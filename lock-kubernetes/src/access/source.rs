@@ -6,7 +6,7 @@ use lock_net::Certificates;
 use lock_net::http::{Endpoint, Programs};
 
 use super::kubeconfig;
-use super::server::{Access, Authorization, invalid};
+use super::cluster_access::{Access, Authorization, invalid};
 
 const POD_CA: &str = "/var/run/secrets/kubernetes.io/serviceaccount/ca.crt";
 const POD_TOKEN: &str = "/var/run/secrets/kubernetes.io/serviceaccount/token";

@@ -2,14 +2,14 @@
 mod endpoint;
 mod overlap;
 mod pool;
-mod program;
+mod credential_program;
 mod proxy;
-mod rotation;
+mod credential_rotation;
 mod route;
 
 pub use self::endpoint::Endpoint;
 pub use self::overlap::Overlap;
 pub use self::pool::{Pool, Reconnected, read_response, retry_after, within};
-pub use self::program::Programs;
-pub use self::rotation::{Load, Rotation, Unauthenticated};
+pub use self::credential_program::Programs;
+pub use self::credential_rotation::{Load, Rotation, Unauthenticated};
 pub use self::route::{Route, Router};

@@ -15,8 +15,8 @@ use tokio::task::spawn_blocking;
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 
-use super::certificate::ServerCertificate;
-use super::explain::tls_failure;
+use super::server_certificate::ServerCertificate;
+use super::error_messages::tls_failure;
 use super::pem::{Certificates, Pem};
 use super::provider::provider;
 use super::verifier::{Verifier, public_key, signature_algorithm};

@@ -3,7 +3,7 @@ use std::io;
 
 use lock_core::{Error, ErrorKind, Result, Tls};
 
-use super::certificate::ServerCertificate;
+use super::server_certificate::ServerCertificate;
 use super::pem::Certificates;
 
 /// A TLS configuration, which cannot exist in this build.

@@ -1,11 +1,11 @@
 //! TLS for a client, if a feature selects a crypto provider.
-mod certificate;
+mod server_certificate;
 #[cfg(feature = "_tls")]
 mod client;
 #[cfg(not(feature = "_tls"))]
 mod disabled;
 #[cfg(feature = "_tls")]
-mod explain;
+mod error_messages;
 mod pem;
 #[cfg(feature = "_tls")]
 mod provider;
@@ -13,7 +13,7 @@ mod settings;
 #[cfg(feature = "_tls")]
 mod verifier;
 
-pub use self::certificate::ServerCertificate;
+pub use self::server_certificate::ServerCertificate;
 #[cfg(feature = "_tls")]
 pub use self::client::{TlsClient, TlsLoader};
 #[cfg(not(feature = "_tls"))]
@@ -21,7 +21,7 @@ pub(crate) use self::disabled::tls_failure;
 #[cfg(not(feature = "_tls"))]
 pub use self::disabled::{TlsClient, TlsLoader};
 #[cfg(feature = "_tls")]
-pub(crate) use self::explain::tls_failure;
+pub(crate) use self::error_messages::tls_failure;
 pub use self::pem::{Certificates, Pem};
 #[cfg(feature = "_tls")]
 pub use self::provider::ensure_default_provider;

@@ -1,5 +1,5 @@
 //! Fetches the keys that sign requests. If the selected source fails, no other one is tried.
-mod chain;
+mod profile_chain;
 mod issuer;
 mod keys;
 mod role;

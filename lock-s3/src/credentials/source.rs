@@ -1,6 +1,6 @@
 use lock_core::{Credentials, Password, Result, Secret, read_files};
 
-use super::chain::{self, SourceKind};
+use super::profile_chain::{self, SourceKind};
 use super::issuer::Issuer;
 use super::keys::{Keys, Services};
 use super::sso::Sso;
@@ -57,7 +57,7 @@ impl KeySource {
             Self::Profile => {
                 let environment = services.environment.clone();
                 let files = read_files(move || SharedFiles::read(&environment)).await?;
-                chain::fetch(files.selected(services.environment)?, services, sso).await
+                profile_chain::fetch(files.selected(services.environment)?, services, sso).await
             }
             Self::Issued(issuer) => issuer.fetch(services, None).await,
             Self::Missing => Err(invalid(format!("no credentials; {}", Issuer::ADVICE))),

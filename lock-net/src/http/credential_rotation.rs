@@ -10,7 +10,7 @@ use lock_core::internal::lock;
 use lock_core::{Error, ErrorKind, Result, report_progress};
 use tokio::time::Instant;
 
-use super::program::Programs;
+use super::credential_program::Programs;
 use crate::timeouts::SharedTimeouts;
 
 /// Requests that are rejected within this time share one reload. If that does not help, none is sent for as long.

@@ -8,7 +8,7 @@ use lock_net::Pem;
 use serde_json::Value;
 use serde_saphyr::DuplicateKeyPolicy;
 
-use super::server::invalid;
+use super::cluster_access::invalid;
 
 /// A whole file, or one of its contexts, clusters or users.
 #[derive(Default)]
