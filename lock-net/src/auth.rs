@@ -6,7 +6,7 @@ use lock_core::internal::{Backoff, lock, scrub};
 use lock_core::{Error, ErrorKind, Password, Result, Secret, read_files};
 use tokio::time::Instant;
 
-use crate::error::is_tls_failure;
+use crate::error::{is_rejection, is_tls_failure};
 use crate::timeouts::SharedTimeouts;
 
 /// How long failures count as a rotation in progress.
@@ -82,26 +82,30 @@ impl Authenticator {
         F: Future<Output = Result<T>>,
     {
         let Some(password) = &self.password else { return connect(None).await };
-        let current = timeouts.connect_deadline().run("the source of the credentials", self.fetch(password)).await;
-        let mut failure = current.as_ref().err().cloned();
-        let current = current.ok();
+        let fetched = timeouts.connect_deadline().run("the source of the credentials", self.fetch(password)).await;
+        let mut first_error = fetched.as_ref().err().cloned();
+        let current = fetched.ok();
         if let Some(error) = self.recent_rejection(current.as_ref()) {
             return Err(self.during_rotation(error));
         }
+
         let previous = self.accepted().filter(|previous| current.as_ref() != Some(previous));
         let has_login = current.is_some() || previous.is_some();
-        for login in current.clone().into_iter().chain(previous) {
+        for login in [current.clone(), previous].into_iter().flatten() {
             match connect(Some(login.clone())).await {
                 Ok(connection) => {
                     *lock(&self.state) = State { accepted: Some(login), failing_since: None };
                     *lock(&self.rejection) = None;
                     return Ok(connection);
                 }
-                Err(error) if error.kind() != ErrorKind::Denied || is_tls_failure(&error) => return Err(error),
-                Err(error) => failure = failure.or(Some(error)),
+                Err(error) if is_rejection(&error) => {
+                    first_error.get_or_insert(error);
+                }
+                Err(error) => return Err(error),
             }
         }
-        let error = failure.expect("the source or the server has failed");
+
+        let error = first_error.expect("the source or the server has failed");
         if has_login {
             self.record_rejection(current, error.clone());
         }
@@ -126,7 +130,11 @@ impl Authenticator {
     fn during_rotation(&self, error: Error) -> Error {
         let mut state = lock(&self.state);
         let may_rotate = state.accepted.is_some() && !matches!(self.password, Some(Password::Given(_)));
-        if may_rotate && state.failing_since.get_or_insert_with(Instant::now).elapsed() < ROTATION_GRACE {
+        if !may_rotate {
+            return error;
+        }
+        let failing_since = state.failing_since.get_or_insert_with(Instant::now);
+        if failing_since.elapsed() < ROTATION_GRACE {
             return Error::new(ErrorKind::Unavailable, format!("{error}; a rotation may be in progress"));
         }
         error
@@ -140,14 +148,20 @@ impl Authenticator {
     /// Prepares the error of an attempt to connect with `login`: masks the password, and adds the hint. Without a
     /// password it masks the user, which may be a misplaced one.
     pub fn explain(&self, error: Error, login: Option<&Login>) -> Error {
-        match (login, &self.user) {
-            _ if is_tls_failure(&error) => error,
-            // The URL shows the user, so a mask in its place would reveal the password.
-            (Some(login), _) if login.user.as_ref() == Some(&login.password) => error.with_rejection_hint(login.hint),
-            (Some(login), _) => scrub(error, login.password.expose()).with_rejection_hint(login.hint),
-            (None, Some(user)) => scrub(error, user.expose()),
-            (None, None) => error,
+        if is_tls_failure(&error) {
+            return error;
         }
+        let Some(login) = login else {
+            return match &self.user {
+                Some(user) => scrub(error, user.expose()),
+                None => error,
+            };
+        };
+        // The URL shows the user. If the password is the same, a mask in the user's place would reveal that.
+        if login.user.as_ref() == Some(&login.password) {
+            return error.with_rejection_hint(login.hint);
+        }
+        scrub(error, login.password.expose()).with_rejection_hint(login.hint)
     }
 
     async fn fetch(&self, password: &Password) -> Result<Login> {
@@ -189,7 +203,7 @@ mod tests {
     const LONGEST_BACKOFF: Duration = Duration::from_secs(4);
 
     /// Authenticates with a server that accepts only `password`.
-    async fn kind(authenticator: &Authenticator, password: &str) -> Result<(), ErrorKind> {
+    async fn authenticate(authenticator: &Authenticator, password: &str) -> Result<(), ErrorKind> {
         let connect = |login: Option<Login>| async move {
             let is_right = login.unwrap().password.expose() == password;
             if is_right { Ok(()) } else { Err(Error::new(ErrorKind::Denied, "wrong password")) }
@@ -202,18 +216,18 @@ mod tests {
         let file = tempfile::NamedTempFile::new().unwrap();
         fs::write(&file, "first").unwrap();
         let authenticator = Authenticator::new(None, Some(Password::InFile(file.path().into())));
-        assert_eq!(kind(&authenticator, "second").await, Err(ErrorKind::Denied));
+        assert_eq!(authenticate(&authenticator, "second").await, Err(ErrorKind::Denied));
         for _ in 0..2 {
             advance(LONGEST_BACKOFF).await;
-            assert_eq!(kind(&authenticator, "first").await, Ok(()));
-            assert_eq!(kind(&authenticator, "second").await, Err(ErrorKind::Unavailable));
+            assert_eq!(authenticate(&authenticator, "first").await, Ok(()));
+            assert_eq!(authenticate(&authenticator, "second").await, Err(ErrorKind::Unavailable));
             advance(ROTATION_GRACE).await;
-            assert_eq!(kind(&authenticator, "second").await, Err(ErrorKind::Denied));
+            assert_eq!(authenticate(&authenticator, "second").await, Err(ErrorKind::Denied));
         }
         file.close().unwrap();
         advance(LONGEST_BACKOFF).await;
-        assert_eq!(kind(&authenticator, "first").await, Ok(()));
-        assert_eq!(kind(&authenticator, "second").await, Err(ErrorKind::Unavailable));
+        assert_eq!(authenticate(&authenticator, "first").await, Ok(()));
+        assert_eq!(authenticate(&authenticator, "second").await, Err(ErrorKind::Unavailable));
     }
 
     #[tokio::test(start_paused = true)]
@@ -232,9 +246,9 @@ mod tests {
             advance(Duration::from_millis(500)).await;
         }
         assert_eq!(*lock(&logins), [0, 1, 3, 7, 11, 15]);
-        assert_eq!(kind(&authenticator.for_other_server(), "wrong").await, Ok(()));
+        assert_eq!(authenticate(&authenticator.for_other_server(), "wrong").await, Ok(()));
         fs::write(&file, "right").unwrap();
-        assert_eq!(kind(&authenticator, "right").await, Ok(()));
+        assert_eq!(authenticate(&authenticator, "right").await, Ok(()));
     }
 
     #[tokio::test(start_paused = true)]
@@ -246,14 +260,14 @@ mod tests {
         });
         let authenticator = Authenticator::new(None, Some(Password::Provider(provider)));
         for _ in 0..2 {
-            assert_eq!(kind(&authenticator, "token").await, Ok(()));
+            assert_eq!(authenticate(&authenticator, "token").await, Ok(()));
         }
     }
 
     #[tokio::test]
     async fn a_fixed_password_has_no_grace_period() {
         let authenticator = Authenticator::new(None, Some(Password::Given(Secret::new("first"))));
-        assert_eq!(kind(&authenticator, "first").await, Ok(()));
-        assert_eq!(kind(&authenticator, "second").await, Err(ErrorKind::Denied));
+        assert_eq!(authenticate(&authenticator, "first").await, Ok(()));
+        assert_eq!(authenticate(&authenticator, "second").await, Err(ErrorKind::Denied));
     }
 }

@@ -14,7 +14,7 @@ tokio::task_local! {
 #[derive(Clone, Default)]
 pub struct Detour(Option<Arc<RelayFor>>);
 
-/// A backend has to keep its auto traits.
+/// The bounds keep a backend that contains a detour `Send`, `Sync` and unwind safe.
 type RelayFor = dyn Fn(SocketAddr) -> SocketAddr + Send + Sync + RefUnwindSafe;
 
 impl Detour {
@@ -26,7 +26,9 @@ impl Detour {
     ) -> (B, bool) {
         let relay_for = Arc::new(relay_for);
         let backend = CURRENT.sync_scope(Self(Some(relay_for.clone())), create);
-        (backend, Arc::strong_count(&relay_for) > 1)
+        // A backend that has adopted the detour holds another reference to it.
+        let is_adopted = Arc::strong_count(&relay_for) > 1;
+        (backend, is_adopted)
     }
 
     /// Returns the detour of the backend that is being created. The backend has to keep it for its later connections.

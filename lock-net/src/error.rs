@@ -1,3 +1,4 @@
+//! Classifies the errors of sockets and TLS.
 use std::io;
 
 use lock_core::{Error, ErrorKind};
@@ -28,6 +29,11 @@ pub fn is_connection_reset(error: &Error) -> bool {
     source::<io::Error>(error).is_some_and(|error| matches!(error.kind(), BrokenPipe | ConnectionReset | UnexpectedEof))
 }
 
+/// Returns whether the client was denied access for another reason than TLS, such as a wrong password.
+pub(crate) fn is_rejection(error: &Error) -> bool {
+    error.kind() == ErrorKind::Denied && !is_tls_failure(error)
+}
+
 /// Returns whether the error is about certificates or the TLS protocol.
 #[cfg(feature = "_tls")]
 pub fn is_tls_failure(error: &Error) -> bool {
@@ -40,7 +46,7 @@ pub fn is_tls_failure(_error: &Error) -> bool {
     false
 }
 
-/// What has failed in TLS, for a backend that has its own settings for it.
+/// The kind of a TLS failure, so that a backend can suggest one of its own TLS options.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum TlsFault {
@@ -78,11 +84,15 @@ pub fn tls_fault(_error: &Error) -> Option<TlsFault> {
 }
 
 /// Returns whether the server has not proved that it has its certificate's key.
+#[cfg(feature = "_tls")]
 pub fn is_bad_signature(error: &Error) -> bool {
-    #[cfg(feature = "_tls")]
-    return source(error) == Some(&rustls::Error::InvalidCertificate(WRONG_KEY));
-    #[cfg(not(feature = "_tls"))]
-    is_tls_failure(error)
+    source(error) == Some(&rustls::Error::InvalidCertificate(WRONG_KEY))
+}
+
+/// Returns `false`, since this build has no TLS.
+#[cfg(not(feature = "_tls"))]
+pub fn is_bad_signature(_error: &Error) -> bool {
+    false
 }
 
 fn source<T: std::error::Error + 'static>(error: &Error) -> Option<&T> {

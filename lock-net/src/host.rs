@@ -9,14 +9,24 @@ use lock_core::{Address, Error, ErrorKind, Result};
 use tokio::time::{Instant, sleep_until, timeout};
 
 use crate::detour::Detour;
-use crate::error::{is_connection_refused, is_tls_failure};
+use crate::error::{is_connection_refused, is_rejection};
 use crate::race::first_success;
 use crate::resolver::Resolver;
 use crate::timeouts::Deadline;
 
-/// How often a pending connect is joined by a new one. The first may be stuck on a path that has since recovered, or
-/// on an address that DNS has since replaced.
+/// How often new attempts start while the first ones are pending. Those may be stuck on a path that has since
+/// recovered, or on an address that DNS has since replaced.
 const RETRY_INTERVAL: Duration = Duration::from_secs(2);
+
+/// The outcome of an attempt after which no other address is tried.
+enum FinalOutcome<T> {
+    Connected(T),
+    /// The server at the preferred address has rejected the client.
+    Rejected(Error),
+}
+
+/// An attempt has failed, but another address may still work.
+struct AddressFailed;
 
 /// A configured host, which may have several addresses.
 #[derive(Debug)]
@@ -76,6 +86,7 @@ impl RemoteHost {
         let servers = self.resolver.resolve(&self.address).await?;
         let mut addresses = Vec::from_iter(servers.into_iter().map(|server| self.detour.address_for(server)));
         let preferred = *lock(&self.preferred);
+        // Moves the preferred address to the front.
         addresses.sort_by_key(|address| Some(*address) != preferred);
         Ok(addresses)
     }
@@ -92,56 +103,79 @@ impl RemoteHost {
         F: Future<Output = Result<T>>,
     {
         let addresses = deadline.run("DNS", self.resolve()).await?;
+        // The errors are collected outside of the attempts, which are dropped at the deadline.
         let errors = &Mutex::new(Vec::new());
-        // Only the preferred address is known to be the right server, so only its rejection is final.
-        let attempt = |address: SocketAddr, has_others: bool| {
-            attempt(address, has_others).map(move |result| match result {
-                Ok(connection) => {
-                    *lock(&self.preferred) = Some(address);
-                    Ok(Ok(connection))
-                }
-                Err(error) => {
-                    let was_preferred = lock(&self.preferred).take_if(|preferred| *preferred == address).is_some();
-                    if was_preferred && error.kind() == ErrorKind::Denied && !is_tls_failure(&error) {
-                        return Ok(Err(error));
-                    }
-                    lock(errors).push(error);
-                    Err(())
-                }
-            })
-        };
-        let round = |addresses: Vec<SocketAddr>| {
-            let delay = self.attempt_delay.min(deadline.timeout.div_f32(addresses.len() as f32 + 1.0));
-            first_success(addresses.iter().map(|address| attempt(*address, addresses.len() > 1)).collect(), delay)
+
+        let race_addresses = |addresses: Vec<SocketAddr>| {
+            let has_others = addresses.len() > 1;
+            let time_per_address = deadline.timeout.div_f32(addresses.len() as f32 + 1.0);
+            let mut attempts = Vec::with_capacity(addresses.len());
+            for address in addresses {
+                let connecting = attempt(address, has_others);
+                attempts.push(connecting.map(move |result| self.record_attempt(address, result, errors)));
+            }
+            first_success(attempts, self.attempt_delay.min(time_per_address)).map(Result::ok)
         };
         let retries = async {
             let mut started = Instant::now();
             loop {
                 sleep_until(started + RETRY_INTERVAL).await;
                 started = Instant::now();
-                if let Ok(addresses) = self.resolve().await
-                    && let Ok(Ok(result)) = timeout(RETRY_INTERVAL, round(addresses)).await
-                {
-                    return result;
+                let Ok(current_addresses) = self.resolve().await else { continue };
+                if let Ok(Some(outcome)) = timeout(RETRY_INTERVAL, race_addresses(current_addresses)).await {
+                    return outcome;
                 }
             }
         };
-        let connected = deadline.run("the server", async {
+        let first_outcome = async {
             tokio::select! {
                 biased;
-                result = round(addresses) => Ok(result.ok()),
-                result = retries => Ok(Some(result)),
+                outcome = race_addresses(addresses) => Ok(outcome),
+                outcome = retries => Ok(Some(outcome)),
             }
-        });
-        match connected.await {
-            Ok(Some(result)) => return result,
+        };
+
+        match deadline.run("the server", first_outcome).await {
+            Ok(Some(FinalOutcome::Connected(connection))) => return Ok(connection),
+            Ok(Some(FinalOutcome::Rejected(error))) => return Err(error),
+            // Every address has failed.
             Ok(None) => {}
-            Err(error) => lock(errors).push(error),
+            Err(timed_out) => lock(errors).push(timed_out),
         }
-        // A refusal is usually that of an address family on which the server does not listen.
-        let rank = |error: &Error| (error.kind() == ErrorKind::Unavailable, is_connection_refused(error));
-        Err(lock(errors).drain(..).min_by_key(rank).expect("an attempt has failed or timed out"))
+        Err(most_informative(lock(errors).drain(..)))
     }
+
+    /// Updates the preferred address after an attempt. An error that is not final is added to `errors`.
+    fn record_attempt<T>(
+        &self,
+        address: SocketAddr,
+        result: Result<T>,
+        errors: &Mutex<Vec<Error>>,
+    ) -> Result<FinalOutcome<T>, AddressFailed> {
+        match result {
+            Ok(connection) => {
+                *lock(&self.preferred) = Some(address);
+                Ok(FinalOutcome::Connected(connection))
+            }
+            Err(error) => {
+                let was_preferred = lock(&self.preferred).take_if(|preferred| *preferred == address).is_some();
+                // Only the preferred address is known to be the right server, so only its rejection is final.
+                if was_preferred && is_rejection(&error) {
+                    return Ok(FinalOutcome::Rejected(error));
+                }
+                lock(errors).push(error);
+                Err(AddressFailed)
+            }
+        }
+    }
+}
+
+/// Prefers any other kind to `Unavailable`. A refused connection comes last, since it usually concerns an address
+/// family on which the server does not listen.
+fn most_informative(errors: impl Iterator<Item = Error>) -> Error {
+    errors
+        .min_by_key(|error| (error.kind() == ErrorKind::Unavailable, is_connection_refused(error)))
+        .expect("an attempt has failed or timed out")
 }
 
 #[cfg(test)]

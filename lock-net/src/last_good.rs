@@ -22,7 +22,7 @@ impl<T: Clone> LastGood<T> {
     ///
     /// # Errors
     ///
-    /// That of `read`, if the settings have never been valid.
+    /// The error in `read`, if the settings have never been valid.
     pub fn update(&self, read: Result<T>) -> Result<T> {
         let mut settings = lock(&self.settings);
         match (read, &*settings) {

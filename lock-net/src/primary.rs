@@ -11,7 +11,7 @@ use crate::error::is_tls_failure;
 /// How often the other hosts are retried while one is unresponsive. One of them may have been promoted meanwhile.
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
-/// How long the other hosts may take at least, once one has accepted. A busy primary must not go unnoticed, but an
+/// The shortest wait for the other hosts after one has accepted. A busy second primary must not go unnoticed, but an
 /// unresponsive host delays each new connection by this much.
 const GRACE: Duration = Duration::from_secs(1);
 
@@ -28,7 +28,9 @@ where
     let retries = async {
         loop {
             sleep(RETRY_INTERVAL).await;
-            if let Ok(Ok(writable)) = timeout((RETRY_INTERVAL + GRACE) * 2, try_all(hosts, &open)).await {
+            let limit = (RETRY_INTERVAL + GRACE) * 2;
+            let Ok(result) = timeout(limit, try_all(hosts, &open)).await else { continue };
+            if let Ok(writable) = result {
                 return writable;
             }
         }
@@ -40,7 +42,8 @@ where
     }
 }
 
-/// Once a host has accepted, the others get as long again, because an old primary also accepts writes.
+/// Connects to all hosts concurrently. After the first success, it waits for the others for as long as that success
+/// took, because an old primary also accepts writes.
 async fn try_all<C, F>(hosts: usize, open: &impl Fn(usize) -> F) -> Result<Vec<C>>
 where
     F: Future<Output = Result<C>>,
@@ -55,9 +58,12 @@ where
             None => return Err(summarize(errors)),
         }
     };
+
     let deadline = Instant::now() + started.elapsed().max(GRACE);
     while let Ok(Some((index, result))) = timeout_at(deadline, attempts.next()).await {
-        writable.extend(result.ok().map(|connection| (index, connection)));
+        if let Ok(connection) = result {
+            writable.push((index, connection));
+        }
     }
     writable.sort_by_key(|(index, _)| *index);
     Ok(writable.into_iter().map(|(_, connection)| connection).collect())

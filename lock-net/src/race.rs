@@ -18,12 +18,15 @@ pub async fn first_success<T, E>(
     let mut running = FuturesUnordered::new();
     let mut errors = Vec::new();
     loop {
-        running.extend(waiting.next());
-        match timeout(if waiting.len() > 0 { delay } else { Duration::MAX }, running.next()).await {
-            Ok(Some(Ok(value))) => return Ok(value),
-            Ok(Some(Err(error))) => errors.push(error),
-            Ok(None) => return Err(errors),
-            Err(_) => {}
+        if let Some(attempt) = waiting.next() {
+            running.push(attempt);
+        }
+        let until_next_start = if waiting.len() > 0 { delay } else { Duration::MAX };
+        let Ok(finished) = timeout(until_next_start, running.next()).await else { continue };
+        match finished {
+            Some(Ok(value)) => return Ok(value),
+            Some(Err(error)) => errors.push(error),
+            None => return Err(errors),
         }
     }
 }

@@ -36,28 +36,43 @@ impl Resolver {
     pub(crate) async fn resolve(&self, address: &Address) -> Result<Vec<SocketAddr>> {
         match address.host.parse::<IpAddr>() {
             Ok(ip) => Ok(vec![SocketAddr::new(ip, address.port)]),
-            Err(_) => self.lookup(address).await.addresses,
+            Err(_) => self.shared_lookup(address).await.addresses,
         }
     }
 
-    fn lookup(&self, address: &Address) -> Lookup {
+    /// Returns the current lookup if it is reusable, and otherwise starts a new one.
+    fn shared_lookup(&self, address: &Address) -> Lookup {
         let mut current = lock(&self.0);
-        let is_fresh = |resolved: &Resolved| resolved.addresses.is_ok() && Instant::now() < resolved.expires_at;
-        if let Some(lookup) = current.as_ref().filter(|lookup| lookup.peek().is_none_or(is_fresh)) {
+        if let Some(lookup) = &*current
+            && is_reusable(lookup)
+        {
             return lookup.clone();
         }
         let lookup = look_up(address.clone()).boxed().shared();
-        // Completes it on time even if all callers are cancelled.
+        // The task completes the lookup on time, even if all callers are cancelled.
         tokio::spawn(lookup.clone());
         current.insert(lookup).clone()
+    }
+}
+
+fn is_reusable(lookup: &Lookup) -> bool {
+    match lookup.peek() {
+        Some(resolved) => resolved.addresses.is_ok() && Instant::now() < resolved.expires_at,
+        // The lookup is still running.
+        None => true,
     }
 }
 
 async fn look_up(Address { host, port }: Address) -> Resolved {
     let started = Instant::now();
     let query = || lookup_host((host.as_str(), port));
-    let retries = RETRIES.map(|delay| sleep(Duration::from_secs(delay)).then(|()| query()).boxed());
-    let (result, ..) = select_all([query().boxed()].into_iter().chain(retries)).await;
+    let mut queries = vec![query().boxed()];
+    for seconds in RETRIES {
+        let delay = sleep(Duration::from_secs(seconds));
+        queries.push(delay.then(|()| query()).boxed());
+    }
+    let (result, ..) = select_all(queries).await;
+
     let addresses = match result.map(Vec::from_iter) {
         Ok(addresses) if addresses.is_empty() => Err(Error::new(ErrorKind::Unavailable, "DNS returned no address")),
         Ok(addresses) => Ok(addresses),

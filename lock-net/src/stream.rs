@@ -23,7 +23,7 @@ pub struct Stream {
     io: Box<dyn Io>,
     status: StreamStatus,
     addresses: Option<[SocketAddr; 2]>,
-    /// Whether it has no TLS and has received nothing yet.
+    /// Whether the stream has no TLS and has received nothing yet.
     may_need_tls: bool,
 }
 
@@ -35,6 +35,7 @@ pub struct StreamStatus(Arc<Status>);
 #[derive(Debug, Default)]
 struct Status {
     has_received: AtomicBool,
+    /// Set once the stream has ended. It contains an error if TLS has failed, or may be missing.
     end: OnceLock<Option<Error>>,
 }
 
@@ -51,7 +52,16 @@ impl StreamStatus {
 
     /// Returns the error if TLS has failed, or may be missing.
     pub fn failure(&self) -> Option<Error> {
-        self.0.end.get().cloned().flatten()
+        self.0.end.get()?.clone()
+    }
+
+    fn record_data(&self) {
+        self.0.has_received.store(true, Ordering::Relaxed);
+    }
+
+    /// Records how the stream has ended, unless that is already known.
+    fn record_end(&self, failure: impl FnOnce() -> Option<Error>) {
+        self.0.end.get_or_init(failure);
     }
 }
 
@@ -115,8 +125,9 @@ impl Stream {
     }
 
     /// Passes on the result of a write. If it has failed, the server may have sent an alert that says why.
-    fn written<T>(self: Pin<&mut Self>, cx: &mut Context<'_>, result: io::Result<T>) -> Poll<io::Result<T>> {
+    fn finish_write<T>(self: Pin<&mut Self>, cx: &mut Context<'_>, result: io::Result<T>) -> Poll<io::Result<T>> {
         if result.is_err() {
+            // An empty read records such an alert in the status.
             let _ = ready!(self.poll_read(cx, &mut ReadBuf::new(&mut [])));
         }
         Poll::Ready(result)
@@ -125,7 +136,7 @@ impl Stream {
 
 impl Drop for Stream {
     fn drop(&mut self) {
-        self.status.0.end.get_or_init(|| None);
+        self.status.record_end(|| None);
     }
 }
 
@@ -135,12 +146,12 @@ impl AsyncRead for Stream {
         let result = ready!(Pin::new(&mut self.io).poll_read(cx, buf));
         if buf.filled().len() > filled {
             self.may_need_tls = false;
-            self.status.0.has_received.store(true, Ordering::Relaxed);
+            self.status.record_data();
         } else if self.may_need_tls {
             let message = "the server closed the connection without a response; check whether the port requires TLS";
-            self.status.0.end.get_or_init(|| Some(Error::new(ErrorKind::Unavailable, message)));
+            self.status.record_end(|| Some(Error::new(ErrorKind::Unavailable, message)));
         } else if let Err(error) = &result {
-            self.status.0.end.get_or_init(|| tls_failure(error));
+            self.status.record_end(|| tls_failure(error));
         }
         Poll::Ready(result)
     }
@@ -149,12 +160,12 @@ impl AsyncRead for Stream {
 impl AsyncWrite for Stream {
     fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &[u8]) -> Poll<io::Result<usize>> {
         let result = ready!(Pin::new(&mut self.io).poll_write(cx, buf));
-        self.written(cx, result)
+        self.finish_write(cx, result)
     }
 
     fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         let result = ready!(Pin::new(&mut self.io).poll_flush(cx));
-        self.written(cx, result)
+        self.finish_write(cx, result)
     }
 
     fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {

@@ -52,17 +52,17 @@ impl Deadline {
     ///
     /// The step's error, or `Unavailable` at the deadline.
     pub async fn run<T>(self, peer: &str, step: impl Future<Output = Result<T>>) -> Result<T> {
-        let step = async {
-            timeout_at(self.at, step).await.unwrap_or_else(|_| {
-                let mut message = format!("no response from {peer} within the connect_timeout of {:?}", self.timeout);
-                if IS_IN_TLS_HANDSHAKE.get().get() {
-                    // Redis, for example, takes the handshake for an incomplete command.
-                    message += ", during the TLS handshake; check that the port uses TLS";
-                }
-                Err(Error::new(ErrorKind::Unavailable, message))
-            })
-        };
-        IS_IN_TLS_HANDSHAKE.scope(Cell::new(false), step).await
+        let limited = async { timeout_at(self.at, step).await.unwrap_or_else(|_| Err(self.timeout_error(peer))) };
+        IS_IN_TLS_HANDSHAKE.scope(Cell::new(false), limited).await
+    }
+
+    fn timeout_error(self, peer: &str) -> Error {
+        let mut message = format!("no response from {peer} within the connect_timeout of {:?}", self.timeout);
+        if IS_IN_TLS_HANDSHAKE.with(Cell::get) {
+            // Redis, for example, mistakes the handshake for an incomplete command.
+            message += ", during the TLS handshake; check that the port uses TLS";
+        }
+        Error::new(ErrorKind::Unavailable, message)
     }
 }
 

@@ -41,8 +41,13 @@ async fn connect_with(tls: &Tls, certificate: &str, key: &KeyPair) -> Vec<Result
         let config = ServerConfig::builder_with_provider(Arc::clone(&provider)).with_protocol_versions(&[version]);
         let config = config.unwrap().with_no_client_auth().with_cert_resolver(identity.clone());
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let accept = async { TlsAcceptor::from(Arc::new(config)).accept(listener.accept().await.unwrap().0).await };
-        results.push(tokio::join!(Stream::connect(listener.local_addr().unwrap(), client.as_ref()), accept).0);
+        let accept = async {
+            let (socket, _) = listener.accept().await.unwrap();
+            TlsAcceptor::from(Arc::new(config)).accept(socket).await
+        };
+        let connect = Stream::connect(listener.local_addr().unwrap(), client.as_ref());
+        let (connected, _) = tokio::join!(connect, accept);
+        results.push(connected);
     }
     results
 }

@@ -47,9 +47,11 @@ impl Programs {
     pub async fn run(&self, name: &str, command: Command, wants_terminal: bool) -> Result<Value> {
         let input = if wants_terminal && self.has_terminal() { Stdio::inherit() } else { Stdio::null() };
         let mut command = tokio::process::Command::from(command);
-        let child = command.stdin(input).stdout(Stdio::piped()).kill_on_drop(true).spawn();
-        let child =
-            child.map_err(|error| Error::new(ErrorKind::InvalidConfig, format!("cannot run {name}: {error}")))?;
+        command.stdin(input).stdout(Stdio::piped()).kill_on_drop(true);
+        let child = command
+            .spawn()
+            .map_err(|error| Error::new(ErrorKind::InvalidConfig, format!("cannot run {name}: {error}")))?;
+
         let previous = lock(&self.0).replace(LastRun { name: name.to_owned(), ended: None });
         let limit = if previous.is_none() { FIRST_TIMEOUT } else { LATER_TIMEOUT };
         let result = timeout(limit, output(name, child)).await;
@@ -63,16 +65,19 @@ impl Programs {
     pub(super) fn active_since(&self, time: Instant) -> Option<String> {
         let last = lock(&self.0);
         let last = last.as_ref()?;
-        last.ended.is_none_or(|ended| ended > time).then(|| last.name.clone())
+        let was_active = last.ended.is_none_or(|ended| ended > time);
+        if was_active { Some(last.name.clone()) } else { None }
     }
 }
 
 async fn output(name: &str, mut child: Child) -> Result<Value> {
     let mut output = Vec::new();
-    let mut stdout = child.stdout.take().expect("it is piped").take(MAX_OUTPUT_BYTES);
-    // A browser or an agent that the program has started can keep the pipe open.
+    let pipe = child.stdout.take().expect("it is piped");
+    let mut stdout = pipe.take(MAX_OUTPUT_BYTES);
+    // Reading stops at complete JSON, since a browser or an agent that the program has started can keep the pipe open.
     while serde_json::from_slice::<Value>(&output).is_err() {
-        if stdout.read_buf(&mut output).await.map_err(io_error)? == 0 {
+        let bytes_read = stdout.read_buf(&mut output).await.map_err(io_error)?;
+        if bytes_read == 0 {
             break;
         }
     }

@@ -1,3 +1,4 @@
+//! Reloads the credentials of an HTTP client, on a schedule and after the server has rejected them.
 use std::error::Error as _;
 use std::fmt;
 use std::io::{self, IsTerminal};
@@ -13,7 +14,8 @@ use tokio::time::Instant;
 use super::credential_program::Programs;
 use crate::timeouts::SharedTimeouts;
 
-/// Requests that are rejected within this time share one reload. If that does not help, none is sent for as long.
+/// Requests that are rejected within this time share one reload. If the reloaded credentials are rejected too, calls
+/// fail for this long without sending a request.
 const RESULT_REUSE: Duration = Duration::from_secs(1);
 
 /// The shortest time between scheduled reloads. Until one succeeds, the old credentials stay in use.
@@ -48,20 +50,48 @@ pub struct Unauthenticated;
 pub struct Rotation<L: Load> {
     timeouts: SharedTimeouts,
     programs: Programs,
-    /// With the time of the next scheduled reload.
-    current: Mutex<Option<(Arc<L::Session>, Instant)>>,
+    current: Mutex<Option<Current<L::Session>>>,
     loader: tokio::sync::Mutex<Loader<L, L::Session>>,
     /// The last two sessions that were not rejected, newest first. One response does not show that credentials work:
     /// it can come from a gateway, or from the only server that has them yet.
     accepted: Mutex<Vec<Arc<L::Session>>>,
     rejected_since: Mutex<Option<Instant>>,
-    /// The error of the last call whose credentials were all rejected, and its time.
-    last_rejection: Mutex<Option<(Error, Instant)>>,
+    /// The error of the last call whose credentials were all rejected.
+    last_rejection: Mutex<Option<Cached<Error>>>,
+}
+
+/// The session that new requests use.
+struct Current<S> {
+    session: Arc<S>,
+    reload_at: Instant,
 }
 
 struct Loader<L, S> {
     source: L,
-    last: Option<(Result<Arc<S>>, Instant)>,
+    last: Option<Cached<Result<Arc<S>>>>,
+}
+
+/// A result that is reused for [`RESULT_REUSE`].
+struct Cached<T> {
+    value: T,
+    created: Instant,
+}
+
+impl<T> Cached<T> {
+    fn new(value: T) -> Self {
+        Self { value, created: Instant::now() }
+    }
+
+    fn is_fresh(&self) -> bool {
+        self.created.elapsed() < RESULT_REUSE
+    }
+}
+
+/// What to do if `connect_timeout` elapses while a credential program is running.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum OnSlowProgram {
+    RestartTimeout,
+    Fail,
 }
 
 impl<L: Load> Rotation<L> {
@@ -81,16 +111,16 @@ impl<L: Load> Rotation<L> {
 
     /// Returns the current session, without loading one.
     pub fn loaded(&self) -> Option<Arc<L::Session>> {
-        lock(&self.current).as_ref().map(|(session, _)| Arc::clone(session))
+        lock(&self.current).as_ref().map(|current| Arc::clone(&current.session))
     }
 
     /// Returns the current session.
     ///
     /// # Errors
     ///
-    /// That of the source, if it has never succeeded.
+    /// The source's error, if it has never succeeded.
     pub async fn session(self: &Arc<Self>) -> Result<Arc<L::Session>> {
-        if let Some((session, reload_at)) = &mut *lock(&self.current) {
+        if let Some(Current { session, reload_at }) = &mut *lock(&self.current) {
             if Instant::now() >= *reload_at {
                 *reload_at = Instant::now() + MIN_INTERVAL;
                 tokio::spawn(Arc::clone(self).load_once());
@@ -105,32 +135,39 @@ impl<L: Load> Rotation<L> {
     ///
     /// # Errors
     ///
-    /// That of the source or the request, or `Unavailable` while a rotation may be in progress.
+    /// The error of the source or the request, or `Unavailable` while a rotation may be in progress.
     pub async fn call<T, F>(self: &Arc<Self>, request: impl Fn(Arc<L::Session>) -> F) -> Result<T>
     where
         F: Future<Output = Result<T>>,
     {
-        let is_rejection = |error: &Error| error.source().is_some_and(|cause| cause.is::<Unauthenticated>());
-        if let Some((error, at)) = &*lock(&self.last_rejection)
-            && at.elapsed() < RESULT_REUSE
+        if let Some(rejection) = &*lock(&self.last_rejection)
+            && rejection.is_fresh()
         {
-            return Err(error.clone());
+            return Err(rejection.value.clone());
         }
+
         let mut session = self.session().await?;
         let mut result = request(Arc::clone(&session)).await;
-        if result.as_ref().is_err_and(is_rejection)
-            && let Some(accepted) = self.fall_back_from(&session)
+        if result.as_ref().is_err_and(is_unauthenticated)
+            && let Some(fallback) = self.last_accepted_except(&session)
         {
-            session = accepted;
+            session = fallback;
+            self.set_current(&session, MIN_INTERVAL);
             result = request(Arc::clone(&session)).await;
         }
-        if result.as_ref().is_err_and(is_rejection) {
-            session = self.reload().await.map_err(|error| self.rejection(error))?;
+        if result.as_ref().is_err_and(is_unauthenticated) {
+            session = self.reload().await.map_err(|error| self.record_rejection(error))?;
             result = request(Arc::clone(&session)).await;
         }
-        let response = result.map_err(|error| if is_rejection(&error) { self.rejection(error) } else { error })?;
-        self.accept(session);
-        Ok(response)
+
+        match result {
+            Ok(response) => {
+                self.accept(session);
+                Ok(response)
+            }
+            Err(error) if is_unauthenticated(&error) => Err(self.record_rejection(error)),
+            Err(error) => Err(error),
+        }
     }
 
     fn accept(&self, session: Arc<L::Session>) {
@@ -146,20 +183,25 @@ impl<L: Load> Rotation<L> {
         }
     }
 
-    /// Makes the last accepted session other than `rejected` the current one, until the next reload.
-    fn fall_back_from(&self, rejected: &Arc<L::Session>) -> Option<Arc<L::Session>> {
-        let accepted = lock(&self.accepted).iter().find(|other| !Arc::ptr_eq(other, rejected)).cloned()?;
-        *lock(&self.current) = Some((Arc::clone(&accepted), Instant::now() + MIN_INTERVAL));
-        Some(accepted)
+    fn last_accepted_except(&self, rejected: &Arc<L::Session>) -> Option<Arc<L::Session>> {
+        lock(&self.accepted).iter().find(|other| !Arc::ptr_eq(other, rejected)).cloned()
     }
 
-    fn rejection(&self, mut error: Error) -> Error {
+    fn set_current(&self, session: &Arc<L::Session>, reload_after: Duration) {
+        *lock(&self.current) = Some(Current { session: Arc::clone(session), reload_at: Instant::now() + reload_after });
+    }
+
+    /// Records that no credentials work. Returns the error, which is retryable while a rotation may be in progress.
+    fn record_rejection(&self, mut error: Error) -> Error {
         let was_accepted = !lock(&self.accepted).is_empty();
-        if was_accepted && lock(&self.rejected_since).get_or_insert_with(Instant::now).elapsed() < GRACE_PERIOD {
-            error =
-                Error::new(ErrorKind::Unavailable, format!("{error}; a rotation may be in progress")).without_effect();
+        if was_accepted {
+            let rejected_since = *lock(&self.rejected_since).get_or_insert_with(Instant::now);
+            if rejected_since.elapsed() < GRACE_PERIOD {
+                let message = format!("{error}; a rotation may be in progress");
+                error = Error::new(ErrorKind::Unavailable, message).without_effect();
+            }
         }
-        *lock(&self.last_rejection) = Some((error.clone(), Instant::now()));
+        *lock(&self.last_rejection) = Some(Cached::new(error.clone()));
         error
     }
 
@@ -169,23 +211,29 @@ impl<L: Load> Rotation<L> {
         let load = async { task.await.map_err(|error| Error::new(ErrorKind::Unavailable, error.to_string()))? };
         // A user who sees the prompt can also interrupt the process.
         let is_attended = self.loaded().is_none() && io::stderr().is_terminal();
-        let session = self.with_timeout(load, is_attended).await.map_err(Error::without_effect)?;
+        let on_slow_program = if is_attended { OnSlowProgram::RestartTimeout } else { OnSlowProgram::Fail };
+        let session = self.with_timeout(load, on_slow_program).await.map_err(Error::without_effect)?;
         report_progress();
         Ok(session)
     }
 
-    /// Applies `connect_timeout`. With `waits_for_program`, it starts again if a program was running.
-    async fn with_timeout<T>(&self, load: impl Future<Output = Result<T>>, waits_for_program: bool) -> Result<T> {
+    /// Limits `load` to the `connect_timeout`.
+    async fn with_timeout<T>(
+        &self,
+        load: impl Future<Output = Result<T>>,
+        on_slow_program: OnSlowProgram,
+    ) -> Result<T> {
+        // With the load's own result wrapped in `Ok`, an error from the deadline is always a timeout.
         let mut load = pin!(load.map(Ok));
         loop {
             let started = Instant::now();
-            let timed_out = match self.timeouts.connect_deadline().run("the source of the credentials", &mut load).await
-            {
+            let deadline = self.timeouts.connect_deadline();
+            let timed_out = match deadline.run("the source of the credentials", &mut load).await {
                 Ok(result) => return result,
                 Err(timed_out) => timed_out,
             };
             let Some(program) = self.programs.active_since(started) else { return Err(timed_out) };
-            if !waits_for_program {
+            if on_slow_program == OnSlowProgram::Fail {
                 let message = format!("{program} has not finished; to sign in, use a terminal or a longer wait");
                 return Err(Error::new(ErrorKind::Unavailable, message));
             }
@@ -195,18 +243,28 @@ impl<L: Load> Rotation<L> {
 
     async fn load_once(self: Arc<Self>) -> Result<Arc<L::Session>> {
         let mut loader = self.loader.lock().await;
-        if let Some((result, _)) = loader.last.as_ref().filter(|(_, at)| at.elapsed() < RESULT_REUSE) {
-            return result.clone();
+        if let Some(last) = &loader.last
+            && last.is_fresh()
+        {
+            return last.value.clone();
         }
-        let loaded = self.with_timeout(loader.source.load(&self.timeouts, &self.programs), true).await;
-        let result = loaded.map(|(session, lifetime)| {
-            let session = Arc::new(session);
-            *lock(&self.current) = Some((Arc::clone(&session), Instant::now() + lifetime.max(MIN_INTERVAL)));
-            session
-        });
-        loader.last = Some((result.clone(), Instant::now()));
+
+        let load = loader.source.load(&self.timeouts, &self.programs);
+        let result = match self.with_timeout(load, OnSlowProgram::RestartTimeout).await {
+            Ok((session, lifetime)) => {
+                let session = Arc::new(session);
+                self.set_current(&session, lifetime.max(MIN_INTERVAL));
+                Ok(session)
+            }
+            Err(error) => Err(error),
+        };
+        loader.last = Some(Cached::new(result.clone()));
         result
     }
+}
+
+fn is_unauthenticated(error: &Error) -> bool {
+    error.source().is_some_and(|cause| cause.is::<Unauthenticated>())
 }
 
 impl<L: Load> fmt::Debug for Rotation<L> {
@@ -238,8 +296,10 @@ mod tests {
         let rotation = Rotation::new(Issuer(0), SharedTimeouts::default());
         let rejection = || Error::new(ErrorKind::Denied, "wrong token").with_source(Unauthenticated);
         for is_updated in [false, false, false, true, false, false, true, true] {
-            let request =
-                |token: Arc<u32>| async move { (is_updated == (*token > 1)).then_some(()).ok_or_else(rejection) };
+            let request = |token: Arc<u32>| async move {
+                let is_accepted = if is_updated { *token > 1 } else { *token == 1 };
+                if is_accepted { Ok(()) } else { Err(rejection()) }
+            };
             rotation.call(request).await.unwrap();
             tokio::time::sleep(MIN_INTERVAL / 2).await;
         }

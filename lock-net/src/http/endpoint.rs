@@ -25,18 +25,33 @@ impl FromStr for Endpoint {
     type Err = Error;
 
     fn from_str(text: &str) -> Result<Self> {
-        let parse = || {
-            let uri =
-                text.parse::<Uri>().ok().filter(|_| text.len() <= MAX_BYTES && !text.contains(['@', '?', '#']))?;
-            let has_tls = uri.scheme_str().filter(|scheme| ["http", "https"].contains(scheme))? == "https";
-            let authority = uri.authority()?.to_string();
-            let default_port = (authority == uri.host()?).then_some(if has_tls { 443 } else { 80 });
-            let address = Address::from((uri.host()?.trim_matches(['[', ']']), uri.port_u16().or(default_port)?));
-            Some(Self { has_tls, address, authority, path: uri.path().trim_end_matches('/').to_owned() })
-        };
         let message = "invalid address of the server: expected https://HOST[:PORT][/PATH]";
-        parse().ok_or_else(|| Error::new(ErrorKind::InvalidConfig, message))
+        parse(text).ok_or_else(|| Error::new(ErrorKind::InvalidConfig, message))
     }
+}
+
+fn parse(text: &str) -> Option<Endpoint> {
+    if text.len() > MAX_BYTES || text.contains(['@', '?', '#']) {
+        return None;
+    }
+    let uri = text.parse::<Uri>().ok()?;
+    let has_tls = match uri.scheme_str()? {
+        "https" => true,
+        "http" => false,
+        _ => return None,
+    };
+
+    let authority = uri.authority()?.to_string();
+    let host = uri.host()?;
+    let default_port = if has_tls { 443 } else { 80 };
+    let port = match uri.port_u16() {
+        Some(port) => port,
+        None if authority == host => default_port,
+        // The text after the host is not a valid port.
+        None => return None,
+    };
+    let address = Address::from((host.trim_matches(['[', ']']), port));
+    Some(Endpoint { has_tls, address, authority, path: uri.path().trim_end_matches('/').to_owned() })
 }
 
 impl fmt::Display for Endpoint {

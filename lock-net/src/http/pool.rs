@@ -24,7 +24,7 @@ use crate::stream::{Stream, StreamStatus};
 use crate::timeouts::{Deadline, SharedTimeouts};
 use crate::tls::TlsClient;
 
-/// Above a page of Kubernetes Leases of the largest size.
+/// Large enough for a page of Kubernetes Leases of the largest size.
 const MAX_RESPONSE_BYTES: usize = 128 << 20;
 
 /// How long a read waits on an old connection before it is also sent on a new one.
@@ -44,7 +44,14 @@ struct Connection {
     is_proxied: bool,
 }
 
-/// A response extension: it has come through a proxy.
+/// The result of one request.
+struct Exchanged {
+    response: Response<Bytes>,
+    /// The connection, if it can be used for another request.
+    reusable: Option<Connection>,
+}
+
+/// A response extension: the response has come through a proxy.
 #[derive(Clone, Copy)]
 struct Proxied;
 
@@ -105,35 +112,54 @@ impl Pool {
     /// `Denied` if TLS fails, and `Unavailable` if there is no response.
     pub async fn send(&self, request: &Request<Bytes>) -> Result<Response<Bytes>> {
         let response = self.send_once(request).await?;
-        if response.status() != StatusCode::FORBIDDEN || response.extensions().get::<Proxied>().is_none() {
+        let is_denied_through_proxy =
+            response.status() == StatusCode::FORBIDDEN && response.extensions().get::<Proxied>().is_some();
+        if !is_denied_through_proxy {
             return Ok(response);
         }
         // The caller's timeout has to leave time for the request.
         let direct = within(self.timeouts.request() / 2, self.connect_directly(self.timeouts.connect_deadline()));
         let Some(connection) = self.route.reconsider(direct).await else { return Ok(response) };
-        let (response, connection) = self.exchange(connection, request).await?;
-        lock(&self.idle).extend(connection);
-        Ok(response)
+        let exchanged = self.exchange(connection, request).await?;
+        Ok(self.finish(exchanged))
     }
 
     async fn send_once(&self, request: &Request<Bytes>) -> Result<Response<Bytes>> {
-        let on_new = async { self.exchange(self.connect().await?, request).await };
-        let (response, connection) = match self.take_idle() {
-            None => on_new.await?,
-            Some(old) if request.method() != Method::GET => self.exchange(old, request).await?,
-            Some(old) => {
-                let on_new = async {
-                    let (mut response, connection) = on_new.inspect(|_| self.close_idle()).await?;
-                    response.extensions_mut().insert(Reconnected);
-                    Ok((response, connection))
-                };
-                let attempts = vec![self.exchange(old, request).boxed(), on_new.boxed()];
-                let delay = HEDGE_DELAY.min(self.timeouts.request() / 2);
-                first_success(attempts, delay).await.map_err(|mut errors| errors.remove(1))?
-            }
+        let exchanged = match self.take_idle() {
+            Some(old) if request.method() == Method::GET => self.exchange_hedged(old, request).await?,
+            Some(old) => self.exchange(old, request).await?,
+            None => self.exchange_on_new_connection(request).await?,
         };
-        lock(&self.idle).extend(connection);
-        Ok(response)
+        Ok(self.finish(exchanged))
+    }
+
+    /// Sends a read on `old`, and also on a new connection if `old` fails or is slow. If both fail, returns the later
+    /// error.
+    async fn exchange_hedged(&self, old: Connection, request: &Request<Bytes>) -> Result<Exchanged> {
+        let on_new = async {
+            let result = self.exchange_on_new_connection(request).await;
+            // The other idle connections may be dead too.
+            self.close_idle();
+            let mut exchanged = result?;
+            exchanged.response.extensions_mut().insert(Reconnected);
+            Ok(exchanged)
+        };
+        let attempts = vec![self.exchange(old, request).boxed(), on_new.boxed()];
+        let delay = HEDGE_DELAY.min(self.timeouts.request() / 2);
+        first_success(attempts, delay).await.map_err(|mut errors| errors.pop().expect("both attempts have failed"))
+    }
+
+    async fn exchange_on_new_connection(&self, request: &Request<Bytes>) -> Result<Exchanged> {
+        let connection = self.connect().await?;
+        self.exchange(connection, request).await
+    }
+
+    /// Puts a reusable connection back into the pool, and returns the response.
+    fn finish(&self, exchanged: Exchanged) -> Response<Bytes> {
+        if let Some(connection) = exchanged.reusable {
+            lock(&self.idle).push(connection);
+        }
+        exchanged.response
     }
 
     /// Sends a request on a dedicated connection, and returns once the response has started.
@@ -142,7 +168,9 @@ impl Pool {
     ///
     /// As for [`send`](Self::send).
     pub async fn open_stream(&self, request: &Request<Bytes>) -> Result<Response<Incoming>> {
-        within(self.timeouts.request(), self.start(&mut self.connect().await?, request)).await
+        let limit = self.timeouts.request();
+        let mut connection = self.connect().await?;
+        within(limit, self.start(&mut connection, request)).await
     }
 
     fn take_idle(&self) -> Option<Connection> {
@@ -188,8 +216,11 @@ impl Pool {
     /// A dead server may still accept connections. Without a TLS handshake, only a response shows that it works.
     async fn probe(&self, connection: Connection) -> Result<()> {
         let request = Request::options("*").body(Bytes::new()).expect("the request is valid");
-        match self.exchange(connection, &request).await?.0.status().as_u16() {
-            502..=504 => Err(Error::new(ErrorKind::Unavailable, "the proxy has no server")),
+        let exchanged = self.exchange(connection, &request).await?;
+        match exchanged.response.status() {
+            StatusCode::BAD_GATEWAY | StatusCode::SERVICE_UNAVAILABLE | StatusCode::GATEWAY_TIMEOUT => {
+                Err(Error::new(ErrorKind::Unavailable, "the proxy has no server"))
+            }
             _ => Ok(()),
         }
     }
@@ -198,12 +229,8 @@ impl Pool {
         Connection::new(Stream::connect(address, self.tls.as_ref()).await?).await
     }
 
-    /// Also returns the connection if it can be reused.
-    async fn exchange(
-        &self,
-        mut connection: Connection,
-        request: &Request<Bytes>,
-    ) -> Result<(Response<Bytes>, Option<Connection>)> {
+    /// Sends a request, and reads the whole response.
+    async fn exchange(&self, mut connection: Connection, request: &Request<Bytes>) -> Result<Exchanged> {
         within(self.timeouts.response(), async {
             let mut response = read_response(self.start(&mut connection, request).await?).await?;
             if connection.is_proxied {
@@ -212,7 +239,7 @@ impl Pool {
             // MinIO closes the connection after this status, without announcing it.
             let is_reusable =
                 response.status() != StatusCode::PRECONDITION_FAILED && connection.sender.ready().await.is_ok();
-            Ok((response, is_reusable.then_some(connection)))
+            Ok(Exchanged { response, reusable: is_reusable.then_some(connection) })
         })
         .await
     }
@@ -232,15 +259,22 @@ impl Pool {
             Some(overlap) => overlap.body(content),
             None => Full::new(content).boxed_unsync(),
         };
+
         let response = connection.sender.send_request(Request::from_parts(head, body)).await;
-        response
-            .map_err(|error| connection.status.failure().unwrap_or_else(|| unavailable(&error)).with_possible_effect())
+        response.map_err(|error| {
+            let cause = connection.status.failure().unwrap_or_else(|| unavailable(&error));
+            cause.with_possible_effect()
+        })
     }
 }
 
 /// Returns the delay that a response requests, up to one minute.
 pub fn retry_after(headers: &HeaderMap) -> Option<Duration> {
-    let seconds = headers.get(RETRY_AFTER)?.to_str().ok()?.parse().ok().filter(|seconds| *seconds > 0)?;
+    let value = headers.get(RETRY_AFTER)?.to_str().ok()?;
+    let seconds: u64 = value.parse().ok()?;
+    if seconds == 0 {
+        return None;
+    }
     Some(Duration::from_secs(seconds).min(MAX_RETRY_AFTER))
 }
 
@@ -262,7 +296,7 @@ where
 ///
 /// # Errors
 ///
-/// That of the request, or `Unavailable` after `limit`.
+/// The request's error, or `Unavailable` after `limit`.
 pub async fn within<T>(limit: Duration, request: impl Future<Output = Result<T>>) -> Result<T> {
     let timed_out = |_| Err(Error::new(ErrorKind::Unavailable, format!("no response within {limit:?}")));
     timeout(limit, request).await.unwrap_or_else(timed_out)

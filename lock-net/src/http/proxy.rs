@@ -45,6 +45,7 @@ impl Proxy {
             let expected = "http://, https:// or socks5://, and then [USER:PASSWORD@]HOST[:PORT] with %40 for '@'";
             Error::new(ErrorKind::InvalidConfig, format!("invalid {setting}: expected {expected}"))
         };
+        // hyper-util parses the URL of a proxy only as a part of matching it to a server.
         let any_server = Uri::from_static("https://server");
         let url = Matcher::builder().https(url).build().intercept(&any_server).ok_or_else(invalid)?;
         let (protocol, default_port) = match url.uri().scheme_str() {
@@ -61,7 +62,7 @@ impl Proxy {
 
     /// Returns a connection to `server`, whose name the proxy resolves.
     pub(super) async fn tunnel(&self, server: &Address, deadline: Deadline) -> Result<Stream> {
-        let settings = (self.protocol == Protocol::Https).then(Tls::new);
+        let settings = if self.protocol == Protocol::Https { Some(Tls::new()) } else { None };
         let tls = self.tls.load(settings.as_ref(), &self.host.address().host).await?;
         let attempt = async |address, _| {
             let stream = Stream::connect(address, tls.as_ref()).await?;
@@ -82,11 +83,13 @@ impl Proxy {
         let (mut sender, connection) = handshake(TokioIo::new(stream)).await.map_err(unavailable)?;
         tokio::spawn(connection.with_upgrades());
         let response = sender.send_request(request).await.map_err(unavailable)?;
+
+        if response.status().is_success() {
+            let upgraded = hyper::upgrade::on(response).await.map_err(unavailable)?;
+            let tunnel = upgraded.downcast::<TokioIo<Stream>>().expect("it is the same stream");
+            return Ok(tunnel.io.into_inner());
+        }
         let (kind, summary) = match response.status() {
-            status if status.is_success() => {
-                let tunnel = hyper::upgrade::on(response).await.map_err(unavailable)?;
-                return Ok(tunnel.downcast::<TokioIo<Stream>>().expect("it is the same stream").io.into_inner());
-            }
             StatusCode::PROXY_AUTHENTICATION_REQUIRED => (ErrorKind::Denied, "it requires a valid user and password"),
             StatusCode::FORBIDDEN => (ErrorKind::Denied, "it denied the connection"),
             _ => (ErrorKind::Unavailable, "it did not connect to the server"),
@@ -95,10 +98,13 @@ impl Proxy {
     }
 
     async fn negotiate_socks(&self, stream: Stream, server: &Address) -> Result<Stream> {
-        let mut stream = Some(TokioIo::new(stream));
-        let connected =
-            service_fn(move |_: Uri| ready(stream.take().ok_or(io::ErrorKind::NotConnected).map_err(io::Error::from)));
-        let mut socks = SocksV5::new(self.url.uri().clone(), connected);
+        // `SocksV5` expects a connector. This one returns the open stream, once.
+        let mut unused_stream = Some(TokioIo::new(stream));
+        let connector = service_fn(move |_: Uri| {
+            let stream = unused_stream.take();
+            ready(stream.ok_or(io::Error::from(io::ErrorKind::NotConnected)))
+        });
+        let mut socks = SocksV5::new(self.url.uri().clone(), connector);
         if let Some((user, password)) = self.url.raw_auth() {
             socks = socks.with_auth(user.to_owned(), password.to_owned());
         }

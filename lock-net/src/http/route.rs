@@ -30,6 +30,12 @@ enum RouteKind {
     OnlyProxied,
 }
 
+impl RouteKind {
+    fn uses_proxy(self) -> bool {
+        self != Self::Direct
+    }
+}
+
 /// The route of the last connection to a server.
 type LastKind = Arc<Mutex<Option<RouteKind>>>;
 
@@ -40,7 +46,7 @@ pub struct Router {
     uses_proxy: Option<bool>,
     https_proxy: Option<Secret>,
     no_proxy: String,
-    /// By address. It outlives the pools, which are replaced together with the credentials.
+    /// Keyed by the server's address. The map outlives the pools, which are replaced together with the credentials.
     last_kinds: Arc<Mutex<HashMap<String, LastKind>>>,
     detour: Detour,
 }
@@ -49,11 +55,10 @@ impl Router {
     /// Reads `HTTPS_PROXY` and `NO_PROXY`. With `Some(true)` the proxy is the only route to the servers that they do
     /// not exempt, and with `Some(false)` no proxy is used.
     pub fn from_env(uses_proxy: Option<bool>) -> Self {
-        let variable =
-            |names: [&str; 2]| names.into_iter().filter_map(|name| env::var(name).ok()).find(|it| !it.is_empty());
+        let https_proxy = non_empty_variable("HTTPS_PROXY").or_else(|| non_empty_variable("https_proxy"));
         Self {
             uses_proxy,
-            https_proxy: variable(["HTTPS_PROXY", "https_proxy"]).map(|url| Secret::new(url.trim())),
+            https_proxy: https_proxy.map(|url| Secret::new(url.trim())),
             // kubectl prefers the first spelling, and the AWS CLI the second.
             no_proxy: ["NO_PROXY", "no_proxy"].map(|name| env::var(name).unwrap_or_default()).join(","),
             last_kinds: Arc::default(),
@@ -104,7 +109,12 @@ impl Router {
     }
 }
 
-/// hyper-util matches domains, addresses and networks. kubectl also accepts wildcards and ports.
+fn non_empty_variable(name: &str) -> Option<String> {
+    env::var(name).ok().filter(|value| !value.is_empty())
+}
+
+/// Returns whether `NO_PROXY` covers the server. hyper-util matches domains, addresses and networks. kubectl also
+/// accepts wildcards and ports, so those are removed from the entries first.
 fn is_exempt(no_proxy: &str, server: &Address) -> bool {
     let port = format!(":{}", server.port);
     let entries = no_proxy.split(',').map(str::trim);
@@ -140,7 +150,9 @@ impl Route {
     pub(super) fn proxy(&self) -> Option<&Proxy> {
         match &self.plan {
             Plan::Proxied(proxy) => Some(proxy),
-            Plan::Either { proxy, last_kind } if *lock(last_kind) >= Some(RouteKind::Proxied) => proxy.as_ref().ok(),
+            Plan::Either { proxy, last_kind } if lock(last_kind).is_some_and(RouteKind::uses_proxy) => {
+                proxy.as_ref().ok()
+            }
             Plan::Direct | Plan::Either { .. } => None,
         }
     }
@@ -151,20 +163,26 @@ impl Route {
         direct: impl Future<Output = Result<T>> + Send,
         through: impl FnOnce(&'a Proxy) -> F + Send,
     ) -> Result<T> {
-        let through =
+        let connect_through =
             async |proxy: &'a Proxy| through(proxy).await.map_err(|error| error.in_context(format!("through {proxy}")));
         let (proxy, last_kind) = match &self.plan {
             Plan::Direct => return direct.await,
-            Plan::Proxied(proxy) => return through(proxy).await,
+            Plan::Proxied(proxy) => return connect_through(proxy).await,
             Plan::Either { proxy, last_kind } => (proxy, last_kind),
         };
         let preferred = *lock(last_kind);
         if preferred == Some(RouteKind::Direct) {
             return direct.await;
         }
-        let proxied = async { through(proxy.as_ref().map_err(Error::clone)?).await };
+
+        let proxied = async {
+            match proxy {
+                Ok(proxy) => connect_through(proxy).await,
+                Err(invalid_url) => Err(invalid_url.clone()),
+            }
+        };
         let mut attempts = vec![tagged(RouteKind::Direct, direct).boxed(), tagged(RouteKind::Proxied, proxied).boxed()];
-        if preferred >= Some(RouteKind::Proxied) {
+        if preferred.is_some_and(RouteKind::uses_proxy) {
             attempts.reverse();
         }
         let (kind, connection) = first_success(attempts, HEAD_START).await.map_err(both_failed)?;
@@ -193,6 +211,7 @@ impl Route {
     }
 }
 
+/// Adds the route to the result of an attempt.
 async fn tagged<T>(
     kind: RouteKind,
     attempt: impl Future<Output = Result<T>>,

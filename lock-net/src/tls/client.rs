@@ -7,7 +7,7 @@ use lock_core::{Error, ErrorKind, Result, Tls, read_files};
 use rustls::client::WebPkiServerVerifier;
 use rustls::client::danger::ServerCertVerifier;
 use rustls::pki_types::pem::PemObject;
-use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
+use rustls::pki_types::{CertificateDer, CertificateRevocationListDer, PrivateKeyDer, ServerName};
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use rustls::{ClientConfig, RootCertStore};
 use tokio::io::{AsyncRead, AsyncWrite};
@@ -15,10 +15,10 @@ use tokio::task::spawn_blocking;
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 
-use super::server_certificate::ServerCertificate;
 use super::error_messages::tls_failure;
 use super::pem::{Certificates, Pem};
 use super::provider::provider;
+use super::server_certificate::ServerCertificate;
 use super::verifier::{Verifier, public_key, signature_algorithm};
 use crate::error::io_error;
 use crate::last_good::LastGood;
@@ -44,7 +44,7 @@ impl TlsLoader {
     ///
     /// `InvalidConfig` if a file or the name is invalid.
     pub async fn load(&self, tls: Option<&Tls>, host: &str) -> Result<Option<TlsClient>> {
-        self.load_with(tls, host, |tls, ca| Ok(Arc::new(pinning_verifier(tls, ca, true)?))).await
+        self.load_with(tls, host, |tls, ca| Ok(Arc::new(pinning_verifier(tls, ca)?))).await
     }
 
     /// Loads the configuration like [`load`](Self::load), but accepts a trusted certificate whatever host it names.
@@ -53,7 +53,12 @@ impl TlsLoader {
     ///
     /// `InvalidConfig` if a file or the name is invalid.
     pub async fn load_for_any_name(&self, tls: Option<&Tls>, host: &str) -> Result<Option<TlsClient>> {
-        self.load_with(tls, host, |tls, ca| Ok(Arc::new(pinning_verifier(tls, ca, false)?))).await
+        self.load_with(tls, host, |tls, ca| {
+            let mut verifier = pinning_verifier(tls, ca)?;
+            verifier.checks_name = false;
+            Ok(Arc::new(verifier))
+        })
+        .await
     }
 
     /// Loads the configuration like [`load`](Self::load), but with rustls's standard verification: no pinning, and the
@@ -73,7 +78,7 @@ impl TlsLoader {
     /// `InvalidConfig` if a file or the name is invalid.
     pub async fn load_with_system_roots(&self, tls: Option<&Tls>, host: &str) -> Result<Option<TlsClient>> {
         self.load_with(tls, host, |tls, ca| {
-            let mut verifier = pinning_verifier(tls, ca, true)?;
+            let mut verifier = pinning_verifier(tls, ca)?;
             if let Some(roots) = &mut verifier.roots {
                 Arc::make_mut(roots).add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
             }
@@ -109,13 +114,16 @@ impl TlsClient {
     /// `InvalidConfig` if a certificate, the key or the name is invalid.
     pub fn from_certificates(tls: &Tls, host: &str, certificates: Certificates) -> Result<Self> {
         let name = server_name(tls.server_name().unwrap_or(host))?;
-        let verifier = pinning_verifier(tls, certificates.ca.as_ref(), true)?;
+        let verifier = pinning_verifier(tls, certificates.ca.as_ref())?;
         Ok(Self { config: config(certificates.identity, Arc::new(verifier))?, name })
     }
 
     /// Checks what can be checked without reading a file.
     pub(super) fn check(tls: &Tls) -> Result<()> {
-        tls.server_name().map(server_name).transpose().map(drop)
+        if let Some(name) = tls.server_name() {
+            server_name(name)?;
+        }
+        Ok(())
     }
 
     /// Offers an application protocol, such as `h2`.
@@ -126,21 +134,26 @@ impl TlsClient {
     }
 
     pub(crate) fn server_certificate<S>(stream: &TlsStream<S>) -> Option<ServerCertificate> {
-        let der = stream.get_ref().1.peer_certificates()?.first()?;
+        let (_, connection) = stream.get_ref();
+        let der = connection.peer_certificates()?.first()?;
         Some(ServerCertificate { der: der.to_vec(), signature_algorithm: signature_algorithm(der)? })
     }
 
     pub(crate) async fn handshake<S: AsyncRead + AsyncWrite + Unpin>(&self, tcp: S) -> Result<TlsStream<S>> {
         let connector = TlsConnector::from(Arc::new(self.config.clone()));
-        as_tls_handshake(connector.connect(self.name.clone(), tcp)).await.map_err(|error| match tls_failure(&error) {
-            Some(failure) => failure,
-            None if matches!(error.kind(), io::ErrorKind::UnexpectedEof | io::ErrorKind::ConnectionReset) => {
-                let message = "the server closed the connection during the TLS handshake; check that the port uses TLS";
-                Error::new(ErrorKind::Unavailable, message).with_source(error)
-            }
-            None => io_error(error),
-        })
+        as_tls_handshake(connector.connect(self.name.clone(), tcp)).await.map_err(handshake_error)
     }
+}
+
+fn handshake_error(error: io::Error) -> Error {
+    if let Some(failure) = tls_failure(&error) {
+        return failure;
+    }
+    if matches!(error.kind(), io::ErrorKind::UnexpectedEof | io::ErrorKind::ConnectionReset) {
+        let message = "the server closed the connection during the TLS handshake; check that the port uses TLS";
+        return Error::new(ErrorKind::Unavailable, message).with_source(error);
+    }
+    io_error(error)
 }
 
 fn server_name(name: &str) -> Result<ServerName<'static>> {
@@ -149,18 +162,18 @@ fn server_name(name: &str) -> Result<ServerName<'static>> {
     })
 }
 
-fn pinning_verifier(tls: &Tls, ca: Option<&Pem>, checks_name: bool) -> Result<Verifier> {
+fn pinning_verifier(tls: &Tls, ca: Option<&Pem>) -> Result<Verifier> {
     let algorithms = provider().signature_verification_algorithms;
     if !tls.verifies_server() {
-        return Ok(Verifier { roots: None, pinned: Vec::new(), checks_name, algorithms });
+        return Ok(Verifier { roots: None, pinned: Vec::new(), checks_name: false, algorithms });
     }
-    let pinned = ca.map(parse_all).transpose()?.unwrap_or_default();
-    Ok(Verifier { roots: Some(roots(ca, pinned.clone())?), pinned, checks_name, algorithms })
+    let pinned = parse_optional(ca)?;
+    Ok(Verifier { roots: Some(roots(ca, pinned.clone())?), pinned, checks_name: true, algorithms })
 }
 
 fn standard_verifier(ca: Option<&Pem>) -> Result<AnyVerifier> {
-    let roots = roots(ca, ca.map(parse_all).transpose()?.unwrap_or_default())?;
-    let revoked = ca.map(parse_all).transpose()?.unwrap_or_default();
+    let roots = roots(ca, parse_optional(ca)?)?;
+    let revoked: Vec<CertificateRevocationListDer<'_>> = parse_optional(ca)?;
     let verifier = WebPkiServerVerifier::builder_with_provider(roots, provider()).with_crls(revoked).build();
     Ok(verifier.map_err(|error| invalid(format!("invalid revocation list in the \"ca\" file: {error}")))?)
 }
@@ -173,8 +186,10 @@ fn roots(ca: Option<&Pem>, in_file: Vec<CertificateDer<'static>>) -> Result<Arc<
         Some(_) => in_file,
         None => rustls_native_certs::load_native_certs().certs,
     });
+    if !roots.is_empty() {
+        return Ok(Arc::new(roots));
+    }
     match ca {
-        _ if !roots.is_empty() => Ok(Arc::new(roots)),
         Some(file) => Err(invalid_pem(file)),
         None => Err(invalid("the system has no trusted certificates; name a file with the option \"ca\"")),
     }
@@ -199,15 +214,23 @@ fn config(identity: Option<(Pem, Pem)>, verifier: AnyVerifier) -> Result<ClientC
 /// and OpenSSL writes by default before version 3.2.
 fn certified_key(chain: Vec<CertificateDer<'static>>, key: PrivateKeyDer<'static>) -> Option<CertifiedKey> {
     let identity = CertifiedKey::new(chain, provider().key_provider.load_private_key(key).ok()?);
-    let certified = public_key(identity.cert.first()?);
-    let is_match = match (identity.key.public_key(), certified) {
-        (None, _) => true,
-        (Some(own), Some(certified)) if *own == *certified => true,
-        (Some(_), _) => identity.keys_match().is_ok(),
+    let in_certificate = public_key(identity.cert.first()?);
+    let is_match = match identity.key.public_key() {
+        Some(own) => in_certificate.is_some_and(|certified| *certified == *own) || identity.keys_match().is_ok(),
+        // The crypto provider cannot derive the public key, so there is nothing to compare.
+        None => true,
     };
     is_match.then_some(identity)
 }
 
+fn parse_optional<T: PemObject>(file: Option<&Pem>) -> Result<Vec<T>> {
+    match file {
+        Some(file) => parse_all(file),
+        None => Ok(Vec::new()),
+    }
+}
+
+/// Returns all sections of the file that have the type `T`.
 fn parse_all<T: PemObject>(file: &Pem) -> Result<Vec<T>> {
     T::pem_slice_iter(file.text.expose().as_bytes()).collect::<Result<_, _>>().map_err(|_| invalid_pem(file))
 }

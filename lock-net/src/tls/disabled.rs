@@ -3,8 +3,8 @@ use std::io;
 
 use lock_core::{Error, ErrorKind, Result, Tls};
 
-use super::server_certificate::ServerCertificate;
 use super::pem::Certificates;
+use super::server_certificate::ServerCertificate;
 
 /// A TLS configuration, which cannot exist in this build.
 #[derive(Clone, Debug)]
@@ -21,7 +21,10 @@ impl TlsLoader {
     ///
     /// `InvalidConfig` if TLS is configured.
     pub async fn load(&self, tls: Option<&Tls>, _host: &str) -> Result<Option<TlsClient>> {
-        tls.map(TlsClient::check).transpose().map(|_| None)
+        match tls {
+            Some(_) => Err(unsupported()),
+            None => Ok(None),
+        }
     }
 
     /// Returns `None`, like [`load`](Self::load).

@@ -44,7 +44,7 @@ pub(crate) fn tls_failure(error: &io::Error) -> Option<Error> {
 /// Completes a sentence that starts with the certificate.
 fn defect(invalid: &Invalid) -> String {
     // rustls passes on several errors of its certificate library without a variant.
-    let is = |name: &str| matches!(invalid, Invalid::Other(other) if other.to_string().contains(name));
+    let is_other = |name: &str| matches!(invalid, Invalid::Other(other) if other.to_string().contains(name));
     let defect = match invalid {
         Invalid::NotValidForNameContext { expected, presented } => return name_mismatch(&expected.to_str(), presented),
         Invalid::UnknownIssuer | Invalid::BadSignature => {
@@ -59,11 +59,11 @@ fn defect(invalid: &Invalid) -> String {
         _ if *invalid == WRONG_KEY => {
             "does not match the key that signed the handshake, or has an RSA key of less than 2048 bits"
         }
-        _ if is("CaUsedAsEndEntity") => {
+        _ if is_other("CaUsedAsEndEntity") => {
             "is marked as an authority, as self-signed ones often are; set ca= to that certificate (for ZooKeeper, \
              reissue it with CA:FALSE)"
         }
-        _ if is("UnsupportedCertVersion") => {
+        _ if is_other("UnsupportedCertVersion") => {
             "has X.509 version 1; reissue it as version 3 with a subjectAltName, or add it to the ca= file (not for \
              ZooKeeper)"
         }
@@ -75,12 +75,16 @@ fn defect(invalid: &Invalid) -> String {
 /// `presented` has entries such as `DnsName("db")` and `IpAddress(10.0.0.1)`.
 fn name_mismatch(expected: &str, presented: &[String]) -> String {
     let hosts = presented.iter().filter(|name| name.starts_with("DnsName") || name.starts_with("IpAddress"));
-    let names = hosts.filter_map(|name| Some(name.split_once('(')?.1.trim_matches(['"', ')'])));
-    match truncate(&Vec::from_iter(names).join(", "), URL_LIMIT) {
-        names if names.is_empty() => format!("names no host; reissue it with a subjectAltName for {expected}"),
-        names => format!(
-            "is valid for {names}, not for {expected}; use such a name as the host, or as tls_server_name= (not for \
-             ZooKeeper)"
-        ),
+    let hosts = hosts.filter_map(|entry| {
+        let (_, host) = entry.split_once('(')?;
+        Some(host.trim_matches(['"', ')']))
+    });
+    let names = truncate(&Vec::from_iter(hosts).join(", "), URL_LIMIT);
+    if names.is_empty() {
+        return format!("names no host; reissue it with a subjectAltName for {expected}");
     }
+    format!(
+        "is valid for {names}, not for {expected}; use such a name as the host, or as tls_server_name= (not for \
+         ZooKeeper)"
+    )
 }

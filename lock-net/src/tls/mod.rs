@@ -1,5 +1,4 @@
 //! TLS for a client, if a feature selects a crypto provider.
-mod server_certificate;
 #[cfg(feature = "_tls")]
 mod client;
 #[cfg(not(feature = "_tls"))]
@@ -9,11 +8,11 @@ mod error_messages;
 mod pem;
 #[cfg(feature = "_tls")]
 mod provider;
+mod server_certificate;
 mod settings;
 #[cfg(feature = "_tls")]
 mod verifier;
 
-pub use self::server_certificate::ServerCertificate;
 #[cfg(feature = "_tls")]
 pub use self::client::{TlsClient, TlsLoader};
 #[cfg(not(feature = "_tls"))]
@@ -25,4 +24,5 @@ pub(crate) use self::error_messages::tls_failure;
 pub use self::pem::{Certificates, Pem};
 #[cfg(feature = "_tls")]
 pub use self::provider::ensure_default_provider;
+pub use self::server_certificate::ServerCertificate;
 pub use self::settings::{HAS_TLS, check_tls, tls_settings, verification_warning};

@@ -40,7 +40,10 @@ impl Certificates {
     ///
     /// `InvalidConfig` if one is unreadable.
     pub fn read(tls: &Tls) -> Result<Self> {
-        let ca = tls.ca().filter(|_| tls.verifies_server()).map(Pem::read).transpose()?;
+        let ca = match tls.ca() {
+            Some(file) if tls.verifies_server() => Some(Pem::read(file)?),
+            _ => None,
+        };
         let Some((certificate, key)) = tls.identity() else { return Ok(Self { ca, identity: None }) };
         let key = Pem::read(key)?;
         Ok(Self { ca, identity: Some((Pem::read(certificate)?, key)) })

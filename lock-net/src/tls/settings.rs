@@ -34,12 +34,13 @@ pub fn tls_settings(settings: &mut Settings<'_>) -> Result<Tls> {
 
 /// Returns the preflight warning if verification is turned off.
 pub fn verification_warning(tls: Option<&Tls>) -> Option<Finding> {
-    tls.is_some_and(|tls| !tls.verifies_server()).then(|| {
-        Finding::warning(
-            "tls",
-            "the server's certificate is not verified",
-            "an attacker on the network can read the credentials and grant any lock",
-            "turn verification on, with ca= for a private or self-signed certificate and tls_server_name= for its name",
-        )
-    })
+    if tls?.verifies_server() {
+        return None;
+    }
+    Some(Finding::warning(
+        "tls",
+        "the server's certificate is not verified",
+        "an attacker on the network can read the credentials and grant any lock",
+        "turn verification on, with ca= for a private or self-signed certificate and tls_server_name= for its name",
+    ))
 }

@@ -32,8 +32,12 @@ pub(super) struct Verifier {
 }
 
 impl Verifier {
+    /// Returns the parsed certificate, if it is in the `ca` file.
     fn pinned(&self, der: &CertificateDer<'_>) -> Option<Certificate> {
-        self.pinned.iter().find(|pinned| *pinned == der).and_then(|pinned| Certificate::from_der(pinned).ok())
+        if !self.pinned.contains(der) {
+            return None;
+        }
+        Certificate::from_der(der).ok()
     }
 
     /// Verifies a handshake signature with `standard`. rustls cannot parse every certificate that is pinned or
@@ -90,14 +94,20 @@ fn verify_pinned(
     if now.as_secs() > contents.validity().not_after.to_unix_duration().as_secs() {
         return Err(CertificateError::Expired.into());
     }
+
     let usage = contents.get_extension::<ExtendedKeyUsage>().map_err(|_| CertificateError::BadEncoding)?;
-    if usage.is_some_and(|(_, usage)| !usage.0.contains(&ID_KP_SERVER_AUTH)) {
+    if let Some((_is_critical, ExtendedKeyUsage(purposes))) = usage
+        && !purposes.contains(&ID_KP_SERVER_AUTH)
+    {
         return Err(CertificateError::InvalidPurpose.into());
     }
-    match (contents.get_extension::<SubjectAltName>(), name) {
-        (Ok(None), _) | (_, None) => Ok(()),
-        (_, Some(name)) => verify_server_name(&ParsedCertificate::try_from(der)?, name),
+
+    let Some(name) = name else { return Ok(()) };
+    let names_no_host = matches!(contents.get_extension::<SubjectAltName>(), Ok(None));
+    if names_no_host {
+        return Ok(());
     }
+    verify_server_name(&ParsedCertificate::try_from(der)?, name)
 }
 
 /// Returns the object identifier of the algorithm that signed a certificate.
@@ -119,13 +129,15 @@ impl ServerCertVerifier for Verifier {
         _ocsp_response: &[u8],
         now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
-        let name = self.checks_name.then_some(name);
+        let required_name = if self.checks_name { Some(name) } else { None };
         if let Some(certificate) = self.pinned(der) {
-            verify_pinned(&certificate, der, name, now)?;
+            verify_pinned(&certificate, der, required_name, now)?;
         } else if let Some(roots) = &self.roots {
             let certificate = ParsedCertificate::try_from(der)?;
             verify_server_cert_signed_by_trust_anchor(&certificate, roots, intermediates, now, self.algorithms.all)?;
-            name.map_or(Ok(()), |name| verify_server_name(&certificate, name))?;
+            if let Some(name) = required_name {
+                verify_server_name(&certificate, name)?;
+            }
         }
         Ok(ServerCertVerified::assertion())
     }
