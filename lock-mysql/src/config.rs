@@ -4,10 +4,13 @@ use std::time::Duration;
 use lock_core::{Address, LockUrl, Password, Result, Secret, Settings};
 
 use crate::sql;
-use crate::tls_policy::TlsPolicy;
 use crate::tls_options::{self, aliased_flag};
+use crate::tls_policy::TlsPolicy;
 
 const DEFAULT_PORT: u16 = 3306;
+
+/// The host of an account that may connect from anywhere.
+const ANY_HOST: &str = "%";
 
 /// The options of other drivers that concern only an application's own connections.
 const IGNORED: &str = "allowMultiQueries allowNativePasswords allowPublicKeyRetrieval atomic_requests auth_plugin \
@@ -23,9 +26,8 @@ const IGNORED: &str = "allowMultiQueries allowNativePasswords allowPublicKeyRetr
     useJDBCCompliantTimezoneShift useLegacyDatetimeCode useServerPrepStmts useUnicode waitForConnections \
     write_timeout writeTimeout zeroDateTimeBehavior";
 
-/// Our name of the option, and those of Go, Ruby and the `mysql` client.
-const CLEARTEXT: [&str; 4] =
-    ["allow_cleartext", "allowCleartextPasswords", "enable_cleartext_plugin", "enable-cleartext-plugin"];
+/// The names of `allow_cleartext` in Go, Ruby and the `mysql` client.
+const CLEARTEXT_ALIASES: [&str; 3] = ["allowCleartextPasswords", "enable_cleartext_plugin", "enable-cleartext-plugin"];
 
 /// The servers and the database of a [`MySqlBackend`](crate::MySqlBackend), and its options.
 #[derive(Clone, Debug)]
@@ -59,28 +61,37 @@ impl MySqlConfig {
         // Prisma allows parentheses.
         let socket = socket.map(|path| PathBuf::from(path.trim_matches(['(', ')'])));
         let hosts = match (settings.hosts(), &socket) {
-            // Some drivers require a placeholder.
+            // Some drivers require a placeholder for the host beside a socket.
             ([] | [_], Some(_)) => Vec::new(),
             ([_, ..], None) => settings.servers(DEFAULT_PORT)?,
             _ => return Err(settings.invalid("expected either //USER@HOST/DATABASE or //USER@/DATABASE?socket=/PATH")),
         };
-        let database = Some(settings.path().trim_matches('/')).filter(|name| !name.is_empty());
-        let user = [settings.user(), settings.text("user")];
-        let in_option = settings.text("password").map(|password| Password::Given(Secret::new(password)));
-        let password = [settings.password_or_file()?, in_option];
+
+        let database = settings.path().trim_matches('/');
+        let user = settings.user();
+        let user_option = settings.text("user");
+        let password_option = settings.text("password").map(|password| Password::Given(Secret::new(password)));
+        let password = settings.password_or_file()?;
+        if database.is_empty() {
+            return Err(settings.invalid("missing database; expected //HOST/DATABASE"));
+        }
         let config = Self {
             hosts,
             socket,
-            database: database.ok_or_else(|| settings.invalid("missing database; expected //HOST/DATABASE"))?.into(),
-            user: once(&settings, "user", user)?.map(Secret::new),
-            password: once(&settings, "password", password)?,
+            database: database.into(),
+            user: at_most_one(&settings, "user", user, user_option)?.map(Secret::new),
+            password: at_most_one(&settings, "password", password, password_option)?,
             tls: tls_options::policy(url, &mut settings)?,
-            allows_cleartext: aliased_flag(&mut settings, &CLEARTEXT)?.unwrap_or(false),
+            allows_cleartext: aliased_flag(&mut settings, "allow_cleartext", &CLEARTEXT_ALIASES)?.unwrap_or(false),
             creates_table: settings.flag("create_schema")?.unwrap_or(true),
             checks_replication: settings.flag("check_replication")?.unwrap_or(true),
             clock_skew: lock_record::clock_skew(&mut settings, Duration::ZERO)?,
         };
-        IGNORED.split(' ').for_each(|option| _ = settings.unlisted(option));
+
+        // An option that has been read is not reported as unknown.
+        for option in IGNORED.split(' ') {
+            settings.unlisted(option);
+        }
         settings.name_location("a separate database");
         settings.refuse_lock_delay("remove it: MySQL keeps its locks across a restart")?;
         settings.finish()?;
@@ -91,18 +102,21 @@ impl MySqlConfig {
     /// necessary permissions to `account`, which is `USER` or `USER@HOST`, or by default to the configured user.
     pub fn schema_sql(&self, account: Option<&str>) -> String {
         let table = format!("{}.{}", sql::identifier(&self.database), sql::TABLE);
-        let account = account.map(|account| account.rsplit_once('@').unwrap_or((account, "%")));
-        let grant = account.or(self.user.as_ref().map(|user| (user.expose(), "%"))).map(|(user, host)| {
-            let [user, host] = [user, host].map(|part| sql::identifier(part.trim_matches(['\'', '`'])));
-            format!("GRANT SELECT, INSERT, UPDATE, DELETE ON {table} TO {user}@{host};\n")
-        });
-        format!("{};\n{}", sql::create(&table), grant.unwrap_or_default())
+        let mut statements = format!("{};\n", sql::create(&table));
+        if let Some(account) = account {
+            let (user, host) = account.rsplit_once('@').unwrap_or((account, ANY_HOST));
+            statements += &sql::grant(&table, user, host);
+        } else if let Some(user) = &self.user {
+            statements += &sql::grant(&table, user.expose(), ANY_HOST);
+        }
+        statements
     }
 }
 
-fn once<T>(settings: &Settings<'_>, what: &str, sources: [Option<T>; 2]) -> Result<Option<T>> {
-    match sources {
-        [Some(_), Some(_)] => Err(settings.invalid(format!("the {what} is set twice; keep one of them"))),
-        [first, second] => Ok(first.or(second)),
+/// Returns a setting that a URL can have in either of two places.
+fn at_most_one<T>(settings: &Settings<'_>, what: &str, first: Option<T>, second: Option<T>) -> Result<Option<T>> {
+    if first.is_some() && second.is_some() {
+        return Err(settings.invalid(format!("the {what} is set twice; keep one of them")));
     }
+    Ok(first.or(second))
 }

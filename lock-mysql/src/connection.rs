@@ -14,7 +14,7 @@ use crate::error::{from_server, invalid_response, one_statement};
 
 /// The first bytes of packets and values.
 pub(crate) const OK: u8 = 0;
-pub(crate) const END: u8 = 0xfe;
+const END: u8 = 0xfe;
 const NULL: u8 = 0xfb;
 const ERROR: u8 = 0xff;
 
@@ -28,7 +28,7 @@ pub(crate) struct Response {
     pub(crate) affected: u64,
 }
 
-/// It must not be used again after a call was cancelled.
+/// A connection to a server. It must not be used again after a call was cancelled.
 pub(crate) struct Connection {
     stream: Stream,
     codec: PacketCodec,
@@ -36,7 +36,7 @@ pub(crate) struct Connection {
     is_sending: bool,
     /// Whether a request may have several statements.
     pub(crate) batches: bool,
-    /// The statements that wait for the response to the previous one, if it may not.
+    /// Without batching, the statements that wait for the response to the previous one.
     unsent: VecDeque<String>,
     /// How many statements of the last request have no response yet.
     outstanding: usize,
@@ -58,12 +58,15 @@ impl Connection {
     /// Discards any unread input, which was not encrypted.
     pub(crate) async fn start_tls(mut self, tls: &TlsClient) -> Result<Self> {
         self.input.clear();
-        Ok(Self { stream: self.stream.start_tls(tls).await?.0, ..self })
+        let (stream, _certificate) = self.stream.start_tls(tls).await?;
+        Ok(Self { stream, ..self })
     }
 
     pub(crate) async fn send(&mut self, mut packet: &[u8]) -> Result<()> {
         let mut output = BytesMut::new();
-        self.codec.encode(&mut packet, &mut output).map_err(|it| Error::new(ErrorKind::Unexpected, it.to_string()))?;
+        self.codec
+            .encode(&mut packet, &mut output)
+            .map_err(|error| Error::new(ErrorKind::Unexpected, error.to_string()))?;
         self.is_sending = true;
         self.stream.write_all(&output).await.map_err(|error| self.failure(error))?;
         self.is_sending = false;
@@ -72,8 +75,13 @@ impl Connection {
 
     pub(crate) async fn receive(&mut self) -> Result<Vec<u8>> {
         let mut packet = Vec::new();
-        while !self.codec.decode(&mut self.input, &mut packet).map_err(|_| out_of_sequence(&packet))? {
-            if self.stream.read_buf(&mut self.input).await.map_err(|error| self.failure(error))? == 0 {
+        loop {
+            let is_complete = self.codec.decode(&mut self.input, &mut packet).map_err(|_| out_of_sequence(&packet))?;
+            if is_complete {
+                break;
+            }
+            let bytes_read = self.stream.read_buf(&mut self.input).await.map_err(|error| self.failure(error))?;
+            if bytes_read == 0 {
                 return Err(Error::new(ErrorKind::Unavailable, "the server closed the connection"));
             }
         }
@@ -84,7 +92,8 @@ impl Connection {
     }
 
     fn failure(&self, error: std::io::Error) -> Error {
-        self.stream.status().failure().filter(is_tls_failure).unwrap_or_else(|| io_error(error)).with_possible_effect()
+        let tls_failure = self.stream.status().failure().filter(is_tls_failure);
+        tls_failure.unwrap_or_else(|| io_error(error)).with_possible_effect()
     }
 
     /// Starts statements, if possible in one request. Each has a [`response`](Self::response), up to the first that
@@ -100,7 +109,9 @@ impl Connection {
     async fn send_query(&mut self, statements: &[String]) -> Result<()> {
         self.outstanding = statements.len();
         self.codec.reset_seq_id();
-        self.send(&[&[Command::COM_QUERY as u8], statements.join(";").as_bytes()].concat()).await
+        let text = statements.join(";");
+        let packet = [&[Command::COM_QUERY as u8], text.as_bytes()].concat();
+        self.send(&packet).await
     }
 
     pub(crate) async fn response(&mut self) -> Result<Response> {
@@ -119,16 +130,25 @@ impl Connection {
         if let [OK, rest @ ..] = &self.receive().await?[..] {
             return parse_ok(ParseBuf(rest)).ok_or_else(invalid_response);
         }
-        // The definitions of the columns are not needed. Only a value of 16 MiB could start like the end marker.
-        while self.receive().await?.first() != Some(&END) {}
+        self.skip_column_definitions().await?;
         let mut response = Response::default();
         loop {
             match &self.receive().await?[..] {
-                // The number of warnings comes before the status.
+                // The end marker is followed by the number of warnings and the status. A row could only start with
+                // the same byte if it had a value of 16 MiB.
                 [END, _, _, low, high, ..] => {
                     return Ok((response, StatusFlags::from_bits_retain(u16::from_le_bytes([*low, *high]))));
                 }
                 packet => response.rows.push(parse_row(ParseBuf(packet)).ok_or_else(invalid_response)?),
+            }
+        }
+    }
+
+    async fn skip_column_definitions(&mut self) -> Result<()> {
+        loop {
+            let packet = self.receive().await?;
+            if packet.first() == Some(&END) {
+                return Ok(());
             }
         }
     }
@@ -181,8 +201,13 @@ fn parse_ok(mut packet: ParseBuf<'_>) -> Option<(Response, StatusFlags)> {
 
 fn parse_row(mut packet: ParseBuf<'_>) -> Option<Row> {
     let mut row = Row::new();
-    while let Some(&first) = packet.0.first() {
-        row.push(if first == NULL { &packet.eat(1)[1..] } else { packet.checked_eat_lenenc_str()? }.to_vec());
+    while let ParseBuf(&[first_byte, ..]) = packet {
+        if first_byte == NULL {
+            packet.skip(1);
+            row.push(Vec::new());
+        } else {
+            row.push(packet.checked_eat_lenenc_str()?.to_vec());
+        }
     }
     Some(row)
 }

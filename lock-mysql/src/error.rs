@@ -8,8 +8,13 @@ pub(crate) const INSECURE_TRANSPORT: u16 = 3159;
 pub(crate) const NO_SUCH_TABLE: u16 = 1146;
 const TABLE_ACCESS_DENIED: u16 = 1142;
 pub(crate) const LOCK_WAIT_TIMEOUT: u16 = 1205;
+const ERROR_DURING_COMMIT: u16 = 1180;
 
-/// A changed row under snapshot isolation, a duplicate key, a deadlock or Galera conflict, and Group Replication's.
+/// The storage engine's code for a deadlock, as it appears in the message of `ERROR_DURING_COMMIT`.
+const ENGINE_DEADLOCK: &str = " 149 ";
+
+/// A changed row under snapshot isolation, a duplicate key, a deadlock or Galera conflict, and a conflict in Group
+/// Replication.
 const CONFLICTS: [u16; 4] = [1020, 1062, 1213, 3101];
 
 pub(crate) const SCHEMA_HINT: &str = "as an administrator, apply the SQL that `lockctl schema` prints";
@@ -22,9 +27,9 @@ struct Code(u16);
 #[error("the server responded to only one of several statements")]
 struct OneStatement;
 
-/// Converts an error packet. Its SQLSTATE is absent before the handshake.
+/// Converts an error packet.
 pub(crate) fn from_server(code: u16, text: &[u8]) -> Error {
-    let text = String::from_utf8_lossy(text.strip_prefix(b"#").and_then(|rest| rest.get(5..)).unwrap_or(text));
+    let text = String::from_utf8_lossy(without_sql_state(text));
     let message = format!("{text} (error {code})");
     let error = match code {
         TABLE_ACCESS_DENIED | NO_SUCH_TABLE => Error::new(ErrorKind::Denied, format!("{message}; {SCHEMA_HINT}")),
@@ -43,13 +48,27 @@ pub(crate) fn from_server(code: u16, text: &[u8]) -> Error {
     error.with_source(Code(code))
 }
 
+/// Removes the `#` and the five characters of the SQLSTATE, which are absent before the handshake.
+fn without_sql_state(text: &[u8]) -> &[u8] {
+    match text {
+        [b'#', _, _, _, _, _, message @ ..] => message,
+        _ => text,
+    }
+}
+
+/// Returns the server's error code, if the error is from the server.
 pub(crate) fn code(error: &Error) -> Option<u16> {
-    Some(error.source()?.downcast_ref::<Code>()?.0)
+    let Code(code) = error.source()?.downcast_ref()?;
+    Some(*code)
 }
 
 pub(crate) fn is_conflict(error: &Error) -> bool {
-    // Group Replication can also report a deadlock as the failure of a commit.
-    code(error).is_some_and(|code| CONFLICTS.contains(&code) || code == 1180 && error.to_string().contains(" 149 "))
+    match code(error) {
+        // Group Replication can also report a deadlock as the failure of a commit.
+        Some(ERROR_DURING_COMMIT) => error.to_string().contains(ENGINE_DEADLOCK),
+        Some(code) => CONFLICTS.contains(&code),
+        None => false,
+    }
 }
 
 /// Returns whether the connection still works, and the server has certainly skipped the rest of the request.

@@ -9,16 +9,19 @@ use mysql_common::packets::{AuthPlugin, AuthSwitchRequest, HandshakePacket, Hand
 use mysql_common::proto::MySerialize;
 
 use crate::config::MySqlConfig;
-use crate::connection::{Connection, END, OK};
+use crate::connection::{Connection, OK};
 use crate::error::invalid_response;
 
 const MAX_PACKET: u32 = DEFAULT_MAX_ALLOWED_PACKET as u32;
+
+/// The first bytes of the server's packets during authentication.
 const MORE_DATA: u8 = 1;
+const SWITCH_METHOD: u8 = 0xfe;
 
 /// Any version that has utf8mb4.
 const VERSION: (u16, u16, u16) = (8, 0, 0);
 
-/// A client may only request those that the server offers.
+/// The capabilities that the client requests, as far as the server offers them.
 const CAPABILITIES: CapabilityFlags = CapabilityFlags::CLIENT_PROTOCOL_41
     .union(CapabilityFlags::CLIENT_LONG_PASSWORD)
     .union(CapabilityFlags::CLIENT_SECURE_CONNECTION)
@@ -52,34 +55,52 @@ pub(crate) async fn handshake(
         has_tls: false,
         allows_cleartext: config.allows_cleartext,
     };
-    if let Some(host) = host
-        && let Some(tls) =
-            config.tls.load(certificates, host, greeting.capabilities().contains(CapabilityFlags::CLIENT_SSL)).await?
-    {
+
+    let is_tls_offered = greeting.capabilities().contains(CapabilityFlags::CLIENT_SSL);
+    let tls = match host {
+        Some(host) => config.tls.load(certificates, host, is_tls_offered).await?,
+        None => None,
+    };
+    if let Some(tls) = tls {
         flags |= CapabilityFlags::CLIENT_SSL;
         connection.send(&encode(&SslRequest::new(flags, MAX_PACKET, CollationId::UTF8MB4_GENERAL_CI as u8))).await?;
         connection = connection.start_tls(&tls).await?;
         exchange.has_tls = true;
     }
+
     // The server requests a switch if the account has another method.
-    let plugin = greeting.auth_plugin().filter(|plugin| *plugin == AuthPlugin::CachingSha2Password);
-    let plugin = plugin.unwrap_or(AuthPlugin::MysqlNativePassword);
+    let plugin = match greeting.auth_plugin() {
+        Some(AuthPlugin::CachingSha2Password) => AuthPlugin::CachingSha2Password,
+        _ => AuthPlugin::MysqlNativePassword,
+    };
     let mut method = exchange.method(&plugin)?;
     let proof = exchange.respond(&mut method, &exchange.nonce)?;
-    let [user, database] = [user, &config.database].map(|text| Some(text.as_bytes()));
-    let plugin = flags.contains(CapabilityFlags::CLIENT_PLUGIN_AUTH).then_some(plugin);
+    let user = Some(user.as_bytes());
+    let database = Some(config.database.as_bytes());
+    let plugin = if flags.contains(CapabilityFlags::CLIENT_PLUGIN_AUTH) { Some(plugin) } else { None };
     let login = HandshakeResponse::new(proof, VERSION, user, database, plugin, flags, None, MAX_PACKET);
     connection.send(&encode(&login)).await?;
+    finish_authentication(&mut connection, exchange, method).await?;
+    Ok(connection)
+}
+
+/// Responds to challenges, and to requests to switch the method, until the server accepts or rejects the client.
+async fn finish_authentication(
+    connection: &mut Connection,
+    mut exchange: Exchange<'_>,
+    mut method: AuthProc,
+) -> Result<()> {
     loop {
         let response = match &connection.receive().await?[..] {
-            [OK, ..] => return Ok(connection),
-            packet @ [END, ..] => {
+            [OK, ..] => return Ok(()),
+            packet @ [SWITCH_METHOD, ..] => {
                 let switch: AuthSwitchRequest<'_> = ParseBuf(packet).parse(()).map_err(|_| invalid_response())?;
                 method = exchange.method(&switch.auth_plugin())?;
                 exchange.nonce = switch.plugin_data().into();
                 exchange.respond(&mut method, &exchange.nonce)?
             }
-            [MORE_DATA, challenge @ ..] | challenge => exchange.respond(&mut method, challenge)?,
+            [MORE_DATA, challenge @ ..] => exchange.respond(&mut method, challenge)?,
+            challenge => exchange.respond(&mut method, challenge)?,
         };
         if let Some(response) = response {
             connection.send(&response).await?;
@@ -93,6 +114,7 @@ fn encode(packet: &impl MySerialize) -> Vec<u8> {
     bytes
 }
 
+/// The inputs of an authentication method.
 struct Exchange<'a> {
     password: &'a str,
     nonce: Vec<u8>,
@@ -105,17 +127,20 @@ impl Exchange<'_> {
     fn method(&self, plugin: &AuthPlugin<'_>) -> Result<AuthProc> {
         use AuthPlugin::{CachingSha2Password, Ed25519, MysqlClearPassword, MysqlNativePassword, Sha256Password};
 
-        let problem = match (plugin, plugin.init()) {
-            (MysqlClearPassword, _) if !self.has_tls && !self.is_socket && !self.allows_cleartext => {
-                "requires TLS; for a proxy on this host, such as an IAM sidecar, set allow_cleartext=true"
-            }
-            (CachingSha2Password | Ed25519 | MysqlClearPassword | MysqlNativePassword | Sha256Password, Ok(method)) => {
-                return Ok(method);
-            }
-            _ => "is not supported; use caching_sha2_password, ed25519 or mysql_native_password",
+        let refuse = |problem: &str| {
+            let name = String::from_utf8_lossy(plugin.as_bytes());
+            Err(Error::new(ErrorKind::Denied, format!("the authentication method {name:.64} {problem}")))
         };
-        let name = String::from_utf8_lossy(plugin.as_bytes());
-        Err(Error::new(ErrorKind::Denied, format!("the authentication method {name:.64} {problem}")))
+        let may_send_password = self.has_tls || self.is_socket || self.allows_cleartext;
+        if *plugin == MysqlClearPassword && !may_send_password {
+            return refuse("requires TLS; for a proxy on this host, such as an IAM sidecar, set allow_cleartext=true");
+        }
+        let is_supported =
+            matches!(plugin, CachingSha2Password | Ed25519 | MysqlClearPassword | MysqlNativePassword | Sha256Password);
+        match plugin.init() {
+            Ok(method) if is_supported => Ok(method),
+            _ => refuse("is not supported; use caching_sha2_password, ed25519 or mysql_native_password"),
+        }
     }
 
     fn respond(&self, method: &mut AuthProc, challenge: &[u8]) -> Result<Option<Vec<u8>>> {

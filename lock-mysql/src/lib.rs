@@ -29,11 +29,12 @@ mod error;
 mod handshake;
 mod pool;
 mod preflight;
+mod session;
 mod sql;
 mod store;
 mod table;
-mod tls_policy;
 mod tls_options;
+mod tls_policy;
 mod variables;
 mod watch;
 

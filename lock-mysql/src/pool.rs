@@ -17,17 +17,23 @@ use tokio::time::{Instant, sleep, timeout};
 
 use crate::abandoned::Abandoned;
 use crate::connection::{Response, Row};
-use crate::dial::{Dialer, Session};
+use crate::dial::Dialer;
 use crate::error::{LOCK_WAIT_TIMEOUT, code, concerns_one_statement, invalid_response};
+use crate::session::{ParkedSession, Session};
 use crate::sql;
 
-/// A resent read may double it, since all others may be dead.
 const MAX_CONNECTIONS: usize = 4;
+
+/// A resent read may open further connections, since all existing ones may be dead.
+const MAX_CONNECTIONS_FOR_RESEND: usize = MAX_CONNECTIONS * 2;
+
 const MAX_BATCH: usize = 32;
 const MAX_BATCH_BYTES: usize = 256 << 10;
 
-/// How long statements wait before another connection is opened, and how long after that has failed.
+/// How long statements wait before another connection is opened.
 const GROWTH_DELAY: Duration = Duration::from_millis(20);
+
+/// How long no further connection is opened after an attempt has failed.
 const GROWTH_BACKOFF: Duration = Duration::from_secs(1);
 
 /// How long a read waits before it is resent.
@@ -41,7 +47,7 @@ struct Call {
     max_connections: usize,
     timeout: Duration,
     /// Shared with the copy of a read. Once either has a response, the other would only occupy a connection.
-    is_answered: Arc<AtomicBool>,
+    has_response: Arc<AtomicBool>,
     reply: oneshot::Sender<Result<Response>>,
 }
 
@@ -49,7 +55,7 @@ struct Call {
 struct State {
     queue: VecDeque<Call>,
     /// The most recently used is last.
-    idle: Vec<(Session, Instant)>,
+    idle: Vec<ParkedSession>,
     busy: usize,
     abandoned: Abandoned,
     is_connecting: bool,
@@ -59,19 +65,28 @@ struct State {
 }
 
 impl State {
+    /// Removes the calls for one request from the queue. The first is included whatever its size.
     fn next_batch(&mut self) -> VecDeque<Call> {
         let mut bytes = 0;
-        let fits = |call: &&Call| {
+        let mut count = 0;
+        for call in self.queue.iter().take(MAX_BATCH) {
             bytes += call.sql.len();
-            bytes <= MAX_BATCH_BYTES
-        };
-        let count = self.queue.iter().take(MAX_BATCH).take_while(fits).count();
+            if bytes > MAX_BATCH_BYTES {
+                break;
+            }
+            count += 1;
+        }
         self.queue.drain(..count.max(1)).collect()
     }
 
     fn should_connect(&self) -> bool {
-        self.queue.iter().any(|call| self.busy < call.max_connections)
-            && (self.busy == 0 || self.failed_at.is_none_or(|at| at.elapsed() >= GROWTH_BACKOFF))
+        let is_wanted = self.queue.iter().any(|call| self.busy < call.max_connections);
+        is_wanted && !self.is_backing_off()
+    }
+
+    /// A failed connection attempt delays the next one only while another connection is working on the queue.
+    fn is_backing_off(&self) -> bool {
+        self.busy > 0 && self.failed_at.is_some_and(|at| at.elapsed() < GROWTH_BACKOFF)
     }
 
     fn connections(&self) -> usize {
@@ -97,19 +112,28 @@ impl Pool {
 
     /// Runs a read, and resends it if its connection fails or is slow. Every lock operation starts with one.
     pub(crate) async fn query(self: &Arc<Self>, sql: &str) -> Result<Vec<Row>> {
-        let is_answered = &Arc::default();
-        let mut first = self.call(sql, MAX_CONNECTIONS, is_answered).boxed();
+        let has_response = &Arc::default();
+        let mut first = self.call(sql, MAX_CONNECTIONS, has_response).boxed();
         let second = async {
             lock(&self.state).idle.clear();
-            self.call(sql, MAX_CONNECTIONS * 2, is_answered).await
+            self.call(sql, MAX_CONNECTIONS_FOR_RESEND, has_response).await
         };
-        let response = match timeout(HEDGE_DELAY.min(self.dialer.timeouts.request() / 2), &mut first).await {
-            Ok(Err(error)) if !error.had_no_effect() => second.await?,
-            Ok(result) => result?,
-            Err(_) => match select(first, second.boxed()).await.factor_first() {
-                (Err(error), other) if !concerns_one_statement(&error) => other.await?,
-                (result, _) => result?,
-            },
+
+        let hedge_delay = HEDGE_DELAY.min(self.dialer.timeouts.request() / 2);
+        let response = if let Ok(result) = timeout(hedge_delay, &mut first).await {
+            match result {
+                Ok(response) => response,
+                Err(error) if error.had_no_effect() => return Err(error),
+                // The connection has failed during the request.
+                Err(_) => second.await?,
+            }
+        } else {
+            let (earlier_result, other_call) = select(first, second.boxed()).await.factor_first();
+            match earlier_result {
+                Ok(response) => response,
+                Err(error) if concerns_one_statement(&error) => return Err(error),
+                Err(_) => other_call.await?,
+            }
         };
         Ok(response.rows)
     }
@@ -130,15 +154,19 @@ impl Pool {
         self: &Arc<Self>,
         sql: &str,
         max_connections: usize,
-        is_answered: &Arc<AtomicBool>,
+        has_response: &Arc<AtomicBool>,
     ) -> Result<Response> {
         let (reply, response) = oneshot::channel();
         let timeout = self.dialer.timeouts.response();
-        let call = Call { sql: sql.into(), max_connections, timeout, is_answered: Arc::clone(is_answered), reply };
+        let call = Call { sql: sql.into(), max_connections, timeout, has_response: Arc::clone(has_response), reply };
         self.dispatch_after(|state| state.queue.push_back(call));
         let response = response.await.map_err(|_| Error::new(ErrorKind::Unavailable, "the request was aborted"))?;
-        // A call also continues after some errors, such as that for a missing table.
-        if response.as_ref().err().is_none_or(concerns_one_statement) {
+        let is_progress = match &response {
+            Ok(_) => true,
+            // A lock operation also continues after some errors, such as that for a missing table.
+            Err(error) => concerns_one_statement(error),
+        };
+        if is_progress {
             report_progress();
         }
         response
@@ -148,10 +176,9 @@ impl Pool {
     fn dispatch_after(self: &Arc<Self>, change: impl FnOnce(&mut State)) {
         let mut state = lock(&self.state);
         change(&mut state);
-        state.queue.retain(|call| !call.reply.is_closed() && !call.is_answered.load(Ordering::Relaxed));
-        while !state.queue.is_empty()
-            && let Some((mut session, _)) = state.idle.pop()
-        {
+        state.queue.retain(|call| !call.reply.is_closed() && !call.has_response.load(Ordering::Relaxed));
+        while !state.queue.is_empty() {
+            let Some(ParkedSession { mut session, .. }) = state.idle.pop() else { break };
             if session.connection.is_quiet() {
                 state.busy += 1;
                 tokio::spawn(Arc::clone(self).serve(session, state.next_batch(), state.generation));
@@ -170,6 +197,7 @@ impl Pool {
                 return self.dispatch_after(|state| state.is_connecting = false);
             }
         }
+
         let dial = async {
             lock(&self.state).abandoned.admit()?;
             self.dialer.dial().await
@@ -177,79 +205,115 @@ impl Pool {
         // mysql_common panics on some malformed handshakes.
         let result = std::panic::AssertUnwindSafe(dial).catch_unwind().await;
         let result = result.unwrap_or_else(|_| Err(invalid_response()));
-        match &result {
-            _ if self.is_connected() => {}
-            Ok(session) => self.log.connected(&session.server),
-            Err(error) => self.log.failed(error),
+        if !self.is_connected() {
+            match &result {
+                Ok(session) => self.log.connected(&session.server),
+                Err(error) => self.log.failed(error),
+            }
         }
+
         self.dispatch_after(|state| {
             state.is_connecting = false;
-            state.failed_at = result.is_err().then(Instant::now);
             match result {
                 Ok(session) => {
+                    state.failed_at = None;
                     state.abandoned.last_connect = Some(Instant::now());
-                    state.idle.push((session, Instant::now()));
+                    state.idle.push(ParkedSession::new(session));
                     if state.connections() > 1 {
                         tokio::spawn(shrink(Arc::downgrade(&self), state.connections() - 1));
                     }
                 }
-                Err(error) if state.busy == 0 => fail(&mut state.queue, &error.without_effect()),
-                Err(_) => {}
+                Err(error) => {
+                    state.failed_at = Some(Instant::now());
+                    // A busy connection would still serve the queue.
+                    if state.busy == 0 {
+                        fail(&mut state.queue, &error.without_effect());
+                    }
+                }
             }
         });
     }
 
+    /// Runs one batch of calls, and returns the connection to the pool if it is still usable.
     async fn serve(self: Arc<Self>, mut session: Session, mut calls: VecDeque<Call>, generation: u64) {
         let limit = calls.iter().map(|call| call.timeout).max().unwrap_or_default();
         let timed_out = |_| Err(Error::new(ErrorKind::Unavailable, format!("no response within {limit:?}")));
         let mut responses = Vec::new();
         let result = timeout(limit, exchange(&mut session, &calls, &mut responses)).await;
-        let is_pending = result.is_err();
+        let has_timed_out = result.is_err();
         let finished = Vec::from_iter(calls.drain(..responses.len()));
-        finished.iter().for_each(|call| call.is_answered.store(true, Ordering::Relaxed));
+        for call in &finished {
+            call.has_response.store(true, Ordering::Relaxed);
+        }
         let result = result.unwrap_or_else(timed_out).map_err(|error| error.in_context(&session.server));
-        let errors = responses.iter().filter_map(|response| response.as_ref().err());
-        let is_blocked = errors.filter_map(code).any(|code| code == LOCK_WAIT_TIMEOUT);
-        let changes_member = is_blocked && self.dialer.avoid(&session);
+
+        let changes_member = responses.iter().any(was_blocked) && self.dialer.has_other_members(&session);
+        if changes_member {
+            self.dialer.avoid(&session);
+        }
         self.dispatch_after(|state| {
             state.busy -= 1;
             if changes_member {
                 state.idle.clear();
                 state.generation += 1;
             }
-            if responses.iter().flatten().any(|response| response.affected > 0) {
+            if responses.iter().any(has_changed_rows) {
                 state.abandoned.sessions.clear();
             }
             match result {
-                Ok(()) if state.generation == generation => state.idle.push((session, Instant::now())),
+                Ok(()) if state.generation == generation => state.idle.push(ParkedSession::new(session)),
                 Ok(()) => {}
                 Err(error) => {
                     state.idle.clear();
-                    state.abandoned.sessions.extend(is_pending.then(|| (session, Instant::now())));
+                    if has_timed_out {
+                        state.abandoned.sessions.push(ParkedSession::new(session));
+                    } else {
+                        drop(session);
+                    }
                     fail(&mut calls, &error);
                 }
             }
-            calls.into_iter().rev().for_each(|skipped| state.queue.push_front(skipped));
+            // The server skips the statements after one that fails. They keep their place in the queue.
+            for skipped in calls.into_iter().rev() {
+                state.queue.push_front(skipped);
+            }
         });
-        finished.into_iter().zip(responses).for_each(|(call, response)| _ = call.reply.send(response));
+
+        for (call, response) in finished.into_iter().zip(responses) {
+            let _ = call.reply.send(response);
+        }
     }
+}
+
+fn was_blocked(response: &Result<Response>) -> bool {
+    response.as_ref().is_err_and(|error| code(error) == Some(LOCK_WAIT_TIMEOUT))
+}
+
+fn has_changed_rows(response: &Result<Response>) -> bool {
+    response.as_ref().is_ok_and(|response| response.affected > 0)
 }
 
 /// Collects a response for each statement that the server has run. Fails if the connection is no longer usable.
 async fn exchange(session: &mut Session, calls: &VecDeque<Call>, responses: &mut Vec<Result<Response>>) -> Result<()> {
     let text = |call: &Call| if session.logs_statements { sql::replicable(&call.sql) } else { call.sql.clone() };
     session.connection.request(&Vec::from_iter(calls.iter().map(text))).await?;
-    while responses.len() < calls.len() && responses.last().is_none_or(Result::is_ok) {
+    for _ in calls {
         match session.connection.response().await {
-            Err(error) if !concerns_one_statement(&error) => return Err(error),
-            response => responses.push(response.map_err(|error| error.without_effect().in_context(&session.server))),
+            Ok(response) => responses.push(Ok(response)),
+            Err(error) if concerns_one_statement(&error) => {
+                responses.push(Err(error.without_effect().in_context(&session.server)));
+                break;
+            }
+            Err(error) => return Err(error),
         }
     }
     Ok(())
 }
 
 fn fail(calls: &mut VecDeque<Call>, error: &Error) {
-    calls.drain(..).for_each(|call| _ = call.reply.send(Err(error.clone())));
+    for call in calls.drain(..) {
+        let _ = call.reply.send(Err(error.clone()));
+    }
 }
 
 /// Closes idle connections until only `target` connections are left.
@@ -258,7 +322,7 @@ async fn shrink(pool: Weak<Pool>, target: usize) {
         sleep(MAX_IDLE).await;
         let Some(pool) = pool.upgrade() else { return };
         let mut state = lock(&pool.state);
-        while state.connections() > 1 && state.idle.first().is_some_and(|(_, since)| since.elapsed() >= MAX_IDLE) {
+        while state.connections() > 1 && state.idle.first().is_some_and(|oldest| oldest.since.elapsed() >= MAX_IDLE) {
             state.idle.remove(0);
         }
         if state.connections() <= target {

@@ -10,13 +10,17 @@ use crate::variables::Variables;
 
 /// Runs the checks on which mutual exclusion depends. They only read, so a backup does not block them.
 pub(crate) async fn check(table: &Table) -> Result<Vec<Finding>> {
-    let [settings, status] = Variables::QUERIES;
-    let engine = format!(
+    let [settings_query, status_query] = Variables::QUERIES;
+    let engine_query = format!(
         "SELECT engine FROM information_schema.tables WHERE table_schema = DATABASE() AND table_name = '{TABLE}'"
     );
-    // They wait for the same new connection, and so share one request.
-    let (settings, status, engine) =
-        tokio::try_join!(table.pool.query(settings), table.pool.query(status), table.select(&engine))?;
+    // The queries wait for the same new connection, and so share one request.
+    let (settings, status, engine) = tokio::try_join!(
+        table.pool.query(settings_query),
+        table.pool.query(status_query),
+        table.select(&engine_query)
+    )?;
+
     let variables = Variables::new(&[settings, status].concat());
     let mut findings =
         vec![Finding::good("version", variables.get("version")), durability(&variables), replication(&variables)];
@@ -32,7 +36,9 @@ pub(crate) async fn check(table: &Table) -> Result<Vec<Finding>> {
     }
     // Optional TLS is no weaker than plain text, which gets no warning on any backend.
     let tls = &table.pool.dialer.config.tls;
-    findings.extend(verification_warning((tls.mode == Mode::Required).then_some(&tls.settings)));
+    if tls.mode == Mode::Required {
+        findings.extend(verification_warning(Some(&tls.settings)));
+    }
     Ok(findings)
 }
 
@@ -83,6 +89,7 @@ pub(crate) async fn check_permissions(table: &Table) -> Result<Finding> {
         Err(error) if error.kind() == ErrorKind::Denied => {
             Ok(Finding::warning("table", "the user may not delete rows", "the table keeps growing", SCHEMA_HINT))
         }
-        result => result.map(|_| Finding::good("table", format!("{TABLE} is a writable InnoDB table"))),
+        Err(error) => Err(error),
+        Ok(_) => Ok(Finding::good("table", format!("{TABLE} is a writable InnoDB table"))),
     }
 }

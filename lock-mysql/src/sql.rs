@@ -6,10 +6,11 @@ pub(crate) const TABLE: &str = "fencelock_records";
 /// The most rows that one statement reads or deletes.
 pub(crate) const PAGE: usize = 256;
 
-/// `UNIX_TIMESTAMP(NOW(6))` is ambiguous in the hour that repeats at the end of daylight saving time.
+/// The server's time in microseconds. `UNIX_TIMESTAMP(NOW(6))` would be ambiguous in the hour that repeats at the end
+/// of daylight saving time.
 const NOW: &str = "TIMESTAMPDIFF(MICROSECOND, '1970-01-01', UTC_TIMESTAMP(6))";
 
-/// The server does not enforce the flag for an administrator. MariaDB 12 has words as its values.
+/// Checks `read_only`, which the server does not enforce for an administrator. In MariaDB 12 its values are words.
 const IS_WRITABLE: &str = "CAST(@@global.read_only AS BINARY) IN ('0', 'OFF')";
 
 /// `delete_after` is rounded up to 10 minutes, so that most writes leave its index unchanged.
@@ -49,6 +50,14 @@ pub(crate) fn create(table: &str) -> String {
     )
 }
 
+/// Grants the permissions that a client needs. `user` and `host` may already be in quotes.
+pub(crate) fn grant(table: &str, user: &str, host: &str) -> String {
+    let quotes = ['\'', '`'];
+    let user = identifier(user.trim_matches(quotes));
+    let host = identifier(host.trim_matches(quotes));
+    format!("GRANT SELECT, INSERT, UPDATE, DELETE ON {table} TO {user}@{host};\n")
+}
+
 /// Selects one row, even if there is no record: the time, whether the server is writable, the version and the record.
 pub(crate) fn read(key: Option<&Key>) -> String {
     match key {
@@ -61,10 +70,15 @@ pub(crate) fn read(key: Option<&Key>) -> String {
 
 /// Changes one row, or none after a conflict. The new version is the record's nonce.
 pub(crate) fn write(key: &Key, previous: Option<&Vec<u8>>, record: &Record) -> String {
-    let [name, version, text] = [key.name.as_str(), &record.nonce, &record.encode()].map(literal);
+    let name = literal(key.name.as_str());
+    let version = literal(&record.nonce);
+    let text = literal(record.encode());
     let held_until = record.holders.iter().map(|entry| entry.deadline.as_micros()).max().unwrap_or(0);
     let rounded = |time: ServerTime| time.as_micros().checked_next_multiple_of(DELETION_STEP_MICROS);
-    let delete_after = record.retain_until(key.kind).and_then(rounded).map_or("NULL".into(), |it| it.to_string());
+    let delete_after = match record.retain_until(key.kind).and_then(rounded) {
+        Some(micros) => micros.to_string(),
+        None => "NULL".to_owned(),
+    };
     match previous.map(literal) {
         Some(previous) => format!(
             "UPDATE {TABLE} SET version = {version}, record = {text}, held_until = {held_until}, \
@@ -83,8 +97,8 @@ fn insert(values: &str) -> String {
 /// Returns an `INSERT`, an `UPDATE` and a `DELETE` that only check the permissions.
 pub(crate) fn permission_checks() -> [String; 3] {
     let update = format!("UPDATE {TABLE} SET record = record WHERE {IS_WRITABLE}");
-    [insert("'', '', '', '', 0, 0"), update, format!("DELETE FROM {TABLE} WHERE {IS_WRITABLE}")]
-        .map(|sql| sql + " AND FALSE")
+    let delete = format!("DELETE FROM {TABLE} WHERE {IS_WRITABLE}");
+    [insert("'', '', '', '', 0, 0"), update, delete].map(|sql| sql + " AND FALSE")
 }
 
 /// Removes the condition of a write that would be false on the replicas, if they execute its text.
@@ -99,17 +113,26 @@ fn select(kind: Kind, condition: &str) -> String {
     )
 }
 
-/// Selects the next watermarks, or the next locks that are held at `now`. No UTF-8 text has the byte 0xff.
+/// Selects the next watermarks, or the next locks that are held at `now`.
 pub(crate) fn list(kind: Kind, prefix: &str, after: &[u8], now: ServerTime) -> String {
-    let [first, end, after] = [prefix.as_bytes(), &[prefix.as_bytes(), b"\xff"].concat(), after].map(literal);
+    let first = literal(prefix);
+    // No UTF-8 text has the byte 0xff, so all names with the prefix sort before this.
+    let end = literal([prefix.as_bytes(), b"\xff"].concat());
+    let after = literal(after);
     let held_until = if kind == Kind::Lock { now.as_micros() } else { 0 };
     select(kind, &format!("name >= {first} AND name < {end} AND name > {after} AND held_until >= {held_until}"))
 }
 
-/// Selects the locks that no longer have the given name and version.
-pub(crate) fn changed(known: &[(Vec<u8>, Vec<u8>)]) -> String {
-    let names = literals(known.iter().map(|(name, _)| name));
-    let versions = literals(known.iter().map(|(_, version)| version));
+/// The last version of a lock that the client has read, which is empty if it has read none.
+pub(crate) struct KnownVersion {
+    pub(crate) name: Vec<u8>,
+    pub(crate) version: Vec<u8>,
+}
+
+/// Selects those of the locks that now have another version.
+pub(crate) fn changed(known: &[KnownVersion]) -> String {
+    let names = literals(known.iter().map(|lock| &lock.name));
+    let versions = literals(known.iter().map(|lock| &lock.version));
     select(Kind::Lock, &format!("name IN ({names}) AND version NOT IN ({versions})"))
 }
 

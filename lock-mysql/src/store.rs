@@ -45,7 +45,7 @@ impl Store for TableStore {
                           than clock_skew";
         let mut properties = Properties::new(assumption, Duration::from_micros(1));
         properties.clock_skew = self.table.pool.dialer.config.clock_skew;
-        // These calls share requests, so they need no more connections.
+        // Concurrent calls share requests, so they need no more connections.
         properties.holder_concurrency = 128;
         properties.has_cheap_writes = true;
         properties
@@ -56,13 +56,19 @@ impl Store for TableStore {
     }
 
     async fn write(&self, key: &Key, previous: Option<&Version>, record: &Record) -> Result<Option<Stored<Version>>> {
-        if previous.is_none() && self.insertions.fetch_add(1, Ordering::Relaxed).is_multiple_of(INSERTIONS_PER_SWEEP) {
-            // A later sweep repeats the work.
-            let _ = self.table.sweep(record.written).await;
+        if previous.is_none() {
+            let earlier_insertions = self.insertions.fetch_add(1, Ordering::Relaxed);
+            if earlier_insertions.is_multiple_of(INSERTIONS_PER_SWEEP) {
+                // If this sweep fails, a later one deletes the same rows.
+                let _ = self.table.sweep(record.written).await;
+            }
         }
         match self.table.change(&sql::write(key, previous, record)).await {
+            Ok(1) => Ok(Some(Stored::new(record.nonce.clone().into(), Ok(record.clone())))),
+            // No row has met the statement's condition.
+            Ok(_) => Ok(None),
             Err(error) if is_conflict(&error) => Ok(None),
-            changed => Ok((changed? == 1).then(|| Stored::new(record.nonce.clone().into(), Ok(record.clone())))),
+            Err(error) => Err(error),
         }
     }
 
@@ -73,13 +79,19 @@ impl Store for TableStore {
         loop {
             let rows = self.table.select(&sql::list(kind, prefix, &after, now)).await?;
             records.extend(rows.iter().map(|[name, version, record]| decode(name, version.clone(), record)));
-            let Some([last, ..]) = rows.get(sql::PAGE - 1) else { return Ok((now, records)) };
-            after.clone_from(last);
+            if rows.len() < sql::PAGE {
+                return Ok((now, records));
+            }
+            let [last_name, ..] = &rows[sql::PAGE - 1];
+            after.clone_from(last_name);
         }
     }
 
     async fn watch(&self, key: &Key, what: Watching) -> Option<BoxStream<'static, Stored<Version>>> {
-        (what == Watching::Turn).then(|| self.watches.subscribe(&self.table, &key.name))
+        if what != Watching::Turn {
+            return None;
+        }
+        Some(self.watches.subscribe(&self.table, &key.name))
     }
 
     fn can_skip_read(&self) -> bool {

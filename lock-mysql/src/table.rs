@@ -18,8 +18,9 @@ pub(crate) struct Table {
 impl Table {
     pub(crate) async fn select<const COLUMNS: usize>(&self, sql: &str) -> Result<Vec<[Vec<u8>; COLUMNS]>> {
         match self.pool.query(sql).await {
+            Ok(rows) => rows.into_iter().map(|row| row.try_into().map_err(|_| invalid_response())).collect(),
             Err(error) if self.needs_creation(&error) => Ok(Vec::new()),
-            rows => rows?.into_iter().map(|row| row.try_into().map_err(|_| invalid_response())).collect(),
+            Err(error) => Err(error),
         }
     }
 
@@ -27,6 +28,7 @@ impl Table {
     pub(crate) async fn read(&self, key: Option<&Key>) -> Result<Snapshot<Version>> {
         let [now, is_writable, version, record] = match self.select(&sql::read(key)).await?.pop() {
             Some(row) => row,
+            // The table does not exist yet.
             None => self.select(&sql::read(None)).await?.pop().ok_or_else(invalid_response)?,
         };
         if is_writable != b"1" {
@@ -34,17 +36,20 @@ impl Table {
             return Err(read_only());
         }
         let now = String::from_utf8_lossy(&now).parse().map_err(|_| invalid_response())?;
-        let key = key.filter(|_| !version.is_empty() || !record.is_empty());
-        Ok(Snapshot::new(
-            ServerTime::from_micros(now),
-            key.map(|key| decode(key.name.as_str().as_bytes(), version, &record)),
-        ))
+        let has_row = !version.is_empty() || !record.is_empty();
+        let stored = match key {
+            Some(key) if has_row => Some(decode(key.name.as_str().as_bytes(), version, &record)),
+            _ => None,
+        };
+        Ok(Snapshot::new(ServerTime::from_micros(now), stored))
     }
 
-    /// Returns the number of changed rows. `CREATE TABLE IF NOT EXISTS` needs a permission even if the table exists.
+    /// Returns the number of changed rows. The table is created only once a statement has failed without it, since
+    /// `CREATE TABLE IF NOT EXISTS` needs a permission even if the table exists.
     pub(crate) async fn change(&self, sql: &str) -> Result<u64> {
         match self.pool.execute(sql).await {
             Err(error) if self.needs_creation(&error) => {
+                // This fails on a read-only server, where an administrator could otherwise create the table.
                 self.read(None).await?;
                 self.pool.execute(&sql::create(sql::TABLE)).await?;
                 self.pool.execute(sql).await
@@ -65,7 +70,15 @@ impl Table {
 }
 
 pub(crate) fn decode(name: &[u8], version: Version, record: &[u8]) -> Stored<Version> {
-    let record = str::from_utf8(record).map_or(Err(InvalidRecord::Damaged), Record::decode);
-    let is_misplaced = record.as_ref().is_ok_and(|record| record.name.as_str().as_bytes() != name);
-    Stored::new(version, if is_misplaced { Err(InvalidRecord::Damaged) } else { record })
+    Stored::new(version, decode_record(name, record))
+}
+
+/// A record is damaged if it is in the row of another name.
+fn decode_record(name: &[u8], bytes: &[u8]) -> Result<Record, InvalidRecord> {
+    let text = str::from_utf8(bytes).map_err(|_| InvalidRecord::Damaged)?;
+    let record = Record::decode(text)?;
+    if record.name.as_str().as_bytes() != name {
+        return Err(InvalidRecord::Damaged);
+    }
+    Ok(record)
 }

@@ -4,8 +4,20 @@ use lock_net::check_tls;
 
 use crate::tls_policy::{Mode, TlsPolicy};
 
-/// What the options state, before they are checked against each other.
-struct Stated {
+const CONTRADICTION: &str = "ssl-mode contradicts the other TLS options";
+
+pub(crate) fn policy(url: &LockUrl, settings: &mut Settings<'_>) -> Result<TlsPolicy> {
+    let options = TlsOptions::read(url, settings)?;
+    let mode = options.effective_mode().map_err(|reason| settings.invalid(reason))?;
+    if mode >= Mode::Required {
+        check_tls(&options.files)?;
+    }
+    let tls = if mode >= Mode::VerifyCa { options.files } else { options.files.without_verification() };
+    Ok(TlsPolicy { mode, settings: tls })
+}
+
+/// The options as the URL states them, before they are checked against each other. `None` means that one is not set.
+struct TlsOptions {
     mode: Option<Mode>,
     verifies: Option<bool>,
     verifies_name: Option<bool>,
@@ -14,64 +26,89 @@ struct Stated {
     files: Tls,
 }
 
-pub(crate) fn policy(url: &LockUrl, settings: &mut Settings<'_>) -> Result<TlsPolicy> {
-    let mut stated = Stated {
-        files: files(settings)?,
-        ca_implies_name: settings.unlisted("ca").or(settings.unlisted("ssl_ca")).is_some(),
-        mode: named_mode(settings)?,
-        verifies: aliased_flag(settings, &["tls_verify", "ssl_verify_cert", "sslverify"])?,
-        verifies_name: None,
-    };
-    for name in ["ssl_check_hostname", "ssl_verify_identity"] {
-        // In Python's drivers, either one turns the check on.
-        stated.verifies_name = stated.verifies_name.max(unlisted_flag(settings, name)?);
+impl TlsOptions {
+    fn read(url: &LockUrl, settings: &mut Settings<'_>) -> Result<Self> {
+        let files = files(settings)?;
+        let ca_implies_name = settings.unlisted("ca").is_some() || settings.unlisted("ssl_ca").is_some();
+        let named_mode = named_mode(settings)?;
+        let verifies = aliased_flag(settings, "tls_verify", &["ssl_verify_cert", "sslverify"])?;
+        let verifies_name = verifies_name(settings)?;
+        let jdbc_mode = jdbc_mode(url, settings)?;
+        Ok(Self { mode: named_mode.or(jdbc_mode), verifies, verifies_name, ca_implies_name, files })
     }
-    if settings.unlisted("tls_verify").is_some() {
-        stated.verifies_name = None;
-    }
-    let jdbc_mode = jdbc_mode(url, settings)?;
-    stated.mode = stated.mode.or(jdbc_mode);
-    let mode = stated.effective_mode().map_err(|why| settings.invalid(why))?;
-    if mode >= Mode::Required {
-        check_tls(&stated.files)?;
-    }
-    let settings = if mode < Mode::VerifyCa { stated.files.without_verification() } else { stated.files };
-    Ok(TlsPolicy { mode, settings })
-}
 
-impl Stated {
+    /// Returns the mode that the options select together. The first rule that applies decides.
     fn effective_mode(&self) -> Result<Mode, &'static str> {
-        const CONTRADICTION: &str = "ssl-mode contradicts the other TLS options";
+        if self.is_contradictory() {
+            return Err(CONTRADICTION);
+        }
         let has_ca = self.files.ca().is_some();
-        let has_name = self.files.server_name().is_some();
-        let has_identity = self.files.identity().is_some();
-        let demands_checks = self.verifies == Some(true) || self.verifies_name == Some(true);
-        if self.mode == Some(Mode::Disabled) {
-            let needs_tls = demands_checks || has_ca || has_name || has_identity;
-            return if needs_tls { Err(CONTRADICTION) } else { Ok(Mode::Disabled) };
-        }
-        if self.verifies == Some(false) {
-            let needs_checks = self.mode >= Some(Mode::VerifyCa) || demands_checks;
-            return if needs_checks { Err(CONTRADICTION) } else { Ok(Mode::Required) };
-        }
-        let mode = match self.verifies_name {
-            Some(false) if has_name || self.mode == Some(Mode::VerifyIdentity) => return Err(CONTRADICTION),
-            Some(false) if has_ca || demands_checks => Mode::VerifyCa,
-            _ if demands_checks || has_name => Mode::VerifyIdentity,
-            _ => match self.mode {
-                Some(mode @ (Mode::VerifyCa | Mode::VerifyIdentity)) => mode,
-                _ if self.ca_implies_name => Mode::VerifyIdentity,
-                _ if has_ca => Mode::VerifyCa,
-                Some(mode) => mode,
-                None if has_identity => Mode::Required,
-                None => Mode::Preferred,
-            },
+        let mode = if self.mode == Some(Mode::Disabled) {
+            Mode::Disabled
+        } else if self.verifies == Some(false) {
+            Mode::Required
+        } else if self.verifies_name == Some(false) && (has_ca || self.requests_verification()) {
+            Mode::VerifyCa
+        } else if self.requests_verification() || self.files.server_name().is_some() {
+            Mode::VerifyIdentity
+        } else {
+            self.mode_without_flags()
         };
         if mode == Mode::VerifyCa && !has_ca {
             return Err("VERIFY_CA requires ca=");
         }
         Ok(mode)
     }
+
+    /// Returns whether one option turns off something that another one needs.
+    fn is_contradictory(&self) -> bool {
+        let has_server_name = self.files.server_name().is_some();
+        if self.mode == Some(Mode::Disabled) {
+            let has_files = self.files.ca().is_some() || self.files.identity().is_some();
+            return has_files || has_server_name || self.requests_verification();
+        }
+        if self.verifies == Some(false) {
+            return matches!(self.mode, Some(Mode::VerifyCa | Mode::VerifyIdentity)) || self.requests_verification();
+        }
+        if self.verifies_name == Some(false) {
+            return has_server_name || self.mode == Some(Mode::VerifyIdentity);
+        }
+        false
+    }
+
+    fn requests_verification(&self) -> bool {
+        self.verifies == Some(true) || self.verifies_name == Some(true)
+    }
+
+    /// Returns the mode that follows from `ssl-mode` and the files alone.
+    fn mode_without_flags(&self) -> Mode {
+        if let Some(mode @ (Mode::VerifyCa | Mode::VerifyIdentity)) = self.mode {
+            return mode;
+        }
+        // A CA file turns verification on, even with a weaker `ssl-mode`.
+        if self.ca_implies_name {
+            return Mode::VerifyIdentity;
+        }
+        if self.files.ca().is_some() {
+            return Mode::VerifyCa;
+        }
+        let default = if self.files.identity().is_some() { Mode::Required } else { Mode::Preferred };
+        self.mode.unwrap_or(default)
+    }
+}
+
+/// Reads the two flags for the host's name in Python's drivers, where either one turns the check on. They are ignored
+/// if `tls_verify` is set.
+fn verifies_name(settings: &mut Settings<'_>) -> Result<Option<bool>> {
+    let checks_hostname = unlisted_flag(settings, "ssl_check_hostname")?;
+    let verifies_identity = unlisted_flag(settings, "ssl_verify_identity")?;
+    if settings.unlisted("tls_verify").is_some() {
+        return Ok(None);
+    }
+    if checks_hostname == Some(true) || verifies_identity == Some(true) {
+        return Ok(Some(true));
+    }
+    Ok(checks_hostname.or(verifies_identity))
 }
 
 fn files(settings: &mut Settings<'_>) -> Result<Tls> {
@@ -81,7 +118,7 @@ fn files(settings: &mut Settings<'_>) -> Result<Tls> {
     let mut tls = Tls::new();
     match (certificate, key) {
         (Some(certificate), Some(key)) => tls = tls.with_identity(certificate, key),
-        // In Prisma, it is the server's certificate.
+        // In Prisma, `sslcert` is the server's certificate.
         (Some(_), None) if ca.is_none() && settings.unlisted("sslcert").is_some() => ca = certificate,
         (None, None) => {}
         _ => return Err(settings.invalid("expected cert= with key= for the client, or ca= for the server")),
@@ -101,29 +138,38 @@ fn named_mode(settings: &mut Settings<'_>) -> Result<Option<Mode>> {
     match value {
         Some(_) if is_disabled => Err(settings.invalid("both ssl-mode= and ssl_disabled= are set; keep one of them")),
         Some(value) => parse_mode(settings, value).map(Some),
-        None => Ok(is_disabled.then_some(Mode::Disabled)),
+        None if is_disabled => Ok(Some(Mode::Disabled)),
+        None => Ok(None),
     }
 }
 
-/// Reads the options that JDBC's drivers had before `sslMode`, and ignore if that is set.
+/// Reads the options that JDBC's drivers had before `sslMode`. As in those drivers, a named mode overrides them.
 fn jdbc_mode(url: &LockUrl, settings: &mut Settings<'_>) -> Result<Option<Mode>> {
     let use_ssl = settings.unlisted("useSSL").or_else(|| settings.unlisted("useSsl"));
     let is_required = unlisted_flag(settings, "requireSSL")? == Some(true);
     let trusts = unlisted_flag(settings, "trustServerCertificate")?;
     let verifies = unlisted_flag(settings, "verifyServerCertificate")?.or(trusts.map(|trusts| !trusts));
-    // `useSSL=true` verifies the server in MariaDB's driver, but not in Connector/J.
+    let mode = use_ssl.map(|value| parse_mode(settings, value)).transpose()?;
+
+    if mode == Some(Mode::Disabled) {
+        return Ok(mode);
+    }
+    if verifies == Some(true) {
+        return Ok(Some(Mode::VerifyIdentity));
+    }
+    // `useSSL=true` parses as `VerifyIdentity`. It verifies the server in MariaDB's driver, but not in Connector/J.
     let is_connector_j = url.scheme() == "jdbc+mysql" || is_required;
-    Ok(match (use_ssl.map(|value| parse_mode(settings, value)).transpose()?, verifies) {
-        (Some(Mode::Disabled), _) => Some(Mode::Disabled),
-        (_, Some(true)) => Some(Mode::VerifyIdentity),
-        (Some(Mode::VerifyIdentity), _) if is_connector_j || verifies == Some(false) => Some(Mode::Required),
-        (Some(mode), _) => Some(mode),
-        (None, _) => is_required.then_some(Mode::Required),
-    })
+    let skips_verification = is_connector_j || verifies == Some(false);
+    match mode {
+        Some(Mode::VerifyIdentity) if skips_verification => Ok(Some(Mode::Required)),
+        None if is_required => Ok(Some(Mode::Required)),
+        _ => Ok(mode),
+    }
 }
 
 fn parse_mode(settings: &Settings<'_>, value: &str) -> Result<Mode> {
-    Ok(match value.to_ascii_lowercase().replace(['-', '_', ' ', '"'], "").as_str() {
+    let normalized = value.to_ascii_lowercase().replace(['-', '_', ' ', '"'], "");
+    Ok(match normalized.as_str() {
         "disabled" | "disable" | "false" | "0" => Mode::Disabled,
         "preferred" | "prefer" => Mode::Preferred,
         "required" | "require" | "trust" | "skipverify" => Mode::Required,
@@ -138,11 +184,16 @@ fn parse_mode(settings: &Settings<'_>, value: &str) -> Result<Mode> {
     })
 }
 
-/// Reads a flag that has our name, and then those of other drivers. The first one that is set decides.
-pub(crate) fn aliased_flag(settings: &mut Settings<'_>, names: &[&'static str]) -> Result<Option<bool>> {
-    let mut found = settings.flag(names[0])?;
-    for name in &names[1..] {
-        found = found.or(unlisted_flag(settings, name)?);
+/// Reads the flag `name`, and then its aliases in other drivers. The first one that is set decides.
+pub(crate) fn aliased_flag(
+    settings: &mut Settings<'_>,
+    name: &'static str,
+    aliases: &[&'static str],
+) -> Result<Option<bool>> {
+    let mut found = settings.flag(name)?;
+    for alias in aliases {
+        let value = unlisted_flag(settings, alias)?;
+        found = found.or(value);
     }
     Ok(found)
 }

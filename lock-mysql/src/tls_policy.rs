@@ -4,13 +4,18 @@ use lock_net::{HAS_TLS, TlsClient, TlsFault, TlsLoader, tls_fault};
 
 use crate::error::{ACCESS_DENIED, INSECURE_TRANSPORT, code};
 
-/// From the weakest to the strongest.
+/// The values of `ssl-mode`, ordered from the weakest to the strongest.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Mode {
+    /// Never uses TLS.
     Disabled,
+    /// Uses TLS if the server offers it, and accepts any certificate.
     Preferred,
+    /// Requires TLS, and accepts any certificate.
     Required,
+    /// Requires a trusted certificate, whichever host it names.
     VerifyCa,
+    /// Requires a trusted certificate for the host.
     VerifyIdentity,
 }
 
@@ -18,22 +23,30 @@ pub(crate) enum Mode {
 #[derive(Clone, Debug)]
 pub(crate) struct TlsPolicy {
     pub(crate) mode: Mode,
+    /// For a mode below `VerifyCa`, these have verification turned off.
     pub(crate) settings: Tls,
 }
 
 impl TlsPolicy {
     /// Reads the certificates, or returns `None` for a connection without TLS.
     pub(crate) async fn load(&self, loader: &TlsLoader, host: &str, is_offered: bool) -> Result<Option<TlsClient>> {
-        match self.mode {
-            Mode::Disabled => Ok(None),
-            Mode::Preferred if !(is_offered && HAS_TLS) => Ok(None),
-            _ if !is_offered => {
-                let message = "TLS is required, but the server does not offer it; turn it on there, or replace the \
-                               URL's TLS options with ssl-mode=DISABLED";
-                Err(Error::new(ErrorKind::Denied, message))
-            }
-            Mode::VerifyCa => loader.load_for_any_name(Some(&self.settings), host).await,
-            _ => loader.load(Some(&self.settings), host).await,
+        let uses_tls = match self.mode {
+            Mode::Disabled => false,
+            Mode::Preferred => is_offered && HAS_TLS,
+            Mode::Required | Mode::VerifyCa | Mode::VerifyIdentity => true,
+        };
+        if !uses_tls {
+            return Ok(None);
+        }
+        if !is_offered {
+            let message = "TLS is required, but the server does not offer it; turn it on there, or replace the \
+                           URL's TLS options with ssl-mode=DISABLED";
+            return Err(Error::new(ErrorKind::Denied, message));
+        }
+        if self.mode == Mode::VerifyCa {
+            loader.load_for_any_name(Some(&self.settings), host).await
+        } else {
+            loader.load(Some(&self.settings), host).await
         }
     }
 

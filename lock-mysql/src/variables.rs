@@ -18,10 +18,14 @@ impl Variables {
     pub(crate) const QUERIES: [&str; 2] = [SETTINGS, STATUS];
 
     pub(crate) fn new(rows: &[Row]) -> Self {
-        let text = |value: &Vec<u8>| String::from_utf8_lossy(value).into_owned();
-        // MySQL has two names for the variables of semi-synchronous replication.
-        let entry = |row: &Row| Some((text(row.first()?).replace("master", "source"), text(row.get(1)?)));
-        Self(rows.iter().filter_map(entry).collect())
+        let mut variables = HashMap::new();
+        for row in rows {
+            let [name, value, ..] = &row[..] else { continue };
+            // MySQL has two names for the variables of semi-synchronous replication.
+            let name = String::from_utf8_lossy(name).replace("master", "source");
+            variables.insert(name, String::from_utf8_lossy(value).into_owned());
+        }
+        Self(variables)
     }
 
     /// Returns an empty string if the server lacks the variable.

@@ -10,7 +10,7 @@ use lock_record::Stored;
 use tokio::sync::watch::Sender;
 use tokio::time::sleep;
 
-use crate::sql;
+use crate::sql::{self, KnownVersion};
 use crate::table::{Table, Version, decode};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
@@ -18,7 +18,7 @@ const ERROR_BACKOFF: Duration = Duration::from_secs(1);
 
 type Latest = Sender<Option<Stored<Version>>>;
 
-/// The latest state of each watched name. The task runs while there is one.
+/// The latest state of each watched name. The polling task runs while any name is watched.
 #[derive(Clone, Default)]
 pub(crate) struct Watches(Arc<Mutex<HashMap<Vec<u8>, Latest>>>);
 
@@ -28,7 +28,8 @@ impl Watches {
         if names.is_empty() {
             tokio::spawn(self.clone().poll(table.clone()));
         }
-        let changes = unfold(names.entry(name.as_str().into()).or_default().subscribe(), async |mut latest| {
+        let receiver = names.entry(name.as_str().into()).or_default().subscribe();
+        let changes = unfold(receiver, async |mut latest| {
             latest.changed().await.ok()?;
             let stored = latest.borrow_and_update().clone()?;
             Some((stored, latest))
@@ -45,7 +46,9 @@ impl Watches {
                     break;
                 };
                 for [name, version, record] in rows {
-                    lock(&self.0).get(&name).map(|latest| latest.send_replace(Some(decode(&name, version, &record))));
+                    if let Some(latest) = lock(&self.0).get(&name) {
+                        latest.send_replace(Some(decode(&name, version, &record)));
+                    }
                 }
                 sleep(POLL_INTERVAL).await;
             }
@@ -53,10 +56,16 @@ impl Watches {
     }
 
     /// Removes the names without waiters, and returns `None` if none is left.
-    fn known_versions(&self) -> Option<Vec<(Vec<u8>, Version)>> {
+    fn known_versions(&self) -> Option<Vec<KnownVersion>> {
         let mut names = lock(&self.0);
         names.retain(|_, latest| !latest.is_closed());
-        let version = |latest: &Latest| latest.borrow().as_ref().map(|it| it.version.clone()).unwrap_or_default();
-        (!names.is_empty()).then(|| names.iter().map(|(name, latest)| (name.clone(), version(latest))).collect())
+        if names.is_empty() {
+            return None;
+        }
+        let known = names.iter().map(|(name, latest)| {
+            let version = latest.borrow().as_ref().map(|stored| stored.version.clone());
+            KnownVersion { name: name.clone(), version: version.unwrap_or_default() }
+        });
+        Some(known.collect())
     }
 }

@@ -29,11 +29,18 @@ const UNUSUAL_SETTINGS: [&str; 6] = [
     "--transaction-isolation=READ-UNCOMMITTED",
 ];
 
+/// Whether a suite runs the cases that restart the server.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Restarts {
+    Skipped,
+    Tested,
+}
+
 fn main() -> ExitCode {
-    let mut suites = vec![suite("mysql", &UNUSUAL_SETTINGS, false)];
+    let mut suites = vec![suite("mysql", &UNUSUAL_SETTINGS, Restarts::Skipped)];
     if Extra::enabled() {
         // A restart of MySQL takes longer than the usual TTLs of the suite.
-        suites.push(suite(&Extra::MYSQL.tag("default settings"), &[], true).with_time_scale(2.0));
+        suites.push(suite(&Extra::MYSQL.tag("default settings"), &[], Restarts::Tested).with_time_scale(2.0));
     } else {
         skip_heavy_cases();
     }
@@ -44,11 +51,11 @@ fn url(address: SocketAddr) -> String {
     format!("mysql://root@{address}/shop")
 }
 
-fn suite(name: &str, settings: &'static [&str], restarts: bool) -> Suite {
+fn suite(name: &str, settings: &'static [&str], restarts: Restarts) -> Suite {
     SUBJECT.suite(name, move || start(settings, restarts)).with_parallelism(8)
 }
 
-async fn start(settings: &'static [&str], restarts: bool) -> Result<Service, ServerError> {
+async fn start(settings: &'static [&str], restarts: Restarts) -> Result<Service, ServerError> {
     let deployment = Deployment::start_with(Kind::MySql, Options { settings, ..Options::default() }).await?;
     let address = deployment.addresses()[0];
     let linked = deployment.clone();
@@ -56,7 +63,11 @@ async fn start(settings: &'static [&str], restarts: bool) -> Result<Service, Ser
         .service(deployment.url().replace("/shop", "/missing"), move |route| linked.url_via("", route))
         .with_evict(move |name| evict(address, name))
         .with_look(move |name| entries(address, name));
-    Ok(if restarts { service.with_restart(move || deployment.restart(Data::Kept)) } else { service })
+    Ok(if restarts == Restarts::Tested {
+        service.with_restart(move || deployment.restart(Data::Kept))
+    } else {
+        service
+    })
 }
 
 async fn evict(address: SocketAddr, name: LockName) {

@@ -3,15 +3,28 @@ use std::fs;
 use lock_core::{Backend, Credentials, CredentialsProvider, Error, ErrorKind, Level, LockUrl};
 use lock_lab::{Relay, write_certificates};
 use lock_mysql::{MySqlBackend, MySqlConfig};
+use tempfile::TempDir;
 
 use crate::support::{Database, assert_fails, backend, claim, config, extends, hold, official_client, problems};
 
+/// Returns a directory with a new authority, and a certificate that it has signed for 127.0.0.1.
+fn certificates() -> TempDir {
+    let directory = TempDir::new().unwrap();
+    write_certificates(directory.path()).unwrap();
+    directory
+}
+
+async fn start_with_tls(certificates: &TempDir) -> Database {
+    let option = |name: &str| format!("--ssl-{name}={}/{name}.pem", certificates.path().display());
+    Database::start(&[&option("ca"), &option("cert"), &option("key")]).await
+}
+
 pub(crate) async fn each_tls_mode_verifies_what_it_names() {
-    let directories = [(); 2].map(|()| tempfile::tempdir().unwrap());
-    directories.iter().for_each(|directory| write_certificates(directory.path()).unwrap());
-    let [own, other] = directories.each_ref().map(|directory| directory.path().display());
-    let [ca, cert, key] = ["ca", "cert", "key"].map(|file| format!("--ssl-{file}={own}/{file}.pem"));
-    let database = Database::start(&[&ca, &cert, &key]).await;
+    let own_directory = certificates();
+    let other_directory = certificates();
+    let own = own_directory.path().display();
+    let other = other_directory.path().display();
+    let database = start_with_tls(&own_directory).await;
     database.sql("ALTER USER app REQUIRE SSL").await;
     // The certificate is for 127.0.0.1.
     let url = database.url("app:s3cret").replace("127.0.0.1", "localhost");
@@ -40,8 +53,8 @@ pub(crate) async fn each_tls_mode_verifies_what_it_names() {
 
 pub(crate) async fn a_holder_survives_the_rotation_of_its_password() {
     let database = Database::start(&["--tls-version="]).await;
-    let relay = Relay::to(database.0.address()).await.unwrap();
-    let file = database.0.directory().join("password");
+    let relay = Relay::to(database.server.address()).await.unwrap();
+    let file = database.server.directory().join("password");
     fs::write(&file, "s3cret\n").unwrap();
     let app = backend(&format!("mysql://app@{}/shop?password_file={}", relay.address(), file.display()));
     let held = hold(&app, "a").await;
@@ -59,7 +72,7 @@ pub(crate) async fn a_holder_survives_the_rotation_of_its_password() {
     assert_fails(database.app("ssl-mode=REQUIRED").extend(&held).await, ErrorKind::Denied, "does not offer");
 
     let url: LockUrl =
-        format!("mariadb:///shop/?socket=({}/mysql.sock)", database.0.directory().display()).parse().unwrap();
+        format!("mariadb:///shop/?socket=({}/mysql.sock)", database.server.directory().display()).parse().unwrap();
     let provider = CredentialsProvider::new(async || Ok::<_, Error>(Credentials::new("néw").with_user("app")));
     extends(&MySqlBackend::new(MySqlConfig::from_url(&url.with_credentials(provider)).unwrap()), &held).await;
 }
@@ -69,12 +82,12 @@ pub(crate) async fn an_ed25519_account_authenticates_like_the_official_client() 
     let plugins = std::env::var("LOCK_TEST_MARIADB_PLUGINS").map(|directory| format!("--plugin-dir={directory}"));
     let database = Database::start(&Vec::from_iter(plugins.as_deref())).await;
     database.sql("INSTALL SONAME 'auth_ed25519'; ALTER USER app IDENTIFIED VIA ed25519 USING PASSWORD('s3cret')").await;
-    assert!(official_client(database.0.address(), "s3cret").await.status.success());
+    assert!(official_client(database.server.address(), "s3cret").await.status.success());
     // One challenge in 256 ends with a zero, which a client must not take for a terminator.
     for _ in 0..1000 {
         assert_eq!(database.app("").inspect(&claim("a").name).await.unwrap(), None);
     }
-    assert!(!official_client(database.0.address(), "wrong").await.status.success());
+    assert!(!official_client(database.server.address(), "wrong").await.status.success());
     assert_fails(
         backend(&database.url("app:wrong")).inspect(&claim("a").name).await,
         ErrorKind::Denied,

@@ -39,7 +39,7 @@ pub(crate) async fn waiters_and_cancelled_calls_leave_a_holder_its_only_connecti
 
 pub(crate) async fn extra_connections_are_closed_and_a_killed_one_is_replaced() {
     let database = Database::start(&[]).await;
-    let relay = Relay::to(database.0.address()).await.unwrap();
+    let relay = Relay::to(database.server.address()).await.unwrap();
     relay.set(Direction::ToClient, Flow::Delay(Duration::from_millis(30)));
     let app = backend(&format!("mysql://app:s3cret@{}/shop", relay.address()));
     let held = join_all((0..100).map(async |index| hold(&app, &index.to_string()).await)).await;
@@ -91,7 +91,7 @@ pub(crate) async fn a_delayed_write_does_not_restore_a_released_grant() {
     let database = Database::start(&[]).await;
     let app = database.app("");
     let held = hold(&app, "a").await;
-    let relay = Relay::to(database.0.address()).await.unwrap();
+    let relay = Relay::to(database.server.address()).await.unwrap();
     let store = TableStore::from(config(&format!("mysql://root@{}/shop", relay.address())).unwrap());
     let key = Kind::Lock.key(&held.name);
     let stored = store.read(&key).await.unwrap().stored.unwrap();
@@ -108,7 +108,7 @@ pub(crate) async fn five_thousand_locks_survive_a_crash_with_default_settings() 
     let database = Database::start(&[]).await;
     let locks = LockClient::new(database.app(""));
     let guards = join_all((0..5000).map(async |index| locks.lock(format!("a/{index}")).acquire().await.unwrap())).await;
-    database.0.restart(Data::Kept).await.unwrap();
+    database.server.restart(Data::Kept).await.unwrap();
     sleep(Duration::from_secs(35)).await;
     assert_eq!(database.app("").list("", None).await.unwrap().items.len(), 5000);
     for guard in guards {

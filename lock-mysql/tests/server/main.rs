@@ -39,13 +39,19 @@ fn main() -> ExitCode {
         connections::five_thousand_locks_survive_a_crash_with_default_settings,
         replicas::a_release_reads_only_if_its_write_cannot_check_read_only,
     ];
-    let is_mysql = std::env::var_os("LOCK_TEST_MYSQLD").is_some_and(|path| !path.is_empty());
     let groups = tests![
         replicas::a_member_is_refused_until_it_has_joined_its_group,
         replicas::a_holder_leaves_a_member_that_a_backup_has_locked,
     ];
-    let on_mysql = groups.into_iter().filter(|_| is_mysql);
     let plugins = tests![access::an_ed25519_account_authenticates_like_the_official_client];
-    let on_mariadb = Extra::MYSQL.tests(plugins).filter(|_| !is_mysql);
-    run_tests(MARIADB, quick.into_iter().chain(Extra::MYSQL.tests(slow)).chain(on_mysql).chain(on_mariadb))
+
+    let mut selected = Vec::from(quick);
+    selected.extend(Extra::MYSQL.tests(slow));
+    let is_mysql = std::env::var_os("LOCK_TEST_MYSQLD").is_some_and(|path| !path.is_empty());
+    if is_mysql {
+        selected.extend(groups);
+    } else {
+        selected.extend(Extra::MYSQL.tests(plugins));
+    }
+    run_tests(MARIADB, selected)
 }

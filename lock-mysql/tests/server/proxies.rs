@@ -24,26 +24,31 @@ where
 
 /// Returns the sequence number and the payload.
 async fn receive(stream: &mut (impl AsyncReadExt + Unpin)) -> io::Result<(u8, Vec<u8>)> {
-    let header = stream.read_u32_le().await?;
-    let mut payload = vec![0; header as usize & 0xff_ffff];
+    let [low, middle, high, sequence] = stream.read_u32_le().await?.to_le_bytes();
+    let length = u32::from_le_bytes([low, middle, high, 0]);
+    let mut payload = vec![0; length as usize];
     stream.read_exact(&mut payload).await?;
-    Ok((header.to_le_bytes()[3], payload))
+    Ok((sequence, payload))
 }
 
 async fn send(stream: &mut (impl AsyncWriteExt + Unpin), sequence: u8, payload: &[u8]) -> io::Result<()> {
-    stream.write_all(&[&payload.len().to_le_bytes()[..3], &[sequence], payload].concat()).await
+    let [low, middle, high, ..] = payload.len().to_le_bytes();
+    stream.write_all(&[&[low, middle, high, sequence], payload].concat()).await
 }
 
 pub(crate) async fn a_sidecar_gets_the_password_only_after_an_opt_in() {
     let database = Database::start(&[]).await;
-    let server = database.0.address();
+    let server = database.server.address();
     let sidecar = start(move |mut client| async move {
         let mut server = TcpStream::connect(server).await?;
-        send(&mut client, 0, &receive(&mut server).await?.1).await?;
+        let (_, greeting) = receive(&mut server).await?;
+        send(&mut client, 0, &greeting).await?;
         let (_, login) = receive(&mut client).await?;
         send(&mut client, 2, b"\xfemysql_clear_password\0").await?;
-        assert_eq!(receive(&mut client).await?.1, b"s3cret\0");
-        // It authenticates as root, who has no password.
+        let (_, password) = receive(&mut client).await?;
+        assert_eq!(password, b"s3cret\0");
+
+        // The sidecar authenticates as root, who has no password. The user follows 32 bytes of fixed fields.
         send(&mut server, 1, &[&login[..32], b"root\0\0shop\0mysql_native_password\0\0"].concat()).await?;
         let (mut sequence, mut response) = receive(&mut server).await?;
         while response[0] != 0 {
@@ -65,16 +70,18 @@ pub(crate) async fn a_sidecar_gets_the_password_only_after_an_opt_in() {
 pub(crate) async fn a_proxy_that_runs_one_statement_at_a_time_gets_them_singly() {
     /// `CLIENT_MULTI_STATEMENTS`, in the third byte of the capabilities.
     const MULTI_STATEMENTS: u8 = 1;
+    /// The position of that byte in the greeting, counted from the end of the version.
+    const GREETING_OFFSET: usize = 18;
 
     let database = Database::start(&[]).await;
-    let server = database.0.address();
+    let server = database.server.address();
     for offers_several in [true, false] {
         let proxy = start(move |mut client| async move {
             let mut server = TcpStream::connect(server).await?;
             let (_, mut greeting) = receive(&mut server).await?;
             let after_version = greeting.iter().position(|byte| *byte == 0).unwrap() + 1;
             if !offers_several {
-                greeting[after_version + 18] &= !MULTI_STATEMENTS;
+                greeting[after_version + GREETING_OFFSET] &= !MULTI_STATEMENTS;
             }
             send(&mut client, 0, &greeting).await?;
             let (_, login) = receive(&mut client).await?;
@@ -86,7 +93,8 @@ pub(crate) async fn a_proxy_that_runs_one_statement_at_a_time_gets_them_singly()
             tokio::spawn(async move { copy(&mut responses, &mut to_client).await });
             loop {
                 let (sequence, mut packet) = receive(&mut requests).await?;
-                if let Some(end) = packet.iter().position(|byte| sequence == 0 && *byte == b';') {
+                let is_command = sequence == 0;
+                if is_command && let Some(end) = packet.iter().position(|byte| *byte == b';') {
                     packet.truncate(end);
                 }
                 send(&mut to_server, sequence, &packet).await?;

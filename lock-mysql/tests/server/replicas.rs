@@ -10,7 +10,8 @@ pub(crate) async fn not_even_an_administrator_writes_to_a_read_only_server() {
     let root = backend(&database.url("root"));
     let held = hold(&root, "a").await;
     let store = TableStore::from(config(&database.url("root")).unwrap());
-    let [old, new] = ["a", "b"].map(|name| Kind::Lock.key(&name.parse().unwrap()));
+    let old = Kind::Lock.key(&held.name);
+    let new = Kind::Lock.key(&"b".parse().unwrap());
     let version = store.read(&old).await.unwrap().stored.unwrap().version;
     let rows = database.sql("SET GLOBAL read_only = 1; SELECT * FROM fencelock_records").await;
 
@@ -28,16 +29,17 @@ pub(crate) async fn not_even_an_administrator_writes_to_a_read_only_server() {
 
 pub(crate) async fn a_client_follows_a_switchover_with_each_log_format() {
     let (primary, replica) = tokio::join!(Database::start(&["--log-bin=log"]), Database::start(&[]));
-    let (command, word) =
-        if replica.is_mariadb().await { ("MASTER", "master") } else { ("REPLICATION SOURCE", "source") };
+    let is_mariadb = replica.is_mariadb().await;
+    let command = if is_mariadb { "MASTER" } else { "REPLICATION SOURCE" };
+    let word = if is_mariadb { "master" } else { "source" };
     let source =
-        format!("{word}_host = '127.0.0.1', {word}_port = {}, {word}_user = 'root'", primary.0.address().port());
+        format!("{word}_host = '127.0.0.1', {word}_port = {}, {word}_user = 'root'", primary.server.address().port());
     replica.sql(&format!("CHANGE {command} TO {source}; START REPLICA; GRANT REPLICATION CLIENT ON *.* TO app")).await;
     assert_fails(replica.app("").try_acquire(&claim("a")).await, ErrorKind::Unavailable, "is a replica");
     assert_eq!(replica.app("check_replication=false").inspect(&claim("a").name).await.unwrap(), None);
     replica.sql("SET GLOBAL read_only = 1").await;
 
-    let url = format!("mysql://app:s3cret@{},{}/shop", replica.0.address(), primary.0.address());
+    let url = format!("mysql://app:s3cret@{},{}/shop", replica.server.address(), primary.server.address());
     let mut holders = Vec::new();
     for format in ["STATEMENT", "MIXED", "ROW"] {
         primary.sql(&format!("SET GLOBAL binlog_format = '{format}'")).await;
@@ -65,7 +67,7 @@ async fn group_member() -> Database {
          SET GLOBAL group_replication_group_name = 'aaaaaaaa-aaaa-aaaa-aaaa-aaaaaaaaaaaa',
          GLOBAL group_replication_single_primary_mode = OFF, GLOBAL group_replication_communication_stack = MYSQL,
          GLOBAL group_replication_local_address = '{}'",
-        database.0.address(),
+        database.server.address(),
     );
     database.sql(&setup).await;
     database
@@ -87,12 +89,12 @@ pub(crate) async fn a_member_is_refused_until_it_has_joined_its_group() {
 pub(crate) async fn a_holder_leaves_a_member_that_a_backup_has_locked() {
     let (first, second) = tokio::join!(group_member(), group_member());
     join_group(&first, "bootstrap_group = ON").await;
-    let client = backend(&format!("mysql://app:s3cret@{},{}/shop", first.0.address(), second.0.address()));
+    let client = backend(&format!("mysql://app:s3cret@{},{}/shop", first.server.address(), second.server.address()));
     let held = hold(&client, "a").await;
-    join_group(&second, &format!("group_seeds = '{}'", first.0.address())).await;
+    join_group(&second, &format!("group_seeds = '{}'", first.server.address())).await;
     let extensions = async {
         first.wait_for("SELECT COUNT(*) FROM information_schema.processlist WHERE state = 'User sleep'", "1").await;
-        assert_fails(client.extend(&held).await, ErrorKind::Unavailable, &first.0.address().to_string());
+        assert_fails(client.extend(&held).await, ErrorKind::Unavailable, &first.server.address().to_string());
         extends(&client, &held).await;
     };
     tokio::select! {

@@ -11,21 +11,24 @@ use tokio::process::Command;
 pub(crate) const TTL: Duration = Duration::from_secs(300);
 
 /// A server whose user `app` has the password `s3cret`, and all permissions on the database.
-pub(crate) struct Database(pub(crate) Server);
+pub(crate) struct Database {
+    pub(crate) server: Server,
+}
 
 impl Database {
     pub(crate) async fn start(settings: &[&str]) -> Self {
-        let database = Self(Server::start(|port| mysql(port).with_args(settings)).await.unwrap());
+        let server = Server::start(|port| mysql(port).with_args(settings)).await.unwrap();
+        let database = Self { server };
         database.sql("SET sql_log_bin = 0; CREATE USER app IDENTIFIED BY 's3cret'; GRANT ALL ON shop.* TO app").await;
         database
     }
 
     pub(crate) async fn sql(&self, sql: &str) -> String {
-        mysql_query(self.0.address(), sql).await.unwrap()
+        mysql_query(self.server.address(), sql).await.unwrap()
     }
 
     pub(crate) async fn wait_for(&self, sql: &str, expected: &str) {
-        lock_matrix::until(async || mysql_query(self.0.address(), sql).await.is_ok_and(|it| it == expected)).await;
+        lock_matrix::until(async || mysql_query(self.server.address(), sql).await.is_ok_and(|it| it == expected)).await;
     }
 
     pub(crate) async fn is_mariadb(&self) -> bool {
@@ -42,7 +45,7 @@ impl Database {
     }
 
     pub(crate) fn url(&self, login: &str) -> String {
-        format!("mysql://{login}@{}/shop", self.0.address())
+        format!("mysql://{login}@{}/shop", self.server.address())
     }
 
     pub(crate) fn app(&self, options: &str) -> MySqlBackend {
