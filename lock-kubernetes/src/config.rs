@@ -35,12 +35,14 @@ impl KubernetesConfig {
             ([host], "" | "/") if host.port().is_none() && is_dns_label(host.name()) => host.name().to_owned(),
             _ => return Err(settings.invalid("expected kubernetes://NAMESPACE, with the namespace in lower case")),
         };
+
         let source = source(url, &mut settings)?;
         let expected_server = settings.unlisted("expected_server").map(str::parse).transpose()?;
         let uses_proxy = settings.flag("proxy")?;
         let has_credentials = matches!(source, Source::Pod { token: Some(_), .. });
         let configures_client = has_credentials || url.options().any(|(name, _)| name != "clock_skew");
         let transport = Transport::BuiltIn { source: Box::new(source), expected_server, uses_proxy };
+
         let clock_skew = lock_record::clock_skew(&mut settings, Duration::from_secs(1))?;
         if url.options().any(|(name, _)| name == "token") {
             return Err(settings.invalid("unknown option \"token\"; put it in a file, and set password_file"));
@@ -111,6 +113,7 @@ fn source(url: &LockUrl, settings: &mut Settings<'_>) -> Result<Source> {
     let server = settings.parse::<Endpoint>("server", "https://HOST[:PORT][/PATH]")?;
     let token = settings.password_or_file()?;
     let tls = if HAS_TLS { tls_settings(settings)? } else { settings.tls()? };
+
     let is_tls_option = |name: &str| ["ca", "cert"].contains(&name) || name.starts_with("tls_");
     let needs_tls = token.is_some() || url.options().any(|(name, _)| is_tls_option(name));
     if context.is_some() || !files.is_empty() {

@@ -25,8 +25,8 @@ const OBSERVED_ANNOTATION: &str = "fencelock/observed";
 /// The API server ends a write after at most 34 s, whatever its settings are. The rest is for the response.
 const MAX_WRITE_TIME: Duration = Duration::from_secs(60);
 
-/// Versions from here on are taken for nanoseconds since the epoch, as on GKE. As microseconds they fit in a token, and
-/// still differ between two writes of which one is based on the other.
+/// A version of at least this size is treated as nanoseconds since the epoch, as on GKE. As microseconds such versions
+/// fit in a token, and still differ between two writes of which one is based on the other.
 const FIRST_TIMESTAMP: u64 = 1_600_000_000_000_000_000;
 
 /// A Lease. Unknown fields survive an update.
@@ -96,42 +96,36 @@ impl Lease {
     /// possibly until the Lease is held again.
     pub(crate) fn delete_options(&self) -> Option<Value> {
         let Metadata { uid, resource_version, labels, finalizers, .. } = &self.metadata;
-        (labels.contains_key(CREATED_LABEL) && finalizers.is_empty())
-            .then(|| json!({ "preconditions": { "uid": uid, "resourceVersion": resource_version } }))
+        if !labels.contains_key(CREATED_LABEL) || !finalizers.is_empty() {
+            return None;
+        }
+        Some(json!({ "preconditions": { "uid": uid, "resourceVersion": resource_version } }))
     }
 
+    /// Stores the record. The `spec` of a foreign holder stays unchanged.
     pub(crate) fn with_record(mut self, kind: Kind, record: &Record) -> Self {
         self.metadata.labels.insert(KIND_LABEL.to_owned(), kind.as_str().to_owned());
         self.metadata.annotations.insert(RECORD_ANNOTATION.to_owned(), record.encode());
         if record.foreign.is_some() {
             self.metadata.annotations.insert(OBSERVED_ANNOTATION.to_owned(), self.spec.renewal());
-            return self;
+        } else {
+            self.metadata.annotations.remove(OBSERVED_ANNOTATION);
+            self.spec.summarize(record);
         }
-        self.metadata.annotations.remove(OBSERVED_ANNOTATION);
-        let now = humantime::format_rfc3339_micros(record.written.into()).to_string();
-        let spec = &mut self.spec;
-        let previous = std::mem::replace(&mut spec.holder_identity, identity(record));
-        if !record.holders.is_empty() && previous != spec.holder_identity {
-            let is_transition = spec.acquire_time.replace(now.clone()).is_some();
-            spec.lease_transitions = spec.lease_transitions.saturating_add(is_transition.into());
-        }
-        // client-go counts the duration from when it first sees this `renewTime`, which cannot be before that time.
-        let remaining = record.holders.iter().map(|entry| entry.deadline.since(record.written)).max();
-        spec.lease_duration_seconds = Some(remaining.map_or(1, |remaining| remaining.as_secs_f64().ceil() as u64));
-        spec.renew_time = Some(now);
         self
     }
 
     /// Interprets the Lease. `key` is `None` in a listing. `margin` is added to the deadline of a foreign holder.
     pub(crate) fn into_stored(mut self, key: Option<&Key>, margin: Duration) -> Stored<Arc<Self>> {
-        let record = self.record(key).map(|mut record| {
-            if self.spec.holder_identity != identity(&record) {
-                // The holders stay. A former client-go leader can clear the identity of its successor.
-                record.is_overwritten = true;
-                record.foreign = self.foreign_holder(record.written, margin);
-            }
-            record
-        });
+        let mut record = self.record(key);
+        if let Ok(record) = &mut record
+            && self.spec.holder_identity != identity(record)
+        {
+            // The record keeps its holders, since a former client-go leader can clear the identity of its successor.
+            record.is_overwritten = true;
+            record.foreign = self.foreign_holder(record.written, margin);
+        }
+
         self.metadata.managed_fields.clear();
         let version = self.metadata.resource_version.parse::<u64>().ok();
         let revision = version.map(|version| if version >= FIRST_TIMESTAMP { version / 1000 } else { version });
@@ -142,37 +136,51 @@ impl Lease {
         let Some(text) = self.metadata.annotations.get(RECORD_ANNOTATION) else {
             // A watermark that has lost its annotation must not read as 0.
             let was_watermark = self.metadata.labels.get(KIND_LABEL).is_some_and(|kind| kind != Kind::Lock.as_str());
-            let key = key.filter(|_| !was_watermark).ok_or(InvalidRecord::Damaged)?;
-            return Ok(Record::new(key.name.clone()));
+            return match key {
+                Some(key) if !was_watermark => Ok(Record::new(key.name.clone())),
+                _ => Err(InvalidRecord::Damaged),
+            };
         };
         let record = Record::decode(text)?;
-        let is_its_own =
+        let matches_name =
             [Kind::Lock, Kind::Watermark].iter().any(|kind| lease_name(&kind.key(&record.name)) == self.name());
-        if is_its_own { Ok(record) } else { Err(InvalidRecord::Damaged) }
+        if matches_name { Ok(record) } else { Err(InvalidRecord::Damaged) }
     }
 
+    /// Returns the holder in the `spec`, and the latest time until which it may lead.
+    ///
     /// client-go leads for up to its duration from the response to its last write. That response can be late in two
     /// ways. It can take until the leader's own timeout, which is below its duration. And a write without that timeout,
     /// such as its first, can stay in admission until just before it is observed.
     fn foreign_holder(&self, written: ServerTime, margin: Duration) -> Option<ForeignHolder> {
-        let identity = Some(self.spec.holder_identity.clone()).filter(|identity| !identity.is_empty())?;
+        let identity = self.spec.holder_identity.clone();
+        if identity.is_empty() {
+            return None;
+        }
         let duration = Duration::from_secs(self.spec.lease_duration_seconds.unwrap_or(0));
         let was_observed = self.metadata.annotations.get(OBSERVED_ANNOTATION) == Some(&self.spec.renewal());
         let stamp = self.renewal_stamp(margin);
         let longest_write = duration.max(MAX_WRITE_TIME);
-        let responded_by = match stamp {
-            Some(stamp) if was_observed => Some(written.clamp(stamp + duration, stamp + longest_write)),
-            Some(stamp) => Some(stamp + longest_write),
-            None if was_observed => Some(written + duration),
-            None => None,
+        let deadline_after = |responded_by: ServerTime| responded_by + duration + margin;
+
+        if was_observed {
+            // The renewal was already stored when the record was `written`.
+            let responded_by = match stamp {
+                Some(stamp) => written.clamp(stamp + duration, stamp + longest_write),
+                None => written + duration,
+            };
+            return Some(ForeignHolder { identity, deadline: Some(deadline_after(responded_by)), observe_at: None });
+        }
+        let Some(stamp) = stamp else {
+            // There is no deadline until a write has observed the renewal, so that write is due immediately.
+            return Some(ForeignHolder { identity, deadline: None, observe_at: Some(ServerTime::default()) });
         };
-        let observe_at = match stamp {
-            _ if was_observed => None,
+        Some(ForeignHolder {
+            identity,
+            deadline: Some(deadline_after(stamp + longest_write)),
             // An earlier write would conflict with the renewals of a healthy leader.
-            Some(stamp) => Some(stamp + duration + margin),
-            None => Some(ServerTime::default()),
-        };
-        Some(ForeignHolder { identity, deadline: responded_by.map(|time| time + duration + margin), observe_at })
+            observe_at: Some(stamp + duration + margin),
+        })
     }
 
     /// Returns when the server received the last renewal. `renewTime` itself is from the holder's clock.
@@ -184,11 +192,32 @@ impl Lease {
         let stamp = renewals.filter_map(|entry| humantime::parse_rfc3339(entry["time"].as_str()?).ok()).max()?;
         // Before Kubernetes 1.25, a renewal keeps the old stamp.
         let claimed = self.spec.renew_time.as_deref().and_then(|time| humantime::parse_rfc3339(time).ok());
-        (claimed <= Some(stamp + margin)).then(|| stamp.into())
+        let is_outdated = claimed.is_some_and(|claimed| claimed > stamp + margin);
+        if is_outdated { None } else { Some(stamp.into()) }
     }
 }
 
 impl Spec {
+    /// Describes the record's holders for kubectl and client-go.
+    fn summarize(&mut self, record: &Record) {
+        let now = humantime::format_rfc3339_micros(record.written.into()).to_string();
+        let holder_identity = identity(record);
+        let has_new_holder = !record.holders.is_empty() && holder_identity != self.holder_identity;
+        if has_new_holder {
+            if self.acquire_time.is_some() {
+                self.lease_transitions = self.lease_transitions.saturating_add(1);
+            }
+            self.acquire_time = Some(now.clone());
+        }
+        self.holder_identity = holder_identity;
+
+        // client-go counts the duration from when it first sees this `renewTime`, which cannot be before that time.
+        let remaining = record.holders.iter().map(|entry| entry.deadline.since(record.written)).max();
+        self.lease_duration_seconds = Some(remaining.map_or(1, |remaining| remaining.as_secs_f64().ceil() as u64));
+        self.renew_time = Some(now);
+    }
+
+    /// Returns a value that changes with each renewal.
     fn renewal(&self) -> String {
         format!("{} {}", self.holder_identity, self.renew_time.as_deref().unwrap_or_default())
     }
@@ -200,7 +229,8 @@ fn identity(record: &Record) -> String {
         None => String::new(),
         Some(entry) if entry.shared => "fencelock:shared".to_owned(),
         Some(entry) => {
-            format!("{}_{}", entry.about.parse::<About>().map(|about| about.host).unwrap_or_default(), entry.owner)
+            let host = entry.about.parse::<About>().map(|about| about.host).unwrap_or_default();
+            format!("{host}_{}", entry.owner)
         }
     }
 }

@@ -5,16 +5,24 @@ use sha2::{Digest, Sha256};
 /// Starts every derived name, and no name that is used unchanged.
 const RESERVED_PREFIX: &str = "fencelock.";
 
-/// Keeps a lock name that is valid for a Lease, so that other libraries can use the same one.
+/// The limit that Kubernetes sets for the name of a Lease.
+const MAX_NAME_BYTES: usize = 253;
+
+/// How much of the original name, and of its hash, a derived name includes.
+const READABLE_CHARS: usize = 60;
+const HASH_BYTES: usize = 16;
+
+/// Keeps a lock name that is valid for a Lease, so that other libraries can use the same one. Any other name becomes
+/// `fencelock.KIND.WORD-WORD-HASH`.
 pub(crate) fn lease_name(key: &Key) -> String {
     let name = key.name.as_str();
-    let is_valid = name.len() <= 253 && name.split('.').all(is_dns_label);
+    let is_valid = name.len() <= MAX_NAME_BYTES && name.split('.').all(is_dns_label);
     if key.kind == Kind::Lock && is_valid && !name.starts_with(RESERVED_PREFIX) {
         return name.to_owned();
     }
     let words = name.split(|c: char| !c.is_ascii_alphanumeric()).filter(|word| !word.is_empty());
-    let readable: String = words.flat_map(|word| word.chars().chain(['-'])).take(60).collect();
-    let hash: String = Sha256::digest(name).iter().take(16).map(|byte| format!("{byte:02x}")).collect();
+    let readable: String = words.flat_map(|word| word.chars().chain(['-'])).take(READABLE_CHARS).collect();
+    let hash: String = Sha256::digest(name).iter().take(HASH_BYTES).map(|byte| format!("{byte:02x}")).collect();
     format!("{RESERVED_PREFIX}{}.{}{hash}", key.kind.as_str(), readable.to_ascii_lowercase())
 }
 

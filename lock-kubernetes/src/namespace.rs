@@ -1,4 +1,4 @@
-//! The namespace of the Leases. A read in a missing one looks like a missing Lease, so it needs a check of its own.
+//! The namespace of the Leases. A read in a missing namespace looks like a missing Lease, so it is checked separately.
 use hyper::{Method, StatusCode};
 use lock_core::Result;
 use serde_json::json;
@@ -22,8 +22,8 @@ impl Namespace {
     /// Simulates the creation of a Lease. Unlike a read of the namespace, that needs no further permission.
     pub(crate) async fn try_creation(&self, api: &ApiClient) -> Result<Response> {
         let lease = json!({ "metadata": { "generateName": "fencelock.trial-" } });
-        let response =
-            api.send_authenticated(&Request::new(Method::POST, format!("{}?dryRun=All", self.leases), &lease)).await?;
+        let request = Request::new(Method::POST, format!("{}?dryRun=All", self.leases), &lease);
+        let response = api.send_authenticated(&request).await?;
         if response.status.is_success() {
             let _ = self.checked.set(());
         }
@@ -35,7 +35,8 @@ impl Namespace {
         let check = async || {
             let mut response = self.try_creation(api).await?;
             if response.status == StatusCode::FORBIDDEN {
-                // If this is forbidden too, a RoleBinding in the namespace is what usually permitted the read.
+                // If this is forbidden too, the namespace is assumed to exist: the permission to read its Leases
+                // usually comes from a RoleBinding in it.
                 response = api.send_authenticated(&Request::get(format!("/api/v1/namespaces/{}", self.name))).await?;
             }
             let is_inconclusive = !response.status.is_success() && response.error().is_retryable();

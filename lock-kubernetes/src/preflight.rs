@@ -7,14 +7,26 @@ use serde_json::{Value, json};
 use crate::api::{ApiClient, Request};
 use crate::namespace::Namespace;
 
-/// Each verb, and the consequence if it is missing and locks still work.
-const VERBS: [(&str, Option<&str>); 6] = [
-    ("get", None),
-    ("create", None),
-    ("update", None),
-    ("list", Some("locks cannot be listed, watched or migrated, and the Leases of crashed clients remain")),
-    ("watch", Some("waiters poll, and a holder detects a force-release only at its next extension")),
-    ("delete", Some("one Lease remains for each lock name")),
+/// A verb of the Role for Leases.
+struct Verb {
+    name: &'static str,
+    /// The consequence of a missing permission, or `None` if no lock works without it.
+    if_missing: Option<&'static str>,
+}
+
+const VERBS: [Verb; 6] = [
+    Verb { name: "get", if_missing: None },
+    Verb { name: "create", if_missing: None },
+    Verb { name: "update", if_missing: None },
+    Verb {
+        name: "list",
+        if_missing: Some("locks cannot be listed, watched or migrated, and the Leases of crashed clients remain"),
+    },
+    Verb {
+        name: "watch",
+        if_missing: Some("waiters poll, and a holder detects a force-release only at its next extension"),
+    },
+    Verb { name: "delete", if_missing: Some("one Lease remains for each lock name") },
 ];
 
 /// Checks the connection and the namespace, normally with one request. It fails only if no lock could be acquired.
@@ -37,8 +49,8 @@ pub(crate) async fn check(api: &ApiClient, namespace: &Namespace) -> Result<Vec<
 /// Returns a refusal if the reviews show that the user cannot update any Lease. A Role with `resourceNames` or an
 /// admission policy can deny the test Lease, and still permit locks.
 async fn missing_permissions(api: &ApiClient, namespace: &str) -> Option<Finding> {
-    let rules = update_rules(api, namespace).await;
-    if !rules.is_ok_and(|rules| rules.is_empty()) {
+    let rules = update_rules(api, namespace).await.ok()?;
+    if !rules.is_empty() {
         return None;
     }
     let findings = permissions(api, namespace).await.unwrap_or_default();
@@ -47,44 +59,71 @@ async fn missing_permissions(api: &ApiClient, namespace: &str) -> Option<Finding
 
 /// Reviews the permission for each verb.
 pub(crate) async fn permissions(api: &ApiClient, namespace: &str) -> Result<Vec<Finding>> {
-    let reviews = VERBS.map(|(verb, _)| {
-        let access =
-            json!({ "namespace": namespace, "group": "coordination.k8s.io", "resource": "leases", "verb": verb });
-        review(api, "SelfSubjectAccessReview", json!({ "resourceAttributes": access }))
-    });
-    let reviews = VERBS.into_iter().zip(try_join_all(reviews).await?);
-    let missing = Vec::from_iter(reviews.filter(|(_, status)| status["allowed"] != true).map(|(verb, _)| verb));
-    let describe = |verbs: &str| format!("no permission to {verbs} leases in the namespace \"{namespace}\"");
-    let required = Vec::from_iter(missing.iter().filter(|(_, effect)| effect.is_none()).map(|(verb, _)| *verb));
+    let missing = missing_verbs(api, namespace).await?;
     if missing.is_empty() {
-        Ok(vec![Finding::good("rights", format!("all verbs are permitted on leases in the namespace \"{namespace}\""))])
-    } else if required.is_empty() {
-        let warning = |(verb, effect): (&str, Option<&str>)| {
-            Finding::warning(
-                "rights",
-                describe(verb),
-                effect.unwrap_or_default(),
-                format!("add \"{verb}\" to the Role"),
-            )
-        };
-        Ok(missing.into_iter().map(warning).collect())
-    } else if update_rules(api, namespace).await?.iter().any(|rule| rule["resourceNames"].is_array()) {
+        let found = format!("all verbs are permitted on leases in the namespace \"{namespace}\"");
+        return Ok(vec![Finding::good("rights", found)]);
+    }
+
+    let describe = |verbs: &str| format!("no permission to {verbs} leases in the namespace \"{namespace}\"");
+    let mut warnings = Vec::new();
+    let mut required = Vec::new();
+    for Verb { name, if_missing } in missing {
+        match if_missing {
+            Some(consequence) => {
+                let remedy = format!("add \"{name}\" to the Role");
+                warnings.push(Finding::warning("rights", describe(name), consequence, remedy));
+            }
+            None => required.push(name),
+        }
+    }
+    if required.is_empty() {
+        return Ok(warnings);
+    }
+
+    let rules = update_rules(api, namespace).await?;
+    if rules.iter().any(|rule| rule["resourceNames"].is_array()) {
         let limit =
             if required.contains(&"create") { ", and without \"create\" only if their Leases exist" } else { "" };
-        Ok(vec![Finding::note("rights", "the Role has resourceNames", format!("only those locks work{limit}"))])
-    } else {
-        let error = Error::new(ErrorKind::Denied, describe(&required.join(", ")));
-        Ok(vec![Finding::refused("rights", error, "check that the namespace exists, and its Role and RoleBinding")])
+        return Ok(vec![Finding::note(
+            "rights",
+            "the Role has resourceNames",
+            format!("only those locks work{limit}"),
+        )]);
     }
+    let error = Error::new(ErrorKind::Denied, describe(&required.join(", ")));
+    Ok(vec![Finding::refused("rights", error, "check that the namespace exists, and its Role and RoleBinding")])
+}
+
+/// Returns the verbs that the user may not apply to every Lease of the namespace.
+async fn missing_verbs(api: &ApiClient, namespace: &str) -> Result<Vec<Verb>> {
+    let reviews = VERBS.map(|verb| {
+        let access =
+            json!({ "namespace": namespace, "group": "coordination.k8s.io", "resource": "leases", "verb": verb.name });
+        review(api, "SelfSubjectAccessReview", json!({ "resourceAttributes": access }))
+    });
+    let statuses = try_join_all(reviews).await?;
+
+    let mut missing = Vec::new();
+    for (verb, status) in VERBS.into_iter().zip(statuses) {
+        if status["allowed"] != true {
+            missing.push(verb);
+        }
+    }
+    Ok(missing)
 }
 
 /// Returns the user's rules that permit updating a Lease.
 async fn update_rules(api: &ApiClient, namespace: &str) -> Result<Vec<Value>> {
     let status = review(api, "SelfSubjectRulesReview", json!({ "namespace": namespace })).await?;
-    let covers =
-        |list: &Value, item: &str| list.as_array().into_iter().flatten().any(|each| each == item || each == "*");
-    let rules = status["resourceRules"].as_array().into_iter().flatten();
-    Ok(rules.filter(|rule| covers(&rule["resources"], "leases") && covers(&rule["verbs"], "update")).cloned().collect())
+    let Some(rules) = status["resourceRules"].as_array() else { return Ok(Vec::new()) };
+    let permits_update = |rule: &&Value| covers(&rule["resources"], "leases") && covers(&rule["verbs"], "update");
+    Ok(rules.iter().filter(permits_update).cloned().collect())
+}
+
+/// Returns whether a list in a rule has `item` or the wildcard.
+fn covers(list: &Value, item: &str) -> bool {
+    list.as_array().is_some_and(|entries| entries.iter().any(|entry| entry == item || entry == "*"))
 }
 
 /// Every authenticated user may request a review of its own permissions.

@@ -97,18 +97,24 @@ impl Store for LeaseStore {
         previous: Option<&Arc<Lease>>,
         record: &Record,
     ) -> Result<Option<Stored<Arc<Lease>>>> {
-        let (method, path, lease) = match previous {
-            Some(previous) => (Method::PUT, self.path(key), Lease::clone(previous)),
-            None => (Method::POST, self.namespace.leases.clone(), Lease::new(key)),
+        let request = match previous {
+            Some(previous) => {
+                let lease = Lease::clone(previous).with_record(key.kind, record);
+                Request::new(Method::PUT, self.path(key), &lease)
+            }
+            None => {
+                let lease = Lease::new(key).with_record(key.kind, record);
+                Request::new(Method::POST, &self.namespace.leases, &lease)
+            }
         };
-        let response = self.api.send(&Request::new(method, path, &lease.with_record(key.kind, record))).await?;
+        let response = self.api.send(&request).await?;
         if response.is_conflict() {
             return Ok(None);
         }
+
         let time = response.time();
         let mut stored = self.parse(Some(key), response.into_object("Lease")?)?;
-        let is_intact = |it: &Record| it.nonce == record.nonce && it.is_overwritten == record.foreign.is_some();
-        if !stored.record.as_ref().is_ok_and(is_intact) {
+        if !stored.record.as_ref().is_ok_and(|returned| is_intact(record, returned)) {
             let message = "the API server has changed the Lease; exempt it from mutating admission webhooks";
             return Err(Error::new(ErrorKind::Denied, message).with_possible_effect());
         }
@@ -190,6 +196,13 @@ impl Store for LeaseStore {
     fn needs_connection(&self) -> bool {
         !self.api.is_connected()
     }
+}
+
+/// Returns whether the server has stored a record as it was sent. The `spec` should name another holder than the record
+/// exactly if the write has kept a foreign one.
+fn is_intact(sent: &Record, returned: &Record) -> bool {
+    let has_foreign_holder = sent.foreign.is_some();
+    returned.nonce == sent.nonce && returned.is_overwritten == has_foreign_holder
 }
 
 impl fmt::Debug for LeaseStore {

@@ -41,6 +41,11 @@ struct Watch {
     _task: AbortOnDropHandle<()>,
 }
 
+struct Subscription {
+    is_established: watch::Receiver<bool>,
+    states: watch::Receiver<Lease>,
+}
+
 pub(crate) struct Watches {
     api: Arc<ApiClient>,
     path: String,
@@ -54,7 +59,7 @@ impl Watches {
 
     /// Returns the later states of a Lease, once the server has accepted the watch.
     pub(crate) async fn subscribe(&self, name: String) -> Option<impl Stream<Item = Lease> + use<>> {
-        let (mut is_established, states) = self.register(name);
+        let Subscription { mut is_established, states } = self.register(name);
         is_established.wait_for(|is_established| *is_established).await.ok()?;
         Some(stream::unfold(states, |mut states| async {
             states.changed().await.ok()?;
@@ -67,7 +72,7 @@ impl Watches {
         lock(&self.registry).clear();
     }
 
-    fn register(&self, name: String) -> (watch::Receiver<bool>, watch::Receiver<Lease>) {
+    fn register(&self, name: String) -> Subscription {
         let mut registry = lock(&self.registry);
         let by_name = format!("{}?fieldSelector=metadata.name%3D{name}", self.path);
         let has_room = registry.len() < MAX_NAMED_WATCHES || registry.contains_key(&by_name);
@@ -77,7 +82,10 @@ impl Watches {
             let _task = AbortOnDropHandle::new(tokio::spawn(task.run(Request::get(by_name))));
             Watch { is_established: watch::Sender::new(false), leases: HashMap::new(), _task }
         });
-        (watch.is_established.subscribe(), watch.leases.entry(name).or_default().subscribe())
+        Subscription {
+            is_established: watch.is_established.subscribe(),
+            states: watch.leases.entry(name).or_default().subscribe(),
+        }
     }
 }
 
@@ -85,6 +93,14 @@ impl Drop for Watches {
     fn drop(&mut self) {
         self.close();
     }
+}
+
+/// How the response to a watch request has ended.
+#[derive(PartialEq, Eq)]
+enum StreamEnd {
+    /// The server has ended it, or the connection may be dead.
+    Resumable,
+    Failed,
 }
 
 struct WatchTask {
@@ -96,64 +112,80 @@ struct WatchTask {
 impl WatchTask {
     async fn run(self, listing: Request) {
         tokio::select! {
-            _ = self.follow(&listing) => {}
-            _ = self.wait_until_idle() => {}
+            () = self.follow(&listing) => {}
+            () = self.wait_until_idle() => {}
         }
         // This ends the subscribers' streams.
         lock(&self.registry).remove(&self.path);
     }
 
-    async fn wait_until_idle(&self) -> Option<()> {
+    async fn wait_until_idle(&self) {
         loop {
             sleep(IDLE_CHECK).await;
             let mut registry = lock(&self.registry);
-            let leases = &mut registry.get_mut(&self.path)?.leases;
-            leases.retain(|_, states| !states.is_closed());
-            if leases.is_empty() {
-                return None;
+            let Some(watch) = registry.get_mut(&self.path) else { return };
+            watch.leases.retain(|_, states| !states.is_closed());
+            if watch.leases.is_empty() {
+                return;
             }
         }
     }
 
     /// Starts at the version of `listing`, and resumes until that fails, as it does if the version has expired.
-    async fn follow(&self, listing: &Request) -> Option<()> {
+    async fn follow(&self, listing: &Request) {
         // A watch without a version would need no listing, but Kubernetes 1.34 refuses it on an older etcd.
-        let mut version = version_of(&self.api.send(listing).await.ok()?.into_object("LeaseList").ok()?)?;
-        loop {
-            let request =
-                Request::get(format!("{}&watch=true&allowWatchBookmarks=true&resourceVersion={version}", self.path));
-            let response =
-                self.api.open_stream(&request).await.ok().filter(|response| response.status().is_success())?;
-            lock(&self.registry).get(&self.path)?.is_established.send_replace(true);
+        let Some(mut version) = self.current_version(listing).await else { return };
+        while let Some(body) = self.establish(&version).await {
             let earliest_end = sleep(MIN_DURATION);
-            let can_resume = tokio::select! {
-                ended = self.read(response.into_body(), &mut version) => ended.is_some(),
-                () = self.api.reconnected.notified() => true,
+            let end = tokio::select! {
+                end = self.read(body, &mut version) => end,
+                () = self.api.reconnected.notified() => StreamEnd::Resumable,
             };
             earliest_end.await;
-            if !can_resume {
-                return None;
+            if end == StreamEnd::Failed {
+                return;
             }
         }
     }
 
-    /// Dispatches one event per line. Returns `None` after an error.
-    async fn read(&self, mut body: StreamedBody, version: &mut String) -> Option<()> {
-        let mut buffer = Vec::new();
+    async fn current_version(&self, listing: &Request) -> Option<String> {
+        let response = self.api.send(listing).await.ok()?;
+        let list = response.into_object("LeaseList").ok()?;
+        version_of(&list)
+    }
+
+    /// Requests the events after `version`, and notifies the subscribers once the server has accepted that.
+    async fn establish(&self, version: &str) -> Option<StreamedBody> {
+        let path = format!("{}&watch=true&allowWatchBookmarks=true&resourceVersion={version}", self.path);
+        let response = self.api.open_stream(&Request::get(path)).await.ok()?;
+        if !response.status().is_success() {
+            return None;
+        }
+        lock(&self.registry).get(&self.path)?.is_established.send_replace(true);
+        Some(response.into_body())
+    }
+
+    /// Dispatches one event per line, and sets `version` to that of the last one.
+    async fn read(&self, mut body: StreamedBody, version: &mut String) -> StreamEnd {
+        let mut line = Vec::new();
         while let Ok(Some(frame)) = timeout(MAX_SILENCE, body.frame()).await {
-            for piece in frame.ok()?.data_ref()?.split_inclusive(|byte| *byte == b'\n') {
-                buffer.extend_from_slice(piece);
-                if piece.ends_with(b"\n") || buffer.len() > MAX_EVENT_BYTES {
-                    *version = self.dispatch(serde_json::from_slice(&buffer).ok()?)?;
-                    buffer.clear();
+            let Ok(frame) = frame else { return StreamEnd::Failed };
+            let Some(data) = frame.data_ref() else { return StreamEnd::Failed };
+            for piece in data.split_inclusive(|byte| *byte == b'\n') {
+                line.extend_from_slice(piece);
+                if piece.ends_with(b"\n") || line.len() > MAX_EVENT_BYTES {
+                    let Some(event_version) = self.dispatch(&line) else { return StreamEnd::Failed };
+                    *version = event_version;
+                    line.clear();
                 }
             }
         }
-        Some(())
+        StreamEnd::Resumable
     }
 
-    /// Returns the event's version. An `ERROR` event has none.
-    fn dispatch(&self, mut event: Value) -> Option<String> {
+    /// Passes an event to its subscribers, and returns its version. An invalid event and an `ERROR` event have none.
+    fn dispatch(&self, line: &[u8]) -> Option<String> {
+        let mut event: Value = serde_json::from_slice(line).ok()?;
         let version = version_of(&event["object"])?;
         let name = event["object"]["metadata"]["name"].as_str().unwrap_or_default();
         if let Some(states) = lock(&self.registry).get(&self.path)?.leases.get(name) {

@@ -23,34 +23,47 @@ const SUBJECT: StoreSubject<LeaseStore> = StoreSubject {
     lacks: &[Need::Fifo],
 };
 
+/// Whether a suite runs the cases that restart the server.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Restarts {
+    Skipped,
+    Tested,
+}
+
 fn main() -> ExitCode {
     // One server has no skew, and the cases then wait less for each expiry.
-    let mut suites = vec![suite("kubernetes", "&clock_skew=0", false)];
+    let mut suites = vec![suite("kubernetes", "&clock_skew=0", Restarts::Skipped)];
     if Extra::enabled() {
         // A restart takes longer than the usual TTLs of the suite.
-        suites.push(suite(&Extra::KUBERNETES.tag("default settings"), "", true).with_time_scale(5.0));
+        suites.push(suite(&Extra::KUBERNETES.tag("default settings"), "", Restarts::Tested).with_time_scale(5.0));
     } else {
         skip_heavy_cases();
     }
     Suite::run_together(suites)
 }
 
-fn suite(name: &str, options: &'static str, restarts: bool) -> Suite {
+fn suite(name: &str, options: &'static str, restarts: Restarts) -> Suite {
     SUBJECT.suite(name, move || start(options, restarts)).with_parallelism(8)
 }
 
-async fn start(options: &'static str, restarts: bool) -> Result<Service, ServerError> {
+async fn start(options: &'static str, restarts: Restarts) -> Result<Service, ServerError> {
     let deployment = Deployment::start_with(Kind::Kubernetes, Options::default()).await?;
     deployment.kubernetes().create_namespace("shop", documented_role());
     let address = deployment.addresses()[0];
-    let [linked, evicted, observed] = [(); 3].map(|()| deployment.clone());
+    let linked = deployment.clone();
+    let evicted = deployment.clone();
+    let observed = deployment.clone();
     // The Role does not cover this namespace.
     let rejected_url = deployment.kubernetes().url(address, "default", "shop");
     let service = SUBJECT
         .service(rejected_url, move |route| linked.kubernetes().url(route(address), "shop", "shop") + options)
         .with_evict(move |name| evict(evicted.clone(), name))
         .with_look(move |name| entries(observed.clone(), name));
-    Ok(if restarts { service.with_restart(move || deployment.restart(Data::Kept)) } else { service })
+    Ok(if restarts == Restarts::Tested {
+        service.with_restart(move || deployment.restart(Data::Kept))
+    } else {
+        service
+    })
 }
 
 fn path(name: &LockName) -> String {
@@ -58,7 +71,8 @@ fn path(name: &LockName) -> String {
 }
 
 async fn evict(deployment: Deployment, name: LockName) {
-    assert_eq!(deployment.kubernetes().request("DELETE", &path(&name), "").await.0, 200);
+    let (status, _) = deployment.kubernetes().request("DELETE", &path(&name), "").await;
+    assert_eq!(status, 200);
 }
 
 async fn entries(deployment: Deployment, name: LockName) -> Vec<Entry> {

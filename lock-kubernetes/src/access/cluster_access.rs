@@ -1,11 +1,11 @@
-//! What every source of a configuration yields.
+//! The API server and the credentials, in one form for a pod, a URL and a kubeconfig.
 use std::time::Duration;
 
 use lock_core::{Error, ErrorKind, Secret, Tls};
 use lock_net::Certificates;
 use lock_net::http::Endpoint;
 
-/// The kubelet replaces a pod's token at least two minutes before it expires.
+/// How often files are reread. The kubelet replaces a pod's token at least two minutes before it expires.
 const FILE_REFRESH: Duration = Duration::from_secs(60);
 
 /// An API server, and the current credentials for it.

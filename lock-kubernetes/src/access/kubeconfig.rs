@@ -10,9 +10,9 @@ use lock_net::http::{Endpoint, Programs};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde_json::{Value, json};
 
-use super::plugin::Plugin;
-use super::kubeconfig_section::Section;
 use super::cluster_access::{Access, Authorization, invalid};
+use super::kubeconfig_section::Section;
+use super::plugin::Plugin;
 
 /// A context, before its plugin has run.
 struct Context {
@@ -27,7 +27,8 @@ pub(super) async fn load(
     context: Option<String>,
     programs: &Programs,
 ) -> Result<(String, Access)> {
-    let Context { name, mut access, plugin } = read_files(move || select(&read_all(files)?, context)).await?;
+    let read_context = move || select(&read_all(files)?, context);
+    let Context { name, mut access, plugin } = read_files(read_context).await?;
     if let Some(plugin) = plugin {
         plugin.authenticate(&mut access, programs).await?;
     }
@@ -59,7 +60,12 @@ fn select(files: &[Section], name: Option<String>) -> Result<Context> {
     let name = name.ok_or_else(|| invalid("the kubeconfig has no current-context; add context=NAME to the URL"))?;
     let context = find(files, "context", &name)?;
     let cluster = find(files, "cluster", context.text("cluster").unwrap_or_default())?;
-    let user = context.text("user").map_or_else(|| Ok(Section::default()), |user| find(files, "user", user));
+    // A user that is not defined is an error only if its credentials are needed.
+    let user = match context.text("user") {
+        Some(user_name) => find(files, "user", user_name),
+        None => Ok(Section::default()),
+    };
+
     let mut access = Access::anonymous(server(&cluster)?);
     access.proxy_url = cluster.text("proxy-url").map(Secret::new);
     if let Ok(user) = &user {
@@ -69,8 +75,9 @@ fn select(files: &[Section], name: Option<String>) -> Result<Context> {
     if !access.server.has_tls {
         return Ok(Context { name, access, plugin: None });
     }
-    if let Some(name) = cluster.text("tls-server-name") {
-        access.tls = access.tls.with_server_name(name);
+
+    if let Some(server_name) = cluster.text("tls-server-name") {
+        access.tls = access.tls.with_server_name(server_name);
     }
     if cluster.fields["insecure-skip-tls-verify"] == true {
         access.tls = access.tls.without_verification();
@@ -79,6 +86,7 @@ fn select(files: &[Section], name: Option<String>) -> Result<Context> {
     access.certificates.ca = cluster.pem("certificate-authority")?;
     access.certificates.identity = identity(&user)?;
     access.authorization = authorization(&user)?;
+
     let mut plugin = None;
     if user.has("exec") && !access.has_credentials() {
         plugin = Some(Plugin::new(&user.fields["exec"], &user.file, cluster_info(&cluster, &access))?);
@@ -95,28 +103,39 @@ fn server(cluster: &Section) -> Result<Endpoint> {
 
 fn identity(user: &Section) -> Result<Option<(Pem, Pem)>> {
     let Some(certificate) = user.pem("client-certificate")? else { return Ok(None) };
-    let key = user.pem("client-key")?;
-    Ok(Some((certificate, key.ok_or_else(|| invalid("the kubeconfig has a client-certificate without a client-key"))?)))
+    let Some(key) = user.pem("client-key")? else {
+        return Err(invalid("the kubeconfig has a client-certificate without a client-key"));
+    };
+    Ok(Some((certificate, key)))
 }
 
 fn authorization(user: &Section) -> Result<Option<Authorization>> {
+    if let Some(token) = bearer_token(user)? {
+        return Ok(Some(Authorization::Bearer(token)));
+    }
+    let Some(name) = user.text("username") else { return Ok(None) };
+    let pair = format!("{name}:{}", user.text("password").unwrap_or_default());
+    Ok(Some(Authorization::Basic(Secret::new(BASE64_STANDARD.encode(pair)))))
+}
+
+/// Returns the first of `tokenFile`, `token` and the token of the `auth-provider`.
+fn bearer_token(user: &Section) -> Result<Option<Secret>> {
     if user.has("token") && user.text("token").is_none() {
         return Err(invalid("invalid token in the kubeconfig: expected a string in quotes"));
     }
-    let in_file = user.path("tokenFile").map(|file| Password::InFile(file).read());
-    let token = match (in_file, user.text("token")) {
-        (Some(Ok(token)), _) => Some(token),
-        (_, Some(token)) => Some(Secret::new(token)),
-        (Some(Err(error)), None) => return Err(error),
-        (None, None) => provider_token(&user.fields["auth-provider"])?,
-    };
-    if let Some(token) = token {
-        return Ok(Some(Authorization::Bearer(token)));
+    let inline_token = user.text("token");
+    if let Some(file) = user.path("tokenFile") {
+        match Password::InFile(file).read() {
+            Ok(token) => return Ok(Some(token)),
+            Err(error) if inline_token.is_none() => return Err(error),
+            // The inline token replaces an unreadable file.
+            Err(_) => {}
+        }
     }
-    Ok(user.text("username").map(|name| {
-        let pair = format!("{name}:{}", user.text("password").unwrap_or_default());
-        Authorization::Basic(Secret::new(BASE64_STANDARD.encode(pair)))
-    }))
+    match inline_token {
+        Some(token) => Ok(Some(Secret::new(token))),
+        None => provider_token(&user.fields["auth-provider"]),
+    }
 }
 
 /// kubectl's only remaining provider is `oidc`, which keeps its current token in the kubeconfig.
@@ -132,24 +151,36 @@ fn provider_token(provider: &Value) -> Result<Option<Secret>> {
     }
 }
 
+/// Returns the names and values of the headers for the user's `as` fields.
 fn impersonation(user: &Section) -> Result<Vec<(String, String)>> {
     let mut headers = Vec::new();
-    let mut add = |name: &str, values: &Value| {
-        let values = values.as_array().map_or(std::slice::from_ref(values), Vec::as_slice);
-        for value in values.iter().filter(|value| !value.is_null() && *value != "") {
-            let value =
-                value.as_str().ok_or_else(|| invalid("invalid \"as\" fields in the kubeconfig: expected strings"))?;
-            headers.push((format!("impersonate-{name}"), value.to_owned()));
+    add_impersonation(&mut headers, "user", &user.fields["as"])?;
+    add_impersonation(&mut headers, "uid", &user.fields["as-uid"])?;
+    add_impersonation(&mut headers, "group", &user.fields["as-groups"])?;
+    if let Some(extras) = user.fields["as-user-extra"].as_object() {
+        for (key, field) in extras {
+            let name = format!("extra-{}", utf8_percent_encode(key, NON_ALPHANUMERIC));
+            add_impersonation(&mut headers, &name, field)?;
         }
-        Result::<()>::Ok(())
-    };
-    add("user", &user.fields["as"])?;
-    add("uid", &user.fields["as-uid"])?;
-    add("group", &user.fields["as-groups"])?;
-    for (key, values) in user.fields["as-user-extra"].as_object().into_iter().flatten() {
-        add(&format!("extra-{}", utf8_percent_encode(key, NON_ALPHANUMERIC)), values)?;
     }
     Ok(headers)
+}
+
+/// Adds a header for each value of `field`, which is a string or a list of strings.
+fn add_impersonation(headers: &mut Vec<(String, String)>, name: &str, field: &Value) -> Result<()> {
+    let values = match field {
+        Value::Array(values) => values.as_slice(),
+        single => std::slice::from_ref(single),
+    };
+    for value in values {
+        match value {
+            Value::Null => {}
+            Value::String(text) if text.is_empty() => {}
+            Value::String(text) => headers.push((format!("impersonate-{name}"), text.clone())),
+            _ => return Err(invalid("invalid \"as\" fields in the kubeconfig: expected strings")),
+        }
+    }
+    Ok(())
 }
 
 /// Returns the cluster in the form that a credential plugin can request.
@@ -166,7 +197,7 @@ fn cluster_info(cluster: &Section, access: &Access) -> Value {
 
 fn find(files: &[Section], kind: &str, name: &str) -> Result<Section> {
     files.iter().find_map(|file| file.entry(kind, name)).ok_or_else(|| {
-        // An excerpt would mask `kubernetes-admin@kubernetes`.
+        // `excerpt` would mask a common name such as `kubernetes-admin@kubernetes` as if it had credentials.
         let is_plain = name.contains('@') && name.chars().all(|c| c.is_ascii_alphanumeric() || "-._@".contains(c));
         let shown = if is_plain { truncate(name, 200) } else { excerpt(name) };
         invalid(format!("the kubeconfig has no {kind} \"{shown}\""))

@@ -47,13 +47,15 @@ impl Section {
     }
 
     pub(super) fn path(&self, field: &str) -> Option<PathBuf> {
-        Some(self.file.parent().unwrap_or(Path::new("")).join(self.text(field)?))
+        let directory = self.file.parent().unwrap_or(Path::new(""));
+        Some(directory.join(self.text(field)?))
     }
 
     /// Returns the embedded form of `field`, or else the file that it names.
     pub(super) fn pem(&self, field: &str) -> Result<Option<Pem>> {
         let Some(data) = self.text(&format!("{field}-data")) else {
-            return self.path(field).as_deref().map(Pem::read).transpose();
+            let Some(file) = self.path(field) else { return Ok(None) };
+            return Ok(Some(Pem::read(&file)?));
         };
         let origin = format!("in {field}-data of {}", show_path(&self.file));
         let bytes = BASE64_STANDARD.decode(data.replace(char::is_whitespace, ""));

@@ -1,8 +1,8 @@
 //! Finds the API server and the credentials for it.
-mod kubeconfig;
-mod plugin;
-mod kubeconfig_section;
 mod cluster_access;
+mod kubeconfig;
+mod kubeconfig_section;
+mod plugin;
 mod source;
 
 pub(crate) use self::cluster_access::{Access, Authorization};

@@ -40,10 +40,14 @@ impl Plugin {
         let mut plugin = Self::deserialize(exec).map_err(|_| {
             invalid("invalid exec in the kubeconfig: expected strings in apiVersion, command, args and env")
         })?;
-        if let Some(directory) = kubeconfig.parent().filter(|_| plugin.command.components().count() > 1) {
+        // A relative path starts at the kubeconfig, but a bare name is looked up in `PATH`.
+        let is_path = plugin.command.components().count() > 1;
+        if is_path && let Some(directory) = kubeconfig.parent() {
             plugin.command = directory.join(&plugin.command);
         }
-        plugin.cluster = (exec["provideClusterInfo"] == true).then_some(cluster);
+        if exec["provideClusterInfo"] == true {
+            plugin.cluster = Some(cluster);
+        }
         Ok(plugin)
     }
 
@@ -51,15 +55,24 @@ impl Plugin {
     pub(super) async fn authenticate(&self, access: &mut Access, programs: &Programs) -> Result<()> {
         let name = format!("the credential plugin {}", show_path(&self.command));
         let output = self.run(&name, programs).await?;
-        let field = |name: &str| output["status"][name].as_str().filter(|text| !text.is_empty());
+
+        let field = |key: &str| output["status"][key].as_str().filter(|text| !text.is_empty());
         let pem = |text: &str| Pem { text: Secret::new(text), origin: format!("from {name}") };
         access.authorization = field("token").map(|token| Authorization::Bearer(Secret::new(token)));
-        access.certificates.identity = field("clientCertificateData").map(pem).zip(field("clientKeyData").map(pem));
+        access.certificates.identity = match (field("clientCertificateData"), field("clientKeyData")) {
+            (Some(certificate), Some(key)) => Some((pem(certificate), pem(key))),
+            _ => None,
+        };
         if !access.has_credentials() {
             return Err(invalid(format!("{name} printed no ExecCredential with a token or a certificate")));
         }
+
         let expiry = field("expirationTimestamp").and_then(|time| humantime::parse_rfc3339(time).ok());
-        let lifetime = expiry.map_or(DEFAULT_LIFETIME, |time| time.duration_since(Clock::wall()).unwrap_or_default());
+        let lifetime = match expiry {
+            Some(expiry) => expiry.duration_since(Clock::wall()).unwrap_or_default(),
+            None => DEFAULT_LIFETIME,
+        };
+        // The last fifth of the lifetime is left for the refresh.
         access.refresh_after = lifetime.min(DEFAULT_LIFETIME) / 5 * 4;
         Ok(())
     }
@@ -72,9 +85,14 @@ impl Plugin {
         let is_interactive = mode != Some("Never") && programs.has_terminal();
         let spec = json!({ "interactive": is_interactive, "cluster": self.cluster });
         let request = json!({ "apiVersion": self.api_version, "kind": "ExecCredential", "spec": spec });
-        let variables = self.env.iter().flatten().map(|entry| (&entry.name, entry.value.as_deref().unwrap_or("")));
+
         let mut command = Command::new(&self.command);
-        command.args(self.args.iter().flatten()).envs(variables).env("KUBERNETES_EXEC_INFO", request.to_string());
+        command.args(self.args.as_deref().unwrap_or_default());
+        for variable in self.env.as_deref().unwrap_or_default() {
+            command.env(&variable.name, variable.value.as_deref().unwrap_or_default());
+        }
+        command.env("KUBERNETES_EXEC_INFO", request.to_string());
+
         programs.run(name, command, is_interactive).await.map_err(|error| match &self.install_hint {
             Some(hint) if error.kind() == ErrorKind::InvalidConfig => invalid(format!("{error}; {}", hint.trim())),
             _ => error,

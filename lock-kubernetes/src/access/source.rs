@@ -5,8 +5,8 @@ use lock_core::{Address, Password, ResolvedOptions, Result, Tls, read_files};
 use lock_net::Certificates;
 use lock_net::http::{Endpoint, Programs};
 
-use super::kubeconfig;
 use super::cluster_access::{Access, Authorization, invalid};
+use super::kubeconfig;
 
 const POD_CA: &str = "/var/run/secrets/kubernetes.io/serviceaccount/ca.crt";
 const POD_TOKEN: &str = "/var/run/secrets/kubernetes.io/serviceaccount/token";
@@ -68,13 +68,19 @@ impl Source {
                 }
             }
             Self::Kubeconfig { files, context } => {
-                resolved.for_any_client.extend(context.clone().map(|name| ("context", name)));
+                if let Some(name) = context {
+                    resolved.for_any_client.push(("context", name.clone()));
+                }
                 // This also covers a file that is overwritten, and a path that no option can express.
                 resolved.for_lockctl.push(("expected_server", server.to_string()));
                 if let [file] = &files[..] {
-                    resolved.for_any_client.extend(file.to_str().map(|file| ("kubeconfig", file.to_owned())));
-                } else if let Ok(list) = env::join_paths(files) {
-                    resolved.for_lockctl.extend(list.to_str().map(|list| ("kubeconfig_list", list.to_owned())));
+                    if let Some(path) = file.to_str() {
+                        resolved.for_any_client.push(("kubeconfig", path.to_owned()));
+                    }
+                } else if let Ok(joined) = env::join_paths(files)
+                    && let Some(list) = joined.to_str()
+                {
+                    resolved.for_lockctl.push(("kubeconfig_list", list.to_owned()));
                 }
             }
         }
@@ -85,9 +91,12 @@ impl Source {
 fn pod_server() -> Result<Endpoint> {
     let host = env::var("KUBERNETES_SERVICE_HOST").ok().filter(|host| !host.is_empty());
     let port = env::var("KUBERNETES_SERVICE_PORT").ok().and_then(|port| port.parse().ok());
-    let message = "not running in a pod: KUBERNETES_SERVICE_HOST or KUBERNETES_SERVICE_PORT is not set; to use a \
-                   kubeconfig, add ?context=NAME to the URL";
-    format!("https://{}", Address::from(host.zip(port).ok_or_else(|| invalid(message))?)).parse()
+    let (Some(host), Some(port)) = (host, port) else {
+        let message = "not running in a pod: KUBERNETES_SERVICE_HOST or KUBERNETES_SERVICE_PORT is not set; to use a \
+                       kubeconfig, add ?context=NAME to the URL";
+        return Err(invalid(message));
+    };
+    format!("https://{}", Address { host, port }).parse()
 }
 
 async fn read(server: Endpoint, tls: Tls, token: Option<Password>) -> Result<Access> {
@@ -96,7 +105,10 @@ async fn read(server: Endpoint, tls: Tls, token: Option<Password>) -> Result<Acc
         token => token,
     };
     read_files(move || {
-        let authorization = token.as_ref().map(Password::read).transpose()?.map(Authorization::Bearer);
+        let authorization = match token {
+            Some(token) => Some(Authorization::Bearer(token.read()?)),
+            None => None,
+        };
         Ok(Access { certificates: Certificates::read(&tls)?, tls, authorization, ..Access::anonymous(server) })
     })
     .await

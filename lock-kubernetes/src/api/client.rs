@@ -40,7 +40,7 @@ enum Sender {
 
 pub(crate) struct ApiClient {
     pub(crate) timeouts: SharedTimeouts,
-    /// Notified when a new connection works after an old one did not. Those of watches may be dead too.
+    /// Notified when a new connection works after an old one did not. The connections of watches may be dead too.
     pub(crate) reconnected: Notify,
     sender: Sender,
     unready_since: Mutex<Option<Instant>>,
@@ -69,21 +69,27 @@ impl ApiClient {
         }
     }
 
+    /// Sends a request. After a 403 it checks whether the server is still starting, and if not, resends the request.
     pub(crate) async fn send(&self, request: &Request) -> Result<Response> {
         let response = self.send_authenticated(request).await?;
         if response.status != StatusCode::FORBIDDEN {
             return Ok(response);
         }
-        // A server that is starting denies every request, even this one, until it has loaded the roles.
+
         let with_effect = |error: Error| {
             if response.may_follow_effect { error.with_possible_effect() } else { error.without_effect() }
         };
-        let readiness = self.send_authenticated(&Request::get("/readyz")).await.map_err(with_effect)?.status;
-        if !readiness.is_server_error() && readiness != StatusCode::FORBIDDEN {
-            lock(&self.unready_since).take();
-        } else if lock(&self.unready_since).get_or_insert_with(Instant::now).elapsed() < GRACE_PERIOD {
-            let message = format!("{}; the server may still be starting", response.error());
-            return Err(with_effect(Error::new(ErrorKind::Unavailable, message)));
+        // A server that is starting denies every request, even for `/readyz`, until it has loaded the roles.
+        let readiness = self.send_authenticated(&Request::get("/readyz")).await.map_err(with_effect)?;
+        let is_unready = readiness.status.is_server_error() || readiness.status == StatusCode::FORBIDDEN;
+        if is_unready {
+            let unready_since = *lock(&self.unready_since).get_or_insert_with(Instant::now);
+            if unready_since.elapsed() < GRACE_PERIOD {
+                let message = format!("{}; the server may still be starting", response.error());
+                return Err(with_effect(Error::new(ErrorKind::Unavailable, message)));
+            }
+        } else {
+            *lock(&self.unready_since) = None;
         }
         self.send_authenticated(request).await
     }
@@ -110,7 +116,9 @@ impl ApiClient {
             return vec![Finding::good("connection", "the application's client reaches the API server")];
         };
         let found = format!("the API server is {}{}", session.pool.endpoint().address, session.pool.describe_route());
-        [Finding::good("connection", found)].into_iter().chain(verification_warning(Some(&session.settings))).collect()
+        let mut findings = vec![Finding::good("connection", found)];
+        findings.extend(verification_warning(Some(&session.settings)));
+        findings
     }
 
     pub(crate) fn server_address(&self) -> Option<String> {
@@ -122,7 +130,9 @@ impl ApiClient {
     }
 
     pub(crate) fn close(&self) {
-        self.session().inspect(|session| session.pool.close_idle());
+        if let Some(session) = self.session() {
+            session.pool.close_idle();
+        }
     }
 
     /// Sends a request for which a 403 is an ordinary response.
@@ -130,8 +140,10 @@ impl ApiClient {
         match &self.sender {
             Sender::BuiltIn(rotation) => rotation.call(|session| self.send_built_in(session, request)).await,
             Sender::External(client) => {
-                let response = client.send(request, &self.timeouts).await.inspect_err(|error| self.failed(error))?;
-                self.responded("the API server", false);
+                let response =
+                    client.send(request, &self.timeouts).await.inspect_err(|error| self.record_failure(error))?;
+                // The application's client does not report its reconnects.
+                self.record_response("the API server", None);
                 Ok(response)
             }
         }
@@ -147,8 +159,8 @@ impl ApiClient {
     async fn send_built_in(&self, session: Arc<Session>, request: &Request) -> Result<Response> {
         let address = &session.pool.endpoint().address;
         let result = session.pool.send(&session.encode(request)?).await.map_err(|error| error.in_context(address));
-        let response = result.inspect_err(|error| self.failed(error))?;
-        self.responded(address, response.extensions().get::<Reconnected>().is_some());
+        let response = result.inspect_err(|error| self.record_failure(error))?;
+        self.record_response(address, response.extensions().get::<Reconnected>());
         let response = session.decode(response);
         if response.status == StatusCode::UNAUTHORIZED {
             return Err(response.error().with_source(Unauthenticated::default()));
@@ -156,15 +168,15 @@ impl ApiClient {
         Ok(response)
     }
 
-    fn failed(&self, error: &Error) {
+    fn record_failure(&self, error: &Error) {
         self.is_connected.store(false, Ordering::Relaxed);
         self.log.failed(error);
     }
 
-    fn responded(&self, server: impl Display, has_reconnected: bool) {
+    fn record_response(&self, server: impl Display, reconnected: Option<&Reconnected>) {
         let was_connected = self.is_connected.swap(true, Ordering::Relaxed);
-        if !was_connected || has_reconnected {
-            lock(&self.unready_since).take();
+        if !was_connected || reconnected.is_some() {
+            *lock(&self.unready_since) = None;
             self.log.connected(server);
             self.reconnected.notify_waiters();
         }

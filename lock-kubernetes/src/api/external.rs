@@ -15,7 +15,8 @@ use lock_net::http::{read_response, within};
 use super::message::{Request, Response, StreamedBody};
 
 type BoxError = Box<dyn std::error::Error + Send + Sync>;
-type Sender = dyn Fn(hyper::Request<Bytes>) -> BoxFuture<'static, Result<hyper::Response<StreamedBody>>> + Send + Sync;
+type PendingResponse = BoxFuture<'static, Result<hyper::Response<StreamedBody>>>;
+type Sender = dyn Fn(hyper::Request<Bytes>) -> PendingResponse + Send + Sync;
 
 // The assertion keeps the configuration unwind safe.
 pub(crate) struct ExternalClient(AssertUnwindSafe<Arc<Sender>>);
@@ -27,15 +28,17 @@ impl ExternalClient {
         B: Body<Data = Bytes, Error: Into<BoxError>> + Send + 'static,
         E: Into<BoxError>,
     {
+        // Replaces the application's body and error types with ours.
         let convert = |result: Result<hyper::Response<B>, E>| match result {
             Ok(response) => Ok(response.map(|body| body.map_err(|error| failure(error.into())).boxed_unsync())),
             Err(error) => Err(failure(error.into())),
         };
-        Self(AssertUnwindSafe(Arc::new(move |request| send(request).map(convert).boxed())))
+        let boxed_send = move |request| send(request).map(convert).boxed();
+        Self(AssertUnwindSafe(Arc::new(boxed_send)))
     }
 
     pub(super) async fn send(&self, request: &Request, timeouts: &SharedTimeouts) -> Result<Response> {
-        let exchange = async { read_response((self.0.0)(request.encode("")?).await?).await };
+        let exchange = async { read_response(self.start(request)?.await?).await };
         let mut response = Response::from(within(timeouts.response(), exchange).await?);
         // kube resends a request after 429, 503 and 504, by default.
         response.may_follow_effect = !request.is_read();
@@ -47,7 +50,13 @@ impl ExternalClient {
         request: &Request,
         timeouts: &SharedTimeouts,
     ) -> Result<hyper::Response<StreamedBody>> {
-        within(timeouts.request(), (self.0.0)(request.encode("")?)).await
+        within(timeouts.request(), self.start(request)?).await
+    }
+
+    fn start(&self, request: &Request) -> Result<PendingResponse> {
+        let Self(AssertUnwindSafe(send)) = self;
+        // The application's client adds the path of the server's URL.
+        Ok(send(request.encode("")?))
     }
 }
 

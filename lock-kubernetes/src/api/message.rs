@@ -9,6 +9,9 @@ use lock_net::http::retry_after;
 use lock_record::ServerTime;
 use serde_json::Value;
 
+/// How much of the server's own message an error includes.
+const MAX_DETAIL_LENGTH: usize = 500;
+
 /// The body of a watch.
 pub(crate) type StreamedBody = UnsyncBoxBody<Bytes, Error>;
 
@@ -91,9 +94,34 @@ impl Response {
     }
 
     pub(crate) fn error(&self) -> Error {
-        let (kind, summary) = match self.status.as_u16() {
-            _ if self.lacks("namespaces") => (ErrorKind::InvalidConfig, "the namespace does not exist"),
-            _ if self.is_terminating() => (ErrorKind::Denied, "the namespace is being deleted"),
+        let (kind, summary) = self.classify();
+        let mut message = format!("{summary} (HTTP {})", self.status.as_u16());
+        if let Some(detail) = self.body["message"].as_str() {
+            message += &format!(": {}", truncate(detail, MAX_DETAIL_LENGTH));
+        }
+        let mut error = Error::new(kind, message);
+        if let Some(delay) = retry_after(&self.headers) {
+            error = error.with_retry_after(delay);
+        }
+
+        if self.may_follow_effect {
+            error.with_possible_effect()
+        } else if self.status == StatusCode::TOO_MANY_REQUESTS {
+            error.without_effect()
+        } else {
+            error
+        }
+    }
+
+    /// Returns the kind of the error, and the start of its message.
+    fn classify(&self) -> (ErrorKind, &'static str) {
+        if self.lacks("namespaces") {
+            return (ErrorKind::InvalidConfig, "the namespace does not exist");
+        }
+        if self.is_terminating() {
+            return (ErrorKind::Denied, "the namespace is being deleted");
+        }
+        match self.status.as_u16() {
             200..=299 => (ErrorKind::Unavailable, "the response is not from a Kubernetes API server"),
             300..=399 | 404 => (ErrorKind::InvalidConfig, "the server has no Kubernetes API at this address"),
             400 if self.body.is_null() => (ErrorKind::InvalidConfig, "the server may require https://"),
@@ -102,16 +130,6 @@ impl Response {
             429 => (ErrorKind::Unavailable, "the API server is throttling requests"),
             408 | 409 | 500.. => (ErrorKind::Unavailable, "the API server is unavailable"),
             _ => (ErrorKind::Denied, "the API server denied the request"),
-        };
-        let detail = self.body["message"].as_str().map(|text| format!(": {}", truncate(text, 500))).unwrap_or_default();
-        let mut error = Error::new(kind, format!("{summary} (HTTP {}){detail}", self.status.as_u16()));
-        if let Some(delay) = retry_after(&self.headers) {
-            error = error.with_retry_after(delay);
-        }
-        match self.status {
-            _ if self.may_follow_effect => error.with_possible_effect(),
-            StatusCode::TOO_MANY_REQUESTS => error.without_effect(),
-            _ => error,
         }
     }
 }

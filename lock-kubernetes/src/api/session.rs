@@ -16,7 +16,7 @@ use crate::access::{Access, Authorization, Source};
 
 pub(super) struct SessionSource {
     pub(super) source: Source,
-    /// That of the first session, or of an enclosing lockctl.
+    /// The server of the first session, or of an enclosing lockctl. Every later session must have the same one.
     pub(super) server: Option<Endpoint>,
     pub(super) router: Router,
 }
@@ -27,7 +27,7 @@ impl SessionSource {
         let is_loopback = host == "localhost" || host.parse::<IpAddr>().is_ok_and(|address| address.is_loopback());
         match &access.proxy_url {
             Some(url) => self.router.route_through(url, "proxy-url in the kubeconfig"),
-            // kubectl exempts it from `HTTPS_PROXY`.
+            // kubectl exempts this host from `HTTPS_PROXY`.
             None if is_loopback => Ok(self.router.direct()),
             None => self.router.route(&access.server),
         }
@@ -72,29 +72,17 @@ impl Session {
     /// May block to read the system's trust store.
     fn new(access: Access, route: Route, resolved: ResolvedOptions, timeouts: SharedTimeouts) -> Result<Self> {
         let Access { server, tls: settings, certificates, authorization, impersonation, .. } = access;
-        let tls = server.has_tls.then(|| TlsClient::from_certificates(&settings, &server.address.host, certificates));
-        let mut headers = HeaderMap::new();
-        for (name, value) in impersonation {
-            let header = HeaderName::try_from(name).ok().zip(HeaderValue::try_from(value).ok());
-            let (name, value) =
-                header.ok_or_else(|| invalid("an \"as\" field of the kubeconfig has a control character"))?;
-            headers.append(name, value);
-        }
-        let mut secret = None;
-        if let Some(authorization) = authorization {
-            let (scheme, credentials) = match &authorization {
-                Authorization::Bearer(token) => ("Bearer", token.expose().trim()),
-                Authorization::Basic(pair) => ("Basic", pair.expose()),
-            };
-            if credentials.is_empty() || !credentials.bytes().all(|byte| byte.is_ascii_graphic()) {
-                return Err(invalid("invalid bearer token: expected one word of ASCII"));
-            }
-            let mut value = HeaderValue::try_from(format!("{scheme} {credentials}")).expect("it is ASCII");
-            value.set_sensitive(true);
-            headers.insert(AUTHORIZATION, value);
-            secret = Some(Secret::new(credentials));
-        }
-        let pool = Pool::new(server, tls.transpose()?, timeouts).with_route(route);
+        let mut headers = impersonation_headers(impersonation)?;
+        let secret = match &authorization {
+            Some(authorization) => Some(add_authorization(&mut headers, authorization)?),
+            None => None,
+        };
+        let tls = if server.has_tls {
+            Some(TlsClient::from_certificates(&settings, &server.address.host, certificates)?)
+        } else {
+            None
+        };
+        let pool = Pool::new(server, tls, timeouts).with_route(route);
         Ok(Self { pool, settings, resolved, headers, secret })
     }
 
@@ -106,11 +94,39 @@ impl Session {
 
     pub(super) fn decode(&self, response: hyper::Response<Bytes>) -> Response {
         let mut response = Response::from(response);
-        if let (Some(Value::String(message)), Some(secret)) = (response.body.get_mut("message"), &self.secret) {
+        if let Some(secret) = &self.secret
+            && let Some(Value::String(message)) = response.body.get_mut("message")
+        {
             *message = message.replace(secret.expose(), MASK);
         }
         response
     }
+}
+
+fn impersonation_headers(impersonation: Vec<(String, String)>) -> Result<HeaderMap> {
+    let invalid_field = || invalid("an \"as\" field of the kubeconfig has a control character");
+    let mut headers = HeaderMap::new();
+    for (name, value) in impersonation {
+        let name = HeaderName::try_from(name).map_err(|_| invalid_field())?;
+        let value = HeaderValue::try_from(value).map_err(|_| invalid_field())?;
+        headers.append(name, value);
+    }
+    Ok(headers)
+}
+
+/// Adds the `Authorization` header, and returns the secret in it.
+fn add_authorization(headers: &mut HeaderMap, authorization: &Authorization) -> Result<Secret> {
+    let (scheme, credentials) = match authorization {
+        Authorization::Bearer(token) => ("Bearer", token.expose().trim()),
+        Authorization::Basic(pair) => ("Basic", pair.expose()),
+    };
+    if credentials.is_empty() || !credentials.bytes().all(|byte| byte.is_ascii_graphic()) {
+        return Err(invalid("invalid bearer token: expected one word of ASCII"));
+    }
+    let mut value = HeaderValue::try_from(format!("{scheme} {credentials}")).expect("it is ASCII");
+    value.set_sensitive(true);
+    headers.insert(AUTHORIZATION, value);
+    Ok(Secret::new(credentials))
 }
 
 fn invalid(message: &str) -> Error {

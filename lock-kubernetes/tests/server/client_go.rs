@@ -47,12 +47,13 @@ pub(crate) async fn there_is_one_leader_in_either_order() {
 async fn go_leads_first(namespace: &Namespace) {
     let scheduler = candidate(namespace, "go").await;
     until(async || has_led(&scheduler)).await;
-    let locks = [0, 1].map(|_| LockClient::new(namespace.backend()).lock("go"));
-    let waiter = tokio::spawn(locks[0].acquire());
+    let writer = LockClient::new(namespace.backend()).lock("go");
+    let reader = LockClient::new(namespace.backend()).lock("go").shared();
+    let waiter = tokio::spawn(writer.acquire());
     sleep(SECOND * (DURATION + 4)).await;
-    assert!(!waiter.is_finished() && locks[1].clone().shared().try_acquire().await.unwrap().is_none());
+    assert!(!waiter.is_finished() && reader.try_acquire().await.unwrap().is_none());
     scheduler.stop().unwrap();
-    // Its clock is this host's.
+    // The scheduler's clock is this host's.
     let renewed = namespace.get("go").await["spec"]["renewTime"].take();
     let guard = soon(waiter).await.unwrap().unwrap();
     assert!(
@@ -78,8 +79,10 @@ async fn a_writer_leads_first(namespace: &Namespace) {
 /// The scheduler must wait for the reader's TTL, which is longer than its own.
 async fn a_reader_crashes(namespace: &Namespace) {
     let backend = namespace.backend();
-    let [mut first, mut crashed] = [claim("reader"), claim("reader")];
-    (first.mode, crashed.mode) = (Mode::Shared, Mode::Shared);
+    let mut first = claim("reader");
+    first.mode = Mode::Shared;
+    let mut crashed = claim("reader");
+    crashed.mode = Mode::Shared;
     crashed.ttl = SECOND * DURATION * 2;
     acquires(&backend, &mut first).await;
     let scheduler = candidate(namespace, "reader").await;

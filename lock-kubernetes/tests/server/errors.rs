@@ -44,7 +44,8 @@ pub(crate) async fn a_failed_write_reports_whether_it_may_have_had_an_effect() {
         ("422 Unprocessable Entity", Denied, "HTTP 422", true, None),
         ("garbage", Unavailable, "127.0.0.1", false, None),
     ] {
-        let (backend, log) = intercept(&namespace, |it| it.head.starts_with("PUT").then(|| response(head, ""))).await;
+        let (backend, log) =
+            intercept(&namespace, |request| request.head.starts_with("PUT").then(|| response(head, ""))).await;
         let error = assert_fails(backend.try_acquire(&claim("a")).await, kind, text);
         assert_eq!((error.had_no_effect(), error.retry_after()), (had_no_effect, retry_after), "{head}");
         assert_eq!(log.lock().unwrap().iter().filter(|request| request.head.starts_with("PUT")).count(), 1);

@@ -19,8 +19,11 @@ const FORMAT_1: &str = include_str!("format-1.json");
 fn layout(lease: &Value) -> Value {
     let record: Value = lease["metadata"]["annotations"]["fencelock/record"].as_str().unwrap().parse().unwrap();
     let is_required = |key: &&String| !["due", "latency", "load", "queue", "traffic"].contains(&key.as_str());
-    let keys = [&record, &record["holders"][0], &record["waiter"]]
-        .map(|it| Some(Vec::from_iter(it.as_object()?.keys().filter(is_required))));
+    let required_keys = |part: &Value| {
+        let fields = part.as_object()?;
+        Some(Vec::from_iter(fields.keys().filter(is_required).cloned()))
+    };
+    let keys = [&record, &record["holders"][0], &record["waiter"]].map(required_keys);
     json!([lease["metadata"]["labels"], lease["spec"]["holderIdentity"], record["format"], record["name"], keys])
 }
 
@@ -93,7 +96,7 @@ pub(crate) async fn an_existing_lease_keeps_its_fields_and_is_not_deleted() {
 
 pub(crate) async fn a_dead_foreign_holder_expires_by_the_servers_clock() {
     let namespace = &Namespace::new("foreign").await;
-    let expires = async |(name, year): (&str, u32)| {
+    let expires = async |name: &str, year: u32| {
         let renewed = format!("{year}-01-01T00:00:00.000000Z");
         let spec = json!({ "holderIdentity": "go", "leaseDurationSeconds": 3, "renewTime": renewed });
         let start = Instant::now();
@@ -107,7 +110,7 @@ pub(crate) async fn a_dead_foreign_holder_expires_by_the_servers_clock() {
             .await;
         assert!(start.elapsed() > SECOND * 3, "{name}");
     };
-    join_all([("behind", 2001), ("ahead", 2999), ("unstamped", 2001)].map(expires)).await;
+    join_all([expires("behind", 2001), expires("ahead", 2999), expires("unstamped", 2001)]).await;
 
     namespace.send("PATCH", "ahead", json!({ "spec": { "holderIdentity": "go" } })).await;
     let backend = namespace.backend();
@@ -127,7 +130,12 @@ pub(crate) async fn a_late_acquire_fails_after_a_release_or_a_deletion() {
     for (name, status) in [("released", 409), ("deleted", 409), ("untouched", 200)] {
         let is_first = AtomicBool::new(true);
         let (backend, log) = intercept(&namespace, move |request| {
-            (request.head.starts_with("PUT") && is_first.swap(false, Ordering::Relaxed)).then(String::new)
+            if !request.head.starts_with("PUT") {
+                return None;
+            }
+            // The first update gets no response, and does not reach the server.
+            let was_first = is_first.swap(false, Ordering::Relaxed);
+            was_first.then(String::new)
         })
         .await;
         let mut claim = claim(name);
@@ -139,7 +147,8 @@ pub(crate) async fn a_late_acquire_fails_after_a_release_or_a_deletion() {
             _ => {}
         }
         drop(backend);
-        assert_eq!(namespace.cluster.request("PUT", &format!("{}/{name}", leases("late")), &late).await.0, status);
+        let (late_status, _) = namespace.cluster.request("PUT", &format!("{}/{name}", leases("late")), &late).await;
+        assert_eq!(late_status, status);
     }
 }
 
@@ -152,7 +161,11 @@ pub(crate) async fn a_listing_has_all_pages() {
     let expires = AtomicBool::new(true);
     let (backend, _) = intercept(&namespace, move |request| {
         request.head = request.head.replace("limit=250", "limit=2");
-        (request.head.contains("continue") && expires.swap(false, Ordering::Relaxed)).then(|| response("410 Gone", ""))
+        if !request.head.contains("continue") {
+            return None;
+        }
+        let has_expired = expires.swap(false, Ordering::Relaxed);
+        has_expired.then(|| response("410 Gone", ""))
     })
     .await;
     assert_fails(backend.list("", None).await, Unavailable, "the listing has expired");

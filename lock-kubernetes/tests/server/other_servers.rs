@@ -10,7 +10,12 @@ use crate::support::{DATE, Namespace, SECOND, assert_fails, claim, intercept};
 async fn serving(namespace: &Namespace, lease: Value) -> impl Backend {
     let lease = lease.to_string();
     let ok = format!("200 OK\r\n{DATE}");
-    intercept(namespace, move |it| Some(response(&ok, if it.body.is_empty() { &lease } else { &it.body }))).await.0
+    let (backend, _) = intercept(namespace, move |request| {
+        let body = if request.body.is_empty() { &lease } else { &request.body };
+        Some(response(&ok, body))
+    })
+    .await;
+    backend
 }
 
 fn lease(version: &str) -> Value {
@@ -39,6 +44,7 @@ pub(crate) async fn a_stamp_that_renewals_do_not_move_expires_no_foreign_holder(
 pub(crate) async fn a_gateway_that_forbids_the_probes_blocks_no_lock() {
     let is_probe = |line: &str| ["dryRun", "/readyz", "/api/v1"].iter().any(|part| line.contains(part));
     let namespace = Namespace::new("gateway").await;
-    let (backend, _) = intercept(&namespace, move |it| is_probe(&it.head).then(|| response("403 Forbidden", ""))).await;
+    let (backend, _) =
+        intercept(&namespace, move |request| is_probe(&request.head).then(|| response("403 Forbidden", ""))).await;
     assert!(refusal(backend.preflight(SECOND).await).is_none());
 }

@@ -8,11 +8,12 @@ const VERBS: &str = "[get, create, update, list, watch, delete]";
 
 pub(crate) async fn each_missing_verb_is_named() {
     let verbs = Vec::from_iter(VERBS.trim_matches(['[', ']']).split(", "));
-    for (index, verb) in verbs.iter().enumerate() {
+    for verb in &verbs {
         let others = format!("{:?}", Vec::from_iter(verbs.iter().filter(|other| *other != verb)));
         let backend = Namespace::with_role(verb, &documented_role().replace(VERBS, &others)).await.backend();
         let problems = backend.preflight(SECOND).await.into_iter().filter(|finding| finding.level != Level::Good);
-        let level = if index < 3 { Level::Refused } else { Level::Warning };
+        let is_required = ["get", "create", "update"].contains(verb);
+        let level = if is_required { Level::Refused } else { Level::Warning };
         let expected = format!("no permission to {verb} leases in the namespace \"{verb}\"");
         assert_eq!(Vec::from_iter(problems.map(|finding| (finding.level, finding.found))), [(level, expected)]);
         if level == Level::Refused {
@@ -29,6 +30,8 @@ pub(crate) async fn a_role_with_resource_names_suffices_for_those_locks() {
     assert!(refusal(backend.quick_preflight(SECOND).await).is_none());
     let mut held = claim("a");
     acquires(&backend, &mut held).await;
-    soon(async { tokio::join!(backend.watch(&held, Watching::Grant), backend.release(&held)) }).await.1.unwrap();
+    let ((), released) =
+        soon(async { tokio::join!(backend.watch(&held, Watching::Grant), backend.release(&held)) }).await;
+    released.unwrap();
     assert_fails(backend.try_acquire(&claim("b")).await, ErrorKind::Denied, "cannot get");
 }

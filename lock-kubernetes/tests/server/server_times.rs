@@ -49,7 +49,9 @@ impl GoLease {
                 return second;
             }
             let writes = self.log.lock().unwrap().iter().filter(|request| request.head.starts_with("PUT")).count();
-            assert_eq!(writes, usize::from(second >= 32), "a write conflicts with the leader's next renewal");
+            // The client observes the Lease with one write, after the leader's duration and the margin.
+            let expected_writes = if second >= 32 { 1 } else { 0 };
+            assert_eq!(writes, expected_writes, "a write conflicts with the leader's next renewal");
         }
         panic!("the Go leader never expired");
     }
@@ -66,7 +68,8 @@ pub(crate) async fn a_go_leader_keeps_its_whole_duration_after_a_slow_renewal() 
 pub(crate) async fn the_first_grant_of_a_name_does_not_count_from_the_date_of_its_404() {
     let namespace = Namespace::new("lag").await;
     let missing = response(&format!("404 X\r\n{DATE}"), r#"{"details": {"kind": "leases"}}"#);
-    let (lagging, _) = intercept(&namespace, move |it| it.head.starts_with("GET").then(|| missing.clone())).await;
+    let (lagging, _) =
+        intercept(&namespace, move |request| request.head.starts_with("GET").then(|| missing.clone())).await;
     acquires(&lagging, &mut claim("a")).await;
     is_refused(&namespace.backend(), &mut claim("a")).await;
 }
